@@ -90,7 +90,7 @@ let optimisedForSpeed: Set<String> = [
 /// Modules that run at start, once for a command, or wait for the kernel.
 let notOptimised: Set<String> = [
   "Config", "ContainerRuntimeAPI", "DNSAPI", "DockerPlugin", "Flows", "ForwardingAPI", "HostAPI",
-  "IPAMAPI", "Laboratory", "MeshAPI", "Node", "ServiceAPI", "StatusAPI", "TOML", "Tuning",
+  "IPAMAPI", "Laboratory", "MeshAPI", "Node", "Podman", "ServiceAPI", "StatusAPI", "TOML", "Tuning",
   "pktbench",
   "weft", "weft-cni", "weftd",
 ]
@@ -126,20 +126,44 @@ let noAccessChecks: [SwiftSetting] = [
 /// The subfolders of each folder of `Sources`, without the C shims.
 let folders: [String: [String]] = [
   "Control/API": ["APIClient", "APICore", "APIServer"],
-  "Control/ContainerRuntimes": ["ContainerRuntimeAPI", "DockerPlugin", "DockerProxy"],
-  "Control/DNS": ["DNS", "DNSAPI", "DNSComponents", "NameServer"],
-  "Control/Forwarding": ["FastPath", "ForwardingAPI", "ForwardingComponents", "Routing"],
-  "Control/Host": ["HostAPI", "HostComponents", "HostNetwork", "Nftables", "Tuning"],
-  "Control/IPAM": ["IPAM", "IPAMAPI", "IPAMComponents"],
-  "Control/Mesh": ["Gob", "Membership", "Mesh", "MeshAPI", "MeshComponents", "Transport"],
-  "Control/Observe": ["Flows", "LivePage", "Observing", "Queries", "StatusAPI"],
-  "Control/Policy": ["Policy", "PolicyComponents", "PolicyRules"],
-  "Control/Replication": ["KubernetesAPI", "Replication"],
+  "Control/ContainerRuntimes": [
+    "ContainerRuntimeAPI", "DockerPlugin", "DockerProxy", "Handlers", "Podman", "Settings",
+  ],
+  "Control/DNS": [
+    "DNS", "DNSAPI", "DNSComponents", "Handlers", "Messages", "NameServer", "Settings",
+  ],
+  "Control/Forwarding": [
+    "FastPath", "ForwardingAPI", "ForwardingComponents", "Handlers", "Messages", "Routing",
+    "Settings",
+  ],
+  "Control/Host": [
+    "Handlers", "HostAPI", "HostComponents", "HostNetwork", "Messages", "Nftables", "Settings",
+    "Tuning",
+  ],
+  "Control/IPAM": ["Handlers", "IPAM", "IPAMAPI", "IPAMComponents", "Messages", "Settings"],
+  "Control/Mesh": [
+    "Gob", "Handlers", "Membership", "Mesh", "MeshAPI", "MeshComponents", "Messages", "Settings",
+    "Transport",
+  ],
+  "Control/Observe": [
+    "Flows", "Handlers", "LivePage", "Observing", "Queries", "Settings", "StatusAPI",
+  ],
+  "Control/Policy": [
+    "Handlers", "Messages", "Policy", "PolicyComponents", "PolicyRules", "Settings",
+  ],
+  "Control/Replication": ["Handlers", "KubernetesAPI", "Messages", "Replication"],
   "Control/Runtime": ["Components", "Config", "ControlPlane", "Store", "TOML"],
-  "Control/Services": ["HealthChecks", "ServiceAPI", "ServiceComponents"],
+  "Control/Services": ["Handlers", "HealthChecks", "ServiceAPI", "ServiceComponents"],
   "Data": ["Dataplane", "XDP"],
   "Programs": ["Node", "weft", "weft-cni", "weft-kube", "weftd"],
   "Shared": ["Forwarding", "Inet", "Sealing", "Tables", "Telemetry", "Watching", "Wire"],
+]
+
+/// Three modules declare closed types to which every feature adds: the actor, the messages and the
+/// configuration. A feature keeps its part of each in a subfolder with this name
+/// (docs/internals/decisions/051-features.md).
+let featureParts: [String: String] = [
+  "ControlPlane": "Handlers", "Components": "Messages", "Config": "Settings",
 ]
 
 /// The modules of `pktbench`, which are not part of the product.
@@ -163,9 +187,17 @@ func shim(_ name: String, linking libraries: [String] = []) -> Target {
 func module(
   _ name: String, _ dependencies: [Target.Dependency] = [], settings: [SwiftSetting] = []
 ) -> Target {
-  .target(
+  let target: Target = .target(
     name: name, dependencies: dependencies, path: path(of: name),
     swiftSettings: common + optimisation(of: name) + settings)
+  guard let part = featureParts[name] else { return target }
+  target.path = "Sources/Control"
+  for (folder, subfolders) in folders where folder.hasPrefix("Control/") {
+    let feature: Substring = folder.dropFirst("Control/".count)
+    target.exclude += subfolders.filter { $0 != name && $0 != part }.map { "\(feature)/\($0)" }
+  }
+  target.exclude.sort()
+  return target
 }
 
 func program(
@@ -311,7 +343,7 @@ let upperLayers: [Target] = [
     [
       "APICore", "Config", "DNS", "Forwarding", "ForwardingAPI", "HealthChecks", "HostAPI",
       "HostNetwork", "IPAM", "Inet", "KubernetesAPI", "Membership", "Mesh", "MeshAPI", "Policy",
-      "Routing", "Sealing", "ServiceAPI", "Store", "Watching", logging,
+      "Routing", "Sealing", "Store", "Watching", logging,
     ]),
   module(
     "Replication",
@@ -408,13 +440,20 @@ let upperLayers: [Target] = [
       logging,
     ]),
   module(
+    "Podman",
+    [
+      "APICore", "APIServer", "Components", "ContainerRuntimeAPI", "ControlPlane", "DockerPlugin",
+      "HostAPI", "IPAM", "Policy", "Store",
+    ]),
+  module(
     "Node",
     [
       "APICore", "APIServer", "Components", "Config", "ContainerRuntimeAPI", "ControlPlane",
       "DNSAPI", "Dataplane", "DockerPlugin", "FastPath", "Flows", "Forwarding", "ForwardingAPI",
-      "HostAPI", "HostNetwork", "IPAM", "IPAMAPI", "Inet", "KubernetesAPI", "Membership", "Mesh",
-      "MeshAPI", "MeshComponents", "Observing", "Policy", "Queries", "Routing", "Sealing",
-      "ServiceAPI", "StatusAPI", "Store", "TOML", "Transport", "Tuning", "XDP", logging,
+      "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "Inet", "KubernetesAPI",
+      "Membership", "Mesh", "MeshAPI", "MeshComponents", "Observing", "Podman", "Policy", "Queries",
+      "Routing", "Sealing", "ServiceAPI", "StatusAPI", "Store", "TOML", "Transport", "Tuning",
+      "XDP", logging,
     ]),
   module(
     "Workloads",

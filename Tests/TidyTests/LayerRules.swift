@@ -45,7 +45,7 @@ enum LayerRules {
       ),
       (
         5, .control,
-        ["APIServer", "APIClient", "DockerPlugin", "DockerProxy", "FastPath", "Observing"]
+        ["APIServer", "APIClient", "DockerPlugin", "DockerProxy", "Podman", "FastPath", "Observing"]
       ),
       (5, .shared, ["Node", "Laboratory", "Workloads"]),
       (6, .shared, ["weftd", "weft", "weft-cni", "weft-kube", "pktbench"]),
@@ -89,6 +89,11 @@ enum LayerRules {
       }
     }
   }
+
+  /// The modules that the subfolders of every control plane feature belong to.
+  static let featureParts: [String: String] = [
+    "Handlers": "ControlPlane", "Messages": "Components", "Settings": "Config",
+  ]
 
   /// The modules in `Benchmarks/Sources` that the rules of the product apply to.
   static let partsOfPktbench: Set = ["CLaboratory", "Laboratory", "Workloads", "pktbench"]

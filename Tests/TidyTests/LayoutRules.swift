@@ -15,6 +15,7 @@ enum LayoutRules {
   static func modulesWithoutOpening(_ files: [RepositoryFile]) -> [Finding] {
     let folders = Set(files.compactMap(\.moduleFolder))
       .map { (path: $0.joined(separator: "/") + "/", module: $0[$0.count - 1]) }
+      .filter { LayerRules.featureParts[$0.module] == nil }
     return folders.sorted { $0.module < $1.module }.compactMap { path, module in
       let names = ["\(path)\(module).swift", "\(path)include/\(module).h", "\(path)main.swift"]
       let opening = files.first { file in

@@ -27,7 +27,7 @@ struct RepositoryFile: Sendable {
     return folders[0] == "Sources" || isOfPktbench ? Array(folders.prefix(depth)) : nil
   }
   /// Nil unless the file is a source of the product or of `pktbench`.
-  var module: String? { moduleFolder?.last }
+  var module: String? { moduleFolder?.last.map { LayerRules.featureParts[$0] ?? $0 } }
   var isTest: Bool { folders.first == "Tests" }
 
   var isSwift: Bool { suffix == "swift" }

@@ -8,6 +8,7 @@ internal import FoundationEssentials
 internal import Inet
 internal import Logging
 internal import Observing
+internal import Podman
 internal import Queries
 internal import Synchronization
 

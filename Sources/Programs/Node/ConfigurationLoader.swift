@@ -4,6 +4,7 @@ internal import Components
 package import Config
 internal import ControlPlane
 internal import FoundationEssentials
+internal import HostComponents
 package import HostNetwork
 internal import Inet
 internal import Membership

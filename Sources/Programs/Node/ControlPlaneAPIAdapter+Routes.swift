@@ -14,6 +14,7 @@ import IPAMAPI
 import KubernetesAPI
 import MeshAPI
 package import Observing
+import Podman
 import Policy
 import ServiceAPI
 import StatusAPI

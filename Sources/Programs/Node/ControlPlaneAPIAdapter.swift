@@ -16,6 +16,7 @@ import KubernetesAPI
 internal import Mesh
 internal import MeshAPI
 internal import Observing
+internal import Podman
 import Policy
 import Queries
 internal import ServiceAPI

@@ -6,7 +6,7 @@ package import Mesh
 // `Message` into an `EventOutbox` to broadcast an event, send a request to one component, or start
 // an `Effect`. `Dependencies` holds the injected services, among them the data plane
 // (`ForwardingEngine`, `FastPathTable`). `ControlPlaneOptions` has the settings, and
-// `ControlPlaneError` the failures.
+// `ControlPlaneError` the failures. The requests to a feature's components are in its Messages/.
 
 /// A control plane component with private state and a single responsibility.
 ///

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Config
-internal import DNS
-internal import Inet
 package import Membership
 package import MeshAPI
 

@@ -90,7 +90,7 @@ package enum ConfigurationReference {
     without packet loss. Keys marked "restart" keep their values, and the log names the ones that
     changed. If the new file has an error, nothing changes.
 
-    This page is generated from `Sources/Control/Runtime/Config/Sections`. To update it, run
+    This page is generated from `Sources/Control/*/Settings`. To update it, run
     `WEFT_UPDATE_DOCS=1 swift test --filter ConfigurationReferenceTests`.
 
 

@@ -27,7 +27,7 @@ package import Transport
 //
 // `ControlPlane` is an actor with its own executor. It serialises API requests, MAC learning
 // events, netlink notifications and mesh messages, and passes them through `Dispatcher` to the
-// components of the features.
+// components of the features. Each feature's Handlers/ folder extends the actor.
 
 /// The control plane of one host.
 package actor ControlPlane {

@@ -196,3 +196,11 @@ package struct HealthCheck: RawRepresentable, Codable, Equatable, Sendable {
     path = parts[0] == "tcp" ? nil : rest.isEmpty ? "/" : rest
   }
 }
+
+extension BalancedService {
+  /// Whether the service's name or a published port conflicts with an export or import.
+  package func collides(with other: PortForwardRequest) -> Bool {
+    name == other.name
+      || publish.contains { $0.port == other.port && $0.isUDP == (other.transport == .udp) }
+  }
+}

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Components
+import DNS
+import DNSComponents
+package import HostAPI
+import HostComponents
+package import HostNetwork
+package import Inet
+import PolicyComponents
+
+// Requests from the Docker network driver.
+extension ControlPlane {
+  /// Creates an endpoint's interface for Docker to move into the container.
+  ///
+  /// The request names the future namespace. `mtu` may be lower than the overlay MTU.
+  package func join(
+    _ endpoint: DockerEndpoint, _ request: AttachRequest, mtu: Int? = nil
+  ) throws(ControlPlaneError) {
+    if isStopping { throw .stopping }
+    defer { settle() }
+    let valid: AttachRequest.Validated
+    do { valid = try request.validated() } catch { throw .request(error) }
+    try dispatcher.join(endpoint, valid, mtu: mtu)
+    if let mac = valid.mac, let options = request.resolver {
+      dispatcher.run { dispatcher.names?.choose(options, for: mac, &$0) }
+    }
+  }
+
+  /// Returns the host's overlay addresses and the DNS domain, or nil if DNS is disabled.
+  package func nameService() -> (addresses: [IPv4Prefix], domain: String)? {
+    dispatcher.options.names.map { (dispatcher.hostPort.exposedAddresses, "\($0.zone.domain)") }
+  }
+
+  /// Throws for the first invalid hostname.
+  package func checkNames(_ hostnames: [String]) throws(ControlPlaneError) {
+    try dispatcher.checkNames(hostnames)
+  }
+
+  /// Throws if containers cannot currently be attached to the VLAN.
+  package func check(_ vlan: VLAN) throws(ControlPlaneError) {
+    _ = try dispatcher.vlans.parent(of: vlan)
+  }
+
+  /// Whether the subnet overlaps that of any host interface address.
+  package func hasRoute(into subnet: IPv4Prefix) -> Bool {
+    let own = (try? dependencies.host.addresses(of: nil)) ?? []
+    return own.contains { $0.contains(subnet.network) || subnet.contains($0.network) }
+  }
+
+  /// Records the ports that Docker publishes for the container with these namespace paths.
+  package func setBindings(_ bindings: [RuntimePortBinding], inNamespaces paths: [String]) {
+    guard !isStopping else { return }
+    dispatcher.run { _ in
+      for port in dispatcher.containers.ports(inNamespaces: paths) {
+        dispatcher.secondaryInterfaces.setBindings(bindings, at: port)
+      }
+    }
+    settle()
+  }
+
+  /// Deletes the interface of an endpoint.
+  package func leave(_ endpoint: DockerEndpoint) throws(ControlPlaneError) {
+    defer { settle() }
+    guard let port = dispatcher.containers.port(behind: endpoint.hostEnd) else { return }
+    _ = try dispatcher.detach([], at: port)
+  }
+}
+
+// Containers whose interfaces Docker moves.
+extension Dispatcher {
+  /// Creates an endpoint's interface and connects it to the switch, unless it exists.
+  ///
+  /// If the request names an interface, it is created directly in the container.
+  func join(
+    _ endpoint: DockerEndpoint, _ request: AttachRequest.Validated, mtu: Int?
+  ) throws(ControlPlaneError) {
+    guard containers.port(behind: endpoint.hostEnd) == nil else { return }
+    if let vlan = request.vlan { return _ = try addInterface(request, to: vlan, for: endpoint) }
+    // There is no namespace yet, so use an ID that matches no container.
+    try containers.all.check(request, in: .max)
+    if let own = request.addresses.first(where: { hostPort.addresses.contains($0.address) }) {
+      throw .alreadyAttached("\(own.address) is in use: this host has it itself, on weft0")
+    }
+    let preparation = try containers.prepare(request, for: endpoint, mtu: mtu)
+    let port = try finish(preparation, for: request)
+    // Best effort: neighbours that miss the gratuitous ARP resolve the address later.
+    if request.interface != nil { try? containers.announce(port) }
+  }
+}

@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import APICore
+package import APIServer
+internal import Components
+package import ContainerRuntimeAPI
+package import ControlPlane
+internal import Dispatch
+internal import DockerPlugin
+internal import FoundationEssentials
+internal import HostAPI
+internal import Policy
+internal import Store
+
+/// Applies the `NetworkLabels` of podman's containers, and follows the state of replicas.
+///
+/// podman has no daemon to send events, so the watcher polls the modification times of its files.
+package actor PodmanWatcher {
+  private static let interval: Duration = .milliseconds(100)
+
+  private let control: ControlPlane
+  private let replicas: ReplicaTracker
+  /// The running replicas, by container ID. Persisted.
+  private var followed: [String: PodmanLabelsRequest]
+  private var watched: Set<String> = []
+  /// The containers that no database has, by namespace path.
+  private var unread: [String: PodmanLabelsRequest] = [:]
+
+  package init(_ control: ControlPlane, saved: [String: PodmanLabelsRequest]) {
+    (self.control, replicas, followed) = (control, ReplicaTracker(control), saved)
+  }
+
+  /// Follows the containers of the previous run, and reads the labels of all other running
+  /// containers again, because the store may have lost those labels.
+  package func resume() async {
+    for request in followed.values { Task { await follow(request) } }
+    for database in PodmanStorage.usualPaths { await applyAll(in: database, onlyShared: false) }
+  }
+
+  private func applyAll(in database: String, onlyShared: Bool) async {
+    // podman names its namespaces like this.
+    let paths: [String] = await control.attachmentReports().map(\.netns).filter {
+      $0.contains("/netns/netns-")
+    }
+    guard !paths.isEmpty else { return }
+    let owners: [String: String]? = await Self.offQueue {
+      try? PodmanStorage(path: database, lockSecondsMax: PodmanLabelsRequest.lockSecondsMax)
+        .namespaceOwners(onlyShared: onlyShared)
+    }
+    for path in Set(paths) {
+      guard let container = owners?[path], followed[container] == nil else { continue }
+      _ = try? await apply(.init(container: container, netns: path, database: database))
+    }
+  }
+
+  /// podman calls no plugin for a container that joins a pod or another container's namespace.
+  private func watch(_ database: String) async {
+    var seen: [Date?]?
+    while (try? await Task.sleep(for: .seconds(1))) != nil {
+      let times: [Date?] = Self.modificationTimes(of: [database, "\(database)-wal"])
+      if times != seen { await applyAll(in: database, onlyShared: true) }
+      seen = Self.areSettled(times) ? times : nil
+    }
+  }
+
+  private static func modificationTimes(of files: [String]) -> [Date?] {
+    files.map { try? FileManager.default.attributesOfItem(atPath: $0)[.modificationDate] as? Date }
+  }
+
+  /// Timestamps are coarse, so a file that has just changed may change again unnoticed.
+  private static func areSettled(_ times: [Date?]) -> Bool {
+    times.allSatisfy { abs($0?.timeIntervalSinceNow ?? 1) > 0.1 }
+  }
+
+  /// Throws for invalid labels, after closing the container.
+  package func apply(_ request: PodmanLabelsRequest) async throws(ServiceError) -> [String: String]
+  {
+    let reading: PodmanDatabase.Reading? = try await Self.read(
+      request, lockSecondsMax: PodmanLabelsRequest.lockSecondsMax)
+    await forgetDetached()
+    // A database that podman has open lacks only build steps.
+    let isVisible: Bool = request.database.map(FileManager.default.fileExists(atPath:)) == true
+    unread[request.netns] = reading == nil && !isVisible ? request : nil
+    if let database = reading?.files.first, watched.insert(database).inserted {
+      Task { await watch(database) }
+    }
+    guard let reading, let declaration = reading.declaration else { return [:] }
+    do throws(ControlPlaneError) {
+      guard try await replicas.record(reading.observation, of: request.container) else {
+        throw .notAttached(request.netns)
+      }
+    } catch {
+      throw error.serviceError
+    }
+    if let error = declaration.error { throw ServiceError(.invalidRequest, error) }
+    if declaration.service != nil, followed[request.container] != request {
+      await remember(request, as: request.container)
+      Task { await follow(request) }
+    }
+    return declaration.labels ?? [:]
+  }
+
+  package func problems() async -> [String] {
+    await forgetDetached()
+    let names: [String] = unread.values.map { String($0.container.prefix(DockerName.shortLength)) }
+    guard let list = names.sorted().abridged else { return [] }
+    let remedy: String =
+      unread.values.compactMap(\.database).min().map { "let weftd read \($0)" }
+      ?? "set graphroot in storage.conf and let weftd read that directory"
+    return [
+      "Weft's labels have no effect on \(list), because podman's database was not found; "
+        + "\(remedy), then restart those containers"
+    ]
+  }
+
+  private func forgetDetached() async {
+    for path in unread.keys where await control.networkStack(inNamespaces: [path]) == nil {
+      unread[path] = nil
+    }
+  }
+
+  private func follow(_ request: PodmanLabelsRequest) async {
+    var (files, seen): ([String], [Date?]?) = ([], nil)
+    while followed[request.container] == request {
+      guard await control.networkStack(inNamespaces: [request.netns]) != nil else { break }
+      let times: [Date?] = Self.modificationTimes(of: files)
+      if times != seen, let reading = try? await Self.read(request, lockSecondsMax: 5),
+        !reading.isPartial
+      {
+        guard followed[request.container] == request,
+          (try? await replicas.record(reading.observation, of: request.container)) != nil
+        else { return }
+        (files, seen) = (reading.files, Self.areSettled(times) ? times : nil)
+      }
+      try? await Task.sleep(for: Self.interval)
+    }
+    guard followed[request.container] == request else { return }
+    await replicas.forget(request.container)
+    if followed[request.container] == request { await remember(nil, as: request.container) }
+  }
+
+  private func remember(_ request: PodmanLabelsRequest?, as container: String) async {
+    followed[container] = request
+    // The store retries a failed write and reports it in the status.
+    try? await control.keep(record: StoreChange(.podmanReplica, container, request))
+  }
+
+  private static func read(
+    _ request: PodmanLabelsRequest, lockSecondsMax: Int
+  ) async throws(ServiceError) -> PodmanDatabase.Reading? {
+    try await offQueue {
+      Result { () throws(ServiceError) in
+        try PodmanDatabase(request: request).read(lockSecondsMax: lockSecondsMax)
+      }
+    }.get()
+  }
+
+  private static func offQueue<Value: Sendable>(
+    _ body: @escaping @Sendable () -> Value
+  ) async -> Value {
+    await withCheckedContinuation { continuation in
+      DispatchQueue.global().async { continuation.resume(returning: body()) }
+    }
+  }
+}

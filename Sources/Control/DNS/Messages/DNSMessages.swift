@@ -1,0 +1,12 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+
+package indirect enum DNSControlRequest {
+  /// The netns ID of the container behind a host interface. Sent before `Event.attached`.
+  case inNamespace(Int32, behind: String)
+  /// Subscribes to the addresses of these overlay DNS names.
+  case namesWanted(Set<String>)
+  /// Sets or, without an address, removes a service whose name exists only in one subnet.
+  case networkService(String, in: IPv4Prefix, address: IPv4Address?, replicas: [IPv4Address])
+}

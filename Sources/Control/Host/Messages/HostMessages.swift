@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Forwarding
+package import HostNetwork
+package import Inet
+package import Mesh
+package import Routing
+
+package indirect enum UnderlayRequest {
+  /// The host's IPsec policies may have changed.
+  case ipsecChanged
+  /// Replaces the set of hosts for which a client needs next hops.
+  case reach(Set<UnderlayAddress>, for: NextHopClient)
+  /// Additional UDP ports on which peers' frames arrive.
+  case meshPorts([UInt16])
+  /// The inbound security associations whose ESP packets belong to Weft.
+  case encryptedPackets(Set<InboundSAIdentifier>)
+}
+
+/// A consumer of next-hop resolution.
+package enum NextHopClient: Hashable {
+  /// Statically configured VTEPs.
+  case endpoint
+  /// The mesh's neighbours.
+  case neighbour
+}
+
+package indirect enum HostPortRequest {
+  /// Restores the host's overlay addresses from the previous run.
+  case exposed([IPv4Prefix])
+  /// Sends ARP probes for these addresses.
+  case askFor([IPv4Address])
+}
+
+package indirect enum AttachmentsRequest {
+  /// Rechecks the interfaces of these containers.
+  case recheck([PortIndex])
+  /// ARP packets on the overlay claimed these addresses.
+  case claims(Set<ARPClaim>)
+  /// A confirmed address conflict: the claim did not come from the container itself.
+  case rival(ARPClaim)
+}
+
+package indirect enum FirewallRequest {
+  /// The host address that serves DNS to containers on Docker bridges, if any.
+  case bridgesResolver(IPv4Address?)
+  /// Additional UDP ports used by peers.
+  case meshPorts([UInt16])
+  /// Replaces the service frontends implemented in nftables.
+  case hostFrontends([ServiceFrontend])
+  /// The backends that can reply through this host without source NAT. Nil masquerades all clients.
+  case servers(FirewallRules.NoSNATBackends?)
+  /// Replaces the sorted pod addresses for which external clients are not masqueraded.
+  case localPods([IPv4Address])
+  /// The sorted addresses of the names in `DNSControlRequest.namesWanted`.
+  case namesKnown([String: [IPv4Address]])
+}
+
+/// The underlay properties that other components depend on.
+package struct UnderlayProperties: Equatable {
+  /// The MTU for newly attached containers.
+  package var overlayMTU: Int
+  /// The underlay interface's MTU, or nil if the interface is unconfigured or missing.
+  package var outerMTU: Int?
+  /// See `MeshInput.onlyFamily`.
+  package var onlyFamily: AddressFamily?
+  /// The underlay interface's addresses that receive mesh traffic.
+  package var addresses: [UnderlayAddress]
+  /// The underlay interface's name, or nil if the interface is unconfigured or missing.
+  package var interface: String?
+
+  package init(
+    overlayMTU: Int, outerMTU: Int? = nil, onlyFamily: AddressFamily? = nil,
+    addresses: [UnderlayAddress] = [], interface: String? = nil
+  ) {
+    self.interface = interface
+    self.addresses = addresses
+    self.overlayMTU = overlayMTU
+    self.outerMTU = outerMTU
+    self.onlyFamily = onlyFamily
+  }
+}
+
+/// How outer packets reach a host.
+package enum UnderlayPath: Equatable {
+  /// The data plane builds the outer headers and sends on the underlay port.
+  case direct(NextHop)
+  /// Through kernel UDP sockets, with the reason why the direct path is unusable.
+  case kernel(SocketRoute, because: String)
+  /// The host is unreachable.
+  case none(because: String)
+
+  package var mtu: Int? {
+    switch self {
+    case .direct(let hop): hop.mtu
+    case .kernel(let route, _): route.mtu
+    case .none: nil
+    }
+  }
+
+  /// Returns the longest inner frame that fits in a VXLAN-in-ESP packet of `mtu` bytes.
+  ///
+  /// The IPv4 header, ESP header, IV and tag take 52 bytes. The payload, padded to a multiple of
+  /// four, includes 18 bytes of UDP header, VXLAN header and ESP trailer.
+  package static func encryptedFrameLengthMax(mtu: Int) -> Int { max(0, ((mtu - 52) & ~3) - 18) }
+
+  /// Whether the host is reachable.
+  package var isOpen: Bool {
+    if case .none = self { false } else { true }
+  }
+}
+
+/// A container on a VLAN.
+package struct VLANMember {
+  package let vlan: VLAN
+  package let mac: MACAddress
+
+  package init(vlan: VLAN, mac: MACAddress) {
+    self.vlan = vlan
+    self.mac = mac
+  }
+}
+
+/// The addresses and isolation setting of the container at a port.
+package struct AttachedContainer: Equatable {
+  package let identity: IsolationRules.PermittedSourceAddresses
+  /// The isolation requested at attach time, or nil for the default.
+  package let isIsolated: Bool?
+
+  package init(mac: MACAddress, addresses: [IPv4Prefix], isIsolated: Bool?) {
+    identity = IsolationRules.PermittedSourceAddresses(mac: mac, addresses: addresses)
+    self.isIsolated = isIsolated
+  }
+}

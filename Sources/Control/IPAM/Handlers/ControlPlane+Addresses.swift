@@ -1,0 +1,339 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import APICore
+package import Components
+internal import Dispatch
+internal import HostAPI
+internal import HostComponents
+internal import HostNetwork
+package import IPAMAPI
+internal import IPAMComponents
+package import Inet
+internal import Mesh
+
+// Address allocation requests. A request that needs another host suspends without blocking the
+// actor.
+extension ControlPlane {
+  /// The continuations of pending allocation requests, keyed by request ID.
+  typealias AllocationWaiters = [UInt64: CheckedContinuation<
+    Result<AddressGrant, ControlPlaneError>, Never
+  >]
+
+  /// How long a claim for a specific address waits for the peer that owns its range.
+  private static let claimTimeout = Duration.seconds(2)
+  /// How many allocated addresses may turn out to be in use before a request fails.
+  private static let conflictRetryCountMax = 64
+  /// Each waiting request holds an API connection, so this stays below the API's connection limit.
+  private static let waitingCountMax = 200
+
+  /// Allocates or claims an address. A nil `timeout` waits indefinitely.
+  ///
+  /// With a timeout, a claim fails at once unless the owning peer can be expected to respond.
+  private func obtain(
+    _ wish: AddressArgument, for holder: String, timeout: Duration?
+  ) async throws(ControlPlaneError) -> AddressGrant {
+    if isStopping { throw .stopping }
+    try IPAMController.check(holder: holder)
+    guard waiting.count < Self.waitingCountMax else {
+      throw .addressAwaited("\(waiting.count) other requests are already waiting")
+    }
+    return try await answer(to: try dispatcher.nextAllocationID()) { number in
+      begin(number, wish, for: holder, timeout: timeout)
+    }
+  }
+
+  /// Suspends until the request that `body` submits is completed.
+  private func answer(
+    to number: UInt64, _ body: (UInt64) -> Void
+  ) async throws(ControlPlaneError) -> AddressGrant {
+    let result = await withTaskCancellationHandler {
+      await withCheckedContinuation { continuation in
+        waiting[number] = continuation
+        body(number)
+      }
+    } onCancel: {
+      enqueue { $0.giveUp(number) }
+    }
+    return try result.get()
+  }
+
+  private func begin(
+    _ number: UInt64, _ wish: AddressArgument, for holder: String, timeout: Duration?
+  ) {
+    do throws(ControlPlaneError) {
+      try dispatcher.withAddresses { $0.order(number, wish, for: holder, at: $1, &$2) }
+    } catch {
+      waiting.removeValue(forKey: number)?.resume(returning: .failure(error))
+    }
+    settle()
+    guard waiting[number] != nil, let timeout else { return }
+    if case .address = wish, let addresses = dispatcher.addresses,
+      !addresses.awaitsPeer(number, at: dependencies.clock()), !addresses.isSaving
+    {
+      return giveUp(number)
+    }
+    let nanoseconds = Int(timeout.nanoseconds)
+    executor.queue.asyncAfter(deadline: .now() + .nanoseconds(nanoseconds)) {
+      self.enter { $0.giveUp(number) }
+    }
+  }
+
+  private func giveUp(_ number: UInt64) {
+    guard let continuation = waiting.removeValue(forKey: number) else { return }
+    let reason = dispatcher.cancel(number)
+    settle()
+    continuation.resume(returning: .failure(.addressAwaited(reason)))
+  }
+
+  /// Claims `addresses` and allocates one address from each subnet. Rolls back if any fails.
+  private func obtain(
+    _ addresses: [IPv4Prefix], _ subnets: [IPv4Prefix?], for holder: String, timeout: Duration
+  ) async throws(ControlPlaneError) -> [AddressGrant] {
+    var grants: [AddressGrant] = []
+    do throws(ControlPlaneError) {
+      for prefix in addresses {
+        grants.append(try await claim(prefix, for: holder))
+      }
+      for subnet in subnets {
+        let wish = subnet.map { AddressArgument.subnet($0) } ?? .defaultSubnet
+        grants.append(try await obtain(wish, for: holder, timeout: timeout))
+      }
+      return grants
+    } catch {
+      giveBack(grants, of: holder)
+      throw error
+    }
+  }
+
+  /// Claims a user-specified address.
+  ///
+  /// If the owning peer is unreachable or holds a possibly stale lease, the address is used anyway
+  /// and only ARP detects conflicts. `IPAMController` retries the claim while a container has the
+  /// address, and reports this in the status.
+  private func claim(
+    _ prefix: IPv4Prefix, for holder: String
+  ) async throws(ControlPlaneError) -> AddressGrant {
+    let typed = AddressGrant(address: prefix, isNew: false)
+    guard dispatcher.addresses?.hasRing == true else { return typed }
+    do throws(ControlPlaneError) {
+      return try await obtain(.address(prefix), for: holder, timeout: Self.claimTimeout)
+    } catch {
+      guard IPAMController.isUsable(despite: error) else { throw error }
+      return typed
+    }
+  }
+
+  private func giveBack(_ grants: [AddressGrant], of holder: String) {
+    for grant in grants where grant.isNew {
+      _ = try? dispatcher.release(grant.address.address, of: holder)
+    }
+    settle()
+  }
+
+  /// Obtains addresses and calls `body` with all of them and with the dynamically allocated subset.
+  ///
+  /// Retries if an allocated address turns out to be in use. Releases new addresses on failure.
+  func use<Value: Sendable>(
+    _ addresses: [IPv4Prefix], _ subnets: [IPv4Prefix?], for holder: String, timeout: Duration,
+    _ body: ([IPv4Prefix], [IPv4Prefix]) async throws(ControlPlaneError) -> Value
+  ) async throws(ControlPlaneError) -> Value {
+    for trial in 0... {
+      let grants = try await obtain(addresses, subnets, for: holder, timeout: timeout)
+      let all = grants.map(\.address)
+      let found = Array(all.dropFirst(addresses.count))
+      do throws(ControlPlaneError) {
+        return try await body(all, found)
+      } catch {
+        giveBack(grants, of: holder)
+        guard case .addressTaken(let claim, _) = error, trial < Self.conflictRetryCountMax,
+          let taken = found.first(where: { $0.address == claim.address })
+        else { throw error }
+        try dispatcher.withAddresses {
+          $0.setAside(taken, of: holder, usedBy: claim.mac, at: $1, &$2)
+        }
+        settle()
+      }
+    }
+    throw .stopping
+  }
+
+  // MARK: IPAM API
+
+  /// Allocates an address in a subnet (nil for the default), or returns the holder's existing one.
+  ///
+  /// Waits indefinitely. Cancellation leaks no address.
+  package func allocate(
+    _ subnet: IPv4Prefix?, for holder: String
+  ) async throws(ControlPlaneError) -> IPv4Prefix {
+    let wish = subnet.map { AddressArgument.subnet($0) } ?? .defaultSubnet
+    return try await finish(obtain(wish, for: holder, timeout: nil), for: holder)
+  }
+
+  /// Claims a specific address, which the holder may already be using. An address outside the
+  /// allocation range is only recorded.
+  package func claim(
+    _ address: IPv4Prefix, holder: String
+  ) async throws(ControlPlaneError) {
+    let wish = AddressArgument.address(address)
+    _ = try await finish(obtain(wish, for: holder, timeout: nil), for: holder)
+  }
+
+  /// Returns the granted address, or releases it and throws if the task was cancelled.
+  private func finish(
+    _ grant: AddressGrant, for holder: String
+  ) throws(ControlPlaneError) -> IPv4Prefix {
+    guard Task.isCancelled else { return grant.address }
+    giveBack([grant], of: AddressOwnerReport.holder(holder, of: grant.address))
+    throw .addressAwaited("the client disconnected")
+  }
+
+  /// Releases one address, or all of the holder's if nil. Returns them once the change is durable.
+  package func release(
+    _ address: IPv4Address?, of holder: String
+  ) async throws(ControlPlaneError) -> [IPv4Prefix] {
+    var released: [IPv4Prefix] = []
+    let number = try dispatcher.nextAllocationID()
+    guard dispatcher.addresses?.isHeld(address, by: holder) == true else { return [] }
+    storeState.waiters.insert(number)
+    defer { storeState.waiters.remove(number) }
+    _ = try await answer(to: number) { number in
+      released = (try? dispatcher.release(address, of: holder, telling: number)) ?? []
+      settle()
+    }
+    return released
+  }
+
+  /// Waits until the IPAM ring has been established.
+  package func prime() async throws(ControlPlaneError) {
+    try dispatcher.withAddresses { $0.establish(at: $1, &$2) }
+    settle()
+    while dispatcher.addresses?.hasRing == false {
+      guard !isStopping else { throw .stopping }
+      guard (try? await Task.sleep(for: .milliseconds(50))) != nil else {
+        throw .addressAwaited("the client disconnected")
+      }
+    }
+  }
+
+  /// Transfers this host's address ranges to a peer and stops allocating.
+  ///
+  /// Returns that peer, or nil if there is none, after waiting up to 5 s for the transfer to
+  /// propagate. `isForced` detaches all containers first.
+  func leaveRing(isForced: Bool) async throws(ControlPlaneError) -> PeerReference? {
+    let heir = try change { () throws(ControlPlaneError) in
+      if isForced { try dispatcher.releaseAllAddresses() }
+      return try dispatcher.leaveRing()
+    }
+    for _ in 0..<100 where dispatcher.addresses?.isHandedOver == false {
+      guard (try? await Task.sleep(for: .milliseconds(50))) != nil else { break }
+    }
+    return heir
+  }
+
+  /// Takes over the address ranges of a permanently removed peer, given its name or nickname.
+  package func takeOver(_ peer: String) throws(ControlPlaneError) -> RangeTakeoverReport {
+    defer { settle() }
+    let (name, count) = try dispatcher.withAddresses {
+      (addresses, now, outbox) throws(ControlPlaneError) in
+      try addresses.takeOver(peer, at: now, &outbox)
+    }
+    return RangeTakeoverReport(peer: dispatcher.reference(to: name), count: count)
+  }
+
+  /// Returns the IPAM status, or nil if IPAM is not configured.
+  package func allocationReport() -> AllocationReport? { dispatcher.allocationReport() }
+
+  package func addresses(of holder: String) -> [IPv4Prefix] {
+    dispatcher.addresses?.addresses(of: holder) ?? []
+  }
+
+  package func holderReports() -> [AddressOwnerReport] { dispatcher.addresses?.holders ?? [] }
+}
+
+// Address requests. Allocations complete asynchronously through `Effect.grant`.
+extension Dispatcher {
+  /// Returns a new allocation request ID. Throws if IPAM is disabled.
+  func nextAllocationID() throws(ControlPlaneError) -> UInt64 {
+    guard let number = addresses?.nextNumber() else {
+      throw .noAllocation(options.allocationBlocker)
+    }
+    return number
+  }
+
+  /// Like `run`, but throws if this host allocates no addresses.
+  func withAddresses<Value>(
+    _ body: (IPAMController, MeshInstant, inout EventOutbox) throws(ControlPlaneError) -> Value
+  ) throws(ControlPlaneError) -> Value {
+    guard let addresses else { throw .noAllocation(options.allocationBlocker) }
+    return try run { outbox throws(ControlPlaneError) in
+      try body(addresses, dependencies.clock(), &outbox)
+    }
+  }
+
+  /// Cancels an allocation request and returns the reason why it was waiting.
+  func cancel(_ number: UInt64) -> String {
+    let reason = try? withAddresses { (addresses, now, outbox) in
+      addresses.cancel(number, at: now, &outbox)
+    }
+    return reason.flatMap(\.self) ?? "weftd is stopping"
+  }
+
+  /// Releases one address, or all of the holder's if nil, and returns those released.
+  func release(
+    _ address: IPv4Address?, of holder: String, telling number: UInt64? = nil
+  ) throws(ControlPlaneError) -> [IPv4Prefix] {
+    try withAddresses { (addresses, now, outbox) in
+      addresses.release(address, of: holder, telling: number, at: now, &outbox)
+    }
+  }
+
+  /// Checks that the containers currently holding the requested addresses still exist.
+  func checkHolders(of request: AttachRequest.Validated) {
+    let ports = request.addresses.compactMap { containers.all.holder(of: $0.address)?.port }
+    if !ports.isEmpty { send(.containers(.recheck(ports))) }
+  }
+
+  /// Detaches all overlay containers and releases all addresses except those of the host and
+  /// services. Throws without changes if any container is a configured `[[port]]`.
+  func releaseAllAddresses() throws(ControlPlaneError) {
+    let ports = containers.ports.filter { containers.all[$0]?.vlan == nil }
+    for port in ports { try containers.all.checkChangeable(port) }
+    for port in ports { _ = try detach([], at: port) }
+    for holder in addresses?.holders.map(\.holder) ?? []
+    where holder != AddressOwnerReport.host && !holder.hasPrefix(AddressOwnerReport.service("")) {
+      _ = try release(nil, of: holder)
+    }
+  }
+
+  /// Transfers this host's address ranges and stops allocating. Returns the receiving peer, if any.
+  func leaveRing() throws(ControlPlaneError) -> PeerReference? {
+    try containers.checkNoneIsOnOverlay()
+    try addresses?.checkOnlyHostHolds()
+    if addresses != nil { _ = try hide([]) }
+    let heir = try withAddresses { (addresses, now, outbox) throws(ControlPlaneError) in
+      try addresses.handOver(at: now, &outbox)
+    }
+    guard let heir else { return nil }
+    return reference(to: heir)
+  }
+
+  /// Returns the IPAM owner ID for the interface that a request refers to.
+  func holder(of request: AttachRequest.Validated) -> String {
+    let path = request.namespace.networkNamespacePath
+    let namespace = try? dependencies.container(of: request)
+    let port = namespace.flatMap { containers.all.port(in: $0, interface: request.interface) }
+    if let report = port.flatMap(containers.report(of:)) {
+      return addresses?.holder(of: report)
+        ?? AddressLeases.holder(netns: report.netns, interface: report.interface)
+    }
+    return AddressLeases.holder(
+      netns: path, interface: request.interface ?? AttachSpecification.defaultInterfaceName)
+  }
+
+  // MARK: Reports
+
+  /// Returns the IPAM status, or nil if IPAM is not configured.
+  func allocationReport() -> AllocationReport? {
+    addresses?.report(at: dependencies.clock()) ?? options.reportWithoutAllocation
+  }
+}

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Components
+internal import IPAMAPI
+internal import IPAMComponents
+internal import Inet
+internal import Membership
+package import MeshAPI
+internal import MeshComponents
+internal import Replication
+
+extension ControlPlane {
+  private func membership() throws(ControlPlaneError) -> MembershipController {
+    guard let members = dispatcher.members else { throw .noMembership }
+    return members
+  }
+
+  /// Polls the members for up to 1 s.
+  package func hostReports() async throws(ControlPlaneError) -> [HostReport] {
+    let members: MembershipController = try membership()
+    notify { members.poll(&$1) }
+    for _ in 0..<100 where !members.isPollComplete {
+      try? await Task.sleep(for: .milliseconds(10))
+    }
+    guard !isStopping, let mesh = dispatcher.meshReport() else { throw .stopping }
+    members.learnAddresses(from: mesh)
+    dispatcher.learnNicknames(from: mesh)
+    let authored: [PeerName: [String]] = dispatcher.cluster.directory.recordsByWriter
+    return try members.hosts(in: mesh).map { host in
+      var host: HostReport = host
+      host.authored = authored[host.name] ?? []
+      return host
+    }
+  }
+
+  package func invitationReports() throws(ControlPlaneError) -> [InvitationReport] {
+    if let mesh = dispatcher.meshReport() { dispatcher.learnNicknames(from: mesh) }
+    return try membership().invitations()
+  }
+
+  package func rosterReport() throws(ControlPlaneError) -> RosterReport {
+    RosterReport(records: try membership().records(), settings: dispatcher.options.clusterSettings)
+  }
+
+  package func publish(records: [UInt8]) throws(ControlPlaneError) {
+    let members: MembershipController = try membership()
+    try change { () throws(ControlPlaneError) in
+      try dispatcher.run { outbox throws(ControlPlaneError) in
+        try members.publish(records, &outbox)
+      }
+    }
+  }
+
+  /// Stops maintaining the membership after a reset, and returns the files to set aside.
+  package func releaseKeyFiles() -> [String] {
+    dispatcher.members = nil
+    return KeyDirectory(dispatcher.options.mesh)?.paths ?? []
+  }
+
+  func learnMemberAddresses() {
+    guard !isStopping, let members = dispatcher.members, members.needsAddresses,
+      let mesh = dispatcher.meshReport()
+    else { return }
+    members.learnAddresses(from: mesh)
+  }
+
+  /// Obtains shares of the default subnet and of the space for named networks, so that hosts can
+  /// get addresses while the cluster's first host is down.
+  func obtainFirstShare() async {
+    guard let enrolment = dispatcher.options.enrolment, dispatcher.addresses?.hasRing == false,
+      !enrolment.isMember || enrolment.roster.rootHolder == enrolment.host
+    else { return }
+    let holder: String = "weft:join"
+    guard (try? await allocate(nil, for: holder)) != nil else { return }
+    _ = try? await release(nil, of: holder)
+    guard let allocation = allocationReport() else { return }
+    let last = IPv4Prefix(allocation.range.broadcast, clamping: allocation.range.length + 1)
+    let upperHalf = IPv4Prefix(last.network, clamping: last.length)
+    guard !allocation.defaultSubnet.covers(upperHalf) else { return }
+    _ = try? await allocate(upperHalf, for: holder)
+    _ = try? await release(nil, of: holder)
+  }
+}

@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Components
+internal import Config
+internal import Forwarding
+internal import ForwardingComponents
+internal import Inet
+internal import MeshComponents
+internal import PolicyComponents
+internal import Replication
+package import Watching
+
+// Support for flow monitoring and packet capture.
+extension ControlPlane {
+  /// The producers of flow and capture data: the workers and, optionally, the kernel fast path.
+  package nonisolated var watchers: (workerCount: Int, hasKernel: Bool) {
+    (dependencies.engine.workerCount, dependencies.engine.kernelTable != nil)
+  }
+
+  /// The total number of captured frames lost because the kernel's ring was full.
+  package nonisolated var captureLostCount: UInt64 { dependencies.engine.captureLostCount }
+
+  package var hasReportOnlyPolicies: Bool {
+    !dispatcher.cluster.directory.currentView.reportOnlyPolicies.isEmpty
+  }
+
+  /// Replaces the data plane's flow monitoring and capture targets.
+  package func watch(_ watch: FlowAndCaptureSinks) throws(ControlPlaneError) {
+    guard !isStopping else { throw .stopping }
+    do { try dependencies.engine.watch(watch) } catch { throw .engine(error) }
+  }
+
+  /// Returns the current labels for flows. Each call keeps hosts announcing their containers.
+  package func flowLabels() -> FlowDisplayNames {
+    send(.directory(.membersWanted))
+    let view: ClusterView = dispatcher.cluster.directory.currentView
+    let located: [EndpointIndex: PeerName] = dispatcher.tables.names.peers
+    var nicknames: [PeerName: String] = [:]
+    for peer in view.homes.map(\.peer) + located.values {
+      nicknames[peer] = dispatcher.peers?.nickname(of: peer)
+    }
+    let options: ControlPlaneOptions = dispatcher.options
+    return FlowDisplayNames(
+      view: view, names: dispatcher.traceNames, namePort: options.names?.config.port,
+      peers: located,
+      nicknames: nicknames, hostName: options.mesh?.nickname ?? options.hostName,
+      resolvedNames: dispatcher.cluster.egress.resolvedNames)
+  }
+
+  /// Like `flowLabels()`, but first gives other hosts time to announce their containers.
+  package func completeFlowLabels() async -> FlowDisplayNames {
+    try? await activateReplication()
+    return flowLabels()
+  }
+}

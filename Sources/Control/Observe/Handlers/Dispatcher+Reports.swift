@@ -1,0 +1,241 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import APICore
+internal import Components
+internal import DNSAPI
+internal import DNSComponents
+internal import Forwarding
+package import ForwardingAPI
+internal import ForwardingComponents
+package import HostAPI
+internal import HostComponents
+internal import IPAMAPI
+internal import IPAMComponents
+package import Inet
+package import Mesh
+package import MeshAPI
+internal import MeshComponents
+internal import PolicyComponents
+internal import Replication
+package import StatusAPI
+
+// Assembles status reports from the components.
+extension Dispatcher {
+  func statusReport(startedAt start: MeshInstant) -> StatusReport {
+    let now = dependencies.clock()
+    let workers = dependencies.engine.workers()
+    let account = workers.map { FrameAccounting(values: $0.counters) }
+    let sum = account.dropFirst().reduce(account.first ?? .none) { $0 + $1 }
+    let (underlayReport, underlayProblems) = underlay.report(longestMTU: containers.longestMTU)
+    let lossCounts = containers.lossCounts
+    var problems: [String] =
+      underlayProblems + [hostPort.report, hostPort.ipv6Problem].compactMap(\.self)
+    problems += addressProblems
+    let mesh: MeshSummaryReport? = meshSummary()
+    problems += members?.problems ?? []
+    problems += peers?.problems(at: now) ?? []
+    problems += allocationReport()?.problems ?? []
+    problems += networks?.problems ?? []
+    problems += names?.report.problems ?? []
+    problems += firewallProblems
+    var report = StatusReport(
+      version: Version.text, hostName: options.hostName,
+      uptimeSeconds: UInt64(start.duration(to: now).components.seconds),
+      problems: problems,
+      underlay: underlayReport, overlayMTU: UInt32(clamping: underlay.overlayMTU),
+      workers: workers.enumerated().map { index, worker in
+        WorkerReport(index, worker, loadPercent: loads.percent(of: index))
+      },
+      ports: portReports(), endpoints: endpoints.reports(underlay: interfaceName(of: .underlay)),
+      macs: tables.macCountReport(), budget: MemoryBudgetReport(dependencies.engine.budget()),
+      mesh: mesh, allocation: allocationReport(),
+      names: names?.report,
+      losses: ResourceLossReport(
+        attachments: lossCounts.attachments, addresses: lossCounts.addresses,
+        underlay: underlay.interruptionCount),
+      frames: FrameAccountingReport(sum),
+      drops: DropReason.allCases.map {
+        DropReport(reason: $0.identifier, sentence: $0.sentence, frames: sum.dropped($0))
+      })
+    report.problems += vlans.problems + (dependencies.engine.kernelTable?.problems ?? [])
+    report.problems += tables.problems { place(at: $0) }
+    report.fastPath = dependencies.engine.kernelTable?.report
+    if let subnets = firewall?.gatewaySubnets, !subnets.isEmpty { report.gateways = subnets }
+    report.frames.received += report.fastPath?.carried ?? 0
+    report.frames.sent += report.fastPath?.carried ?? 0
+    report.nat = peers?.natReport
+    report.filter = tables.filterReport
+    report.problems += tables.quotaProblems
+    report.cluster = cluster.report
+    report.problems += secondaryInterfaces.problems
+    report.problems += clusterProblems
+    report.mesh?.relayedBytes = workers.reduce(0) {
+      $0 &+ $1.counters[WorkerCounter.relayedBytes.rawValue]
+    }
+    report.tables = tables.report(of: workers, at: now)
+    return report
+  }
+
+  /// Returns all attachments in the order in which they were attached.
+  func attachmentReports() -> [AttachmentReport] {
+    containers.ports.compactMap { attachmentReport(of: $0) }
+  }
+
+  func attachmentReport(of port: PortIndex) -> AttachmentReport? {
+    var report = containers.report(of: port)
+    report?.pod = pod(at: port)
+    report?.isolated = isolation.isIsolated(port)
+    report?.labels = cluster.directory.containerIdentity(at: port).labels.flatMap {
+      $0.isEmpty ? nil : $0
+    }
+    return report
+  }
+
+  func macReports() -> [MACReport] {
+    tables.macReports(at: dependencies.clock()) { interfaceName(of: $0) }
+  }
+
+  private func meshSummary() -> MeshSummaryReport? {
+    guard let mesh = meshReport() else { return nil }
+    var summary = MeshSummaryReport(mesh)
+    learnNicknames(from: mesh)
+    summary.membership = members?.report(in: mesh)
+    if peers?.isDuplicate(at: dependencies.clock()) == true { summary.membership?.duplicate = true }
+    // Disconnected hosts are known as members or, without keys, as owners of addresses.
+    let known: [PeerReference] =
+      (try? members?.hosts(in: mesh))?.filter { $0.state == .member }
+      .map { PeerReference(name: $0.name, nickname: $0.nickname) }
+      ?? allocationReport()?.shares.map(\.owner) ?? []
+    var listed = Set(mesh.peers.map(\.name) + mesh.paths.keys)
+    let isRefused: Bool =
+      summary.membership.map { $0.state == .removed || $0.refusal != nil || $0.duplicate == true }
+      ?? false
+    let advice: String =
+      isRefused
+      ? "the cluster refuses this host" : MeshPathStatus.adviceForSilentHost(port: summary.port)
+    for peer in known where listed.insert(peer.name).inserted {
+      summary.paths?.append(
+        PeerPathReport(peer: peer, path: PathReport(kind: .unreachable, advice: advice)))
+    }
+    return summary
+  }
+
+  /// IPAM's store has the nicknames of unreachable hosts.
+  func learnNicknames(from mesh: MeshReport) {
+    members?.learnNicknames(
+      (allocationReport()?.shares.map(\.owner) ?? [])
+        + mesh.peers.map { PeerReference(name: $0.name, nickname: $0.nickname) })
+  }
+
+  func meshReport() -> MeshReport? {
+    guard var report = peers?.report(at: dependencies.clock(), isKnown: { tables.knows($0) }) else {
+      return nil
+    }
+    let mode = dependencies.engine.status(of: .underlay)?.mode
+    for (place, connection) in report.connections.enumerated()
+    where (mode == .memif || mode == .dpdk) && connection.underlay == "xdp" {
+      report.connections[place].underlay = mode == .memif ? "memif" : "dpdk"
+    }
+    guard mode == .segments else { return report }
+    tables.annotateFastPath(in: &report, blocker: dependencies.engine.kernelTable?.blocker)
+    return report
+  }
+
+  /// A peer with its nickname, if that is known.
+  func reference(to peer: PeerName) -> PeerReference {
+    PeerReference(name: peer, nickname: peers?.nickname(of: peer) ?? "")
+  }
+
+  /// Display names for the indices in trace records.
+  var traceNames: TraceDisplayNames {
+    var ports: [PortIndex: TraceDisplayNames.Port] = [:]
+    for port in ownPorts + containers.ports + vlans.ports {
+      ports[port] = TraceDisplayNames.Port(
+        interface: interfaceName(of: port), kind: port.kind,
+        netns: containers.namespacePath(of: port), pod: pod(at: port))
+    }
+    let names = tables.names
+    let bySleeve = peers?.peersBySleeve ?? []
+    return TraceDisplayNames(
+      ports: ports,
+      endpoints: names.endpoints.mapValues { name in
+        TraceDisplayNames.Endpoint(
+          address: name.address, network: name.network, port: endpoints.port(of: name) ?? 0)
+      },
+      peers: names.peers.mapValues(\.description),
+      sleevePeers: Set(names.peers.filter { bySleeve.contains($0.value) }.keys),
+      rules: tables.ruleNames, kubernetes: cluster.directory.kubernetesNames)
+  }
+
+  /// Describes the location of a MAC address for use in messages.
+  func place(of mac: MACAddress) -> String {
+    if let own = containers.place(of: mac) { return "which is \(own)" }
+    guard let location = tables.location(of: mac, at: dependencies.clock()) else {
+      return "somewhere on the overlay"
+    }
+    return place(at: location)
+  }
+
+  private func place(at location: Location) -> String {
+    guard location.isEndpoint else {
+      let address = containers.report(of: location.port)?.addresses.first?.address
+      return "behind \(interfaceName(of: location.port))\(address.map { " (\($0))" } ?? "")"
+    }
+    let names = tables.names
+    if let peer = names.peers[location.endpoint] {
+      return "on host \(peers?.title(of: peer) ?? "\(peer)")"
+    }
+    return names.endpoints[location.endpoint].map { "on host \($0.address)" } ?? "on another host"
+  }
+
+  private var firewallProblems: [String] { firewall?.problems ?? [] }
+
+  private var addressProblems: [String] {
+    containers.rivals.map { address, holder, mac in
+      "\(address) is used twice: \(holder) has it, and \(mac), \(place(of: mac)):"
+        + " detach one of the two"
+    }
+  }
+
+  private func pod(at port: PortIndex) -> String? { cluster.directory.pod(at: port) }
+
+  private var ownPorts: [PortIndex] { [.host, .underlay, .sockets] }
+
+  private func interfaceName(of port: PortIndex) -> String {
+    switch port {
+    case .host: hostPort.interfaceName
+    case .underlay, .sockets: underlay.interfaceName(of: port)
+    default: vlans.name(of: port) ?? containers.interfaceName(of: port)
+    }
+  }
+
+  private func portReports() -> [PortReport] {
+    (ownPorts + containers.ports + vlans.ports).compactMap { port in
+      dependencies.engine.status(of: port).map {
+        var report = PortReport(port, $0, interface: interfaceName(of: port))
+        report.pod = pod(at: port)
+        return report
+      }
+    }
+  }
+}
+
+extension ControlPlane {
+  package func statusReport() -> StatusReport {
+    var report = dispatcher.statusReport(startedAt: startedAt)
+    report.problems += ports.problems + storeState.problems
+    return report
+  }
+
+  /// Returns all attachments in the order in which they were attached.
+  package func attachmentReports() -> [AttachmentReport] { dispatcher.attachmentReports() }
+
+  package func macReports() -> [MACReport] { dispatcher.macReports() }
+
+  package func meshReport() -> MeshReport? { dispatcher.meshReport() }
+
+  /// Returns the encryption status of each peer with an encrypted link.
+  package func securityReports() -> [PeerName: EncryptionReport] {
+    dispatcher.peers?.securityReports(at: dependencies.clock()) ?? [:]
+  }
+}

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import DNS
+internal import DNSComponents
+internal import Forwarding
+internal import ForwardingComponents
+internal import HostComponents
+internal import HostNetwork
+internal import Inet
+internal import Logging
+internal import NameServer
+internal import PolicyComponents
+internal import Routing
+
+/// Passes the DNS server's responses to `DomainEgressController`.
+struct ControlPlaneEgressDelegate: DNSEgressDelegate {
+  weak var control: ControlPlane?
+  let allowed: AllowedAddressIndex
+  let logger: Logger
+
+  func allow(
+    _ resolved: ResolvedName, for client: IPv4Address,
+    completion: @escaping @Sendable (Bool) -> Void
+  ) {
+    guard let control else { return }
+    switch allowed.use(resolved, for: client) {
+    case .allowed: completion(true)
+    case .needsRenewal:
+      completion(true)
+      control.enqueue { $0.allow(resolved, for: client) { _ in } }
+    case .unknown:
+      var isAllowed: Bool = false
+      control.executor.runIfIdle {
+        isAllowed = control.assumeIsolated { $0.allowInPlace(resolved, for: client) }
+      }
+      if isAllowed { return completion(true) }
+      control.enqueue { $0.allow(resolved, for: client, completion: completion) }
+    }
+  }
+
+  func denied(_ name: DomainName, for client: IPv4Address) {
+    control?.enqueue { [logger] _ in
+      logger.info("DNS query refused", metadata: ["client": "\(client)", "name": "\(name)"])
+    }
+  }
+}
+
+extension ControlPlane {
+  /// Runs on the DNS server's thread. Returns false if a filter has to be rebuilt, which would
+  /// delay other clients.
+  fileprivate func allowInPlace(_ resolved: ResolvedName, for client: IPv4Address) -> Bool {
+    let egress: DomainEgressController = dispatcher.cluster.egress
+    guard !isStopping, egress.canAllowInPlace(resolved, for: client) else { return false }
+    egress.allow(resolved, for: client, dispatcher)
+    guard dispatcher.secondaryInterfaces.isUpToDate else { return false }
+    egress.confirm(resolved, for: client)
+    if egress.isSaveDue { enqueue { if !$0.isStopping { $0.settle() } } }
+    return true
+  }
+
+  fileprivate func allow(
+    _ resolved: ResolvedName, for client: IPv4Address, completion: (Bool) -> Void
+  ) {
+    let egress: DomainEgressController = dispatcher.cluster.egress
+    guard !isStopping else { return completion(egress.isKnown(resolved, to: client)) }
+    dispatcher.run { _ in egress.allow(resolved, for: client, dispatcher) }
+    egress.confirm(resolved, for: client)
+    completion(true)
+    settle()
+  }
+}
+
+extension Dispatcher: DomainEgressEnforcer {
+  var secondaryAddresses: [UnderlayAddress] { secondaryInterfaces.secondaryAddresses }
+
+  func namespace(of port: PortIndex) -> Int32? { containers.all[port]?.interface.peer?.namespace }
+
+  func servers(of port: PortIndex) -> [UnderlayAddress: Bool] {
+    tables.servers(of: port).merging(secondaryInterfaces.servers(of: port)) { $0 || $1 }
+  }
+
+  func setEgressPolicies(_ policies: [IPv4Address: DNSEgressPolicy]) {
+    names?.setEgressPolicies(policies)
+  }
+
+  func setResolved(_ addresses: ResolvedAddresses, at port: PortIndex) {
+    tables.setResolved(addresses, at: port)
+    secondaryInterfaces.setResolved(addresses, at: port)
+  }
+
+  func addResolved(_ addresses: ResolvedAddresses, at port: PortIndex) {
+    tables.addResolved(addresses, at: port)
+    secondaryInterfaces.addResolved(addresses, at: port)
+  }
+}

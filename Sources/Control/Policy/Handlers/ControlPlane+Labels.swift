@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Components
+internal import DNSComponents
+internal import Forwarding
+internal import HostComponents
+package import HostNetwork
+package import Inet
+package import Policy
+internal import Replication
+
+// Services and policies that containers declare with `NetworkLabels`.
+extension ControlPlane {
+  /// Applies a declaration to the container with these namespace paths; its rules hold on return.
+  /// Returns false if the container is not on the overlay.
+  @discardableResult
+  package func declare(
+    _ declaration: ContainerDeclaration?, inNamespaces paths: [String]
+  ) throws(ControlPlaneError) -> Bool {
+    if isStopping { throw .stopping }
+    let ports: [PortIndex] = dispatcher.containers.ports(inNamespaces: paths)
+      .filter { dispatcher.containers.all[$0]?.vlan == nil }
+    send(.directory(.declared(ports, declaration)))
+    return !ports.isEmpty
+  }
+
+  /// Returns nil unless a Weft interface has arrived in one of the namespaces.
+  package func networkStack(inNamespaces paths: [String]) -> NetworkStack? {
+    dispatcher.containers.ports(inNamespaces: paths).compactMap {
+      dispatcher.containers.all[$0].flatMap { NetworkStack.behind($0.interface) }
+    }.first
+  }
+
+  /// Makes a local container's short name hide the containers of other hosts, as in Docker's DNS.
+  package func prefer(_ address: IPv4Prefix, of hostname: String) {
+    dispatcher.names?.prefer(address, of: hostname)
+  }
+
+  /// Whether the proxy has withheld a local container's alias from Docker's DNS.
+  package func isWithheld(_ hostname: String, at address: IPv4Address) -> Bool {
+    dispatcher.names?.isPreferred(address, of: hostname) == true
+  }
+
+  /// Returns an applied policy that admits a local container only by labels of its image.
+  package func policy(admitting paths: [String], onlyBy imageKeys: Set<String>) -> String? {
+    let view: ClusterView = dispatcher.cluster.directory.currentView
+    guard !view.policies.isEmpty else { return nil }
+    return dispatcher.containers.ports(inNamespaces: paths).compactMap { view.ports[$0] }
+      .compactMap { view.policy(admitting: $0, onlyBy: imageKeys) }.min()
+  }
+}

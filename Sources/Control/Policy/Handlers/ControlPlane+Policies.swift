@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import APICore
+package import Components
+internal import DNSComponents
+internal import Forwarding
+internal import HostAPI
+internal import HostComponents
+internal import Inet
+internal import Logging
+package import Policy
+internal import PolicyComponents
+internal import Replication
+
+// Policy and label requests. Changes are applied locally and persisted before
+// returning; replication is asynchronous.
+extension ControlPlane {
+  // MARK: Policies
+
+  package func policyReports() -> [PolicyReport] { dispatcher.cluster.policies.reports }
+
+  /// Atomically creates or replaces policies.
+  ///
+  /// `reportOnly` policies deny nothing and do not replace enforced ones.
+  package func apply(
+    _ policies: [NetworkPolicy], reportOnly: Bool = false
+  ) async throws(ControlPlaneError) -> [PolicyReport] {
+    try await activateReplication()
+    do { try dispatcher.cluster.policies.checkRoom(for: policies) } catch { throw .request(error) }
+    let bodies = Dictionary(policies.map { ($0.fullName, ReplicatedRecord.body($0)) }) { $1 }
+    let names: Set<String> = Set(bodies.keys)
+    try await keep { () throws(ControlPlaneError) in
+      try dispatcher.write(reportOnly ? .reportOnly : .policy, bodies)
+      // Enforcing a policy removes its report-only version.
+      let tried: [PolicyReport] = dispatcher.cluster.policies.reports(
+        of: .reportOnly, called: names)
+      guard !reportOnly, !tried.isEmpty else { return }
+      try dispatcher.write(.reportOnly, Dictionary(tried.map { ($0.policy.fullName, "") }) { $1 })
+    }
+    await awaitPacketFilter()
+    return dispatcher.cluster.policies.reports(of: reportOnly ? .reportOnly : .weft, called: names)
+  }
+
+  /// Removes a policy by `namespace/name` and returns it.
+  ///
+  /// If both an enforced and a report-only version exist, `reportOnly` selects which.
+  package func removePolicy(
+    _ name: String, reportOnly: Bool = false
+  ) async throws(ControlPlaneError) -> PolicyReport {
+    let sources: [PolicyReport.Source] = reportOnly ? [.reportOnly] : [.weft, .reportOnly]
+    let all = sources.flatMap { dispatcher.cluster.policies.reports(of: $0, called: [name]) }
+    guard let found = all.first else { throw .noPolicy(name) }
+    try await keep { () throws(ControlPlaneError) in
+      try dispatcher.write(found.source == .weft ? .policy : .reportOnly, [name: ""])
+    }
+    return found
+  }
+
+  /// Evaluates a hypothetical connection against the policies.
+  package func test(
+    _ question: PolicyTestRequest
+  ) async throws(ControlPlaneError) -> [PolicyTestResult] {
+    try await activateReplication()
+    return try dispatcher.cluster.answers(to: question)
+  }
+
+  // MARK: Labels
+
+  /// Updates a container's labels and returns the resulting set.
+  package func label(_ request: LabelRequest) async throws(ControlPlaneError) -> [String: String] {
+    if request.labels.isEmpty, request.remove.isEmpty { return try dispatcher.label(request) }
+    return try await keep { () throws(ControlPlaneError) in try dispatcher.label(request) }
+  }
+
+  /// Sets the labels of the Docker container with these namespace paths.
+  package func introduce(_ namespaces: [String], labels: [String: String]) {
+    guard !isStopping else { return }
+    for port in dispatcher.containers.ports(inNamespaces: namespaces) {
+      dispatcher.pass(.introduced(port, ContainerIdentity(labels: labels)))
+    }
+    settle()
+  }
+}
+
+extension Dispatcher {
+  var clusterProblems: [String] {
+    cluster.problems(at: dependencies.clock(), hasFirewall: firewall != nil)
+  }
+
+  /// Sets a newly attached container's names and labels. Docker reports its labels later.
+  func introduce(_ report: AttachmentReport, as request: AttachRequest) throws(ControlPlaneError) {
+    // One pass, so that the filters are computed once for names and labels.
+    try run { outbox throws(ControlPlaneError) in
+      try names?.give(request.names, to: report, isReplacing: false, &outbox)
+      guard !report.isDockerEndpoint else { return }
+      // All interfaces share the labels; otherwise an extra interface could bypass policies.
+      let ports: [PortIndex] = containers.ports(ofContainerBehind: report.hostInterface)
+      let identity: ContainerIdentity = cluster.directory.containerIdentity(for: request, at: ports)
+      for port in ports { outbox.emit(.introduced(port, identity)) }
+    }
+  }
+
+  /// Updates the labels on all of a container's interfaces and returns the resulting set.
+  func label(_ request: LabelRequest) throws(ControlPlaneError) -> [String: String] {
+    let ports = try containers.ports(called: request.container, among: cluster.directory.members)
+    guard !request.labels.isEmpty || !request.remove.isEmpty else {
+      return cluster.directory.labels(at: ports)
+    }
+    let isDockerEndpoint: Bool = ports.contains {
+      containers.report(of: $0)?.isDockerEndpoint == true
+    }
+    var outbox = EventOutbox()
+    let labels = try cluster.directory.label(
+      request, at: ports, isDockerEndpoint: isDockerEndpoint, &outbox)
+    pass(&outbox)
+    return labels
+  }
+}
+
+extension AttachmentController {
+  /// Returns the overlay ports of the container with this namespace, address or name. Throws unless
+  /// exactly one container matches.
+  fileprivate func ports(
+    called text: String, among members: [PortIndex: ContainerRecord]
+  ) throws(ControlPlaneError) -> [PortIndex] {
+    let found = members.compactMap { port, member -> String? in
+      guard let path = namespacePath(of: port) else { return nil }
+      let words = [path, ContainerNamespace.label(path)] + member.addresses.map(\.description)
+      return words.contains(text) || member.names.contains(text.lowercased()) ? path : nil
+    }
+    guard let path = found.first else { throw .notAttached(String(text.prefix(128))) }
+    guard Set(found).count == 1 else {
+      throw .request(
+        RequestValidationError(
+          "the name \(text) is ambiguous", field: "container", accepted: "an address"))
+    }
+    return ports.filter { namespacePath(of: $0) == path && all[$0]?.vlan == nil }
+  }
+}

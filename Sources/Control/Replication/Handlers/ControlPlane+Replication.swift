@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Components
+package import KubernetesAPI
+internal import Logging
+internal import Mesh
+internal import Replication
+
+extension ControlPlane {
+  /// Activates replication and waits up to 1 s for all host records, so that the first policy does
+  /// not deny containers that are not yet known. Weave Net peers never respond.
+  func activateReplication() async throws(ControlPlaneError) {
+    if isStopping { throw .stopping }
+    guard dispatcher.options.mesh != nil else { throw .noMesh }
+    guard dispatcher.cluster.directory.needsWaking else { return }
+    notify { $0.cluster.directory.wake(.everybody, &$1) }
+    for _ in 0..<50 where !dispatcher.cluster.directory.hasAllHostRecords {
+      try? await Task.sleep(for: .milliseconds(20))
+    }
+    try change { dispatcher.send(.directory(.directoryDue)) }
+  }
+
+  /// Replaces the cached Kubernetes state.
+  package func set(_ state: KubernetesState) async throws(ControlPlaneError) {
+    try await keep { dispatcher.send(.directory(.kubernetes(state))) }
+  }
+
+  /// Applies a Kubernetes delta of `length` bytes. Returns false on a revision mismatch.
+  package func apply(_ change: KubernetesDelta, length: Int) async throws(ControlPlaneError) -> Bool
+  {
+    guard dispatcher.cluster.directory.kubernetesRevision == change.revision else { return false }
+    try await keep { dispatcher.send(.directory(.kubernetesChanged(change, length: length))) }
+    return true
+  }
+
+  /// Returns the Services sorted by name. The list may be large, so it is built off the actor.
+  package nonisolated func kubernetesServices() async -> [KubernetesServiceReport] {
+    await kubernetesNames().services
+  }
+
+  private func kubernetesNames() -> KubernetesNamesByAddress {
+    dispatcher.cluster.directory.kubernetesNames
+  }
+}
+
+extension Dispatcher {
+  /// Writes replicated records (see `ClusterStateReplicator.write`).
+  func write(
+    _ kind: ReplicatedRecord.Kind, _ bodies: [String: String]
+  ) throws(ControlPlaneError) {
+    try run { outbox throws(ControlPlaneError) in try cluster.directory.write(kind, bodies, &outbox)
+    }
+  }
+}

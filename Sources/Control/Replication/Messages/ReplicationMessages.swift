@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import DNS
+package import Forwarding
+package import Inet
+package import KubernetesAPI
+package import Policy
+
+package indirect enum ReplicatorRequest {
+  /// Local DNS records were added or removed.
+  case named([GossipedDNSRecord])
+  /// The results of all health checks that this host runs.
+  case health(ReplicaHealth)
+  /// Replaces what the runtime knows of the container at these ports.
+  case declared([PortIndex], ContainerDeclaration?)
+  /// The result of `Effect.allocateService`.
+  case serviceAllocated(String, Result<IPv4Prefix, ControlPlaneError>)
+  /// The full state from the Kubernetes API server.
+  case kubernetes(KubernetesState)
+  /// An incremental Kubernetes update and its encoded size in bytes.
+  case kubernetesChanged(KubernetesDelta, length: Int)
+  /// Replaces the ports and directions that fail closed because their rules are unknown.
+  case held([PortIndex: Set<FilterDirection>])
+  /// The stored policies are older than those enforced when weftd stopped.
+  case policiesOutdated
+  /// Replaces the peers that frames can be sent to.
+  case peerPaths([PeerName: PeerPath])
+  /// Makes hosts announce their containers even without a policy or service.
+  case membersWanted
+  /// Rebuilds the cluster view once for all changes queued so far.
+  case directoryDue
+}
+
+/// Whether each replica is healthy, keyed by `BalancedService.key(of:)`.
+package typealias ReplicaHealth = [String: Bool]

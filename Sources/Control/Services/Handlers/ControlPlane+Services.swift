@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import APICore
+package import Components
+internal import HostAPI
+internal import HostComponents
+internal import HostNetwork
+internal import IPAM
+internal import IPAMAPI
+internal import IPAMComponents
+internal import Inet
+internal import Logging
+internal import Replication
+package import ServiceAPI
+internal import ServiceComponents
+
+extension ControlPlane {
+  package func balancedServices() -> [BalancedServiceReport] { dispatcher.cluster.balancer.reports }
+
+  package func balancedService(_ name: String) throws(ControlPlaneError) -> BalancedServiceReport {
+    try dispatcher.cluster.balancer.service(called: name)
+  }
+
+  /// Creates or updates a service. Creating an identical service again succeeds.
+  package func set(
+    _ service: BalancedService, isNew: Bool
+  ) async throws(ControlPlaneError) -> BalancedServiceReport {
+    try await activateReplication()
+    try dispatcher.check(service)
+    for one in service.publish { try checkPortUnbound(port: one.port, isUDP: one.isUDP) }
+    if isNew, (try? balancedService(service.name)) == nil {
+      try await create(service)
+    } else {
+      try change { () throws(ControlPlaneError) in
+        try dispatcher.replace(service, mayDiffer: !isNew)
+      }
+    }
+    await awaitPacketFilter()
+    try await keep {}
+    return try balancedService(service.name)
+  }
+
+  private func create(_ service: BalancedService) async throws(ControlPlaneError) {
+    var wanted: (addresses: [IPv4Prefix], subnets: [IPv4Prefix?])
+    do { wanted = try AddressListValidator.sorted([service.address]) } catch {
+      throw .request(error)
+    }
+    if service.address == .defaultSubnet, let settings = dispatcher.options.allocation?.settings,
+      let subnet: IPv4Prefix = try dispatcher.cluster.balancer.subnet(
+        for: service, defaultSubnet: settings.defaultSubnet, range: settings.range)
+    {
+      wanted.subnets = [subnet]
+    }
+    try await use(
+      wanted.addresses, wanted.subnets, for: AddressOwnerReport.service(service.name),
+      timeout: .seconds(AttachRequest.defaultWaitSeconds)
+    ) { (addresses, _) throws(ControlPlaneError) in
+      defer { self.settle() }
+      try self.dispatcher.create(service, at: addresses[0])
+    }
+  }
+
+  /// Removes a load-balanced service and returns it.
+  package func removeBalanced(
+    _ name: String
+  ) async throws(ControlPlaneError) -> BalancedServiceReport {
+    let report = try balancedService(name)
+    guard report.published == nil else {
+      throw .serviceInTheWay("the label weft.service declares \(name); stop its containers instead")
+    }
+    try change { () throws(ControlPlaneError) in try dispatcher.write(.service, [name: ""]) }
+    await awaitPacketFilter()
+    try await keep {}
+    return report
+  }
+
+  /// Assigns the host an address in a service's subnet. The status reports it as missing until
+  /// then.
+  func expose(forServicesIn subnet: IPv4Prefix) async {
+    do { _ = try await assignHostAddresses(.forOwnUse([.subnet(subnet)])) } catch {
+      dependencies.logger.warning("not exposed", metadata: ["problem": "\(error)"])
+    }
+  }
+
+  func allocate(service id: String, in subnet: IPv4Prefix) async {
+    let holder: String = AddressOwnerReport.service(id)
+    do throws(ControlPlaneError) {
+      try await use([], [subnet], for: holder, timeout: .seconds(AttachRequest.defaultWaitSeconds))
+      {
+        (addresses, _) throws(ControlPlaneError) in
+        defer { self.settle() }
+        // Another host may have announced the service meanwhile, or the replica may have stopped.
+        if (try? self.balancedService(id)) == nil {
+          try self.dispatcher.checkUnused(addresses[0].address)
+        }
+        self.send(.directory(.serviceAllocated(id, .success(addresses[0]))))
+        if (try? self.balancedService(id))?.service.prefix != addresses[0] {
+          _ = try self.dispatcher.release(addresses[0].address, of: holder)
+        }
+      }
+    } catch {
+      send(.directory(.serviceAllocated(id, .failure(error))))
+    }
+  }
+
+  func hide(forServicesIn subnet: IPv4Prefix) async {
+    let own: [IPv4Prefix] = dispatcher.hostPort.exposedAddresses.filter {
+      $0.network == subnet.network && $0.length == subnet.length
+    }
+    // Exports and imports use whichever address the host has.
+    guard !own.isEmpty, !isStopping, dispatcher.firewall?.services.isEmpty != false else { return }
+    _ = try? await hide(own)
+  }
+}
+
+extension Dispatcher {
+  /// Throws if the service conflicts with a cluster-wide or host-local service.
+  func check(_ service: BalancedService) throws(ControlPlaneError) {
+    try cluster.balancer.check(service)
+    try firewall?.checkRoom(for: service)
+  }
+
+  /// Creates a service at its allocated address.
+  func create(_ service: BalancedService, at prefix: IPv4Prefix) throws(ControlPlaneError) {
+    var made: BalancedService = service
+    made.address = .address(prefix)
+    // A concurrent request may have created the service during allocation.
+    if (try? cluster.balancer.service(called: made.name)) != nil {
+      return try replace(made, mayDiffer: false)
+    }
+    try checkUnused(prefix.address)
+    try check(made)
+    try write(.service, [made.name: ReplicatedRecord.body(made)])
+  }
+
+  /// Updates an existing service (see `LoadBalancerController.replacement`).
+  func replace(_ service: BalancedService, mayDiffer: Bool) throws(ControlPlaneError) {
+    let next: BalancedService = try cluster.balancer.replacement(service, mayDiffer: mayDiffer)
+    try write(.service, [next.name: ReplicatedRecord.body(next)])
+  }
+
+  /// Throws if the address is used locally or an ARP probe for it is answered.
+  func checkUnused(_ address: IPv4Address) throws(ControlPlaneError) {
+    let own = hostPort.addresses.contains(address) ? hostPort.mac : nil
+    if let mac = containers.all.holder(of: address)?.interface.record.mac ?? own {
+      throw .addressTaken(
+        ARPClaim(address: address, mac: mac),
+        "\(address) is in use on this host; give another address")
+    }
+    try checkAnswers(to: sendQuery([address]), except: nil)
+  }
+}
