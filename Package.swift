@@ -156,7 +156,7 @@ let folders: [String: [String]] = [
   "Control/Services": ["Handlers", "HealthChecks", "ServiceAPI", "ServiceComponents"],
   "Data": ["Dataplane", "XDP"],
   "Programs": ["Node", "weft", "weft-cni", "weft-kube", "weftd"],
-  "Shared": ["Forwarding", "Inet", "Sealing", "Tables", "Telemetry", "Watching", "Wire"],
+  "Shared": ["Forwarding", "Inet", "Posix", "Sealing", "Tables", "Telemetry", "Watching", "Wire"],
 ]
 
 /// Three modules declare closed types to which every feature adds: the actor, the messages and the
@@ -270,6 +270,7 @@ let lowerLayers: [Target] = [
 
   // Layer 1: types and tables shared by both planes.
   module("Inet", settings: quick),
+  module("Posix"),
   module("Wire", ["Inet"], settings: quick),
   module("Tables", ["CIntrinsics", "CLinux"], settings: quick),
   module("Telemetry", ["CIntrinsics"], settings: quick),
@@ -307,10 +308,12 @@ let upperLayers: [Target] = [
   // Layer 4: the control plane and the host's network.
   module(
     "HostNetwork",
-    ["APICore", "CFanotify", "CLinux", "CMnl", "Forwarding", "Inet", "Nftables", "Wire"]),
-  module("Transport", ["CLinux", "Inet", "Mesh", "Wire", nioCore, nioPosix, logging]),
+    [
+      "APICore", "CFanotify", "CLinux", "CMnl", "Forwarding", "Inet", "Nftables", "Posix", "Wire",
+    ]),
+  module("Transport", ["CLinux", "Inet", "Mesh", "Posix", "Wire", nioCore, nioPosix, logging]),
   module("HealthChecks", ["Inet", nioCore, nioPosix]),
-  module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
+  module("NameServer", ["CLinux", "DNS", "Inet", "Posix", nioCore, nioPosix], settings: quick),
   module("APICore", ["Inet"]),
   module("MeshAPI", ["APICore", "Inet"]),
   module("IPAMAPI", ["APICore", "Inet"]),
@@ -337,7 +340,7 @@ let upperLayers: [Target] = [
       "TOML", logging,
     ]),
   module("Tuning", ["HostAPI", "HostNetwork"]),
-  module("Store", ["CSQLite", "Inet"], settings: quick),
+  module("Store", ["CSQLite", "Inet", "Posix"], settings: quick),
   module(
     "Components",
     [
@@ -416,9 +419,10 @@ let upperLayers: [Target] = [
     "Observing",
     [
       "APICore", "CPage", "Components", "Config", "ControlPlane", "DNSAPI", "Flows", "Forwarding",
-      "HostAPI", "Inet", "Mesh", "MeshAPI", "Policy", "ServiceAPI", "Tables", "Watching", logging,
+      "HostAPI", "Inet", "Mesh", "MeshAPI", "Policy", "Posix", "ServiceAPI", "Tables", "Watching",
+      logging,
     ]),
-  module("APIClient", ["APICore"]),
+  module("APIClient", ["APICore", "Posix"]),
   module(
     "APIServer",
     [
@@ -430,7 +434,7 @@ let upperLayers: [Target] = [
     "DockerProxy",
     [
       "APIClient", "APICore", "CLinux", "ContainerRuntimeAPI", "DNSAPI", "HostAPI", "IPAMAPI",
-      "Inet", "Policy", "ServiceAPI",
+      "Inet", "Policy", "Posix", "ServiceAPI",
     ], settings: quick),
   module(
     "DockerPlugin",
@@ -451,9 +455,9 @@ let upperLayers: [Target] = [
       "APICore", "APIServer", "Components", "Config", "ContainerRuntimeAPI", "ControlPlane",
       "DNSAPI", "Dataplane", "DockerPlugin", "FastPath", "Flows", "Forwarding", "ForwardingAPI",
       "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "Inet", "KubernetesAPI",
-      "Membership", "Mesh", "MeshAPI", "MeshComponents", "Observing", "Podman", "Policy", "Queries",
-      "Routing", "Sealing", "ServiceAPI", "StatusAPI", "Store", "TOML", "Transport", "Tuning",
-      "XDP", logging,
+      "Membership", "Mesh", "MeshAPI", "MeshComponents", "Observing", "Podman", "Policy", "Posix",
+      "Queries", "Routing", "Sealing", "ServiceAPI", "StatusAPI", "Store", "TOML", "Transport",
+      "Tuning", "XDP", logging,
     ]),
   module(
     "Workloads",
@@ -472,28 +476,28 @@ let upperLayers: [Target] = [
     "weft",
     [
       "APIClient", "APICore", "CLinux", "ContainerRuntimeAPI", "DNSAPI", "DockerProxy", "Flows",
-      "ForwardingAPI", "HostAPI", "IPAMAPI", "Inet", "KubernetesAPI", "MeshAPI", "Policy",
+      "ForwardingAPI", "HostAPI", "IPAMAPI", "Inet", "KubernetesAPI", "MeshAPI", "Policy", "Posix",
       "Queries", "ServiceAPI", "StatusAPI", "TOML", arguments,
     ]),
   program(
     "weft-cni",
     [
       "APIClient", "APICore", "ContainerRuntimeAPI", "DNSAPI", "HostAPI", "IPAMAPI", "Inet",
-      "StatusAPI",
+      "Posix", "StatusAPI",
     ], linking: standalone),
   program(
     "weft-kube",
     [
       "APIClient", "APICore", "CCurl", "HostAPI", "IPAMAPI", "Inet", "KubernetesAPI", "MeshAPI",
-      "Policy", "ServiceAPI", "StatusAPI",
+      "Policy", "Posix", "ServiceAPI", "StatusAPI",
     ]),
   program(
     "pktbench",
     [
       "APIClient", "APICore", "CLaboratory", "CLinux", "CSQLite", "CXDP", "Dataplane", "Forwarding",
       "ForwardingAPI", "HostAPI", "HostNetwork", "IPAMAPI", "Inet", "Laboratory", "MeshAPI",
-      "Routing", "Sealing", "StatusAPI", "TOML", "Tables", "Tuning", "Wire", "Workloads", "XDP",
-      arguments,
+      "Posix", "Routing", "Sealing", "StatusAPI", "TOML", "Tables", "Tuning", "Wire", "Workloads",
+      "XDP", arguments,
     ]),
 ]
 

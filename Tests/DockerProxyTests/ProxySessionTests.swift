@@ -8,8 +8,8 @@ import Testing
 
 /// Runs a `ProxySession` between two socket pairs, with the test acting as client and as Docker.
 @Suite final class ProxySessionTests {
-  private let client: Descriptor
-  private let docker: Descriptor
+  private let client: RelayEnd
+  private let docker: RelayEnd
   private let over = DispatchSemaphore(value: 0)
 
   private static let create = "POST /v1.41/containers/create?name=a HTTP/1.1\r\n"
@@ -18,10 +18,10 @@ import Testing
 
   init() {
     signal(SIGPIPE, SIG_IGN)
-    func pair() -> [Descriptor] {
+    func pair() -> [RelayEnd] {
       var ends: [Int32] = [-1, -1]
       unsafe socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue), 0, &ends)
-      return ends.map { Descriptor(number: $0) }
+      return ends.map { RelayEnd(number: $0) }
     }
     let (front, back) = (pair(), pair())
     (client, docker) = (front[0], back[0])
@@ -44,7 +44,7 @@ import Testing
 
   /// Sends `text` in writes of `piece` bytes, and reads until the expected length or EOF.
   private func carry(
-    _ text: String, from one: Descriptor, to other: Descriptor, piece: Int = 1 << 16,
+    _ text: String, from one: RelayEnd, to other: RelayEnd, piece: Int = 1 << 16,
     expecting count: Int? = nil
   ) throws -> String {
     var (rest, got) = (Array(text.utf8)[...], [UInt8]())
@@ -52,7 +52,7 @@ import Testing
     while got.count < count ?? text.utf8.count, .now < end {
       if !rest.isEmpty { rest = rest.dropFirst(try one.write(Array(rest.prefix(piece))) ?? 0) }
       var wishes = [pollfd(fd: other.number, events: Int16(POLLIN), revents: 0)]
-      Descriptor.wait(for: &wishes, milliseconds: rest.isEmpty ? 100 : 0)
+      RelayEnd.wait(for: &wishes, milliseconds: rest.isEmpty ? 100 : 0)
       if try other.read(into: &got, limit: 1 << 16) == 0 { break }
     }
     return String(decoding: got, as: UTF8.self)
@@ -69,7 +69,7 @@ import Testing
     let request = Self.create + body
     _ = try client.write(Array(request.utf8))
     var wishes = [client, docker].map { pollfd(fd: $0.number, events: Int16(POLLIN), revents: 0) }
-    Descriptor.wait(for: &wishes, milliseconds: 120_000)
+    RelayEnd.wait(for: &wishes, milliseconds: 120_000)
     var passed: [UInt8] = []
     guard try docker.read(into: &passed, limit: 4096) ?? 0 == 0 else { return "passed" }
     return try carry("", from: docker, to: client, expecting: 12)

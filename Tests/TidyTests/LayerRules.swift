@@ -24,7 +24,10 @@ enum LayerRules {
           "CPage",
         ]
       ),
-      (1, .shared, ["Forwarding", "Wire", "Tables", "Inet", "Telemetry", "Sealing", "Watching"]),
+      (
+        1, .shared,
+        ["Forwarding", "Wire", "Tables", "Inet", "Posix", "Telemetry", "Sealing", "Watching"]
+      ),
       (2, .control, ["Mesh", "Membership", "Gob", "IPAM", "DNS", "Nftables"]),
       (2, .data, ["XDP"]),
       (3, .control, ["Routing"]),
@@ -45,7 +48,10 @@ enum LayerRules {
       ),
       (
         5, .control,
-        ["APIServer", "APIClient", "DockerPlugin", "DockerProxy", "Podman", "FastPath", "Observing"]
+        [
+          "APIServer", "APIClient", "DockerPlugin", "DockerProxy", "Podman", "FastPath",
+          "Observing",
+        ]
       ),
       (5, .shared, ["Node", "Laboratory", "Workloads"]),
       (6, .shared, ["weftd", "weft", "weft-cni", "weft-kube", "pktbench"]),
@@ -135,7 +141,7 @@ enum LayerRules {
 
   /// The modules of the short-lived client programs, which must stay small.
   static let partsOfClient: Set = [
-    "APICore", "APIClient", "DockerProxy", "Flows", "Inet", "Policy",
+    "APICore", "APIClient", "DockerProxy", "Flows", "Inet", "Policy", "Posix",
     "MeshAPI", "IPAMAPI", "DNSAPI", "HostAPI", "ServiceAPI", "ContainerRuntimeAPI", "ForwardingAPI",
     "StatusAPI", "KubernetesAPI",
 

@@ -279,8 +279,3 @@ int clinux_listen_to_arp(int interface_index) {
   }
   return descriptor;
 }
-
-void clinux_error_text(int number, char* text, size_t length) {
-  char buffer[128];
-  snprintf(text, length, "%s", strerror_r(number, buffer, sizeof buffer));
-}

@@ -8,6 +8,7 @@ internal import FoundationEssentials
 internal import Glibc
 internal import HostNetwork
 internal import Inet
+internal import Posix
 
 /// The running weftd that this process replaces. It keeps serving while the new daemon initialises.
 package struct PreviousDaemon: Sendable {
@@ -74,10 +75,7 @@ package struct PreviousDaemon: Sendable {
   }
 
   /// The contents of /proc/PID/status; nil if the process does not exist.
-  private var status: String? {
-    let path: String = "/proc/\(process)/status"
-    return try? FileDescriptor.open(path, flags: O_RDONLY).read(limit: 4096, subject: path)
-  }
+  private var status: String? { Files.text("/proc/\(process)/status", limit: 4096) }
 
   /// Whether all threads have exited. Sockets stay open until the last one does.
   private var hasEnded: Bool {

@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 import Glibc
+import Posix
 
 /// Runs an external CNI IPAM plugin with this invocation's input.
 ///
@@ -56,7 +57,9 @@ struct DelegatedIPAMPlugin {
       close(output.reading)
       throw PluginError(.configuration, "\(path) cannot be started (error \(failure))")
     }
-    send(to: input.writing)
+    // A plugin that does not read its input reports its own error.
+    signal(SIGPIPE, SIG_IGN)
+    try? FileDescriptor(owning: input.writing).write(Array(invocation.input))
     let answer = Result { () throws(PluginError) in
       try BoundedInput.read(output.reading, "the answer of \(path)")
     }
@@ -82,16 +85,5 @@ struct DelegatedIPAMPlugin {
       throw PluginError(.later, "too many open files")
     }
     return (ends[0], ends[1])
-  }
-
-  private func send(to descriptor: Int32) {
-    signal(SIGPIPE, SIG_IGN)
-    var rest = Array(invocation.input)[...]
-    while !rest.isEmpty {
-      let count = unsafe rest.withUnsafeBytes { unsafe write(descriptor, $0.baseAddress, $0.count) }
-      guard count > 0 else { break }
-      rest = rest.dropFirst(count)
-    }
-    close(descriptor)
   }
 }

@@ -4,6 +4,7 @@ import APIClient
 import APICore
 import FoundationEssentials
 import IPAMAPI
+import Posix
 
 /// The weft-kube subcommands.
 enum Command {
@@ -110,7 +111,7 @@ enum Command {
       let mayHaveMore: Bool = mirror.advance(at: .now)
       let (hasTurn, hadDelivered): (Bool, Bool) = (turn.take(), sender.hasDelivered)
       sender.runIfDue(
-        to: &mirror, daemon: hasTurn ? SystemCalls.identity(ofFile: settings.socket) : nil, client)
+        to: &mirror, daemon: hasTurn ? try? Files.status(of: settings.socket) : nil, client)
       // Encoding the full state takes many times the cache's memory.
       if sender.hasDelivered, !hadDelivered { SystemCalls.trimMemory() }
       installation.runIfDue(to: sender, at: .now)
@@ -131,7 +132,7 @@ enum Command {
   }
 
   private static func checkReadiness(_ settings: Settings) throws(KubeError) {
-    if let path = settings.readyFile, SystemCalls.identity(ofFile: path) == nil {
+    if let path = settings.readyFile, !Files.exists(path) {
       throw KubeError("this container has not started yet: see its log")
     }
     let client = APIClient(socketPath: settings.socket, timeout: .seconds(4))

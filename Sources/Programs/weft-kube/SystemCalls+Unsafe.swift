@@ -5,6 +5,7 @@ import CCurl
 import FoundationEssentials
 import Glibc
 import Inet
+import Posix
 import Synchronization
 
 /// System call wrappers for weft-kube.
@@ -44,7 +45,7 @@ enum SystemCalls {
     var process: pid_t = 0
     let code: Int32 = unsafe posix_spawnp(&process, words[0], nil, nil, arguments, [nil])
     guard code == 0 else {
-      throw KubeError("\(words[0]) cannot be started: \(unsafe String(cString: strerror(code)))")
+      throw KubeError("\(words[0]) cannot be started: \(Errno(code))")
     }
     return process
   }
@@ -58,8 +59,7 @@ enum SystemCalls {
 
   /// Opens a lock file for the life of the process; nil on failure.
   static func openLock(_ path: String) -> Int32? {
-    let file: Int32 = unsafe open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-    return file >= 0 ? file : nil
+    try? FileDescriptor.opening(path, O_RDWR | O_CREAT).leak()
   }
 
   /// Tries to `flock` a file. Returns false if another process holds a conflicting lock.
@@ -72,7 +72,7 @@ enum SystemCalls {
 
   /// Recursively removes a file or directory if it exists.
   static func remove(_ path: String) throws(KubeError) {
-    guard identity(ofFile: path) != nil else { return }
+    guard Files.exists(path) else { return }
     do { try FileManager.default.removeItem(atPath: path) } catch { throw failure("removed", path) }
     Log.info("removed \(path)")
   }
@@ -85,39 +85,17 @@ enum SystemCalls {
 
   static func sleep(_ time: Duration) { usleep(UInt32(clamping: Int(time / .microseconds(1)))) }
 
-  /// Returns the inode number and ctime, which change when a file is recreated; nil if it does not
-  /// exist.
-  static func identity(ofFile path: String) -> [Int]? {
-    var facts = stat()
-    guard unsafe stat(path, &facts) == 0 else { return nil }
-    return [Int(truncatingIfNeeded: facts.st_ino), facts.st_ctim.tv_sec, facts.st_ctim.tv_nsec]
-  }
-
   static func read(_ path: String) throws(KubeError) -> Data {
-    guard unsafe access(path, R_OK) == 0, let data = try? Data(contentsOf: URL(filePath: path))
-    else { throw failure("read", path) }
-    return data
+    do { return Data(try Files.read(path, limit: .max)) } catch {
+      throw failure("read", path, error)
+    }
   }
 
   /// Replaces a file atomically, even across a crash.
   static func replace(_ path: String, with contents: Data, mode: UInt32) throws(KubeError) {
-    let draft = path + ".new"
-    unsafe unlink(draft)
-    let file = unsafe open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-    guard file >= 0 else { throw failure("written", path) }
-    defer { unsafe unlink(draft) }
-    do {
-      // Close before renaming: a binary cannot be executed while it is open for writing.
-      defer { close(file) }
-      var rest = contents
-      while !rest.isEmpty {
-        let count = unsafe rest.withUnsafeBytes { unsafe write(file, $0.baseAddress, $0.count) }
-        guard count > 0 else { throw failure("written", path) }
-        rest = rest.dropFirst(count)
-      }
-      guard fchmod(file, mode) == 0, fsync(file) == 0 else { throw failure("written", path) }
+    do { try Files.replace(path, by: Array(contents), mode: mode) } catch {
+      throw failure("written", path, error)
     }
-    guard unsafe rename(draft, path) == 0 else { throw failure("written", path) }
   }
 
   /// Returns the name of the non-loopback interface with this address, if any.
@@ -143,8 +121,8 @@ enum SystemCalls {
     return nil
   }
 
-  private static func failure(_ verb: String, _ path: String) -> KubeError {
-    let reason = unsafe String(cString: strerror(errno))
-    return KubeError("\(path) cannot be \(verb): \(reason); check the volumes of the pod")
+  private static func failure(_ verb: String, _ path: String, _ error: Errno = Errno()) -> KubeError
+  {
+    KubeError("\(path) cannot be \(verb): \(error); check the volumes of the pod")
   }
 }

@@ -3,6 +3,7 @@
 import APICore
 import ArgumentParser
 import Glibc
+import Posix
 
 /// Accesses files in a container's `/etc`: `/etc/netns/NAME` for a named namespace, or the root
 /// file system of a process.
@@ -38,49 +39,35 @@ struct ContainerEtcFiles {
 
   /// Returns the first 4 KiB of a file, or nil if it cannot be opened.
   func read(_ name: String) -> String? {
-    let file = open(name, O_RDONLY)
-    guard file >= 0 else { return nil }
-    defer { close(file) }
-    var bytes = [UInt8](repeating: 0, count: 4096)
-    let count = unsafe Glibc.read(file, &bytes, 4096)
-    return String(decoding: bytes.prefix(max(count, 0)), as: UTF8.self)
+    (try? open(name, O_RDONLY).read(limit: 4096)).map { String(decoding: $0, as: UTF8.self) }
   }
 
   /// Writes a file, creating its directory if needed. On failure, prints the error and throws.
   func write(_ text: String, to name: String) throws {
-    let file = open(name, O_WRONLY | O_CREAT)
-    guard file >= 0 else { throw failure(name, unsafe String(cString: strerror(errno))) }
-    defer { close(file) }
-    var (own, hosts) = (stat(), stat())
-    guard unsafe fstat(file, &own) == 0, own.st_mode & S_IFMT == S_IFREG else {
-      throw failure(name, "not a regular file")
-    }
-    if unsafe stat("/etc/\(name)", &hosts) == 0, hosts.st_dev == own.st_dev,
-      hosts.st_ino == own.st_ino
-    {
-      throw failure(name, "the file belongs to the host")
-    }
-    let bytes = Array(text.utf8)
-    guard ftruncate(file, 0) == 0, unsafe Glibc.write(file, bytes, bytes.count) == bytes.count
-    else {
-      throw failure(name, unsafe String(cString: strerror(errno)))
+    do {
+      let file: FileDescriptor = try open(name, O_WRONLY | O_CREAT)
+      let status: FileStatus = try file.status()
+      guard status.isFile else { throw failure(name, "not a regular file") }
+      guard (try? Files.status(of: "/etc/\(name)"))?.identity != status.identity else {
+        throw failure(name, "the file belongs to the host")
+      }
+      try Errno.check { ftruncate(file.rawValue, 0) }
+      try file.write(Array(text.utf8))
+    } catch let error as Errno {
+      throw failure(name, error.description)
     }
   }
 
-  /// Returns a descriptor, or -1 with `errno` set. Does not follow symlinks below `root`, which a
-  /// container could point at host files.
-  private func open(_ name: String, _ access: Int32) -> Int32 {
-    var directory = unsafe Glibc.open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    guard directory >= 0 else { return -1 }
-    defer { close(directory) }
-    for part in folders {
-      if access & O_CREAT != 0 { _ = unsafe mkdirat(directory, part, 0o755) }
-      let next = unsafe openat(directory, part, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC, 0)
-      guard next >= 0 else { return -1 }
-      close(directory)
-      directory = next
+  /// Does not follow symlinks below `root`, which a container could point at host files.
+  private func open(_ name: String, _ access: Int32) throws(Errno) -> FileDescriptor {
+    var file = try FileDescriptor.opening(root, O_RDONLY | O_DIRECTORY)
+    for (index, part) in (folders + [name]).enumerated() {
+      let (parent, isDirectory): (Int32, Bool) = (file.rawValue, index < folders.count)
+      if isDirectory, access & O_CREAT != 0 { _ = unsafe mkdirat(parent, part, 0o755) }
+      let flags: Int32 = (isDirectory ? O_DIRECTORY : access | O_NONBLOCK) | O_NOFOLLOW | O_CLOEXEC
+      file = FileDescriptor(owning: try Errno.check { unsafe openat(parent, part, flags, 0o644) })
     }
-    return unsafe openat(directory, name, access | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC, 0o644)
+    return file
   }
 
   private func failure(_ name: String, _ reason: String) -> ExitCode {

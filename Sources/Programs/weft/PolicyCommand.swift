@@ -46,7 +46,7 @@ struct PolicyCommand: ParsableCommand {
       var policies: [NetworkPolicy] = []
       do throws(RequestValidationError) {
         for file in files {
-          let bytes = try InputFile.bytes(file, limit: PolicyFileParser.lengthMax)
+          let bytes = try FileIO.input(file, limit: PolicyFileParser.lengthMax)
           let known = Set(policies.map(\.fullName))
           let more = try PolicyFileParser.read(bytes, name: file)
           for one in more where known.contains(one.fullName) {

@@ -2,8 +2,10 @@
 
 import CLinux
 import Foundation
+import Glibc
 import HostNetwork
 import Laboratory
+import Posix
 import Workloads
 
 /// An anonymous network namespace. Only this process's descriptors keep it alive, so it and its
@@ -64,14 +66,10 @@ final class LabNamespace: Sendable {
   }
 
   private static func write(_ text: String, to path: String) -> Int32 {
-    do throws(HostNetworkError) {
-      let file = try FileDescriptor.open(path, flags: 1)
-      try file.write(text, subject: path)
-      return 0
-    } catch {
-      if case .system(let system) = error { return -system.errno }
-      return -1
+    do { try FileDescriptor.opening(path, O_WRONLY).write(Array(text.utf8)) } catch {
+      return -error.code
     }
+    return 0
   }
 }
 

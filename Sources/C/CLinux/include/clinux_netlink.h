@@ -120,6 +120,3 @@ int clinux_send_packet(int descriptor, int interface_index, const void* bytes, s
 
 /// Opens a non-blocking packet socket that receives ARP replies and gratuitous ARP, and can send.
 int clinux_listen_to_arp(int interface_index);
-
-/// Writes the text of an errno number, always terminated.
-void clinux_error_text(int number, char* text, size_t length);

@@ -3,6 +3,7 @@
 package import APICore
 import FoundationEssentials
 import Glibc
+import Posix
 
 // The client for weftd's HTTP API on its Unix socket.
 //
@@ -106,7 +107,7 @@ package struct APIClient: Sendable {
     case .system(ENOENT), .system(ECONNREFUSED), .system(ENOTDIR): .notRunning(path: socketPath)
     case .system(EACCES), .system(EPERM): .permissionDenied(path: socketPath)
     case .system(let code):
-      .broken(path: socketPath, reason: UnixConnection.description(ofError: code))
+      .broken(path: socketPath, reason: "\(Errno(code))")
     case .timedOut: .timedOut(path: socketPath, seconds: timeout.components.seconds)
     case .closedEarly:
       .broken(path: socketPath, reason: "the connection was closed before the answer")

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Glibc
+import Posix
 
 /// A client connection to a Unix stream socket.
 ///
-/// Sound: this value exclusively owns the descriptor and closes it in `deinit`. No pointer outlives
-/// the call it is passed to.
+/// Sound: no pointer outlives the call it is passed to.
 struct UnixConnection: ~Copyable {
-  private let descriptor: Int32
+  private let file: FileDescriptor
+  private var descriptor: Int32 { file.rawValue }
 
   /// Connects, waiting until `deadline` if the listen backlog is full.
   init(
@@ -21,14 +22,10 @@ struct UnixConnection: ~Copyable {
     let descriptor = socket(
       AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
     guard descriptor >= 0 else { throw .system(errno) }
-    if let failure = Self.connect(descriptor, to: address, until: deadline) {
-      close(descriptor)
-      throw failure
-    }
-    self.descriptor = descriptor
+    let file = FileDescriptor(owning: descriptor)
+    if let failure = Self.connect(descriptor, to: address, until: deadline) { throw failure }
+    self.file = file
   }
-
-  deinit { close(descriptor) }
 
   /// Returns nil on success.
   private static func connect(
@@ -105,10 +102,6 @@ struct UnixConnection: ~Copyable {
     case ECONNRESET: throw .closedEarly
     default: throw .system(error)
     }
-  }
-
-  static func description(ofError code: Int32) -> String {
-    unsafe String(cString: strerror(code))
   }
 
   /// The timeout for one system call, capped at an hour. Rounded up, so 0 means the deadline has

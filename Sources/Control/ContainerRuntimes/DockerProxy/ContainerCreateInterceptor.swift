@@ -7,6 +7,7 @@ import DNSAPI
 import FoundationEssentials
 import Inet
 import Policy
+import Posix
 
 /// Rewrites container creation requests and connects the new container to the overlay.
 struct ContainerCreateInterceptor {
@@ -181,10 +182,10 @@ struct ContainerCreateInterceptor {
     let network = ProxyNetwork(docker, driver: settings.driver)
     var root: String? = try network.dataRoot()
     if root == nil {
-      let lock: Descriptor? = try? Descriptor.locking(lockPath, isWaiting: true)
-      defer { lock?.close() }
+      let lock: FileDescriptor? = try? .locking(lockPath, isWaiting: true)
       root = try network.dataRoot()
       if root == nil { root = try network.create() }
+      _ = consume lock
     }
     // Docker refuses to configure an interface whose subnet overlaps another's.
     let isOnOverlay: Bool? = try hasOverlay(among: (container.NetworkSettings.Networks ?? [:]).keys)

@@ -2,6 +2,7 @@
 
 package import APICore
 import Glibc
+import Posix
 
 /// The proxy's listener.
 ///
@@ -28,10 +29,11 @@ package struct ProxyServer {
 
   /// Serves until the process is killed. The process must be single-threaded because it forks.
   package mutating func run() throws(RequestValidationError) -> Never {
-    let (lock, listener): (Descriptor, Descriptor)
+    let (lock, listener): (RelayEnd, RelayEnd)
     do {
-      lock = try Descriptor.locking("\(socketPath).lock", isWaiting: false)
-      listener = try Descriptor.listening(at: socketPath)
+      lock = RelayEnd(
+        number: try FileDescriptor.locking("\(socketPath).lock", isWaiting: false).leak())
+      listener = try RelayEnd.listening(at: socketPath)
     } catch {
       throw RequestValidationError(
         "cannot listen at \(socketPath): "
@@ -43,7 +45,7 @@ package struct ProxyServer {
     ContainerCreateRequest.warmUp()
     while true {
       var wishes: [pollfd] = [pollfd(fd: listener.number, events: Int16(POLLIN), revents: 0)]
-      Descriptor.wait(for: &wishes, milliseconds: sessions.isEmpty && refusals.isEmpty ? -1 : 2000)
+      RelayEnd.wait(for: &wishes, milliseconds: sessions.isEmpty && refusals.isEmpty ? -1 : 2000)
       while let child = ChildProcesses.collect() {
         _ = sessions.remove(child) ?? refusals.remove(child)
       }
@@ -53,9 +55,9 @@ package struct ProxyServer {
     }
   }
 
-  private mutating func serve(_ client: Descriptor, closing own: [Descriptor]) {
+  private mutating func serve(_ client: RelayEnd, closing own: [RelayEnd]) {
     do {
-      let docker: Descriptor = try admit(client)
+      let docker: RelayEnd = try admit(client)
       defer { docker.close() }
       let child: Int32? = ChildProcesses.start {
         for one in own { one.close() }
@@ -75,7 +77,7 @@ package struct ProxyServer {
 
   /// Connects to Docker with the client's credentials, so that the kernel checks access before any
   /// input is read.
-  private func admit(_ client: Descriptor) throws(ProxyError) -> Descriptor {
+  private func admit(_ client: RelayEnd) throws(ProxyError) -> RelayEnd {
     guard sessions.count < Self.sessionCountMax else {
       throw ProxyError(
         503,
@@ -92,9 +94,9 @@ package struct ProxyServer {
 
   /// Sends an error after waiting for the request, because clients treat an earlier response as a
   /// broken connection.
-  private static func sendError(_ client: Descriptor, _ refusal: ProxyError) {
+  private static func sendError(_ client: RelayEnd, _ refusal: ProxyError) {
     var wishes: [pollfd] = [pollfd(fd: client.number, events: Int16(POLLIN), revents: 0)]
-    Descriptor.wait(for: &wishes, milliseconds: 2000)
+    RelayEnd.wait(for: &wishes, milliseconds: 2000)
     var request: [UInt8] = []
     _ = try? client.read(into: &request, limit: 1 << 16)
     _ = try? client.write(refusal.answer)

@@ -28,8 +28,8 @@ final class ProxySession {
     }
   }
 
-  private let client: Descriptor
-  private let docker: Descriptor
+  private let client: RelayEnd
+  private let docker: RelayEnd
   private let creation: ContainerCreateInterceptor
   private let requests: StreamRelay
   private let answers: StreamRelay
@@ -42,7 +42,7 @@ final class ProxySession {
   private var hasClientGone: Bool = false
   private var hasDockerGone: Bool = false
 
-  init(client: Descriptor, docker: Descriptor, _ creation: ContainerCreateInterceptor) {
+  init(client: RelayEnd, docker: RelayEnd, _ creation: ContainerCreateInterceptor) {
     self.client = client
     self.docker = docker
     self.creation = creation
@@ -67,7 +67,7 @@ final class ProxySession {
   }
 
   private func wait(isReadingClient: Bool) {
-    func wish(_ one: Descriptor, reads: Bool, writes: Bool, hasGone: Bool) -> pollfd {
+    func wish(_ one: RelayEnd, reads: Bool, writes: Bool, hasGone: Bool) -> pollfd {
       let events: Int32 = (reads ? POLLIN : 0) | (writes ? POLLOUT : 0)
       // Exclude a closed socket, because poll always reports POLLHUP.
       return pollfd(fd: hasGone && events == 0 ? -1 : one.number, events: Int16(events), revents: 0)
@@ -79,7 +79,7 @@ final class ProxySession {
       wish(
         docker, reads: answers.wantsToRead, writes: requests.wantsToWrite, hasGone: hasDockerGone),
     ]
-    Descriptor.wait(for: &wishes)
+    RelayEnd.wait(for: &wishes)
     if wishes[0].revents & Int16(POLLHUP) != 0 { hasClientGone = true }
     if wishes[1].revents & Int16(POLLHUP) != 0 { hasDockerGone = true }
   }

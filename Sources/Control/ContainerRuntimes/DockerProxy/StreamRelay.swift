@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Posix
+
 /// Forwards one direction of a connection without blocking.
 ///
 /// Input stays in `inbox` until it is passed or replaced. The relay reads only when all output is
@@ -9,10 +11,10 @@ final class StreamRelay {
   private static let readLength: Int = 4096
   private static let pipeCapacity: Int = 1 << 20
 
-  private let source: Descriptor
-  private let sink: Descriptor
+  private let source: RelayEnd
+  private let sink: RelayEnd
   /// The pipe for splice(2), created for the first large body and closed at process exit.
-  private var pipe: (outlet: Descriptor, inlet: Descriptor)?
+  private var pipe: (outlet: RelayEnd, inlet: RelayEnd)?
   /// The number of bytes in the pipe, which are written before `outbox`.
   private var pipedCount: Int = 0
   private var outbox: [UInt8] = []
@@ -27,7 +29,7 @@ final class StreamRelay {
   /// While set, read-ahead is limited and EOF is not forwarded until `inbox` is empty.
   var isPaused: Bool = false
 
-  init(from source: Descriptor, to sink: Descriptor) {
+  init(from source: RelayEnd, to sink: RelayEnd) {
     self.source = source
     self.sink = sink
   }
@@ -81,7 +83,7 @@ final class StreamRelay {
     return true
   }
 
-  private func write() throws(Descriptor.Failure) -> Bool {
+  private func write() throws(Errno) -> Bool {
     if let pipe, pipedCount > 0 {
       guard let count = try pipe.outlet.splice(to: sink, limit: pipedCount) else { return false }
       pipedCount -= count
@@ -92,9 +94,9 @@ final class StreamRelay {
     return true
   }
 
-  private func read() throws(Descriptor.Failure) -> Bool {
+  private func read() throws(Errno) -> Bool {
     if pipe == nil, unseenCount > Self.readLength {
-      pipe = try? Descriptor.pipe(capacity: Self.pipeCapacity)
+      pipe = try? RelayEnd.pipe(capacity: Self.pipeCapacity)
     }
     let count: Int?
     if let pipe, unseenCount > 0 {

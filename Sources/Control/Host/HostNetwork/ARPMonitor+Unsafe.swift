@@ -3,6 +3,7 @@
 internal import CLinux
 internal import Glibc
 package import Inet
+internal import Posix
 
 /// The sender IP and MAC addresses of an ARP packet.
 package struct ARPClaim: Hashable, Sendable {

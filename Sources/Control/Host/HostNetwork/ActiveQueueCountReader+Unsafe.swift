@@ -4,6 +4,7 @@ internal import CLinux
 package import Forwarding
 internal import Glibc
 internal import Inet
+internal import Posix
 internal import Synchronization
 
 /// Counts the active queues of interfaces in the network namespace in which it was created.
@@ -76,10 +77,7 @@ package final class ActiveQueueCountReader: Sendable {
   }
 
   private static func text(of file: String) -> String? {
-    guard let descriptor = try? FileDescriptor.open(file, flags: O_RDONLY),
-      let text = try? descriptor.read(limit: 128, subject: file)
-    else { return nil }
-    return String(text.prefix { $0 != "\n" })
+    Files.text(file, limit: 128).map { String($0.prefix { $0 != "\n" }) }
   }
 
   /// Counts the consecutively numbered files with this prefix, starting at 0.

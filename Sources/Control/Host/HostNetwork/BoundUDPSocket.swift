@@ -22,15 +22,7 @@ package struct BoundUDPSocket: Hashable, Sendable {
 
   /// Lists the sockets in the calling thread's network namespace.
   static func all() throws(HostNetworkError) -> [BoundUDPSocket] {
-    let file = "/proc/thread-self/net/udp"
-    let listing = try FileDescriptor.open(file, flags: O_RDONLY)
-    var text = ""
-    while text.utf8.count < listingLengthMax {
-      let piece = try listing.read(limit: 1 << 16, subject: file)
-      if piece.isEmpty { break }
-      text += piece
-    }
-    return receivers(in: text)
+    receivers(in: try kernelText(at: "/proc/thread-self/net/udp", limit: listingLengthMax))
   }
 
   /// Parses the unconnected sockets in `/proc/net/udp` text, skipping malformed lines.

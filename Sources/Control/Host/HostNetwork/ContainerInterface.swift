@@ -2,6 +2,7 @@
 
 package import APICore
 package import Inet
+import Posix
 
 /// The parameters for creating a container interface.
 package struct AttachSpecification: Hashable, Sendable {

@@ -3,6 +3,7 @@
 internal import CLinux
 internal import Glibc
 package import Inet
+internal import Posix
 
 /// The observed state of a container's veth pair, relative to its record.
 package enum ContainerLinkState: Equatable, Sendable {

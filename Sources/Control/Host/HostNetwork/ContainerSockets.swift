@@ -29,19 +29,12 @@ struct ContainerSockets {
   static func read() throws(HostNetworkError) -> ContainerSockets {
     var sockets = ContainerSockets()
     for (name, transport) in [("tcp", UInt8(6)), ("tcp6", 6), ("udp", 17), ("udp6", 17)] {
-      let (path, limit): (String, Int) = ("/proc/thread-self/net/\(name)", 4096)
-      var text: String = ""
       do {
-        let file = try FileDescriptor.open(path, flags: O_RDONLY)
-        while text.utf8.count < lengthMax {
-          let more: String = try file.read(limit: limit, subject: path)
-          if more.isEmpty { break }
-          text += more
-        }
+        let path: String = "/proc/thread-self/net/\(name)"
+        sockets.add(try kernelText(at: path, limit: lengthMax), transport: transport)
       } catch .system(let error) where error.errno == ENOENT {
         // A kernel without IPv6.
       }
-      sockets.add(text, transport: transport)
     }
     return sockets
   }

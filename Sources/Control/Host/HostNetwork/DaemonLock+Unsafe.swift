@@ -2,6 +2,7 @@
 
 internal import CLinux
 internal import Glibc
+internal import Posix
 
 /// Ensures that only one weftd runs per network namespace, by binding an abstract Unix socket.
 ///
@@ -14,17 +15,8 @@ package struct DaemonLock: ~Copyable {
 
   /// Whether any process holds the lock in the calling thread's namespace.
   package static var isTaken: Bool {
-    var text = ""
-    do throws(HostNetworkError) {
-      let file = "/proc/thread-self/net/unix"
-      let listing = try FileDescriptor.open(file, flags: O_RDONLY)
-      while text.utf8.count < listingMax {
-        let piece = try listing.read(limit: 1 << 16, subject: file)
-        if piece.isEmpty { break }
-        text += piece
-      }
-    } catch { return false }
-    return text.split(separator: "\n").contains { $0.hasSuffix(" @\(name)") }
+    (Files.text("/proc/thread-self/net/unix", limit: listingMax) ?? "")
+      .split(separator: "\n").contains { $0.hasSuffix(" @\(name)") }
   }
 
   private static let name = "weft.host"

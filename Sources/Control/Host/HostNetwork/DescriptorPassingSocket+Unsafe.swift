@@ -2,6 +2,7 @@
 
 internal import CLinux
 internal import Glibc
+internal import Posix
 
 /// A Unix socket that carries text messages and file descriptors between two root processes.
 ///

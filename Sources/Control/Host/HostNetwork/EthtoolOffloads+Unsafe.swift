@@ -2,6 +2,7 @@
 
 internal import CLinux
 internal import Glibc
+internal import Posix
 
 /// Reads and sets interface offloads through the ethtool ioctl.
 ///

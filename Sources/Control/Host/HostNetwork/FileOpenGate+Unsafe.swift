@@ -2,6 +2,7 @@
 
 internal import CFanotify
 internal import Dispatch
+internal import Posix
 
 /// Suspends other processes that open a file in certain directories. Deinit resumes them all.
 ///

@@ -2,6 +2,7 @@
 
 internal import CLinux
 package import Inet
+internal import Posix
 internal import Wire
 
 /// Announces an address's MAC address to a segment (RFC 5227, section 3).

@@ -10,7 +10,7 @@
 //
 // Reading order:
 // - `SystemError`, `HostNetworkError`: errors, with advice for the user.
-// - `FileDescriptor`, `NetworkNamespace`: owned descriptors, and running code in a namespace.
+// - `NetworkNamespace`: running code in a namespace.
 // - `NetlinkRequestBuilder`, `NetlinkReply`, `NetlinkAttribute`: netlink encoding and parsing.
 // - `NetlinkSocket`: requests and dumps. Its extensions cover links (`Link`, `LinkChanges`,
 //   `VethOptions`), addresses (`InterfaceAddress`), routes (`Route`, `SocketRoute`), neighbours

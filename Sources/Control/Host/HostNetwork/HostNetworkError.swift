@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Inet
+import Posix
 
 /// A failed system call or netlink request.
 package struct SystemError: Error, Equatable, Sendable {
@@ -24,7 +25,7 @@ package struct SystemError: Error, Equatable, Sendable {
 extension SystemError: CustomStringConvertible {
   package var description: String {
     let explanation = detail.map { " (\($0))" } ?? ""
-    return "\(call) failed for \(subject): \(errorText(errno))\(explanation)\(advice)"
+    return "\(call) failed for \(subject): \(Errno(errno))\(explanation)\(advice)"
   }
 
   /// Whether this thread has the four capabilities of the advice, by their numbers.

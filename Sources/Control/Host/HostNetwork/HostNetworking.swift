@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Forwarding
-package import Inet
 internal import Glibc
+package import Inet
+internal import Posix
 internal import Synchronization
 
 /// The control plane's interface to the host's network.

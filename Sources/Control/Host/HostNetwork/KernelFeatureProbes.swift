@@ -2,6 +2,7 @@
 
 internal import CLinux
 internal import Glibc
+internal import Posix
 
 /// Kernel feature probes that leave the host unchanged.
 package enum KernelFeatureProbes {
@@ -35,12 +36,7 @@ package enum KernelFeatureProbes {
 
   /// Reads up to 32 MiB of a kernel file as lines of whitespace-separated fields. Empty on failure.
   package static func lines(of path: String) -> [[String]] {
-    guard let file = try? FileDescriptor.open(path, flags: O_RDONLY) else { return [] }
-    var text: String = ""
-    while text.utf8.count < 32 << 20, let piece = try? file.read(limit: 8192, subject: path),
-      !piece.isEmpty
-    { text += piece }
-    return text.utf8.split(separator: 10).map { line in
+    ((try? Files.read(path, limit: 32 << 20)) ?? []).split(separator: 10).map { line in
       line.split { $0 <= 32 }.map { String(decoding: $0, as: UTF8.self) }
     }
   }

@@ -2,6 +2,7 @@
 
 internal import CLinux
 internal import Glibc
+internal import Posix
 
 /// The listening control socket (`AF_UNIX`, `SOCK_SEQPACKET`) of a memif port.
 ///

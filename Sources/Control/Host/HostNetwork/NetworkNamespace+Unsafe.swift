@@ -2,6 +2,7 @@
 
 internal import CLinux
 internal import Glibc
+package import Posix
 
 /// An open network namespace.
 ///
@@ -19,7 +20,10 @@ package struct NetworkNamespace: ~Copyable, Sendable {
   /// opening a device or FIFO can have side effects.
   package init(path: String) throws(HostNetworkError) {
     let descriptor = try Self.open(path)
-    let identity = try descriptor.identity(subject: path)
+    let identity: FileIdentity
+    do { identity = try descriptor.status().identity } catch {
+      throw .system("fstat", error, subject: path)
+    }
     self.descriptor = descriptor
     self.path = path
     self.identity = identity

@@ -2,6 +2,7 @@
 
 internal import APICore
 internal import Inet
+internal import Posix
 
 /// A container's veth pair that has been created with both ends down.
 ///

@@ -2,6 +2,7 @@
 
 internal import Glibc
 package import Inet
+internal import Posix
 
 /// Derives a MAC address that is stable across restarts and unique to this host.
 ///
@@ -44,9 +45,5 @@ package enum StableMACAddress {
   }
 
   /// Returns the contents of machine-id(5), or an empty string.
-  private static func machineID() -> String {
-    let file = "/etc/machine-id"
-    let text = try? FileDescriptor.open(file, flags: O_RDONLY).read(limit: 64, subject: file)
-    return text ?? ""
-  }
+  private static func machineID() -> String { Files.text("/etc/machine-id", limit: 64) ?? "" }
 }

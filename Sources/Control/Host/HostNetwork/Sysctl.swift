@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Glibc
+internal import Posix
 
 /// A setting under `/proc/sys`, in the calling thread's network namespace.
 package struct Sysctl: Sendable, Equatable {
@@ -15,22 +16,17 @@ package struct Sysctl: Sendable, Equatable {
   @discardableResult
   package func set(_ value: String) throws(HostNetworkError) -> Bool {
     let file = "/proc/sys/\(path)"
-    do {
-      let descriptor = try FileDescriptor.open(file, flags: O_WRONLY)
-      try descriptor.write(value, subject: file)
-      return true
-    } catch .system(let error) where error.errno == ENOENT {
+    do { try FileDescriptor.opening(file, O_WRONLY).write(Array(value.utf8)) } catch {
+      guard error.code == ENOENT else { throw .system("write", error, subject: file) }
       return false
     }
+    return true
   }
 
   /// The value without the newline, or nil if this kernel has no such setting.
   package func value() throws(HostNetworkError) -> String? {
-    let file = "/proc/sys/\(path)"
     do {
-      let descriptor = try FileDescriptor.open(file, flags: O_RDONLY)
-      let text = try descriptor.read(limit: 256, subject: file)
-      return String(text.prefix { $0 != "\n" })
+      return String(try kernelText(at: "/proc/sys/\(path)", limit: 256).prefix { $0 != "\n" })
     } catch .system(let error) where error.errno == ENOENT {
       return nil
     }

@@ -2,6 +2,7 @@
 
 internal import Glibc
 package import Inet
+internal import Posix
 
 /// A tap device that connects the host stack to a memif or DPDK underlay.
 ///

@@ -3,6 +3,7 @@
 internal import CLinux
 internal import Forwarding
 package import Inet
+internal import Posix
 internal import Synchronization
 
 /// Sends self-test frames across a veth pair to the data plane's end.

@@ -3,6 +3,7 @@
 internal import CLinux
 internal import Glibc
 package import Inet
+internal import Posix
 
 /// Programs a NIC's filters to receive the frames of a VLAN's containers without promiscuous mode.
 ///

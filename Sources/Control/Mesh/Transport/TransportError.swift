@@ -3,6 +3,7 @@
 internal import Glibc
 package import Inet
 internal import NIOCore
+internal import Posix
 
 /// An error in opening the mesh's sockets.
 package enum TransportError: Error, Equatable, Sendable {
@@ -21,7 +22,7 @@ extension TransportError: CustomStringConvertible {
     case .addressMissing(let address):
       "\(address.address) is not an address of this host; give one that is, or 0.0.0.0 for all"
     case .system(let call, let number):
-      "\(call) failed for the mesh's sockets: \(systemErrorText(number))"
+      "\(call) failed for the mesh's sockets: \(Errno(number))"
     case .other(let text): "the mesh's sockets cannot be opened: \(text)"
     }
   }
@@ -53,7 +54,7 @@ enum DisconnectReason {
     case EADDRNOTAVAIL: return "no address: the mesh's local address was removed from this host"
     case EACCES, EPERM: return "not permitted: blocked by this host's firewall"
     case EMFILE, ENFILE: return "too many open files: raise the limit (ulimit -n)"
-    case let number?: return systemErrorText(number)
+    case let number?: return "\(Errno(number))"
     case nil: return "\(error)"
     }
   }
@@ -64,7 +65,7 @@ enum DisconnectReason {
     case ECONNRESET, EPIPE: "the other end reset the connection"
     case ETIMEDOUT: "timed out: the peer stopped responding"
     case EHOSTUNREACH, ENETUNREACH: "no route: the other end can no longer be reached"
-    case let number?: systemErrorText(number)
+    case let number?: "\(Errno(number))"
     case nil: error.map { "\($0)" } ?? closedByOtherEnd
     }
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Glibc
+internal import Posix
 
 /// A file outside the database that only its owner may read, and that is replaced atomically.
 ///
@@ -18,47 +19,33 @@ package struct PrivateFile: Sendable {
 
   /// Returns nil if the file does not exist.
   package func read() throws(Failure) -> [UInt8]? {
-    var status = stat()
-    guard unsafe stat(path, &status) == 0 else {
-      if errno == ENOENT { return nil }
-      throw Failure(description: "cannot read \(path): \(SystemFailure(code: errno).reason)")
-    }
-    guard status.st_mode & S_IFMT == S_IFREG, status.st_size <= Self.lengthMax else {
-      throw Failure(description: "\(path) is not a regular file of at most 16 MiB")
-    }
-    guard status.st_mode & 0o077 == 0 else {
-      throw Failure(description: "\(path) is accessible to other users: run 'chmod 600 \(path)'")
-    }
     do {
-      return try FileSystem.beginning(of: path, count: status.st_size, forWriting: false)
+      let status: FileStatus = try Files.status(of: path)
+      guard status.isFile, status.size <= Self.lengthMax else {
+        throw Failure(description: "\(path) is not a regular file of at most 16 MiB")
+      }
+      guard status.mode & 0o077 == 0 else {
+        throw Failure(description: "\(path) is accessible to other users: run 'chmod 600 \(path)'")
+      }
+      return try Files.read(path, limit: status.size)
     } catch {
-      throw Failure(description: "cannot read \(path): \(error.reason)")
+      if error as? Errno == Errno(ENOENT) { return nil }
+      throw error as? Failure ?? Failure(description: "cannot read \(path): \(error)")
     }
   }
 
   /// Creates missing directories, and returns once the contents are on disk.
   package func write(_ bytes: [UInt8]) throws(Failure) {
-    do throws(SystemFailure) {
+    do throws(Errno) {
       let path: String = writablePath
-      let directory: String = StoreLocation.split(path).directory
-      try StoreLocation.makeDirectories(directory)
-      let temporary: String = try FileSystem.makeTemporaryFile(of: path)
-      defer { FileSystem.remove(temporary) }
-      let descriptor: Int32 = unsafe open(temporary, O_WRONLY | O_CLOEXEC)
-      guard descriptor >= 0 else { throw SystemFailure(code: errno) }
-      defer { close(descriptor) }
-      let count: Int = unsafe Glibc.write(descriptor, bytes, bytes.count)
-      guard count == bytes.count else { throw SystemFailure(code: count < 0 ? errno : ENOSPC) }
-      guard fsync(descriptor) == 0, unsafe rename(temporary, path) == 0 else {
-        throw SystemFailure(code: errno)
-      }
-      try FileSystem.sync(directory)
+      try StoreLocation.makeDirectories(StoreLocation.split(path).directory)
+      try Files.replace(path, by: bytes, mode: 0o600)
     } catch {
-      throw Failure(description: "cannot write \(path): \(error.reason)")
+      throw Failure(description: "cannot write \(path): \(error)")
     }
   }
 
-  package func remove() { FileSystem.remove(writablePath) }
+  package func remove() { Files.remove(writablePath) }
 
   /// weft.service mounts all but its own directories read-only, and cannot know the configured
   /// ones. systemd's root has the same files.
@@ -68,10 +55,9 @@ package struct PrivateFile: Sendable {
     while unsafe access(directory, W_OK) != 0 {
       if errno == EROFS {
         // An absolute symbolic link would lead back into this process's root.
-        guard let resolved = unsafe realpath(directory, nil) else { break }
-        defer { unsafe free(resolved) }
+        guard let resolved = try? Files.resolve(directory) else { break }
         let rest: Substring = path.dropFirst(directory.count)
-        return "/proc/1/root\(unsafe String(cString: resolved))/\(rest.drop { $0 == "/" })"
+        return "/proc/1/root\(resolved)/\(rest.drop { $0 == "/" })"
       }
       guard errno == ENOENT, directory.utf8.count > 1 else { break }
       directory = StoreLocation.split(directory).directory

@@ -2,6 +2,7 @@
 
 internal import CSQLite
 internal import Glibc
+internal import Posix
 
 /// An SQLite column value or statement parameter.
 enum SQLiteValue: Equatable {
@@ -45,7 +46,7 @@ struct SQLiteFailure: Error, Equatable {
     }
     // SQLITE_IOERR_SHORT_READ, whose macro Swift does not see.
     if code == SQLITE_IOERR | 2 << 8 { return .damaged(path, "it is truncated") }
-    let reason = systemError == 0 ? message : SystemFailure(code: systemError).reason
+    let reason = systemError == 0 ? message : Errno(systemError).description
     switch systemError {
     case ENOSPC, EDQUOT: return .full(path)
     case EACCES, EPERM, EROFS: return .readOnly(path, reason)

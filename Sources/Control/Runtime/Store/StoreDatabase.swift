@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Glibc
+internal import Posix
 
 /// The daemon's SQLite database, opened exclusively.
 ///
@@ -33,7 +34,7 @@ public final class StoreDatabase {
     }
     self.place = place
     // Make the new WAL's directory entry durable.
-    try place.reaching { () throws(SystemFailure) in try FileSystem.sync(place.directory) }
+    try place.reaching { () throws(Errno) in try Files.sync(place.directory) }
     // Only now: overlayfs may copy a file up when it is first opened for writing.
     let log = "\(place.file)-wal"
     parts = [(place.file, try place.identity(of: place.file)), (log, try place.identity(of: log))]
@@ -43,26 +44,26 @@ public final class StoreDatabase {
   private static func make(_ place: StoreLocation, _ schema: Schema) throws(StoreError) {
     for ending in ["-wal", "-journal"] {
       let rest = place.file + ending
-      if let status = try? FileSystem.status(of: rest), status.size > 0 {
+      if let status = try? Files.status(of: rest), status.size > 0 {
         throw .lostFile(place.path, rest)
       }
     }
-    let draft = try place.reaching { () throws(SystemFailure) in
+    let draft = try place.reaching { () throws(Errno) in
       try FileSystem.makeTemporaryFile(of: place.file)
     }
-    defer { FileSystem.remove(draft) }
+    defer { Files.remove(draft) }
     try place.explaining { () throws(SQLiteFailure) in
       let database = try SQLiteConnection(path: draft)
       try database.run("PRAGMA journal_mode=MEMORY")
       try schema.migrate(database, from: 0)
     }
-    try place.reaching { () throws(SystemFailure) in
-      try FileSystem.sync(draft)
-      do throws(SystemFailure) { try FileSystem.link(draft, as: place.file) } catch {
+    try place.reaching { () throws(Errno) in
+      try Files.sync(draft)
+      do throws(Errno) { try FileSystem.link(draft, as: place.file) } catch {
         // Another process created it first and probably has it open.
         guard error.code == EEXIST else { throw error }
       }
-      try FileSystem.sync(place.directory)
+      try Files.sync(place.directory)
     }
   }
 
@@ -110,7 +111,7 @@ public final class StoreDatabase {
       throw .inUse(path, by: "this process, \(getpid())")
     }
     try place.checkHeader(known: known, forWriting: false)
-    let hasLog = ((try? FileSystem.status(of: "\(place.file)-wal"))?.size ?? 0) > 0
+    let hasLog = ((try? Files.status(of: "\(place.file)-wal"))?.size ?? 0) > 0
     let (database, version) = try place.explaining { () throws(SQLiteFailure) in
       let database = try SQLiteConnection(
         path: place.file, holding: claim, access: hasLog ? .readWithLog : .readAlone)
@@ -132,7 +133,7 @@ public final class StoreDatabase {
     for change in changes { try change.check() }
     guard !changes.isEmpty else { return }
     for part in parts {
-      guard let status = try? FileSystem.status(of: part.path), status.identity == part.identity
+      guard let status = try? Files.status(of: part.path), status.identity == part.identity
       else { throw .moved(path) }
     }
     try place.explaining { () throws(SQLiteFailure) in

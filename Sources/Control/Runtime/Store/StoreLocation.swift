@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Glibc
+internal import Posix
 internal import Synchronization
 
 /// A store's resolved path, with helpers that convert failures to `StoreError`.
@@ -21,47 +22,47 @@ struct StoreLocation {
     guard !path.isEmpty, !path.utf8.contains(0) else {
       throw .unreachable(path, "the path is empty or has a zero byte")
     }
-    let status: FileSystem.Status?
-    do throws(SystemFailure) { status = try FileSystem.status(of: path) } catch {
+    let status: FileStatus?
+    do throws(Errno) { status = try Files.status(of: path) } catch {
       guard error.code == ENOENT else { throw Self.explain(error, path) }
-      guard !FileSystem.isLink(path) else { throw .brokenLink(path) }
+      guard Files.linkTarget(of: path) == nil else { throw .brokenLink(path) }
       status = nil
     }
     guard status?.isFile != false else { throw .noFile(path) }
     self.path = path
     exists = status != nil
-    do throws(SystemFailure) {
-      file = exists ? try FileSystem.resolve(path) : try Self.placeOfNew(path)
+    do throws(Errno) {
+      file = exists ? try Files.resolve(path) : try Self.placeOfNew(path)
     } catch { throw Self.explain(error, path) }
     guard file.utf8.count <= Self.pathMax else { throw .longPath(path) }
     directory = Self.split(file).directory
   }
 
-  private static func placeOfNew(_ path: String) throws(SystemFailure) -> String {
+  private static func placeOfNew(_ path: String) throws(Errno) -> String {
     let (directory, name) = split(path)
-    guard !["", ".", ".."].contains(name) else { throw SystemFailure(code: EISDIR) }
+    guard !["", ".", ".."].contains(name) else { throw Errno(EISDIR) }
     try makeDirectories(directory)
-    let resolved = try FileSystem.resolve(directory)
+    let resolved = try Files.resolve(directory)
     return resolved == "/" ? "/\(name)" : "\(resolved)/\(name)"
   }
 
   /// Creates a directory and its parents, syncing each.
-  static func makeDirectories(_ directory: String) throws(SystemFailure) {
+  static func makeDirectories(_ directory: String) throws(Errno) {
     var missing: [String] = []
     var current = directory
     while true {
-      do throws(SystemFailure) {
-        _ = try FileSystem.status(of: current)
+      do throws(Errno) {
+        _ = try Files.status(of: current)
         break
       } catch {
-        guard error.code == ENOENT, !FileSystem.isLink(current) else { throw error }
+        guard error.code == ENOENT, Files.linkTarget(of: current) == nil else { throw error }
         missing.append(current)
         current = split(current).directory
       }
     }
     for directory in missing.reversed() {
-      try FileSystem.makeDirectory(directory)
-      try FileSystem.sync(split(directory).directory)
+      try Files.makeDirectory(directory, mode: 0o700)
+      try Files.sync(split(directory).directory)
     }
   }
 
@@ -83,23 +84,23 @@ extension StoreLocation {
 
   /// Runs `body`, converting system call errors to `StoreError`.
   func reaching<Value>(
-    _ body: () throws(SystemFailure) -> Value
+    _ body: () throws(Errno) -> Value
   ) throws(StoreError) -> Value {
-    do throws(SystemFailure) { return try body() } catch { throw Self.explain(error, path) }
+    do throws(Errno) { return try body() } catch { throw Self.explain(error, path) }
   }
 
   func identity(of file: String) throws(StoreError) -> FileIdentity {
-    try reaching { () throws(SystemFailure) in try FileSystem.status(of: file).identity }
+    try reaching { () throws(Errno) in try Files.status(of: file).identity }
   }
 
-  private static func explain(_ failure: SystemFailure, _ path: String) -> StoreError {
+  private static func explain(_ failure: Errno, _ path: String) -> StoreError {
     switch failure.code {
-    case EACCES, EPERM, EROFS: .readOnly(path, failure.reason)
+    case EACCES, EPERM, EROFS: .readOnly(path, failure.description)
     case ENOSPC, EDQUOT: .full(path)
     case ENAMETOOLONG: .longPath(path)
     case EISDIR: .noFile(path)
-    case EIO: .failed(path, failure.reason)
-    default: .unreachable(path, failure.reason)
+    case EIO: .failed(path, failure.description)
+    default: .unreachable(path, failure.description)
     }
   }
 
@@ -112,8 +113,8 @@ extension StoreLocation {
 
   /// Validates the SQLite header's magic, application ID and schema version.
   func checkHeader(known: Int, forWriting: Bool = true) throws(StoreError) {
-    let header = try reaching { () throws(SystemFailure) in
-      try FileSystem.beginning(of: file, count: 100, forWriting: forWriting)
+    let header = try reaching { () throws(Errno) in
+      try Files.read(file, limit: 100, flags: (forWriting ? O_RDWR : O_RDONLY) | O_NONBLOCK)
     }
     guard !header.isEmpty else { throw .damaged(path, "it is empty") }
     guard header.starts(with: "SQLite format 3\0".utf8) else { throw .foreign(path) }

@@ -11,6 +11,7 @@ internal import HostAPI
 internal import HostNetwork
 internal import IPAM
 internal import Inet
+internal import Posix
 internal import Store
 
 /// Converts a Weave Net host to the state of a stopped weftd, or back.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Glibc
+import Posix
 
 /// A wrapper for execvp(3).
 ///
@@ -11,6 +12,6 @@ enum ProcessImage {
     let copies = unsafe words.map { unsafe strdup($0) }
     defer { for index in words.indices { unsafe free(copies[index]) } }
     unsafe execvp(words.first ?? "", copies + [nil])
-    return unsafe String(cString: strerror(errno))
+    return "\(Errno())"
   }
 }

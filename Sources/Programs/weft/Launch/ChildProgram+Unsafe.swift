@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 import Glibc
+import Posix
 
 /// Runs an external program without passing on open descriptors, passwords or tokens.
 ///
@@ -49,14 +50,17 @@ struct ChildProgram {
     }
     var ends: [Int32] = [-1, -1]
     guard unsafe pipe(&ends) == 0 else { throw FileIO.failure("start", path) }
-    defer { close(ends[0]) }
+    let outlet = FileDescriptor(owning: ends[0])
     let id = try spawn(arguments, closing: ends[1], flags: 0, input: feed[0])
     if let input {
       close(feed[0])
       _ = unsafe send(feed[1], input, input.count, Int32(MSG_NOSIGNAL))
       close(feed[1])
     }
-    let output = try FileIO.rest(of: ends[0], named: "the output of \(path)")
+    let output: [UInt8]
+    do { output = try FileIO.rest(of: outlet) } catch {
+      throw FileIO.failure("read", "the output of \(path)", error)
+    }
     var status: Int32 = -1
     unsafe waitpid(id, &status, 0)
     return (status == 0, String(decoding: output, as: UTF8.self))
@@ -105,7 +109,7 @@ struct ChildProgram {
     defer { for index in unsafe all.indices { unsafe free(all[index]) } }
     var id: pid_t = 0
     let code = unsafe posix_spawn(&id, path, &actions, &attributes, words, variables)
-    guard code == 0 else { throw FileIO.failure("start", path, code: code) }
+    guard code == 0 else { throw FileIO.failure("start", path, Errno(code)) }
     return id
   }
 

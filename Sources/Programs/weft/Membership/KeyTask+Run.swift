@@ -19,7 +19,7 @@ extension KeyTask {
       throw LaunchFailure(
         "a key or token was given in place of a path: name a file, or - for stdin")
     }
-    do { return try InputFile.bytes(path, limit: 1 << 18) } catch {
+    do { return try FileIO.input(path, limit: 1 << 18) } catch {
       throw LaunchFailure(error.message)
     }
   }

@@ -10,6 +10,7 @@ import APIClient
 import APICore
 import FoundationEssentials
 import Glibc
+import Posix
 
 /// The netavark plugin commands, which exchange JSON over standard input and output.
 enum NetavarkPlugin {
@@ -63,7 +64,7 @@ enum NetavarkPlugin {
     guard isatty(STDIN_FILENO) == 0 else {
       throw RequestValidationError("this command is for podman and netavark", accepted: accepted)
     }
-    guard let bytes = try? FileIO.rest(of: STDIN_FILENO, named: "standard input"),
+    guard let bytes = try? FileIO.rest(of: .duplicating(STDIN_FILENO)),
       let value = try? JSONCoding.decode(JSONValue.self, from: Data(bytes)), case .object = value
     else {
       throw RequestValidationError(

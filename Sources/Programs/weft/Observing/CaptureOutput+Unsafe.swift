@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 import Glibc
+import Posix
 
 /// The file or pipe that a capture is written to.
 ///
@@ -37,20 +38,14 @@ struct CaptureOutput {
 
   /// Writes all bytes, stopping at the first error.
   mutating func write(_ bytes: Data) {
-    var done: Int = 0
-    while done < bytes.count, descriptor >= 0 {
-      let count: Int = unsafe bytes.withUnsafeBytes { buffer in
-        unsafe Glibc.write(descriptor, buffer.baseAddress?.advanced(by: done), buffer.count - done)
-      }
-      if count < 0, errno != EINTR { fail() }
-      done += max(count, 0)
-    }
+    guard descriptor >= 0 else { return }
+    do { try FileDescriptor.duplicating(descriptor).write(Array(bytes)) } catch { fail(error) }
   }
 
-  private mutating func fail() {
+  private mutating func fail(_ error: Errno = Errno()) {
     descriptor = -1
-    guard errno != EPIPE else { return }
-    problem = unsafe "\(path) cannot be written (\(String(cString: strerror(errno))))"
+    guard error.code != EPIPE else { return }
+    problem = "\(path) cannot be written (\(error))"
   }
 }
 

@@ -7,6 +7,7 @@ import Flows
 import FoundationEssentials
 import HostAPI
 import Inet
+import Posix
 
 /// Finds local containers whose resolv.conf does not lead to Weft's DNS server.
 struct ResolverCheck {
@@ -70,11 +71,12 @@ struct ResolverCheck {
 
   /// Returns a process in the namespace that has a root file system of its own.
   private static func process(in netns: String) -> Int32? {
-    guard let wanted: [UInt] = FileIO.identity(netns) else { return nil }
+    func identity(_ path: String) -> FileIdentity? { try? Files.status(of: path).identity }
+    guard let wanted: FileIdentity = identity(netns) else { return nil }
     let all: [String] = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
     return all.compactMap { Int32($0) }.first {
-      FileIO.identity("/proc/\($0)/ns/net") == wanted
-        && FileIO.identity("/proc/\($0)/root") != FileIO.identity("/")
+      identity("/proc/\($0)/ns/net") == wanted
+        && identity("/proc/\($0)/root") != identity("/")
     }
   }
 }

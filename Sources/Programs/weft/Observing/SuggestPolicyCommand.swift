@@ -90,7 +90,7 @@ struct SuggestPolicyCommand: ParsableCommand {
     _ file: String, into suggestion: inout PolicySuggestion
   ) throws(RequestValidationError) {
     struct LostRecords: Decodable { let lost: UInt64 }
-    let bytes: [UInt8] = try InputFile.bytes(file, limit: Self.fileLengthMax)
+    let bytes: [UInt8] = try FileIO.input(file, limit: Self.fileLengthMax)
     guard bytes.count <= Self.fileLengthMax else {
       throw RequestValidationError("\(file) is too long", accepted: "files of up to 256 MiB")
     }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import DNS
+internal import Glibc
+internal import Posix
 
 /// A `resolv.conf` that is checked for changes when a query is forwarded. This detects edits,
 /// replacement and symlink changes, and costs nothing when idle.
@@ -11,7 +13,7 @@ struct ResolvConfWatcher {
   private static let lengthMax = 64 << 10
 
   private let path: String
-  private var state: FileState?
+  private var state: FileStatus?
   private var isMissing = false
   private var lastCheck: Duration?
   /// The last configuration read successfully, if any.
@@ -29,10 +31,14 @@ struct ResolvConfWatcher {
   mutating func inspect(at now: Duration) -> PollResult {
     if let lastCheck, now - lastCheck < ResolvConfWatcher.pause { return .nothing }
     lastCheck = now
-    let current = FileState(path)
+    let current = try? Files.status(of: path)
     // A recently written file may change again without a new timestamp.
-    if let current, current == state, !current.isFresh { return .nothing }
-    guard let current, let bytes = readFile(path, limit: ResolvConfWatcher.lengthMax) else {
+    if let current, current == state,
+      max(current.modifiedAt, current.changedAt) < .seconds(time(nil) - 1)
+    {
+      return .nothing
+    }
+    guard let current, let bytes = try? Files.read(path, limit: Self.lengthMax) else {
       defer { isMissing = true }
       state = nil
       return isMissing

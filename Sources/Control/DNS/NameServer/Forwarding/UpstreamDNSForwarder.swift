@@ -3,6 +3,7 @@
 internal import DNS
 internal import Inet
 internal import NIOCore
+internal import Posix
 
 /// A UDP or TCP client waiting for an upstream response.
 enum ClientAwaitingUpstream: Sendable {
@@ -286,7 +287,7 @@ final class UpstreamDNSForwarder {
     } catch {
       guard !isUnresponsive else { return }
       isUnresponsive = true
-      note(.upstreamFailure(reason: "\(error.call) failed: \(systemErrorText(error.number))"))
+      note(.upstreamFailure(reason: "\(error.call) failed: \(Errno(error.number))"))
     }
   }
 }

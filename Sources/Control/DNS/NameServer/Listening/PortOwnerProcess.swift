@@ -2,6 +2,7 @@
 
 internal import DNS
 internal import Inet
+internal import Posix
 
 /// The process that has bound a port, for "address in use" errors.
 struct PortOwnerProcess: CustomStringConvertible {
@@ -18,18 +19,20 @@ struct PortOwnerProcess: CustomStringConvertible {
   static func find(_ address: SocketAddress, _ transport: DNSTransport) -> PortOwnerProcess? {
     let inodes = Set(
       [transport.rawValue, transport.rawValue + "6"].flatMap { name in
-        sockets(readFile("/proc/thread-self/net/\(name)", limit: 1 << 20) ?? [], at: address)
+        sockets(
+          (try? Files.read("/proc/thread-self/net/\(name)", limit: 1 << 20)) ?? [], at: address)
       })
     guard !inodes.isEmpty else { return nil }
     let links = Set(inodes.map { "socket:[\($0)]" })
     var count = 0
-    for process in directory("/proc") where process.first?.isNumber == true {
-      for descriptor in directory("/proc/\(process)/fd") {
+    for process in Files.entries(of: "/proc") where process.first?.isNumber == true {
+      for descriptor in Files.entries(of: "/proc/\(process)/fd") {
         count += 1
         guard count < descriptorsMax else { return nil }
-        guard let link = linkTarget("/proc/\(process)/fd/\(descriptor)"), links.contains(link)
+        guard let link = Files.linkTarget(of: "/proc/\(process)/fd/\(descriptor)"),
+          links.contains(link)
         else { continue }
-        let name = readFile("/proc/\(process)/comm", limit: 64) ?? []
+        let name = (try? Files.read("/proc/\(process)/comm", limit: 64)) ?? []
         return PortOwnerProcess(
           name: String(decoding: name.prefix { $0 != 10 }, as: UTF8.self), process: process)
       }

@@ -3,6 +3,7 @@
 public import DNS
 internal import Glibc
 public import Inet
+internal import Posix
 
 /// A DNS server status change for the operator, reported once per occurrence.
 public enum NameServerEvent: Sendable, Equatable, CustomStringConvertible {
@@ -56,7 +57,7 @@ public enum NameServerError: Error, Equatable, Sendable, CustomStringConvertible
     case .system(let call, EMFILE), .system(let call, ENFILE):
       "\(call) failed for the name server: too many open files; raise the limit (ulimit -n)"
     case .system(let call, let number):
-      "\(call) failed for the name server: \(systemErrorText(number))"
+      "\(call) failed for the name server: \(Errno(number))"
     case .other(let text): "the name server cannot be started: \(text)"
     }
   }
@@ -84,7 +85,7 @@ struct SystemFailure: Error {
         "port \(address.port) is privileged; run as root or with CAP_NET_BIND_SERVICE, or use a "
         + "port above 1023"
     case EMFILE, ENFILE: return "too many open files; raise the limit (ulimit -n)"
-    default: return "\(call) failed: \(systemErrorText(number))"
+    default: return "\(call) failed: \(Errno(number))"
     }
   }
 }

@@ -2,6 +2,7 @@
 
 internal import Inet
 internal import Nftables
+internal import Posix
 internal import Synchronization
 
 /// An nftables connection to the network namespace of the thread that created it.

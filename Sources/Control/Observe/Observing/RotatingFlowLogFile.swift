@@ -4,11 +4,10 @@ import APICore
 import Dispatch
 import FoundationEssentials
 import Glibc
+import Posix
 
 /// A rotating flow log with one JSON record per line. It is reopened for each write, so external
 /// tools may move it.
-///
-/// Sound: system calls receive only strings and buffers that outlive the call.
 package struct RotatingFlowLogFile: Equatable, Sendable {
   /// A log line that marks a gap in the records.
   private struct LostRecords: Encodable {
@@ -49,47 +48,42 @@ package struct RotatingFlowLogFile: Equatable, Sendable {
 
   /// Appends whole lines, rotating as needed. Returns an error message on failure.
   func append(lines: [Data]) -> String? {
-    var rest: ArraySlice<Data> = lines[...]
+    do { try write(lines[...]) } catch {
+      let reason: String = error.code == ENOTSUP ? "not a regular file" : error.description
+      return "flows cannot be written to \(path) (\(reason)); create its directory, free some "
+        + "space, or change flows.file"
+    }
+    return nil
+  }
+
+  private func write(_ lines: ArraySlice<Data>) throws(Errno) {
+    var rest: ArraySlice<Data> = lines
     while !rest.isEmpty {
-      let flags: Int32 = O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK
-      let descriptor: Int32 = unsafe open(path, flags, 0o600)
-      guard descriptor >= 0 else { return problem() }
-      defer { close(descriptor) }
-      var facts = stat()
-      guard unsafe fstat(descriptor, &facts) == 0, facts.st_mode & S_IFMT == S_IFREG else {
-        return problem("not a regular file")
-      }
+      let flags: Int32 = O_WRONLY | O_APPEND | O_CREAT | O_NOFOLLOW | O_NONBLOCK
+      let file = try FileDescriptor.opening(path, flags)
+      let status: FileStatus = try file.status()
+      guard status.isFile else { throw Errno(ENOTSUP) }
       var bytes: [UInt8] = []
       while let line = rest.first,
-        facts.st_size + bytes.count == 0 || facts.st_size + bytes.count + line.count < lengthMax
+        status.size + bytes.count == 0 || status.size + bytes.count + line.count < lengthMax
       {
         bytes.append(contentsOf: line)
         bytes.append(UInt8(ascii: "\n"))
         rest = rest.dropFirst()
       }
-      let count: Int = unsafe write(descriptor, bytes, bytes.count)
-      guard count == bytes.count else {
-        let found: String = problem(count < 0 ? nil : "the disk is full")
+      do { try file.write(bytes) } catch {
         // Do not leave a partial line.
-        _ = ftruncate(descriptor, facts.st_size)
-        return found
+        _ = ftruncate(file.rawValue, status.size)
+        throw error
       }
-      if !rest.isEmpty, !rotate() { return problem() }
+      if !rest.isEmpty { try rotate() }
     }
-    return nil
   }
 
-  private func rotate() -> Bool {
+  private func rotate() throws(Errno) {
     for number in stride(from: keptCount, to: 1, by: -1) {
-      _ = unsafe rename("\(path).\(number - 1)", "\(path).\(number)")
+      try? Files.move("\(path).\(number - 1)", to: "\(path).\(number)")
     }
-    return unsafe rename(path, "\(path).1") == 0
-  }
-
-  private func problem(_ reason: String? = nil) -> String {
-    let text: String = unsafe reason ?? String(cString: strerror(errno))
-    return
-      "flows cannot be written to \(path) (\(text)); create its directory, free some space, or "
-      + "change flows.file"
+    try Files.move(path, to: "\(path).1")
   }
 }

@@ -2,59 +2,40 @@
 
 import CLinux
 import Glibc
+import Posix
 
-/// A file descriptor, usually a non-blocking socket or pipe end. The owner must close it.
+/// A non-blocking socket or pipe end. Forked children share it, so each process closes it itself.
 ///
 /// Sound: system calls receive only strings and arrays that outlive the call, with their own
 /// lengths.
-struct Descriptor: Equatable {
-  /// A failed system call.
-  struct Failure: Error, CustomStringConvertible {
-    /// An `errno`.
-    let code: Int32
-
-    var description: String { unsafe String(cString: strerror(code)) }
-  }
-
+struct RelayEnd: Equatable {
   let number: Int32
 
   /// Wraps a C shim result, which is a descriptor or a negated `errno`.
-  private static func made(_ result: Int32) throws(Failure) -> Descriptor {
-    guard result >= 0 else { throw Failure(code: -result) }
-    return Descriptor(number: result)
+  private static func made(_ result: Int32) throws(Errno) -> RelayEnd {
+    guard result >= 0 else { throw Errno(-result) }
+    return RelayEnd(number: result)
   }
 
-  static func listening(at path: String) throws(Failure) -> Descriptor {
+  static func listening(at path: String) throws(Errno) -> RelayEnd {
     try made(unsafe crelay_listen(path))
   }
 
-  /// Opens or creates a file and holds an exclusive `flock` until the descriptor is closed.
-  static func locking(_ path: String, isWaiting: Bool) throws(Failure) -> Descriptor {
-    let number: Int32 = unsafe open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
-    let file: Descriptor = try made(number < 0 ? -errno : number)
-    guard flock(number, isWaiting ? LOCK_EX : LOCK_EX | LOCK_NB) == 0 else {
-      let failure = Failure(code: errno)
-      file.close()
-      throw failure
-    }
-    return file
-  }
-
-  static func pipe(capacity: Int) throws(Failure) -> (outlet: Descriptor, inlet: Descriptor) {
+  static func pipe(capacity: Int) throws(Errno) -> (outlet: RelayEnd, inlet: RelayEnd) {
     var ends: [Int32] = [-1, -1]
     _ = try made(unsafe crelay_pipe(&ends, Int32(capacity)))
-    return (Descriptor(number: ends[0]), Descriptor(number: ends[1]))
+    return (RelayEnd(number: ends[0]), RelayEnd(number: ends[1]))
   }
 
-  func accept() throws(Failure) -> Descriptor { try Self.made(crelay_accept(number)) }
+  func accept() throws(Errno) -> RelayEnd { try Self.made(crelay_accept(number)) }
 
   /// Connects to `path` with the credentials of this socket's peer.
-  func connectAsPeer(to path: String) throws(Failure) -> Descriptor {
+  func connectAsPeer(to path: String) throws(Errno) -> RelayEnd {
     try Self.made(unsafe crelay_connect_as(number, path))
   }
 
   /// Appends at most `limit` bytes. Returns the count, 0 at EOF, or nil if the call would block.
-  func read(into bytes: inout [UInt8], limit: Int) throws(Failure) -> Int? {
+  func read(into bytes: inout [UInt8], limit: Int) throws(Errno) -> Int? {
     var result: Int = 0
     bytes += unsafe [UInt8](unsafeUninitializedCapacity: limit) { buffer, count in
       count = unsafe Glibc.read(number, buffer.baseAddress, limit)
@@ -65,19 +46,19 @@ struct Descriptor: Equatable {
   }
 
   /// Returns the number of bytes sent, or nil if the call would block.
-  func write(_ bytes: [UInt8]) throws(Failure) -> Int? {
+  func write(_ bytes: [UInt8]) throws(Errno) -> Int? {
     let count: Int = unsafe send(number, bytes, bytes.count, Int32(MSG_NOSIGNAL))
     return try Self.count(count < 0 ? -Int(errno) : count)
   }
 
   /// Calls splice(2); one side must be a pipe. The result is the same as for `read`.
-  func splice(to sink: Descriptor, limit: Int) throws(Failure) -> Int? {
+  func splice(to sink: RelayEnd, limit: Int) throws(Errno) -> Int? {
     try Self.count(crelay_splice(number, sink.number, limit))
   }
 
-  private static func count(_ result: Int) throws(Failure) -> Int? {
+  private static func count(_ result: Int) throws(Errno) -> Int? {
     if result == -Int(EAGAIN) || result == -Int(EINTR) { return nil }
-    guard result >= 0 else { throw Failure(code: Int32(-result)) }
+    guard result >= 0 else { throw Errno(Int32(-result)) }
     return result
   }
 
@@ -107,10 +88,10 @@ enum ChildProcesses {
   /// Mounts the file `source` at `target` in a process's mount namespace, replacing an older mount.
   static func replaceMount(
     at target: String, of process: Int32, by source: String, isReadOnly: Bool
-  ) throws(Descriptor.Failure) {
+  ) throws(Errno) {
     let namespace: String = "/proc/\(process)/ns/mnt"
     let result: Int32 = unsafe crelay_replace_mount(source, namespace, target, isReadOnly ? 1 : 0)
-    if result < 0 { throw Descriptor.Failure(code: -result) }
+    if result < 0 { throw Errno(-result) }
   }
 
   /// Reaps one exited child without blocking and returns its PID.
