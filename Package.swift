@@ -125,9 +125,10 @@ let noAccessChecks: [SwiftSetting] = [
 
 /// The subfolders of each folder of `Sources`, without the C shims.
 let folders: [String: [String]] = [
-  "Control/API": ["APIClient", "APICore", "APIServer"],
+  "Control/API": ["APIClient", "APICore", "APIServer", "HTTP", "HTTPServer"],
   "Control/ContainerRuntimes": [
-    "ContainerRuntimeAPI", "DockerPlugin", "DockerProxy", "Handlers", "Podman", "Settings",
+    "ContainerRuntimeAPI", "DockerClient", "DockerPlugin", "DockerProxy", "Handlers", "Podman",
+    "Settings",
   ],
   "Control/DNS": [
     "DNS", "DNSAPI", "DNSComponents", "Handlers", "Messages", "NameServer", "Settings",
@@ -286,7 +287,7 @@ let lowerLayers: [Target] = [
   module("DNS", ["Gob", "Inet"], settings: quick),
   module("Nftables", ["Inet"], settings: quick),
   module("Membership", ["Inet", "Sealing"], settings: quick),
-  module("Mesh", ["Gob", "Inet", "Sealing", "Wire"], settings: quick),
+  module("Mesh", ["Gob", "Inet", "Sealing", "Telemetry", "Wire"], settings: quick),
   module(
     "XDP", ["CIntrinsics", "CPrograms", "CXDP", "Forwarding", "Inet", "Tables"],
     settings: []),
@@ -311,9 +312,13 @@ let upperLayers: [Target] = [
     [
       "APICore", "CFanotify", "CLinux", "CMnl", "Forwarding", "Inet", "Nftables", "Posix", "Wire",
     ]),
-  module("Transport", ["CLinux", "Inet", "Mesh", "Posix", "Wire", nioCore, nioPosix, logging]),
-  module("HealthChecks", ["Inet", nioCore, nioPosix]),
+  module(
+    "Transport",
+    ["CLinux", "Inet", "Mesh", "Posix", "Telemetry", "Wire", nioCore, nioPosix, logging]),
+  module("HealthChecks", ["APICore", "HTTPServer", "Inet", nioCore, nioPosix, nioHTTP1, logging]),
   module("NameServer", ["CLinux", "DNS", "Inet", "Posix", nioCore, nioPosix], settings: quick),
+  module("HTTP", ["Posix"]),
+  module("HTTPServer", ["APICore", nioCore, nioPosix, nioHTTP1, logging]),
   module("APICore", ["Inet"]),
   module("MeshAPI", ["APICore", "Inet"]),
   module("IPAMAPI", ["APICore", "Inet"]),
@@ -422,26 +427,27 @@ let upperLayers: [Target] = [
       "HostAPI", "Inet", "Mesh", "MeshAPI", "Policy", "Posix", "ServiceAPI", "Tables", "Watching",
       logging,
     ]),
-  module("APIClient", ["APICore", "Posix"]),
+  module("APIClient", ["APICore", "HTTP", "Posix"]),
   module(
     "APIServer",
     [
       "APIClient", "APICore", "Components", "ControlPlane", "DNSAPI", "Flows", "ForwardingAPI",
-      "HostAPI", "HostNetwork", "IPAM", "IPAMAPI", "Inet", "KubernetesAPI", "Mesh", "MeshAPI",
-      "Policy", "Queries", "ServiceAPI", "StatusAPI", nioCore, nioPosix, nioHTTP1, logging,
+      "HTTPServer", "HostAPI", "HostNetwork", "IPAM", "IPAMAPI", "Inet", "KubernetesAPI", "Mesh",
+      "MeshAPI", "Policy", "Queries", "ServiceAPI", "StatusAPI", nioCore, nioHTTP1, logging,
     ]),
+  module("DockerClient", ["APICore", "HTTP"]),
   module(
     "DockerProxy",
     [
-      "APIClient", "APICore", "CLinux", "ContainerRuntimeAPI", "DNSAPI", "HostAPI", "IPAMAPI",
-      "Inet", "Policy", "Posix", "ServiceAPI",
+      "APIClient", "APICore", "CLinux", "ContainerRuntimeAPI", "DNSAPI", "DockerClient", "HTTP",
+      "HostAPI", "IPAMAPI", "Inet", "Policy", "Posix", "ServiceAPI",
     ], settings: quick),
   module(
     "DockerPlugin",
     [
-      "APIClient", "APICore", "APIServer", "Components", "ContainerRuntimeAPI", "ControlPlane",
-      "DNSAPI", "DockerProxy", "HostAPI", "HostNetwork", "IPAMAPI", "Inet", "Policy", "ServiceAPI",
-      logging,
+      "APICore", "APIServer", "Components", "ContainerRuntimeAPI", "ControlPlane", "DNSAPI",
+      "DockerClient", "DockerProxy", "HostAPI", "HostNetwork", "IPAMAPI", "Inet", "Policy",
+      "ServiceAPI", logging,
     ]),
   module(
     "Podman",
@@ -454,10 +460,10 @@ let upperLayers: [Target] = [
     [
       "APICore", "APIServer", "Components", "Config", "ContainerRuntimeAPI", "ControlPlane",
       "DNSAPI", "Dataplane", "DockerPlugin", "FastPath", "Flows", "Forwarding", "ForwardingAPI",
-      "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "Inet", "KubernetesAPI",
-      "Membership", "Mesh", "MeshAPI", "MeshComponents", "Observing", "Podman", "Policy", "Posix",
-      "Queries", "Routing", "Sealing", "ServiceAPI", "StatusAPI", "Store", "TOML", "Transport",
-      "Tuning", "XDP", logging,
+      "HTTPServer", "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "Inet",
+      "KubernetesAPI", "Membership", "Mesh", "MeshAPI", "MeshComponents", "Observing", "Podman",
+      "Policy", "Posix", "Queries", "Routing", "Sealing", "ServiceAPI", "StatusAPI", "Store",
+      "TOML", "Transport", "Tuning", "XDP", logging,
     ]),
   module(
     "Workloads",
@@ -475,9 +481,9 @@ let upperLayers: [Target] = [
   program(
     "weft",
     [
-      "APIClient", "APICore", "CLinux", "ContainerRuntimeAPI", "DNSAPI", "DockerProxy", "Flows",
-      "ForwardingAPI", "HostAPI", "IPAMAPI", "Inet", "KubernetesAPI", "MeshAPI", "Policy", "Posix",
-      "Queries", "ServiceAPI", "StatusAPI", "TOML", arguments,
+      "APIClient", "APICore", "CLinux", "ContainerRuntimeAPI", "DNSAPI", "DockerClient",
+      "DockerProxy", "Flows", "ForwardingAPI", "HostAPI", "IPAMAPI", "Inet", "KubernetesAPI",
+      "MeshAPI", "Policy", "Posix", "Queries", "ServiceAPI", "StatusAPI", "TOML", arguments,
     ]),
   program(
     "weft-cni",
@@ -532,7 +538,9 @@ let lowerTests: [Target] = [
   tests("DNSTests", ["CaptureSupport", "DNS", "Gob", "Inet"], settings: quick),
   tests(
     "MeshTests",
-    ["CaptureSupport", "Gob", "Inet", "Mesh", "MeshTestSupport", "Sealing", "Wire"]),
+    [
+      "CaptureSupport", "Gob", "Inet", "Mesh", "MeshTestSupport", "Sealing", "Telemetry", "Wire",
+    ]),
   tests("MembershipTests", ["Inet", "Membership", "Sealing"]),
   tests("ForwardingTests", ["Forwarding", "Inet", "Tables"]),
   tests(
@@ -610,14 +618,14 @@ let upperTests: [Target] = [
   tests(
     "DockerProxyTests",
     ["APICore", "ContainerRuntimeAPI", "DNSAPI", "DockerProxy", "IPAMAPI", "Inet"]),
-  tests("APIClientTests", ["APIClient", "APICore", "MeshAPI"]),
+  tests("APIClientTests", ["APIClient", "APICore", "HTTP", "MeshAPI"]),
   tests(
     "APITests",
     [
       "APIClient", "APICore", "APIServer", "Components", "Config", "ContainerRuntimeAPI",
-      "ControlPlane", "DNSAPI", "Flows", "Forwarding", "ForwardingAPI", "HostAPI", "IPAMAPI",
-      "Inet", "Mesh", "MeshAPI", "Node", "Sealing", "ServiceAPI", "StatusAPI", "weft", nioCore,
-      logging,
+      "ControlPlane", "DNSAPI", "Flows", "Forwarding", "ForwardingAPI", "HTTP", "HTTPServer",
+      "HostAPI", "IPAMAPI", "Inet", "Mesh", "MeshAPI", "Node", "Sealing", "ServiceAPI", "StatusAPI",
+      "weft", nioCore, logging,
     ]),
   tests(
     "NodeTests",

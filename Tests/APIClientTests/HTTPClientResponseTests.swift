@@ -4,6 +4,7 @@ import TestSupport
 import Testing
 
 @testable import APIClient
+@testable import HTTP
 
 @Suite struct HTTPClientResponseTests {
   private static let good =

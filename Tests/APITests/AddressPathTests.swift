@@ -11,6 +11,7 @@ import Inet
 import Testing
 
 @testable import APIServer
+@testable import HTTP
 
 /// Tests the Weave-compatible IPAM HTTP endpoints.
 @Suite struct AddressPathTests {

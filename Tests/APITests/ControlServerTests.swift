@@ -12,6 +12,7 @@ import Synchronization
 import Testing
 
 @testable import APIServer
+@testable import HTTP
 
 @Suite struct ControlServerTests {
   /// Runs a server in a directory of its own.

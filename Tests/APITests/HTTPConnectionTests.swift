@@ -5,6 +5,7 @@ import NIOCore
 import Testing
 
 @testable import APIServer
+@testable import HTTPServer
 
 @Suite struct HTTPConnectionTests {
   private func responses(to text: String) async throws -> [String] {

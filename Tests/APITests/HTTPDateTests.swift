@@ -4,6 +4,7 @@ import Foundation
 import Testing
 
 @testable import APIServer
+@testable import HTTPServer
 
 @Suite struct HTTPDateTests {
   @Test(arguments: [

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APIClient
 import APICore
 import Foundation
 import NIOCore
@@ -8,6 +7,7 @@ import StatusAPI
 import Testing
 
 @testable import APIServer
+@testable import HTTPServer
 
 /// Checks that the server keeps serving after malformed input.
 @Suite struct HostileConnectionTests {

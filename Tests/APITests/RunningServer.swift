@@ -6,6 +6,7 @@ import Logging
 import NIOCore
 
 @testable import APIServer
+@testable import HTTPServer
 
 /// A server on a socket in a directory of its own, for the time of one test.
 struct RunningServer: Sendable {

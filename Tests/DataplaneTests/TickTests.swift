@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CIntrinsics
+import Telemetry
 import Testing
 
 @testable import Dataplane
@@ -9,15 +10,12 @@ import Testing
 @Suite struct TickTests {
   @Test(arguments: [1_000_000, 24_000_000, 62_500_000, 1_050_000_000, 2_100_000_000] as [UInt32])
   func bucketGainsATokenEveryOneOrTwoMilliseconds(hertz: UInt32) {
-    var (bucket, taken) = (TokenBucket(), 0)
+    var (bucket, taken) = (TokenBucket.forReplies, 0)
     for step in 0...UInt64(100) {
       let ticks = cintrinsics_ticks_of(step * UInt64(hertz) / 100, hertz)
-      while bucket.hasSome(at: ticks) {
-        bucket.take()
-        taken += 1
-      }
+      while bucket.take(at: ticks) { taken += 1 }
     }
-    #expect(476...1000 ~= taken - Int(TokenBucket.capacity))
+    #expect(476...1000 ~= taken - 64)
   }
 
   @Test(arguments: [0, UInt32.max])

@@ -6,45 +6,6 @@ import Testing
 @testable import Workloads
 @testable import pktbench
 
-@Suite struct TokenBucketTests {
-  @Test(arguments: [1_000.0, 250_000, 3_000_000], fixedSeeds)
-  func whoLooksOftenEnoughKeepsThePace(pace: Double, seed: UInt64) {
-    var random = SeededGenerator(seed: seed)
-    var bucket = TokenBucket(pace: pace, at: 1_000_000)
-    var now: UInt64 = 1_000_000
-    var sent = 0
-    let gapMax = Int(Double(TokenBucket.burstMax - 1) / pace * 1e9)
-    for _ in 0..<2000 {
-      now += UInt64(random.number(below: gapMax))
-      let burst = bucket.take(at: now)
-      #expect(0...TokenBucket.burstMax ~= burst, "\(random)")
-      sent += burst
-    }
-    let expected = Double(now - 1_000_000) * pace / 1e9
-    #expect(abs(Double(sent) - expected) <= 1.5, "\(random)")
-  }
-
-  @Test func aPauseIsNotMadeUpFor() {
-    var bucket = TokenBucket(pace: 1e6, at: 0)
-    #expect(bucket.take(at: 1_000_000_000) == TokenBucket.burstMax)
-    #expect(bucket.take(at: 1_000_000_000) == 0)
-    #expect(bucket.take(at: 1_000_005_000) == 5)
-  }
-
-  @Test func whatDidNotGoMayGoLater() {
-    var bucket = TokenBucket(pace: 1e6, at: 0)
-    #expect(bucket.take(at: 10_000) == 10)
-    bucket.giveBack(4)
-    #expect(bucket.take(at: 10_000) == 4)
-  }
-
-  @Test func aClockThatGoesBackGivesNothing() {
-    var bucket = TokenBucket(pace: 1e9, at: 100)
-    #expect(bucket.take(at: 50) == 0)
-    #expect(bucket.take(at: .max) == TokenBucket.burstMax)
-  }
-}
-
 @Suite struct TestpmdStatisticsTests {
   private static let text = """
     show fwd stats all

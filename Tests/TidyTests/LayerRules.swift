@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import DockerClient
+import HTTPServer
+
 /// Each module's layer and plane, and the resulting import rules.
 enum LayerRules {
   enum Side {
@@ -38,7 +41,7 @@ enum LayerRules {
         [
           "ControlPlane", "Components", "HostComponents", "MeshComponents", "IPAMComponents",
           "DNSComponents", "PolicyComponents", "ServiceComponents", "ForwardingComponents",
-          "Replication", "HealthChecks",
+          "Replication", "HealthChecks", "HTTP", "HTTPServer",
 
           "MeshAPI", "IPAMAPI", "DNSAPI", "HostAPI", "ServiceAPI", "ContainerRuntimeAPI",
           "ForwardingAPI", "StatusAPI", "KubernetesAPI",
@@ -49,7 +52,8 @@ enum LayerRules {
       (
         5, .control,
         [
-          "APIServer", "APIClient", "DockerPlugin", "DockerProxy", "Podman", "FastPath",
+          "APIServer", "APIClient", "DockerPlugin", "DockerClient", "DockerProxy", "Podman",
+          "FastPath",
           "Observing",
         ]
       ),
@@ -141,7 +145,8 @@ enum LayerRules {
 
   /// The modules of the short-lived client programs, which must stay small.
   static let partsOfClient: Set = [
-    "APICore", "APIClient", "DockerProxy", "Flows", "Inet", "Policy", "Posix",
+    "APICore", "APIClient", "DockerClient", "DockerProxy", "Flows", "HTTP", "Inet", "Policy",
+    "Posix",
     "MeshAPI", "IPAMAPI", "DNSAPI", "HostAPI", "ServiceAPI", "ContainerRuntimeAPI", "ForwardingAPI",
     "StatusAPI", "KubernetesAPI",
 

@@ -5,7 +5,7 @@ enum SafetyRules {
   static let unsafeModules: Set = [
     "XDP", "weft-cni", "Dataplane", "Tables", "Telemetry", "Forwarding", "Sealing", "HostNetwork",
     "NameServer", "Transport", "FastPath", "Watching", "Observing", "Laboratory",
-    "APIClient", "DockerProxy", "Policy", "Posix", "Store", "weft", "weft-kube", "pktbench",
+    "HTTP", "DockerProxy", "Policy", "Posix", "Store", "weft", "weft-kube", "pktbench",
   ]
 
   /// The only exception: a serial executor requires `unsafe`

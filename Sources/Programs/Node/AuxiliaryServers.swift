@@ -5,6 +5,7 @@ internal import Config
 internal import ControlPlane
 internal import DockerPlugin
 internal import FoundationEssentials
+internal import HTTPServer
 internal import Inet
 internal import Logging
 internal import Observing

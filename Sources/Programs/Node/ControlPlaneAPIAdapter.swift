@@ -8,6 +8,7 @@ internal import DNSAPI
 internal import DockerPlugin
 import Flows
 internal import ForwardingAPI
+internal import HTTPServer
 internal import HostAPI
 internal import HostNetwork
 internal import IPAMAPI

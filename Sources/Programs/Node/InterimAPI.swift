@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import APIServer
+internal import HTTPServer
 internal import Logging
 
 /// Answers on the API socket while the new daemon stalls in a handover.

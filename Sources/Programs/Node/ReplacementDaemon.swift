@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Components
 internal import ControlPlane
-internal import Dispatch
 internal import FoundationEssentials
 internal import Glibc
 internal import HostNetwork
@@ -21,7 +21,7 @@ final class HandoverListener: Sendable {
 
   func run() async {
     await withTaskCancellationHandler {
-      await blocking { self.wait() }
+      await onThread { self.wait() }
     } onCancel: {
       self.listener.shutDown()
     }
@@ -97,19 +97,12 @@ struct ReplacementDaemon: Sendable {
       "an upgrade is waiting for the new weftd, process \(connection.peer ?? 0), which is killed "
       + "after \(Self.stepSecondsMax) s without progress; see its log, and retry changes later"
     let word: HandoverMessage? = await interim.serve(explaining: problem) {
-      await blocking { connection.receiveMessage(seconds: Self.stepSecondsMax) }
+      await onThread { connection.receiveMessage(seconds: Self.stepSecondsMax) }
     }
     // A daemon that exited closes the connection before the timeout.
     if word == nil, ContinuousClock.now > end, let process = connection.peer, process > 0 {
       kill(process, SIGKILL)
     }
     return word
-  }
-}
-
-/// Runs a blocking call on a separate thread.
-private func blocking<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
-  await withCheckedContinuation { continuation in
-    DispatchQueue(label: "weft.handover").async { continuation.resume(returning: body()) }
   }
 }

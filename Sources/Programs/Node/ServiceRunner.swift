@@ -3,6 +3,7 @@
 internal import APIServer
 internal import Dispatch
 internal import Glibc
+internal import HTTPServer
 internal import Synchronization
 
 /// Runs the daemon's long-lived tasks, and stops them in reverse order.

@@ -3,7 +3,6 @@
 import APIClient
 import APICore
 import KubernetesAPI
-import Posix
 import ServiceAPI
 
 /// The receiver of cluster state updates, normally weftd.
@@ -33,7 +32,7 @@ struct ClusterStateSender {
     ClusterReport.Kubernetes.ageSecondsMax / 4)
 
   private let clock: () -> ContinuousClock.Instant
-  private var daemon: FileStatus?
+  private var daemon: AnyHashable?
   /// The revision that weftd has; nil if it needs the full state.
   private var revision: UInt64?
   /// The earliest time for the next update.
@@ -56,7 +55,7 @@ struct ClusterStateSender {
   /// Sends an update if one is due. `daemon` identifies the running weftd instance, or is nil if
   /// there is none.
   mutating func runIfDue(
-    to mirror: inout ClusterCache, daemon: FileStatus?, _ recipient: some ClusterStateSink
+    to mirror: inout ClusterCache, daemon: AnyHashable?, _ recipient: some ClusterStateSink
   ) {
     if daemon != self.daemon {
       (self.daemon, revision, next, backoff) = (daemon, nil, nil, Backoff())

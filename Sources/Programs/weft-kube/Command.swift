@@ -110,8 +110,9 @@ enum Command {
     while !SystemCalls.isEnding {
       let mayHaveMore: Bool = mirror.advance(at: .now)
       let (hasTurn, hadDelivered): (Bool, Bool) = (turn.take(), sender.hasDelivered)
+      let daemon: FileStatus? = hasTurn ? try? Files.status(of: settings.socket) : nil
       sender.runIfDue(
-        to: &mirror, daemon: hasTurn ? try? Files.status(of: settings.socket) : nil, client)
+        to: &mirror, daemon: daemon.map(AnyHashable.init), client)
       // Encoding the full state takes many times the cache's memory.
       if sender.hasDelivered, !hadDelivered { SystemCalls.trimMemory() }
       installation.runIfDue(to: sender, at: .now)

@@ -9,7 +9,7 @@ public struct FileIdentity: Hashable, Sendable {
 }
 
 /// The result of stat(2). Two values differ if the file was replaced or changed in between.
-public struct FileStatus: Equatable, Sendable {
+public struct FileStatus: Hashable, Sendable {
   public let identity: FileIdentity
   /// The file's type and permissions.
   public let mode: mode_t

@@ -3,6 +3,7 @@
 import CXDP
 import Glibc
 import Tables
+import Telemetry
 package import XDP
 
 /// The duration and rate of generated traffic.
@@ -37,16 +38,19 @@ package struct GeneratorRings: ~Copyable {
   package mutating func run(_ load: OfferedLoad, limit: Int) -> (frames: Int, seconds: Double) {
     let start = Stopwatch.now
     let end = start + UInt64(load.seconds * 1e9)
-    var bucket = load.pace.map { TokenBucket(pace: $0, at: start) }
+    // In picoseconds since the start. The small burst keeps a preempted generator from flooding the
+    // switch when it resumes.
+    var bucket = load.pace.map { TokenBucket(countMax: 32, interval: UInt64(min(1e12 / $0, 1e15))) }
     var taken = 0
     var appended = 0
     var now = start
     while appended < limit, now < end {
       // Without a rate limit, send several bursts per clock read.
       for _ in 0..<(bucket == nil ? 16 : 1) where appended < limit {
-        let allowed = bucket?.take(at: Stopwatch.now) ?? 256
+        let time: UInt64 = (Stopwatch.now - start) * 1000
+        let allowed = bucket?.count(at: time) ?? 256
         let added = append(min(limit - appended, allowed))
-        bucket?.giveBack(allowed - added)
+        bucket?.take(added, at: time)
         if added > 0 || bucket == nil { _ = cxdp_wakeup(descriptor) }
         let completed = complete()
         appended += added

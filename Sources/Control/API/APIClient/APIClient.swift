@@ -3,12 +3,11 @@
 package import APICore
 import FoundationEssentials
 import Glibc
+import HTTP
 import Posix
 
-// The client for weftd's HTTP API on its Unix socket.
-//
-// `APIClient` sends any `APIRequest` and throws `APIClientError`. It is built on
-// `HTTPExchange` (one request and response), `HTTPResponseParser` and `UnixConnection`.
+// The client for weftd's HTTP API on its Unix socket. `APIClient` sends any `APIRequest` and throws
+// `APIClientError`.
 //
 // The callers are short-lived processes, some run once per container, so start-up must be fast. The
 // module uses blocking I/O with timeouts, no threads or event loop, and only FoundationEssentials.

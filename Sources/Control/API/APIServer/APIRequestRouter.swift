@@ -2,6 +2,7 @@
 
 import APICore
 import FoundationEssentials
+import HTTPServer
 import NIOHTTP1
 
 /// Matches HTTP requests to the API's routes, and turns errors into responses.

@@ -2,6 +2,7 @@
 
 import APIClient
 import APICore
+package import HTTPServer
 package import Logging
 import NIOCore
 import NIOHTTP1
@@ -74,10 +75,10 @@ package struct ControlServer: Sendable {
       if let published { socket.remove(published) }
       socket.removePrivateDirectory(hidden)
     }
-    let server = HTTPServer(
+    var server = HTTPServer(
       shares: ConnectionLimiter(at: socket.path, limitLog, logger), shutdown: shutdown,
-      logger: logger,
-      idleTimeout: idleTimeout, route: route)
+      logger: logger, route: route)
+    server.idleTimeout = idleTimeout
     try await server.run(at: SocketAddress(unixDomainSocketPath: hidden)) {
       published = try socket.publish(from: hidden)
       logger.info("API ready", metadata: ["socket": "\(socket.path)"])

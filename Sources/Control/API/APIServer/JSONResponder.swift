@@ -2,6 +2,7 @@
 
 import APICore
 package import FoundationEssentials
+import HTTPServer
 
 /// An HTTP request reduced to its path (without the query) and complete body.
 package struct BufferedRequest: Sendable {

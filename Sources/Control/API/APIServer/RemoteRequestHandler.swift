@@ -2,6 +2,7 @@
 
 package import APICore
 import FoundationEssentials
+import HTTPServer
 import NIOHTTP1
 package import Queries
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HTTPServer
 package import Inet
 package import Logging
 import NIOCore

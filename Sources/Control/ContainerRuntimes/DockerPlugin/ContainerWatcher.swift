@@ -5,6 +5,7 @@ package import APIServer
 package import ContainerRuntimeAPI
 import ControlPlane
 package import DNSAPI
+import DockerClient
 import FoundationEssentials
 package import HostAPI
 import IPAMAPI
@@ -37,7 +38,7 @@ package actor ContainerWatcher {
   }
 
   let service: any DockerPluginBackend
-  let engine: DockerEngineClient
+  let engine: DockerClient
   private let networks: NetworkDriver
   private let driverName: String
   let resolver: DockerDNSSettingsSync
@@ -78,7 +79,7 @@ package actor ContainerWatcher {
     networks = driver.networks
     driverName = name
     resolver = DockerDNSSettingsSync(service, settings: settings, engineSocket: engineSocket)
-    engine = DockerEngineClient(socketPath: engineSocket)
+    engine = DockerClient(socketPath: engineSocket)
     fixed = driver.fixed
     labels = DockerLabelReader(service, engine, saved: records.labels)
     replicas = ReplicaTracker(service.control)
@@ -122,7 +123,7 @@ package actor ContainerWatcher {
   }
 
   private func containers(
-    concernedBy news: DockerEngineClient.Update
+    concernedBy news: DockerClient.Update
   ) async throws(ServiceError) -> Set<String> {
     if case .changed(let identifier) = news { return [Self.short(identifier)] }
     if case .signalled(let identifier, let signal) = news {

@@ -7,7 +7,7 @@
 // `DockerPluginBackend`.
 //
 // The plugin protocol has no container information, so `ContainerWatcher` gets it from
-// `DockerEngineClient`. It registers DNS names and attaches containers that use `WEAVE_CIDR`, `weft
+// `DockerClient`. It registers DNS names and attaches containers that use `WEAVE_CIDR`, `weft
 // attach` or the API proxy (`DockerProxy`). `NamespaceSymlinks` gives these containers a stable
 // identity across restarts. `StoppedContainerRecovery` and `StaticIPReservations` preserve what a
 // container needs for its next start.

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIServer
+import Components
 import ContainerRuntimeAPI
-import Dispatch
+import DockerClient
 import DockerProxy
 import Inet
 import Logging
@@ -10,7 +11,7 @@ import Logging
 /// Preserves the static addresses and the proxy network that stopped containers need to start
 /// again, and starts containers that failed while weftd was down.
 actor StoppedContainerRecovery {
-  private let engine: DockerEngineClient
+  private let engine: DockerClient
   private let networks: NetworkDriver
   private let fixed: StaticIPReservations
   private let proxyNetwork: ProxyNetwork
@@ -21,7 +22,7 @@ actor StoppedContainerRecovery {
 
   /// `name` is the driver's name in Docker.
   init(
-    _ engine: DockerEngineClient, _ driver: DockerPluginDispatcher, called name: String,
+    _ engine: DockerClient, _ driver: DockerPluginDispatcher, called name: String,
     logger: Logger
   ) {
     self.engine = engine
@@ -87,17 +88,16 @@ actor StoppedContainerRecovery {
         ?? DockerProxyEndpointOptions.network
     }
     for (network, containers) in members where (try? await engine.hasNetwork(network)) == false {
-      await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-        DispatchQueue(label: "weft.docker").async { [proxyNetwork, logger] in
-          do throws(ProxyError) { try proxyNetwork.restore(for: containers) } catch {
-            logger.warning(
-              "network",
-              metadata: [
-                "network": "\(DockerProxyEndpointOptions.network)", "problem": "\(error.message)",
-              ])
-          }
-          continuation.resume()
+      do {
+        try await onThread { [proxyNetwork] () throws(DockerError) in
+          try proxyNetwork.restore(for: containers)
         }
+      } catch {
+        logger.warning(
+          "network",
+          metadata: [
+            "network": "\(DockerProxyEndpointOptions.network)", "problem": "\(error.message)",
+          ])
       }
     }
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIServer
+import DockerClient
 import IPAMAPI
 import Inet
 
@@ -27,7 +28,7 @@ struct SwarmAddressReclaimer {
   }
 
   /// Releases the addresses of removed networks. Does nothing unless this host is a Swarm manager.
-  mutating func reconcile(_ service: any DockerPluginBackend, _ engine: DockerEngineClient) async {
+  mutating func reconcile(_ service: any DockerPluginBackend, _ engine: DockerClient) async {
     let holders = await service.holders().map(\.holder)
     let held = Set(holders.compactMap(Self.subnet))
     guard !held.isEmpty, let present = try? await engine.subnetsOfManager() else { return }

@@ -4,7 +4,9 @@ import APIClient
 import APICore
 import ContainerRuntimeAPI
 import DNSAPI
+import DockerClient
 import FoundationEssentials
+import HTTP
 import Inet
 import Policy
 import Posix
@@ -51,17 +53,17 @@ struct ContainerCreateInterceptor {
   }
 
   /// Rewrites a creation request. Returns nil to forward it unchanged.
-  func change(_ message: BufferedHTTPMessage) throws(ProxyError) -> RewrittenRequest? {
+  func change(_ message: BufferedHTTPMessage) throws(DockerError) -> RewrittenRequest? {
     guard let request = ContainerCreateRequest(target: message.head.target, body: message.content)
     else { return nil }
-    do { _ = try NetworkLabels(request.labels) } catch { throw ProxyError(400, error.description) }
+    do { _ = try NetworkLabels(request.labels) } catch { throw DockerError(400, error.description) }
     if let rewritten = try attach(request, of: message) { return rewritten }
     if request.sharesNamespace,
       let key = [NetworkLabels.Key.allow, .egress].first(where: {
         request.labels[$0.rawValue] != nil
       })
     {
-      throw ProxyError(
+      throw DockerError(
         400,
         "the label \(key.rawValue) cannot restrict a container that uses the network of another "
           + "container; move the label to that container")
@@ -74,7 +76,7 @@ struct ContainerCreateInterceptor {
 
   private func attach(
     _ request: ContainerCreateRequest, of message: BufferedHTTPMessage
-  ) throws(ProxyError) -> RewrittenRequest? {
+  ) throws(DockerError) -> RewrittenRequest? {
     var request: ContainerCreateRequest = request
     guard let networks = request.networks, let isOnOverlay = try hasOverlay(among: networks)
     else { return nil }
@@ -126,15 +128,15 @@ struct ContainerCreateInterceptor {
     return try? Array(JSONCoding.compact(response))
   }
 
-  private static func wishes(in environment: [String]) throws(ProxyError) -> [AddressArgument]? {
+  private static func wishes(in environment: [String]) throws(DockerError) -> [AddressArgument]? {
     do { return try DockerAttachRequest.addresses(in: ["WEAVE_CIDR="] + environment) } catch {
-      throw ProxyError(400, error.description)
+      throw DockerError(400, error.description)
     }
   }
 
   /// Whether any network is a Weft overlay. Returns nil if one is missing or uses the `host` or
   /// `null` driver.
-  private func hasOverlay(among networks: some Sequence<String>) throws(ProxyError) -> Bool? {
+  private func hasOverlay(among networks: some Sequence<String>) throws(DockerError) -> Bool? {
     var isFound: Bool = false
     for name in networks where name != "bridge" {
       guard let network: DockerClient.Network = try docker.network(name),
@@ -147,23 +149,23 @@ struct ContainerCreateInterceptor {
   }
 
   /// Returns the DNS domain without its trailing dot; nil if weftd does not serve DNS on port 53.
-  private func domain() throws(ProxyError) -> String? {
+  private func domain() throws(DockerError) -> String? {
     let client = APIClient(socketPath: settings.daemonSocket)
     do {
       guard try client.call(API.dnsAddressAndPort).hasSuffix(":53") else { return nil }
       return try client.call(API.domain).split(separator: ".").joined(separator: ".")
     } catch {
       if case .refused(404, _) = error { return nil }
-      throw ProxyError(
+      throw DockerError(
         503, "\(error); for a container without Weft run: eval $(weft env --restore)")
     }
   }
 
   /// Connects the newly created container to the overlay, and removes the container if that fails.
-  func join(_ answer: BufferedHTTPMessage) throws(ProxyError) {
+  func join(_ answer: BufferedHTTPMessage) throws(DockerError) {
     let created: JSONValue? = try? JSONCoding.decode(JSONValue.self, from: Data(answer.content))
     guard let identifier = created?["Id"].string, DockerName.isIdentifier(identifier) else {
-      throw ProxyError(502, "Docker's response has no container ID")
+      throw DockerError(502, "Docker's response has no container ID")
     }
     // Since Docker 28.0 (API 1.48), the namespace is created before endpoints join.
     let version: String = answer.head.values(of: "api-version").first ?? ""
@@ -174,7 +176,7 @@ struct ContainerCreateInterceptor {
     }
   }
 
-  private func join(_ identifier: String, hasLateNamespace: Bool) throws(ProxyError) {
+  private func join(_ identifier: String, hasLateNamespace: Bool) throws(DockerError) {
     // Inspect, because the image may set WEAVE_CIDR and Docker may have generated the name.
     guard let container: InspectResponse = try docker.get("/containers/\(identifier)/json"),
       let addresses = try Self.wishes(in: container.Config.Env ?? [])
@@ -202,11 +204,11 @@ struct ContainerCreateInterceptor {
 
   /// With `dockerd --bridge none`, starting a container on the default bridge disables all of the
   /// container's networks for good.
-  private func leaveDisabledBridge(_ identifier: String) throws(ProxyError) {
+  private func leaveDisabledBridge(_ identifier: String) throws(DockerError) {
     guard try docker.network("bridge") == nil else { return }
     let request: JSONValue = .object(["Container": .text(identifier), "Force": .flag(true)])
     do { _ = try docker.send("POST", "/networks/bridge/disconnect", request) } catch {
-      throw ProxyError(
+      throw DockerError(
         500, "the container cannot leave Docker's disabled bridge: \(error.message); use --network")
     }
   }

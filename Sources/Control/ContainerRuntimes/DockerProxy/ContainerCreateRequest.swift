@@ -3,6 +3,7 @@
 import APICore
 import DNSAPI
 import FoundationEssentials
+import HTTP
 import Inet
 import Policy
 

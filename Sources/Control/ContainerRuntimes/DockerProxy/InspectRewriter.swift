@@ -4,6 +4,7 @@ import APIClient
 import APICore
 import ContainerRuntimeAPI
 import FoundationEssentials
+import HTTP
 import HostAPI
 import Inet
 

@@ -2,7 +2,9 @@
 
 import APIClient
 import APICore
+import DockerClient
 import FoundationEssentials
+import HTTP
 import IPAMAPI
 import Inet
 
@@ -10,14 +12,14 @@ import Inet
 /// network's name, so the proxy obtains the subnet for that name.
 struct NetworkCreateInterceptor {
   let driver: String
-  let claim: (NetworkRequest) throws(ProxyError) -> IPv4Prefix
+  let claim: (NetworkRequest) throws(DockerError) -> IPv4Prefix
 
   static func applies(to head: HTTPMessageHead) -> Bool {
     head.method == "POST" && head.route == ["networks", "create"]
   }
 
   /// Returns the new body; nil to forward the request unchanged.
-  func rewrite(_ bytes: [UInt8]) throws(ProxyError) -> [UInt8]? {
+  func rewrite(_ bytes: [UInt8]) throws(DockerError) -> [UInt8]? {
     guard var body = try? JSONCoding.decode(JSONValue.self, from: Data(bytes)),
       body[anyCase: "Driver"] == .text(driver), let name = body[anyCase: "Name"].string,
       body[anyCase: "ConfigFrom"][anyCase: "Network"].string ?? "" == "",
@@ -43,9 +45,9 @@ struct NetworkCreateInterceptor {
 extension NetworkCreateInterceptor {
   init(_ settings: ProxySettings) {
     let client = APIClient(socketPath: settings.daemonSocket)
-    self.init(driver: settings.driver) { (request) throws(ProxyError) in
+    self.init(driver: settings.driver) { (request) throws(DockerError) in
       do { return try client.call(API.claimNetwork, request) } catch {
-        throw ProxyError(503, "\(error)")
+        throw DockerError(503, "\(error)")
       }
     }
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import APICore
+import DockerClient
 import Glibc
 import Posix
 
@@ -77,15 +78,15 @@ package struct ProxyServer {
 
   /// Connects to Docker with the client's credentials, so that the kernel checks access before any
   /// input is read.
-  private func admit(_ client: RelayEnd) throws(ProxyError) -> RelayEnd {
+  private func admit(_ client: RelayEnd) throws(DockerError) -> RelayEnd {
     guard sessions.count < Self.sessionCountMax else {
-      throw ProxyError(
+      throw DockerError(
         503,
         "the proxy has reached its limit of \(Self.sessionCountMax) connections; close some first")
     }
     do { return try client.connectAsPeer(to: settings.engineSocket) } catch {
       let isDenied: Bool = error.code == EACCES || error.code == EPERM
-      throw ProxyError(
+      throw DockerError(
         isDenied ? 403 : 503,
         "cannot connect to Docker at \(settings.engineSocket): \(error); "
           + (isDenied ? "use sudo -E, or join the group of that socket" : "start Docker"))
@@ -94,7 +95,7 @@ package struct ProxyServer {
 
   /// Sends an error after waiting for the request, because clients treat an earlier response as a
   /// broken connection.
-  private static func sendError(_ client: RelayEnd, _ refusal: ProxyError) {
+  private static func sendError(_ client: RelayEnd, _ refusal: DockerError) {
     var wishes: [pollfd] = [pollfd(fd: client.number, events: Int16(POLLIN), revents: 0)]
     RelayEnd.wait(for: &wishes, milliseconds: 2000)
     var request: [UInt8] = []

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import DockerClient
 import Glibc
+import HTTP
 
 /// Relays one client connection to Docker, one request at a time.
 ///
@@ -91,7 +93,7 @@ final class ProxySession {
   }
 
   /// Sends an error response and half-closes the Docker connection, which ends the session.
-  private func end(with refusal: ProxyError) {
+  private func end(with refusal: DockerError) {
     answers.replace(answers.inbox.count, by: refusal.answer)
     requests.abandon()
     docker.endWriting()
@@ -133,7 +135,7 @@ final class ProxySession {
         createNetwork(message)
       case .complete where ReplicaInterceptor.connectsNetwork(message.head): connect(message)
       case .complete: create(message)
-      case .tooLong: end(with: ProxyError(413, "a creation request is limited to 16 MiB"))
+      case .tooLong: end(with: DockerError(413, "a creation request is limited to 16 MiB"))
       }
     }
     return true

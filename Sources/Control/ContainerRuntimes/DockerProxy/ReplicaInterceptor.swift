@@ -4,7 +4,9 @@ import APIClient
 import APICore
 import ContainerRuntimeAPI
 import DNSAPI
+import DockerClient
 import FoundationEssentials
+import HTTP
 import Inet
 import Policy
 import ServiceAPI

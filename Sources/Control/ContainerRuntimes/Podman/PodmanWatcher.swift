@@ -5,7 +5,6 @@ package import APIServer
 internal import Components
 package import ContainerRuntimeAPI
 package import ControlPlane
-internal import Dispatch
 internal import DockerPlugin
 internal import FoundationEssentials
 internal import HostAPI
@@ -43,7 +42,7 @@ package actor PodmanWatcher {
       $0.contains("/netns/netns-")
     }
     guard !paths.isEmpty else { return }
-    let owners: [String: String]? = await Self.offQueue {
+    let owners: [String: String]? = await onThread {
       try? PodmanStorage(path: database, lockSecondsMax: PodmanLabelsRequest.lockSecondsMax)
         .namespaceOwners(onlyShared: onlyShared)
     }
@@ -148,18 +147,10 @@ package actor PodmanWatcher {
   private static func read(
     _ request: PodmanLabelsRequest, lockSecondsMax: Int
   ) async throws(ServiceError) -> PodmanDatabase.Reading? {
-    try await offQueue {
+    try await onThread {
       Result { () throws(ServiceError) in
         try PodmanDatabase(request: request).read(lockSecondsMax: lockSecondsMax)
       }
     }.get()
-  }
-
-  private static func offQueue<Value: Sendable>(
-    _ body: @escaping @Sendable () -> Value
-  ) async -> Value {
-    await withCheckedContinuation { continuation in
-      DispatchQueue.global().async { continuation.resume(returning: body()) }
-    }
   }
 }

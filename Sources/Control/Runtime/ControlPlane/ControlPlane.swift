@@ -239,12 +239,7 @@ package actor ControlPlane {
     let resolved: [StoreChange] = dispatcher.cluster.egress.takeChanges(isFinal: true)
     if !resolved.isEmpty { save(resolved, isAwaited: false) }
     // Close on another queue, because pending writes complete on the actor's queue.
-    await withCheckedContinuation { continuation in
-      DispatchQueue.global().async {
-        store.close()
-        continuation.resume()
-      }
-    }
+    await onThread { store.close() }
     if let error = store.condition.failure, !store.condition.backlog.isEmpty {
       dependencies.logger.error("changes are lost", metadata: ["problem": "\(error)"])
     }
@@ -405,7 +400,8 @@ package actor ControlPlane {
     case .answerChecks(let answers):
       guard !isStopping else { return }
       listening.health =
-        listening.health ?? HealthServer(hasIPv6: dispatcher.options.ipv6Prefix != nil)
+        listening.health
+        ?? HealthServer(hasIPv6: dispatcher.options.ipv6Prefix != nil, logger: dependencies.logger)
       listening.health?.serve(answers) { [weak self] taken in
         self?.enqueue { $0.dispatcher.cluster.health.setTakenPorts(taken) }
       }

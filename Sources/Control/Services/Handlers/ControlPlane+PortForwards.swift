@@ -3,7 +3,6 @@
 internal import APICore
 package import Components
 internal import DNSAPI
-internal import Dispatch
 internal import HostAPI
 internal import HostComponents
 internal import HostNetwork
@@ -91,9 +90,7 @@ extension ControlPlane {
       try dispatcher.checkNames([name])
       return request
     }
-    let addresses = await withCheckedContinuation { [host = dependencies.host] continuation in
-      DispatchQueue.global().async { continuation.resume(returning: host.addresses(ofName: name)) }
-    }
+    let addresses = await onThread { [host = dependencies.host] in host.addresses(ofName: name) }
     guard let address = addresses.compactMap(\.ipv4).first(where: \.isUnicast) else {
       throw .request(
         RequestValidationError(

@@ -6,7 +6,7 @@ internal import NIOPosix
 
 /// A single TCP or HTTP health check.
 package struct HealthProbe: Sendable {
-  /// The event loop shared by all probes and `HealthServer`, started on first use.
+  /// The event loop shared by all probes, started on first use.
   static let loop: any EventLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
 
   private let server: Inet.SocketAddress

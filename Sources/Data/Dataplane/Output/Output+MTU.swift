@@ -4,6 +4,7 @@ internal import CIntrinsics
 internal import Forwarding
 internal import Inet
 internal import Tables
+internal import Telemetry
 internal import Wire
 internal import XDP
 
@@ -172,10 +173,11 @@ extension OutputStage {
     of long: OversizedFrame, at origin: Location, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
-    guard answers.hasSome(at: cintrinsics_ticks()) else { return }
+    let now: UInt64 = cintrinsics_ticks()
+    guard answers.delay(at: now) == 0 else { return }
     let room = Self.lengthMax(to: origin, &io, snapshot)
     guard let answer = makeAnswer(to: long.frame, long.limit, room: room, &io) else { return }
-    answers.take()
+    answers.take(at: now)
     io.counters.add(1, .generated)
     let receiver = long.way.receiver
     if snapshot.hasFilter, !snapshot.isOnVLAN(origin) {

@@ -62,7 +62,7 @@ struct OutputStage: ~Copyable {
   var endToEnd: EndToEndStage
   var unresolved = UnresolvedFrames()
   /// Limits the rate of ICMP errors about frames that are too long.
-  var answers = TokenBucket()
+  var answers: TokenBucket = .forReplies
   var floodLimiter = FloodLimiter()
 
   init(worker: Int, keys: FrameKeys, loops: FloodLoopDetector) {

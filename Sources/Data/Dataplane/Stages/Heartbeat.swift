@@ -17,7 +17,7 @@ struct HeartbeatStage: ~Copyable {
   /// Reports appended since they were last published.
   private(set) var reportCount: UInt64 = 0
   /// Limits the rate of reports about heartbeats from unknown addresses.
-  private var strangers = TokenBucket()
+  private var strangers: TokenBucket = .forReplies
 
   init(_ ends: WorkerResources) {
     controlRequests = ends.controlRequests.consumerHalf()
@@ -123,10 +123,9 @@ struct HeartbeatStage: ~Copyable {
     let announced =
       isWhole ? UInt16(truncatingIfNeeded: io.memory.word(of: frame, at: 16) >> 48).byteSwapped : 0
     if record.acceptsUnencrypted, !record.isFrom(sender.address) {
-      guard UInt32(announced) == frame.length, strangers.hasSome(at: cintrinsics_ticks()) else {
+      guard UInt32(announced) == frame.length, strangers.take(at: cintrinsics_ticks()) else {
         return io.drop(frame, .specialMisplaced)
       }
-      strangers.take()
     }
     report(
       ControlFrame(

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Dispatch
+import Components
 import HostAPI
 
 /// Runs the blocking checks of `weft doctor` inside the daemon. Concurrent callers share one run.
@@ -13,11 +13,7 @@ actor HostCheckRunner {
   func findings() async -> [HostCheckResult] {
     if let running { return await running.value }
     let task: Task<[HostCheckResult], Never> = Task { [check] in
-      do {
-        return try await withCheckedThrowingContinuation { caller in
-          DispatchQueue.global().async { caller.resume(with: Result(catching: check)) }
-        }
-      } catch {
+      do { return try await onThread(check) } catch {
         return [HostCheckResult(.daemon, .problem, "cannot check the host: \(error)")]
       }
     }

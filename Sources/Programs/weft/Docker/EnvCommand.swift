@@ -4,7 +4,7 @@ import APIClient
 import APICore
 import ArgumentParser
 import DNSAPI
-import DockerProxy
+import DockerClient
 import FoundationEssentials
 import HostAPI
 import Inet

@@ -2,6 +2,7 @@
 
 import APICore
 import ArgumentParser
+import DockerClient
 import DockerProxy
 
 struct ProxyCommand: ParsableCommand {

@@ -3,7 +3,7 @@
 import APIClient
 import APICore
 import ArgumentParser
-import DockerProxy
+import DockerClient
 import FoundationEssentials
 import IPAMAPI
 import StatusAPI

@@ -3,6 +3,7 @@
 import APIClient
 import APICore
 import ArgumentParser
+import DockerClient
 import FoundationEssentials
 import HostAPI
 import MeshAPI
@@ -96,15 +97,9 @@ struct DockerQueries {
   /// Returns `.null` if Docker is not running or responds with 404.
   private func get(_ path: String) throws -> JSONValue {
     guard let socketPath, APIClient(socketPath: socketPath).isServed() else { return .null }
-    let exchange = HTTPExchange(
-      socketPath: socketPath, timeout: .seconds(10), responseLengthMax: JSONValue.fileLengthMax)
-    let answer: HTTPClientResponse? = try? exchange.send("GET", path)
-    if answer?.status == 404 { return .null }
-    guard let answer, answer.status == 200,
-      let value = try? JSONCoding.decode(JSONValue.self, from: Data(answer.body))
-    else {
+    let docker = DockerClient(socketPath: socketPath, timeout: .seconds(10))
+    do { return try docker.get(path) ?? .null } catch {
       throw LaunchFailure("cannot list Docker's containers: launch again when `docker ps` works")
     }
-    return value
   }
 }

@@ -2,6 +2,7 @@
 
 import APICore
 import FoundationEssentials
+package import HTTPServer
 package import Inet
 package import Logging
 import NIOCore

@@ -3,6 +3,7 @@
 import APICore
 import APIServer
 import ControlPlane
+import DockerClient
 import Policy
 
 /// Finds the `ContainerDeclaration` of Docker's containers, also while they start.
@@ -39,14 +40,14 @@ actor DockerLabelReader {
   private static let cachedImageCountMax: Int = 256
 
   private let service: any DockerPluginBackend
-  private let engine: DockerEngineClient
+  private let engine: DockerClient
   /// The containers with `NetworkLabels`, including stopped ones, by short ID. Persisted.
   private var labelled: [String: ContainerDeclaration]
   private var imageLabels: [String: [String: String]] = [:]
   private var isEngineUp: Bool = false
 
   init(
-    _ service: any DockerPluginBackend, _ engine: DockerEngineClient,
+    _ service: any DockerPluginBackend, _ engine: DockerClient,
     saved: [String: ContainerDeclaration]
   ) {
     (self.service, self.engine, labelled) = (service, engine, saved)
@@ -79,7 +80,7 @@ actor DockerLabelReader {
   /// If Docker does not answer, the endpoint may belong to any restricted container.
   func container(joining request: DockerPluginRequest.Endpoint) async -> StartingContainer {
     let path: String = "/networks/\(FormParameters.encoded(request.networkID ?? ""))"
-    let network: Network? = try? await engine.get(path, timeout: timeout)
+    let network: Network? = try? await engine.fetch(path, timeout: timeout)
     guard
       let name = network?.Containers?.values.first(where: { $0.EndpointID == request.endpointID })?
         .Name,
@@ -109,7 +110,7 @@ actor DockerLabelReader {
   private var timeout: Duration { .seconds(isEngineUp ? 8 : 1) }
 
   private func list(_ filters: String) async -> [Summary]? {
-    try? await engine.get(
+    try? await engine.fetch(
       "/containers/json?all=1&filters=\(FormParameters.encoded(filters))", timeout: timeout)
   }
 
@@ -131,7 +132,8 @@ actor DockerLabelReader {
   /// Returns nil if the image has been removed.
   private func labels(ofImage identifier: String) async throws(ServiceError) -> [String: String]? {
     if let known = imageLabels[identifier] { return known }
-    guard !identifier.isEmpty, let image: Image = try await engine.get("/images/\(identifier)/json")
+    guard !identifier.isEmpty,
+      let image: Image = try await engine.fetch("/images/\(identifier)/json")
     else { return nil }
     if imageLabels.count >= Self.cachedImageCountMax { imageLabels = [:] }
     imageLabels[identifier] = image.Config?.Labels ?? [:]

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Telemetry
 
 /// Schedules the punch rounds with one peer (docs/internals/direct-paths.md).
 struct PathFinder: Sendable {

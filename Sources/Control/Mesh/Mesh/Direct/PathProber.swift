@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Telemetry
 import Wire
 
 /// Sends and answers the probes of one peer, and selects the best route that answers.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Telemetry
 
 /// The ports and the host-wide budget of searches through a NAT with unpredictable mappings.
 ///

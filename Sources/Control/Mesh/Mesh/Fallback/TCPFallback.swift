@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Telemetry
 
 /// The state of a connection's frame stream: a second TCP connection that carries sleeve datagrams
 /// while UDP fails in either direction (docs/internals/wire.md).

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Telemetry
 
 /// Rate-limits large gossip to neighbours that can pull it instead.
 ///

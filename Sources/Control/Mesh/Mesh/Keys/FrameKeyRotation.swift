@@ -2,6 +2,7 @@
 
 import Inet
 import Sealing
+import Telemetry
 
 /// Frame key negotiation and rotation for one overlay of one connection.
 ///

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Telemetry
 
 /// A period of shortened timers after a peer restarts or joins, to reduce frame loss.
 ///

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Telemetry
+
 /// Rate-limits log messages triggered by remote hosts, with a budget for each cause.
 struct LogRateLimiter: Sendable {
   enum Cause: Int, CaseIterable, Sendable {

@@ -2,6 +2,7 @@
 
 import Inet
 import Sealing
+import Telemetry
 
 /// The VXLAN (fastdp) overlay of one connection.
 ///

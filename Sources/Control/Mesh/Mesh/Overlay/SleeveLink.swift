@@ -2,6 +2,7 @@
 
 import Inet
 import Sealing
+import Telemetry
 import Wire
 
 /// The sleeve (UDP) overlay of one connection.

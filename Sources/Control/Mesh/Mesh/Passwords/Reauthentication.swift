@@ -2,6 +2,7 @@
 
 public import Inet
 public import Sealing
+import Telemetry
 
 /// Changes the password of a live connection between two Weft peers.
 ///

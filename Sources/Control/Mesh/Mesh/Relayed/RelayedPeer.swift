@@ -2,6 +2,7 @@
 
 import Inet
 import Sealing
+import Telemetry
 
 /// A gossip unicast between the two ends of a relayed session: kind 1, handshake ID 8, data.
 struct RelayedMessage: Sendable {

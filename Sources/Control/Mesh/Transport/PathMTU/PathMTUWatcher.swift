@@ -3,6 +3,7 @@
 internal import Dispatch
 internal import Mesh
 internal import Synchronization
+internal import Telemetry
 
 /// Listens for ICMP path MTU errors about overlay datagrams.
 ///

@@ -4,6 +4,7 @@ internal import Inet
 internal import Logging
 internal import Mesh
 internal import NIOCore
+internal import Telemetry
 
 /// Limits the accept rate and the number of inbound sessions. Connections over the rate wait in the
 /// kernel's listen backlog.

@@ -2,6 +2,7 @@
 
 internal import Inet
 internal import Mesh
+internal import Telemetry
 
 /// Limits the rate of inbound handshakes so that a flood does not lock other hosts out.
 ///

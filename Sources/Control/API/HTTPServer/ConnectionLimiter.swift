@@ -2,7 +2,7 @@
 
 import FoundationEssentials
 import Glibc
-import Logging
+package import Logging
 import NIOCore
 import Synchronization
 
@@ -11,7 +11,7 @@ import Synchronization
 ///
 /// A connection is idle while the server waits for the client to send a request or read a response.
 /// Only idle connections are evicted.
-final class ConnectionLimiter: Sendable {
+package final class ConnectionLimiter: Sendable {
   /// The total connection limit. If no connection is idle, new ones wait in the listen backlog.
   static let countMax: Int = 512
   /// The per-client connection limit.
@@ -94,7 +94,7 @@ final class ConnectionLimiter: Sendable {
   private let logger: Logger
 
   /// `server` is the listen path or address, used in messages.
-  init(at server: String, _ limitLog: RecentlyLimitedClients, _ logger: Logger) {
+  package init(at server: String, _ limitLog: RecentlyLimitedClients, _ logger: Logger) {
     self.server = server
     self.limitLog = limitLog
     self.logger = logger

@@ -6,12 +6,12 @@ import Posix
 /// A client connection to a Unix stream socket.
 ///
 /// Sound: no pointer outlives the call it is passed to.
-struct UnixConnection: ~Copyable {
+package struct UnixConnection: ~Copyable {
   private let file: FileDescriptor
   private var descriptor: Int32 { file.rawValue }
 
   /// Connects, waiting until `deadline` if the listen backlog is full.
-  init(
+  package init(
     to path: String, until deadline: ContinuousClock.Instant
   ) throws(HTTPExchange.Failure) {
     var address = sockaddr_un()

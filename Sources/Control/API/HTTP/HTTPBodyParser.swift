@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// Finds the end of a fixed-length or chunked HTTP body (RFC 9112, sections 6.2 and 7.1).
-struct HTTPBodyParser {
+package struct HTTPBodyParser {
   /// The result of one parsing step.
-  enum Step: Equatable {
+  package enum Step: Equatable {
     /// The next `count` bytes, which may not have arrived yet, belong to the body. `content`
     /// excludes chunk framing.
     case piece(count: Int, content: Range<Int>)
@@ -29,7 +29,7 @@ struct HTTPBodyParser {
   init(length: Int) { place = length == 0 ? .end : .whole(length: length) }
 
   /// Parses `bytes`, which must start right after the previous piece.
-  mutating func next(in bytes: ArraySlice<UInt8>) -> Step {
+  package mutating func next(in bytes: ArraySlice<UInt8>) -> Step {
     if case .end = place { return .end }
     if case .whole(let length) = place {
       place = .end
@@ -54,27 +54,27 @@ struct HTTPBodyParser {
 }
 
 /// An HTTP message that is buffered completely before being forwarded.
-struct BufferedHTTPMessage {
-  enum Progress { case incomplete, complete, malformed, tooLong }
+package struct BufferedHTTPMessage {
+  package enum Progress { case incomplete, complete, malformed, tooLong }
 
   /// In bytes, including the head and chunk framing.
   static let lengthMax: Int = 16 << 20
 
-  let head: HTTPMessageHead
+  package let head: HTTPMessageHead
   /// The body received so far, without chunk framing.
-  private(set) var content: [UInt8] = []
+  package private(set) var content: [UInt8] = []
   /// The number of input bytes consumed so far.
-  private(set) var length: Int
+  package private(set) var length: Int
   private var frames: HTTPBodyParser
 
-  init(_ head: HTTPMessageHead, length: Int, _ frames: HTTPBodyParser) {
+  package init(_ head: HTTPMessageHead, length: Int, _ frames: HTTPBodyParser) {
     self.head = head
     self.length = length
     self.frames = frames
   }
 
   /// Resumes parsing. `bytes` must start with the message's head.
-  mutating func read(_ bytes: [UInt8]) -> Progress {
+  package mutating func read(_ bytes: [UInt8]) -> Progress {
     while true {
       var after: HTTPBodyParser = frames
       switch after.next(in: bytes[length...]) {

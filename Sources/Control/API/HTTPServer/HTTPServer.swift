@@ -1,30 +1,48 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
-import Logging
-import NIOCore
-import NIOHTTP1
+package import FoundationEssentials
+package import Logging
+package import NIOCore
+package import NIOHTTP1
 import NIOPosix
 import Synchronization
 
+// The HTTP server of the API, the metrics, the live page and the health checks. `HTTPServer`
+// listens, an `HTTPConnection` passes each request to a `RequestHandler`, and `ConnectionLimiter`
+// gives every client a share of the connections.
+
 /// An HTTP/1.1 server whose listener and connections share one event loop.
-struct HTTPServer: Sendable {
+package struct HTTPServer: Sendable {
   let shares: ConnectionLimiter
   let shutdown: ShutdownDeadline
   let logger: Logger
   /// How long a client may take to send the next part of a request, or to read a response.
-  var idleTimeout: TimeAmount = .seconds(10)
-  var now: @Sendable () -> Date = { Date() }
+  package var idleTimeout: TimeAmount = .seconds(10)
+  package var now: @Sendable () -> Date = { Date() }
   /// Runs on the event loop, and must not block.
   let route: @Sendable (HTTPRequestHead) -> RequestHandler
 
-  /// Serves until the task is cancelled, then waits for the requests in progress.
-  func run(at address: SocketAddress, onListening: () async throws -> Void) async throws {
+  package init(
+    shares: ConnectionLimiter, shutdown: ShutdownDeadline, logger: Logger,
+    route: @escaping @Sendable (HTTPRequestHead) -> RequestHandler
+  ) {
+    (self.shares, self.shutdown, self.logger, self.route) = (shares, shutdown, logger, route)
+  }
+
+  /// Serves until the task is cancelled, then waits for the requests in progress. An IPv6 listener
+  /// also accepts IPv4.
+  package func run(at address: SocketAddress, onListening: () async throws -> Void) async throws {
     let loop: any EventLoop = MultiThreadedEventLoopGroup.singleton.next()
     let drained: EventLoopPromise<Void> = loop.makePromise()
     // A promise has to be completed even if binding fails.
     defer { drained.succeed() }
-    let channel: any Channel = try await ServerBootstrap(group: loop)
+    var bootstrap = ServerBootstrap(group: loop)
+    if address.protocol == .inet6 {
+      bootstrap = bootstrap.serverChannelOption(
+        ChannelOptions.Types.SocketOption(level: .ipv6, name: .ipv6_v6only), value: 0)
+    }
+    let channel: any Channel =
+      try await bootstrap
       .serverChannelOption(.backlog, value: 256)
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
       .serverChannelOption(.maxMessagesPerRead, value: 1)

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APIClient
 import APICore
 import APIServer
+import Components
 import Dispatch
+import DockerClient
 import FoundationEssentials
 import Inet
 import Synchronization
 
-/// A client for the Docker Engine API.
-struct DockerEngineClient: Sendable {
+// The daemon's requests to Docker.
+extension DockerClient {
   /// An item of the Docker event stream.
   enum Update: Sendable {
     /// The stream was opened; earlier events may have been missed.
@@ -18,8 +19,6 @@ struct DockerEngineClient: Sendable {
     case changed(String)
     case signalled(String, signal: String)
   }
-
-  let socketPath: String
 
   private struct ContainerSummary: Decodable {
     let Id: String
@@ -54,19 +53,19 @@ struct DockerEngineClient: Sendable {
   /// Inspects a container by name or ID; nil if it does not exist. Docker blocks this call while
   /// the container is starting.
   func container(_ name: String) async throws(ServiceError) -> DockerContainer? {
-    try await get("/containers/\(FormParameters.encoded(name))/json")
+    try await fetch("/containers/\(FormParameters.encoded(name))/json")
   }
 
   /// Returns the IDs of running containers.
   func running() async throws(ServiceError) -> [String] {
-    let listed: [ContainerSummary]? = try await get("/containers/json")
+    let listed: [ContainerSummary]? = try await fetch("/containers/json")
     return listed?.map(\.Id) ?? []
   }
 
   /// Returns the IDs of containers whose exit code indicates a failed start.
   func failed() async throws(ServiceError) -> [String] {
     let filters: String = FormParameters.encoded(#"{"exited":["128","255"]}"#)
-    let listed: [ContainerSummary]? = try await get("/containers/json?all=1&filters=\(filters)")
+    let listed: [ContainerSummary]? = try await fetch("/containers/json?all=1&filters=\(filters)")
     return listed?.map(\.Id) ?? []
   }
 
@@ -77,34 +76,33 @@ struct DockerEngineClient: Sendable {
   /// Returns the endpoints of all containers, including stopped ones, by container ID and network
   /// name.
   func endpoints() async throws(ServiceError) -> [String: [String: DockerContainer.Endpoint]] {
-    let listed: [ContainerSummary] = try await get("/containers/json?all=1") ?? []
+    let listed: [ContainerSummary] = try await fetch("/containers/json?all=1") ?? []
     return Dictionary(listed.map { ($0.Id, $0.NetworkSettings?.Networks ?? [:]) }) { $1 }
   }
 
-  func networks() async throws(ServiceError) -> [JSONValue] { try await get("/networks") ?? [] }
+  func networks() async throws(ServiceError) -> [JSONValue] { try await fetch("/networks") ?? [] }
 
   func hasNetwork(_ identifier: String) async throws(ServiceError) -> Bool {
-    let listed: ContainerSummary? = try await get("/networks/\(FormParameters.encoded(identifier))")
+    let listed: ContainerSummary? = try await fetch(
+      "/networks/\(FormParameters.encoded(identifier))")
     return listed != nil
   }
 
   /// Returns the subnets of all networks. Throws unless the engine is a manager of a healthy swarm.
   func subnetsOfManager() async throws(ServiceError) -> [IPv4Prefix] {
-    let _: JSONValue? = try await get("/nodes")
+    let _: JSONValue? = try await fetch("/nodes")
     return try await networks().flatMap { $0["IPAM"]["Config"].elements }
       .compactMap { IPv4Prefix($0["Subnet"].string ?? "") }
   }
 
   /// Streams Docker events. The stream ends if Docker exits or the buffer overflows.
   func news() -> AsyncStream<Update> {
-    let exchange = HTTPExchange(
-      socketPath: socketPath, timeout: .seconds(2), responseLengthMax: 4 << 20)
-    return AsyncStream(bufferingPolicy: .bufferingOldest(4096)) { continuation in
+    AsyncStream(bufferingPolicy: .bufferingOldest(4096)) { continuation in
       let isOver = Atomic(false)
       continuation.onTermination = { _ in isOver.store(true, ordering: .relaxed) }
       DispatchQueue(label: "weft.docker").async {
         var news: [Update] = [.connected]
-        try? exchange.track("/events?filters=\(FormParameters.encoded(Self.filters))") { lines in
+        events(matching: Self.filters) { lines in
           news += lines.compactMap { try? JSONCoding.decode(Event.self, from: Data($0)).update }
           for one in news { guard case .enqueued = continuation.yield(one) else { return false } }
           news = []
@@ -130,43 +128,28 @@ struct DockerEngineClient: Sendable {
   }
 
   private func post(_ path: String, _ members: [String: JSONValue]?) async throws(ServiceError) {
-    let body: [UInt8]? = members.flatMap { try? Array(JSONCoding.compact(JSONValue.object($0))) }
-    let answer: HTTPClientResponse? = await send("POST", path, body)
-    if let answer, answer.status < 400 { return }
-    let said: JSONValue? = try? JSONCoding.decode(JSONValue.self, from: Data(answer?.body ?? []))
-    throw ServiceError(
-      .unavailable,
-      "Docker rejected POST \(path): \(said?["message"].string ?? "it does not answer")")
-  }
-
-  private func send(
-    _ method: String, _ path: String, _ body: [UInt8]? = nil, timeout: Duration = .seconds(10)
-  ) async -> HTTPClientResponse? {
-    let exchange = HTTPExchange(
-      socketPath: socketPath, timeout: timeout, responseLengthMax: 16 << 20)
-    return await withCheckedContinuation { continuation in
-      // A private serial queue always gets a thread, however many other calls are blocked.
-      DispatchQueue(label: "weft.docker").async {
-        continuation.resume(
-          returning: try? exchange.send(
-            method, path, body == nil ? [] : [("Content-Type", "application/json")], body: body))
+    do {
+      _ = try await onThread { [socketPath] () throws(DockerError) in
+        try DockerClient(socketPath: socketPath, timeout: .seconds(10))
+          .send("POST", path, members.map(JSONValue.object))
       }
+    } catch {
+      throw ServiceError(.unavailable, "Docker rejected POST \(path): \(error.message)")
     }
   }
 
-  /// Returns nil on status 404.
-  func get<Value: Decodable>(
+  /// Like `get`, without blocking.
+  func fetch<Value: Decodable & Sendable>(
     _ path: String, timeout: Duration = .seconds(10)
   ) async throws(ServiceError) -> Value? {
-    let answer: HTTPClientResponse? = await send("GET", path, timeout: timeout)
-    guard answer?.status != 404 else { return nil }
-    guard let answer, answer.status == 200,
-      let value = try? JSONCoding.decode(Value.self, from: Data(answer.body))
-    else {
+    do {
+      return try await onThread { [socketPath] () throws(DockerError) -> Value? in
+        try DockerClient(socketPath: socketPath, timeout: timeout).get(path)
+      }
+    } catch {
       throw ServiceError(
         .unavailable,
         "Docker does not answer as expected on \(socketPath); start it, or set docker.engine")
     }
-    return value
   }
 }

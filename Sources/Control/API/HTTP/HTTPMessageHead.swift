@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// The start line and headers of an HTTP/1.1 request or response (RFC 9112).
-struct HTTPMessageHead {
-  enum ParseResult {
+package struct HTTPMessageHead {
+  package enum ParseResult {
     case incomplete
     /// Not HTTP, or longer than Docker accepts.
     case malformed
@@ -20,7 +20,7 @@ struct HTTPMessageHead {
   private let lines: [(name: String, value: String, bytes: ArraySlice<UInt8>)]
 
   /// Parses a head. Like Docker, rejects a malformed line without waiting for the rest.
-  static func read(_ bytes: [UInt8]) -> ParseResult {
+  package static func read(_ bytes: [UInt8]) -> ParseResult {
     var words: [String] = []
     var lines: [(name: String, value: String, bytes: ArraySlice<UInt8>)] = []
     var start: Int = 0
@@ -59,27 +59,26 @@ struct HTTPMessageHead {
     return rest.lastIndex { $0 > UInt8(ascii: " ") }.map { rest[...$0] } ?? rest
   }
 
-  var method: String { words[0] }
+  package var method: String { words[0] }
   /// The request path and query.
-  var target: String { words[1] }
-  /// The path components after Docker's API version.
-  var route: [Substring] {
-    var parts: ArraySlice<Substring> = target.prefix { $0 != "?" }.split(separator: "/")[...]
-    if parts.first == "http:" { parts = parts.dropFirst(2) }
-    return Array(parts.first?.first == "v" ? parts.dropFirst() : parts)
-  }
+  package var target: String { words[1] }
   /// The response status code; 0 if it is not numeric.
-  var status: Int { Int(words[1]) ?? 0 }
+  package var status: Int { Int(words[1]) ?? 0 }
+
+  /// The proxy does not ask, so that it accepts whatever Docker might.
+  var hasValidNames: Bool {
+    lines.dropFirst().allSatisfy { !$0.name.isEmpty && !$0.name.contains(" ") }
+  }
 
   /// Returns all values of a header. `name` must be lowercase.
-  func values(of name: String) -> [String] { lines.filter { $0.name == name }.map(\.value) }
+  package func values(of name: String) -> [String] { lines.filter { $0.name == name }.map(\.value) }
 
   /// A parser for the request body; nil if the framing is ambiguous (RFC 9112, section 6.3).
-  var requestBody: HTTPBodyParser? { body(otherwise: HTTPBodyParser(length: 0)) }
+  package var requestBody: HTTPBodyParser? { body(otherwise: HTTPBodyParser(length: 0)) }
 
   /// Returns a parser for the response body; nil if the framing is ambiguous or the body extends to
   /// EOF.
-  func responseBody(to method: String) -> HTTPBodyParser? {
+  package func responseBody(to method: String) -> HTTPBodyParser? {
     if status == 101 { return nil }
     if method == "HEAD" || status < 200 || status == 204 || status == 304 {
       return HTTPBodyParser(length: 0)
@@ -99,7 +98,7 @@ struct HTTPMessageHead {
   }
 
   /// Serialises this head with a replacement body and a matching Content-Length.
-  func message(with body: [UInt8]) -> [UInt8] {
+  package func message(with body: [UInt8]) -> [UInt8] {
     let replaced: Set<String> = ["content-length", "transfer-encoding", "expect"]
     return lines.filter { !replaced.contains($0.name) }.flatMap(\.bytes)
       + Array("Content-Length: \(body.count)\r\n\r\n".utf8) + body

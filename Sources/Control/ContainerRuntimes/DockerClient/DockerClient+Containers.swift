@@ -1,36 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APICore
+package import APICore
 
 // Finds containers that Weft's setup affects. Without a running Docker there are none.
 extension DockerClient {
-  /// Gives running containers that mount the socket at `path` its current inode. Returns a message
-  /// for each failure.
-  ///
-  /// A bind mount keeps the previous listener's socket, or the directory that Docker put there.
-  package func remountSocket(at path: String) -> [String] {
-    var failures: [String] = []
-    for summary in list("") {
-      for mount in summary["Mounts"].elements
-      where [path, "/var" + path].contains(mount["Source"].string) {
-        let container: JSONValue = inspect(summary)
-        guard case .integer(let process) = container["State"]["Pid"], process > 0,
-          let target = mount["Destination"].string
-        else { continue }
-        do {
-          try ChildProcesses.replaceMount(
-            at: target, of: Int32(clamping: process), by: path,
-            isReadOnly: mount["RW"] != .flag(true))
-        } catch {
-          failures.append(
-            "cannot mount the proxy's new socket in \(Self.name(of: container)): \(error); "
-              + "recreate that container")
-        }
-      }
-    }
-    return failures
-  }
-
   /// Returns the names of the containers that publish a port on all IPv4 addresses, and that run
   /// or have a restart policy.
   package func containers(publishing port: UInt16) -> [String] {
@@ -69,13 +42,13 @@ extension DockerClient {
     return messages
   }
 
-  private func list(_ query: String) -> [JSONValue] { (try? get("/containers/json" + query)) ?? [] }
+  package func list(_ query: String) -> [JSONValue] { (try? get("/containers/json" + query)) ?? [] }
 
-  private func inspect(_ summary: JSONValue) -> JSONValue {
+  package func inspect(_ summary: JSONValue) -> JSONValue {
     (try? get("/containers/\(summary["Id"].string ?? "")/json")) ?? .null
   }
 
-  private static func name(of container: JSONValue) -> String {
+  package static func name(of container: JSONValue) -> String {
     String((container["Name"].string ?? "").trimmingPrefix("/"))
   }
 }

@@ -1,47 +1,45 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APIClient
-import APICore
+package import APICore
 import FoundationEssentials
+import HTTP
 
-/// A blocking client for the Docker Engine API.
+// The one client for the Docker Engine API, for the daemon, the proxy and the command line.
+// `DockerClient` blocks; the daemon calls it on a thread of its own.
+
+/// Each call opens a new connection.
 package struct DockerClient: Sendable {
-  /// The fields of `docker network inspect` that the proxy uses.
-  struct Network: Decodable {
-    let Driver: String
-    let Options: [String: String]?
-    let Labels: [String: String]?
-    let IPAM: JSONValue?
-  }
-
-  private let socketPath: String
+  package let socketPath: String
   private let timeout: Duration
 
   package init(socketPath: String, timeout: Duration = .seconds(120)) {
     (self.socketPath, self.timeout) = (socketPath, timeout)
   }
 
-  func network(_ name: String) throws(ProxyError) -> Network? {
-    try get("/networks/\(FormParameters.encoded(name))")
-  }
-
   /// Returns nil on status 404.
-  func get<Value: Decodable>(_ path: String) throws(ProxyError) -> Value? {
+  package func get<Value: Decodable>(_ path: String) throws(DockerError) -> Value? {
     let body: [UInt8]
     do { body = try send("GET", path) } catch {
       guard error.status == 404 else { throw error }
       return nil
     }
     guard let value = try? JSONCoding.decode(Value.self, from: Data(body)) else {
-      throw ProxyError(502, "cannot parse Docker's response to \(path)")
+      throw DockerError(502, "cannot parse Docker's response to \(path)")
     }
     return value
   }
 
+  /// Streams the events that match `filters`, as `HTTPExchange.track` does with their lines.
+  package func events(matching filters: String, _ take: ([[UInt8]]) -> Bool) {
+    let exchange = HTTPExchange(
+      socketPath: socketPath, timeout: .seconds(2), responseLengthMax: 4 << 20)
+    try? exchange.track("/events?filters=\(FormParameters.encoded(filters))", take)
+  }
+
   /// Returns the response body. Throws for status 300 and above.
-  func send(
+  package func send(
     _ method: String, _ path: String, _ body: JSONValue? = nil
-  ) throws(ProxyError) -> [UInt8] {
+  ) throws(DockerError) -> [UInt8] {
     let exchange = HTTPExchange(
       socketPath: socketPath, timeout: timeout, responseLengthMax: 64 << 20)
     let answer: HTTPClientResponse
@@ -50,11 +48,11 @@ package struct DockerClient: Sendable {
         method, path, body == nil ? [] : [("Content-Type", "application/json")],
         body: try body.map { Array(try JSONCoding.compact($0)) })
     } catch {
-      throw ProxyError(502, "Docker does not answer \(method) \(path) at \(socketPath): \(error)")
+      throw DockerError(502, "Docker does not answer \(method) \(path) at \(socketPath): \(error)")
     }
     guard answer.status >= 300 else { return answer.body }
     let said: JSONValue? = try? JSONCoding.decode(JSONValue.self, from: Data(answer.body))
-    throw ProxyError(
+    throw DockerError(
       Int(answer.status), said?["message"].string ?? "Docker refuses \(method) \(path)")
   }
 }

@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// An error in the form of Docker's API: from Docker, or from the proxy to a Docker client.
+package struct DockerError: Error {
+  /// The HTTP status code.
+  package let status: Int
+  /// Docker clients show this message verbatim.
+  package let message: String
+
+  package init(_ status: Int, _ message: String) {
+    self.status = status
+    self.message = message
+  }
+}
