@@ -405,7 +405,7 @@ let upperLayers: [Target] = [
   module(
     "ControlPlane",
     [
-      "APICore", "Components", "Config", "DNS", "DNSAPI", "DNSComponents", "Forwarding",
+      "APICore", "Components", "Config", "DNS", "DNSAPI", "DNSComponents", "Flows", "Forwarding",
       "ForwardingAPI", "ForwardingComponents", "HealthChecks", "HostAPI", "HostComponents",
       "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet", "KubernetesAPI", "Membership",
       "Mesh", "MeshAPI", "MeshComponents", "NameServer", "Policy", "PolicyComponents",
@@ -423,17 +423,18 @@ let upperLayers: [Target] = [
   module(
     "Observing",
     [
-      "APICore", "CPage", "Components", "Config", "ControlPlane", "DNSAPI", "Flows", "Forwarding",
-      "HostAPI", "Inet", "Mesh", "MeshAPI", "Policy", "Posix", "ServiceAPI", "Tables", "Watching",
-      logging,
+      "APICore", "APIServer", "CPage", "Components", "Config", "ControlPlane", "DNSAPI", "Flows",
+      "Forwarding", "ForwardingAPI", "HTTPServer", "HostAPI", "IPAMAPI", "Inet", "KubernetesAPI",
+      "Mesh", "MeshAPI", "MeshComponents", "Policy", "Posix", "Queries", "ServiceAPI", "StatusAPI",
+      "Tables", "Watching", nioCore, nioHTTP1, logging,
     ]),
   module("APIClient", ["APICore", "HTTP", "Posix"]),
   module(
     "APIServer",
     [
-      "APIClient", "APICore", "Components", "ControlPlane", "DNSAPI", "Flows", "ForwardingAPI",
-      "HTTPServer", "HostAPI", "HostNetwork", "IPAM", "IPAMAPI", "Inet", "KubernetesAPI", "Mesh",
-      "MeshAPI", "Policy", "Queries", "ServiceAPI", "StatusAPI", nioCore, nioHTTP1, logging,
+      "APIClient", "APICore", "Components", "DNSAPI", "ForwardingAPI", "HTTPServer", "HostAPI",
+      "IPAMAPI", "Inet", "Mesh", "MeshAPI", "Queries", "ServiceAPI", "StatusAPI", nioCore, nioHTTP1,
+      logging,
     ]),
   module("DockerClient", ["APICore", "HTTP"]),
   module(
@@ -447,23 +448,22 @@ let upperLayers: [Target] = [
     [
       "APICore", "APIServer", "Components", "ContainerRuntimeAPI", "ControlPlane", "DNSAPI",
       "DockerClient", "DockerProxy", "HostAPI", "HostNetwork", "IPAMAPI", "Inet", "Policy",
-      "ServiceAPI", logging,
+      "ServiceAPI", "Store", logging,
     ]),
   module(
     "Podman",
     [
-      "APICore", "APIServer", "Components", "ContainerRuntimeAPI", "ControlPlane", "DockerPlugin",
-      "HostAPI", "IPAM", "Policy", "Store",
+      "APICore", "Components", "ContainerRuntimeAPI", "ControlPlane", "DockerPlugin", "HostAPI",
+      "IPAM", "Policy", "Store",
     ]),
   module(
     "Node",
     [
-      "APICore", "APIServer", "Components", "Config", "ContainerRuntimeAPI", "ControlPlane",
-      "DNSAPI", "Dataplane", "DockerPlugin", "FastPath", "Flows", "Forwarding", "ForwardingAPI",
-      "HTTPServer", "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "Inet",
-      "KubernetesAPI", "Membership", "Mesh", "MeshAPI", "MeshComponents", "Observing", "Podman",
-      "Policy", "Posix", "Queries", "Routing", "Sealing", "ServiceAPI", "StatusAPI", "Store",
-      "TOML", "Transport", "Tuning", "XDP", logging,
+      "APICore", "APIServer", "Components", "Config", "ControlPlane", "DNSAPI", "Dataplane",
+      "DockerPlugin", "FastPath", "Forwarding", "ForwardingAPI", "HTTPServer", "HostAPI",
+      "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "Inet", "Membership", "Mesh", "MeshAPI",
+      "Observing", "Podman", "Posix", "Queries", "Routing", "Sealing", "StatusAPI", "Store", "TOML",
+      "Transport", "Tuning", "XDP", logging,
     ]),
   module(
     "Workloads",

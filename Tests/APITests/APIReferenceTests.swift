@@ -11,7 +11,7 @@ import Testing
 @Suite struct APIReferenceTests {
   private let repository = URL(filePath: #filePath).appending(path: "../../..").standardized
   private let served: [RequestMetadata] =
-    ControlPlaneAPIAdapter.routes.map(\.metadata) + HealthProbes.routes.map(\.metadata)
+    DaemonService.routes.map(\.metadata) + HealthProbes.routes.map(\.metadata)
     + WeaveAPI.routes.map(\.metadata)
 
   @Test func everyDeclaredRequestHasOneRoute() throws {

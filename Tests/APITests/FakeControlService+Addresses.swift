@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
-import APIServer
 import DNSAPI
 import HostAPI
 import IPAMAPI

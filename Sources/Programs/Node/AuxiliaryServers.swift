@@ -15,7 +15,7 @@ internal import Synchronization
 
 /// The daemon's services besides the API socket: the Docker plugin, TCP servers and flow recorder.
 struct AuxiliaryServers {
-  let service: ControlPlaneAPIAdapter
+  let service: DaemonService
   /// The services to run for the daemon's lifetime.
   private(set) var all: [ServiceRunner.Service] = []
   let shutdown = ShutdownDeadline()
@@ -31,34 +31,23 @@ struct AuxiliaryServers {
     let recorder: FlowRecorder = FlowRecorder(
       configuration.flows, watch: watch, clock: clock, logger: logger
     ) { UInt64.random(in: .min ... .max) }
-    var service = ControlPlaneAPIAdapter(
-      control: control, recorder: recorder,
-      capturer: PacketCapturer(watch: watch, clock: clock, logger: logger),
-      podman: PodmanWatcher(control, saved: found.records.podmanReplicas),
-      queries: QueryExchange(
-        firstID: .random(in: .min ... .max), clock: ContinuousClock(),
-        send: control.sendQueryMessage),
-      fastPathBlocker: found.fastPathBlocker)
-    Task { [podman = service.podman] in await podman.resume() }
-    service.hostProblems = found.hostProblems
-    service.doctor = found.doctor
-    var random = SystemRandomNumberGenerator()
-    service.pageAccess = configuration.ui.ifPresent.map {
-      WebUIAccess(at: $0.address, random: &random)
-    }
+    let limitLog = RecentlyLimitedClients()
+    let podman = PodmanWatcher(control, saved: found.records.podmanReplicas)
+    Task { await podman.resume() }
     var servers: [(key: String, run: AuxiliaryServer.Run)] = []
+    var dockerWatch: (watch: ContainerWatcher, settings: String)?
     if let docker = configuration.docker.ifPresent {
       let directory = configuration.api.socket.split(separator: "/").dropLast().map { "/\($0)" }
         .joined()
-      var driver = DockerPluginDispatcher(service, records: found.records, logger: logger) {
+      var driver = DockerPluginDispatcher(control, records: found.records, logger: logger) {
         UInt64.random(in: .min ... .max)
       }
       let name = docker.plugin.split(separator: "/").last?.dropLast(".sock".count) ?? ""
       let watch = ContainerWatcher(
-        service, driver, called: String(name), records: found.records, engineSocket: docker.engine,
+        control, driver, called: String(name), records: found.records, engineSocket: docker.engine,
         settings: docker.settingsFile, directory: directory, logger: logger)
       driver.watch = watch
-      service.docker = (watch, docker.settingsFile)
+      dockerWatch = (watch, docker.settingsFile)
       servers.append(
         ("docker.engine", { _ in await watch.run() }))
       let sockets: [(String, String, DockerPluginDispatcher.Scope)] = [
@@ -67,7 +56,7 @@ struct AuxiliaryServers {
       ]
       for (key, path, scope) in sockets {
         let run: AuxiliaryServer.Run = {
-          [limitLog = service.limitLog, driver, shutdown] onRunning in
+          [driver, shutdown] onRunning in
           var server = ControlServer(socketPath: path, logger: logger, onRunning: onRunning) {
             await driver.answer($0, in: scope)
           }
@@ -78,6 +67,17 @@ struct AuxiliaryServers {
         servers.append((key, run))
       }
     }
+    var random = SystemRandomNumberGenerator()
+    let service = DaemonService(
+      context: RequestContext(control, runtime: dockerWatch?.watch), recorder: recorder,
+      capturer: PacketCapturer(watch: watch, clock: clock, logger: logger), podman: podman,
+      queries: QueryExchange(
+        firstID: .random(in: .min ... .max), clock: ContinuousClock(),
+        send: control.sendQueryMessage),
+      fastPathBlocker: found.fastPathBlocker,
+      pageAccess: configuration.ui.ifPresent.map { WebUIAccess(at: $0.address, random: &random) },
+      hostProblems: found.hostProblems, doctor: found.doctor, docker: dockerWatch,
+      limitLog: limitLog)
     for case (let key, let address?, let isReadOnly) in [
       ("api.address", configuration.api.address, false),
       ("metrics.address", configuration.metrics.ifPresent?.address, true),
@@ -88,7 +88,7 @@ struct AuxiliaryServers {
       servers.append((key, { [server] in try await server.run(onRunning: $0) }))
     }
     if let access = service.pageAccess {
-      var server = WebUIServer(service, access, files: WebUIAssets.all, logger: logger)
+      var server = WebUIServer(service, access, logger: logger)
       server.limitLog = service.limitLog
       server.shutdown = shutdown
       servers.append(("ui.address", { [server] in try await server.run(onRunning: $0) }))

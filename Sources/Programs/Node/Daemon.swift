@@ -199,7 +199,7 @@ package struct Daemon: Sendable {
       + " container; raise the limit (LimitNOFILE= in its unit, ulimit -n)"
   }
 
-  private func reloader(_ service: ControlPlaneAPIAdapter) -> ConfigurationReloader {
+  private func reloader(_ service: DaemonService) -> ConfigurationReloader {
     ConfigurationReloader(
       configuration: configuration, logger: logger, threshold: threshold,
       read: { [file] (running) throws(DaemonError) in

@@ -11,7 +11,7 @@ struct InterimAPI: Sendable {
   /// Longer than a normal handover step, which clients wait out by reconnecting.
   private static let delay: Duration = .seconds(5)
 
-  let service: ControlPlaneAPIAdapter
+  let service: DaemonService
   let socket: String
   let logger: Logger
 

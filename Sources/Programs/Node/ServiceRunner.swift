@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APIServer
 internal import Dispatch
 internal import Glibc
 internal import HTTPServer

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
-import FoundationEssentials
-import HTTPServer
-import NIOHTTP1
+package import FoundationEssentials
+package import HTTPServer
+package import NIOHTTP1
 
 /// Matches HTTP requests to the API's routes, and turns errors into responses.
-struct APIRequestRouter: Sendable {
+package struct APIRequestRouter: Sendable {
   /// An `APIRoute` bound to its service.
   private struct Route: Sendable {
     let metadata: RequestMetadata
@@ -23,7 +23,7 @@ struct APIRequestRouter: Sendable {
   private let routes: [Route]
 
   /// Serves `service`; if `isReadOnly`, only the requests with the trait `readOnly`.
-  init<Service: ControlService>(
+  package init<Service: ControlService>(
     _ service: Service, isReadOnly: Bool = false, now: @escaping @Sendable () -> Date = { Date() }
   ) {
     var all: [Route] = Service.routes.map { Route($0, service) }
@@ -42,7 +42,7 @@ struct APIRequestRouter: Sendable {
 
   /// Selects the handler for a request. Unknown paths and methods get a handler that returns an
   /// error.
-  func handler(for request: HTTPRequestHead) -> RequestHandler {
+  package func handler(for request: HTTPRequestHead) -> RequestHandler {
     let path = PathPattern.Path(request.path)
     let here = routes.compactMap { route in
       route.path.parts(of: path).map { (route: route, parts: $0) }

@@ -2,28 +2,22 @@
 
 package import APICore
 package import DNSAPI
-package import Flows
 package import ForwardingAPI
 package import HostAPI
 package import IPAMAPI
 package import Inet
-package import KubernetesAPI
 package import Mesh
 package import MeshAPI
-package import ServiceAPI
 package import StatusAPI
 
 /// The daemon as the API's servers see it: its routes, and the operations on which the
-/// Weave-compatible API, the metrics and the Docker plugin are built.
+/// Weave-compatible API, the metrics and the live page are built.
 ///
-/// A new request needs an entry in `routes`, not a new requirement.
+/// A new request needs a route in its feature's Handlers/, not a new requirement. The methods throw
+/// `ServiceErrorConvertible` errors.
 package protocol ControlService: Sendable {
   /// The handlers of Weft's own requests, in the order in which a 404 response lists their paths.
   static var routes: [APIRoute<Self>] { get }
-
-  /// Removes the requested addresses (all if none are given), and the interface with its last
-  /// address. Returns a report of the removed addresses for each changed attachment.
-  func detach(_ request: DetachRequest) async throws(ServiceError) -> [AttachmentReport]
 
   func attachments() async -> [AttachmentReport]
 
@@ -39,11 +33,11 @@ package protocol ControlService: Sendable {
 
   /// Adds peers to connect to. The request must have passed `check()`. Throws `notFound` if the
   /// mesh is disabled.
-  func connect(_ request: ConnectRequest) async throws(ServiceError)
+  func connect(_ request: ConnectRequest) async throws
 
   /// Stops dialling the given peers but keeps existing connections. The request must have passed
   /// `check()`. Throws `notFound` if the mesh is disabled.
-  func forget(_ request: ForgetRequest) async throws(ServiceError)
+  func forget(_ request: ForgetRequest) async throws
 
   // MARK: Addresses
 
@@ -63,33 +57,33 @@ package protocol ControlService: Sendable {
   /// Waits without a timeout. Cancellation leaves no allocation behind.
   func allocate(
     _ subnet: IPv4Prefix?, for holder: String
-  ) async throws(ServiceError) -> IPv4Prefix
+  ) async throws -> IPv4Prefix
 
   /// Reserves a specific address, which the owner may already be using. An address outside the
   /// allocation range is only recorded.
-  func claim(_ address: IPv4Prefix, for holder: String) async throws(ServiceError)
+  func claim(_ address: IPv4Prefix, for holder: String) async throws
 
   /// Releases one of the owner's addresses, or all if `address` is nil. Returns the released
   /// addresses.
   func release(
     _ address: IPv4Address?, of holder: String
-  ) async throws(ServiceError) -> [IPv4Prefix]
+  ) async throws -> [IPv4Prefix]
 
   /// Waits until the peers have agreed on the initial division of the allocation range.
-  func prime() async throws(ServiceError)
+  func prime() async throws
 
   /// Takes over the address ranges of a permanently removed peer, given by name or nickname.
-  func takeOver(_ peer: String) async throws(ServiceError) -> RangeTakeoverReport
+  func takeOver(_ peer: String) async throws -> RangeTakeoverReport
 
   /// Transfers this host's address ranges to another peer and stops allocating. Waits until at
   /// least one peer knows, then returns the recipient, or nil if there is no other peer.
   ///
   /// `isForced` detaches all containers first.
-  func leave(isForced: Bool) async throws(ServiceError) -> PeerReference?
+  func leave(isForced: Bool) async throws -> PeerReference?
 
   /// Assigns overlay addresses and an optional DNS name to the host. The result includes addresses
   /// that were already assigned.
-  func expose(_ request: ExposeHostRequest) async throws(ServiceError) -> [IPv4Prefix]
+  func expose(_ request: ExposeHostRequest) async throws -> [IPv4Prefix]
 
   // MARK: DNS
 
@@ -104,26 +98,9 @@ package protocol ControlService: Sendable {
 
   /// Adds DNS records for a container or external host and returns its records once they are
   /// persisted. The request must have passed `check()`.
-  func addNames(_ request: DNSRecordRequest) async throws(ServiceError) -> [DNSEntryReport]
+  func addNames(_ request: DNSRecordRequest) async throws -> [DNSEntryReport]
 
   /// Removes the local DNS records that match all fields of the request, and returns their count.
   /// The request must be empty or have passed `check()`.
-  func removeNames(_ request: DNSRecordRequest) async throws(ServiceError) -> Int
-}
-
-/// The cluster-wide services, for the metrics and the live page.
-package protocol ServiceReporting: Sendable {
-  func balancedServices() async -> [BalancedServiceReport]
-  func kubernetesServices() async -> [KubernetesServiceReport]
-}
-
-/// The recorded flows, for the metrics and the live page.
-package protocol FlowMonitoringService: Sendable {
-  /// Keeps flows recorded for `seconds` from now, and returns their summary.
-  func flowSummary(_ query: FlowQuery, recordingFor seconds: UInt64) async -> FlowQueryResponse
-  /// Totals over all recordings.
-  func flowCounts() async -> FlowCounts
-  /// Asks neighbours which of their links miss heartbeats. The replies appear in later mesh
-  /// reports.
-  func requestSilentLinks() async
+  func removeNames(_ request: DNSRecordRequest) async throws -> Int
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APIServer
+import APICore
 import ControlPlane
 import IPAMAPI
 import Inet
@@ -47,12 +47,12 @@ extension AddressPool {
   }
 }
 
-extension DockerPluginBackend {
+extension ControlPlane {
   /// Throws if `subnet` overlaps a local or named network without being equal to it. The default
   /// subnet may contain named networks.
-  func checkNoOverlap(of subnet: IPv4Prefix, with local: [IPv4Prefix]) async throws(ServiceError) {
-    let named: [IPv4Prefix] = await control.networkReports().map(\.subnet)
-    let usual: IPv4Prefix? = await allocation()?.defaultSubnet
+  func checkNoOverlap(of subnet: IPv4Prefix, with local: [IPv4Prefix]) throws {
+    let named: [IPv4Prefix] = networkReports().map(\.subnet)
+    let usual: IPv4Prefix? = allocationReport()?.defaultSubnet
     let other: IPv4Prefix? = (local + named).first { other in
       let (outer, inner) = subnet.length < other.length ? (subnet, other) : (other, subnet)
       return outer.length < inner.length && outer.covers(inner)

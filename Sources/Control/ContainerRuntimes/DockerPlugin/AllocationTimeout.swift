@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APIServer
+import APICore
 
 /// Runs an address allocation, which may wait for other peers, with a timeout. The default is
 /// slightly shorter than Docker's own.

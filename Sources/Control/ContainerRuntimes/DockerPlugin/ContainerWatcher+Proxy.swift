@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
-import APIServer
 import ContainerRuntimeAPI
+import ControlPlane
 import DNSAPI
 import FoundationEssentials
 import HostAPI
@@ -70,13 +70,13 @@ extension ContainerWatcher {
     case .defaultSubnet: return try await fixed.allocate(nil, for: holder)
     case .subnet(let subnet): return try await fixed.allocate(subnet, for: holder)
     case .address(let prefix):
-      guard await service.allocation()?.phase == .ready else { return prefix }
+      guard await control.allocationReport()?.phase == .ready else { return prefix }
       // As with `weft attach`, a static address is used even if the owning peer is unreachable.
       do {
-        try await withAllocationTimeout(.seconds(2)) { [service] in
-          try await service.claim(prefix, for: holder)
+        try await withAllocationTimeout(.seconds(2)) { [control] in
+          try await control.claim(prefix, holder: holder)
         }
-      } catch let error as ServiceError where error.kind == .unavailable {}
+      } catch where ServiceError(error).kind == .unavailable {}
       return prefix
     }
   }
@@ -88,7 +88,7 @@ extension ContainerWatcher {
       let sandbox = request.sandboxKey
     else { return nil }
     let short: String = Self.short(arrival.endpoint.container)
-    return try await inTurn(of: short) { () throws(ServiceError) in
+    return try await inTurn(of: short) {
       var answer = DockerPluginResponse.Join(
         InterfaceName: nil, StaticRoutes: [], DisableGatewayService: true)
       let exists: Bool = NamespaceSymlinks.exists(sandbox)
@@ -120,7 +120,7 @@ extension ContainerWatcher {
 
   private func plug(
     _ arrival: PendingEndpoint, as endpoint: String, into sandbox: String, now: Bool
-  ) async throws(ServiceError) -> (name: String, prefix: String) {
+  ) async throws -> (name: String, prefix: String) {
     let short: String = Self.short(arrival.endpoint.container)
     try await relink(short, to: sandbox)
     let isFound: Bool = arrival.endpoint.addresses.contains { $0.certain == nil }
@@ -132,8 +132,8 @@ extension ContainerWatcher {
     wanted.resolver = ResolverOptions(servers: arrival.servers)
     let declaration: ContainerDeclaration? = await labels.declaration(
       ofStarting: arrival.endpoint.container)
-    let made = try await service.join(endpoint, wanted, isSwarms: false, mtu: nil)
-    try await service.declare(declaration, in: wanted.netns)
+    let made = try await control.join(endpoint, wanted, isSwarms: false, mtu: nil)
+    try await control.declare(declaration, in: wanted.netns)
     return made
   }
 
@@ -157,14 +157,14 @@ extension ContainerWatcher {
   func register(
     _ hostnames: [String], of container: String, at prefixes: [IPv4Prefix], sandbox: String?
   ) async {
-    guard let domain = await service.nameService()?.domain else { return }
+    guard let domain = await control.nameService()?.domain else { return }
     let short: String = Self.short(container)
     let own: [String] = DockerContainer.qualified(hostnames.filter { $0 != short }, in: domain)
     let addresses: [IPv4Address] = prefixes.map(\.address)
     var names: Set<Name> = known[short]?.names ?? []
     for hostname in Set(records[short]?.names ?? own) {
       // The post-start reconciliation retries and logs any failure.
-      try? await service.addAlias(
+      try? await control.addAlias(
         DNSRecordRequest(hostname: hostname, container: container, addresses: addresses))
       names.formUnion(addresses.map { Name(hostname: hostname, address: $0) })
     }
@@ -174,7 +174,7 @@ extension ContainerWatcher {
 
   /// Replaces an endpoint copied from another container, as happens when a tool recreates a
   /// container from a new image. Returns whether the endpoint was a copy.
-  func renewEndpoint(of container: DockerContainer) async throws(ServiceError) -> Bool {
+  func renewEndpoint(of container: DockerContainer) async throws -> Bool {
     guard let copied = container.proxyEndpoint, copied.container != container.Id else {
       return false
     }
@@ -212,9 +212,9 @@ extension ContainerWatcher {
   /// Nothing is released while Docker is down, so containers keep their addresses across its
   /// restart.
   func releaseEnded() async {
-    let holders: [String] = await service.holders().map(\.holder)
+    let holders: [String] = await control.holderReports().map(\.holder)
     let linked: Set<String> = Set(holders.compactMap { DockerName.container(linkedBy: $0) })
-    let present: [String] = linked.isEmpty ? [] : await service.attachments().map(\.netns)
+    let present: [String] = linked.isEmpty ? [] : await control.attachmentReports().map(\.netns)
     let absent: Set<String> = linked.subtracting(records.keys)
       .subtracting(present.compactMap { DockerName.container(linkedBy: $0) })
     absences = Dictionary(uniqueKeysWithValues: absent.map { ($0, absences[$0, default: 0] + 1) })
@@ -224,11 +224,11 @@ extension ContainerWatcher {
         container.NetworkSettings.Networks?[DockerProxyEndpointOptions.network] != nil
       else { continue }
       // A later poll retries on failure.
-      try? await inTurn(of: short) { () throws(ServiceError) in
+      try? await inTurn(of: short) {
         guard await attachment(of: short) == nil,
           !arrivals.values.contains(where: { $0.endpoint.container == container.Id })
         else { return }
-        try await service.takeBack(nil, of: links.path(short))
+        try await control.takeBack(nil, of: links.path(short))
       }
     }
   }

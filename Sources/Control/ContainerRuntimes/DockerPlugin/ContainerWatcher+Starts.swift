@@ -8,7 +8,7 @@ extension ContainerWatcher {
   ///
   /// While Docker itself starts, its API does not answer and `identifier` is nil.
   func holdStart(of identifier: String?, in namespace: String?) async {
-    guard let namespace, await service.control.awaitsDNSRedirect(inNamespace: namespace) else {
+    guard let namespace, await control.awaitsDNSRedirect(inNamespace: namespace) else {
       return
     }
     await resolver.readSettings()
@@ -19,7 +19,7 @@ extension ContainerWatcher {
       Self.paths(in: "\(base)/containers") { identifier == nil || $0 == identifier }
     }
     // The error for a missing directory is logged.
-    await service.control.holdStart(
+    await control.holdStart(
       ofContainerIn: directories.isEmpty ? ["\(root)/containers/\(identifier ?? "")"] : directories)
   }
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
-package import APIServer
+import Components
 package import ContainerRuntimeAPI
-import ControlPlane
+package import ControlPlane
 package import DNSAPI
 import DockerClient
 import FoundationEssentials
@@ -11,6 +11,7 @@ package import HostAPI
 import IPAMAPI
 import Inet
 package import Logging
+import Store
 
 /// Watches Docker containers: registers their DNS names, attaches them as requested by `WEAVE_CIDR`
 /// or `weft attach`, and releases the resources of removed containers.
@@ -37,7 +38,7 @@ package actor ContainerWatcher {
     var imageKeys: Set<String> = []
   }
 
-  let service: any DockerPluginBackend
+  let control: ControlPlane
   let engine: DockerClient
   private let networks: NetworkDriver
   private let driverName: String
@@ -69,20 +70,20 @@ package actor ContainerWatcher {
 
   /// `settings` is the path of daemon.json, and `directory` contains weftd's API socket.
   package init(
-    _ service: any DockerPluginBackend, _ driver: DockerPluginDispatcher, called name: String,
+    _ control: ControlPlane, _ driver: DockerPluginDispatcher, called name: String,
     records: SavedDockerPluginState,
     engineSocket: String, settings: String, directory: String, logger: Logger
   ) {
-    self.service = service
+    self.control = control
     self.records = records.containers
     self.logger = logger
     networks = driver.networks
     driverName = name
-    resolver = DockerDNSSettingsSync(service, settings: settings, engineSocket: engineSocket)
+    resolver = DockerDNSSettingsSync(control, settings: settings, engineSocket: engineSocket)
     engine = DockerClient(socketPath: engineSocket)
     fixed = driver.fixed
-    labels = DockerLabelReader(service, engine, saved: records.labels)
-    replicas = ReplicaTracker(service.control)
+    labels = DockerLabelReader(control, engine, saved: records.labels)
+    replicas = ReplicaTracker(control)
     stopped = StoppedContainerRecovery(engine, driver, called: name, logger: logger)
     links = NamespaceSymlinks(directory: "\(directory)/\(DockerName.linkDirectory)")
   }
@@ -118,13 +119,13 @@ package actor ContainerWatcher {
       await resolver.readSettings()
       if await fixed.isInUse { await stopped.reconcile() }
       await releaseEnded()
-      await swarm.reconcile(service, engine)
+      await swarm.reconcile(control, engine)
     }
   }
 
   private func containers(
     concernedBy news: DockerClient.Update
-  ) async throws(ServiceError) -> Set<String> {
+  ) async throws -> Set<String> {
     if case .changed(let identifier) = news { return [Self.short(identifier)] }
     if case .signalled(let identifier, let signal) = news {
       await handle(signal: signal, to: Self.short(identifier))
@@ -136,7 +137,8 @@ package actor ContainerWatcher {
     for network in await networks.identifiers where try await !engine.hasNetwork(network) {
       do { try await networks.forget(network) } catch {
         logger.warning(
-          "network", metadata: ["network": "\(network)", "problem": "\(error.message)"])
+          "network",
+          metadata: ["network": "\(network)", "problem": "\(ServiceError(error).message)"])
       }
     }
     if let listed = try? await engine.networks() {
@@ -144,14 +146,16 @@ package actor ContainerWatcher {
     }
     await stopped.reconcile()
     Task { [stopped] in await stopped.startFailed() }
-    let holding = await service.holders().compactMap { DockerName.container(linkedBy: $0.holder) }
+    let holding = await control.holderReports().compactMap {
+      DockerName.container(linkedBy: $0.holder)
+    }
     return Set(try await engine.running().map(Self.short) + holding)
       .union(records.keys).union(known.keys).union(await labels.labelledContainers)
   }
 
   private func reconcile(at short: String) async {
     guard !Task.isCancelled else { return }
-    do throws(ServiceError) {
+    do {
       // Inspect outside the lock to avoid deadlock: inspection waits for a start, which needs the
       // lock.
       let began: ContinuousClock.Instant = .now
@@ -161,7 +165,7 @@ package actor ContainerWatcher {
       await resolver.record(
         short,
         resolvesViaHost: container?.resolvesViaHost(among: ours, isDetached: isDetached) ?? false)
-      try await inTurn(of: short) { () throws(ServiceError) in
+      try await inTurn(of: short) {
         guard let container else { return try await forget(short) }
         // An older result must not overwrite a newer health status.
         guard began >= inspectedAt[short] ?? began else { return }
@@ -185,14 +189,15 @@ package actor ContainerWatcher {
       // The event may have been for a removed network.
       if container == nil { await stopped.reconcile() }
     } catch {
-      guard failures.updateValue(error.message, forKey: short) != error.message else { return }
+      let problem: String = ServiceError(error).message
+      guard failures.updateValue(problem, forKey: short) != problem else { return }
       logger.warning(
-        "container", metadata: ["container": "\(short)", "problem": "\(error.message)"])
+        "container", metadata: ["container": "\(short)", "problem": "\(problem)"])
     }
   }
 
   /// Inspects a container, first replacing any endpoint copied from another container.
-  private func inspect(_ short: String) async throws(ServiceError) -> DockerContainer? {
+  private func inspect(_ short: String) async throws -> DockerContainer? {
     guard let container = try await engine.container(short) else { return nil }
     return try await renewEndpoint(of: container) ? try await engine.container(short) : container
   }
@@ -240,48 +245,48 @@ package actor ContainerWatcher {
   }
 
   func addresses(in namespace: String?) async -> [IPv4Prefix] {
-    await service.attachments().filter { $0.netns == namespace && $0.vlan == nil }.flatMap(
+    await control.attachmentReports().filter { $0.netns == namespace && $0.vlan == nil }.flatMap(
       \.addresses)
   }
 
   private func attach(
     _ short: String, process: Int32, _ addresses: [AddressArgument],
     as request: DockerAttachRequest? = nil
-  ) async throws(ServiceError) -> AttachmentReport {
+  ) async throws -> AttachmentReport {
     try await relink(short, to: NamespaceSymlinks.namespace(of: process))
     let interface = await attachment(of: short)?.interface ?? NamespaceSymlinks.interface
     let wanted = AttachRequest(
       netns: links.path(short), addresses: addresses, interface: interface,
       names: [], isolated: request?.isolated ?? records[short]?.isolated,
       multicastRoute: request?.multicastRoute ?? records[short]?.multicastRoute)
-    do { return try await service.control.attach(wanted) } catch { throw error.serviceError }
+    return try await control.attach(wanted)
   }
 
   /// Finds a container's attachment by namespace symlink, since Docker may have chosen the
   /// interface name.
   func attachment(of short: String) async -> AttachmentReport? {
-    await service.attachments().first { $0.netns == links.path(short) }
+    await control.attachmentReports().first { $0.netns == links.path(short) }
   }
 
-  func relink(_ short: String, to namespace: String) async throws(ServiceError) {
+  func relink(_ short: String, to namespace: String) async throws {
     guard !links.leads(short, to: namespace) else { return }
     // The previous run's interface may briefly linger with the same addresses.
     links.remove(short)
-    _ = try? await service.detach(DetachRequest(netns: links.path(short)))
+    _ = try? await control.detach(DetachRequest(netns: links.path(short)))
     try links.make(short, to: namespace)
   }
 
   /// Updates a container's DNS records and labels, removing stale records.
-  private func name(_ container: DockerContainer) async throws(ServiceError) {
+  private func name(_ container: DockerContainer) async throws {
     let (short, sandbox) = (container.shortIdentifier, container.NetworkSettings.SandboxKey)
     try await applyLabels(of: container)
-    await service.record(
+    await control.record(
       container.resolverOptions(among: await networks.internals),
       inNamespaces: [sandbox, links.path(short)].compactMap(\.self))
-    await service.control.setBindings(
+    await control.setBindings(
       container.bindings, inNamespaces: [sandbox, links.path(short)].compactMap(\.self))
     var names: Set<Name> = []
-    if let domain = await service.nameService()?.domain {
+    if let domain = await control.nameService()?.domain {
       for (namespace, chosen) in [(sandbox, nil), (links.path(short), records[short]?.names)] {
         for address in await addresses(in: namespace).map(\.address) {
           let hostnames = chosen ?? container.names(at: address, in: domain)
@@ -297,13 +302,14 @@ package actor ContainerWatcher {
     for name in Array(gone) + Array(names) {
       let request = DNSRecordRequest(
         hostname: name.hostname, container: container.Id, addresses: [name.address])
-      do throws(ServiceError) {
+      do {
         if gone.contains(name) {
-          _ = try await service.removeNames(request)
+          _ = try await control.removeNames(request)
         } else {
-          try await service.addAlias(request)
+          try await control.addAlias(request)
         }
       } catch {
+        let error = ServiceError(error)
         // Do not let a pending disk write delay the labels.
         if error.isDone { continue }
         // Docker allows names that are invalid in DNS, and the container may have stopped.
@@ -314,29 +320,29 @@ package actor ContainerWatcher {
     for endpoint in (container.NetworkSettings.Networks ?? [:]).values {
       guard let address = IPv4Prefix("\(endpoint.IPAddress ?? "")/\(endpoint.IPPrefixLen ?? 0)")
       else { continue }
-      await service.register(withheld: endpoint.withheldAliases, of: container.Id, at: address)
+      await control.register(withheld: endpoint.withheldAliases, of: container.Id, at: address)
     }
     var labels = (container.Config.Labels ?? [:]).merging(records[short]?.labels ?? [:]) { $1 }
     labels[DockerProxyEndpointOptions.label] = nil
-    await service.introduce(
+    await control.introduce(
       [sandbox, links.path(short)].compactMap(\.self), labels: Labels.usable(labels))
     let imageKeys: Set<String> = await self.labels.imageKeys(of: container)
     known[short]?.imageKeys = imageKeys
   }
 
   /// Releases the interface, addresses and stored record of a removed container.
-  private func forget(_ short: String) async throws(ServiceError) {
+  private func forget(_ short: String) async throws {
     links.remove(short)
-    do { _ = try await service.detach(DetachRequest(netns: links.path(short))) } catch {
+    do { _ = try await control.detach(DetachRequest(netns: links.path(short))) } catch {
       // If the interface remains, its addresses are still in use.
-      guard error.kind != .failed else { throw error }
+      guard ServiceError(error).kind != .failed else { throw error }
     }
     // Weave Net clients allocate addresses under the full container ID.
-    let named = await service.holders().map(\.holder).filter {
+    let named = await control.holderReports().map(\.holder).filter {
       $0.hasPrefix(short) && $0.count == 64
     }
     for holder in [links.path(short)] + named {
-      try await service.takeBack(nil, of: holder)
+      try await control.takeBack(nil, of: holder)
     }
     try await record(nil, of: short)
     (known[short], unattached[short], inspectedAt[short]) = (nil, nil, nil)
@@ -346,18 +352,18 @@ package actor ContainerWatcher {
 
   func record(
     _ record: SavedDockerPluginState.Container?, of short: String
-  ) async throws(ServiceError) {
+  ) async throws {
     guard records[short] != record else { return }
-    try await service.step { () throws(ServiceError) in
-      try await service.keep(container: record, as: short)
+    try await ignoringUnsaved {
+      try await control.keep(record: StoreChange(.dockerContainer, short, record))
     }
     records[short] = record
   }
 
   /// Runs `body` under the container's FIFO lock.
   func inTurn<Value: Sendable>(
-    of short: String, _ body: () async throws(ServiceError) -> Value
-  ) async throws(ServiceError) -> Value {
+    of short: String, _ body: () async throws -> Value
+  ) async throws -> Value {
     if turns[short] == nil {
       turns[short] = []
     } else {
@@ -382,11 +388,10 @@ package actor ContainerWatcher {
 
 extension ContainerWatcher {
   /// Attaches a container and records the attachment so that it is restored on each start.
-  package func attach(_ request: DockerAttachRequest) async throws(ServiceError) -> AttachmentReport
-  {
+  package func attach(_ request: DockerAttachRequest) async throws -> AttachmentReport {
     if let process = request.pid {
       let short = Self.short(request.container)
-      return try await inTurn(of: short) { () throws(ServiceError) in
+      return try await inTurn(of: short) {
         // Docker may already have attached the container through the proxy's network.
         if await isAttached(short, in: NamespaceSymlinks.namespace(of: process)),
           let report = await attachment(of: short)
@@ -397,7 +402,7 @@ extension ContainerWatcher {
         if records[short]?.addresses.isEmpty == true { try await record(nil, of: short) }
         let report: AttachmentReport = try await attach(
           short, process: process, wishes(of: short, request.addresses) ?? [])
-        try await service.declare(
+        try await control.declare(
           labels.declaration(ofStarting: request.container), in: report.netns)
         await register(
           request.names ?? [], of: request.container, at: report.addresses,
@@ -407,8 +412,8 @@ extension ContainerWatcher {
     }
     let container = try await running(request.container)
     let short = container.shortIdentifier
-    try await service.checkNames(request.names ?? [])
-    return try await inTurn(of: short) { () throws(ServiceError) in
+    try await control.checkNames(request.names ?? [])
+    return try await inTurn(of: short) {
       var report = try await attach(
         short, process: container.State.Pid, request.addresses, as: request)
       report.pid = container.State.Pid
@@ -431,11 +436,11 @@ extension ContainerWatcher {
   /// reports them.
   package func detach(
     _ request: DockerAttachRequest
-  ) async throws(ServiceError) -> [AttachmentReport] {
+  ) async throws -> [AttachmentReport] {
     let container = try await running(request.container)
     let (short, path) = (container.shortIdentifier, links.path(container.shortIdentifier))
-    let usual = await service.allocation()?.defaultSubnet
-    return try await inTurn(of: short) { () throws(ServiceError) in
+    let usual = await control.allocationReport()?.defaultSubnet
+    return try await inTurn(of: short) {
       let held = await addresses(in: path)
       let meant = held.filter { prefix in
         request.addresses.isEmpty
@@ -450,7 +455,7 @@ extension ContainerWatcher {
       let left = held.filter { !meant.contains($0) }
       var chosen = SavedDockerPluginState.Container(addresses: left)
       if !left.isEmpty {
-        let isIsolated = await service.attachments().contains {
+        let isIsolated = await control.attachmentReports().contains {
           $0.netns == path && $0.isolated == true
         }
         chosen = records[short] ?? .init(addresses: left, isolated: isIsolated ? true : nil)
@@ -460,19 +465,19 @@ extension ContainerWatcher {
       let ours: [String: Bool] = await networks.internals
       await resolver.record(
         short, resolvesViaHost: container.resolvesViaHost(among: ours, isDetached: left.isEmpty))
-      let taken = try await service.detach(
+      let taken = try await control.detach(
         DetachRequest(
           netns: path, addresses: meant, interface: await attachment(of: short)?.interface))
       for prefix in meant {
-        _ = try? await service.removeNames(
+        _ = try? await control.removeNames(
           DNSRecordRequest(container: container.Id, addresses: [prefix.address]))
-        try await service.takeBack(prefix.address, of: path)
+        try await control.takeBack(prefix.address, of: path)
       }
       return taken
     }
   }
 
-  private func running(_ name: String) async throws(ServiceError) -> DockerContainer {
+  private func running(_ name: String) async throws -> DockerContainer {
     guard let container = try await engine.container(name) else {
       throw ServiceError(
         .notFound,
@@ -519,7 +524,7 @@ extension ContainerWatcher {
     var found = failures.sorted { $0.key < $1.key }.map { "the container \($0): \($1)" }
     found += await networks.problems + labelProblems()
     let deaf = known.filter { !$1.names.isEmpty && !$1.hasOwnServers }.keys.sorted()
-    guard let first = deaf.first, let exposed = await service.nameService()?.addresses
+    guard let first = deaf.first, let exposed = await control.nameService()?.addresses
     else { return found }
     do { _ = try JSONValue(file: path) } catch { return found + ["\(error)"] }
     let ours = [DNSStatusReport.resolverAddress] + exposed.map(\.address)

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
-import APIServer
 import Components
 import Dispatch
 import DockerClient
@@ -52,44 +51,44 @@ extension DockerClient {
 
   /// Inspects a container by name or ID; nil if it does not exist. Docker blocks this call while
   /// the container is starting.
-  func container(_ name: String) async throws(ServiceError) -> DockerContainer? {
+  func container(_ name: String) async throws -> DockerContainer? {
     try await fetch("/containers/\(FormParameters.encoded(name))/json")
   }
 
   /// Returns the IDs of running containers.
-  func running() async throws(ServiceError) -> [String] {
+  func running() async throws -> [String] {
     let listed: [ContainerSummary]? = try await fetch("/containers/json")
     return listed?.map(\.Id) ?? []
   }
 
   /// Returns the IDs of containers whose exit code indicates a failed start.
-  func failed() async throws(ServiceError) -> [String] {
+  func failed() async throws -> [String] {
     let filters: String = FormParameters.encoded(#"{"exited":["128","255"]}"#)
     let listed: [ContainerSummary]? = try await fetch("/containers/json?all=1&filters=\(filters)")
     return listed?.map(\.Id) ?? []
   }
 
-  func start(_ container: String) async throws(ServiceError) {
+  func start(_ container: String) async throws {
     try await post("/containers/\(container)/start", nil)
   }
 
   /// Returns the endpoints of all containers, including stopped ones, by container ID and network
   /// name.
-  func endpoints() async throws(ServiceError) -> [String: [String: DockerContainer.Endpoint]] {
+  func endpoints() async throws -> [String: [String: DockerContainer.Endpoint]] {
     let listed: [ContainerSummary] = try await fetch("/containers/json?all=1") ?? []
     return Dictionary(listed.map { ($0.Id, $0.NetworkSettings?.Networks ?? [:]) }) { $1 }
   }
 
-  func networks() async throws(ServiceError) -> [JSONValue] { try await fetch("/networks") ?? [] }
+  func networks() async throws -> [JSONValue] { try await fetch("/networks") ?? [] }
 
-  func hasNetwork(_ identifier: String) async throws(ServiceError) -> Bool {
+  func hasNetwork(_ identifier: String) async throws -> Bool {
     let listed: ContainerSummary? = try await fetch(
       "/networks/\(FormParameters.encoded(identifier))")
     return listed != nil
   }
 
   /// Returns the subnets of all networks. Throws unless the engine is a manager of a healthy swarm.
-  func subnetsOfManager() async throws(ServiceError) -> [IPv4Prefix] {
+  func subnetsOfManager() async throws -> [IPv4Prefix] {
     let _: JSONValue? = try await fetch("/nodes")
     return try await networks().flatMap { $0["IPAM"]["Config"].elements }
       .compactMap { IPv4Prefix($0["Subnet"].string ?? "") }
@@ -117,17 +116,17 @@ extension DockerClient {
   /// endpoint.
   func connect(
     _ container: String, to network: String, options: [String: String]
-  ) async throws(ServiceError) {
+  ) async throws {
     let endpoint: JSONValue = .object(["DriverOpts": .object(options.mapValues { .text($0) })])
     try await post(
       "/networks/\(network)/connect", ["Container": .text(container), "EndpointConfig": endpoint])
   }
 
-  func disconnect(_ container: String, from network: String) async throws(ServiceError) {
+  func disconnect(_ container: String, from network: String) async throws {
     try await post("/networks/\(network)/disconnect", ["Container": .text(container)])
   }
 
-  private func post(_ path: String, _ members: [String: JSONValue]?) async throws(ServiceError) {
+  private func post(_ path: String, _ members: [String: JSONValue]?) async throws {
     do {
       _ = try await onThread { [socketPath] () throws(DockerError) in
         try DockerClient(socketPath: socketPath, timeout: .seconds(10))
@@ -141,7 +140,7 @@ extension DockerClient {
   /// Like `get`, without blocking.
   func fetch<Value: Decodable & Sendable>(
     _ path: String, timeout: Duration = .seconds(10)
-  ) async throws(ServiceError) -> Value? {
+  ) async throws -> Value? {
     do {
       return try await onThread { [socketPath] () throws(DockerError) -> Value? in
         try DockerClient(socketPath: socketPath, timeout: timeout).get(path)

@@ -2,6 +2,7 @@
 
 import APICore
 import ContainerRuntimeAPI
+import ControlPlane
 import DNSAPI
 import FoundationEssentials
 import Inet
@@ -9,7 +10,7 @@ import Inet
 /// Keeps the resolver informed of Docker's default DNS servers and of whether containers outside
 /// the overlay query it.
 actor DockerDNSSettingsSync {
-  private let service: any DockerPluginBackend
+  private let control: ControlPlane
   /// The path of daemon.json.
   private let settings: String
   private let pidFile: String
@@ -22,8 +23,8 @@ actor DockerDNSSettingsSync {
   private(set) var dataRoot: String = "/var/lib/docker"
   private var told: (servers: [IPv4Address], isAskedOnHost: Bool) = ([], false)
 
-  init(_ service: any DockerPluginBackend, settings: String, engineSocket: String) {
-    self.service = service
+  init(_ control: ControlPlane, settings: String, engineSocket: String) {
+    self.control = control
     self.settings = settings
     pidFile = URL(filePath: engineSocket).deletingLastPathComponent().path + "/docker.pid"
   }
@@ -52,6 +53,6 @@ actor DockerDNSSettingsSync {
     )
     guard now != told else { return }
     told = now
-    await service.recordDocker(servers: now.0, isAskedOnHost: now.1)
+    await control.recordDocker(servers: now.0, isAskedOnHost: now.1)
   }
 }

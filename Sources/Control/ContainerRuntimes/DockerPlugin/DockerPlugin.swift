@@ -3,8 +3,7 @@
 // Docker integration: libnetwork network and IPAM drivers, and a container watcher.
 //
 // Docker sends plugin requests over HTTP on a Unix socket. `DockerPluginDispatcher` dispatches each
-// `DockerPluginRequest` to `NetworkDriver` or `IPAMDriver`, which call the daemon through
-// `DockerPluginBackend`.
+// `DockerPluginRequest` to `NetworkDriver` or `IPAMDriver`, which call the `ControlPlane`.
 //
 // The plugin protocol has no container information, so `ContainerWatcher` gets it from
 // `DockerClient`. It registers DNS names and attaches containers that use `WEAVE_CIDR`, `weft

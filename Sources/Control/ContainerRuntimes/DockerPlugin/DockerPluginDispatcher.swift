@@ -2,6 +2,7 @@
 
 import APICore
 package import APIServer
+package import ControlPlane
 import FoundationEssentials
 package import Logging
 
@@ -24,13 +25,13 @@ package struct DockerPluginDispatcher: Sendable {
 
   /// Restores the networks stored in `records`.
   package init(
-    _ service: any DockerPluginBackend, records: SavedDockerPluginState, logger: Logger,
+    _ control: ControlPlane, records: SavedDockerPluginState, logger: Logger,
     random: @escaping @Sendable () -> UInt64
   ) {
     self.logger = logger
-    networks = NetworkDriver(service, networks: records.networks, logger: logger)
-    fixed = StaticIPReservations(service)
-    addresses = IPAMDriver(service, fixed, random: random)
+    networks = NetworkDriver(control, networks: records.networks, logger: logger)
+    fixed = StaticIPReservations(control)
+    addresses = IPAMDriver(control, fixed, random: random)
   }
 
   package func answer(_ request: BufferedRequest, in scope: Scope) async -> JSONResponse {
@@ -49,11 +50,7 @@ package struct DockerPluginDispatcher: Sendable {
 
   /// Returns the error message, which Docker shows verbatim.
   private static func reason(_ error: any Error) -> String {
-    switch error {
-    case let error as ServiceError: error.message
-    case is DecodingError: "the request cannot be read"
-    default: "\(error)"
-    }
+    error is DecodingError ? "the request cannot be read" : ServiceError(error).message
   }
 
   private func answer(

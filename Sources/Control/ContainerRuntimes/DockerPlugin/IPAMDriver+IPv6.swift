@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APIServer
+import APICore
+import ControlPlane
 import IPAMAPI
 import Inet
 
@@ -10,8 +11,8 @@ extension IPAMDriver {
   /// The ID of the single IPv6 pool.
   static let ipv6Pool: String = "ipv6"
 
-  private func prefix() async throws(ServiceError) -> ContainerIPv6Prefix {
-    guard let prefix: ContainerIPv6Prefix = await service.allocation()?.ipv6Prefix else {
+  private func prefix() async throws -> ContainerIPv6Prefix {
+    guard let prefix: ContainerIPv6Prefix = await control.allocationReport()?.ipv6Prefix else {
       throw ServiceError(
         .invalidRequest, "IPv6 is not enabled in weftd: launch it with --ipv6 first")
     }
@@ -49,7 +50,7 @@ extension IPAMDriver {
       // A request without a MAC address is for the unused gateway or an auxiliary address.
       return DockerPluginResponse.Address(Address: "\(typed ?? prefix.base)/96")
     }
-    let holder: AddressOwnerReport? = await service.holders().first {
+    let holder: AddressOwnerReport? = await control.holderReports().first {
       $0.holder == AddressOwnerReport.docker(mac)
     }
     guard let own: IPv4Prefix = holder?.addresses.last else {
@@ -59,7 +60,7 @@ extension IPAMDriver {
     let address: IPv6Prefix = prefix.prefix(of: IPv4Prefix(own.address, clamping: length))
     if let typed, typed != address.address {
       // Docker does not release the IPv4 address after this failure.
-      try? await service.takeBack(own.address, of: AddressOwnerReport.docker(mac))
+      try? await control.takeBack(own.address, of: AddressOwnerReport.docker(mac))
       await fixed.keep(own.address)
       throw ServiceError(
         .invalidRequest,

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
-import APIServer
 import ControlPlane
 import HostAPI
 import IPAMAPI
@@ -9,15 +8,15 @@ import Inet
 
 /// The Docker IPAM driver, which allocates addresses that are unique across the cluster.
 struct IPAMDriver: Sendable {
-  let service: any DockerPluginBackend
+  let control: ControlPlane
   let fixed: StaticIPReservations
   private let random: @Sendable () -> UInt64
 
   init(
-    _ service: any DockerPluginBackend, _ fixed: StaticIPReservations,
+    _ control: ControlPlane, _ fixed: StaticIPReservations,
     random: @escaping @Sendable () -> UInt64
   ) {
-    self.service = service
+    self.control = control
     self.fixed = fixed
     self.random = random
   }
@@ -29,7 +28,7 @@ struct IPAMDriver: Sendable {
     beside networks: [IPv4Prefix]
   ) async throws -> DockerPluginResponse.Pool {
     if request.isIPv6 == true { return try await ipv6Pool(request) }
-    guard let allocation = await service.allocation(), allocation.phase != .off else {
+    guard let allocation = await control.allocationReport(), allocation.phase != .off else {
       throw ServiceError(
         .notFound, "weftd cannot allocate addresses; see `weft status ipam`")
     }
@@ -37,7 +36,7 @@ struct IPAMDriver: Sendable {
     let named = try Self.subnet(request.pool)
     var subnet: IPv4Prefix = named ?? allocation.defaultSubnet
     if scope == .local, let name = request.options?[NetworkRequest.option] {
-      subnet = try await service.control.claimNetwork(NetworkRequest(name: name, subnet: named))
+      subnet = try await control.claimNetwork(NetworkRequest(name: name, subnet: named))
     }
     guard allocation.range.covers(subnet) else {
       throw ServiceError(
@@ -48,11 +47,11 @@ struct IPAMDriver: Sendable {
     guard subnet.covers(range) else {
       throw ServiceError(.invalidRequest, "\(range) is not within \(subnet)")
     }
-    try await service.checkNoOverlap(of: subnet, with: networks)
+    try await control.checkNoOverlap(of: subnet, with: networks)
     let pool = AddressPool(
       subnet: subnet, range: range, asker: scope == .local ? .engine : isManager ? .manager : .node)
     // Without --subnet, Docker rejects a pool that overlaps a host route and retries forever.
-    let isRouted: Bool = named == nil && !isManager ? await service.hasRoute(into: subnet) : false
+    let isRouted: Bool = named == nil && !isManager ? await control.hasRoute(into: subnet) : false
     // Supply a dummy gateway so that Docker does not allocate one.
     return DockerPluginResponse.Pool(
       PoolID: pool.identifier, Pool: isRouted ? AddressPool.anySubnet : "\(subnet)",
@@ -95,8 +94,8 @@ struct IPAMDriver: Sendable {
       // Conflicts are expected: every host claims the same gateway and auxiliary addresses, and a
       // new manager reclaims the old one's addresses. The first claim keeps them reserved.
       do {
-        try await withAllocationTimeout { try await service.claim(wanted, for: keeper(pool)) }
-      } catch let error as ServiceError where error.kind == .conflict || pool.asker == .manager {}
+        try await withAllocationTimeout { try await control.claim(wanted, holder: keeper(pool)) }
+      } catch  where ServiceError(error).kind == .conflict || pool.asker == .manager {}
     }
     return DockerPluginResponse.Address(Address: "\(wanted)")
   }
@@ -117,16 +116,19 @@ struct IPAMDriver: Sendable {
     let pool = try AddressPool(identifier: request.poolID)
     guard pool.asker != .node, let address = request.address.flatMap({ IPv4Address($0) })
     else { return }
-    let holder = await service.holders().first { $0.addresses.contains { $0.address == address } }
+    let holder = await control.holderReports().first {
+      $0.addresses.contains { $0.address == address }
+    }
     guard let holder = holder?.holder else { return }
     if pool.asker == .manager {
       guard SwarmAddressReclaimer.subnet(of: holder) == pool.subnet else { return }
     } else if holder != keeper(pool) {
-      let used = await service.attachments().filter { $0.vlan == nil }.flatMap(\.addresses).map(
-        \.address)
+      let used = await control.attachmentReports().filter { $0.vlan == nil }.flatMap(\.addresses)
+        .map(
+          \.address)
       guard AddressOwnerReport.isDockerEndpoint(holder), !used.contains(address) else { return }
     }
-    _ = try await withAllocationTimeout { try await service.release(address, of: holder) }
+    _ = try await withAllocationTimeout { try await control.release(address, of: holder) }
     await fixed.keep(address)
   }
 }

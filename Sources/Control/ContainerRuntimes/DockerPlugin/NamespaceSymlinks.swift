@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APIServer
+import APICore
 import FoundationEssentials
 
 /// Maintains a symlink from each container that weftd attaches to its current network namespace.

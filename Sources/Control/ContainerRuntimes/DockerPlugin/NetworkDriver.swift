@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
-import APIServer
+import Components
 import ContainerRuntimeAPI
 import ControlPlane
 import DNSAPI
@@ -10,6 +10,7 @@ import HostAPI
 import IPAMAPI
 import Inet
 import Logging
+import Store
 
 /// The Docker network driver, which tracks networks and creates an interface per endpoint.
 actor NetworkDriver {
@@ -21,7 +22,7 @@ actor NetworkDriver {
     var container: DockerLabelReader.StartingContainer?
   }
 
-  private let service: any DockerPluginBackend
+  private let control: ControlPlane
   private let logger: Logger
   private var networks: [String: SavedDockerPluginState.Network]
   /// The subnets of named networks that Docker has but the store has lost, by network ID.
@@ -38,10 +39,10 @@ actor NetworkDriver {
   private static let ownNumberMin: Int = 100
 
   init(
-    _ service: any DockerPluginBackend, networks: [String: SavedDockerPluginState.Network],
+    _ control: ControlPlane, networks: [String: SavedDockerPluginState.Network],
     logger: Logger
   ) {
-    self.service = service
+    self.control = control
     self.logger = logger
     self.networks = networks
   }
@@ -117,9 +118,9 @@ actor NetworkDriver {
         .unavailable, "the limit of \(Self.countMax) networks is reached; remove one first")
     }
     if let vlan {
-      try await service.check(vlan)
+      try await control.check(vlan)
     } else {
-      try await service.checkNoOverlap(of: subnet, with: subnets)
+      try await control.checkNoOverlap(of: subnet, with: subnets)
     }
     let options = try NetworkOptions(request.Options?.given ?? [:], isOnVLAN: vlan != nil)
     for option in options.ignored {
@@ -141,9 +142,9 @@ actor NetworkDriver {
 
   private func keep(
     _ network: SavedDockerPluginState.Network?, as name: String
-  ) async throws(ServiceError) {
-    try await service.step { () throws(ServiceError) in
-      try await service.keep(network: network, as: name)
+  ) async throws {
+    try await ignoringUnsaved {
+      try await control.keep(record: StoreChange(.dockerNetwork, name, network))
     }
     networks[name] = network
     await reportSubnets()
@@ -154,7 +155,7 @@ actor NetworkDriver {
     var reported: Set<IPv4Prefix>?
     // Concurrent reports may arrive out of order.
     while case let current = Set(subnets).union(recovered.values), current != reported {
-      await service.control.setDockerSubnets(Array(current))
+      await control.setDockerSubnets(Array(current))
       reported = current
     }
   }
@@ -172,7 +173,7 @@ actor NetworkDriver {
       else { continue }
       if networks[identifier] == nil { recovered[identifier] = subnet }
       do {
-        _ = try await service.control.claimNetwork(.init(name: name, subnet: subnet), exists: true)
+        _ = try await control.claimNetwork(.init(name: name, subnet: subnet), exists: true)
       } catch {
         logger.warning("network", metadata: ["network": "\(identifier)", "problem": "\(error)"])
       }
@@ -190,12 +191,12 @@ actor NetworkDriver {
   ///
   /// Store failures are ignored. Throws only during shutdown, leaving the record for the next start
   /// to retry.
-  func forget(_ identifier: String) async throws(ServiceError) {
+  func forget(_ identifier: String) async throws {
     if recovered.removeValue(forKey: identifier) != nil { await reportSubnets() }
     guard let gone = networks.removeValue(forKey: identifier) else { return }
     // Docker releases these addresses only if weftd is running when the network is removed.
     if gone.vlan == nil, !subnets.contains(gone.subnet) {
-      try await service.takeBack(nil, of: IPAMDriver.keeper(of: gone.subnet))
+      try await control.takeBack(nil, of: IPAMDriver.keeper(of: gone.subnet))
     }
     try await keep(nil, as: identifier)
   }
@@ -251,7 +252,7 @@ actor NetworkDriver {
       throw ServiceError(.notFound, "weftd does not know this network: remove and create it again")
     }
     var routes = try await routes(of: network)
-    let all: [AttachmentReport] = await service.attachments().filter { $0.vlan == nil }
+    let all: [AttachmentReport] = await control.attachmentReports().filter { $0.vlan == nil }
     let others: [AttachmentReport] = all.filter {
       $0.mac != interface.mac && NamespaceSymlinks.areSame($0.netns, request.sandboxKey ?? "")
     }
@@ -275,11 +276,11 @@ actor NetworkDriver {
       Task { await self.join(request, in: scope, after: awaited.hostInterface) }
       return .init(InterfaceName: nil, StaticRoutes: [])
     }
-    let made = try await service.join(
+    let made = try await control.join(
       request.endpointID, wanted, isSwarms: network?.isSwarms ?? false, mtu: network?.mtu)
-    try await service.declare(interface.container?.declaration, in: request.sandboxKey)
+    try await control.declare(interface.container?.declaration, in: request.sandboxKey)
     if let container = interface.container?.identifier {
-      await service.register(
+      await control.register(
         withheld: interface.withheldAliases, of: container, at: interface.address)
     }
     guard wanted.interface == nil else { return .init(InterfaceName: nil, StaticRoutes: []) }
@@ -300,7 +301,7 @@ actor NetworkDriver {
     _ request: DockerPluginRequest.Endpoint, in scope: DockerPluginDispatcher.Scope,
     after hostEnd: String
   ) async {
-    while await service.attachments().contains(where: {
+    while await control.attachmentReports().contains(where: {
       $0.hostInterface == hostEnd && Self.isAwaitingDockerMove($0)
     }) {
       // Docker deletes the endpoint if the start fails.
@@ -347,7 +348,7 @@ actor NetworkDriver {
   }
 
   private func hasOurAddress(_ interface: Interface) async -> Bool {
-    let own = await service.holders().first {
+    let own = await control.holderReports().first {
       $0.holder == AddressOwnerReport.docker(interface.mac)
     }
     return own?.addresses.contains { $0.address == interface.address.address } ?? false
@@ -361,7 +362,7 @@ actor NetworkDriver {
     var wanted = AttachRequest(
       netns: request.sandboxKey, addresses: [.address(interface.address)], mac: interface.mac)
     wanted.parent = network.vlan
-    let made = try await service.join(request.endpointID, wanted, isSwarms: false, mtu: nil)
+    let made = try await control.join(request.endpointID, wanted, isSwarms: false, mtu: nil)
     return DockerPluginResponse.Join(
       InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix), StaticRoutes: [],
       Gateway: network.gateway?.description ?? "", DisableGatewayService: true)
@@ -373,17 +374,17 @@ actor NetworkDriver {
   /// as DNS servers.
   private func routes(
     of network: SavedDockerPluginState.Network?
-  ) async throws(ServiceError) -> [String] {
+  ) async throws -> [String] {
     let multicast = network?.hasMulticast ?? true ? ["224.0.0.0/4"] : []
-    guard let own = await service.nameService()?.addresses else { return multicast }
+    guard let own = await control.nameService()?.addresses else { return multicast }
     let usual = multicast + ["\(DNSStatusReport.resolverAddress)/32"]
     guard let network, network.isInternal, !own.isEmpty else { return usual }
     if !own.contains(where: { $0.covers(network.subnet) }),
-      await service.allocation()?.range.covers(network.subnet) == true
+      await control.allocationReport()?.range.covers(network.subnet) == true
     {
       // The host needs a return route.
-      try await service.step { () throws(ServiceError) in
-        _ = try await service.expose(.forOwnUse([.subnet(network.subnet)]))
+      try await ignoringUnsaved {
+        _ = try await control.expose(.forOwnUse([.subnet(network.subnet)]))
       }
     }
     return usual
@@ -392,7 +393,7 @@ actor NetworkDriver {
 
   func delete(endpoint request: DockerPluginRequest.Endpoint) async throws {
     interfaces[request.endpointID] = nil
-    try await service.leave(request.endpointID)
+    try await control.leave(request.endpointID)
   }
 }
 

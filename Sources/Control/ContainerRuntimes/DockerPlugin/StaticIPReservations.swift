@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APIServer
+import ControlPlane
 import IPAMAPI
 import Inet
 
@@ -10,7 +10,7 @@ actor StaticIPReservations {
   /// The IPAM owner of reserved addresses.
   static let holder: String = "docker, for stopped containers"
 
-  private let service: any DockerPluginBackend
+  private let control: ControlPlane
   /// The static addresses of all containers, running or not.
   private var wanted: Set<IPv4Prefix> = []
   /// Addresses that are being transferred to a container.
@@ -19,7 +19,7 @@ actor StaticIPReservations {
   /// Changes whenever a container gets a static address.
   private(set) var generation: Int = 0
 
-  init(_ service: any DockerPluginBackend) { self.service = service }
+  init(_ control: ControlPlane) { self.control = control }
 
   /// Replaces the set of static addresses, reserving free ones and releasing obsolete reservations.
   ///
@@ -28,10 +28,10 @@ actor StaticIPReservations {
   func hold(_ addresses: Set<IPv4Prefix>, starting: Set<IPv4Address>, listedAt: Int) async -> Bool {
     guard listedAt == generation else { return false }
     wanted = addresses.union(wanted.filter { starting.contains($0.address) })
-    let holders: [AddressOwnerReport] = await service.holders()
+    let holders: [AddressOwnerReport] = await control.holderReports()
     let held: [IPv4Prefix] = holders.first { $0.holder == Self.holder }?.addresses ?? []
     for prefix in held where !wanted.contains(prefix) {
-      try? await service.takeBack(prefix.address, of: Self.holder)
+      try? await control.takeBack(prefix.address, of: Self.holder)
     }
     let taken: Set<IPv4Address> = Set(holders.flatMap(\.addresses).map(\.address))
     for prefix in addresses where !taken.contains(prefix.address) { await keep(prefix.address) }
@@ -44,12 +44,12 @@ actor StaticIPReservations {
   /// Allocates a dynamic address, skipping static addresses that are momentarily free.
   nonisolated func allocate(_ subnet: IPv4Prefix?, for holder: String) async throws -> IPv4Prefix {
     try await withAllocationTimeout { [self] in
-      let had: [IPv4Prefix] = await service.addresses(of: holder)
+      let had: [IPv4Prefix] = await control.addresses(of: holder)
       while true {
-        let found: IPv4Prefix = try await service.allocate(subnet, for: holder)
+        let found: IPv4Prefix = try await control.allocate(subnet, for: holder)
         guard await wanted.contains(where: { $0.address == found.address }), !had.contains(found)
         else { return found }
-        try await service.takeBack(found.address, of: holder)
+        try await control.takeBack(found.address, of: holder)
         await keep(found.address)
       }
     }
@@ -60,8 +60,8 @@ actor StaticIPReservations {
     guard !leaving.contains(address), let prefix = wanted.first(where: { $0.address == address })
     else { return }
     // Another host may hold the address or be unreachable; the container's next start reports that.
-    try? await withAllocationTimeout(.seconds(2)) { [service] in
-      try await service.claim(prefix, for: Self.holder)
+    try? await withAllocationTimeout(.seconds(2)) { [control] in
+      try await control.claim(prefix, holder: Self.holder)
     }
   }
 
@@ -70,8 +70,8 @@ actor StaticIPReservations {
   func give(_ prefix: IPv4Prefix, to holder: String) async throws {
     leaving.append(prefix.address)
     defer { if let index = leaving.firstIndex(of: prefix.address) { leaving.remove(at: index) } }
-    try await service.takeBack(prefix.address, of: Self.holder)
-    try await withAllocationTimeout { [service] in try await service.claim(prefix, for: holder) }
+    try await control.takeBack(prefix.address, of: Self.holder)
+    try await withAllocationTimeout { [control] in try await control.claim(prefix, holder: holder) }
     wanted.insert(prefix)
     generation += 1
   }

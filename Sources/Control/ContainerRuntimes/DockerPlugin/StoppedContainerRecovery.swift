@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APIServer
+import APICore
 import Components
 import ContainerRuntimeAPI
 import DockerClient
@@ -63,7 +63,8 @@ actor StoppedContainerRecovery {
         logger.notice("started for Docker", metadata: metadata)
       } catch {
         logger.warning(
-          "container", metadata: metadata.merging(["problem": "\(error.message)"]) { $1 })
+          "container",
+          metadata: metadata.merging(["problem": "\(ServiceError(error).message)"]) { $1 })
       }
     }
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APIServer
+import ControlPlane
 import DockerClient
 import IPAMAPI
 import Inet
@@ -28,8 +28,8 @@ struct SwarmAddressReclaimer {
   }
 
   /// Releases the addresses of removed networks. Does nothing unless this host is a Swarm manager.
-  mutating func reconcile(_ service: any DockerPluginBackend, _ engine: DockerClient) async {
-    let holders = await service.holders().map(\.holder)
+  mutating func reconcile(_ control: ControlPlane, _ engine: DockerClient) async {
+    let holders = await control.holderReports().map(\.holder)
     let held = Set(holders.compactMap(Self.subnet))
     guard !held.isEmpty, let present = try? await engine.subnetsOfManager() else { return }
     absences = Dictionary(
@@ -37,7 +37,7 @@ struct SwarmAddressReclaimer {
     for holder in holders
     where Self.subnet(of: holder).flatMap({ absences[$0] }) ?? 0 >= Self.absenceCountMax {
       // The next poll retries on failure.
-      _ = try? await service.release(nil, of: holder)
+      _ = try? await control.release(nil, of: holder)
     }
   }
 }

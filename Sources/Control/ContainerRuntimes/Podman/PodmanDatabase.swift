@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import APICore
-internal import APIServer
 internal import ContainerRuntimeAPI
 internal import DockerPlugin
 internal import FoundationEssentials

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
-package import APIServer
+package import APICore
 internal import Components
 package import ContainerRuntimeAPI
 package import ControlPlane
@@ -15,6 +14,10 @@ internal import Store
 ///
 /// podman has no daemon to send events, so the watcher polls the modification times of its files.
 package actor PodmanWatcher {
+  package static let routes: [APIRoute<PodmanWatcher>] = [
+    .on(API.applyPodmanLabels) { try await $0.apply($1) },
+  ]
+
   private static let interval: Duration = .milliseconds(100)
 
   private let control: ControlPlane
@@ -147,10 +150,8 @@ package actor PodmanWatcher {
   private static func read(
     _ request: PodmanLabelsRequest, lockSecondsMax: Int
   ) async throws(ServiceError) -> PodmanDatabase.Reading? {
-    try await onThread {
-      Result { () throws(ServiceError) in
-        try PodmanDatabase(request: request).read(lockSecondsMax: lockSecondsMax)
-      }
-    }.get()
+    try await onThread { () throws(ServiceError) in
+      try PodmanDatabase(request: request).read(lockSecondsMax: lockSecondsMax)
+    }
   }
 }

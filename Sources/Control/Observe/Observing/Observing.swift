@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Flow recording and packet capture (docs/how-to/observing.md).
+// Flows, captures, metrics, the live page and cluster queries (docs/how-to/observing.md).
+// `ObservedService` has their routes.
 //
 // `FlowRecorder` sweeps the data plane's flow table into a `RecentFlowBuffer`, which keeps recent
 // records in a `FairShareLog`. `FlowEnricher` adds endpoint identities and policy verdicts, and
 // `RotatingFlowLogFile` exports the records. `PacketCapturer` captures frames and encodes them with
 // `PcapngWriter`. Recorder and capturer configure the data plane through a shared
-// `MonitorSettingsMerger`. The module also builds a `ConnectivityDiagnosis` and embeds
-// `WebUIAssets`.
+// `MonitorSettingsMerger`. `ConnectionTracer` builds a `ConnectivityDiagnosis`.
 //
 // None of this runs on the control plane's queue, which only supplies `FlowDisplayNames` snapshots.
 

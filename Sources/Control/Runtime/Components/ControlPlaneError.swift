@@ -91,3 +91,43 @@ extension [String] {
     return isEmpty ? nil : shown.joined(separator: ", ") + rest
   }
 }
+
+extension ControlPlaneError: ServiceErrorConvertible {
+  package var serviceError: ServiceError {
+    var error: ServiceError = refusal
+    if case .notSaved = self { error.isDone = true }
+    return error
+  }
+
+  private var refusal: ServiceError {
+    switch self {
+    case .request(let request): ServiceError(request)
+    case .notAttached: ServiceError(.notFound, description)
+    case .noMesh, .noMembership: ServiceError(.notFound, description)
+    case .tracing, .serviceInTheWay: ServiceError(.conflict, description)
+    case .alreadyAttached, .addressTaken: ServiceError(.conflict, description)
+    case .host(.interfaceExists), .host(.addressExists): ServiceError(.conflict, description)
+    case .host(.socketInUse), .host(.notASocket): ServiceError(.conflict, description)
+    case .host(.namespaceMissing): ServiceError(.notFound, description)
+    case .host(.notANetworkNamespace), .host(.hostNamespace):
+      ServiceError(.invalidRequest, description)
+    case .name: ServiceError(.invalidRequest, description, field: "hostname")
+    case .noNames, .noService, .noPolicy: ServiceError(.notFound, description)
+    case .notSaved, .noFirewall: ServiceError(.unavailable, description)
+    case .noAllocation: ServiceError(.notFound, description)
+    case .address(let address): ServiceError(kind(of: address), description)
+    case .addressAwaited: ServiceError(.unavailable, description)
+    case .stopping: ServiceError(.unavailable, description)
+    default: ServiceError(.failed, description)
+    }
+  }
+
+  private func kind(of error: AddressError) -> ServiceError.Kind {
+    switch error {
+    case .malformed, .subnet, .ambiguousPeer: .invalidRequest
+    case .unknownPeer: .notFound
+    case .held, .owned, .connected, .hasLeft: .conflict
+    case .unreachable: .unavailable
+    }
+  }
+}

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+
 /// A parser for the subset of Go's `text/template` commonly used with `weave report -f`.
 ///
 /// Supports fields (`.A.B`, `$.A`), strings, integers, parentheses, pipes, `range`, `if`, `with`,

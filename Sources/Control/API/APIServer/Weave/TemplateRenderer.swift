@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+
 /// Executes a `GoTemplate` with bounded time and memory.
 struct TemplateRenderer {
   private(set) var text: String = ""

@@ -2,7 +2,6 @@
 
 import APICore
 import Components
-import ControlPlane
 import HostAPI
 import IPAMAPI
 import Inet
@@ -78,7 +77,7 @@ extension WeaveAPI {
     do { return try await service.allocate(subnet, for: Self.holder(id)) } catch {
       // Check for disabled IPAM only on failure, to save a control plane round trip per allocation.
       _ = try await allocation()
-      throw error.weaveCompatible()
+      throw ServiceError(error).weaveCompatible()
     }
   }
 
@@ -90,7 +89,7 @@ extension WeaveAPI {
     }
     let holder: String = id == AddressOwnerReport.nameless ? "\(address.address)" : Self.holder(id)
     do { try await service.claim(address, for: holder) } catch {
-      throw error.weaveCompatible("Unable to claim: ")
+      throw ServiceError(error).weaveCompatible("Unable to claim: ")
     }
   }
 
@@ -101,9 +100,8 @@ extension WeaveAPI {
   ) async throws {
     _ = try await allocation()
     let released: [IPv4Prefix]
-    do throws(ServiceError) {
-      released = try await service.release(address, of: Self.holder(id))
-    } catch {
+    do { released = try await service.release(address, of: Self.holder(id)) } catch {
+      let error = ServiceError(error)
       throw error.kind == .notFound
         ? ServiceError(.invalidRequest, nothing) : error.weaveCompatible()
     }
@@ -116,7 +114,7 @@ extension WeaveAPI {
     if wantsJSON { return try await .json(service.takeOver(peer)) }
     var count: UInt64 = 0
     do { count = try await service.takeOver(peer).count } catch {
-      guard error.kind == .notFound else { throw error }
+      guard ServiceError(error).kind == .notFound else { throw error }
     }
     return .text("\(count) IPs taken over from \(peer)\n")
   }
@@ -129,6 +127,7 @@ extension WeaveAPI {
     let request = ExposeHostRequest(addresses: [.address(address)], masquerade: !skips)
     try request.check()
     do { _ = try await service.expose(request) } catch {
+      let error = ServiceError(error)
       throw ServiceError(error.kind, "unable to expose: \(error.message)")
     }
   }

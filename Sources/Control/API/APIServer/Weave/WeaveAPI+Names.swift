@@ -2,7 +2,6 @@
 
 import APICore
 import Components
-import ControlPlane
 import DNSAPI
 import Inet
 

@@ -2,7 +2,6 @@
 
 import APICore
 import Components
-import ControlPlane
 import FoundationEssentials
 import Mesh
 import MeshAPI

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
-package import APIServer
 import Components
 import ControlPlane
 import DNSAPI
@@ -16,7 +15,7 @@ extension ContainerWatcher {
   private static let drainTime: Duration = .seconds(1)
 
   /// Stops new connections to a replica that is about to be stopped. Returns its service, if any.
-  package func drain(_ name: String) async throws(ServiceError) -> [String] {
+  package func drain(_ name: String) async throws -> [String] {
     guard await !replicas.isEmpty, DockerName.isName(name),
       let container = try await engine.container(name), container.hasNamespace,
       let service = await replicas.drain(container.shortIdentifier)
@@ -30,7 +29,7 @@ extension ContainerWatcher {
     if signal == "9" || signal == known[short]?.stopSignal { _ = await replicas.drain(short) }
   }
 
-  func applyLabels(of container: DockerContainer) async throws(ServiceError) {
+  func applyLabels(of container: DockerContainer) async throws {
     let short: String = container.shortIdentifier
     let declaration: ContainerDeclaration? = try await labels.declaration(of: container)
     let seen = ReplicaTracker.Observation(
@@ -39,10 +38,7 @@ extension ContainerWatcher {
       process: container.State.Pid,
       health: container.State.Paused == true
         ? .failing : .init(health: container.State.Health?.Status))
-    let isAttached: Bool
-    do { isAttached = try await replicas.record(seen, of: short) } catch {
-      throw error.serviceError
-    }
+    let isAttached: Bool = try await replicas.record(seen, of: short)
     unattached[short] =
       isAttached || declaration?.hasLabels != true ? nil : (container.name, container.State.Pid)
   }
@@ -51,7 +47,7 @@ extension ContainerWatcher {
     var admitted: [String] = []
     for (short, state) in known where !state.imageKeys.isEmpty {
       let paths: [String] = [state.sandbox, links.path(short)].compactMap(\.self)
-      let policy: String? = await service.control.policy(admitting: paths, onlyBy: state.imageKeys)
+      let policy: String? = await control.policy(admitting: paths, onlyBy: state.imageKeys)
       if let policy { admitted.append("\(state.name ?? short) by \(policy)") }
     }
     let running = unattached.values.filter { NamespaceSymlinks.lives($0.process) }
@@ -74,12 +70,12 @@ extension ContainerWatcher {
     for state in known.values {
       for name in state.dockerNames where await isService(name) {
         guard let sandbox = state.sandbox,
-          await service.control.networkStack(inNamespaces: [sandbox]) != nil
+          await control.networkStack(inNamespaces: [sandbox]) != nil
         else { continue }
         bypassed[name.text] = name
       }
     }
-    guard !bypassed.isEmpty, let domain = await service.nameService()?.domain else { return [] }
+    guard !bypassed.isEmpty, let domain = await control.nameService()?.domain else { return [] }
     let zone: String = domain.split(separator: ".").joined(separator: ".")
     return bypassed.sorted { $0.key < $1.key }.prefix(8).map {
       "Docker resolves \($0) to local containers, which bypasses the service; connect to "
@@ -89,7 +85,7 @@ extension ContainerWatcher {
 
   private func isService(_ name: DockerContainer.DockerResolvedName) async -> Bool {
     for id in ["\(name.text)@\(name.subnet)"] + (name.isComposeService ? [name.text] : []) {
-      let prefix: IPv4Prefix? = try? await service.control.balancedService(id).service.prefix
+      let prefix: IPv4Prefix? = try? await control.balancedService(id).service.prefix
       if let prefix, name.subnet.contains(prefix.address) { return true }
     }
     return false
@@ -129,25 +125,21 @@ extension DockerContainer {
   }
 }
 
-extension DockerPluginBackend {
+extension ControlPlane {
   /// Applies the labels of a starting container. An error aborts the start.
-  func declare(
-    _ declaration: ContainerDeclaration?, in namespace: String?
-  ) async throws(ServiceError) {
+  func declare(_ declaration: ContainerDeclaration?, in namespace: String?) throws {
     guard let declaration, let namespace else { return }
-    do { try await control.declare(declaration, inNamespaces: [namespace]) } catch {
-      throw error.serviceError
-    }
+    try declare(declaration, inNamespaces: [namespace])
   }
 
   /// Registers the aliases that the proxy has withheld from Docker's DNS.
   func register(withheld aliases: [String], of container: String, at address: IPv4Prefix) async {
-    guard !aliases.isEmpty, let domain = await nameService()?.domain else { return }
+    guard !aliases.isEmpty, let domain = nameService()?.domain else { return }
     for hostname in DockerContainer.qualified(aliases, in: domain) {
       // The post-start reconciliation retries and logs any failure.
       try? await addAlias(
         DNSRecordRequest(hostname: hostname, container: container, addresses: [address.address]))
-      await control.prefer(address, of: hostname)
+      prefer(address, of: hostname)
     }
   }
 }

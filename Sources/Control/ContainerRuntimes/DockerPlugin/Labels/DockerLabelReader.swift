@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
-import APIServer
+import Components
 import ControlPlane
 import DockerClient
 import Policy
+import Store
 
 /// Finds the `ContainerDeclaration` of Docker's containers, also while they start.
 ///
@@ -39,7 +40,7 @@ actor DockerLabelReader {
 
   private static let cachedImageCountMax: Int = 256
 
-  private let service: any DockerPluginBackend
+  private let control: ControlPlane
   private let engine: DockerClient
   /// The containers with `NetworkLabels`, including stopped ones, by short ID. Persisted.
   private var labelled: [String: ContainerDeclaration]
@@ -47,10 +48,10 @@ actor DockerLabelReader {
   private var isEngineUp: Bool = false
 
   init(
-    _ service: any DockerPluginBackend, _ engine: DockerClient,
+    _ control: ControlPlane, _ engine: DockerClient,
     saved: [String: ContainerDeclaration]
   ) {
-    (self.service, self.engine, labelled) = (service, engine, saved)
+    (self.control, self.engine, labelled) = (control, engine, saved)
   }
 
   var labelledContainers: [String] { Array(labelled.keys) }
@@ -61,7 +62,7 @@ actor DockerLabelReader {
 
   func declaration(
     of container: DockerContainer
-  ) async throws(ServiceError) -> ContainerDeclaration? {
+  ) async throws -> ContainerDeclaration? {
     try await declaration(
       of: Summary(
         Id: container.Id, Names: [container.Name], ImageID: container.Image,
@@ -114,7 +115,7 @@ actor DockerLabelReader {
       "/containers/json?all=1&filters=\(FormParameters.encoded(filters))", timeout: timeout)
   }
 
-  private func declaration(of summary: Summary) async throws(ServiceError) -> ContainerDeclaration?
+  private func declaration(of summary: Summary) async throws -> ContainerDeclaration?
   {
     let labels: [String: String] = summary.Labels ?? [:]
     guard !ContainerDeclaration.relevantKeys(of: labels).isEmpty else { return nil }
@@ -130,7 +131,7 @@ actor DockerLabelReader {
   }
 
   /// Returns nil if the image has been removed.
-  private func labels(ofImage identifier: String) async throws(ServiceError) -> [String: String]? {
+  private func labels(ofImage identifier: String) async throws -> [String: String]? {
     if let known = imageLabels[identifier] { return known }
     guard !identifier.isEmpty,
       let image: Image = try await engine.fetch("/images/\(identifier)/json")
@@ -144,6 +145,6 @@ actor DockerLabelReader {
     guard labelled[short] != declaration else { return }
     labelled[short] = declaration
     // The store retries a failed write and reports it in the status.
-    try? await service.keep(labels: declaration, as: short)
+    try? await control.keep(record: StoreChange(.dockerLabels, short, declaration))
   }
 }

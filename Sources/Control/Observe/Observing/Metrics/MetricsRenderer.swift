@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
+import APIServer
 import Components
 import ControlPlane
 import DNSAPI
@@ -283,7 +284,7 @@ extension KernelDropReport {
 }
 
 extension APIRoute where Service: ControlService {
-  package static var metrics: Self {
+  static var metrics: Self {
     .on(API.metrics) { service, _ in
       let status: StatusReport = await service.status()
       let mesh: MeshReport? = await service.meshReport()
@@ -291,10 +292,11 @@ extension APIRoute where Service: ControlService {
       if let mesh {
         connections = ConnectionReport.all(in: mesh, security: await service.security())
       }
+      let observed: (any ObservedService)? = service as? any ObservedService
       let text: String = MetricsRenderer.text(
         status, connections, gossip: mesh?.counts,
-        services: await (service as? any ServiceReporting)?.kubernetesServices() ?? [],
-        flows: await (service as? any FlowMonitoringService)?.flowCounts())
+        services: await observed?.control.kubernetesServices() ?? [],
+        flows: await observed?.recorder.counts)
       return Data(text.utf8)
     }
   }

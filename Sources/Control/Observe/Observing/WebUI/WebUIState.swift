@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIServer
 import Components
 import ControlPlane
 import Flows
@@ -23,10 +24,10 @@ struct WebUIState: Encodable {
   let connections: [ConnectionReport]
   let services: [BalancedServiceReport]
 
-  init(of service: any ControlService & ServiceReporting & FlowMonitoringService) async {
+  init(of service: any ObservedService) async {
     // The replies appear in the next poll.
-    await service.requestSilentLinks()
-    services = await service.balancedServices()
+    await service.control.requestSilentLinks()
+    services = await service.control.balancedServices()
     let mesh: MeshReport? = await service.meshReport()
     connections = await service.peerConnections(in: mesh)
     let peers = mesh?.peers ?? []

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
+import APIServer
+import ControlPlane
 import Flows
 import ForwardingAPI
 import FoundationEssentials
@@ -35,10 +37,10 @@ struct WebUISnapshot: Encodable {
   let containers: [Container]
   let flows: CompactFlowTable
 
-  init(of service: some ControlService & FlowMonitoringService) async {
-    flows = await CompactFlowTable(
-      service.flowSummary(FlowQuery(count: FlowQuery.countMax), recordingFor: Self.recordingSeconds)
-    )
+  init(of service: some ObservedService) async {
+    // If recording fails, the status reports the reason.
+    _ = try? await service.recorder.sendQuery(forSeconds: Self.recordingSeconds)
+    flows = await CompactFlowTable(service.recorder.summary(FlowQuery(count: FlowQuery.countMax)))
     connections = await service.peerConnections(in: service.meshReport())
     let attachments: [AttachmentReport] = await service.attachments()
     // Fetch last, because the UI uses the response time as the counters' timestamp.
@@ -59,8 +61,8 @@ struct WebUISnapshot: Encodable {
   }
 }
 
-extension APIRoute where Service: ControlService & FlowMonitoringService {
-  package static var pageSnapshot: Self {
+extension APIRoute where Service: ObservedService {
+  static var pageSnapshot: Self {
     .on(API.pageSnapshot) { service, _ in try await JSONCoding.compact(WebUISnapshot(of: service)) }
   }
 }

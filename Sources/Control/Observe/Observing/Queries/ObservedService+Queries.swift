@@ -6,19 +6,13 @@ import ControlPlane
 import Flows
 import FoundationEssentials
 import Inet
-import Logging
+package import Logging
 import MeshComponents
 import Policy
 import Queries
 import ServiceAPI
 
-extension ControlPlaneAPIAdapter {
-  static let queryRoutes: [APIRoute<Self>] = [
-    .on(API.query) { try await ClusterAnswer($0.ask($1)).splicedJSON() },
-    .on(API.locate) { await $0.locate($1.name, for: $1.client) },
-    .on(API.checkHost) { service, _ in await service.doctor?.findings() ?? [] },
-  ]
-
+extension ObservedService {
   /// Returns a JSON response or a failure for each selected host.
   func ask(_ query: ClusterQuery) async throws -> [HostAnswer<Data>] {
     let known: ClusterHosts = await control.clusterHosts()
@@ -43,7 +37,7 @@ extension ControlPlaneAPIAdapter {
   }
 
   /// Handles the query messages of other hosts until the task is cancelled.
-  func serveQueries(logger: Logger) async {
+  package func serveQueries(logger: Logger) async {
     let handler = RemoteRequestHandler(self)
     for await item in await control.queryInbox {
       switch item {
@@ -65,9 +59,9 @@ extension ControlPlaneAPIAdapter {
   }
 
   /// Resolves a name in the same order as `weft why`.
-  private func locate(_ word: String, for client: String?) async -> [LocationReport] {
+  func locate(_ word: String, for client: String?) async -> [LocationReport] {
     let labels: FlowDisplayNames = await control.completeFlowLabels()
-    let name: String = await resolvingDockerNames(
+    let name: String = await context.resolvingDockerNames(
       in: PolicyTestRequest(from: word, to: word, port: "")
     ).from
     let records: [IPv4Address] = ((try? await control.lookUp(name)) ?? []).compactMap {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
+import APIServer
+import ControlPlane
 import FoundationEssentials
 package import HTTPServer
 package import Inet
@@ -50,24 +52,22 @@ package struct WebUIServer: Sendable {
     "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:;"
     + " base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-  private let service: any ControlService & ServiceReporting & FlowMonitoringService
+  private let service: any ObservedService
   private let api: APIRequestRouter
   private let access: WebUIAccess
-  private let files: [String: (type: String, text: String)]
+  private let files: [String: (type: String, text: String)] = WebUIAssets.all
   private let logger: Logger
   package var limitLog = RecentlyLimitedClients()
   package var shutdown = ShutdownDeadline()
 
-  /// `files` holds the static assets by URL path.
   package init(
-    _ service: some ControlService & ServiceReporting & FlowMonitoringService,
+    _ service: some ObservedService,
     _ access: WebUIAccess,
-    files: [String: (type: String, text: String)], logger: Logger
+    logger: Logger
   ) {
     self.service = service
     api = APIRequestRouter(service)
     self.access = access
-    self.files = files
     self.logger = logger
   }
 

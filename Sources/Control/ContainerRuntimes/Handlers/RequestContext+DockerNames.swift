@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APICore
-import ControlPlane
-import Flows
+package import APICore
+package import Flows
 import HostAPI
 import Inet
 import Mesh
-import Policy
-import StatusAPI
+package import Policy
+package import StatusAPI
 
 // Translates the names, IDs and ID prefixes of containers in requests. Other words stay unchanged.
-extension ControlPlaneAPIAdapter {
-  func resolvingDockerNames(in request: TraceRequest) async -> TraceRequest {
+extension RequestContext {
+  package func resolvingDockerNames(in request: TraceRequest) async -> TraceRequest {
     var resolved: TraceRequest = request
     if let word = request.port {
       resolved.port = await namespace(ofContainer: word)
@@ -19,7 +18,7 @@ extension ControlPlaneAPIAdapter {
     return resolved
   }
 
-  func resolvingDockerNames(in request: CaptureRequest) async -> CaptureRequest {
+  package func resolvingDockerNames(in request: CaptureRequest) async -> CaptureRequest {
     var resolved: CaptureRequest = request
     resolved.ports = []
     for word in request.ports {
@@ -30,13 +29,13 @@ extension ControlPlaneAPIAdapter {
     return resolved
   }
 
-  func resolvingDockerNames(in request: PolicyTestRequest) async -> PolicyTestRequest {
+  package func resolvingDockerNames(in request: PolicyTestRequest) async -> PolicyTestRequest {
     var resolved: PolicyTestRequest = request
     (resolved.from, resolved.to) = (await endpoint(request.from), await endpoint(request.to))
     return resolved
   }
 
-  func resolvingDockerNames(in query: FormParameters) async -> FormParameters {
+  package func resolvingDockerNames(in query: FormParameters) async -> FormParameters {
     var pairs: [(name: String, value: String)] = []
     for (name, value) in query.pairs {
       pairs.append((name, ["name", "from", "to"].contains(name) ? await endpoint(value) : value))
@@ -44,7 +43,7 @@ extension ControlPlaneAPIAdapter {
     return FormParameters(pairs)
   }
 
-  func resolvingDockerNames(in request: LabelRequest) async -> LabelRequest {
+  package func resolvingDockerNames(in request: LabelRequest) async -> LabelRequest {
     var resolved: LabelRequest = request
     resolved.container = await namespace(ofContainer: request.container)
     return resolved
@@ -71,7 +70,7 @@ extension ControlPlaneAPIAdapter {
     let found: [ContainerIndex.Container] = await containerIndex().containers(withID: word)
     guard found.count == 1 else { return nil }
     // The name of a host or service wins over an ID prefix.
-    let isHost: Bool = await meshReport()?.peers.contains { $0.nickname == word } ?? false
+    let isHost: Bool = await control.meshReport()?.peers.contains { $0.nickname == word } ?? false
     let isService: Bool = (try? await control.balancedService(word)) != nil
     return isHost || isService ? nil : found[0]
   }

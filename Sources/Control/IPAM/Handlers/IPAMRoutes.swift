@@ -1,0 +1,11 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import APICore
+import IPAMAPI
+
+extension RequestContext {
+  static let ipamRoutes: [APIRoute<Self>] = [
+    .on(API.listNetworks) { context, _ in await context.control.networkReports() },
+    .on(API.claimNetwork) { try await $0.control.claimNetwork($1) },
+  ]
+}

@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import APICore
+internal import Components
+internal import ControlPlane
+internal import DNSAPI
+internal import DockerPlugin
+internal import ForwardingAPI
+internal import HTTPServer
+internal import HostAPI
+internal import IPAMAPI
+internal import Inet
+internal import Mesh
+internal import MeshAPI
+internal import Observing
+internal import Podman
+import Queries
+internal import StatusAPI
+
+/// The whole daemon behind its API: collects the features' routes, and adds what only the daemon
+/// knows to the status.
+struct DaemonService: ObservedService {
+  static let routes: [APIRoute<Self>] = [
+    RequestContext.routes.served { $0.context },
+    ContainerWatcher.routes.served { try $0.watcher() },
+    PodmanWatcher.routes.served { $0.podman },
+    observingRoutes,
+    [.on(API.checkHost) { service, _ in await service.doctor?.findings() ?? [] }],
+  ].flatMap { (routes: [APIRoute<Self>]) in routes }
+
+  let context: RequestContext
+  let recorder: FlowRecorder
+  let capturer: PacketCapturer
+  let podman: PodmanWatcher
+  let queries: QueryExchange
+  /// Why the configured kernel fast path is unavailable.
+  let fastPathBlocker: String?
+  let pageAccess: WebUIAccess?
+  /// The results of the periodic host checks.
+  let hostProblems: HostProblemMonitor?
+  let doctor: HostCheckRunner?
+  /// The container watcher and the path of daemon.json; nil if Docker integration is disabled.
+  let docker: (watch: ContainerWatcher, settings: String)?
+  let outages = AuxiliaryServerErrors()
+  let limitLog: RecentlyLimitedClients
+
+  private func watcher() throws(ServiceError) -> ContainerWatcher {
+    guard let docker else {
+      throw ServiceError(
+        .notFound,
+        "Docker integration is disabled; add a [docker] section to the configuration and restart "
+          + "weftd, or specify the container with --netns or --pid")
+    }
+    return docker.watch
+  }
+
+  func status() async -> StatusReport {
+    var report = await control.statusReport()
+    if let fastPathBlocker { report.fastPath = FastPathReport(reason: fastPathBlocker) }
+    report.problems += outages.problems + (await hostProblems?.current() ?? [])
+    report.problems += limitLog.problems + (await recorder.problems)
+    if await control.isReset { report.problems.append(ControlPlane.resetNotice) }
+    report.problems += await podman.problems()
+    report.docker = docker != nil
+    if let docker { report.problems += await docker.watch.problems(settings: docker.settings) }
+    return report
+  }
+
+  func leave(isForced: Bool) async throws -> PeerReference? {
+    let heir: PeerReference? = try await control.reset(isForced: isForced)
+    try await control.keep(record: PersistedPeerName.removal)
+    for path in await control.releaseKeyFiles() {
+      do { try HostReset.setAside(path) } catch {
+        throw ControlPlaneError.notSaved("cannot rename \(path)")
+      }
+    }
+    return heir
+  }
+
+  func attachments() async -> [AttachmentReport] { await context.attachments() }
+  func macs() async -> [MACReport] { await control.macReports() }
+  func meshReport() async -> MeshReport? { await control.meshReport() }
+  func security() async -> [PeerName: EncryptionReport] { await control.securityReports() }
+  func allocation() async -> AllocationReport? { await control.allocationReport() }
+  func holders() async -> [AddressOwnerReport] { await control.holderReports() }
+  func addresses(of holder: String) async -> [IPv4Prefix] { await control.addresses(of: holder) }
+  func namesOverview() async -> DNSStatusReport? { await control.namesOverview() }
+  func forget(_ request: ForgetRequest) async throws { try await control.forget(request.targets) }
+  func prime() async throws { try await control.prime() }
+
+  func connect(_ request: ConnectRequest) async throws {
+    try await control.connect(request.targets, isReplacing: request.isReplacing)
+  }
+
+  func allocate(_ subnet: IPv4Prefix?, for holder: String) async throws -> IPv4Prefix {
+    try await control.allocate(subnet, for: holder)
+  }
+
+  func claim(_ address: IPv4Prefix, for holder: String) async throws {
+    try await control.claim(address, holder: holder)
+  }
+
+  func release(_ address: IPv4Address?, of holder: String) async throws -> [IPv4Prefix] {
+    try await control.release(address, of: holder)
+  }
+
+  func takeOver(_ peer: String) async throws -> RangeTakeoverReport {
+    try await control.takeOver(peer)
+  }
+
+  func expose(_ request: ExposeHostRequest) async throws -> [IPv4Prefix] {
+    try await control.expose(request)
+  }
+
+  func names(withRemoved: Bool) async -> DNSStatusReport? {
+    await control.namesReport(withRemoved: withRemoved)
+  }
+
+  func addNames(_ request: DNSRecordRequest) async throws -> [DNSEntryReport] {
+    try await context.addNames(request)
+  }
+
+  func removeNames(_ request: DNSRecordRequest) async throws -> Int {
+    try await context.removeNames(request)
+  }
+}
