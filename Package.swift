@@ -323,7 +323,7 @@ let upperLayers: [Target] = [
   module("MeshAPI", ["APICore", "Inet"]),
   module("IPAMAPI", ["APICore", "Inet"]),
   module("DNSAPI", ["APICore", "Inet"]),
-  module("HostAPI", ["APICore", "DNSAPI", "ForwardingAPI", "IPAMAPI", "Inet"]),
+  module("HostAPI", ["APICore", "DNSAPI", "ForwardingAPI", "IPAMAPI", "Inet", "MeshAPI"]),
   module("ServiceAPI", ["APICore", "Inet"]),
   module("ContainerRuntimeAPI", ["APICore", "HostAPI", "Inet"]),
   module("ForwardingAPI", ["APICore", "Inet"]),

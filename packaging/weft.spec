@@ -76,7 +76,7 @@ if [ "$1" = 0 ]; then
   fi
   # weft0, the firewall rules, and the fast path of a weftd that was killed.
   if [ "$(stat -Lc %%d:%%i /proc/1/root 2>&1)" = "$(stat -Lc %%d:%%i /)" ]; then
-    /usr/sbin/weftd --errand uninstall /etc/weft/weft.toml >/dev/null || :
+    /usr/sbin/weftd --uninstall /etc/weft/weft.toml >/dev/null || :
   fi
 fi
 

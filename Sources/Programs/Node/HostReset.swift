@@ -52,4 +52,12 @@ package enum HostReset {
     _ = try? HostVethPair.remove()
     KernelPacketFilter.removeAll()
   }
+
+  /// Whether the store records a division of the address range. True if the store is unreadable.
+  static func hasAddresses(inStoreAt path: String) -> Bool {
+    guard FileManager.default.fileExists(atPath: path) else { return false }
+    guard let (writer, stored) = try? openStore(at: path) else { return true }
+    writer.close()
+    return !stored.ring.isEmpty
+  }
 }

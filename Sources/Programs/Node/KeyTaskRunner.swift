@@ -5,22 +5,18 @@ internal import FoundationEssentials
 internal import Membership
 internal import MeshAPI
 
-/// Executes one `KeyTask` for `weft`, in a process that exits afterwards.
-package struct KeyTaskRunner {
+/// Executes one `KeyTask`.
+struct KeyTaskRunner {
   private let task: KeyTask
   private var result = KeyTask.Result()
   private var random = SystemRandomNumberGenerator()
 
-  /// Takes and returns one line of JSON.
-  package static func run(_ line: String) throws -> String {
-    guard let task = try? JSONCoding.decode(KeyTask.self, from: Data(line.utf8)) else {
-      throw MembershipError("cannot parse the task: install the same version of weft and weftd")
-    }
+  static func run(_ task: KeyTask) -> KeyTask.Result {
     var runner = KeyTaskRunner(task)
     do { try runner.execute() } catch {
       (runner.result.error, runner.result.isTruncated) = (error.description, error.isTruncated)
     }
-    return String(decoding: try JSONCoding.compact(runner.result), as: UTF8.self)
+    return runner.result
   }
 
   private init(_ task: KeyTask) { self.task = task }

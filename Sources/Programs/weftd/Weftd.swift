@@ -80,10 +80,21 @@ struct Weftd: ParsableCommand {
     help: "For a DaemonSet: replace any running weftd and, once replaced, stand by until SIGTERM.")
   var rolling: Bool = false
 
-  /// A task delegated by `weft`: `doctor FILE`, `end lease`, `uninstall FILE` or a Weave Net
-  /// migration step.
-  @Option(parsing: .remaining, help: .private)
-  var errand: [String] = []
+  /// The name of one of the `DaemonTasks`.
+  @Option(help: .private)
+  var task: String?
+
+  /// The configuration of a host from which a package's script removes all of Weft's state.
+  @Option(help: .private)
+  var uninstall: String?
+
+  /// `--errand uninstall FILE`, which the scripts of packages up to 0.4.0 call.
+  @Option(name: .customLong("errand"), parsing: .remaining, help: .private)
+  var legacyUninstall: [String] = []
+
+  private var uninstalledFile: String? {
+    uninstall ?? (legacyUninstall.first == "uninstall" ? legacyUninstall.dropFirst().first : nil)
+  }
 
   /// Disables core dumps before any secret is read or thread is started.
   static func main() {
@@ -101,7 +112,7 @@ struct Weftd: ParsableCommand {
   }
 
   func validate() throws {
-    guard (config == nil) != (check == nil) || errand.count >= 2 else {
+    guard (config == nil) != (check == nil) || task ?? uninstalledFile != nil else {
       throw ValidationError("give either --config FILE or --check FILE")
     }
     if replace != nil, config == nil { throw ValidationError("--replace needs --config FILE") }
@@ -120,32 +131,14 @@ struct Weftd: ParsableCommand {
         print(TerminalSanitiser.line("\(check): right"))
       } else if let config {
         try serve(config)
-      } else {
-        print(TerminalSanitiser.lines(try runErrand()))
+      } else if let task {
+        print(try DaemonTaskRunner.run(task, input: readLine() ?? ""))
+      } else if let uninstalledFile {
+        HostReset.uninstall(configuredAt: uninstalledFile)
       }
     } catch let error as DaemonError {
       logError(error.description.split(separator: "\n").map(String.init))
       throw ArgumentParser.ExitCode(error.code.rawValue)
-    }
-  }
-
-  private func runErrand() throws(DaemonError) -> String {
-    do {
-      if errand[0] == "uninstall" {
-        HostReset.uninstall(configuredAt: errand[1])
-        return ""
-      }
-      if errand == ["end", "lease"] {
-        Daemon.endLease()
-        return ""
-      }
-      if errand[0] == "keys" { return try KeyTaskRunner.run(readLine() ?? "") }
-      if errand[0] == "security" { return try MeshSecurityCheck.report(of: errand[1]) }
-      if errand[0] == "store" { return "\(StoreProbe.hasAddresses(at: errand[1]))" }
-      if errand[0] == "doctor" { return try HostDiagnostics.report(of: errand[1]) }
-      return try WeaveHostMigration.run(errand[0], at: errand[1], file: errand.dropFirst(2).first)
-    } catch {
-      throw error as? DaemonError ?? DaemonError(.failed, "\(error)")
     }
   }
 

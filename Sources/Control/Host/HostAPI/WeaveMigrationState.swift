@@ -31,16 +31,6 @@ package struct WeaveMigrationState: Codable, Sendable, Equatable {
     }
   }
 
-  /// A migration step that `weftd` performs on a state file.
-  package enum Step: String, Sendable {
-    /// Inspects the host and prints the completed state.
-    case survey
-    /// Moves the containers and addresses to Weft.
-    case take
-    /// Rolls back a complete or partial migration.
-    case giveBack = "give-back"
-  }
-
   /// The name of Weave Net's Linux bridge.
   package static let bridge: String = "weave"
 

@@ -28,11 +28,11 @@ package struct HostDiagnostics {
   private let machine: SystemInfo
   private var found: [HostCheckResult] = []
 
-  /// Runs all checks for a configuration file and returns the results as one line of JSON.
-  package static func report(of path: String) throws -> String {
+  /// Checks the host against the configuration file at `path`.
+  static func findings(of path: String) throws -> [HostCheckResult] {
     var examination = HostDiagnostics(machine: try SystemInfo())
     try examination.run(ConfigurationLoader(path: path, machine: examination.machine))
-    return String(decoding: try JSONCoding.compact(examination.found), as: UTF8.self)
+    return examination.found
   }
 
   /// Runs the checks inside the daemon, without the probes that create interfaces and programs.

@@ -18,14 +18,11 @@ package enum MeshSecurityCheck {
     "192.168.0.0/16", "::1/128", "fc00::/7", "fe80::/10",
   ].compactMap { UnderlayPrefix($0) }
 
-  /// Checks a configuration file for `weft launch`, and returns one line of JSON.
-  package static func report(of path: String) throws -> String {
+  static func findings(of path: String) throws -> [HostCheckResult] {
     let machine = try SystemInfo()
     let file: Configuration = try ConfigurationLoader(path: path, machine: machine).read(
       isServed: true)
-    let found: [HostCheckResult] = findings(
-      file, addresses: machine.underlayAddresses.flatMap(\.value))
-    return String(decoding: try JSONCoding.compact(found), as: UTF8.self)
+    return findings(file, addresses: machine.underlayAddresses.flatMap(\.value))
   }
 
   /// `addresses` are the host's own.

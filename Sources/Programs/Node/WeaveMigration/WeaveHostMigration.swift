@@ -18,46 +18,43 @@ internal import Store
 ///
 /// No Weave Net state is deleted. Containers keep their interfaces, routes and connections; only
 /// the host-side veth ends are detached from the bridge.
-package struct WeaveHostMigration {
+struct WeaveHostMigration {
   private let migrationState: WeaveMigrationState
   private let configuration: Configuration
 
-  /// Runs a `WeaveMigrationState.Step` on the state file at `path` and returns its output. `file`
-  /// is weftd's configuration, if any.
-  package static func run(_ step: String, at path: String, file: String?) throws -> String {
-    guard let step = WeaveMigrationState.Step(rawValue: step),
-      let bytes = FileManager.default.contents(atPath: path),
-      var migrationState = try? JSONCoding.decode(WeaveMigrationState.self, from: bytes)
-    else {
-      throw DaemonError(.usage, "\(path) is not in the format that 'weft launch' writes: remove it")
-    }
+  /// `file` is weftd's configuration, if any.
+  private init(_ state: WeaveMigrationState, file: String?) throws {
     guard !DaemonLock.isTaken else {
       throw DaemonError(.unavailable, "weftd is running: run 'weft stop'")
     }
-    let configuration: Configuration =
-      try file.map { try .load(path: $0) } ?? .parse(text: "[mesh]", file: path)
-    let handover = WeaveHostMigration(migrationState: migrationState, configuration: configuration)
-    switch step {
-    case .survey:
-      try handover.requireNewHost()
-      try migrationState.survey()
-      return String(decoding: try JSONCoding.compact(migrationState), as: UTF8.self)
-    case .take: try handover.take()
-    case .giveBack: try handover.giveBack()
-    }
-    return ""
+    migrationState = state
+    configuration = try file.map { try .load(path: $0) } ?? .parse(text: "[mesh]", file: "")
   }
 
-  private func requireNewHost() throws {
-    guard FileManager.default.fileExists(atPath: configuration.storePath) else { return }
-    throw DaemonError(
-      .unavailable,
-      "Weft has run here before: move its store \(configuration.storePath) away")
+  init(_ journal: DaemonTasks.WeaveJournal) throws {
+    guard let bytes = FileManager.default.contents(atPath: journal.path),
+      let state = try? JSONCoding.decode(WeaveMigrationState.self, from: bytes)
+    else {
+      throw DaemonError(
+        .usage, "\(journal.path) is not in the format that 'weft launch' writes: remove it")
+    }
+    try self.init(state, file: journal.configuration)
+  }
+
+  /// Completes the state from the interfaces of a host on which Weft has never run.
+  static func survey(_ state: WeaveMigrationState) throws -> WeaveMigrationState {
+    let store: String = try WeaveHostMigration(state, file: nil).configuration.storePath
+    guard !FileManager.default.fileExists(atPath: store) else {
+      throw DaemonError(.unavailable, "Weft has run here before: move its store \(store) away")
+    }
+    var surveyed: WeaveMigrationState = state
+    try surveyed.survey()
+    return surveyed
   }
 
   // MARK: Migration
 
-  private func take() throws {
+  func take() throws {
     var netlink = try NetlinkSocket()
     let mtu: Int = migrationState.mtu ?? WeaveMigrationState.defaultMTU
     var pairs: [AttachmentReport] = []
@@ -113,7 +110,7 @@ package struct WeaveHostMigration {
   // MARK: Rollback
 
   /// Rolls the migration back. Idempotent, and continues past individual failures.
-  private func giveBack() throws {
+  func giveBack() throws {
     var netlink = try NetlinkSocket()
     var failures: [String] = []
     func attempt(_ work: () throws -> Void) {

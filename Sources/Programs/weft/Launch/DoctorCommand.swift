@@ -8,6 +8,7 @@ import Glibc
 import HostAPI
 import Inet
 import MeshAPI
+import Posix
 import Queries
 import StatusAPI
 
@@ -106,9 +107,8 @@ struct DoctorCommand: ParsableCommand {
   }
 
   private func ofHost(_ file: GeneratedConfigFile?) throws -> [HostCheckResult] {
-    let errand = DaemonSubtask(name: "doctor", failure: "cannot check the host:")
     if config != nil || file?.isPackageDefault == false {
-      return try errand.answer(about: config ?? GeneratedConfigFile.path)
+      return try DaemonTasks.checkHost.run(config ?? GeneratedConfigFile.path)
     }
     let interface: String? = UnderlayDetection.interface(towards: [], isQuiet: true)
     let host = InstalledHost(file: file)
@@ -117,7 +117,11 @@ struct DoctorCommand: ParsableCommand {
       .text("mesh", "keys_directory", host.isMember ? host.keysDirectory : nil),
     ]
     let first = GeneratedConfigFile(entries.compactMap(\.self))
-    let found: [HostCheckResult] = try errand.answer(about: Array(first.text.utf8))
+    let path: String = "/run/weft/doctor.\(getpid())"
+    try FileIO.makeDirectory("/run/weft", mode: 0o755)
+    try FileIO.replace(path, by: Array(first.text.utf8), mode: 0o600)
+    defer { Files.remove(path) }
+    let found: [HostCheckResult] = try DaemonTasks.checkHost.run(path)
     let summary: HostCheckResult =
       host.isMember
       ? HostCheckResult(

@@ -4,7 +4,7 @@
 // selects the interface. The result is a `GeneratedConfigFile`, which `StagedConfiguration`
 // installs. `DaemonLauncher` and `DockerProxyLauncher` start and stop weftd and the Docker proxy,
 // and `LaunchSummary` prints the outcome. `WeaveMigration` and `DoctorCommand` delegate netlink
-// work to weftd through `DaemonSubtask`.
+// work to weftd through `DaemonTask`.
 
 import APIClient
 import ArgumentParser

@@ -55,8 +55,8 @@ struct LaunchSummary {
       if let step = mesh?.membership?.migration { print("To do: \(TextTable.printable(step)).") }
       return
     }
-    let findings: [HostCheckResult]? = try? DaemonSubtask(name: "security", failure: "")
-      .answer(about: GeneratedConfigFile.path)
+    let findings: [HostCheckResult]? = try? DaemonTasks.checkMeshSecurity.run(
+      GeneratedConfigFile.path)
     for finding in findings ?? [] { print("Warning: \(finding.sentence).") }
   }
 

@@ -5,6 +5,7 @@ import APICore
 import ArgumentParser
 import DockerClient
 import FoundationEssentials
+import HostAPI
 import IPAMAPI
 import StatusAPI
 
@@ -51,8 +52,7 @@ struct StopCommand: ParsableCommand {
         disconnectContainersIfReset(file)
       }
       let didRun = try service.stop()
-      // Remove a kernel fast path left by a killed weftd.
-      if !didRun { _ = try? DaemonSubtask(name: "end", failure: "").run(["lease"]) }
+      if !didRun { _ = try? DaemonTasks.endLease.run(.init()) }
       try service.setStartAtBoot(false)
       guard !toWeave else { return try giveBack() }
       print(

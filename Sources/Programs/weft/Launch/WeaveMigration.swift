@@ -51,8 +51,7 @@ struct WeaveMigration {
     }
     (migrationState.port, migrationState.mtu) = (options.port ?? migrationState.port, options.mtu)
     migrationState.known = try docker.running()
-    migrationState = try Self.errand(.survey).answer(
-      about: Array(try JSONCoding.compact(migrationState)))
+    migrationState = try DaemonTasks.surveyWeave.run(migrationState)
     guard router != nil || isChosen else {
       throw ValidationError(
         "this host has a stopped Weave Net whose flags are not known: pass its original flags with "
@@ -108,7 +107,7 @@ struct WeaveMigration {
     try FileIO.replace(
       Self.journalPath, by: Array(try JSONCoding.printable(migrationState)), mode: 0o600)
     do {
-      try Self.errand(.take).run([Self.journalPath])
+      try DaemonTasks.takeOverWeave.run(.init(path: Self.journalPath))
       try start()
     } catch {
       try? LaunchFailure.reportingErrors {
@@ -133,7 +132,7 @@ struct WeaveMigration {
   /// Moves containers and addresses back to the Weave bridge. weftd must be stopped; `file` is its
   /// configuration.
   static func giveBack(file: String?) throws {
-    try errand(.giveBack).run([journalPath] + [file].compactMap(\.self))
+    try DaemonTasks.giveBackToWeave.run(.init(path: journalPath, configuration: file))
     try? FileManager.default.removeItem(atPath: journalPath)
   }
 
@@ -150,14 +149,6 @@ struct WeaveMigration {
       _ = try? client.call(
         API.addNames, DNSRecordRequest(container: String(pair.netns.trimmingPrefix("/run/netns/"))))
     }
-  }
-
-  private static func errand(_ step: WeaveMigrationState.Step) -> DaemonSubtask {
-    DaemonSubtask(
-      name: step.rawValue,
-      failure: step == .giveBack
-        ? "the rollback to Weave Net is incomplete; fix this error and run 'weft stop --to-weave':"
-        : "cannot migrate from Weave Net (--no-weave skips the migration):")
   }
 
   private static func exists(_ path: String) -> Bool {

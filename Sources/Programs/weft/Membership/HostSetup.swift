@@ -4,6 +4,7 @@ import APIClient
 import APICore
 import ArgumentParser
 import FoundationEssentials
+import HostAPI
 import IPAMAPI
 import MeshAPI
 import StatusAPI
@@ -31,8 +32,7 @@ struct HostSetup {
     status = isReset ? nil : current
     file = original?.isPackageDefault == true && status == nil ? nil : original
     if status == nil, file?.isEdited == false {
-      isInUse = try DaemonSubtask(name: "store", failure: "cannot examine the store")
-        .answer(about: "\(DaemonLauncher.logDirectory)/weft.db")
+      isInUse = try DaemonTasks.hasAddresses.run("\(DaemonLauncher.logDirectory)/weft.db")
     } else {
       isInUse = file != nil
     }

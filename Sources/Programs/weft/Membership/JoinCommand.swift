@@ -153,7 +153,7 @@ struct JoinCommand: ParsableCommand {
       // A wrapped token arrives in several lines. An empty line ends an incomplete token.
       while let line = readLine(), !line.isEmpty || task.secret.isEmpty {
         task.secret += line.utf8
-        let result: KeyTask.Result = try task.attempt()
+        let result: KeyTask.Result = try DaemonTasks.keys.run(task)
         if result.error == nil { return result }
         if !Prompt.hasInput {
           StandardError.write("The token is not complete yet: paste the rest, or press Enter.")

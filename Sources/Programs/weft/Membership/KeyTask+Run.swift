@@ -3,6 +3,7 @@
 import APICore
 import CLinux
 import FoundationEssentials
+import HostAPI
 import MeshAPI
 
 extension KeyTask {
@@ -26,19 +27,8 @@ extension KeyTask {
 
   /// Throws the task's error.
   func run() throws -> Result {
-    let result: Result = try attempt()
+    let result: Result = try DaemonTasks.keys.run(self)
     if let error = result.error { throw LaunchFailure(error) }
     return result
-  }
-
-  /// Returns the task's error in the result.
-  func attempt() throws -> Result {
-    let input: [UInt8] = Array(try JSONCoding.compact(self)) + [UInt8(ascii: "\n")]
-    let outcome = try DaemonLauncher.program().run(["--errand", "keys", "-"], input: input)
-    let last = Data((outcome.output.split(separator: "\n").last ?? "").utf8)
-    if let result = try? JSONCoding.decode(Result.self, from: last) { return result }
-    throw LaunchFailure(
-      "weftd cannot process keys: install the same version of weft and weftd",
-      quoting: outcome.isSuccess ? "" : outcome.output)
   }
 }

@@ -4,6 +4,7 @@ import APIClient
 import APICore
 import ArgumentParser
 import FoundationEssentials
+import HostAPI
 import MeshAPI
 
 /// The options of commands that sign with the root key and publish the result through a member.
@@ -53,7 +54,7 @@ struct RootKeyOptions: ParsableArguments {
         guard let secret = try? KeyTask.readSecret(staged) else { continue }
         var task = KeyTask(.checkRoot, secret: secret)
         task.roster = roster
-        guard try task.attempt().error == nil else { continue }
+        guard try DaemonTasks.keys.run(task).error == nil else { continue }
         try FileIO.setAside(target)
         try FileIO.move(staged, to: target)
         StandardError.write(
