@@ -14,16 +14,23 @@ import Testing
 @testable import PolicyComponents
 
 @Suite struct DomainEgressTests {
-  private final class Filters: DomainEgressEnforcer {
+  private final class Filters: ContainerNetworkFacts {
     let secondaryAddresses: [UnderlayAddress] = []
     var allowed: Set<UnderlayAddress> = []
 
     func namespace(of port: PortIndex) -> Int32? { nil }
     func servers(of port: PortIndex) -> [UnderlayAddress: Bool] { [:] }
-    func setEgressPolicies(_ policies: [IPv4Address: DNSEgressPolicy]) {}
-    func setResolved(_ new: ResolvedAddresses, at: PortIndex) { allowed = Set(new.values.joined()) }
-    func addResolved(_ new: ResolvedAddresses, at: PortIndex) {
-      allowed.formUnion(new.values.joined())
+
+    func apply(_ body: (inout EventOutbox) -> Void) {
+      var outbox = EventOutbox()
+      body(&outbox)
+      while let message = outbox.next() {
+        switch message {
+        case .event(.resolvedAddressesReplaced(_, let new)): allowed = Set(new.values.joined())
+        case .event(.resolvedAddressesAdded(_, let new)): allowed.formUnion(new.values.joined())
+        default: break
+        }
+      }
     }
   }
 
@@ -49,7 +56,7 @@ import Testing
     host.wait()
     var outbox = EventOutbox()
     egress.handle(.filters(host.filters.last ?? [:]), at: host.clock.now, &outbox)
-    egress.reconcile(filters)
+    filters.apply { egress.reconcile(filters, &$0) }
   }
 
   private func response(_ addresses: [UInt8]..., timeToLive: UInt32 = 1) throws -> ResolvedName {
@@ -60,13 +67,13 @@ import Testing
   }
 
   private func allow(_ resolved: ResolvedName) {
-    egress.allow(resolved, for: client, filters)
+    filters.apply { egress.allow(resolved, for: client, filters, &$0) }
     egress.confirm(resolved, for: client)
   }
 
   @Test func onlyAConfirmedResponseOfTheSameClientSkipsTheController() throws {
     let known = try response([198, 18, 0, 1])
-    egress.allow(known, for: client, filters)
+    filters.apply { egress.allow(known, for: client, filters, &$0) }
     #expect(egress.index.use(known, for: client) == .unknown)
     egress.confirm(known, for: client)
     settle()

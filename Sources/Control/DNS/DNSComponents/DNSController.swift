@@ -133,12 +133,6 @@ package final class DNSController: Component {
     if changed != nil { places.serve(resolverClients.addresses) }
   }
 
-  package func setEgressPolicies(_ policies: [IPv4Address: DNSEgressPolicy]) {
-    guard policies != egress else { return }
-    egress = policies
-    publish()
-  }
-
   package func recordFailure(_ error: NameServerError) {
     condition.recordFailure(error.description)
     dependencies.logger.error("cannot serve DNS", metadata: ["problem": "\(error)"])
@@ -214,6 +208,10 @@ package final class DNSController: Component {
     case .inNamespace(let number, let name): resolverClients.setNamespace(number, behind: name)
     case .networkService(let name, let subnet, let address, let replicas):
       registry.setOverride(name, in: subnet, to: address, replicas: replicas)
+      publish()
+    case .egressPolicies(let policies):
+      guard policies != egress else { return }
+      egress = policies
       publish()
     case .namesWanted(let names):
       let known = names.map { ($0, addresses(ofName: $0).sorted { $0.bits < $1.bits }) }

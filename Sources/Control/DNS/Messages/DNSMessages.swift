@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import DNS
 package import Inet
 
 package indirect enum DNSControlRequest {
@@ -7,6 +8,8 @@ package indirect enum DNSControlRequest {
   case inNamespace(Int32, behind: String)
   /// Subscribes to the addresses of these overlay DNS names.
   case namesWanted(Set<String>)
+  /// Replaces the external names that each restricted container may resolve.
+  case egressPolicies([IPv4Address: DNSEgressPolicy])
   /// Sets or, without an address, removes a service whose name exists only in one subnet.
   case networkService(String, in: IPv4Prefix, address: IPv4Address?, replicas: [IPv4Address])
 }

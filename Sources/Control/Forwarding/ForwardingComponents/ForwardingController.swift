@@ -78,6 +78,8 @@ package final class ForwardingController: Component {
     // Drain the closed port's learning events, which are rejected while its index is unused.
     case .portClosing: learn(at: now)
     case .workersReported: learn(at: now)
+    case .resolvedAddressesReplaced(let port, let new): model.tracker.setResolved(new, at: port)
+    case .resolvedAddressesAdded(let port, let new): model.tracker.addResolved(new, at: port)
     case .isolation(let rules):
       kernel?.track(rules)
       model.setIsolation(rules)
@@ -139,14 +141,6 @@ package final class ForwardingController: Component {
     }
     return model.takeActive(among: Set(watched.keys), nowSeconds: now.seconds)
       .compactMap { watched[$0] }
-  }
-
-  package func setResolved(_ new: ResolvedAddresses, at port: PortIndex) {
-    model.tracker.setResolved(new, at: port)
-  }
-
-  package func addResolved(_ new: ResolvedAddresses, at port: PortIndex) {
-    model.tracker.addResolved(new, at: port)
   }
 
   package func servers(of port: PortIndex) -> [UnderlayAddress: Bool] {

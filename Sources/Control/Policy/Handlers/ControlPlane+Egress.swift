@@ -51,7 +51,9 @@ extension ControlPlane {
   fileprivate func allowInPlace(_ resolved: ResolvedName, for client: IPv4Address) -> Bool {
     let egress: DomainEgressController = dispatcher.cluster.egress
     guard !isStopping, egress.canAllowInPlace(resolved, for: client) else { return false }
-    egress.allow(resolved, for: client, dispatcher)
+    var outbox = EventOutbox()
+    egress.allow(resolved, for: client, dispatcher, &outbox)
+    dispatcher.drain(&outbox, at: dependencies.clock())
     guard dispatcher.secondaryInterfaces.isUpToDate else { return false }
     egress.confirm(resolved, for: client)
     if egress.isSaveDue { enqueue { if !$0.isStopping { $0.settle() } } }
@@ -63,33 +65,19 @@ extension ControlPlane {
   ) {
     let egress: DomainEgressController = dispatcher.cluster.egress
     guard !isStopping else { return completion(egress.isKnown(resolved, to: client)) }
-    dispatcher.run { _ in egress.allow(resolved, for: client, dispatcher) }
+    dispatcher.run { egress.allow(resolved, for: client, dispatcher, &$0) }
     egress.confirm(resolved, for: client)
     completion(true)
     settle()
   }
 }
 
-extension Dispatcher: DomainEgressEnforcer {
+extension Dispatcher: ContainerNetworkFacts {
   var secondaryAddresses: [UnderlayAddress] { secondaryInterfaces.secondaryAddresses }
 
   func namespace(of port: PortIndex) -> Int32? { containers.all[port]?.interface.peer?.namespace }
 
   func servers(of port: PortIndex) -> [UnderlayAddress: Bool] {
     tables.servers(of: port).merging(secondaryInterfaces.servers(of: port)) { $0 || $1 }
-  }
-
-  func setEgressPolicies(_ policies: [IPv4Address: DNSEgressPolicy]) {
-    names?.setEgressPolicies(policies)
-  }
-
-  func setResolved(_ addresses: ResolvedAddresses, at port: PortIndex) {
-    tables.setResolved(addresses, at: port)
-    secondaryInterfaces.setResolved(addresses, at: port)
-  }
-
-  func addResolved(_ addresses: ResolvedAddresses, at port: PortIndex) {
-    tables.addResolved(addresses, at: port)
-    secondaryInterfaces.addResolved(addresses, at: port)
   }
 }

@@ -73,6 +73,10 @@ package indirect enum Event {
 
   /// Replaces the policy filters of all ports.
   case filters([PortIndex: PortFilter])
+  /// Replaces the addresses that egress by name allows a port, with the next snapshot.
+  case resolvedAddressesReplaced(PortIndex, ResolvedAddresses)
+  /// Allows a port further addresses at once, without a snapshot.
+  case resolvedAddressesAdded(PortIndex, ResolvedAddresses)
 
   // MARK: From IPAM
 

@@ -188,12 +188,18 @@ final class Dispatcher {
   func pass(_ outbox: inout EventOutbox) {
     let now = dependencies.clock()
     repeat {
-      while let message = outbox.next() { deliver(message, at: now, &outbox) }
-      cluster.egress.reconcile(self)
+      drain(&outbox, at: now)
+      cluster.egress.reconcile(self, &outbox)
+      drain(&outbox, at: now)
       tables.publish()
       peers?.tablesPublished()
     } while outbox.published()
     secondaryInterfaces.reconcile(containers.all)
+  }
+
+  /// Delivers messages until the outbox is empty, without publishing a snapshot.
+  func drain(_ outbox: inout EventOutbox, at now: MeshInstant) {
+    while let message = outbox.next() { deliver(message, at: now, &outbox) }
   }
 
   /// Delivers inputs of the mesh transport and publishes the forwarding tables once, so that the
@@ -204,7 +210,7 @@ final class Dispatcher {
     peers?.beginBatch()
     for input in inputs {
       outbox.send(.peers(.mesh(input)))
-      while let message = outbox.next() { deliver(message, at: now, &outbox) }
+      drain(&outbox, at: now)
     }
     peers?.endBatch(&outbox)
     pass(&outbox)

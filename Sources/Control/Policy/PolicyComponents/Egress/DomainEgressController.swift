@@ -12,19 +12,14 @@ package import Replication
 package import Routing
 package import Store
 
-/// The resolver and the packet filters, as far as egress by name needs them.
-package protocol DomainEgressEnforcer {
+/// Read-only facts about local containers, which are too costly or too volatile to send as events.
+package protocol ContainerNetworkFacts {
   /// The addresses of local containers on interfaces other than Weft's.
   var secondaryAddresses: [UnderlayAddress] { get }
   /// Returns the netnsid of the container at a port.
   func namespace(of port: PortIndex) -> Int32?
   /// Returns the servers of a container's tracked connections, each with whether any is still open.
   func servers(of port: PortIndex) -> [UnderlayAddress: Bool]
-  func setEgressPolicies(_ policies: [IPv4Address: DNSEgressPolicy])
-  /// Takes effect with the next snapshot.
-  func setResolved(_ addresses: ResolvedAddresses, at port: PortIndex)
-  /// Takes effect immediately.
-  func addResolved(_ addresses: ResolvedAddresses, at port: PortIndex)
 }
 
 /// Allows each container the addresses that it has resolved, as far as its egress rules list their
@@ -88,10 +83,10 @@ package final class DomainEgressController: Component {
   }
 
   /// Applies the events so far. Call before each snapshot.
-  package func reconcile(_ enforcer: some DomainEgressEnforcer) {
+  package func reconcile(_ facts: some ContainerNetworkFacts, _ outbox: inout EventOutbox) {
     guard isConfigured else { return }
-    if needsRules { updateRules(enforcer) }
-    if needsSweep, !caches.isEmpty { sweep(enforcer) }
+    if needsRules { updateRules(facts, &outbox) }
+    if needsSweep, !caches.isEmpty { sweep(facts, &outbox) }
     (needsRules, needsSweep) = (false, false)
   }
 
@@ -107,7 +102,7 @@ package final class DomainEgressController: Component {
 
   // MARK: Rules
 
-  private func updateRules(_ enforcer: some DomainEgressEnforcer) {
+  private func updateRules(_ facts: some ContainerNetworkFacts, _ outbox: inout EventOutbox) {
     // Report-only policies restrict nothing, but flows are evaluated against their names.
     let observed = DomainAllowlist(
       view.reportOnlyPolicies.flatMap { $0.rules(.egress) }.flatMap(\.domainNames))
@@ -117,7 +112,7 @@ package final class DomainEgressController: Component {
     for (port, old) in interfaces where members[port]?.mac != old.member.mac {
       discardCache(of: old.member.mac)
       interfaces[port] = nil
-      if !old.allowed.isEmpty { enforcer.setResolved([:], at: port) }
+      if !old.allowed.isEmpty { outbox.emit(.resolvedAddressesReplaced(port, [:])) }
     }
     var compiled: [RuleList: DomainRules] = [:]
     for (port, member) in members {
@@ -127,11 +122,11 @@ package final class DomainEgressController: Component {
       let old: Interface? = interfaces[port]
       interfaces[port] = Interface(
         member: member, rules: rules, allowed: old?.allowed ?? [:], evictedAt: old?.evictedAt)
-      if rules != old?.rules { updateAddresses(at: port, enforcer) }
+      if rules != old?.rules { updateAddresses(at: port, &outbox) }
     }
     let previous: [IPv4Address: [PortIndex]] = clients
     clients = [:]
-    let containers = Dictionary(grouping: members.keys, by: enforcer.namespace(of:))
+    let containers = Dictionary(grouping: members.keys, by: facts.namespace(of:))
     for (namespace, ports) in containers {
       for port in ports {
         for address in members[port]?.addresses ?? [] {
@@ -140,7 +135,8 @@ package final class DomainEgressController: Component {
       }
     }
     allowedIndex.removeClients { Set(clients[$0] ?? []) != Set(previous[$0] ?? []) }
-    enforcer.setEgressPolicies(clients.compactMapValues { policy(of: $0, observed: observed) })
+    let policies = clients.compactMapValues { policy(of: $0, observed: observed) }
+    outbox.send(.names(.egressPolicies(policies)))
   }
 
   /// A container's queries can use any of its interfaces, so all of them share one policy.
@@ -154,14 +150,14 @@ package final class DomainEgressController: Component {
     return policy == DNSEgressPolicy() ? nil : policy
   }
 
-  private func updateAddresses(at port: PortIndex, _ enforcer: some DomainEgressEnforcer) {
+  private func updateAddresses(at port: PortIndex, _ outbox: inout EventOutbox) {
     guard let interface = interfaces[port] else { return }
     allowedIndex.removeClients { clients[$0]?.contains(port) == true }
     let cache: ResolvedNameCache = caches[interface.member.mac] ?? ResolvedNameCache()
     let allowed: ResolvedAddresses = interface.rules.addresses(in: cache)
     guard allowed != interface.allowed else { return }
     interfaces[port]?.allowed = allowed
-    enforcer.setResolved(allowed, at: port)
+    outbox.emit(.resolvedAddressesReplaced(port, allowed))
   }
 
   // MARK: Responses
@@ -184,16 +180,17 @@ package final class DomainEgressController: Component {
 
   /// Allows the addresses of a response, at the latest with the next snapshot.
   package func allow(
-    _ resolved: ResolvedName, for client: IPv4Address, _ enforcer: some DomainEgressEnforcer
+    _ resolved: ResolvedName, for client: IPv4Address, _ facts: some ContainerNetworkFacts,
+    _ outbox: inout EventOutbox
   ) {
-    updateProtected(enforcer)
+    updateProtected(facts, &outbox)
     let entries: [ResolvedNameCache.Entry] = resolved.entries.filter {
       protected?.contains($0.address) == false
     }
     let expiry: Int = allowedIndex.expiry(of: resolved)
     for port in clients[client] ?? [] {
       guard let mac = interfaces[port]?.member.mac else { continue }
-      makeRoom(for: entries.count { caches[mac]?.expiries[$0] == nil }, at: port, enforcer)
+      makeRoom(for: entries.count { caches[mac]?.expiries[$0] == nil }, at: port, facts, &outbox)
       var added: ResolvedAddresses = [:]
       for entry in entries where caches[mac]?.expiries[entry] ?? .min < expiry {
         // The margin saves a write for each repeated query.
@@ -204,7 +201,7 @@ package final class DomainEgressController: Component {
           added[rule.ports, default: []].insert(entry.address)
         }
       }
-      if !added.isEmpty { enforcer.addResolved(added, at: port) }
+      if !added.isEmpty { outbox.emit(.resolvedAddressesAdded(port, added)) }
     }
   }
 
@@ -226,17 +223,20 @@ package final class DomainEgressController: Component {
       && used + count <= ResolvedAddressTable.capacity
   }
 
-  private func makeRoom(for count: Int, at port: PortIndex, _ enforcer: some DomainEgressEnforcer) {
+  private func makeRoom(
+    for count: Int, at port: PortIndex, _ facts: some ContainerNetworkFacts,
+    _ outbox: inout EventOutbox
+  ) {
     guard !hasRoom(for: count, at: port), let mac = interfaces[port]?.member.mac else { return }
-    caches[mac]?.evict(servers: enforcer.servers(of: port))
+    caches[mac]?.evict(servers: facts.servers(of: port))
     interfaces[port]?.evictedAt = dependencies.wallClock()
-    updateAddresses(at: port, enforcer)
+    updateAddresses(at: port, &outbox)
   }
 
   // MARK: Removal
 
-  private func sweep(_ enforcer: some DomainEgressEnforcer) {
-    updateProtected(enforcer)
+  private func sweep(_ facts: some ContainerNetworkFacts, _ outbox: inout EventOutbox) {
+    updateProtected(facts, &outbox)
     for mac in Set(caches.keys).subtracting(interfaces.values.map(\.member.mac)) {
       discardCache(of: mac)
     }
@@ -246,9 +246,9 @@ package final class DomainEgressController: Component {
       caches[mac]?.nextExpiry ?? .max < now - graceSeconds / 16,
       let port = interfaces.first(where: { $1.member.mac == mac })?.key
     else { return }
-    caches[mac]?.expire(at: now, grace: graceSeconds, servers: enforcer.servers(of: port))
+    caches[mac]?.expire(at: now, grace: graceSeconds, servers: facts.servers(of: port))
     hasUnsaved = true
-    updateAddresses(at: port, enforcer)
+    updateAddresses(at: port, &outbox)
   }
 
   private func discardCache(of mac: MACAddress) {
@@ -256,19 +256,19 @@ package final class DomainEgressController: Component {
   }
 
   /// Also revokes the addresses that the host or a container has taken since they were allowed.
-  private func updateProtected(_ enforcer: some DomainEgressEnforcer) {
+  private func updateProtected(_ facts: some ContainerNetworkFacts, _ outbox: inout EventOutbox) {
     guard isProtectedStale, let host = try? dependencies.host.underlayAddresses(of: nil) else {
       return
     }
     isProtectedStale = false
     let new = ProtectedAddresses(
-      view, ranges: ranges, local: host.map(\.address) + enforcer.secondaryAddresses)
+      view, ranges: ranges, local: host.map(\.address) + facts.secondaryAddresses)
     guard new != protected else { return }
     protected = new
     for (port, interface) in interfaces
     where caches[interface.member.mac]?.remove(where: { new.contains($0.address) }) == true {
       hasUnsaved = true
-      updateAddresses(at: port, enforcer)
+      updateAddresses(at: port, &outbox)
     }
   }
 

@@ -446,6 +446,10 @@ extension SecondaryInterfaceFirewall {
     case .configured(let options) where !isConfigured:
       if let port = options.names?.config.port { egress.resolverPort = port }
     case .filters(let new): egress.track(new)
+    case .resolvedAddressesReplaced(let port, let new):
+      egress.setResolved(new, at: port)
+      needsCompiling = true
+    case .resolvedAddressesAdded(let port, let new): addResolved(new, at: port)
     case .occupant(let port, nil): egress.forget(port)
     case .second:
       if egress.age() { needsCompiling = true }
@@ -461,14 +465,8 @@ extension SecondaryInterfaceFirewall {
     if filter.externalNames != .all { needsCompiling = true }
   }
 
-  /// Replaces a port's resolved addresses at the next `reconcile`.
-  package func setResolved(_ new: ResolvedAddresses, at port: PortIndex) {
-    egress.setResolved(new, at: port)
-    needsCompiling = true
-  }
-
   /// Allows further addresses immediately or, after an error, at the next `reconcile`.
-  package func addResolved(_ new: ResolvedAddresses, at port: PortIndex) {
+  private func addResolved(_ new: ResolvedAddresses, at port: PortIndex) {
     for (ports, set) in egress.sets[port] ?? [] {
       guard let addresses = new[ports] else { continue }
       set.insert(addresses)
