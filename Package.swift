@@ -571,10 +571,11 @@ let upperTests: [Target] = [
   tests(
     "SimulationTests",
     [
-      "CLinux", "Components", "Config", "ControlPlane", "ControlPlaneTestSupport", "DNS",
-      "DNSComponents", "Dataplane", "DataplaneTestSupport", "Forwarding", "HostAPI", "HostNetwork",
-      "IPAM", "IPAMAPI", "Inet", "Mesh", "MeshTestSupport", "Policy", "Replication", "Routing",
-      "Sealing", "ServiceAPI", "Store", "Tables", "Telemetry", "Transport", logging,
+      "APICore", "CLinux", "Components", "Config", "ControlPlane", "ControlPlaneTestSupport", "DNS",
+      "DNSComponents", "Dataplane", "DataplaneTestSupport", "Forwarding", "ForwardingComponents",
+      "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet",
+      "Mesh", "MeshTestSupport", "Policy", "PolicyComponents", "Replication", "Routing", "Sealing",
+      "ServiceAPI", "ServiceComponents", "Store", "Tables", "Telemetry", "Transport", logging,
     ], settings: quick),
   tests(
     "TransportTests",
@@ -585,15 +586,18 @@ let upperTests: [Target] = [
   tests("NameServerTests", ["DNS", "Inet", "Laboratory", "NameServer"]),
   tests(
     "HostNetworkTests",
-    ["APICore", "CLinux", "Forwarding", "HostNetwork", "Inet", "Laboratory", "Nftables"]),
+    [
+      "APICore", "CLinux", "Forwarding", "HostNetwork", "Inet", "Laboratory", "Nftables", "Posix",
+    ]),
   tests(
     "ControlPlaneTests",
     [
       "APICore", "Components", "Config", "ControlPlane", "ControlPlaneTestSupport", "DNS", "DNSAPI",
-      "DNSComponents", "Forwarding", "HostAPI", "HostComponents", "HostNetwork", "IPAM",
-      "IPAMComponents", "Inet", "KubernetesAPI", "Laboratory", "Membership", "Mesh",
-      "MeshComponents", "Policy", "PolicyComponents", "PolicyRules", "Replication", "Routing",
-      "Sealing", "ServiceAPI", "ServiceComponents", "Store", "Transport", logging,
+      "DNSComponents", "Forwarding", "ForwardingAPI", "ForwardingComponents", "HostAPI",
+      "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet", "KubernetesAPI",
+      "Laboratory", "Membership", "Mesh", "MeshAPI", "MeshComponents", "Policy", "PolicyComponents",
+      "PolicyRules", "Replication", "Routing", "Sealing", "ServiceAPI", "ServiceComponents",
+      "StatusAPI", "Store", "Transport", logging,
     ]),
   tests("StoreTests", ["Inet", "Store"], resources: [.copy("Fixtures")]),
   tests(
@@ -605,12 +609,16 @@ let upperTests: [Target] = [
     "FastPathTests",
     [
       "CLinux", "CPrograms", "CXDP", "Components", "Config", "ControlPlane",
-      "ControlPlaneTestSupport", "DataplaneTestSupport", "FastPath", "Forwarding",
+      "ControlPlaneTestSupport", "DataplaneTestSupport", "FastPath", "Forwarding", "ForwardingAPI",
       "ForwardingComponents", "HostNetwork", "Inet", "Laboratory", "Mesh", "MeshComponents",
       "Routing", "Watching", "Wire", logging,
     ]),
   tests(
-    "ObservingTests", ["APICore", "Flows", "Inet", "Observing", "Policy", "PolicyRules", "Routing"]),
+    "ObservingTests",
+    [
+      "APICore", "Config", "Flows", "Inet", "Observing", "Policy", "PolicyRules", "Routing",
+      "StatusAPI",
+    ]),
   tests("QueriesTests", ["APICore", "Flows", "Inet", "Queries"]),
   tests(
     "KubeTests",
@@ -623,15 +631,15 @@ let upperTests: [Target] = [
     "APITests",
     [
       "APIClient", "APICore", "APIServer", "Components", "Config", "ContainerRuntimeAPI",
-      "ControlPlane", "DNSAPI", "Flows", "Forwarding", "ForwardingAPI", "HTTP", "HTTPServer",
-      "HostAPI", "IPAMAPI", "Inet", "Mesh", "MeshAPI", "Node", "Sealing", "ServiceAPI", "StatusAPI",
-      "weft", nioCore, logging,
+      "ControlPlane", "DNSAPI", "Forwarding", "ForwardingAPI", "HTTP", "HTTPServer", "HostAPI",
+      "IPAMAPI", "Inet", "Mesh", "MeshAPI", "Node", "Observing", "Sealing", "ServiceAPI",
+      "StatusAPI", "weft", nioCore, logging,
     ]),
   tests(
     "NodeTests",
     [
       "APICore", "Components", "Config", "ContainerRuntimeAPI", "ControlPlane", "Forwarding",
-      "HostAPI", "HostNetwork", "Inet", "MeshAPI", "Nftables", "Node", "Sealing", "StatusAPI",
+      "HostAPI", "HostComponents", "HostNetwork", "Inet", "MeshAPI", "Nftables", "Node", "Sealing",
       "TOML", "Tuning", logging,
     ]),
   tests(

@@ -2,6 +2,8 @@
 
 import APICore
 import Foundation
+import HostAPI
+import IPAMAPI
 import Mesh
 import Testing
 

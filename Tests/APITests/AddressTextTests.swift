@@ -8,6 +8,7 @@ import StatusAPI
 import Testing
 
 @testable import APIServer
+@testable import Observing
 
 /// Tests IPAM status output in Weave's format, Weft's format and metrics.
 @Suite struct AddressTextTests {

@@ -3,6 +3,7 @@
 import APICore
 import Components
 import ControlPlane
+import ForwardingAPI
 import Foundation
 import Glibc
 import HostAPI
@@ -271,8 +272,8 @@ import Testing
     func hasModule(_ name: String) -> Bool {
       symbols.range(of: Data("\(name.utf8.count)\(name)".utf8)) != nil
     }
-    #expect(hasModule("APIClient") && hasModule("Reports"))
-    for module in ["ControlPlane", "ControlAPI", "NIOHTTP1", "NIOCore", "Logging"] {
+    #expect(hasModule("APIClient") && hasModule("StatusAPI"))
+    for module in ["ControlPlane", "APIServer", "NIOHTTP1", "NIOCore", "Logging"] {
       #expect(!hasModule(module), "\(module) is a part of weft")
     }
   }

@@ -2,6 +2,7 @@
 
 import APICore
 import APIServer
+import Components
 import ContainerRuntimeAPI
 import ControlPlane
 import DNSAPI
@@ -13,6 +14,8 @@ import Mesh
 import MeshAPI
 import ServiceAPI
 import StatusAPI
+
+@testable import Observing
 
 /// An in-memory `ControlService` that records requests. The real service is tested with the node.
 actor FakeControlService: ControlService {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
+import Components
 import ControlPlane
 import Foundation
 import Inet

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Components
 import ControlPlane
 import Forwarding
 import ForwardingAPI
@@ -11,6 +12,7 @@ import TestSupport
 import Testing
 
 @testable import APIServer
+@testable import Observing
 
 /// Tests `GET /metrics` and its exposition format.
 @Suite struct MetricsTests {
@@ -86,7 +88,9 @@ import Testing
 
   @Test func snapshotsAndRingsAreTold() throws {
     var (status, tables) = (Self.status, ForwardingTablesReport())
-    (tables.snapshots, tables.ageSeconds, tables.hintsLost, tables.kernelStations) = (2, 3, 4, 5)
+    (tables.snapshots, tables.ageSeconds, tables.learnEventsLost, tables.kernelStations) = (
+      2, 3, 4, 5
+    )
     status.tables = tables
     status.drops = DropReason.allCases.map {
       DropReport(reason: $0.identifier, sentence: $0.sentence, frames: 9)

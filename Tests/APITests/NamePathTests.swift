@@ -3,6 +3,7 @@
 import APICore
 import DNSAPI
 import Foundation
+import HostAPI
 import Inet
 import TestSupport
 import Testing

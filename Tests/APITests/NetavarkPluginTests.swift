@@ -3,6 +3,8 @@
 import APICore
 import DNSAPI
 import Foundation
+import HostAPI
+import IPAMAPI
 import Inet
 import Testing
 

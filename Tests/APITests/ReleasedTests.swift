@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
+import Components
 import ControlPlane
 import Foundation
 import Mesh
@@ -9,6 +10,7 @@ import StatusAPI
 import Testing
 
 @testable import APIServer
+@testable import Observing
 
 /// Checks backward compatibility with the released API and metrics.
 ///

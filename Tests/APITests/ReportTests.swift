@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
+import Components
 import ControlPlane
 import ForwardingAPI
 import Foundation
@@ -10,6 +11,7 @@ import Inet
 import Mesh
 import MeshAPI
 import Sealing
+import StatusAPI
 import Testing
 
 @Suite struct ReportTests {

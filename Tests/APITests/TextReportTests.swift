@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import ForwardingAPI
 import Foundation
 import Inet
+import StatusAPI
 import Testing
 
 @testable import APICore

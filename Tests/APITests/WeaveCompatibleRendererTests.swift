@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
+import Components
 import ControlPlane
 import Foundation
 import Inet
 import Mesh
 import MeshAPI
+import StatusAPI
 import Testing
 
 @testable import APIServer

@@ -13,13 +13,13 @@ import Testing
 
   private func attachment(
     at port: PortIndex, address: UInt32, namespace: Int32, isAwaited: Bool = false
-  ) throws -> HostControl.ContainerAttachment {
+  ) throws -> HostComponents.ContainerAttachment {
     let record = AttachmentRecord(
       containerInterface: "ethwe", mac: MACAddress(bits: UInt64(port.number)),
       addresses: [IPv4Prefix(IPv4Address(bits: address), clamping: 24)],
       namespaceInode: isAwaited ? 0 : UInt64(namespace), namespacePath: "/run/netns/c")
     let link = try Link.hostEnd(of: Int32(port.number), in: namespace)
-    return HostControl.ContainerAttachment(
+    return HostComponents.ContainerAttachment(
       ContainerInterface(hostEnd: link, record: record), at: port)
   }
 

@@ -2,12 +2,15 @@
 
 import Config
 import ControlPlaneTestSupport
+import DNSComponents
 import Forwarding
 import HostNetwork
 import Inet
 import Logging
 import Mesh
+import PolicyComponents
 import Routing
+import ServiceComponents
 import Store
 import TestSupport
 
@@ -29,7 +32,7 @@ final class ClusterHost {
   var hostFrontends: [ServiceFrontend] = []
   var probes: [String] = []
   var refusalCount: Int = 0
-  var paths: [PeerName: PeerPath] = [:] { didSet { send(.directory(.peerPaths(paths))) } }
+  var paths: [PeerName: PeerPath] = [:] { didSet { send(.replicator(.peerPaths(paths))) } }
 
   /// Starts from stored state and adopts the containers in `finding`.
   init(
@@ -74,8 +77,8 @@ final class ClusterHost {
       case .firewall(.hostFrontends(let all)): hostFrontends = all
       case .event(.filters(let all)): filters.append(all)
       case .event(let event): parts.handle(event, at: clock.now, &outbox)
-      case .restrictions(let request): parts.restrictions.handle(request, &outbox)
-      case .directory(let request): parts.directory.handle(request, at: clock.now, &outbox)
+      case .failClosed(let request): parts.failClosed.handle(request, &outbox)
+      case .replicator(let request): parts.replicator.handle(request, at: clock.now, &outbox)
       case .clusterViewChanged: parts.applyView(at: clock.now, &outbox)
       case .localAddresses(let addresses): parts.balancer.setLocalAddresses(addresses, &outbox)
       default: break
@@ -85,17 +88,17 @@ final class ClusterHost {
 
   /// Attaches a container whose port index, MAC address and IPv4 address derive from `number`.
   func arrive(_ number: UInt16, labels: [String: String]? = nil, pod: String? = nil) {
-    let occupant = AttachedContainer(
+    let attachedContainer = AttachedContainer(
       mac: MACAddress(bits: UInt64(number)), addresses: [read("10.32.0.\(number)/12")],
       isIsolated: nil)
-    pass(.occupant(PortIndex(number), occupant))
+    pass(.attachedContainer(PortIndex(number), attachedContainer))
     if let labels {
-      pass(.introduced(PortIndex(number), ContainerIdentity(labels: labels, pod: pod)))
+      pass(.identitySet(PortIndex(number), ContainerIdentity(labels: labels, pod: pod)))
     }
   }
 
   func write(_ kind: ReplicatedRecord.Kind, _ name: String, _ body: String) throws {
-    try run { try parts.directory.write(kind, [name: body], &$0) }
+    try run { try parts.replicator.write(kind, [name: body], &$0) }
   }
 
   func wait(_ seconds: Int = 1) {
@@ -107,7 +110,7 @@ final class ClusterHost {
     let message = GossipMessage(
       payload, on: ClusterStateReplicator.channel, by: .gossip, source: .unknown,
       neighbour: .unknown)
-    pass(.heard(message))
+    pass(.gossipDelivered(message))
   }
 
   /// Exchanges full gossip state with `other`.

@@ -9,6 +9,7 @@ import Mesh
 import Policy
 import Routing
 import ServiceAPI
+import ServiceComponents
 import Store
 import TestSupport
 import Testing
@@ -48,7 +49,7 @@ import Testing
     host.meet(try ClusterHost(2))
     host.wait(100)
     #expect(host.said.isEmpty && host.filters.isEmpty && host.frontends.isEmpty)
-    #expect(host.disk.records.isEmpty && host.parts.directory.deadline == nil)
+    #expect(host.disk.records.isEmpty && host.parts.replicator.deadline == nil)
   }
 
   @Test func firstFiltersAndFrontendsOfARestartAreTheLastOnesBeforeIt() throws {
@@ -77,14 +78,14 @@ import Testing
 
   @Test func hostThatLeavesLosesItsReplicasAtOnceAndItsRightsLater() throws {
     let (a, b) = try pair()
-    a.pass(.occupant(PortIndex(3), nil))
+    a.pass(.attachedContainer(PortIndex(3), nil))
     a.wait(11)
     a.paths = [:]
     a.pass(.peersForgotten([b.name]), .minute)
     #expect(a.replicas == [4], "it may be restarting, and there is no other")
     a.arrive(3, labels: ["app": "web"])
     #expect(a.replicas == [3])
-    a.pass(.occupant(PortIndex(3), nil))
+    a.pass(.attachedContainer(PortIndex(3), nil))
     #expect(a.rules(2).contains(admission))
     a.wait(600)
     a.pass(.minute)
@@ -131,15 +132,15 @@ import Testing
   @Test func podThatIsHeldGetsItsRulesBackFromKubernetes() throws {
     let host = try ClusterHost(1, finding: [2])
     host.send(
-      .event(.introduced(PortIndex(2), ContainerIdentity())),
-      .directory(.held([PortIndex(2): [.ingress]])))
+      .event(.identitySet(PortIndex(2), ContainerIdentity())),
+      .replicator(.held([PortIndex(2): [.ingress]])))
     #expect(host.rules(2) == ["own host", "rules not known"])
     var state = KubernetesState()
     state.pods = [Workload(names: ["db"], labels: ["app": "db"], addresses: [read("10.32.0.2")])]
     state.policies = try PolicyFileParser.read(policy.utf8, name: "test")
-    host.send(.directory(.kubernetes(state)))
+    host.send(.replicator(.kubernetes(state)))
     #expect(host.rules(2).last == "ingress isolated by default/db")
-    #expect(host.parts.directory.containerIdentity(at: PortIndex(2)).pod == "default/db")
+    #expect(host.parts.replicator.containerIdentity(at: PortIndex(2)).pod == "default/db")
   }
 
   @Test func podIsKnownByItsNameAndNotByAnAddressThatAnotherOneHad() throws {
@@ -147,7 +148,7 @@ import Testing
     var state = KubernetesState()
     state.policies = try PolicyFileParser.read(policy.utf8, name: "test")
     state.pods = [Workload(names: ["old"], addresses: [read("10.32.0.2")])]
-    host.send(.directory(.kubernetes(state)))
+    host.send(.replicator(.kubernetes(state)))
     host.arrive(2, labels: [:], pod: "default/new")
     host.arrive(3, labels: [:], pod: "other/new")
     #expect(host.rules(2).last == "labels not yet known" && host.rules(3).isEmpty)
@@ -155,12 +156,12 @@ import Testing
     let endpoints = ["10.32.0.2:81", "192.0.2.1:81"].map { KubernetesService.Endpoint(read($0)) }
     let port = KubernetesService.Port(transport: .tcp, port: 80, nodePort: 99, endpoints: endpoints)
     state.services = [KubernetesService(name: "a/b", clusterIP: read("10.96.0.1"), ports: [port])]
-    host.send(.directory(.kubernetes(state)))
+    host.send(.replicator(.kubernetes(state)))
     #expect(host.rules(2).last == "ingress isolated by default/db")
     #expect(host.frontends.last?[0].replicas.map(\.mac.bits) == [2, 0xFF])
     #expect(host.hostFrontends.isEmpty)
     state.replacesProxy = true
-    host.send(.directory(.kubernetes(state)))
+    host.send(.replicator(.kubernetes(state)))
     #expect(host.hostFrontends.map(\.key.port) == [80, 99])
   }
 
@@ -169,7 +170,7 @@ import Testing
     let own = #"{"metadata":{"name":"own"},"spec":{"ingress":[{"from":[{"podSelector":{}}]}]}}"#
     try outside.write(.policy, "default/own", own)
     outside.arrive(2, labels: [:], pod: "podman/podman")
-    node.send(.directory(.kubernetes(KubernetesState())))
+    node.send(.replicator(.kubernetes(KubernetesState())))
     node.arrive(3, labels: [:])
     node.arrive(4, labels: [:], pod: "other/job")
     node.meet(outside)
@@ -195,7 +196,7 @@ import Testing
       host.handle(Array(text.utf8))
     }
     host.handle(Array("later a 1 \(peer) {}\nservice web \(Int.max) \(peer) {}\n".utf8))
-    #expect(host.refusalCount == 5 && host.parts.directory.problems.count == 1)
+    #expect(host.refusalCount == 5 && host.parts.replicator.problems.count == 1)
     try host.write(.service, "web", "")
     let long = String(repeating: "x", count: ReplicatedRecords.ruleSizeMax)
     #expect(throws: ControlPlaneError.self) { try host.write(.policy, "a/b", long) }

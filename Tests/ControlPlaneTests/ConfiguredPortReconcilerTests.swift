@@ -57,7 +57,7 @@ import Testing
       change(&request)
       ports.adopt([request], host: "a")
       let plan = ports.plan([index: record])
-      #expect(plan.introduce.count == (isInPlace ? 1 : 0), "\(request)")
+      #expect(plan.setIdentity.count == (isInPlace ? 1 : 0), "\(request)")
       #expect(plan.detach.count == (isInPlace ? 0 : 1) && plan.attach.count == plan.detach.count)
     }
   }

@@ -2,6 +2,7 @@
 
 import Inet
 import Logging
+import PolicyComponents
 import Store
 import Synchronization
 import Testing

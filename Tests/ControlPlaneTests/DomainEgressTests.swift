@@ -6,11 +6,13 @@ import Forwarding
 import Inet
 import KubernetesAPI
 import Policy
+import Replication
 import Routing
 import TestSupport
 import Testing
 
 @testable import Components
+@testable import ControlPlane
 @testable import PolicyComponents
 
 @Suite struct DomainEgressTests {
@@ -96,7 +98,7 @@ import Testing
     try applyPolicy(port: 80)
     #expect(egress.index.use(known, for: client) == .unknown)
     allow(known)
-    host.pass(.occupant(PortIndex(2), nil))
+    host.pass(.attachedContainer(PortIndex(2), nil))
     settle()
     #expect(egress.index.use(known, for: client) == .unknown)
   }
@@ -123,7 +125,7 @@ import Testing
   @Test func namesAllowAPodNothingAndReportsSayWhy() throws {
     var state = KubernetesState()
     state.pods = [Workload(names: ["web"], addresses: [client])]
-    host.send(.directory(.kubernetes(state)))
+    host.send(.replicator(.kubernetes(state)))
     settle()
     allow(try response([198, 18, 0, 1]))
     #expect(filters.allowed.isEmpty)

@@ -3,8 +3,11 @@
 import Config
 import ControlPlaneTestSupport
 import Forwarding
+import ForwardingComponents
 import HostNetwork
 import Inet
+import MeshAPI
+import StatusAPI
 import TestSupport
 import Testing
 

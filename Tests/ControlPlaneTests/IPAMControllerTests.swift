@@ -5,6 +5,7 @@ import Config
 import ControlPlaneTestSupport
 import HostAPI
 import IPAM
+import IPAMAPI
 import Inet
 import Mesh
 import Store
@@ -68,10 +69,10 @@ import Testing
   }
 
   private func obtain(
-    _ wish: AddressArgument = .defaultSubnet, for holder: String, _ dispatcher: Dispatcher
+    _ wanted: AddressArgument = .defaultSubnet, for holder: String, _ dispatcher: Dispatcher
   ) throws -> String? {
     let number = try dispatcher.nextAllocationID()
-    try dispatcher.withAddresses { $0.order(number, wish, for: holder, at: $1, &$2) }
+    try dispatcher.withAddresses { $0.order(number, wanted, for: holder, at: $1, &$2) }
     return settle(dispatcher)[number]
   }
 

@@ -4,11 +4,13 @@ import Forwarding
 import HostNetwork
 import Inet
 import Mesh
+import Replication
 import Routing
 import TestSupport
 import Testing
 
 @testable import Components
+@testable import ControlPlane
 
 /// A change costs what it changes, and has the same result as a fresh start.
 @Suite struct IncrementalClusterTests {
@@ -43,9 +45,9 @@ import Testing
     let host = try ClusterHost(1)
     try host.write(.policy, "default/p1", policy(1, from: 1))
     for number in UInt16(2)..<30 { host.arrive(number, labels: ["app": "a1"]) }
-    let before = host.parts.directory.currentView.containerEntries
+    let before = host.parts.replicator.currentView.containerEntries
     host.arrive(30, labels: ["app": "a1"])
-    #expect(host.parts.directory.currentView.containerEntries.changes(since: before).count == 1)
+    #expect(host.parts.replicator.currentView.containerEntries.changes(since: before).count == 1)
     let groups = try #require(host.filters.last).values.flatMap(\.ingress.groups)
     #expect(groups.count == 29 * 3 && Set(groups.map(ObjectIdentifier.init)).count == 3)
   }
@@ -67,12 +69,12 @@ import Testing
       case 1:
         try host.write(.policy, "default/p\(app)", isRemoval ? "" : policy(app, from: number % 3))
       case 2 where isRemoval:
-        host.pass(.occupant(PortIndex(port), nil))
+        host.pass(.attachedContainer(PortIndex(port), nil))
         ports.remove(port)
       case 2:
         host.arrive(port, labels: ["app": "a\(app)"])
         ports.insert(port)
-      case _ where isRemoval: other.pass(.occupant(PortIndex(port + 4), nil))
+      case _ where isRemoval: other.pass(.attachedContainer(PortIndex(port + 4), nil))
       default: other.arrive(port + 4, labels: ["app": "a\(app)"])
       }
       for one in [host, other] where !one.probes.isEmpty {
@@ -88,7 +90,9 @@ import Testing
       try #require(host.parts.balancer.frontends == fresh.parts.balancer.frontends, place)
       try #require(host.hostFrontends == fresh.hostFrontends, place)
       try #require(host.filters.last ?? [:] == fresh.filters.last ?? [:], place)
-      let records = [host, other].map { $0.parts.directory.currentView.homes.map(\.hostRecord) }
+      let records = [host, other].map {
+        $0.parts.replicator.currentView.hostEntries.map(\.hostRecord)
+      }
       try #require(records[0] == records[1].reversed(), place)
     }
   }

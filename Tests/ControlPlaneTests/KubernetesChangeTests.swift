@@ -7,6 +7,8 @@ import FoundationEssentials
 import Inet
 import KubernetesAPI
 import Policy
+import PolicyComponents
+import Replication
 import Routing
 import Store
 import TestSupport
@@ -64,7 +66,7 @@ import Testing
     let (host, other) = (try ClusterHost(1), try ClusterHost(2))
     var state = KubernetesState()
     state.replacesProxy = seed % 2 == 0
-    for node in [host, other] { node.send(.directory(.kubernetes(state))) }
+    for node in [host, other] { node.send(.replicator(.kubernetes(state))) }
     host.arrive(2, labels: [:], pod: "x/p2")
     host.arrive(3, labels: [:], pod: "y/p3")
     var sizes: Set<Int> = []
@@ -87,11 +89,11 @@ import Testing
         change.services = [one.name: isGone ? nil : one]
       default:
         let (port, pod) = (UInt16(4 + draw(4)), 4 + draw(4))
-        other.pass(.occupant(PortIndex(port), nil))
+        other.pass(.attachedContainer(PortIndex(port), nil))
         if !isGone { other.arrive(port, labels: [:], pod: "\(["x", "y"][pod % 2])/p\(pod)") }
         other.meet(host)
       }
-      host.send(.directory(.kubernetesChanged(change, length: 1)))
+      host.send(.replicator(.kubernetesChanged(change, length: 1)))
       let fresh = try ClusterHost(1, disk: host.disk, finding: [2, 3])
       fresh.paths = host.paths
       try #require(host.filters.last ?? [:] == fresh.filters.last ?? [:])
@@ -109,7 +111,7 @@ import Testing
     state.policies = [try policy("p", in: "x", from: block)]
     for (index, host) in hosts.enumerated() {
       state.node = KubernetesState.Node(addresses: [read("192.0.2.\(index + 1)")])
-      host.send(.directory(.kubernetes(state)))
+      host.send(.replicator(.kubernetes(state)))
     }
     hosts[0].arrive(2, labels: [:], pod: "x/db")
     for host in hosts.dropFirst() { host.meet(hosts[0]) }
@@ -119,7 +121,7 @@ import Testing
     #expect(verdicts.map(\.admits) == [true, false, true])
     state.policies = [try policy("p", in: "x", from: "{ipBlock: {cidr: 203.0.113.0/24}}")]
     state.node = KubernetesState.Node(addresses: [read("192.0.2.1")])
-    hosts[0].send(.directory(.kubernetes(state)))
+    hosts[0].send(.replicator(.kubernetes(state)))
     func admits(_ from: String, _ to: String, _ port: String) throws -> Bool {
       try hosts[0].parts.answers(to: PolicyTestRequest(from: from, to: to, port: port))[0].verdict
         .admits
@@ -144,7 +146,7 @@ import Testing
     for (index, host) in hosts.enumerated() {
       state.node = KubernetesState.Node(addresses: [read("192.0.2.\(index + 1)")])
       state.node?.ipv6Addresses = [try #require(IPv6Address("2001:db8::\(index + 1)"))]
-      host.send(.directory(.kubernetes(state)))
+      host.send(.replicator(.kubernetes(state)))
     }
     hosts[0].arrive(2, labels: [:], pod: "x/db")
     for host in hosts.dropFirst() { host.meet(hosts[0]) }
@@ -170,11 +172,11 @@ import Testing
 
   @Test func changeOfAnEndpointWritesOneRecord() throws {
     let host = try ClusterHost(1)
-    host.send(.directory(.kubernetes(try shop())))
+    host.send(.replicator(.kubernetes(try shop())))
     let before = host.disk.records
     var change = KubernetesDelta()
     change.services = ["x/s1": service(1, [2, 3])]
-    host.send(.directory(.kubernetesChanged(change, length: 1)))
+    host.send(.replicator(.kubernetesChanged(change, length: 1)))
     let changed = host.disk.records.filter { before[$0.key] != $0.value }.keys
     #expect(changed.map { "\($0.kind) \($0.name)" } == ["kubernetes service x/s1"])
   }
@@ -182,7 +184,7 @@ import Testing
   @Test func storeOfAnEarlierVersionIsReadAlsoAfterADowngrade() throws {
     let key = RecordKey(kind: "kubernetes", name: "state")
     let first = try ClusterHost(1)
-    first.send(.directory(.kubernetes(try shop())))
+    first.send(.replicator(.kubernetes(try shop())))
     let head = try JSONCoding.decode(
       KubernetesState.self, from: Data(first.disk.records[key]!.utf8))
     #expect(head.pods.isEmpty && head.policies == [NetworkPolicy(closing: .ingress, in: "x")])
@@ -194,12 +196,12 @@ import Testing
       "name":"x/old","ports":[]}]}
       """
     func names(_ host: ClusterHost) -> [String] {
-      host.parts.directory.kubernetesNames.services.map(\.kubernetes.name)
+      host.parts.replicator.kubernetesNames.services.map(\.kubernetes.name)
     }
     let upgraded = try ClusterHost(1, disk: disk)
     #expect(names(upgraded) == ["x/old"] && upgraded.parts.policies.count == 0)
     upgraded.send(
-      .directory(
+      .replicator(
         .kubernetes(
           try JSONCoding.decode(KubernetesState.self, from: Data(disk.records[key]!.utf8)))))
     #expect(names(try ClusterHost(1, disk: upgraded.disk)) == ["x/old"])
@@ -210,10 +212,10 @@ import Testing
     var (state, change) = (try shop(), KubernetesDelta())
     state.revision = 7
     change.namespaces = ["y": [:]]
-    host.send(.directory(.kubernetes(state)), .directory(.kubernetesChanged(change, length: 100)))
-    #expect(host.parts.directory.kubernetesRevision == 8)
-    host.send(.directory(.kubernetesChanged(change, length: KubernetesState.lengthMax)))
-    #expect(host.parts.directory.kubernetesRevision == nil)
+    host.send(.replicator(.kubernetes(state)), .replicator(.kubernetesChanged(change, length: 100)))
+    #expect(host.parts.replicator.kubernetesRevision == 8)
+    host.send(.replicator(.kubernetesChanged(change, length: KubernetesState.lengthMax)))
+    #expect(host.parts.replicator.kubernetesRevision == nil)
     change.services = ["x/s2": service(1, [])]
     #expect(throws: RequestValidationError.self) { try change.check() }
   }
@@ -223,19 +225,19 @@ import Testing
     var state = try shop()
     for revision in [nil, 5 as UInt64] {
       state.revision = revision
-      host.send(.directory(.kubernetes(state)))
+      host.send(.replicator(.kubernetes(state)))
       host.wait(61)
-      #expect(host.parts.directory.problems.count == (revision == nil ? 0 : 1))
+      #expect(host.parts.replicator.problems.count == (revision == nil ? 0 : 1))
     }
-    host.send(.directory(.kubernetesChanged(KubernetesDelta(), length: 1)))
-    #expect(host.parts.directory.problems.isEmpty)
+    host.send(.replicator(.kubernetesChanged(KubernetesDelta(), length: 1)))
+    #expect(host.parts.replicator.problems.isEmpty)
   }
 
   @Test func podsAndServicesAreKnownByTheirNames() throws {
     let host = try ClusterHost(1)
-    host.send(.directory(.kubernetes(try shop())))
+    host.send(.replicator(.kubernetes(try shop())))
     host.arrive(2, labels: [:], pod: "x/db")
-    #expect(host.parts.directory.pod(at: PortIndex(2)) == "x/db")
+    #expect(host.parts.replicator.pod(at: PortIndex(2)) == "x/db")
     for name in ["x/s1", "svc/x/s1", "10.96.0.1"] {
       let answers = try host.parts.answers(
         to: PolicyTestRequest(from: "x/web", to: name, port: "80"))
@@ -245,7 +247,7 @@ import Testing
     #expect(throws: ControlPlaneError.self) {
       try host.parts.answers(to: PolicyTestRequest(from: "x/web", to: "x/s1", port: "81"))
     }
-    let names = host.parts.directory.kubernetesNames
+    let names = host.parts.replicator.kubernetesNames
     #expect(names.title(of: read("10.96.0.2")) == "Service x/s2")
     #expect(
       TextReport.text(ofKubernetes: names.services).contains("80:3001/TCP  10.32.0.2:80 x/db"))

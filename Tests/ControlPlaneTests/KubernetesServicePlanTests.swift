@@ -3,6 +3,7 @@
 import HostNetwork
 import Inet
 import KubernetesAPI
+import Policy
 import Routing
 import TestSupport
 import Testing
@@ -94,7 +95,8 @@ struct KubernetesServicePlanTests {
     #expect(plan().frontends[0].replicas.map(\.weight) == [1, 0])
     for entrance in plan().hostFrontends {
       #expect(
-        entrance.targets[leaving.address] == nil && entrance.keepers.contains(leaving.address))
+        entrance.targets[leaving.address] == nil
+          && entrance.drainingBackends.contains(leaving.address))
     }
   }
 

@@ -8,12 +8,14 @@ import Inet
 import Mesh
 import Policy
 import PolicyRules
+import Replication
 import Routing
 import ServiceAPI
 import TestSupport
 import Testing
 
 @testable import Components
+@testable import ControlPlane
 
 @Suite struct LabelTests {
   private let a: ClusterHost
@@ -32,16 +34,16 @@ import Testing
   @Test func aNameThatHasNeverMatchedIsReported() {
     func problems() -> [String] {
       for _ in 0..<5 { a.meet(b) }
-      return a.parts.directory.problems
+      return a.parts.replicator.problems
     }
     a.start(2, "db", ["weft.allow": "job, 192.0.2.1", "weft.egress": "example.com"])
     b.start(4, "job", length: 24)
     a.wait()
-    #expect(a.parts.directory.problems.isEmpty)
+    #expect(a.parts.replicator.problems.isEmpty)
     #expect(problems().map { $0.hasPrefix("the label weft.allow of db names 'job'") } == [true])
     b.start(3, "job")
     #expect(problems().isEmpty)
-    b.pass(.occupant(PortIndex(3), nil))
+    b.pass(.attachedContainer(PortIndex(3), nil))
     #expect(problems().isEmpty)
   }
 
@@ -69,12 +71,12 @@ import Testing
     }
     a.meet(b)
     #expect(a.services == b.services && a.serving == [2, 3])
-    a.pass(.occupant(PortIndex(2), nil))
+    a.pass(.attachedContainer(PortIndex(2), nil))
     for _ in 0..<40 { a.meet(b) }
     #expect(a.services.map(\.prefix) == [read("10.32.0.102/12") as IPv4Prefix] && a.serving == [3])
-    b.pass(.occupant(PortIndex(3), nil))
+    b.pass(.attachedContainer(PortIndex(3), nil))
     for _ in 0..<4 { a.meet(b) }
-    #expect(a.services.isEmpty && !a.parts.directory.isAwake && !b.parts.directory.isAwake)
+    #expect(a.services.isEmpty && !a.parts.replicator.isAwake && !b.parts.replicator.isAwake)
   }
 
   @Test func theNewestReplicaDefinesThePorts() {
@@ -84,7 +86,7 @@ import Testing
     b.start(3, "web", ["weft.service": "80"])
     a.meet(b)
     #expect(a.services.first?.ports.first?.port == 80 && a.services == b.services)
-    b.pass(.occupant(PortIndex(3), nil))
+    b.pass(.attachedContainer(PortIndex(3), nil))
     a.meet(b)
     #expect(a.services.first?.ports.first?.port == 81 && a.services == b.services)
   }
@@ -98,8 +100,8 @@ import Testing
     mistaken.start(3, "web", ["weft.service": "80", "weft.publish": "443:80@typo"])
     a.meet(b)
     #expect(a.hostFrontends.isEmpty && b.hostFrontends.count == 1)
-    #expect(mistaken.parts.directory.problems.first?.contains("not published at typo") == true)
-    a.pass(.occupant(PortIndex(2), nil))
+    #expect(mistaken.parts.replicator.problems.first?.contains("not published at typo") == true)
+    a.pass(.attachedContainer(PortIndex(2), nil))
     a.meet(b)
     #expect(b.hostFrontends.isEmpty)
   }
@@ -123,7 +125,7 @@ import Testing
     b.pass(.configured(options))
     a.meet(b)
     #expect(b.hostFrontends.isEmpty)
-    #expect(a.parts.directory.problems.first?.contains("publish_for_peers") == true)
+    #expect(a.parts.replicator.problems.first?.contains("publish_for_peers") == true)
   }
 }
 
@@ -133,18 +135,18 @@ extension ClusterHost {
   fileprivate func start(
     _ number: UInt16, _ name: String, _ labels: [String: String] = [:], length: Int = 12
   ) {
-    let occupant = AttachedContainer(
+    let attachedContainer = AttachedContainer(
       mac: MACAddress(bits: UInt64(number)), addresses: [read("10.32.0.\(number)/\(length)")],
       isIsolated: nil)
     let all = labels.merging([ContainerDeclaration.composeServiceLabel: name]) { $1 }
     let declaration = ContainerDeclaration(name: "c", labels: all, image: [:])
-    pass(.occupant(PortIndex(number), occupant))
-    send(.directory(.declared([PortIndex(number)], declaration)))
-    pass(.introduced(PortIndex(number), .plain))
+    pass(.attachedContainer(PortIndex(number), attachedContainer))
+    send(.replicator(.declared([PortIndex(number)], declaration)))
+    pass(.identitySet(PortIndex(number), .plain))
   }
 
   fileprivate func grant(_ number: UInt16) {
-    send(.directory(.serviceAllocated("web@10.32.0.0/12", .success(read("10.32.0.\(number)/12")))))
+    send(.replicator(.serviceAllocated("web@10.32.0.0/12", .success(read("10.32.0.\(number)/12")))))
   }
 
   /// Whether container 2 admits a client.

@@ -2,6 +2,7 @@
 
 import Components
 import IPAM
+import IPAMAPI
 import Inet
 import Logging
 import Mesh
@@ -72,7 +73,7 @@ private final class NetworkCluster {
     for _ in 0..<count {
       guard !inFlight.isEmpty else { return }
       let (host, message) = inFlight.remove(at: number(below: inFlight.count))
-      pass(.heard(message), to: host)
+      pass(.gossipDelivered(message), to: host)
     }
   }
 

@@ -4,6 +4,7 @@ import Config
 import ControlPlaneTestSupport
 import DNS
 import DNSAPI
+import DNSComponents
 import HostAPI
 import Inet
 import Mesh
@@ -137,7 +138,7 @@ import Testing
     let now = Int64(dispatcher.dependencies.wallClock())
     for payload in other.state(of: .names, wallClock: now) {
       dispatcher.pass(
-        .heard(
+        .gossipDelivered(
           GossipMessage(
             payload, on: GossipChannel("nameserver"), by: .gossip, source: peer, neighbour: peer)))
     }
@@ -165,7 +166,8 @@ import Testing
     let later = Int64(dispatcher.dependencies.wallClock()) + 3600
     for payload in other.state(of: .names, wallClock: later) {
       dispatcher.pass(
-        .heard(GossipMessage(payload, on: channel, by: .gossip, source: peer, neighbour: peer)))
+        .gossipDelivered(
+          GossipMessage(payload, on: channel, by: .gossip, source: peer, neighbour: peer)))
     }
     #expect(digest() == before)
     for isNamed in [true, false] {

@@ -2,6 +2,8 @@
 
 import Config
 import ControlPlaneTestSupport
+import HostComponents
+import StatusAPI
 import Testing
 
 @testable import Components

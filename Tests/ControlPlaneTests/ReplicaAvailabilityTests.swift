@@ -5,11 +5,14 @@ import HostNetwork
 import Inet
 import KubernetesAPI
 import Mesh
+import Policy
+import Replication
 import Routing
 import TestSupport
 import Testing
 
 @testable import Components
+@testable import ControlPlane
 
 /// Which replicas get new connections while hosts fail, restart and join.
 @Suite struct ReplicaAvailabilityTests {
@@ -67,17 +70,17 @@ import Testing
     let endpoints = ["10.32.0.2:53", "10.32.0.3:53"].map { KubernetesService.Endpoint(read($0)) }
     let port = KubernetesService.Port(transport: .udp, port: 53, nodePort: 99, endpoints: endpoints)
     state.services = [KubernetesService(name: "a/b", clusterIP: read("10.96.0.1"), ports: [port])]
-    a.send(.directory(.kubernetes(state)))
+    a.send(.replicator(.kubernetes(state)))
     #expect(serving(a, b: .retained, c: .routed) == [3] && a.replicas == [3, 2])
     #expect(serving(a, b: .retained, c: nil) == [2, 3])
   }
 
   @Test func hostThatRecordsFlowsAsksANewPeerForItsContainers() throws {
     let host = try ClusterHost(4)
-    host.send(.directory(.membersWanted), .directory(.membersWanted))
+    host.send(.replicator(.membersWanted), .replicator(.membersWanted))
     host.pass(.peersFound([b.name]))
-    #expect(host.said.count(where: \.isEmpty) == 1 && host.parts.directory.needsWaking)
-    host.send(.directory(.membersWanted), .directory(.membersWanted))
+    #expect(host.said.count(where: \.isEmpty) == 1 && host.parts.replicator.needsWaking)
+    host.send(.replicator(.membersWanted), .replicator(.membersWanted))
     #expect(host.said.count(where: \.isEmpty) == 2)
   }
 }

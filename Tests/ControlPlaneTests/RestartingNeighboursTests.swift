@@ -123,12 +123,14 @@ import Testing
   }
 
   @Test func hostThatComesBackOtherwiseIsNotKept() {
-    var rival = Self.alone
-    rival.peers = [.init(name: PeerName(bits: 9), shortID: ShortID(2), nextHop: nil, broadcast: [])]
+    var addressConflict = Self.alone
+    addressConflict.peers = [
+      .init(name: PeerName(bits: 9), shortID: ShortID(2), nextHop: nil, broadcast: [])
+    ]
     let others = [
       Self.connected(uid: 8, shortID: 3) { $0.chosen = nil },
       Self.connected(uid: 8) { ($0.chosen, $0.isEncrypted) = (nil, true) },
-      Self.connected(uid: 8) { ($0.chosen, $0.outlivesDaemon) = (nil, false) }, rival,
+      Self.connected(uid: 8) { ($0.chosen, $0.outlivesDaemon) = (nil, false) }, addressConflict,
     ]
     for other in others {
       #expect(!Self.after(Self.connected(), Self.alone, other).contains(Self.peer))

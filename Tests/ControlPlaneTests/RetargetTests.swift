@@ -3,6 +3,7 @@
 import Config
 import ControlPlaneTestSupport
 import Mesh
+import MeshComponents
 import Testing
 
 @testable import Components

@@ -107,7 +107,7 @@ import Testing
         namespaceInode: isAwaited ? 0 : UInt64(number),
         namespacePath: (isDocker ? "/run/weft/containers/00000000000" : "/run/netns/c")
           + "\(number)")
-      let attachment = HostControl.ContainerAttachment(
+      let attachment = HostComponents.ContainerAttachment(
         ContainerInterface(hostEnd: link, record: record), at: PortIndex(UInt16(number)))
       let container = containers[Int(number)]
       if isBridged { container.addresses = [read("172.17.0.\(number)"), read("fe80::\(number)")] }
@@ -196,13 +196,13 @@ import Testing
       containerInterface: "eth1", mac: MACAddress(bits: 7), addresses: [], namespaceInode: 2,
       namespacePath: "/run/netns/c2", vlan: VLAN(100, on: "eth0"))
     let interface = ContainerInterface(hostEnd: try Link.hostEnd(of: 11, in: 2), record: record)
-    host.attachments[PortIndex(7)] = HostControl.ContainerAttachment(interface, at: PortIndex(7))
+    host.attachments[PortIndex(7)] = HostComponents.ContainerAttachment(interface, at: PortIndex(7))
     host.part.vlanAttachmentChanged()
     host.part.reconcile(host.attachments)
     #expect(server.firewall.exemptInterfaces.map(\.rawValue) == [9, 11])
     #expect(!server.accepts(from: "172.17.0.4"))
     host.attachments[PortIndex(7)] = nil
-    host.pass(.occupant(PortIndex(7), nil))
+    host.pass(.attachedContainer(PortIndex(7), nil))
     #expect(server.firewall.exemptInterfaces.map(\.rawValue) == [9])
   }
 

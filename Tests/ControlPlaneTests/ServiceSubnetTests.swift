@@ -4,11 +4,13 @@ import Forwarding
 import HostNetwork
 import Inet
 import Mesh
+import Replication
 import Routing
 import TestSupport
 import Testing
 
 @testable import Components
+@testable import ControlPlane
 
 @Suite struct ServiceSubnetTests {
   private let host: ClusterHost
@@ -21,10 +23,12 @@ import Testing
   }
 
   private func attach(_ number: UInt16, _ address: String) {
-    let occupant = AttachedContainer(
+    let attachedContainer = AttachedContainer(
       mac: MACAddress(bits: UInt64(number)), addresses: [read(address)], isIsolated: nil)
     let identity = ContainerIdentity(labels: ["app": "web"])
-    host.pass(.occupant(PortIndex(number), occupant), .introduced(PortIndex(number), identity))
+    host.pass(
+      .attachedContainer(PortIndex(number), attachedContainer),
+      .identitySet(PortIndex(number), identity))
   }
 
   private func subnet() throws -> String? {

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Forwarding
+import ForwardingAPI
 import Inet
+import StatusAPI
 import TestSupport
 import Testing
 
@@ -84,7 +86,7 @@ struct TraceFormatterTests {
     record.innerOffset = 50
     record.innerLength = UInt32(inner.count)
     record.learnResult = .elsewhere
-    record.home = Location(PortIndex(3))
+    record.hostEntry = Location(PortIndex(3))
     record.finding = .group
     record.isForEndpoint = false
     record.receiverCount = 3

@@ -2,7 +2,9 @@
 
 import APICore
 import Forwarding
+import ForwardingAPI
 import Inet
+import StatusAPI
 import TestSupport
 import Testing
 

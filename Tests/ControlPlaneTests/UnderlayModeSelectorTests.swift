@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Config
+import HostComponents
 import Testing
 
 @testable import Components

@@ -3,6 +3,7 @@
 import Config
 import ControlPlaneTestSupport
 import Forwarding
+import ForwardingAPI
 import Foundation
 import HostAPI
 import HostNetwork

@@ -2,6 +2,7 @@
 
 import ControlPlaneTestSupport
 import Forwarding
+import ForwardingAPI
 import Inet
 import Synchronization
 import Testing
@@ -13,16 +14,16 @@ import Testing
 @Suite struct WithdrawTests {
   /// A fake engine that produces MAC learning events.
   private final class BusyEngine: IdleEngine {
-    private let hints = Mutex<[MACLearnEvent]>([])
+    private let learnEvents = Mutex<[MACLearnEvent]>([])
 
     func see(_ station: MACAddress, behind port: PortIndex) {
-      hints.withLock { $0.append(MACLearnEvent(mac: station.bits, location: Location(port))) }
+      learnEvents.withLock { $0.append(MACLearnEvent(mac: station.bits, location: Location(port))) }
     }
 
     func takeLearnEvents(_ body: (MACLearnEvent) -> Void) {
-      let taken = hints.withLock { hints in
-        defer { hints = [] }
-        return hints
+      let taken = learnEvents.withLock { learnEvents in
+        defer { learnEvents = [] }
+        return learnEvents
       }
       taken.forEach(body)
     }

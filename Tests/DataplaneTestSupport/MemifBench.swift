@@ -40,11 +40,11 @@ package final class MemifBench {
     guard session.isConnected else { return "it did not connect" }
     queues = session.makeQueues()
     for (queue, slot) in zip(queues, UInt16(100)...) {
-      bridge.ends.ports.fill(
+      bridge.channels.ports.fill(
         slot,
         with: PortQueue(
           queue.driver, queue.capabilities, port: Self.port, kind: .station, slot: slot,
-          of: bridge.ends))
+          of: bridge.channels))
       bridge.command(WorkerCommand(.startQueue, slot: slot))
     }
     return nil
@@ -52,6 +52,6 @@ package final class MemifBench {
 
   /// Why the client would be cut off now; nil if it would not.
   package var problem: String? {
-    MemifClient.isSignalled(session.memory.alarm) ? session.problem.sentence : nil
+    MemifClient.isSignalled(session.memory.disconnectEvent) ? session.problem.sentence : nil
   }
 }

@@ -96,7 +96,7 @@ package final class MemoryMesh {
     for (peer, bridge) in switches.enumerated() {
       _ = bridge.worker.runIteration()
       guard try bridge.account.isBalanced else { throw MemoryMeshError.unbalanced(peer) }
-      for hint in bridge.takeLearnEvents() { bridge.model.learn(hint, nowSeconds: 0) }
+      for learnEvent in bridge.takeLearnEvents() { bridge.model.learn(learnEvent, nowSeconds: 0) }
       _ = bridge.model.commit()
       for (port, sent) in bridge.drain() {
         if port == MemorySwitch.underlay {

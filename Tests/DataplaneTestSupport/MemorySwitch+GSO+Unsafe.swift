@@ -29,7 +29,7 @@ extension MemorySwitch {
     let told = clinux_offloads(
       flags: header.flags, kind: header.kind, header_length: 0, size: header.size,
       checksum_start: header.start, checksum_offset: header.offset)
-    let slot = ends.ports.slot(for: port)
+    let slot = channels.ports.slot(for: port)
     var inbox = AFPacketReceiver(descriptor: -1, isUnderlay: port == Self.underlay)
     var left: [PortIndex: [[UInt8]]] = [:]
     var isDrawn = false

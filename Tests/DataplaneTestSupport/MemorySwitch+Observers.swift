@@ -7,20 +7,20 @@ package import Watching
 extension MemorySwitch {
   /// Starts a trace, which is active on return.
   package func startTrace(_ filter: TraceFilter = TraceFilter(), count: UInt32) {
-    ends.trace.order(filter, count: count)
+    channels.trace.order(filter, count: count)
     command(WorkerCommand(.startTrace))
   }
 
   /// Every record since the last call.
   package func takeTrace() -> [TraceRecord] {
     var records: [TraceRecord] = []
-    ends.trace.take { records.append($0) }
+    channels.trace.take { records.append($0) }
     return records
   }
 
   /// Starts flow monitoring or packet capture, which is active on return.
   package func watch(_ watch: FlowAndCaptureSinks) {
-    ends.watch.post(watch, for: 0)
+    channels.captureControl.post(watch, for: 0)
     command(WorkerCommand(.watch))
   }
 }

@@ -45,7 +45,7 @@ package final class MemorySwitch {
   package static let ownAddress = IPv4Address(bits: 0xC000_02FE)
 
   package let options: Options
-  package let ends: WorkerResources
+  package let channels: WorkerResources
   /// Runs only when a test calls `runIteration`.
   package var worker: Worker
   package var model: ForwardingModel
@@ -58,21 +58,21 @@ package final class MemorySwitch {
   package var controlRequests: ProducerRing<ControlFrameRequest>
   package let snapshots: SnapshotMemory
   private var commands: ProducerRing<WorkerCommand>
-  private var hints: ConsumerRing<MACLearnEvent>
+  private var learnEvents: ConsumerRing<MACLearnEvent>
 
   /// Creates the switch and starts all ports.
   package init(_ options: Options = Options()) throws {
     self.options = options
     snapshots = try SnapshotMemory(pageCount: 512, entryCountMax: 4096)
     model = try ForwardingModel(memory: snapshots, seed: 1, options: .init())
-    ends = try WorkerResources(frameCount: options.frameCount)
-    worker = ends.makeWorker(
+    channels = try WorkerResources(frameCount: options.frameCount)
+    worker = channels.makeWorker(
       snapshot: snapshots, index: 0, learnEventFD: -1, keys: keys, handOver: options.handOver,
       wakeEvents: [-1, -1])
-    commands = ends.commandEnd()
-    hints = ends.learnConsumer()
-    controlFrames = ends.controlFrameEnd()
-    controlRequests = ends.controlRequestProducer()
+    commands = channels.commandEnd()
+    learnEvents = channels.learnConsumer()
+    controlFrames = channels.controlFrameEnd()
+    controlRequests = channels.controlRequestProducer()
     for number in 0..<options.stationPortCount {
       model.addPort(PortIndex(UInt16(number)), receivesFloods: true)
       try start(PortIndex(UInt16(number)), kind: .station)
@@ -92,13 +92,14 @@ package final class MemorySwitch {
   ) throws {
     let slot = port.number
     let memory = try MemoryPort(
-      port: port, kind: kind, slot: slot, ringCapacity: options.ringCapacity, frames: ends.frames)
+      port: port, kind: kind, slot: slot, ringCapacity: options.ringCapacity,
+      frames: channels.frames)
     let outerLength: Int = options.isOverIPv6 ? 70 : 50
     let length = options.frameLengthMax + (kind == .underlay ? outerLength : 0)
     let queue = memory.queue(
-      frameLengthMax: frameLengthMax ?? length, fillTarget: options.fillTarget, counters: ends,
+      frameLengthMax: frameLengthMax ?? length, fillTarget: options.fillTarget, counters: channels,
       role: role)
-    ends.ports.fill(slot, with: queue)
+    channels.ports.fill(slot, with: queue)
     ports[port] = memory
     command(WorkerCommand(.startQueue, slot: slot))
   }
@@ -108,13 +109,13 @@ package final class MemorySwitch {
     let removed = ports.removeValue(forKey: port)
     let memory = try present(removed)
     command(WorkerCommand(.stopQueue, slot: memory.slot))
-    ends.ports.empty(memory.slot)
+    channels.ports.empty(memory.slot)
     command(WorkerCommand(.reclaimQueue, slot: memory.slot))
   }
 
   /// Configures fault injection on a port.
   package func setFaults(_ settings: FaultInjectionRates, _ port: PortIndex) {
-    ends.ports.setFaults(settings, slot: port.number)
+    channels.ports.setFaults(settings, slot: port.number)
     command(WorkerCommand(.setFaults, slot: port.number))
   }
 
@@ -162,8 +163,8 @@ package final class MemorySwitch {
   /// Returns the MAC learning events since the last call.
   package func takeLearnEvents() -> [MACLearnEvent] {
     var taken: [MACLearnEvent] = []
-    while let hint = hints.next() { taken.append(hint) }
-    hints.release()
+    while let learnEvent = learnEvents.next() { taken.append(learnEvent) }
+    learnEvents.release()
     return taken
   }
 
@@ -189,12 +190,12 @@ package final class MemorySwitch {
 
   /// The worker's frame counters; valid between iterations.
   package var account: FrameAccounting {
-    get throws { FrameAccounting(values: try present(ends.counters.values())) }
+    get throws { FrameAccounting(values: try present(channels.counters.values())) }
   }
 
   /// The number of free, queued and held chunks. Less than the total indicates a leak.
   package var knownChunkCount: Int {
-    let held = Int(ends.counters.value(at: WorkerCounter.held.rawValue))
+    let held = Int(channels.counters.value(at: WorkerCounter.held.rawValue))
     return worker.framesFree + held + ports.values.reduce(0) { $0 + $1.chunkCount }
   }
 }

@@ -99,7 +99,7 @@ struct AllocationTests {
     #expect(bridge.takeTrace().count == 3 * 56)
     // The ring overflows during this loop.
     for _ in 0..<50 { #expect(try countedBreath(bridge) == 0) }
-    #expect(bridge.ends.trace.lostCount > 0)
+    #expect(bridge.channels.trace.lostCount > 0)
   }
 
   @Test func watchedBreathAllocatesNothing() throws {

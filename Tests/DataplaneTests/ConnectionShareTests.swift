@@ -16,7 +16,7 @@ struct ConnectionShareTests {
   init() throws {
     bed = try FilterBed()
     for station in 0..<5 {
-      bed.bridge.model.tracker.setOccupant(Bed.identity(station), of: port(station))
+      bed.bridge.model.tracker.setContainer(Bed.identity(station), of: port(station))
     }
     bed.filter(2, ingress: [FilterRule("all", admits: true)])
   }

@@ -90,7 +90,7 @@ struct DisposalTests {
     let bridge = try bridge()
     let frames = (0..<10).map { frame(from: 1, to: 2, payloadLength: $0) }
     _ = try pass(frames, bridge)
-    let values = try #require(bridge.ends.portCounters(slot: port(1).number).values())
+    let values = try #require(bridge.channels.portCounters(slot: port(1).number).values())
     #expect(values[PortCounter.sentFrames.rawValue] == 10)
     #expect(values[PortCounter.sentBytes.rawValue] == UInt64(frames.reduce(0) { $0 + $1.count }))
   }

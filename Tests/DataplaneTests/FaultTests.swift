@@ -111,7 +111,7 @@ struct FaultTests {
     #expect(try bridge.pass(sent, into: port(0)) == [port(2): [sent, sent]])
     bridge.setFaults(FaultInjectionRates(seed: 0), port(0))
     bridge.worker.runIteration(times: 1)
-    #expect(!bridge.ends.ports.hasFaults(port(0).number))
+    #expect(!bridge.channels.ports.hasFaults(port(0).number))
     #expect(try bridge.pass(sent, into: port(0)) == [port(2): [sent]])
   }
 

@@ -49,7 +49,7 @@ struct FillTargetTests {
     #expect(target(bridge) == 256)
     try drain(bridge)
     #expect(try target(bridge) == 1024 && chunks(bridge) == 1024)
-    #expect(bridge.ends.ports.pendingCount == 0)
+    #expect(bridge.channels.ports.pendingCount == 0)
     #expect(bridge.knownChunkCount == 16_384)
   }
 
@@ -80,7 +80,7 @@ struct FillTargetTests {
     }
     try drain(bridge)
     #expect(target(bridge) == 256)
-    #expect(bridge.ends.ports.pendingCount == 0)
+    #expect(bridge.channels.ports.pendingCount == 0)
     for chunk in taken { bridge.worker.io.memory.give(chunk) }
     #expect(bridge.knownChunkCount == 16_384)
   }
@@ -91,8 +91,8 @@ struct FillTargetTests {
     for step in 0..<6 { try burst(bridge, of: min(first << step, 1024) / 2) }
     bridge.worker.runIteration(times: 2)
     #expect(try chunks(bridge) == 1024)
-    #expect(bridge.ends.ports.pendingCount == 0, "a ring that can be full is finished")
-    for _ in 0..<6 { bridge.ends.ports.age(memory: &bridge.worker.io.memory) }
+    #expect(bridge.channels.ports.pendingCount == 0, "a ring that can be full is finished")
+    for _ in 0..<6 { bridge.channels.ports.age(memory: &bridge.worker.io.memory) }
     for _ in 0..<1024 { try burst(bridge, of: 1) }
     #expect(try chunks(bridge) == first)
   }

@@ -24,7 +24,7 @@ struct FilterBed {
     var options = MemorySwitch.Options()
     (options.stationPortCount, options.endpointCount) = (5, 1)
     bridge = try MemorySwitch(options)
-    bridge.model.tracker.place = place
+    bridge.model.tracker.backing = place
     for number in 0..<5 { bridge.learn(number, at: behind(port: number)) }
   }
 

@@ -62,7 +62,7 @@ struct FilterTests {
     let (tracker, closed) = (bed.bridge.model.tracker, PortFilter(ingress: [Bed.rest]))
     for (number, mac) in [(2, 77), (3, 3)] {
       let own = IPv4Prefix(Bed.address(number), clamping: 12)
-      tracker.setOccupant(.init(mac: stationMAC(mac), addresses: [own]), of: port(number))
+      tracker.setContainer(.init(mac: stationMAC(mac), addresses: [own]), of: port(number))
     }
     bed.bridge.model.setFilters([port(2): closed, port(3): closed])
     bed.serve([:])
@@ -70,7 +70,7 @@ struct FilterTests {
     var flooded = Bed.frame(client, server)
     flooded[5] = 77
     #expect(try Set(bed.send(flooded).keys).intersection([2, 3]) == [2])
-    tracker.setOccupant(nil, of: port(2))
+    tracker.setContainer(nil, of: port(2))
     #expect(try !bed.passes(client, server))
   }
 
@@ -107,7 +107,7 @@ struct FilterTests {
   @Test func connectionsThatRanBeforeTheRulesAreJudgedByWhoOpenedThem() throws {
     let (opened, accepted): (FilterBed.End, FilterBed.End) = ((3, 40_000), (3, 80))
     let tracker = bed.bridge.model.tracker
-    tracker.setOccupant(Bed.identity(3), of: port(3))
+    tracker.setContainer(Bed.identity(3), of: port(3))
     tracker.adopt(
       [opened, accepted].map {
         ExistingConnection(

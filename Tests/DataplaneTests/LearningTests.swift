@@ -22,10 +22,10 @@ struct LearningTests {
 
   @Test func hintIsRepeatedOnceUnderEverySnapshotThatIgnoresIt() throws {
     let bridge = try MemorySwitch()
-    let hint = MACLearnEvent(mac: stationMAC(1).bits, location: behind(port: 0))
+    let learnEvent = MACLearnEvent(mac: stationMAC(1).bits, location: behind(port: 0))
     for other in 100..<104 {
       for _ in 0..<3 { try bridge.pass(frame(from: 1, to: 2), into: port(0)) }
-      #expect(bridge.takeLearnEvents() == [hint])
+      #expect(bridge.takeLearnEvents() == [learnEvent])
       bridge.learn(other, at: behind(port: 2))
     }
   }
@@ -45,9 +45,9 @@ struct LearningTests {
     bridge.learn(2, at: behind(port: 2))
     try bridge.pass(frame(from: 1, to: 2), into: port(1))
     try bridge.pass(outer(from: 1, frame(from: 1, to: 2)), into: MemorySwitch.underlay)
-    let hints = bridge.takeLearnEvents()
-    #expect(hints.map(\.mac) == [stationMAC(1).bits, stationMAC(1).bits])
-    #expect(hints.map(\.location) == [behind(port: 1), behind(endpoint: 1)])
+    let learnEvents = bridge.takeLearnEvents()
+    #expect(learnEvents.map(\.mac) == [stationMAC(1).bits, stationMAC(1).bits])
+    #expect(learnEvents.map(\.location) == [behind(port: 1), behind(endpoint: 1)])
     bridge.learn(1, at: behind(port: 1))
     let answer = frame(from: 2, to: 1)
     #expect(try bridge.pass(answer, into: port(2)) == [port(1): [answer]])
@@ -80,9 +80,9 @@ struct LearningTests {
       _ = bridge.drain()
       _ = bridge.worker.runIteration()
     }
-    let values = try #require(bridge.ends.counters.values())
+    let values = try #require(bridge.channels.counters.values())
     #expect(bridge.takeLearnEvents().count == 4096)
-    #expect(values[WorkerCounter.hints.rawValue] == 4096)
-    #expect(values[WorkerCounter.hintsLost.rawValue] == 5000 - 4096)
+    #expect(values[WorkerCounter.learnEvents.rawValue] == 4096)
+    #expect(values[WorkerCounter.learnEventsLost.rawValue] == 5000 - 4096)
   }
 }

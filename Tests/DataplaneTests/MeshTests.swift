@@ -44,16 +44,18 @@ struct MeshTests {
     bench.bridge.learn(2, at: behind(port: 1))
     let inner = frame(from: 9, to: 2)
     #expect(try bench.pass(inner, via: 2, from: 3) == [port(1): [inner]])
-    let hints = bench.bridge.takeLearnEvents()
-    #expect(hints.map(\.location) == [try bench.behind(3)])
-    #expect(hints.map(\.mac) == [stationMAC(9).bits])
+    let learnEvents = bench.bridge.takeLearnEvents()
+    #expect(learnEvents.map(\.location) == [try bench.behind(3)])
+    #expect(learnEvents.map(\.mac) == [stationMAC(9).bits])
   }
 
   @Test func stationThatMovedBehindAPeerIsFoundThere() throws {
     let bench = try MeshBench()
     bench.bridge.learn(9, at: behind(port: 0))
     try bench.pass(frame(from: 9, to: 2), via: 2, from: 3)
-    for hint in bench.bridge.takeLearnEvents() { bench.bridge.model.learn(hint, nowSeconds: 0) }
+    for learnEvent in bench.bridge.takeLearnEvents() {
+      bench.bridge.model.learn(learnEvent, nowSeconds: 0)
+    }
     #expect(bench.bridge.model.counts.moved == 1)
     let stations = bench.bridge.model.stations(nowSeconds: 0)
     #expect(stations.map(\.location) == [try bench.behind(3)])

@@ -91,7 +91,7 @@ struct PiecesOnRingTests {
 private final class Bench {
   var memory: FrameMemory
   private var queue: AFXDPQueue
-  private let ends: WorkerResources
+  private let channels: WorkerResources
   private let rings: SimulatedXDPRings
   private var kernel: KernelSideXDPRings
   private var nextChunk = 0
@@ -99,11 +99,11 @@ private final class Bench {
   private static let chunkCount = 256
 
   init() throws {
-    let ends = try WorkerResources(frameCount: Bench.chunkCount)
+    let channels = try WorkerResources(frameCount: Bench.chunkCount)
     let rings = try SimulatedXDPRings(capacity: 256)
-    self.ends = ends
+    self.channels = channels
     self.rings = rings
-    memory = FrameMemory(memory: ends.frames)
+    memory = FrameMemory(memory: channels.frames)
     kernel = rings.kernelHalf()
     queue = AFXDPQueue(
       rings: rings.socketHalf(), descriptor: -1, kind: .station, frameLengthMax: Frame.lengthMax,
@@ -113,8 +113,8 @@ private final class Bench {
   /// Returns and resets the `piecesMissing` drop counter.
   func takeBroken() -> Int {
     let index = WorkerCounter.index(of: .piecesMissing)
-    defer { ends.counters.set(0, at: index) }
-    return Int(ends.counters.value(at: index))
+    defer { channels.counters.set(0, at: index) }
+    return Int(channels.counters.value(at: index))
   }
 
   /// Enqueues RX descriptors as (offset, length, continued). Buffers are filled with their chunk
@@ -143,7 +143,7 @@ private final class Bench {
 
   func receive() -> [Frame] {
     var batch = Batch()
-    let losses = DriverDropCounter(worker: ends.counters, port: ends.portCounters(slot: 0))
+    let losses = DriverDropCounter(worker: channels.counters, port: channels.portCounters(slot: 0))
     _ = queue.receive(into: &batch, memory: &memory, losses: losses)
     let frames = batch.rows.map { batch.frames[$0] }
     received += frames

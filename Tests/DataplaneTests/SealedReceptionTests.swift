@@ -16,9 +16,9 @@ struct SealedReceptionTests {
     let bench = try DecryptBench()
     let inner = frame(from: 1, to: 2, payloadLength: 100)
     #expect(try bench.pass(inner, via: neighbour, from: neighbour) == [port(1): [inner]])
-    let hints = bench.bridge.takeLearnEvents()
-    #expect(hints.map(\.mac) == [stationMAC(1).bits])
-    #expect(try hints.map(\.location) == [bench.behind(neighbour)])
+    let learnEvents = bench.bridge.takeLearnEvents()
+    #expect(learnEvents.map(\.mac) == [stationMAC(1).bits])
+    #expect(try learnEvents.map(\.location) == [bench.behind(neighbour)])
     let account = try bench.bridge.account
     #expect(account.received == 1 && account.copied == 0 && account.sent == 1)
     #expect(try bench.isInOrder())

@@ -94,7 +94,7 @@ struct SealedStreamTests {
       port: MemorySwitch.underlay, kind: .underlay, supportsUDPGSO: way.hasGSO)
     defer { withExtendedLifetime(wire) {} }
     try bench.bridge.stop(MemorySwitch.underlay)
-    bench.bridge.ends.ports.fill(slot, with: wire.queue(of: bench.bridge.ends))
+    bench.bridge.channels.ports.fill(slot, with: wire.queue(of: bench.bridge.channels))
     bench.bridge.command(WorkerCommand(.startQueue, slot: slot))
     var header = OffloadHeader()
     header.size = UInt16(cut.size)

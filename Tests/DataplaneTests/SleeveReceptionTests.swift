@@ -16,9 +16,9 @@ struct SleeveReceptionTests {
     let inner = frame(from: 1, to: 2, payloadLength: 100)
     let sent = try bench.pass([(neighbour, 0, inner)], via: neighbour)
     #expect(sent == [port(1): [inner]])
-    let hints = bench.bridge.takeLearnEvents()
-    #expect(hints.map(\.mac) == [stationMAC(1).bits])
-    #expect(try hints.map(\.location) == [bench.behind(neighbour)])
+    let learnEvents = bench.bridge.takeLearnEvents()
+    #expect(learnEvents.map(\.mac) == [stationMAC(1).bits])
+    #expect(try learnEvents.map(\.location) == [bench.behind(neighbour)])
     let account = try bench.bridge.account
     #expect(account.received == 1 && account.copied == 0 && account.sent == 1)
     #expect(try bench.isInOrder())

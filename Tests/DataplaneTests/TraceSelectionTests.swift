@@ -59,7 +59,7 @@ struct TraceSelectionTests {
     bridge.startTrace(count: 1100)
     for _ in 0..<1100 { try bridge.pass(frame(from: 1, to: 2), into: port(0)) }
     #expect(bridge.takeTrace().count == 1024)
-    #expect(bridge.ends.trace.lostCount == 76)
+    #expect(bridge.channels.trace.lostCount == 76)
     try bridge.pass(frame(from: 1, to: 2), into: port(0))
     #expect(bridge.takeTrace().isEmpty, "the lost ones were among the 1100")
   }

@@ -92,14 +92,14 @@ struct WatchTests {
   }
 
   @Test func floodOfConnectionsIsCountedAndLeavesRoomForOthers() throws {
-    let desk = CaptureControl()
-    desk.post(FlowAndCaptureSinks(flows: table), for: 0)
+    let captureControl = CaptureControl()
+    captureControl.post(FlowAndCaptureSinks(flows: table), for: 0)
     func open(_ count: Int, at place: UInt32) {
       for number in 0..<UInt64(count) {
         var seen = cwatch_sighting()
         (seen.source, seen.destination) = (UInt64(place) << 40 | number, 1 << 47 | 80)
         (seen.protocol, seen.flags, seen.frames, seen.from) = (6, 2, 1, place)
-        desk.slot.handles.record(&seen)
+        captureControl.slot.handles.record(&seen)
       }
     }
     open(200_000, at: 1)

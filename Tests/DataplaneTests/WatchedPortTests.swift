@@ -12,7 +12,7 @@ import Testing
 struct WatchedPortTests {
   @Test func portWithAFrameNowAndThenStaysPolled() throws {
     let bench = try WatchedPorts(count: 10)
-    let table = bench.ends.ports
+    let table = bench.channels.ports
     // Stay below 256 iterations, after which the worker would call `settle` itself.
     bench.runIteration(times: 8)
     var now = PortTable.settleTicks
@@ -35,7 +35,7 @@ struct WatchedPortTests {
 
 /// A worker with in-memory ports, each with a pipe in place of its socket descriptor.
 private final class WatchedPorts {
-  let ends: WorkerResources
+  let channels: WorkerResources
   private let snapshots: SnapshotMemory
   private let ports: [WatchedPort]
   var worker: Worker
@@ -44,23 +44,23 @@ private final class WatchedPorts {
     snapshots = try SnapshotMemory(pageCount: 64, entryCountMax: 64)
     let writer = try SnapshotWriter(memory: snapshots, seed: 1)
     #expect(writer.generation > 0)
-    ends = try WorkerResources(frameCount: 1024)
-    let frames = ends.frames
+    channels = try WorkerResources(frameCount: 1024)
+    let frames = channels.frames
     ports = try (0..<count).map { try WatchedPort(slot: UInt16($0), frames: frames) }
-    worker = ends.makeWorker(snapshot: snapshots, index: 0, learnEventFD: -1)
+    worker = channels.makeWorker(snapshot: snapshots, index: 0, learnEventFD: -1)
     for port in ports.map(\.memory) {
-      ends.ports.fill(
-        port.slot, with: port.queue(frameLengthMax: 1514, fillTarget: 8, counters: ends))
-      ends.ports.start(port.slot, memory: &worker.io.memory)
+      channels.ports.fill(
+        port.slot, with: port.queue(frameLengthMax: 1514, fillTarget: 8, counters: channels))
+      channels.ports.start(port.slot, memory: &worker.io.memory)
     }
   }
 
-  var receivedCount: UInt64 { ends.counters.value(at: WorkerCounter.received.rawValue) }
+  var receivedCount: UInt64 { channels.counters.value(at: WorkerCounter.received.rawValue) }
 
   func runIteration(times: Int) { for _ in 0..<times { _ = worker.runIteration() } }
 
   func isPolled(_ slot: Int) -> Bool {
-    (0..<ends.ports.polledCount).contains { Int(ends.ports.polledSlot($0)) == slot }
+    (0..<channels.ports.polledCount).contains { Int(channels.ports.polledSlot($0)) == slot }
   }
 
   /// Injects a runt frame and makes the port's descriptor readable.

@@ -135,7 +135,9 @@ struct WorkerTests {
   }
 
   private func counters(_ bridge: MemorySwitch, _ port: PortIndex) -> [UInt64] {
-    PortCounter.allCases.map { bridge.ends.portCounters(slot: port.number).value(at: $0.rawValue) }
+    PortCounter.allCases.map {
+      bridge.channels.portCounters(slot: port.number).value(at: $0.rawValue)
+    }
   }
 
   private func sourcePort(_ outer: [UInt8]) -> UInt16 {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ContainerRuntimeAPI
 import DNSAPI
 import Inet

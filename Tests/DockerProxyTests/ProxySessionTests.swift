@@ -51,8 +51,8 @@ import Testing
     let end = ContinuousClock.now + .seconds(120)
     while got.count < count ?? text.utf8.count, .now < end {
       if !rest.isEmpty { rest = rest.dropFirst(try one.write(Array(rest.prefix(piece))) ?? 0) }
-      var wishes = [pollfd(fd: other.number, events: Int16(POLLIN), revents: 0)]
-      RelayEnd.wait(for: &wishes, milliseconds: rest.isEmpty ? 100 : 0)
+      var pollEntries = [pollfd(fd: other.number, events: Int16(POLLIN), revents: 0)]
+      RelayEnd.wait(for: &pollEntries, milliseconds: rest.isEmpty ? 100 : 0)
       if try other.read(into: &got, limit: 1 << 16) == 0 { break }
     }
     return String(decoding: got, as: UTF8.self)
@@ -68,8 +68,10 @@ import Testing
   private func answerToCreation(_ body: String = "Content-Length: 2\r\n\r\n{}") throws -> String {
     let request = Self.create + body
     _ = try client.write(Array(request.utf8))
-    var wishes = [client, docker].map { pollfd(fd: $0.number, events: Int16(POLLIN), revents: 0) }
-    RelayEnd.wait(for: &wishes, milliseconds: 120_000)
+    var pollEntries = [client, docker].map {
+      pollfd(fd: $0.number, events: Int16(POLLIN), revents: 0)
+    }
+    RelayEnd.wait(for: &pollEntries, milliseconds: 120_000)
     var passed: [UInt8] = []
     guard try docker.read(into: &passed, limit: 4096) ?? 0 == 0 else { return "passed" }
     return try carry("", from: docker, to: client, expecting: 12)

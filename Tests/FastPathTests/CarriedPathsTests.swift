@@ -2,6 +2,7 @@
 
 import DataplaneTestSupport
 import Forwarding
+import ForwardingAPI
 import HostNetwork
 import Inet
 import Routing

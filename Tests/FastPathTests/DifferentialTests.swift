@@ -322,7 +322,7 @@ private struct Comparison {
     if case .carried(let result, let exit) = fate { ends.append(Self.inner(result, at: exit)) }
     let before = entries(of: ends)
     let sent = try bench.worker.pass(frame, into: port)
-    let hints = bench.worker.takeLearnEvents()
+    let learnEvents = bench.worker.takeLearnEvents()
     var rejectionReason: String?
     switch fate {
     case .carried(var result, let exit):
@@ -334,7 +334,7 @@ private struct Comparison {
       }
       carriedCount += 1
       for kind in kinds(frame, from: port, result, to: exit) { carried[kind, default: 0] += 1 }
-      if !hints.isEmpty { rejectionReason = "the worker learns a station" }
+      if !learnEvents.isEmpty { rejectionReason = "the worker learns a station" }
       if entries(of: ends) != before { rejectionReason = "the worker changes a connection" }
       if sent != [exit: [result]] {
         rejectionReason = "the kernel sends \(Self.text(result, exit))"

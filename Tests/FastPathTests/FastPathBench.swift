@@ -42,7 +42,7 @@ final class FastPathBench {
   let fastPath: FastPath
   let worker: MemorySwitch
   /// Both ends of each port's veth pair.
-  private(set) var links: [PortIndex: (own: Link, far: Link)] = [:]
+  private(set) var links: [PortIndex: (own: Link, discardEnd: Link)] = [:]
   /// Whether the last frame went through the decap device.
   private(set) var usedDecapDevice = false
   /// Marks of punted frames that are still pending. If nil, punted frames count as sent
@@ -80,7 +80,7 @@ final class FastPathBench {
     var options = MemorySwitch.Options()
     (options.stationPortCount, options.endpointCount, options.fillTarget) = (0, 0, 32)
     let worker = try MemorySwitch(options)
-    worker.model.tracker.place = fastPath.connectionPlace
+    worker.model.tracker.backing = fastPath.connectionPlace
     // The controller consumes the worker's model, so swap in an unused one.
     let unread = try SnapshotMemory(pageCount: 512, entryCountMax: 4096)
     var model = try ForwardingModel(memory: unread, seed: 1, options: .init())
@@ -162,7 +162,7 @@ final class FastPathBench {
         names.peers.first { $1 == Site.name(number) }.map { Location(peer: $0.key) }
       }
     guard let location else { preconditionFailure("the site has \(place)") }
-    engine.hints.withLock { $0.append(MACLearnEvent(mac: mac.bits, location: location)) }
+    engine.learnEvents.withLock { $0.append(MACLearnEvent(mac: mac.bits, location: location)) }
     emit(.workersReported)
   }
 
@@ -183,7 +183,7 @@ final class FastPathBench {
         segmentSize: segmentSize)
     } catch let refusal as Refusal where refusal.number == EINVAL && frame.count < 54 {
       // Newer kernels reject test runs with a truncated IP header, but a container can send one.
-      try sender.send(frame, from: link.far.index)
+      try sender.send(frame, from: link.discardEnd.index)
       return exit(since: before).map { .carried(frame, to: $0) } ?? .punted(frame, from: port)
     }
     if counts[.underlay]?.queued != before[.underlay]?.queued {
@@ -244,7 +244,7 @@ private struct NoHost: IdleHost {}
 
 /// A fake engine that only supplies MAC learning events.
 private final class StubEngine: IdleEngine, PuntPathEngine {
-  let hints = Mutex<[MACLearnEvent]>([])
+  let learnEvents = Mutex<[MACLearnEvent]>([])
 
   var puntPathClosers: [@Sendable () -> Void] { [] }
 
@@ -258,8 +258,8 @@ private final class StubEngine: IdleEngine, PuntPathEngine {
   func reclaimUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {}
 
   func takeLearnEvents(_ body: (MACLearnEvent) -> Void) {
-    for hint in hints.withLock({ $0 }) { body(hint) }
-    hints.withLock { $0 = [] }
+    for learnEvent in learnEvents.withLock({ $0 }) { body(learnEvent) }
+    learnEvents.withLock { $0 = [] }
   }
 
   func status(of port: PortIndex) -> PortStatus? {

@@ -17,12 +17,12 @@ struct Refusal: Error {
 
 /// Runs `body` with the current thread in a temporary network namespace.
 func inOwnNamespace(_ body: () throws -> Void) throws {
-  let home = unsafe open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC)
-  guard home >= 0 else { throw Refusal(call: "open", number: errno) }
-  defer { close(home) }
+  let hostEntry = unsafe open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC)
+  guard hostEntry >= 0 else { throw Refusal(call: "open", number: errno) }
+  defer { close(hostEntry) }
   try enterNewNetworkNamespace()
   defer {
-    let result = clinux_enter_network_namespace(home)
+    let result = clinux_enter_network_namespace(hostEntry)
     precondition(result == 0, "the thread returns to its namespace")
   }
   try body()

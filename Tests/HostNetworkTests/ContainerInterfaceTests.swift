@@ -3,6 +3,7 @@
 import Foundation
 import HostNetwork
 import Inet
+import Posix
 import Testing
 
 /// Attaches a container, with `host` acting as the host namespace.

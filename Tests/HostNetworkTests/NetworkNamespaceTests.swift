@@ -2,6 +2,7 @@
 
 import Foundation
 import HostNetwork
+import Posix
 import Testing
 
 extension KernelTests {

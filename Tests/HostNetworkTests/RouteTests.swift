@@ -157,7 +157,7 @@ extension KernelTests {
         }
         let first = try host.run(ask)
         #expect(
-          first == [.unresolved(.local), .unresolved(.noRoute), .unresolved(.asking(wanted[2]))])
+          first == [.unresolved(.local), .unresolved(.noRoute), .unresolved(.resolving(wanted[2]))])
         let last = try eventually { () -> NextHopState? in
           let state = try host.run(ask)[2]
           return state == .unresolved(.silent(wanted[2])) ? state : nil

@@ -40,7 +40,7 @@ public struct Tally: Sendable {
   /// Handles a mesh effect and returns the response, if any.
   public mutating func take(_ effect: MeshEffect) -> MeshInput? {
     switch effect {
-    case .heard(let message) where message.channel == Self.channel: return handle(message)
+    case .gossipDelivered(let message) where message.channel == Self.channel: return handle(message)
     case .stateWanted(Self.channel, let audience):
       let lacked = counts.filter { audience.lacks(Self.hash($0.key).bucket) }
       return lacked.isEmpty ? nil : .sendGossip(Self.channel, Self.payload(lacked), to: audience)

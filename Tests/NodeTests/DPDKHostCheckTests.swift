@@ -2,6 +2,7 @@
 
 import Config
 import Foundation
+import HostAPI
 import Inet
 import Testing
 import Tuning

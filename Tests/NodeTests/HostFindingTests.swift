@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Config
+import HostAPI
 import Inet
 import Nftables
 import TestSupport

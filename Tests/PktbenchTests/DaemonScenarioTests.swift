@@ -48,7 +48,7 @@ extension LiveScenarioTests {
         before
         <!-- pktbench: encap -->
 
-        | what | Weft | against | they | ratio |
+        | what | Weft | against | competitor | ratio |
         | --- | --- | --- | --- | --- |
         | AF_XDP into VXLAN, 64 B | 2.00 Mframes/s | a\|\<b> | 1.00 Mframes/s | \#
         **2.00** (1.50 to 2.50) |

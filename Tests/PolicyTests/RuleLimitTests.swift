@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Policy
 import PolicyRules
 import Routing
 import Testing
@@ -33,6 +34,6 @@ import Testing
     limits.ruleCountMax = 3
     var compiler = try compiler(["a": 2, "b": 2], limits)
     #expect(compiler.filter(of: NinePods.pods[0]).ingress.map(\.admits) == [true, true, false])
-    #expect(compiler.overlong == [NinePods.pods[0].addresses[0]])
+    #expect(compiler.overRuleLimit == [NinePods.pods[0].addresses[0]])
   }
 }

@@ -65,12 +65,12 @@ import Testing
   private func missingConnection(_ world: World) -> String? {
     for one in world.living {
       for other in world.living where other > one {
-        let ways = [Way(from: one, to: other), Way(from: other, to: one)]
+        let underlayPaths = [Way(from: one, to: other), Way(from: other, to: one)]
         let deaf = world.conditions.deafForDatagrams
-        let isDialable = ways.contains {
+        let isDialable = underlayPaths.contains {
           !world.conditions.deafForDials.contains($0) && world.hosts[$0.to].gateway == nil
         }
-        guard isDialable, deaf.isDisjoint(with: ways) else { continue }
+        guard isDialable, deaf.isDisjoint(with: underlayPaths) else { continue }
         let names = [one, other].map { world.hosts[$0].options.name }
         guard world.hosts[one].established.contains(names[1]),
           world.hosts[other].established.contains(names[0])

@@ -73,7 +73,7 @@ struct Journal {
     case .keysAwaited: "keys awaited"
     case .peersFound(let names): "found \(names)"
     case .peersForgotten(let names): "forgot \(names)"
-    case .heard(let message):
+    case .gossipDelivered(let message):
       "\(message.way) of \(message.payload.count) B on \(message.channel) from \(message.source)"
     case .stateWanted(let channel, let audience): "state of \(channel) wanted by \(audience)"
     case .authentication(let outcome): "\(outcome)"
@@ -140,7 +140,7 @@ struct Journal {
     case .forwardingChanged: mix(7 << 32)
     case .keysAwaited: mix(8 << 32)
     case .peersFound(let names), .peersForgotten(let names): for name in names { mix(name.bits) }
-    case .heard(let message): mix(message.payload)
+    case .gossipDelivered(let message): mix(message.payload)
     case .stateWanted, .digestWanted, .authentication: mix(9 << 32)
     case .note(let note): mix(Array(note.text.utf8))
     }

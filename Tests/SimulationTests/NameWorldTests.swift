@@ -116,7 +116,7 @@ extension World {
       else { return }
       let digest = hosts[number].nameDigests.digest(of: own, in: names, wallClock: wallClock)
       give(.digest(channel, digest), to: number)
-    case .heard(let message):
+    case .gossipDelivered(let message):
       guard let channel = NameGossipChannel(rawValue: message.channel.name) else { return }
       let way: NameGossipDeliveryMode = message.way == .broadcast ? .broadcast : .gossip
       do {

@@ -21,8 +21,8 @@ import Testing
     // Simultaneous dials during startup close duplicate connections.
     let lossCount = world.losses.count
     let all = Set(world.living)
-    let ways = all.flatMap { from in all.map { Way(from: from, to: $0) } }
-    world.conditions.deafForOverlay[.fastdp] = Set(ways)
+    let underlayPaths = all.flatMap { from in all.map { Way(from: from, to: $0) } }
+    world.conditions.deafForOverlay[.fastdp] = Set(underlayPaths)
     let limit = areLively ? 10 : 75
     guard let time = reach(world, .sleeve, within: .seconds(limit)) else { return }
     world.figure("left VXLAN", time)

@@ -268,7 +268,8 @@ final class World {
       noteEstablished(of: number)
       directories[number] = nil
     case .keysAwaited: give(.keysRead(except: []), to: number)
-    case .peersFound, .peersForgotten, .heard, .stateWanted, .digestWanted, .authentication:
+    case .peersFound, .peersForgotten, .gossipDelivered, .stateWanted, .digestWanted,
+      .authentication:
       if hosts[number].names != nil { return hearOfNames(effect, number) }
       if let answer = hosts[number].tally.take(effect) { give(answer, to: number) }
     case .note(let note):

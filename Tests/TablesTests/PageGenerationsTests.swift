@@ -48,12 +48,12 @@ import Testing
   @Test func pageThatWasNeverHandedOutIsAViolation() throws {
     var scene = try StampedScene()
     _ = scene.publish()
-    let witness = unsafe PageAccessChecker(
+    let accessChecker = unsafe PageAccessChecker(
       base: scene.arena.memory.base, root: scene.root.number,
       generation: scene.arena.pending - 1)
-    #expect(witness.saw(scene.root.number))
-    #expect(!witness.saw(UInt32(scene.arena.pageCount - 1)))
-    #expect(!witness.saw(0), "and so is the page that is nobody's")
+    #expect(accessChecker.saw(scene.root.number))
+    #expect(!accessChecker.saw(UInt32(scene.arena.pageCount - 1)))
+    #expect(!accessChecker.saw(0), "and so is the page that is nobody's")
     #expect(scene.violationCount == 2)
   }
   #endif
@@ -82,9 +82,10 @@ private struct StampedScene: ~Copyable {
     let header = unsafe arena.pointer(root).assumingMemoryBound(to: PagedTableHeader.self)
     unsafe header.initialize(to: table.header)
     let base = unsafe arena.memory.base
-    let witness = unsafe PageAccessChecker(base: base, root: root.number, generation: arena.pending)
+    let accessChecker = unsafe PageAccessChecker(
+      base: base, root: root.number, generation: arena.pending)
     arena.advance()
-    return unsafe PagedTableReader(base: base, header: header, witness: witness)
+    return unsafe PagedTableReader(base: base, header: header, accessChecker: accessChecker)
   }
 
   /// Overwrites every value, retiring the published leaves.

@@ -3,15 +3,23 @@
 import Testing
 
 @Suite struct ComponentRuleTests {
-  private static let modules = ["HostControl", "MeshControl", "ClusterControl"]
   private let controlPlane = Repository.swift.filter {
-    (modules + ["ControlPlane"]).contains($0.module ?? "")
+    $0.module == "ControlPlane" || Self.hasComponents($0.module ?? "")
   }
 
-  @Test func modulesOfPartsDoNotImportEachOther() {
+  private static func hasComponents(_ module: String) -> Bool {
+    module == "Replication" || module.hasSuffix("Components") && module != "Components"
+  }
+
+  /// The exceptions are for two read-only values: `ClusterView` and `AttachmentTable`.
+  @Test func modulesOfComponentsDoNotImportEachOther() {
+    let exceptions = [
+      "PolicyComponents": ["HostComponents", "Replication"], "ServiceComponents": ["Replication"],
+    ]
     for file in controlPlane where file.module != "ControlPlane" {
-      let others = LayerRules.imports(of: file).map(\.1).filter(Self.modules.contains)
-      #expect(others.isEmpty, "\(file.path): move what both need to ControlEvents")
+      let others = Set(LayerRules.imports(of: file).map(\.1).filter(Self.hasComponents))
+        .subtracting(exceptions[file.module ?? ""] ?? [])
+      #expect(others.isEmpty, "\(file.path): move what both need to the feature's Messages")
     }
   }
 

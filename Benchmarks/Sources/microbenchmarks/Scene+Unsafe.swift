@@ -12,7 +12,7 @@ internal import XDP
 struct Scene: ~Copyable {
   var batch: Batch
   var memory: FrameMemory
-  var hints: LearnEventSender
+  var learnEvents: LearnEventSender
   let reader: SnapshotReader
   let snapshot: ForwardingSnapshot
   private let fabric: Fabric
@@ -43,7 +43,7 @@ struct Scene: ~Copyable {
     self.learnRing = learnRing
     self.arrived = arrived
     self.memory = memory
-    hints = LearnEventSender(ring: learnRing.producerHalf())
+    learnEvents = LearnEventSender(ring: learnRing.producerHalf())
     reader = SnapshotReader(memory: fabric.memory, worker: 0)
     reader.goOnline()
     snapshot = reader.refresh()

@@ -81,7 +81,7 @@ private struct LearnWork: ~Copyable, Workload {
 
   mutating func run() {
     LearnStage.process(
-      &scene.batch, snapshot: scene.snapshot, reader: scene.reader, hints: &scene.hints)
+      &scene.batch, snapshot: scene.snapshot, reader: scene.reader, learnEvents: &scene.learnEvents)
   }
 
   var isAsExpected: Bool { scene.hasVerdict(.undecided) && scene.areSendersKnown }

@@ -74,24 +74,24 @@ private final class StreamHost {
 
   let container: SocketPairPort
   let underlay: SocketPairPort
-  private let ends: WorkerResources
+  private let channels: WorkerResources
   private let snapshots: SnapshotMemory
   private var worker: Worker
 
   init(_ own: UInt16, peer: UInt16) throws {
-    let (keys, ends) = (FrameKeys(), try WorkerResources(frameCount: 2048))
+    let (keys, channels) = (FrameKeys(), try WorkerResources(frameCount: 2048))
     let snapshots = try SnapshotMemory(pageCount: 512, entryCountMax: 4096)
     try Self.publish(own, peer: peer, keys, in: snapshots)
     container = try SocketPairPort(port: Fabric.firstPort, kind: .station)
     underlay = try SocketPairPort(port: Fabric.underlay, kind: .underlay)
-    var commands = ends.commandEnd()
+    var commands = channels.commandEnd()
     for (index, port) in [(Fabric.firstPort, container), (Fabric.underlay, underlay)] {
-      ends.ports.fill(index.number, with: port.queue(of: ends))
+      channels.ports.fill(index.number, with: port.queue(of: channels))
       _ = commands.append(WorkerCommand(.startQueue, slot: index.number))
     }
     commands.publish()
-    (self.ends, self.snapshots) = (ends, snapshots)
-    worker = ends.makeWorker(snapshot: snapshots, index: 0, learnEventFD: -1, keys: keys)
+    (self.channels, self.snapshots) = (channels, snapshots)
+    worker = channels.makeWorker(snapshot: snapshots, index: 0, learnEventFD: -1, keys: keys)
     runIteration()
   }
 

@@ -107,7 +107,7 @@ private struct Breath: ~Copyable, Workload {
   }
 
   private let fabric: Fabric
-  private let ends: WorkerResources
+  private let channels: WorkerResources
   private let ports: [MemoryPort]
   private let entrance: MemoryPort
   private var worker: Worker
@@ -126,11 +126,11 @@ private struct Breath: ~Copyable, Workload {
       sealsWith: options.isEncrypted ? keys : nil)
     if options.isIsolated { try fabric.isolate() }
     if let tracking = options.tracking { connections = try Connections(tracking, &fabric) }
-    let ends = try WorkerResources(frameCount: 2048)
-    let carrierEnds = options.handsOff ? try WorkerResources(frameCount: 2048) : ends
+    let channels = try WorkerResources(frameCount: 2048)
+    let carrierEnds = options.handsOff ? try WorkerResources(frameCount: 2048) : channels
     let handoff = options.workers > 1 ? try HandoffMemory(workerCount: options.workers) : nil
     let events = [CInt](repeating: -1, count: options.workers)
-    ports = try Self.openPorts(at: ends, underlayAt: carrierEnds, carrier: options.workers - 1)
+    ports = try Self.openPorts(at: channels, underlayAt: carrierEnds, carrier: options.workers - 1)
     carrier =
       options.handsOff
       ? Carrier(
@@ -146,11 +146,11 @@ private struct Breath: ~Copyable, Workload {
         : fabric.broadcast(index, length: options.length)
     }
     receiversPerFrame = options.receiversPerFrame
-    worker = ends.makeWorker(
+    worker = channels.makeWorker(
       snapshot: fabric.memory, index: 0, learnEventFD: -1, keys: keys, handOver: handoff,
       wakeEvents: events)
     self.fabric = fabric
-    self.ends = ends
+    self.channels = channels
     _ = worker.runIteration()
     openConnections()
   }
@@ -167,15 +167,15 @@ private struct Breath: ~Copyable, Workload {
   /// optimiser crashes on these loops in the initialiser.
   @inline(never)
   private static func openPorts(
-    at ends: WorkerResources, underlayAt carrierEnds: WorkerResources, carrier: Int
+    at channels: WorkerResources, underlayAt carrierEnds: WorkerResources, carrier: Int
   ) throws -> [MemoryPort] {
-    var commands = ends.commandEnd()
+    var commands = channels.commandEnd()
     var ports: [MemoryPort] = []
     for index in [Fabric.firstPort, Fabric.secondPort] {
-      ports.append(try openPort(index, .station, at: ends, &commands))
+      ports.append(try openPort(index, .station, at: channels, &commands))
     }
-    if carrierEnds === ends {
-      ports.append(try openPort(Fabric.underlay, .underlay, at: ends, &commands))
+    if carrierEnds === channels {
+      ports.append(try openPort(Fabric.underlay, .underlay, at: channels, &commands))
     } else {
       var carrierCommands = carrierEnds.commandEnd()
       ports.append(try openPort(Fabric.underlay, .underlay, at: carrierEnds, &carrierCommands))
@@ -188,13 +188,13 @@ private struct Breath: ~Copyable, Workload {
 
   @inline(never)
   private static func openPort(
-    _ index: PortIndex, _ kind: PortKind, at ends: WorkerResources,
+    _ index: PortIndex, _ kind: PortKind, at channels: WorkerResources,
     _ commands: inout ProducerRing<WorkerCommand>
   ) throws -> MemoryPort {
     let port = try MemoryPort(
-      port: index, kind: kind, slot: index.number, ringCapacity: 256, frames: ends.frames)
-    ends.ports.fill(
-      index.number, with: port.queue(frameLengthMax: 1600, fillTarget: 128, counters: ends))
+      port: index, kind: kind, slot: index.number, ringCapacity: 256, frames: channels.frames)
+    channels.ports.fill(
+      index.number, with: port.queue(frameLengthMax: 1600, fillTarget: 128, counters: channels))
     _ = commands.append(WorkerCommand(.startQueue, slot: index.number))
     commands.publish()
     return port
@@ -215,12 +215,12 @@ private struct Breath: ~Copyable, Workload {
   }
 
   var isAsExpected: Bool {
-    let received = ends.counters.value(at: WorkerCounter.received.rawValue)
+    let received = channels.counters.value(at: WorkerCounter.received.rawValue)
     let sent = carrierEnds.counters.value(at: WorkerCounter.sent.rawValue)
-    let hints = ends.counters.value(at: WorkerCounter.hints.rawValue)
+    let learnEvents = channels.counters.value(at: WorkerCounter.learnEvents.rawValue)
     return drawnCount == arriving.count
       && received == UInt64(arriving.count * (Meter.warmUpCount + openingCount))
-      && sent == received * receiversPerFrame && hints == 0
+      && sent == received * receiversPerFrame && learnEvents == 0
   }
 }
 

@@ -13,7 +13,7 @@ extension Engine {
       for host in hosts { try host.command(WorkerCommand(.stopTrace)) }
       takeTrace { _ in }
       for host in hosts {
-        host.ends.trace.order(filter, count: UInt32(clamping: count))
+        host.channels.trace.order(filter, count: UInt32(clamping: count))
         try host.command(WorkerCommand(.startTrace))
       }
     } catch {
@@ -24,12 +24,12 @@ extension Engine {
 
   /// Drains the trace records. Each worker's records are in receive order.
   public func takeTrace(_ body: (TraceRecord) -> Void) {
-    for host in hosts { host.ends.trace.take(body) }
+    for host in hosts { host.channels.trace.take(body) }
   }
 
   /// Records lost to full trace buffers since the engine was created.
   public var traceLostCount: UInt64 {
-    hosts.reduce(0) { $0 + $1.ends.trace.lostCount }
+    hosts.reduce(0) { $0 + $1.channels.trace.lostCount }
   }
 
   /// Stops tracing. Buffered records remain readable.
@@ -43,10 +43,10 @@ extension Engine {
   public func watch(_ watch: FlowAndCaptureSinks) throws(EngineFailure) {
     var failure: EngineFailure?
     for (index, host) in hosts.enumerated() {
-      host.ends.watch.post(watch, for: index)
+      host.channels.captureControl.post(watch, for: index)
       do throws(EngineFailure) {
         try host.command(WorkerCommand(.watch))
-        host.ends.watch.releasePreviousTargets()
+        host.channels.captureControl.releasePreviousTargets()
       } catch {
         failure = error
       }

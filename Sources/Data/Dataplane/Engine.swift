@@ -189,5 +189,5 @@ public final class Engine: Sendable {
 
   /// Returns a consistent copy of a worker's counters, or nil if every attempt raced with an
   /// update.
-  public func counters(of worker: Int) -> [UInt64]? { hosts[worker].ends.counters.values() }
+  public func counters(of worker: Int) -> [UInt64]? { hosts[worker].channels.counters.values() }
 }

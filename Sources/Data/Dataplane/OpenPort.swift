@@ -64,11 +64,11 @@ final class OpenPort: Sendable {
       guard let slot = host.takeSlot() else { throw .tooManyPorts(limit: PortTable.capacity) }
       var capabilities = owner.capabilities
       capabilities.frameLengthMax = min(capabilities.frameLengthMax, request.frameLengthMax)
-      host.ends.ports.fill(
+      host.channels.ports.fill(
         slot,
         with: PortQueue(
           owner.driver, capabilities, port: request.port, kind: request.kind,
-          vlanRole: request.vlanRole, hostRole: hostRole, slot: slot, of: host.ends))
+          vlanRole: request.vlanRole, hostRole: hostRole, slot: slot, of: host.channels))
       let queue = Queue(number: UInt32(number), worker: host.index, slot: slot, owner: owner)
       try pool.start(queue)
       state.queues.append(queue)
@@ -169,7 +169,7 @@ final class OpenPort: Sendable {
     let host = pool.hosts[queue.worker]
     // A worker with a pending command may still be reading the settings.
     guard host.hasAnswered else { throw .workerUnresponsive(queue.worker) }
-    host.ends.ports.setFaults(
+    host.channels.ports.setFaults(
       faults.derived(for: request.port, queue: queue.number), slot: queue.slot)
     try host.command(WorkerCommand(.setFaults, slot: queue.slot))
   }

@@ -44,7 +44,7 @@ public struct PortQueue: ~Copyable {
     _ driver: QueueDriverDispatch, _ capabilities: QueueCapabilities, port: PortIndex,
     kind: PortKind,
     vlanRole: VLANRole = .outside, hostRole: HostRole = .none, slot: UInt16,
-    of ends: WorkerResources
+    of channels: WorkerResources
   ) {
     self.driver = driver
     self.capabilities = capabilities
@@ -55,7 +55,7 @@ public struct PortQueue: ~Copyable {
     isIntercepted = hostRole != .none
     frameLengthMax = UInt32(capabilities.frameLengthMax)
     runLimit = min(frameLengthMax, Frame.singleBufferLengthMax) + 1
-    losses = DriverDropCounter(worker: ends.counters, port: ends.portCounters(slot: slot))
+    losses = DriverDropCounter(worker: channels.counters, port: channels.portCounters(slot: slot))
   }
 
   @inline(__always)

@@ -102,9 +102,10 @@ extension Worker {
     }
     observer.observe(.parsed, in: &self, snapshot)
     if batch.isOneConversation {
-      LearnStage.processConversation(&batch, snapshot: snapshot, reader: reader, hints: &hints)
+      LearnStage.processConversation(
+        &batch, snapshot: snapshot, reader: reader, learnEvents: &learnEvents)
     } else {
-      LearnStage.process(&batch, snapshot: snapshot, reader: reader, hints: &hints)
+      LearnStage.process(&batch, snapshot: snapshot, reader: reader, learnEvents: &learnEvents)
     }
     observer.observe(.learned, in: &self, snapshot)
     if snapshot.hasFilter, !isFromUnderlay {
@@ -131,7 +132,7 @@ extension Worker {
   ) {
     // The segments of a GSO packet get their checksums and outer headers as they leave.
     if !batch.isGSO {
-      if isFromUnderlay { finish.process(&batch, &io, iterationNumber: iterationNumber) }
+      if isFromUnderlay { checksums.process(&batch, &io, iterationNumber: iterationNumber) }
       if !isFromUnderlay, snapshot.endToEndRules.contains(.encrypts) {
         output.endToEnd.encrypt(&batch, &io, snapshot: snapshot)
       }

@@ -18,9 +18,9 @@ public struct Worker: ~Copyable {
   // The stages that have state. `Worker+Pipeline.swift` calls them; none of them sees the worker.
   var decrypt: DecryptStage
   var unpack = SleeveUnpackStage()
-  var hints: LearnEventSender
+  var learnEvents: LearnEventSender
   var filter = FilterStage()
-  var finish = ChecksumStage()
+  var checksums = ChecksumStage()
   var output: OutputStage
   var heartbeats: HeartbeatStage
   var tracer: Tracer
@@ -49,21 +49,23 @@ public struct Worker: ~Copyable {
   /// - `index`: the worker's reader slot in the snapshot memory.
   /// - `learnEventFD`: signalled after new learning events and control frames, or -1.
   init(
-    _ ends: WorkerResources, snapshot: SnapshotMemory, index: Int, learnEventFD: CInt,
+    _ channels: WorkerResources, snapshot: SnapshotMemory, index: Int, learnEventFD: CInt,
     keys: FrameKeys, loops: FloodLoopDetector, handoff: consuming HandoffRings
   ) {
     io = StageResources(
-      memory: FrameMemory(memory: ends.frames), ports: ends.ports, counters: ends.counters,
-      handoff: handoff, watcher: TrafficMonitor(desk: ends.watch), worker: index)
+      memory: FrameMemory(memory: channels.frames), ports: channels.ports,
+      counters: channels.counters,
+      handoff: handoff, watcher: TrafficMonitor(captureControl: channels.captureControl),
+      worker: index)
     reader = SnapshotReader(memory: snapshot, worker: index)
     decrypt = DecryptStage(keys: keys)
-    hints = LearnEventSender(ring: ends.hints.producerHalf())
+    learnEvents = LearnEventSender(ring: channels.learnEvents.producerHalf())
     output = OutputStage(worker: index, keys: keys, loops: loops)
-    heartbeats = HeartbeatStage(ends)
-    tracer = Tracer(desk: ends.trace, worker: index)
-    commands = ends.commands.consumerHalf()
-    commandsDone = ends.commandsDone
-    strayLosses = DriverDropCounter(worker: ends.counters, port: ends.strayCounters)
+    heartbeats = HeartbeatStage(channels)
+    tracer = Tracer(traceControl: channels.trace, worker: index)
+    commands = channels.commands.consumerHalf()
+    commandsDone = channels.commandsDone
+    strayLosses = DriverDropCounter(worker: channels.counters, port: channels.strayCounters)
     self.learnEventFD = learnEventFD
     reader.goOnline()
   }
@@ -114,7 +116,7 @@ public struct Worker: ~Copyable {
     reportLearnEvents()
     io.counters.add(1, .breaths)
     if drawn == 0 {
-      finish.wasIdle = true
+      checksums.wasIdle = true
       io.counters.add(1, .idleBreaths)
     } else {
       io.counters.set(UInt64(io.memory.freeCount), at: WorkerCounter.framesFree.rawValue)
@@ -211,11 +213,11 @@ public struct Worker: ~Copyable {
 
   @inline(__always)
   private mutating func reportLearnEvents() {
-    let counts = hints.publish()
+    let counts = learnEvents.publish()
     guard counts.sent | counts.lost | heartbeats.reportCount != 0 else { return }
     heartbeats.publishReports()
-    io.counters.add(Int(counts.sent), .hints)
-    io.counters.add(Int(counts.lost), .hintsLost)
+    io.counters.add(Int(counts.sent), .learnEvents)
+    io.counters.add(Int(counts.lost), .learnEventsLost)
     if learnEventFD >= 0 { signal(learnEventFD) }
   }
 

@@ -12,18 +12,18 @@ internal import XDP
 final class WorkerHandle: Sendable {
   let index: Int
   let core: Int
-  let ends: WorkerResources
+  let channels: WorkerResources
   let thread: WorkerThread
   /// The eventfd that wakes the worker. Closed by `Engine.stop`.
   let event: CInt
   private let isMultiBuffer: Bool
   private let state: Lock<State>
   /// Serialises commands, which driver threads also issue.
-  private let commanding: Lock<Void> = Lock(())
+  private let commandLock: Lock<Void> = Lock(())
 
   struct State: ~Copyable {
     var commands: ProducerRing<WorkerCommand>
-    var hints: ConsumerRing<MACLearnEvent>
+    var learnEvents: ConsumerRing<MACLearnEvent>
     var controlFrames: ConsumerRing<ControlFrame>
     var controlRequests: ProducerRing<ControlFrameRequest>
     var issued: UInt64 = 0
@@ -50,18 +50,19 @@ final class WorkerHandle: Sendable {
     let options = common.options
     isMultiBuffer = options.isMultiBuffer
     do {
-      ends = try WorkerResources(frameCount: options.frameCount)
-      try ends.frames.preferHugePages()
+      channels = try WorkerResources(frameCount: options.frameCount)
+      try channels.frames.preferHugePages()
     } catch {
       throw .memory(error)
     }
     event = common.events[index]
     state = Lock(
       State(
-        commands: ends.commandEnd(), hints: ends.learnConsumer(),
-        controlFrames: ends.controlFrameEnd(), controlRequests: ends.controlRequestProducer()))
+        commands: channels.commandEnd(), learnEvents: channels.learnConsumer(),
+        controlFrames: channels.controlFrameEnd(),
+        controlRequests: channels.controlRequestProducer()))
     thread = try WorkerThread(
-      worker: ends.makeWorker(
+      worker: channels.makeWorker(
         snapshot: common.snapshot, index: index, learnEventFD: common.learnEventFD,
         keys: common.keys, handOver: common.handOver, wakeEvents: common.events),
       core: UInt32(core), mode: options.idle, commandEvent: event)
@@ -77,7 +78,7 @@ final class WorkerHandle: Sendable {
     let result: Result<UMEM, XDPError> = state.withLock { state in
       if let umem = state.umem, !isRenewed { return .success(umem) }
       do throws(XDPError) {
-        let umem = try UMEM(memory: ends.frames, isMultiBuffer: isMultiBuffer)
+        let umem = try UMEM(memory: channels.frames, isMultiBuffer: isMultiBuffer)
         state.umem = umem
         return .success(umem)
       } catch {
@@ -97,7 +98,7 @@ final class WorkerHandle: Sendable {
 
   /// Sends a command and blocks until the worker has executed it.
   func command(_ command: WorkerCommand) throws(EngineFailure) {
-    try commanding.withLock { _ throws(EngineFailure) in try execute(command) }
+    try commandLock.withLock { _ throws(EngineFailure) in try execute(command) }
   }
 
   private func execute(_ command: WorkerCommand) throws(EngineFailure) {
@@ -112,7 +113,7 @@ final class WorkerHandle: Sendable {
     // A running worker responds within one iteration. The timeout of at least 3 s allows for a
     // starved core.
     for _ in 0..<60_000 {
-      if ends.commandsDone.value(at: 0) >= wanted { return }
+      if channels.commandsDone.value(at: 0) >= wanted { return }
       usleep(50)
     }
     throw .workerUnresponsive(index)
@@ -120,13 +121,13 @@ final class WorkerHandle: Sendable {
 
   /// Whether the worker has executed all commands.
   var hasAnswered: Bool {
-    commanding.withLock { _ in state.withLock { ends.commandsDone.value(at: 0) >= $0.issued } }
+    commandLock.withLock { _ in state.withLock { channels.commandsDone.value(at: 0) >= $0.issued } }
   }
 
   func takeLearnEvents(_ body: (MACLearnEvent) -> Void) {
     state.withLock { state in
-      while let hint = state.hints.next() { body(hint) }
-      state.hints.release()
+      while let learnEvent = state.learnEvents.next() { body(learnEvent) }
+      state.learnEvents.release()
     }
   }
 

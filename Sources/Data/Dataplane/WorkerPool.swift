@@ -14,7 +14,7 @@ final class WorkerPool: Sendable {
   /// Makes the worker start polling a queue whose slot is filled.
   func start(_ queue: OpenPort.Queue) throws(EngineFailure) {
     let host = hosts[queue.worker]
-    let counters = host.ends.portCounters(slot: queue.slot)
+    let counters = host.channels.portCounters(slot: queue.slot)
     for counter in PortCounter.allCases { counters.set(0, at: counter.rawValue) }
     do {
       try host.command(WorkerCommand(.startQueue, slot: queue.slot))
@@ -27,7 +27,7 @@ final class WorkerPool: Sendable {
 
   /// Adds a queue's counters to `sums`, which is indexed by `PortCounter`.
   func addCounters(of queue: OpenPort.Queue, to sums: inout [UInt64]) {
-    let counters = hosts[queue.worker].ends.portCounters(slot: queue.slot)
+    let counters = hosts[queue.worker].channels.portCounters(slot: queue.slot)
     for index in sums.indices { sums[index] += counters.value(at: index) }
   }
 
@@ -47,7 +47,7 @@ final class WorkerPool: Sendable {
         continue
       }
       addCounters(of: queue, to: &sums)
-      host.ends.ports.empty(queue.slot)
+      host.channels.ports.empty(queue.slot)
       queue.owner.close()
       if queue.owner.capabilities.keepsChunks {
         // Commands execute in order, so the chunks are reclaimed before the slot is reused.

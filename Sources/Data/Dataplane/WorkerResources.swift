@@ -14,10 +14,10 @@ public final class WorkerResources: Sendable {
   public let counters: CounterBlock
   public let trace: TraceControl
   /// The control block for flow monitoring and packet capture.
-  public let watch = CaptureControl()
+  public let captureControl = CaptureControl()
   let commandsDone: CounterBlock
   private let counterMemory: MappedMemory
-  let hints: RingMemory<MACLearnEvent>
+  let learnEvents: RingMemory<MACLearnEvent>
   let commands: RingMemory<WorkerCommand>
   let controlFrames: RingMemory<ControlFrame>
   let controlRequests: RingMemory<ControlFrameRequest>
@@ -27,7 +27,7 @@ public final class WorkerResources: Sendable {
   private let firstPortWord: Int
 
   /// The capacity of the MAC learning event ring.
-  static var hintCapacity: UInt32 { 4096 }
+  static var learnEventCapacity: UInt32 { 4096 }
   static var commandCapacity: UInt32 { 256 }
   /// Twice the heartbeats and probes of a thousand neighbours.
   static var controlCapacity: UInt32 { 4096 }
@@ -35,7 +35,7 @@ public final class WorkerResources: Sendable {
   /// Maps the memory for a worker with `frameCount` chunks. Pages are committed on first use.
   public init(frameCount: Int) throws(MemoryError) {
     frames = try MappedMemory(length: frameCount * 4096, name: "weft-frames")
-    hints = try RingMemory(capacity: WorkerResources.hintCapacity, name: "weft-hints")
+    learnEvents = try RingMemory(capacity: WorkerResources.learnEventCapacity, name: "weft-hints")
     commands = try RingMemory(capacity: WorkerResources.commandCapacity, name: "weft-commands")
     controlFrames = try RingMemory(capacity: WorkerResources.controlCapacity, name: "weft-reports")
     controlRequests = try RingMemory(capacity: WorkerResources.controlCapacity, name: "weft-orders")
@@ -89,7 +89,7 @@ public final class WorkerResources: Sendable {
   }
 
   /// Returns the consumer end of the MAC learning ring. Call only once.
-  public func learnConsumer() -> ConsumerRing<MACLearnEvent> { hints.consumerHalf() }
+  public func learnConsumer() -> ConsumerRing<MACLearnEvent> { learnEvents.consumerHalf() }
 
   /// Returns the consumer end of the ring of received control frames. Call only once.
   public func controlFrameEnd() -> ConsumerRing<ControlFrame> { controlFrames.consumerHalf() }

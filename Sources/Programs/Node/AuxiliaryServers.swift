@@ -24,18 +24,18 @@ struct AuxiliaryServers {
     _ configuration: Configuration, _ control: ControlPlane, _ found: Daemon.StartupResults,
     logger: Logger
   ) {
-    let watch = MonitorSettingsMerger(control)
+    let monitorSettings = MonitorSettingsMerger(control)
     let clock: MonitorTimestampClock = MonitorTimestampClock {
       UInt64(max(0, Date().timeIntervalSince1970) * 1e9)
     }
     let recorder: FlowRecorder = FlowRecorder(
-      configuration.flows, watch: watch, clock: clock, logger: logger
+      configuration.flows, monitorSettings: monitorSettings, clock: clock, logger: logger
     ) { UInt64.random(in: .min ... .max) }
     let limitLog = RecentlyLimitedClients()
     let podman = PodmanWatcher(control, saved: found.records.podmanReplicas)
     Task { await podman.resume() }
     var servers: [(key: String, run: AuxiliaryServer.Run)] = []
-    var dockerWatch: (watch: ContainerWatcher, settings: String)?
+    var dockerWatcher: (watcher: ContainerWatcher, settings: String)?
     if let docker = configuration.docker.ifPresent {
       let directory = configuration.api.socket.split(separator: "/").dropLast().map { "/\($0)" }
         .joined()
@@ -43,13 +43,13 @@ struct AuxiliaryServers {
         UInt64.random(in: .min ... .max)
       }
       let name = docker.plugin.split(separator: "/").last?.dropLast(".sock".count) ?? ""
-      let watch = ContainerWatcher(
+      let watcher = ContainerWatcher(
         control, driver, called: String(name), records: found.records, engineSocket: docker.engine,
         settings: docker.settingsFile, directory: directory, logger: logger)
-      driver.watch = watch
-      dockerWatch = (watch, docker.settingsFile)
+      driver.watcher = watcher
+      dockerWatcher = (watcher, docker.settingsFile)
       servers.append(
-        ("docker.engine", { _ in await watch.run() }))
+        ("docker.engine", { _ in await watcher.run() }))
       let sockets: [(String, String, DockerPluginDispatcher.Scope)] = [
         ("docker.plugin", docker.plugin, .local),
         ("api.socket", "\(directory)/swarm.sock", .global),
@@ -69,14 +69,15 @@ struct AuxiliaryServers {
     }
     var random = SystemRandomNumberGenerator()
     let service = DaemonService(
-      context: RequestContext(control, runtime: dockerWatch?.watch), recorder: recorder,
-      capturer: PacketCapturer(watch: watch, clock: clock, logger: logger), podman: podman,
+      context: RequestContext(control, runtime: dockerWatcher?.watcher), recorder: recorder,
+      capturer: PacketCapturer(monitorSettings: monitorSettings, clock: clock, logger: logger),
+      podman: podman,
       queries: QueryExchange(
         firstID: .random(in: .min ... .max), clock: ContinuousClock(),
         send: control.sendQueryMessage),
       fastPathBlocker: found.fastPathBlocker,
       pageAccess: configuration.ui.ifPresent.map { WebUIAccess(at: $0.address, random: &random) },
-      hostProblems: found.hostProblems, doctor: found.doctor, docker: dockerWatch,
+      hostProblems: found.hostProblems, doctor: found.doctor, docker: dockerWatcher,
       limitLog: limitLog)
     for case (let key, let address?, let isReadOnly) in [
       ("api.address", configuration.api.address, false),

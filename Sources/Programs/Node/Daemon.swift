@@ -281,7 +281,7 @@ package struct Daemon: Sendable {
       let model = try ForwardingModel(
         memory: memory, seed: UInt64.random(in: .min ... .max), options: limits)
       let engine = try datapath(Engine(options: engineOptions, snapshot: memory), &found, claim)
-      model.tracker.place =
+      model.tracker.backing =
         engine.kernelTable?.connectionPlace ?? .file(configuration.api.socket + ".connections-1")
       var options = controlOptions(configuration)
       let kept = openStore(for: &options, &found.records)

@@ -40,7 +40,7 @@ struct DaemonService: ObservedService {
   let hostProblems: HostProblemMonitor?
   let doctor: HostCheckRunner?
   /// The container watcher and the path of daemon.json; nil if Docker integration is disabled.
-  let docker: (watch: ContainerWatcher, settings: String)?
+  let docker: (watcher: ContainerWatcher, settings: String)?
   let outages = AuxiliaryServerErrors()
   let limitLog: RecentlyLimitedClients
 
@@ -51,7 +51,7 @@ struct DaemonService: ObservedService {
         "Docker integration is disabled; add a [docker] section to the configuration and restart "
           + "weftd, or specify the container with --netns or --pid")
     }
-    return docker.watch
+    return docker.watcher
   }
 
   func status() async -> StatusReport {
@@ -62,7 +62,7 @@ struct DaemonService: ObservedService {
     if await control.isReset { report.problems.append(ControlPlane.resetNotice) }
     report.problems += await podman.problems()
     report.docker = docker != nil
-    if let docker { report.problems += await docker.watch.problems(settings: docker.settings) }
+    if let docker { report.problems += await docker.watcher.problems(settings: docker.settings) }
     return report
   }
 

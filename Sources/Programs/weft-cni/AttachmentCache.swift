@@ -23,7 +23,7 @@ struct AttachmentCache {
   }
 
   /// The IDs of all cached attachments.
-  var guests: [CNIAttachmentID] {
+  var attachments: [CNIAttachmentID] {
     ((try? FileManager.default.contentsOfDirectory(atPath: directory.path)) ?? []).compactMap {
       CNIAttachmentID(words: $0.split(separator: " "))
     }

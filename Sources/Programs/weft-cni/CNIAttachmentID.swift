@@ -26,12 +26,12 @@ struct ValidAttachments: Decodable {
   }
 
   /// Nil if the request has no list, in which case nothing is removed.
-  private let guests: Set<CNIAttachmentID>?
+  private let attachments: Set<CNIAttachmentID>?
 
   init(from decoder: any Decoder) throws {
     let container = try decoder.container(keyedBy: Key.self)
     // Go writes an empty list as null.
-    guests = try Key.allCases.first(where: container.contains).map {
+    attachments = try Key.allCases.first(where: container.contains).map {
       try container.decodeIfPresent(Set<CNIAttachmentID>.self, forKey: $0) ?? []
     }
   }
@@ -42,7 +42,7 @@ struct ValidAttachments: Decodable {
     _ known: [CNIAttachmentID], _ remove: (CNIAttachmentID) throws(PluginError) -> Void
   ) throws(PluginError) {
     var failure: PluginError?
-    for attachmentID in known where guests?.contains(attachmentID) == false {
+    for attachmentID in known where attachments?.contains(attachmentID) == false {
       do { try remove(attachmentID) } catch { failure = failure ?? error }
     }
     if let failure { throw failure }

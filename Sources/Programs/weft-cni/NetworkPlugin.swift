@@ -27,7 +27,7 @@ struct NetworkPlugin {
     case .delete: try remove(invocation.attachmentID)
     case .check: try check()
     case .status: try client.checkService(withAddresses: invocation.delegatedIPAMName == nil)
-    case .collect: try invocation.validAttachments().sweep(cache.guests, remove)
+    case .collect: try invocation.validAttachments().sweep(cache.attachments, remove)
     }
     // Delegate last, so that no address is released while an interface still has it.
     try otherPlugin()?.run(invocation.command)
@@ -223,7 +223,7 @@ struct NetworkPlugin {
     }
     let netns = invocation.namespace.isEmpty ? earlier?.sandbox : invocation.namespace
     // A repeated DEL must not detach a newer container at the same path.
-    let isTaken = cache.guests.contains {
+    let isTaken = cache.attachments.contains {
       $0.ifname == attachmentID.ifname && cache.read($0)?.netns == netns
     }
     guard let netns, !isTaken else { return nil }

@@ -9,14 +9,14 @@ import Glibc
 /// Sound: each pointer refers to a local value and is used for one call.
 struct TerminalScreen: ~Copyable {
   /// The original terminal settings; nil in plain mode.
-  private let former: termios?
+  private let originalSettings: termios?
 
   /// Enters full-screen mode if `isWanted` and a terminal is attached.
   init(isWanted: Bool) {
     var mode = termios()
     let isTerminal = unsafe isatty(STDOUT_FILENO) == 1 && tcgetattr(STDIN_FILENO, &mode) == 0
-    former = isWanted && isTerminal ? mode : nil
-    guard former != nil else { return }
+    originalSettings = isWanted && isTerminal ? mode : nil
+    guard originalSettings != nil else { return }
     // Read Ctrl-C as a key, so that the terminal can be restored.
     mode.c_lflag &= ~tcflag_t(ECHO | ICANON | ISIG)
     unsafe tcsetattr(STDIN_FILENO, TCSANOW, &mode)
@@ -25,7 +25,7 @@ struct TerminalScreen: ~Copyable {
   }
 
   deinit {
-    guard var mode = former else { return }
+    guard var mode = originalSettings else { return }
     Self.write("\u{1B}[?7h\u{1B}[?25h\u{1B}[?1049l")
     unsafe tcsetattr(STDIN_FILENO, TCSANOW, &mode)
   }
@@ -33,7 +33,8 @@ struct TerminalScreen: ~Copyable {
   /// The number of rows; `Int.max` in plain mode.
   var height: Int {
     var size = winsize()
-    guard former != nil, unsafe ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0, size.ws_row > 0
+    guard originalSettings != nil, unsafe ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0,
+      size.ws_row > 0
     else { return .max }
     return Int(size.ws_row)
   }
@@ -42,14 +43,15 @@ struct TerminalScreen: ~Copyable {
   func show(_ lines: [String]) {
     let lines = lines.map(TerminalSanitiser.line)
     Self.write(
-      former == nil
+      originalSettings == nil
         ? lines.joined(separator: "\n") + "\n\n"
         : "\u{1B}[H" + lines.joined(separator: "\u{1B}[K\n") + "\u{1B}[J")
   }
 
   /// Waits for the timeout or a key press. Returns false if the user quits.
   func wait(milliseconds: Int32) -> Bool {
-    var keys = pollfd(fd: former == nil ? -1 : STDIN_FILENO, events: Int16(POLLIN), revents: 0)
+    var keys = pollfd(
+      fd: originalSettings == nil ? -1 : STDIN_FILENO, events: Int16(POLLIN), revents: 0)
     guard unsafe poll(&keys, 1, milliseconds) > 0 else { return true }
     var key: UInt8 = 0
     return unsafe read(STDIN_FILENO, &key, 1) == 1 && !"qQ\u{3}\u{4}".utf8.contains(key)

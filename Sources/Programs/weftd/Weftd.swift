@@ -128,7 +128,7 @@ struct Weftd: ParsableCommand {
         logError(configuration.remarks.map(\.description))
         logError(
           try DPDKHostCheck(configuration, on: machine, isServed: DaemonLock.isTaken).remarks())
-        print(TerminalSanitiser.line("\(check): right"))
+        print(TerminalSanitiser.line("\(check) is valid"))
       } else if let config {
         try serve(config)
       } else if let task {

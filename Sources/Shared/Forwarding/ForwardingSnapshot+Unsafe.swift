@@ -66,14 +66,15 @@ public struct SnapshotRoot: BitwiseCopyable, Sendable {
 public struct ForwardingSnapshot: BitwiseCopyable {
   @usableFromInline let base: UnsafeRawPointer
   @usableFromInline let root: UnsafePointer<SnapshotRoot>
-  @usableFromInline let witness: PageAccessChecker
+  @usableFromInline let accessChecker: PageAccessChecker
 
   @usableFromInline
   @unsafe
-  init(base: UnsafeRawPointer, root: UnsafePointer<SnapshotRoot>, witness: PageAccessChecker) {
+  init(base: UnsafeRawPointer, root: UnsafePointer<SnapshotRoot>, accessChecker: PageAccessChecker)
+  {
     unsafe self.base = base
     unsafe self.root = root
-    self.witness = witness
+    self.accessChecker = accessChecker
   }
 
   @inlinable
@@ -83,33 +84,33 @@ public struct ForwardingSnapshot: BitwiseCopyable {
   @inlinable
   public var stations: PagedTableReader {
     unsafe PagedTableReader(
-      base: base, header: field(SnapshotRoot.Offset.stations), witness: witness)
+      base: base, header: field(SnapshotRoot.Offset.stations), accessChecker: accessChecker)
   }
 
   /// The table that identifies the sender of an outer packet. See `SnapshotTableKey`.
   @inlinable
   public var sources: PagedTableReader {
     unsafe PagedTableReader(
-      base: base, header: field(SnapshotRoot.Offset.sources), witness: witness)
+      base: base, header: field(SnapshotRoot.Offset.sources), accessChecker: accessChecker)
   }
 
   /// Indexed by `EndpointIndex`.
   @inlinable
   public var endpoints: PagedArrayReader<EndpointRecord> {
     unsafe PagedArrayReader(
-      base: base, header: field(SnapshotRoot.Offset.endpoints), witness: witness)
+      base: base, header: field(SnapshotRoot.Offset.endpoints), accessChecker: accessChecker)
   }
 
   @inlinable
   public var floodEndpoints: PagedArrayReader<UInt16> {
     unsafe PagedArrayReader(
-      base: base, header: field(SnapshotRoot.Offset.floodEndpoints), witness: witness)
+      base: base, header: field(SnapshotRoot.Offset.floodEndpoints), accessChecker: accessChecker)
   }
 
   @inlinable
   public var floodPorts: PagedArrayReader<UInt16> {
     unsafe PagedArrayReader(
-      base: base, header: field(SnapshotRoot.Offset.floodPorts), witness: witness)
+      base: base, header: field(SnapshotRoot.Offset.floodPorts), accessChecker: accessChecker)
   }
 
   // MARK: Isolation
@@ -121,14 +122,15 @@ public struct ForwardingSnapshot: BitwiseCopyable {
   /// The isolation settings, indexed by port.
   @inlinable
   public var guards: PagedArrayReader<PortIsolation> {
-    unsafe PagedArrayReader(base: base, header: field(SnapshotRoot.Offset.guards), witness: witness)
+    unsafe PagedArrayReader(
+      base: base, header: field(SnapshotRoot.Offset.guards), accessChecker: accessChecker)
   }
 
   /// The array that `BitPatternRange`s index.
   @inlinable
   public var patterns: PagedArrayReader<BitPattern> {
     unsafe PagedArrayReader(
-      base: base, header: field(SnapshotRoot.Offset.patterns), witness: witness)
+      base: base, header: field(SnapshotRoot.Offset.patterns), accessChecker: accessChecker)
   }
 
   @inlinable
@@ -203,14 +205,14 @@ public struct ForwardingSnapshot: BitwiseCopyable {
   @inlinable
   public var peers: PagedArrayReader<PeerEntry> {
     unsafe PagedArrayReader(
-      base: base, header: field(SnapshotRoot.Offset.peers), witness: witness)
+      base: base, header: field(SnapshotRoot.Offset.peers), accessChecker: accessChecker)
   }
 
   /// The concatenated per-peer lists of endpoints to relay floods to.
   @inlinable
   public var relays: PagedArrayReader<UInt16> {
     unsafe PagedArrayReader(
-      base: base, header: field(SnapshotRoot.Offset.relays), witness: witness)
+      base: base, header: field(SnapshotRoot.Offset.relays), accessChecker: accessChecker)
   }
 
   /// Returns the peer that owns a short ID, if any.

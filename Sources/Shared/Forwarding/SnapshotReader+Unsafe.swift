@@ -55,9 +55,9 @@ public struct SnapshotReader: ~Copyable {
     let root = unsafe (base + Int(page) &* 4096).assumingMemoryBound(to: SnapshotRoot.self)
     let generation = unsafe root.pointee.generation
     unsafe cintrinsics_store_release_64(reached, generation)
-    let witness = unsafe PageAccessChecker(
+    let accessChecker = unsafe PageAccessChecker(
       base: base, root: UInt32(truncatingIfNeeded: page), generation: generation)
-    return unsafe ForwardingSnapshot(base: base, root: root, witness: witness)
+    return unsafe ForwardingSnapshot(base: base, root: root, accessChecker: accessChecker)
   }
 
   /// Marks a MAC table entry as recently seen. Writes only on a change, to avoid cache line

@@ -29,9 +29,9 @@ public enum WorkerCounter: Int, CaseIterable, Sendable {
   case idleBreaths
   case sleeps
   /// MAC learning events sent to the control plane.
-  case hints
+  case learnEvents
   /// MAC learning events lost to a full ring. The next frame repeats them.
-  case hintsLost
+  case learnEventsLost
   /// Timestamp counter ticks spent in iterations with work.
   case busyTicks
   /// Free chunks after the last iteration with work.

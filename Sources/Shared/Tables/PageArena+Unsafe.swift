@@ -33,14 +33,14 @@ public struct PageArena: ~Copyable {
   private var free: [PageIndex] = []
   /// The index of the first page that has never been allocated.
   private var untouched: Int = 1
-  private var births: [UInt64]
+  private var allocationGenerations: [UInt64]
   private var retired: [(generation: UInt64, page: PageIndex)] = []
 
   public init(memory: MappedMemory) {
     self.memory = memory
     stamps = PageGenerations(memory: memory)
     pageCount = min(memory.length / MappedMemory.pageLength, Int(UInt32.max))
-    births = Array(repeating: 0, count: pageCount)
+    allocationGenerations = Array(repeating: 0, count: pageCount)
   }
 
   public var freeCount: Int { free.count + pageCount - untouched }
@@ -66,7 +66,7 @@ public struct PageArena: ~Copyable {
   ///
   /// Returns nil, changing nothing, if no page is free.
   public mutating func writable(_ page: PageIndex) -> PageIndex? {
-    if births[Int(page.number)] == pending { return page }
+    if allocationGenerations[Int(page.number)] == pending { return page }
     guard let copy = take() else { return nil }
     unsafe memcpy(pointer(copy), pointer(page), MappedMemory.pageLength)
     retire(page)
@@ -75,7 +75,7 @@ public struct PageArena: ~Copyable {
 
   /// Releases a page that the pending generation no longer references.
   public mutating func retire(_ page: PageIndex) {
-    if births[Int(page.number)] == pending {
+    if allocationGenerations[Int(page.number)] == pending {
       stamps.markFree(page)
       free.append(page)
     } else {
@@ -107,7 +107,7 @@ public struct PageArena: ~Copyable {
       page = PageIndex(UInt32(untouched))
       untouched += 1
     }
-    births[Int(page.number)] = pending
+    allocationGenerations[Int(page.number)] = pending
     stamps.markBorn(page, in: pending)
     return page
   }

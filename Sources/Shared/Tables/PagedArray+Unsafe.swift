@@ -20,24 +20,24 @@ public struct PagedArrayHeader: BitwiseCopyable, Sendable {
 public struct PagedArrayReader<Element: BitwiseCopyable>: BitwiseCopyable {
   @usableFromInline let base: UnsafeRawPointer
   @usableFromInline let header: UnsafePointer<PagedArrayHeader>
-  @usableFromInline let witness: PageAccessChecker
+  @usableFromInline let accessChecker: PageAccessChecker
 
   /// `base` is the address of the arena's page 0.
   @unsafe
   @inlinable
   public init(
     base: UnsafeRawPointer, header: UnsafePointer<PagedArrayHeader>,
-    witness: PageAccessChecker = PageAccessChecker()
+    accessChecker: PageAccessChecker = PageAccessChecker()
   ) {
     unsafe self.base = base
     unsafe self.header = header
-    self.witness = witness
+    self.accessChecker = accessChecker
   }
 
   @inlinable
   public var count: Int {
     let count = Int(unsafe header.pointee.count)
-    return witness.sawRoot() ? count : 0
+    return accessChecker.sawRoot() ? count : 0
   }
 
   @inlinable
@@ -45,13 +45,13 @@ public struct PagedArrayReader<Element: BitwiseCopyable>: BitwiseCopyable {
     let count = Int(unsafe header.pointee.count)
     let perPage = 4096 / MemoryLayout<Element>.stride
     let pages = unsafe UnsafeRawPointer(header) + 4
-    precondition(index >= 0 && (index < count || !witness.sawRoot()), "an index of the array")
+    precondition(index >= 0 && (index < count || !accessChecker.sawRoot()), "an index of the array")
     let named = unsafe pages.load(fromByteOffset: index / perPage &* 4, as: UInt32.self)
     // Page 0 is always safe to read, even if the root was freed.
-    let page = witness.sawRoot() ? named : 0
+    let page = accessChecker.sawRoot() ? named : 0
     let offset = Int(page) &* 4096 &+ index % perPage &* MemoryLayout<Element>.stride
     let element = unsafe (base + offset).assumingMemoryBound(to: Element.self).pointee
-    _ = witness.saw(page)
+    _ = accessChecker.saw(page)
     return element
   }
 }

@@ -17,21 +17,21 @@ public struct PagedTableReader: BitwiseCopyable {
   /// Cached from the header to avoid a load per key.
   public let seed: UInt64
   @usableFromInline let leafMask: UInt32
-  @usableFromInline let witness: PageAccessChecker
+  @usableFromInline let accessChecker: PageAccessChecker
 
   /// `base` is the address of the arena's page 0.
   @unsafe
   @inlinable
   public init(
     base: UnsafeRawPointer, header: UnsafePointer<PagedTableHeader>,
-    witness: PageAccessChecker = PageAccessChecker()
+    accessChecker: PageAccessChecker = PageAccessChecker()
   ) {
     unsafe self.base = base
     unsafe self.header = header
     unsafe seed = header.pointee.seed
     let mask = unsafe header.pointee.leafMask
-    leafMask = witness.sawRoot() ? mask : 0
-    self.witness = witness
+    leafMask = accessChecker.sawRoot() ? mask : 0
+    self.accessChecker = accessChecker
   }
 
   /// The value returned for an absent key.
@@ -51,10 +51,10 @@ public struct PagedTableReader: BitwiseCopyable {
     let directories = unsafe UnsafeRawPointer(header) + 16
     let directory = unsafe directories.load(
       fromByteOffset: Int(leaf >> 10) &* 4, as: UInt32.self)
-    guard witness.sawRoot() else { return 0 }
+    guard accessChecker.sawRoot() else { return 0 }
     let page = unsafe base.load(
       fromByteOffset: Int(directory) &* 4096 &+ Int(leaf & 1023) &* 4, as: UInt32.self)
-    guard witness.saw(directory) else { return 0 }
+    guard accessChecker.saw(directory) else { return 0 }
     let home = UInt64(page) &* 4096 &+ PagedTableHeader.homeSlot(hash) &* 16
     unsafe cintrinsics_prefetch(base + Int(truncatingIfNeeded: home))
     return home
@@ -66,7 +66,8 @@ public struct PagedTableReader: BitwiseCopyable {
   @inline(__always)
   public func probe(from home: UInt64, for key: UInt64) -> UInt64 {
     let value = search(from: home, for: key)
-    return witness.saw(UInt32(truncatingIfNeeded: home >> 12)) ? value : PagedTableReader.missing
+    return accessChecker.saw(UInt32(truncatingIfNeeded: home >> 12))
+      ? value : PagedTableReader.missing
   }
 
   /// Returns the value or `missing`. `key` must be nonzero.

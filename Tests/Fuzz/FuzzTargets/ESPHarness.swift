@@ -163,7 +163,7 @@ struct ESPHarness {
   }
 
   private func drain() {
-    for hint in bridge.takeLearnEvents() { bridge.model.learn(hint, nowSeconds: 0) }
+    for learnEvent in bridge.takeLearnEvents() { bridge.model.learn(learnEvent, nowSeconds: 0) }
     _ = bridge.model.commit()
     _ = bridge.takeControlFrames()
     _ = bridge.drain()

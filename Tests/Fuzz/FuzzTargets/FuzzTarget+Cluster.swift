@@ -62,10 +62,10 @@ extension FuzzTarget {
     var view = heard
     view.own = HostRecord(addresses: [IPv4Address(bits: 0x0A20_0001)], members: [db])
     view.indexContainers(
-      view.homes + [.init(hostRecord: view.own, isLocal: true, isReachable: true)])
+      view.hostEntries + [.init(hostRecord: view.own, isLocal: true, isReachable: true)])
     var evaluator = ContainerFilterBuilder(view, namePort: 53)
     for one in view.containerEntries {
-      let filter = evaluator.filter(of: one.member, host: one.home.addresses)
+      let filter = evaluator.filter(of: one.member, host: one.hostEntry.addresses)
       for case let last? in [Array(filter.ingress).last, Array(filter.egress).last] {
         try hold(last == FilterRule(last.name, admits: false), "what is not admitted is refused")
       }

@@ -107,7 +107,7 @@ private enum PlainTOML {
     case .integer(let number): "\(number)"
     case .decimal(let number): decimal(number)
     case .boolean(let flag): "\(flag)"
-    case .moment: "1979-05-27"
+    case .dateTime: "1979-05-27"
     case .array(let nodes): "[" + nodes.map { value($0.content) }.joined(separator: ", ") + "]"
     case .table(let members):
       "{" + sorted(members).map { "\(text($0)) = \(value($1.content))" }.joined(separator: ", ")

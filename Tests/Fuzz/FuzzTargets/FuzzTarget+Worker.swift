@@ -56,7 +56,7 @@ private struct WorkerPlay {
     case 5: left += UInt64(bridge.discard())
     case 6:
       let reported = bridge.takeLearnEvents()
-      for hint in reported { bridge.model.learn(hint, nowSeconds: 0) }
+      for learnEvent in reported { bridge.model.learn(learnEvent, nowSeconds: 0) }
       _ = bridge.model.commit()
     default: try replacePort(kind)
     }

@@ -139,7 +139,7 @@ struct SleeveHarness {
 
   /// Consumes learning events and control frames, and drains the ports if bit 3 is set.
   private mutating func hand(over kind: UInt8) throws {
-    for hint in bridge.takeLearnEvents() { bridge.model.learn(hint, nowSeconds: 0) }
+    for learnEvent in bridge.takeLearnEvents() { bridge.model.learn(learnEvent, nowSeconds: 0) }
     _ = bridge.model.commit()
     for frame in bridge.takeControlFrames() {
       let isNeighbour = MemorySwitch.peerNames[1...2].contains { $0.bits == frame.name }

@@ -204,7 +204,7 @@ import Testing
       try world.act(0) { try $0.handle(payload, .gossip, from: stranger, at: now) }
     }
     let allocator = try #require(world.hosts[0].allocator)
-    #expect(allocator.incompatiblePeers.count == 1 && allocator.disputes.isEmpty)
+    #expect(allocator.incompatiblePeers.count == 1 && allocator.ownershipConflicts.isEmpty)
     #expect(conflicts(world).count == 1 && conflicts(world).joined().contains("set the same range"))
     try world.allocate(0, "c1")
     #expect(world.users.count == 1, "the larger cluster goes on")

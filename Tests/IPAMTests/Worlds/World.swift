@@ -333,7 +333,7 @@ extension AddressAllocator {
     }
     let doubts =
       takeovers.map { "took \($0.key.bits & 0xFF) \($0.value.ranges) \($0.value.awaits.count)" }
-      + disputes.map { "disputes \($0.key.bits & 0xFF) \($0.value.ranges)" }
+      + ownershipConflicts.map { "disputes \($0.key.bits & 0xFF) \($0.value.ranges)" }
     return (entries + doubts).joined(separator: " ")
   }
 }

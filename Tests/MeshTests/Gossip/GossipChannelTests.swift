@@ -66,13 +66,14 @@ import Testing
       Tally.payload(said), on: Tally.channel, by: .gossip, source: Self.names[2],
       neighbour: Self.names[2])
     guard
-      case .sendGossip(Tally.channel, let news, to: message.onward) = tally.take(.heard(message))
+      case .sendGossip(Tally.channel, let news, to: message.onward) = tally.take(
+        .gossipDelivered(message))
     else {
       Issue.record("it has no news")
       return
     }
     #expect(news == Tally.payload([Self.names[2]: 5]) && tally.sum == 5)
-    #expect(tally.take(.heard(message)) == nil)
+    #expect(tally.take(.gossipDelivered(message)) == nil)
   }
 
   @Test func onlyNewsArePassedOnAndNeverBack() throws {

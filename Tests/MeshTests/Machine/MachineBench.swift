@@ -72,7 +72,8 @@ struct MachineBench {
           players[link]?.isClosed = true
         case .dial(let link, let address): dials.append((link, address))
         case .note(let note): notes.append(note)
-        case .peersFound, .peersForgotten, .heard, .stateWanted, .digestWanted, .authentication:
+        case .peersFound, .peersForgotten, .gossipDelivered, .stateWanted, .digestWanted,
+          .authentication:
           if case .peersForgotten(let names) = effect { forgotten += names }
           if let answer = tally?.take(effect) { inputs.append(answer) }
         case .probe(let probe): probes.append(probe)

@@ -68,7 +68,7 @@ import Testing
     var now = start
     for _ in 0..<10 where !detector.isDown {
       now = detector.deadline ?? now
-      _ = detector.update(heardAt: nil, grace: .seconds(4), now: now)
+      _ = detector.update(receivedAt: nil, grace: .seconds(4), now: now)
     }
     #expect(detector.isDown && start.duration(to: now) == .milliseconds(4400))
   }

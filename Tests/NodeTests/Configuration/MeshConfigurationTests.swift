@@ -4,6 +4,7 @@ import ControlPlane
 import Foundation
 import HostNetwork
 import Inet
+import MeshAPI
 import Sealing
 import Testing
 

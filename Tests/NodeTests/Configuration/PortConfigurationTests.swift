@@ -3,6 +3,7 @@
 import APICore
 import Components
 import HostAPI
+import HostComponents
 import Inet
 import Testing
 

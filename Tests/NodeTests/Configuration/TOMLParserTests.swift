@@ -118,7 +118,7 @@ private func spelled(_ node: TOMLNode) -> String {
   case .integer(let number): "\(number)"
   case .decimal(let number): "\(number)"
   case .boolean(let flag): "\(flag)"
-  case .moment: "moment"
+  case .dateTime: "moment"
   case .table(let members): "{\(spelled(members))}"
   case .array(let elements):
     "[" + elements.map { "@\($0.line)=\(spelled($0))" }.joined(separator: " ") + "]"

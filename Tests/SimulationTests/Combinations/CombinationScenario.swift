@@ -3,6 +3,7 @@
 import Config
 import ControlPlaneTestSupport
 import Foundation
+import HostComponents
 import IPAM
 import Inet
 import Mesh
@@ -130,7 +131,7 @@ final class CombinationScenario {
     try request(on: machine) {
       let ports = $0.containers.ports(inNamespaces: [SimulatedHost.path(of: container.number)])
       try #require(!ports.isEmpty)
-      $0.send(.directory(.declared(ports, declaration)))
+      $0.send(.replicator(.declared(ports, declaration)))
     }
   }
 
@@ -180,7 +181,7 @@ final class CombinationScenario {
   }
 
   private func seesAllHostsServing(_ machine: HostWorld.Machine) -> Bool {
-    let hosts = machine.daemon?.dispatcher.cluster.directory.currentView.homes ?? []
+    let hosts = machine.daemon?.dispatcher.cluster.replicator.currentView.hostEntries ?? []
     return hosts.count { $0.availability == .serving } == world.machines.count
   }
 

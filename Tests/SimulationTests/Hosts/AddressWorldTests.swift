@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Config
 import IPAM
+import IPAMAPI
+import IPAMComponents
 import Inet
 import TestSupport
 import Testing

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import IPAM
 import IPAMAPI
+import IPAMComponents
 import Inet
 import Mesh
+import Policy
 
 @testable import ControlPlane
 

@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Config
 import ControlPlaneTestSupport
 import IPAM
 import IPAMAPI
+import IPAMComponents
 import Inet
 import Mesh
 import Policy
 import ServiceAPI
+import ServiceComponents
 import TestSupport
 
 @testable import Components

@@ -4,6 +4,7 @@ import Config
 import ControlPlaneTestSupport
 import Inet
 import Mesh
+import Policy
 import Testing
 
 @testable import Components

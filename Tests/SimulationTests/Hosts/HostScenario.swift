@@ -2,6 +2,7 @@
 
 import Config
 import ControlPlaneTestSupport
+import DNSComponents
 import Forwarding
 import Inet
 import Mesh
@@ -10,6 +11,7 @@ import TestSupport
 
 @testable import Components
 @testable import ControlPlane
+@testable import ForwardingComponents
 
 /// A seeded scenario with continuous traffic, in which containers move and hosts fail and restart.
 extension HostWorld {

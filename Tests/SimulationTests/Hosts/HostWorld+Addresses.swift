@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import IPAM
+import IPAMComponents
 import Inet
 import TestSupport
 

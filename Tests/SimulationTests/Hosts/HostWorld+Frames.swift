@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Forwarding
 import HostAPI
 import HostNetwork
@@ -76,7 +77,7 @@ extension HostWorld {
       let report = try daemon.dispatcher.attach(
         request.validated(), allocated: isAllocated ? [address] : [], isRetry: false)
       request.names = ["c\(container)"]
-      try daemon.dispatcher.introduce(report, as: request)
+      try daemon.dispatcher.setIdentity(report, as: request)
     } catch {
       fail("container \(container) cannot be attached to host \(machine.number): \(error)")
     }

@@ -3,6 +3,9 @@
 import Foundation
 import Inet
 import Policy
+import PolicyComponents
+import ServiceAPI
+import ServiceComponents
 import TestSupport
 
 @testable import ControlPlane

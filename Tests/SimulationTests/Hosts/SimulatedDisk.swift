@@ -3,6 +3,7 @@
 import IPAM
 import Inet
 import Mesh
+import Replication
 import Store
 import TestSupport
 
@@ -124,7 +125,7 @@ extension HostWorld {
     let lacksPolicies = daemon.writer.backlog.hasRecord(where: \.isOfPolicies)
     guard machine.daemon === daemon, lacksPolicies != daemon.writer.lacksPolicies else { return }
     daemon.writer.lacksPolicies = lacksPolicies
-    send(.restrictions(.policiesUnsaved(lacksPolicies)), to: machine)
+    send(.failClosed(.policiesUnsaved(lacksPolicies)), to: machine)
   }
 
   /// Calls `acknowledged` once all changes are on disk, as for an API request.

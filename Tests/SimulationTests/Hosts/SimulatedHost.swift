@@ -179,7 +179,7 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
   func nextHop(
     for address: UnderlayAddress, through index: InterfaceIndex
   ) throws(HostNetworkError) -> NextHopState {
-    guard !asked.insert(address).inserted else { return .unresolved(.asking(address)) }
+    guard !asked.insert(address).inserted else { return .unresolved(.resolving(address)) }
     return .resolved(
       NextHop(
         interface: index, sourceAddress: UnderlayAddress(self.address.address),

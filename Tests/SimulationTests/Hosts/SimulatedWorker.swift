@@ -16,10 +16,10 @@ final class SimulatedWorker {
 
   private static let chunkCount = 1024
 
-  private let ends: WorkerResources
+  private let channels: WorkerResources
   private var worker: Worker
   private var commands: ProducerRing<WorkerCommand>
-  private var hints: ConsumerRing<MACLearnEvent>
+  private var learnEvents: ConsumerRing<MACLearnEvent>
   private var controlFrames: ConsumerRing<ControlFrame>
   private var controlRequests: ProducerRing<ControlFrameRequest>
   /// Sorted by port index, which is also the queue's slot.
@@ -32,27 +32,27 @@ final class SimulatedWorker {
   init(
     index: Int, snapshot: SnapshotMemory, keys: FrameKeys, handOver: HandoffMemory?
   ) throws(MemoryError) {
-    ends = try WorkerResources(frameCount: Self.chunkCount)
-    worker = ends.makeWorker(
+    channels = try WorkerResources(frameCount: Self.chunkCount)
+    worker = channels.makeWorker(
       snapshot: snapshot, index: index, learnEventFD: -1, keys: keys, handOver: handOver,
       wakeEvents: Array(repeating: -1, count: handOver?.workerCount ?? 1))
-    commands = ends.commandEnd()
-    hints = ends.learnConsumer()
-    controlFrames = ends.controlFrameEnd()
-    controlRequests = ends.controlRequestProducer()
+    commands = channels.commandEnd()
+    learnEvents = channels.learnConsumer()
+    controlFrames = channels.controlFrameEnd()
+    controlRequests = channels.controlRequestProducer()
   }
 
   // MARK: Ports
 
   func open(_ port: PortIndex, kind: PortKind, frameLengthMax: Int) throws(MemoryError) {
     let memory = try MemoryPort(
-      port: port, kind: kind, slot: port.number, ringCapacity: 256, frames: ends.frames)
+      port: port, kind: kind, slot: port.number, ringCapacity: 256, frames: channels.frames)
     for counter in PortCounter.allCases {
-      ends.portCounters(slot: port.number).set(0, at: counter.rawValue)
+      channels.portCounters(slot: port.number).set(0, at: counter.rawValue)
     }
-    ends.ports.fill(
+    channels.ports.fill(
       port.number,
-      with: memory.queue(frameLengthMax: frameLengthMax, fillTarget: 64, counters: ends))
+      with: memory.queue(frameLengthMax: frameLengthMax, fillTarget: 64, counters: channels))
     let place = queues.firstIndex { $0.port.number > port.number } ?? queues.count
     queues.insert(memory, at: place)
     command(WorkerCommand(.startQueue, slot: port.number))
@@ -63,7 +63,7 @@ final class SimulatedWorker {
     guard let place = queues.firstIndex(where: { $0.port == port }) else { return }
     while runIteration() > 0 {}
     command(WorkerCommand(.stopQueue, slot: port.number))
-    ends.ports.empty(port.number)
+    channels.ports.empty(port.number)
     queues.remove(at: place)
     command(WorkerCommand(.reclaimQueue, slot: port.number))
   }
@@ -108,8 +108,8 @@ final class SimulatedWorker {
 
   func takeLearnEvents() -> [MACLearnEvent] {
     var taken: [MACLearnEvent] = []
-    while let hint = hints.next() { taken.append(hint) }
-    hints.release()
+    while let learnEvent = learnEvents.next() { taken.append(learnEvent) }
+    learnEvents.release()
     return taken
   }
 
@@ -129,11 +129,11 @@ final class SimulatedWorker {
 
   /// The total of MAC learning events and punted frames.
   var newsCount: UInt64 {
-    ends.counters.value(at: WorkerCounter.hints.rawValue)
-      + ends.counters.value(at: WorkerCounter.punted.rawValue)
+    channels.counters.value(at: WorkerCounter.learnEvents.rawValue)
+      + channels.counters.value(at: WorkerCounter.punted.rawValue)
   }
 
-  var account: FrameAccounting? { ends.counters.values().map { FrameAccounting(values: $0) } }
+  var account: FrameAccounting? { channels.counters.values().map { FrameAccounting(values: $0) } }
 
   /// A frame or chunk accounting error, if any. Valid only when the worker is idle.
   var problem: String? {

@@ -20,7 +20,7 @@ struct EngineTrafficTests {
       let count = 20
       let lab = try EngineLab(ports: count, queues: 1, cores: [0])
       defer { lab.engine.stop() }
-      let table = lab.engine.hosts[0].ends.ports
+      let table = lab.engine.hosts[0].channels.ports
       let kept = PortTable.polledCountMin
       for round in 1...3 {
         let areWatched = eventually { table.watchedCount == count - kept }

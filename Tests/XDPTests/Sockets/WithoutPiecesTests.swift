@@ -66,7 +66,7 @@ struct WithoutPiecesTests {
       #expect(count == 5 || mode == .generic && count == 2)
       #expect(engine.status(of: underlay)?.kernelDrops.receiveDropped == 0)
       let slot = engine.device(of: sockets)?.port.queues[0].slot
-      let lengthMax = engine.hosts[0].ends.ports.frameLengthMax(of: try #require(slot))
+      let lengthMax = engine.hosts[0].channels.ports.frameLengthMax(of: try #require(slot))
       #expect(lengthMax == 65_549, "what they send may be as long")
       let isBalanced = eventually { engine.account()?.isBalanced == true }
       #expect(isBalanced)

@@ -17,7 +17,7 @@ package struct FullPipelineBenchmark: ~Copyable {
     _ options: WorkerFixture.Options, sharing tables: PipelineTables? = nil, index: Int = 0
   ) throws {
     let pipeline = try WorkerFixture(options, sharing: tables)
-    var commands = pipeline.ends.commandEnd()
+    var commands = pipeline.channels.commandEnd()
     for port in [pipeline.input, pipeline.output] {
       guard commands.append(WorkerCommand(.startQueue, slot: port.slot)) else {
         throw ScenarioError(.failed, "the worker takes no command")
@@ -26,7 +26,8 @@ package struct FullPipelineBenchmark: ~Copyable {
     commands.publish()
     self.pipeline = pipeline
     bursts = []
-    worker = pipeline.ends.makeWorker(snapshot: pipeline.snapshots, index: index, learnEventFD: -1)
+    worker = pipeline.channels.makeWorker(
+      snapshot: pipeline.snapshots, index: index, learnEventFD: -1)
     _ = worker.runIteration()
   }
 
@@ -74,7 +75,7 @@ package struct FullPipelineBenchmark: ~Copyable {
   package mutating func lost() throws -> Int {
     // Reclaim the last TX completions.
     _ = worker.runIteration()
-    guard let values = pipeline.ends.counters.values() else {
+    guard let values = pipeline.channels.counters.values() else {
       throw ScenarioError(.failed, "the worker's counters cannot be read")
     }
     let account = FrameAccounting(values: values)

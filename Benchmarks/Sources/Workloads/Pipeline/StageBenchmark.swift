@@ -20,7 +20,7 @@ package struct StageBenchmark: ~Copyable {
   private let clockCost: UInt64
   private let origin: Location
   private var memory: FrameMemory
-  private var hints: LearnEventSender
+  private var learnEvents: LearnEventSender
   private let reader: SnapshotReader
   private var batches: [8 of Batch]
   /// How long each burst of the round took in each stage, in nanoseconds.
@@ -32,9 +32,9 @@ package struct StageBenchmark: ~Copyable {
     let learnRing = try RingMemory<MACLearnEvent>(capacity: 64, name: "pktbench-hints")
     self.pipeline = pipeline
     self.learnRing = learnRing
-    ports = pipeline.ends.ports
-    hints = LearnEventSender(ring: learnRing.producerHalf())
-    memory = FrameMemory(memory: pipeline.ends.frames)
+    ports = pipeline.channels.ports
+    learnEvents = LearnEventSender(ring: learnRing.producerHalf())
+    memory = FrameMemory(memory: pipeline.channels.frames)
     reader = SnapshotReader(memory: pipeline.snapshots, worker: 0)
     origin = Location(pipeline.input.port)
     clockCost = Stopwatch.cost()
@@ -90,7 +90,8 @@ package struct StageBenchmark: ~Copyable {
     }
     started = record(.parse, since: started)
     for index in 0..<batches.count {
-      LearnStage.process(&batches[index], snapshot: snapshot, reader: reader, hints: &hints)
+      LearnStage.process(
+        &batches[index], snapshot: snapshot, reader: reader, learnEvents: &learnEvents)
     }
     started = record(.learn, since: started)
     for index in 0..<batches.count { LookupStage.process(&batches[index], snapshot: snapshot) }

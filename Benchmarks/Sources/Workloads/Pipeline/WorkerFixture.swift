@@ -36,7 +36,7 @@ package final class WorkerFixture {
   package static let chunkCount = 4096
 
   package let options: Options
-  let ends: WorkerResources
+  let channels: WorkerResources
   let snapshots: SnapshotMemory
   let input: MemoryPort
   let output: MemoryPort
@@ -48,7 +48,7 @@ package final class WorkerFixture {
   /// `shared`, if given, must come from a switch with the same options.
   package init(_ options: Options, sharing shared: PipelineTables? = nil) throws {
     self.options = options
-    ends = try WorkerResources(frameCount: WorkerFixture.chunkCount)
+    channels = try WorkerResources(frameCount: WorkerFixture.chunkCount)
     // A full page holds 256 entries. Leave space for two sparse tables.
     let stationCount = options.entries + PipelineTopology.nearCount
     snapshots =
@@ -65,17 +65,17 @@ package final class WorkerFixture {
     let outward: PortKind = options.way == .encapsulate ? .underlay : .station
     input = try MemoryPort(
       port: PortIndex(isInbound ? 1 : 0), kind: isInbound ? .underlay : .station, slot: 0,
-      ringCapacity: UInt32(WorkerFixture.burst), frames: ends.frames)
+      ringCapacity: UInt32(WorkerFixture.burst), frames: channels.frames)
     output = try MemoryPort(
       port: PortIndex(isInbound ? 0 : 1), kind: outward, slot: 1,
-      ringCapacity: UInt32(WorkerFixture.burst), frames: ends.frames)
+      ringCapacity: UInt32(WorkerFixture.burst), frames: channels.frames)
     if shared == nil { try control.withModel { try WorkerFixture.populate(&$0, options) } }
     for port in [input, output] {
       let fillTarget = port === input ? WorkerFixture.burst : 8
-      ends.ports.fill(
+      channels.ports.fill(
         port.slot,
         with: port.queue(
-          frameLengthMax: UMEM.frameLengthMax, fillTarget: UInt32(fillTarget), counters: ends))
+          frameLengthMax: UMEM.frameLengthMax, fillTarget: UInt32(fillTarget), counters: channels))
     }
   }
 

@@ -48,10 +48,10 @@ package final class PcapReplaySwitch {
   static let hopMAC = MACAddress(bits: 0x02_00_00_00_00_02)
 
   let ports: [PcapPort]
-  private let ends: WorkerResources
+  private let channels: WorkerResources
   private var worker: Worker
   private var model: ForwardingModel
-  private var hints: ConsumerRing<MACLearnEvent>
+  private var learnEvents: ConsumerRing<MACLearnEvent>
   private let snapshots: SnapshotMemory
 
   package init(_ options: Options) throws {
@@ -60,11 +60,11 @@ package final class PcapReplaySwitch {
     var limits = ForwardingModel.Options()
     limits.stationCountMax = 131_072
     var model = try ForwardingModel(memory: snapshots, seed: 1, options: limits)
-    let ends = try WorkerResources(frameCount: frameCount)
-    self.ends = ends
-    let worker = ends.makeWorker(snapshot: snapshots, index: 0, learnEventFD: -1)
-    hints = ends.learnConsumer()
-    ports = try PcapReplaySwitch.files(options).map { try PcapPort($0, frames: ends.frames) }
+    let channels = try WorkerResources(frameCount: frameCount)
+    self.channels = channels
+    let worker = channels.makeWorker(snapshot: snapshots, index: 0, learnEventFD: -1)
+    learnEvents = channels.learnConsumer()
+    ports = try PcapReplaySwitch.files(options).map { try PcapPort($0, frames: channels.frames) }
     for port in ports {
       model.addPort(port.options.port, receivesFloods: port.options.kind == .station)
     }
@@ -107,13 +107,13 @@ package final class PcapReplaySwitch {
   }
 
   private func start(_ faults: FaultInjectionRates?) throws {
-    var commands = ends.commandEnd()
+    var commands = channels.commandEnd()
     for port in ports {
       let slot = port.options.port.number
-      ends.ports.fill(slot, with: port.queue(counters: ends))
+      channels.ports.fill(slot, with: port.queue(counters: channels))
       var wanted = [WorkerCommand(.startQueue, slot: slot)]
       if let faults {
-        ends.ports.setFaults(faults.derived(for: port.options.port, queue: 0), slot: slot)
+        channels.ports.setFaults(faults.derived(for: port.options.port, queue: 0), slot: slot)
         wanted.append(WorkerCommand(.setFaults, slot: slot))
       }
       for command in wanted {
@@ -140,7 +140,7 @@ package final class PcapReplaySwitch {
     // Fault injection releases held frames after a few hundred idle iterations.
     for _ in 0..<10_000 where try runIteration(at: last) > 0 {}
     for port in ports { try port.finish() }
-    guard let values = ends.counters.values() else { throw ReplayError.stuck }
+    guard let values = channels.counters.values() else { throw ReplayError.stuck }
     return PcapReplayCounters(account: FrameAccounting(values: values), ports: ports)
   }
 
@@ -160,11 +160,11 @@ package final class PcapReplaySwitch {
     let drawn = worker.runIteration()
     for port in ports { try port.collect(at: nanoseconds) }
     var hasLearned = false
-    while let hint = hints.next() {
-      model.learn(hint, nowSeconds: nanoseconds / 1_000_000_000)
+    while let learnEvent = learnEvents.next() {
+      model.learn(learnEvent, nowSeconds: nanoseconds / 1_000_000_000)
       hasLearned = true
     }
-    hints.release()
+    learnEvents.release()
     if hasLearned, !model.commit() { throw ReplayError.tablesFull }
     return drawn
   }

@@ -73,9 +73,9 @@ private struct ScenarioFileReader {
       return nil
     }
     if let scenario = scenarios.first(where: { $0.description.name == name }) { return scenario }
-    let hint = nearestWord(to: name, among: names).map { "; did you mean \($0)?" } ?? ""
+    let learnEvent = nearestWord(to: name, among: names).map { "; did you mean \($0)?" } ?? ""
     issues.add(
-      line: node.line, key: "scenario", "\(SafeQuoting.text(name)) is not a scenario\(hint)",
+      line: node.line, key: "scenario", "\(SafeQuoting.text(name)) is not a scenario\(learnEvent)",
       accepted: accepted)
     return nil
   }
@@ -131,9 +131,9 @@ private struct ScenarioFileReader {
     for (key, node) in members.sorted(by: { $0.key < $1.key })
     where !ScenarioFile.keys.contains(key) {
       let nearest = nearestWord(to: key, among: ScenarioFile.keys)
-      let hint = nearest.map { "; did you mean \($0)?" } ?? ""
+      let learnEvent = nearest.map { "; did you mean \($0)?" } ?? ""
       issues.add(
-        line: node.line, key: SafeQuoting.key(key), "is not a known key\(hint)",
+        line: node.line, key: SafeQuoting.key(key), "is not a known key\(learnEvent)",
         accepted: listed(ScenarioFile.keys, "and"))
     }
   }

@@ -192,9 +192,9 @@ extension ScenarioDescription {
       guard !competitors.contains(name) else { continue }
       let nearest = nearestWord(to: name, among: competitors)
       let needsMemif: Bool = hasSharedMemory && SharedMemoryCompetitor(rawValue: name) != nil
-      let hint: String =
+      let learnEvent: String =
         needsMemif ? " without --ports memif" : nearest.map { "; did you mean \($0)?" } ?? ""
-      return "\(SafeQuoting.text(name)) is not a competitor of \(self.name)\(hint)"
+      return "\(SafeQuoting.text(name)) is not a competitor of \(self.name)\(learnEvent)"
     }
     return nil
   }

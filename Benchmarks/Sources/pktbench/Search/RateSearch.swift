@@ -174,7 +174,9 @@ struct RateSearch {
     }
     // Start from the short trials: the highest passing load, then the next one above it.
     let rough = Target(goal: target.goal, isRough: true)
-    if let hint = open.last(where: { classify($0, rough) == .lower }) ?? open.first { return hint }
+    if let learnEvent = open.last(where: { classify($0, rough) == .lower }) ?? open.first {
+      return learnEvent
+    }
     guard let upper else { return loadMax }
     return lower.map { ($0 * upper).squareRoot() } ?? max(loadMin, upper * 0.7)
   }

@@ -76,7 +76,7 @@ package struct ControlServer: Sendable {
       socket.removePrivateDirectory(hidden)
     }
     var server = HTTPServer(
-      shares: ConnectionLimiter(at: socket.path, limitLog, logger), shutdown: shutdown,
+      limiter: ConnectionLimiter(at: socket.path, limitLog, logger), shutdown: shutdown,
       logger: logger, route: route)
     server.idleTimeout = idleTimeout
     try await server.run(at: SocketAddress(unixDomainSocketPath: hidden)) {

@@ -16,11 +16,11 @@ struct PathPattern: Sendable, Equatable, CustomStringConvertible {
 
   let description: String
   /// The path segments; nil marks a placeholder.
-  private let pieces: [Substring?]
+  private let segments: [Substring?]
 
   init(_ description: String) {
     self.description = description
-    pieces = description.split(separator: "/").map { $0.hasPrefix("{") ? nil : $0 }
+    segments = description.split(separator: "/").map { $0.hasPrefix("{") ? nil : $0 }
   }
 
   /// Returns the placeholder values, still percent-encoded, or nil if `path` does not match.
@@ -28,9 +28,9 @@ struct PathPattern: Sendable, Equatable, CustomStringConvertible {
   /// A trailing slash is ignored. Patterns with placeholders reject empty segments, which would
   /// shift the later values.
   func parts(of path: Path) -> [Substring]? {
-    guard pieces.count == path.parts.count else { return nil }
+    guard segments.count == path.parts.count else { return nil }
     var parts: [Substring] = []
-    for (piece, part) in zip(pieces, path.parts) {
+    for (piece, part) in zip(segments, path.parts) {
       if piece == nil {
         parts.append(part)
       } else if piece != part {

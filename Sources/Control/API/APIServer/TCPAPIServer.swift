@@ -26,7 +26,7 @@ package struct TCPAPIServer: Sendable {
   /// Serves until the task is cancelled; throws if it cannot listen.
   package func run(onRunning: @escaping @Sendable () -> Void) async throws {
     let server = HTTPServer(
-      shares: ConnectionLimiter(at: "\(address)", limitLog, logger), shutdown: shutdown,
+      limiter: ConnectionLimiter(at: "\(address)", limitLog, logger), shutdown: shutdown,
       logger: logger,
       route: handler)
     try await server.run(

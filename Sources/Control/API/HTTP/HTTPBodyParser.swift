@@ -20,34 +20,34 @@ package struct HTTPBodyParser {
   /// The limit in bytes for a chunk-size or trailer line, as in Docker.
   private static let lineLengthMax: Int = 4096
 
-  private var place: ParserState
+  private var state: ParserState
 
   /// Creates a parser for a chunked body.
-  init() { place = .chunk }
+  init() { state = .chunk }
 
   /// Creates a parser for a body with a Content-Length.
-  init(length: Int) { place = length == 0 ? .end : .whole(length: length) }
+  init(length: Int) { state = length == 0 ? .end : .whole(length: length) }
 
   /// Parses `bytes`, which must start right after the previous piece.
   package mutating func next(in bytes: ArraySlice<UInt8>) -> Step {
-    if case .end = place { return .end }
-    if case .whole(let length) = place {
-      place = .end
+    if case .end = state { return .end }
+    if case .whole(let length) = state {
+      state = .end
       return .piece(count: length, content: 0..<length)
     }
     guard let end = bytes.prefix(Self.lineLengthMax).firstIndex(of: HTTPMessageHead.lineFeed) else {
       return bytes.count < Self.lineLengthMax ? .incomplete : .malformed
     }
     let line: ArraySlice<UInt8> = bytes[...end]
-    if case .trailer = place {
-      if HTTPMessageHead.trimmed(line).isEmpty { place = .end }
+    if case .trailer = state {
+      if HTTPMessageHead.trimmed(line).isEmpty { state = .end }
       return .piece(count: line.count, content: 0..<0)
     }
     let digits: ArraySlice<UInt8> = HTTPMessageHead.trimmed(line.prefix { $0 != UInt8(ascii: ";") })
     guard let size = Int(HTTPMessageHead.text(digits), radix: 16), 0..<(1 << 60) ~= size else {
       return .malformed
     }
-    if size == 0 { place = .trailer }
+    if size == 0 { state = .trailer }
     return .piece(
       count: line.count + (size == 0 ? 0 : size + 2), content: line.count..<line.count + size)
   }

@@ -15,27 +15,28 @@ package struct HTTPMessageHead {
   static let lineFeed = UInt8(ascii: "\n")
 
   /// The start line: method, target and version, or version, status and optional reason phrase.
-  private let words: [String]
+  private let startLine: [String]
   /// Each line's lowercased header name (empty for the start line), value and raw bytes.
   private let lines: [(name: String, value: String, bytes: ArraySlice<UInt8>)]
 
   /// Parses a head. Like Docker, rejects a malformed line without waiting for the rest.
   package static func read(_ bytes: [UInt8]) -> ParseResult {
-    var words: [String] = []
+    var startLine: [String] = []
     var lines: [(name: String, value: String, bytes: ArraySlice<UInt8>)] = []
     var start: Int = 0
     while let end = bytes[start...].firstIndex(of: lineFeed) {
       let whole: ArraySlice<UInt8> = bytes[start...end]
       let line: ArraySlice<UInt8> = trimmed(whole)
       start = end + 1
-      if words.isEmpty {
-        words = line.split(separator: UInt8(ascii: " "), maxSplits: 2).map(text)
-        guard words.count >= 2, [words.first, words.last].contains(where: isVersion) else {
+      if startLine.isEmpty {
+        startLine = line.split(separator: UInt8(ascii: " "), maxSplits: 2).map(text)
+        guard startLine.count >= 2, [startLine.first, startLine.last].contains(where: isVersion)
+        else {
           return .malformed
         }
         lines.append(("", "", whole))
       } else if whole.count <= 2, line.isEmpty {
-        return .complete(HTTPMessageHead(words: words, lines: lines), length: start)
+        return .complete(HTTPMessageHead(startLine: startLine, lines: lines), length: start)
       } else if line.startIndex != whole.startIndex || line.isEmpty {
         // Obsolete line folding (section 5.2).
         lines.append((lines[lines.count - 1].name, "", whole))
@@ -59,11 +60,11 @@ package struct HTTPMessageHead {
     return rest.lastIndex { $0 > UInt8(ascii: " ") }.map { rest[...$0] } ?? rest
   }
 
-  package var method: String { words[0] }
+  package var method: String { startLine[0] }
   /// The request path and query.
-  package var target: String { words[1] }
+  package var target: String { startLine[1] }
   /// The response status code; 0 if it is not numeric.
-  package var status: Int { Int(words[1]) ?? 0 }
+  package var status: Int { Int(startLine[1]) ?? 0 }
 
   /// The proxy does not ask, so that it accepts whatever Docker might.
   var hasValidNames: Bool {
@@ -90,7 +91,7 @@ package struct HTTPMessageHead {
     let lengths: Set<String> = Set(values(of: "content-length"))
     let codings: [String] = values(of: "transfer-encoding").map { $0.lowercased() }
     guard codings.isEmpty else {
-      return codings == ["chunked"] && !words.contains("HTTP/1.0") ? HTTPBodyParser() : nil
+      return codings == ["chunked"] && !startLine.contains("HTTP/1.0") ? HTTPBodyParser() : nil
     }
     guard let text = lengths.first else { return otherwise }
     guard lengths.count == 1, text.first?.isNumber == true else { return nil }

@@ -48,12 +48,12 @@ package final class ConnectionLimiter: Sendable {
 
   /// An accepted connection's handle into the limiter.
   struct Permit: Sendable {
-    fileprivate let shares: ConnectionLimiter
+    fileprivate let limiter: ConnectionLimiter
     fileprivate let number: UInt64
     /// Whether requests must be rejected because the client's whole quota is busy.
     let isOverQuota: Bool
 
-    func setBusy(_ isBusy: Bool) { if !isOverQuota { shares.setBusy(isBusy, of: number) } }
+    func setBusy(_ isBusy: Bool) { if !isOverQuota { limiter.setBusy(isBusy, of: number) } }
   }
 
   private struct Connection {
@@ -106,7 +106,7 @@ package final class ConnectionLimiter: Sendable {
   /// Registers a new connection, evicting an idle one if a limit is reached.
   func admit(_ channel: any Channel) -> Permit {
     let client = Client.of(channel)
-    let (place, evicted): (Permit, Connection?) = state.withLock { state in
+    let (permit, evicted): (Permit, Connection?) = state.withLock { state in
       var evicted: Connection?
       if state.counts[client, default: 0] >= Self.quotaMax {
         evicted = state.evict(of: client)
@@ -119,14 +119,14 @@ package final class ConnectionLimiter: Sendable {
       state.counts[client, default: 0] += 1
       state.connections[state.clock] = Connection(
         channel: channel, client: client, lastUse: state.clock)
-      return (Permit(shares: self, number: state.clock, isOverQuota: isOverQuota), evicted)
+      return (Permit(limiter: self, number: state.clock, isOverQuota: isOverQuota), evicted)
     }
     channel.closeFuture.whenComplete { [self] _ in
-      _ = state.withLock { $0.remove(place.number) }
+      _ = state.withLock { $0.remove(permit.number) }
     }
-    if let hog = place.isOverQuota ? client : evicted?.client { logError(of: hog) }
+    if let hog = permit.isOverQuota ? client : evicted?.client { logError(of: hog) }
     evicted?.channel.close(promise: nil)
-    return place
+    return permit
   }
 
   private func setBusy(_ isBusy: Bool, of number: UInt64) {

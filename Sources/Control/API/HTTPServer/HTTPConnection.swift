@@ -34,7 +34,7 @@ final class HTTPConnection: ChannelDuplexHandler {
 
   private let channel: any Channel
   private let server: HTTPServer
-  private let place: ConnectionLimiter.Permit
+  private let permit: ConnectionLimiter.Permit
   private var state: State = .idle
   private var body = Data()
   /// Input that waits for the current response; the socket is not read while there is any.
@@ -46,7 +46,7 @@ final class HTTPConnection: ChannelDuplexHandler {
   init(_ channel: any Channel, server: HTTPServer) {
     self.channel = channel
     self.server = server
-    place = server.shares.admit(channel)
+    permit = server.limiter.admit(channel)
   }
 
   /// Closes the connection after the request in progress.
@@ -123,7 +123,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     restartIdleTimer()
     switch (state, part) {
     case (_, .head(let head)):
-      let handler: RequestHandler = place.isOverQuota ? Self.overQuota : server.route(head)
+      let handler: RequestHandler = permit.isOverQuota ? Self.overQuota : server.route(head)
       guard handler.bodyLengthMax != nil else { return start(handler, for: head, body: nil) }
       state = .reading(head, handler)
     case (.reading(let head, let handler), .body(let chunk)):
@@ -139,13 +139,13 @@ final class HTTPConnection: ChannelDuplexHandler {
   private func start(_ handler: RequestHandler, for request: HTTPRequestHead, body: Data?) {
     self.body = Data()
     idleTimer?.cancel()
-    place.setBusy(true)
+    permit.setBusy(true)
     let promise: EventLoopPromise<APIResponse> = channel.eventLoop.makePromise()
     let task: Task<Void, Never> = promise.completeWithTask { try await handler.respond(body) }
     state = .handling(task, promise.futureResult, isCancellable: handler.isCancellable)
     cancelIfAbandoned()
     promise.futureResult.assumeIsolated().whenComplete { [self] result in
-      place.setBusy(false)
+      permit.setBusy(false)
       send((try? result.get()) ?? APIResponse(status: 500), to: request, headers: handler.headers)
     }
   }
@@ -155,7 +155,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     guard channel.isActive else { return }
     restartIdleTimer()
     let keepsAlive: Bool =
-      request?.isKeepAlive == true && !isDraining && !server.shares.shouldDisableKeepAlive
+      request?.isKeepAlive == true && !isDraining && !server.limiter.shouldDisableKeepAlive
     var head = HTTPResponseHead(version: .http1_1, status: .init(statusCode: response.status))
     if let type = response.contentType { head.headers.add(name: "Content-Type", value: type) }
     head.headers.add(name: "Content-Length", value: "\(response.body.count)")

@@ -13,7 +13,7 @@ import Synchronization
 
 /// An HTTP/1.1 server whose listener and connections share one event loop.
 package struct HTTPServer: Sendable {
-  let shares: ConnectionLimiter
+  let limiter: ConnectionLimiter
   let shutdown: ShutdownDeadline
   let logger: Logger
   /// How long a client may take to send the next part of a request, or to read a response.
@@ -23,10 +23,10 @@ package struct HTTPServer: Sendable {
   let route: @Sendable (HTTPRequestHead) -> RequestHandler
 
   package init(
-    shares: ConnectionLimiter, shutdown: ShutdownDeadline, logger: Logger,
+    limiter: ConnectionLimiter, shutdown: ShutdownDeadline, logger: Logger,
     route: @escaping @Sendable (HTTPRequestHead) -> RequestHandler
   ) {
-    (self.shares, self.shutdown, self.logger, self.route) = (shares, shutdown, logger, route)
+    (self.limiter, self.shutdown, self.logger, self.route) = (limiter, shutdown, logger, route)
   }
 
   /// Serves until the task is cancelled, then waits for the requests in progress. An IPv6 listener

@@ -25,10 +25,10 @@ struct AddressPool: Hashable, Sendable {
   let subnet: IPv4Prefix
   /// The part of `subnet` used for container addresses.
   let range: IPv4Prefix
-  let asker: Requester
+  let requester: Requester
 
   /// The pool ID that Docker passes in later requests.
-  var identifier: String { "\(subnet) \(range) \(asker.rawValue)" }
+  var identifier: String { "\(subnet) \(range) \(requester.rawValue)" }
 
   /// Returns `address` with the subnet's prefix length.
   func prefix(of address: IPv4Address) -> IPv4Prefix {
@@ -41,9 +41,9 @@ extension AddressPool {
   init(identifier: String) throws(ServiceError) {
     let words = identifier.split(separator: " ").map(String.init)
     guard words.count == 3, let subnet = IPv4Prefix(words[0]), let range = IPv4Prefix(words[1]),
-      let asker = Requester(rawValue: words[2])
+      let requester = Requester(rawValue: words[2])
     else { throw ServiceError(.invalidRequest, "there is no pool '\(identifier.prefix(64))'") }
-    self.init(subnet: subnet, range: range, asker: asker)
+    self.init(subnet: subnet, range: range, requester: requester)
   }
 }
 

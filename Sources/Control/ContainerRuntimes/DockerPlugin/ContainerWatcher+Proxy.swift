@@ -76,7 +76,7 @@ extension ContainerWatcher {
         try await withAllocationTimeout(.seconds(2)) { [control] in
           try await control.claim(prefix, holder: holder)
         }
-      } catch where ServiceError(error).kind == .unavailable {}
+      } catch  where ServiceError(error).kind == .unavailable {}
       return prefix
     }
   }
@@ -88,7 +88,7 @@ extension ContainerWatcher {
       let sandbox = request.sandboxKey
     else { return nil }
     let short: String = Self.short(arrival.endpoint.container)
-    return try await inTurn(of: short) {
+    return try await withLock(of: short) {
       var answer = DockerPluginResponse.Join(
         InterfaceName: nil, StaticRoutes: [], DisableGatewayService: true)
       let exists: Bool = NamespaceSymlinks.exists(sandbox)
@@ -217,14 +217,15 @@ extension ContainerWatcher {
     let present: [String] = linked.isEmpty ? [] : await control.attachmentReports().map(\.netns)
     let absent: Set<String> = linked.subtracting(records.keys)
       .subtracting(present.compactMap { DockerName.container(linkedBy: $0) })
-    absences = Dictionary(uniqueKeysWithValues: absent.map { ($0, absences[$0, default: 0] + 1) })
-    for (short, count) in absences where count % Self.absenceCountMax == 0 {
+    missedPolls = Dictionary(
+      uniqueKeysWithValues: absent.map { ($0, missedPolls[$0, default: 0] + 1) })
+    for (short, count) in missedPolls where count % Self.absenceCountMax == 0 {
       guard let container = try? await engine.container(short), container.State.Pid == 0,
         container.State.Restarting != true,
         container.NetworkSettings.Networks?[DockerProxyEndpointOptions.network] != nil
       else { continue }
       // A later poll retries on failure.
-      try? await inTurn(of: short) {
+      try? await withLock(of: short) {
         guard await attachment(of: short) == nil,
           !arrivals.values.contains(where: { $0.endpoint.container == container.Id })
         else { return }

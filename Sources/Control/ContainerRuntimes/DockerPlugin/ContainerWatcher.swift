@@ -59,11 +59,11 @@ package actor ContainerWatcher {
   /// When the last inspection that was applied to each container began.
   private var inspectedAt: [String: ContinuousClock.Instant] = [:]
   /// Per-container locks. An entry means locked and holds the waiters.
-  private var turns: [String: [CheckedContinuation<Void, Never>]] = [:]
+  private var lockWaiters: [String: [CheckedContinuation<Void, Never>]] = [:]
   /// Keyed by endpoint ID.
   var arrivals: [String: PendingEndpoint] = [:]
   /// The number of consecutive polls in which each container had addresses but no interface.
-  var absences: [String: Int] = [:]
+  var missedPolls: [String: Int] = [:]
 
   /// The maximum number of concurrent reconciliations.
   private static let lookCountMax: Int = 16
@@ -98,8 +98,8 @@ package actor ContainerWatcher {
     repeat {
       await withTaskGroup(of: Void.self) { group in
         var count = 0
-        for await news in engine.news() {
-          guard let identifiers = try? await containers(concernedBy: news) else { break }
+        for await updates in engine.updates() {
+          guard let identifiers = try? await containers(concernedBy: updates) else { break }
           for identifier in identifiers {
             if count < Self.lookCountMax { count += 1 } else { await group.next() }
             group.addTask { await self.reconcile(at: identifier) }
@@ -124,10 +124,10 @@ package actor ContainerWatcher {
   }
 
   private func containers(
-    concernedBy news: DockerClient.Update
+    concernedBy updates: DockerClient.Update
   ) async throws -> Set<String> {
-    if case .changed(let identifier) = news { return [Self.short(identifier)] }
-    if case .signalled(let identifier, let signal) = news {
+    if case .changed(let identifier) = updates { return [Self.short(identifier)] }
+    if case .signalled(let identifier, let signal) = updates {
       await handle(signal: signal, to: Self.short(identifier))
       return []
     }
@@ -165,7 +165,7 @@ package actor ContainerWatcher {
       await resolver.record(
         short,
         resolvesViaHost: container?.resolvesViaHost(among: ours, isDetached: isDetached) ?? false)
-      try await inTurn(of: short) {
+      try await withLock(of: short) {
         guard let container else { return try await forget(short) }
         // An older result must not overwrite a newer health status.
         guard began >= inspectedAt[short] ?? began else { return }
@@ -324,7 +324,7 @@ package actor ContainerWatcher {
     }
     var labels = (container.Config.Labels ?? [:]).merging(records[short]?.labels ?? [:]) { $1 }
     labels[DockerProxyEndpointOptions.label] = nil
-    await control.introduce(
+    await control.setIdentity(
       [sandbox, links.path(short)].compactMap(\.self), labels: Labels.usable(labels))
     let imageKeys: Set<String> = await self.labels.imageKeys(of: container)
     known[short]?.imageKeys = imageKeys
@@ -361,19 +361,19 @@ package actor ContainerWatcher {
   }
 
   /// Runs `body` under the container's FIFO lock.
-  func inTurn<Value: Sendable>(
+  func withLock<Value: Sendable>(
     of short: String, _ body: () async throws -> Value
   ) async throws -> Value {
-    if turns[short] == nil {
-      turns[short] = []
+    if lockWaiters[short] == nil {
+      lockWaiters[short] = []
     } else {
-      await withCheckedContinuation { turns[short]?.append($0) }
+      await withCheckedContinuation { lockWaiters[short]?.append($0) }
     }
     defer {
-      if turns[short]?.isEmpty == false {
-        turns[short]?.removeFirst().resume()
+      if lockWaiters[short]?.isEmpty == false {
+        lockWaiters[short]?.removeFirst().resume()
       } else {
-        turns[short] = nil
+        lockWaiters[short] = nil
       }
     }
     return try await body()
@@ -391,7 +391,7 @@ extension ContainerWatcher {
   package func attach(_ request: DockerAttachRequest) async throws -> AttachmentReport {
     if let process = request.pid {
       let short = Self.short(request.container)
-      return try await inTurn(of: short) {
+      return try await withLock(of: short) {
         // Docker may already have attached the container through the proxy's network.
         if await isAttached(short, in: NamespaceSymlinks.namespace(of: process)),
           let report = await attachment(of: short)
@@ -413,7 +413,7 @@ extension ContainerWatcher {
     let container = try await running(request.container)
     let short = container.shortIdentifier
     try await control.checkNames(request.names ?? [])
-    return try await inTurn(of: short) {
+    return try await withLock(of: short) {
       var report = try await attach(
         short, process: container.State.Pid, request.addresses, as: request)
       report.pid = container.State.Pid
@@ -440,7 +440,7 @@ extension ContainerWatcher {
     let container = try await running(request.container)
     let (short, path) = (container.shortIdentifier, links.path(container.shortIdentifier))
     let usual = await control.allocationReport()?.defaultSubnet
-    return try await inTurn(of: short) {
+    return try await withLock(of: short) {
       let held = await addresses(in: path)
       let meant = held.filter { prefix in
         request.addresses.isEmpty

@@ -95,16 +95,18 @@ extension DockerClient {
   }
 
   /// Streams Docker events. The stream ends if Docker exits or the buffer overflows.
-  func news() -> AsyncStream<Update> {
+  func updates() -> AsyncStream<Update> {
     AsyncStream(bufferingPolicy: .bufferingOldest(4096)) { continuation in
       let isOver = Atomic(false)
       continuation.onTermination = { _ in isOver.store(true, ordering: .relaxed) }
       DispatchQueue(label: "weft.docker").async {
-        var news: [Update] = [.connected]
+        var updates: [Update] = [.connected]
         events(matching: Self.filters) { lines in
-          news += lines.compactMap { try? JSONCoding.decode(Event.self, from: Data($0)).update }
-          for one in news { guard case .enqueued = continuation.yield(one) else { return false } }
-          news = []
+          updates += lines.compactMap { try? JSONCoding.decode(Event.self, from: Data($0)).update }
+          for one in updates {
+            guard case .enqueued = continuation.yield(one) else { return false }
+          }
+          updates = []
           return !isOver.load(ordering: .relaxed)
         }
         continuation.finish()

@@ -21,7 +21,7 @@ actor DockerDNSSettingsSync {
   private(set) var servers: [IPv4Address] = []
   /// Where Docker keeps the resolv.conf of its containers, among other data.
   private(set) var dataRoot: String = "/var/lib/docker"
-  private var told: (servers: [IPv4Address], isAskedOnHost: Bool) = ([], false)
+  private var lastReported: (servers: [IPv4Address], isAskedOnHost: Bool) = ([], false)
 
   init(_ control: ControlPlane, settings: String, engineSocket: String) {
     self.control = control
@@ -51,8 +51,8 @@ actor DockerDNSSettingsSync {
     let now = (
       servers, !resolverClients.isEmpty || servers.contains(DNSStatusReport.resolverAddress)
     )
-    guard now != told else { return }
-    told = now
+    guard now != lastReported else { return }
+    lastReported = now
     await control.recordDocker(servers: now.0, isAskedOnHost: now.1)
   }
 }

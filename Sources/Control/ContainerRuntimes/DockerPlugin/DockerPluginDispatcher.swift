@@ -19,7 +19,7 @@ package struct DockerPluginDispatcher: Sendable {
   let networks: NetworkDriver
   let fixed: StaticIPReservations
   /// Attaches the proxy's containers. Set after initialisation because it depends on the driver.
-  package var watch: ContainerWatcher?
+  package var watcher: ContainerWatcher?
   private let addresses: IPAMDriver
   private let logger: Logger
 
@@ -65,14 +65,14 @@ package struct DockerPluginDispatcher: Sendable {
     case "NetworkDriver.CreateNetwork": try await networks.create(read(), in: scope)
     case "NetworkDriver.DeleteNetwork": try await networks.delete(network: read())
     case "NetworkDriver.CreateEndpoint":
-      if let answer = try await watch?.prepare(endpoint: read()) { return answer }
+      if let answer = try await watcher?.prepare(endpoint: read()) { return answer }
       return try await networks.create(endpoint: read())
     case "NetworkDriver.EndpointOperInfo": return DockerPluginResponse.EndpointInfo()
     case "NetworkDriver.Join":
-      if let answer = try await watch?.join(read()) { return answer }
+      if let answer = try await watcher?.join(read()) { return answer }
       return try await join(read(), in: scope)
     case "NetworkDriver.DeleteEndpoint":
-      try await watch?.drop(endpoint: read())
+      try await watcher?.drop(endpoint: read())
       try await networks.delete(endpoint: read())
     case "NetworkDriver.FreeNetwork", "NetworkDriver.Leave", "NetworkDriver.DiscoverNew",
       "NetworkDriver.DiscoverDelete", "NetworkDriver.ProgramExternalConnectivity",
@@ -93,11 +93,11 @@ package struct DockerPluginDispatcher: Sendable {
   private func join(
     _ request: DockerPluginRequest.Endpoint, in scope: Scope
   ) async throws -> DockerPluginResponse.Join {
-    let container: DockerLabelReader.StartingContainer? = await watch?.labels.container(
+    let container: DockerLabelReader.StartingContainer? = await watcher?.labels.container(
       joining: request)
     await networks.identify(request, as: container)
     let response: DockerPluginResponse.Join = try await networks.join(request, in: scope)
-    await watch?.holdStart(of: container?.identifier, in: request.sandboxKey)
+    await watcher?.holdStart(of: container?.identifier, in: request.sandboxKey)
     return response
   }
 }

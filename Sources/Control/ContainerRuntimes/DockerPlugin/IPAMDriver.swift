@@ -49,7 +49,8 @@ struct IPAMDriver: Sendable {
     }
     try await control.checkNoOverlap(of: subnet, with: networks)
     let pool = AddressPool(
-      subnet: subnet, range: range, asker: scope == .local ? .engine : isManager ? .manager : .node)
+      subnet: subnet, range: range,
+      requester: scope == .local ? .engine : isManager ? .manager : .node)
     // Without --subnet, Docker rejects a pool that overlaps a host route and retries forever.
     let isRouted: Bool = named == nil && !isManager ? await control.hasRoute(into: subnet) : false
     // Supply a dummy gateway so that Docker does not allocate one.
@@ -78,7 +79,7 @@ struct IPAMDriver: Sendable {
     let pool = try AddressPool(identifier: request.poolID)
     let holder = request.options?.mac.flatMap { MACAddress($0) }.map(AddressOwnerReport.docker)
     guard let text = request.address, !text.isEmpty else {
-      guard let holder = pool.asker == .manager ? keeper(pool) : holder else {
+      guard let holder = pool.requester == .manager ? keeper(pool) : holder else {
         throw ServiceError(.invalidRequest, "the address request has no owner")
       }
       let found = try await fixed.allocate(pool.range, for: holder)
@@ -88,21 +89,21 @@ struct IPAMDriver: Sendable {
       throw ServiceError(.invalidRequest, "'\(text)' is not an address within \(pool.subnet)")
     }
     let wanted = pool.prefix(of: address)
-    if pool.asker == .engine, let holder {
+    if pool.requester == .engine, let holder {
       try await fixed.give(wanted, to: holder)
-    } else if pool.asker != .node, address != pool.subnet.network {
+    } else if pool.requester != .node, address != pool.subnet.network {
       // Conflicts are expected: every host claims the same gateway and auxiliary addresses, and a
       // new manager reclaims the old one's addresses. The first claim keeps them reserved.
       do {
         try await withAllocationTimeout { try await control.claim(wanted, holder: keeper(pool)) }
-      } catch  where ServiceError(error).kind == .conflict || pool.asker == .manager {}
+      } catch  where ServiceError(error).kind == .conflict || pool.requester == .manager {}
     }
     return DockerPluginResponse.Address(Address: "\(wanted)")
   }
 
   /// Returns the IPAM owner for an address requested without a container MAC address.
   private func keeper(_ pool: AddressPool) -> String {
-    pool.asker == .manager
+    pool.requester == .manager
       ? SwarmAddressReclaimer.holder(in: pool.subnet, number: random())
       : Self.keeper(of: pool.subnet)
   }
@@ -114,13 +115,13 @@ struct IPAMDriver: Sendable {
   func release(_ request: DockerPluginRequest.Address) async throws {
     guard request.poolID != Self.ipv6Pool else { return }
     let pool = try AddressPool(identifier: request.poolID)
-    guard pool.asker != .node, let address = request.address.flatMap({ IPv4Address($0) })
+    guard pool.requester != .node, let address = request.address.flatMap({ IPv4Address($0) })
     else { return }
     let holder = await control.holderReports().first {
       $0.addresses.contains { $0.address == address }
     }
     guard let holder = holder?.holder else { return }
-    if pool.asker == .manager {
+    if pool.requester == .manager {
       guard SwarmAddressReclaimer.subnet(of: holder) == pool.subnet else { return }
     } else if holder != keeper(pool) {
       let used = await control.attachmentReports().filter { $0.vlan == nil }.flatMap(\.addresses)

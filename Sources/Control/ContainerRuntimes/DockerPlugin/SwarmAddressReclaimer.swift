@@ -11,7 +11,7 @@ import Inet
 /// new leader sends releases to a different host.
 struct SwarmAddressReclaimer {
   /// The number of consecutive polls in which each subnet had no network.
-  private var absences: [IPv4Prefix: Int] = [:]
+  private var missedPolls: [IPv4Prefix: Int] = [:]
 
   /// The number of polls to wait for the last tasks to stop.
   private static let absenceCountMax: Int = 4
@@ -32,10 +32,10 @@ struct SwarmAddressReclaimer {
     let holders = await control.holderReports().map(\.holder)
     let held = Set(holders.compactMap(Self.subnet))
     guard !held.isEmpty, let present = try? await engine.subnetsOfManager() else { return }
-    absences = Dictionary(
-      uniqueKeysWithValues: held.subtracting(present).map { ($0, absences[$0, default: 0] + 1) })
+    missedPolls = Dictionary(
+      uniqueKeysWithValues: held.subtracting(present).map { ($0, missedPolls[$0, default: 0] + 1) })
     for holder in holders
-    where Self.subnet(of: holder).flatMap({ absences[$0] }) ?? 0 >= Self.absenceCountMax {
+    where Self.subnet(of: holder).flatMap({ missedPolls[$0] }) ?? 0 >= Self.absenceCountMax {
       // The next poll retries on failure.
       _ = try? await control.release(nil, of: holder)
     }

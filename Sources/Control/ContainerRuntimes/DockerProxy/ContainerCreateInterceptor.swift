@@ -81,7 +81,7 @@ struct ContainerCreateInterceptor {
     guard let networks = request.networks, let isOnOverlay = try hasOverlay(among: networks)
     else { return nil }
     let isAsked: Bool = request.environment.contains { $0.hasPrefix("WEAVE_CIDR=") }
-    if isAsked, try Self.wishes(in: request.environment) == nil { return nil }
+    if isAsked, try Self.pollEntries(in: request.environment) == nil { return nil }
     // User-defined networks isolate containers, and attaching them all to the overlay would undo
     // that.
     let isJoining: Bool = isAsked || settings.attachesAll && networks == ["bridge"]
@@ -128,7 +128,9 @@ struct ContainerCreateInterceptor {
     return try? Array(JSONCoding.compact(response))
   }
 
-  private static func wishes(in environment: [String]) throws(DockerError) -> [AddressArgument]? {
+  private static func pollEntries(
+    in environment: [String]
+  ) throws(DockerError) -> [AddressArgument]? {
     do { return try DockerAttachRequest.addresses(in: ["WEAVE_CIDR="] + environment) } catch {
       throw DockerError(400, error.description)
     }
@@ -179,7 +181,7 @@ struct ContainerCreateInterceptor {
   private func join(_ identifier: String, hasLateNamespace: Bool) throws(DockerError) {
     // Inspect, because the image may set WEAVE_CIDR and Docker may have generated the name.
     guard let container: InspectResponse = try docker.get("/containers/\(identifier)/json"),
-      let addresses = try Self.wishes(in: container.Config.Env ?? [])
+      let addresses = try Self.pollEntries(in: container.Config.Env ?? [])
     else { return }
     let network = ProxyNetwork(docker, driver: settings.driver)
     var root: String? = try network.dataRoot()

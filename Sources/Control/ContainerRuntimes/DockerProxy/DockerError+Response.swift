@@ -6,7 +6,7 @@ import FoundationEssentials
 
 extension DockerError {
   /// The HTTP response, in Docker's error format and with `Connection: close`.
-  var answer: [UInt8] {
+  var response: [UInt8] {
     let body: Data = (try? JSONCoding.compact(["message": "weft: \(message)"])) ?? Data()
     let head: String =
       "HTTP/1.1 \(status) Refused\r\nContent-Type: application/json\r\nConnection: close\r\n"

@@ -45,8 +45,9 @@ package struct ProxyServer {
     signal(SIGPIPE, SIG_IGN)
     ContainerCreateRequest.warmUp()
     while true {
-      var wishes: [pollfd] = [pollfd(fd: listener.number, events: Int16(POLLIN), revents: 0)]
-      RelayEnd.wait(for: &wishes, milliseconds: sessions.isEmpty && refusals.isEmpty ? -1 : 2000)
+      var pollEntries: [pollfd] = [pollfd(fd: listener.number, events: Int16(POLLIN), revents: 0)]
+      RelayEnd.wait(
+        for: &pollEntries, milliseconds: sessions.isEmpty && refusals.isEmpty ? -1 : 2000)
       while let child = ChildProcesses.collect() {
         _ = sessions.remove(child) ?? refusals.remove(child)
       }
@@ -96,11 +97,11 @@ package struct ProxyServer {
   /// Sends an error after waiting for the request, because clients treat an earlier response as a
   /// broken connection.
   private static func sendError(_ client: RelayEnd, _ refusal: DockerError) {
-    var wishes: [pollfd] = [pollfd(fd: client.number, events: Int16(POLLIN), revents: 0)]
-    RelayEnd.wait(for: &wishes, milliseconds: 2000)
+    var pollEntries: [pollfd] = [pollfd(fd: client.number, events: Int16(POLLIN), revents: 0)]
+    RelayEnd.wait(for: &pollEntries, milliseconds: 2000)
     var request: [UInt8] = []
     _ = try? client.read(into: &request, limit: 1 << 16)
-    _ = try? client.write(refusal.answer)
+    _ = try? client.write(refusal.response)
   }
 }
 

@@ -34,9 +34,9 @@ final class ProxySession {
   private let docker: RelayEnd
   private let creation: ContainerCreateInterceptor
   private let requests: StreamRelay
-  private let answers: StreamRelay
+  private let responses: StreamRelay
   private var request: StreamState = .head
-  private var answer: StreamState = .head
+  private var responseState: StreamState = .head
   private var exchange: PendingRequest?
   /// Whether the current response is an interim 1xx (RFC 9110, section 15.2).
   private var isInterim: Bool = false
@@ -49,7 +49,7 @@ final class ProxySession {
     self.docker = docker
     self.creation = creation
     requests = StreamRelay(from: client, to: docker)
-    answers = StreamRelay(from: docker, to: client)
+    responses = StreamRelay(from: docker, to: client)
   }
 
   /// Relays until one side has closed and all its data has been delivered.
@@ -57,44 +57,44 @@ final class ProxySession {
     while true {
       while !isOpaque, readResponse() || readRequest() {}
       // Connect a created container even if the client has disconnected.
-      let isJoining: Bool = exchange?.isJoining == true && !answers.isOver
+      let isJoining: Bool = exchange?.isJoining == true && !responses.isOver
       if hasClientGone, !isJoining, requests.isOver || requests.isPaused && !requests.wantsToWrite {
         return
       }
-      if answers.isOver, requests.isOver || hasDockerGone { return }
+      if responses.isOver, requests.isOver || hasDockerGone { return }
       let hasAsked: Bool = (!isJoining || requests.wantsToWrite) && requests.move()
-      let hasAnswered: Bool = answers.move()
+      let hasAnswered: Bool = responses.move()
       if !hasAsked, !hasAnswered { wait(isReadingClient: !isJoining) }
     }
   }
 
   private func wait(isReadingClient: Bool) {
-    func wish(_ one: RelayEnd, reads: Bool, writes: Bool, hasGone: Bool) -> pollfd {
+    func pollEntry(_ one: RelayEnd, reads: Bool, writes: Bool, hasGone: Bool) -> pollfd {
       let events: Int32 = (reads ? POLLIN : 0) | (writes ? POLLOUT : 0)
       // Exclude a closed socket, because poll always reports POLLHUP.
       return pollfd(fd: hasGone && events == 0 ? -1 : one.number, events: Int16(events), revents: 0)
     }
-    var wishes: [pollfd] = [
-      wish(
-        client, reads: isReadingClient && requests.wantsToRead, writes: answers.wantsToWrite,
+    var pollEntries: [pollfd] = [
+      pollEntry(
+        client, reads: isReadingClient && requests.wantsToRead, writes: responses.wantsToWrite,
         hasGone: hasClientGone),
-      wish(
-        docker, reads: answers.wantsToRead, writes: requests.wantsToWrite, hasGone: hasDockerGone),
+      pollEntry(
+        docker, reads: responses.wantsToRead, writes: requests.wantsToWrite, hasGone: hasDockerGone),
     ]
-    RelayEnd.wait(for: &wishes)
-    if wishes[0].revents & Int16(POLLHUP) != 0 { hasClientGone = true }
-    if wishes[1].revents & Int16(POLLHUP) != 0 { hasDockerGone = true }
+    RelayEnd.wait(for: &pollEntries)
+    if pollEntries[0].revents & Int16(POLLHUP) != 0 { hasClientGone = true }
+    if pollEntries[1].revents & Int16(POLLHUP) != 0 { hasDockerGone = true }
   }
 
   private func becomeOpaque() {
     (isOpaque, exchange, requests.isPaused) = (true, nil, false)
     requests.pass(.max)
-    answers.pass(.max)
+    responses.pass(.max)
   }
 
   /// Sends an error response and half-closes the Docker connection, which ends the session.
   private func end(with refusal: DockerError) {
-    answers.replace(answers.inbox.count, by: refusal.answer)
+    responses.replace(responses.inbox.count, by: refusal.response)
     requests.abandon()
     docker.endWriting()
   }
@@ -156,7 +156,7 @@ final class ProxySession {
     {
       request = .held(BufferedHTTPMessage(head, length: length, frames))
       if head.values(of: "expect").map({ $0.lowercased() }) == ["100-continue"] {
-        answers.replace(0, by: Array("HTTP/1.1 100 Continue\r\n\r\n".utf8))
+        responses.replace(0, by: Array("HTTP/1.1 100 Continue\r\n\r\n".utf8))
       }
     } else {
       ReplicaInterceptor(creation.settings).drain(before: head)
@@ -203,18 +203,18 @@ final class ProxySession {
 
   /// Processes one step of Docker's response. Returns false if no progress is possible.
   private func readResponse() -> Bool {
-    guard answers.isAtRest else { return false }
-    switch answer {
+    guard responses.isAtRest else { return false }
+    switch responseState {
     case .head: return readResponseHead()
     case .body(let frames):
-      guard let next = pass(frames, by: answers) else { return false }
-      answer = next
+      guard let next = pass(frames, by: responses) else { return false }
+      responseState = next
       if case .head = next, !isInterim { exchange = nil }
     case .held(var message):
-      answer = .head
-      switch message.read(answers.inbox) {
+      responseState = .head
+      switch message.read(responses.inbox) {
       case .incomplete:
-        answer = .held(message)
+        responseState = .held(message)
         return false
       case .malformed, .tooLong: becomeOpaque()
       case .complete:
@@ -233,12 +233,12 @@ final class ProxySession {
       request.isInspecting
       ? InspectRewriter(daemonSocket: creation.settings.daemonSocket).rewrite(response.content)
       : ContainerCreateInterceptor.adding(request.warnings, to: response.content)
-    guard let body else { return answers.pass(response.length) }
-    answers.replace(response.length, by: response.head.message(with: body))
+    guard let body else { return responses.pass(response.length) }
+    responses.replace(response.length, by: response.head.message(with: body))
   }
 
   private func readResponseHead() -> Bool {
-    let reading: HTTPMessageHead.ParseResult = HTTPMessageHead.read(answers.inbox)
+    let reading: HTTPMessageHead.ParseResult = HTTPMessageHead.read(responses.inbox)
     if case .incomplete = reading { return false }
     guard case .complete(let head, let length) = reading, let exchange,
       let frames = head.responseBody(to: exchange.method)
@@ -248,10 +248,10 @@ final class ProxySession {
     }
     isInterim = head.status < 200
     if exchange.needsResponse(withStatus: head.status) {
-      answer = .held(BufferedHTTPMessage(head, length: length, frames))
+      responseState = .held(BufferedHTTPMessage(head, length: length, frames))
     } else {
-      answer = .body(frames)
-      answers.pass(length)
+      responseState = .body(frames)
+      responses.pass(length)
     }
     return true
   }

@@ -69,8 +69,8 @@ struct RelayEnd: Equatable {
   func close() { Glibc.close(number) }
 
   /// Calls poll(2). A timeout of -1 waits indefinitely.
-  static func wait(for wishes: inout [pollfd], milliseconds: Int32 = -1) {
-    _ = unsafe poll(&wishes, nfds_t(wishes.count), milliseconds)
+  static func wait(for pollEntries: inout [pollfd], milliseconds: Int32 = -1) {
+    _ = unsafe poll(&pollEntries, nfds_t(pollEntries.count), milliseconds)
   }
 }
 

@@ -23,19 +23,19 @@ package actor PodmanWatcher {
   private let control: ControlPlane
   private let replicas: ReplicaTracker
   /// The running replicas, by container ID. Persisted.
-  private var followed: [String: PodmanLabelsRequest]
+  private var runningReplicas: [String: PodmanLabelsRequest]
   private var watched: Set<String> = []
   /// The containers that no database has, by namespace path.
   private var unread: [String: PodmanLabelsRequest] = [:]
 
   package init(_ control: ControlPlane, saved: [String: PodmanLabelsRequest]) {
-    (self.control, replicas, followed) = (control, ReplicaTracker(control), saved)
+    (self.control, replicas, runningReplicas) = (control, ReplicaTracker(control), saved)
   }
 
   /// Follows the containers of the previous run, and reads the labels of all other running
   /// containers again, because the store may have lost those labels.
   package func resume() async {
-    for request in followed.values { Task { await follow(request) } }
+    for request in runningReplicas.values { Task { await follow(request) } }
     for database in PodmanStorage.usualPaths { await applyAll(in: database, onlyShared: false) }
   }
 
@@ -50,7 +50,7 @@ package actor PodmanWatcher {
         .namespaceOwners(onlyShared: onlyShared)
     }
     for path in Set(paths) {
-      guard let container = owners?[path], followed[container] == nil else { continue }
+      guard let container = owners?[path], runningReplicas[container] == nil else { continue }
       _ = try? await apply(.init(container: container, netns: path, database: database))
     }
   }
@@ -95,7 +95,7 @@ package actor PodmanWatcher {
       throw error.serviceError
     }
     if let error = declaration.error { throw ServiceError(.invalidRequest, error) }
-    if declaration.service != nil, followed[request.container] != request {
+    if declaration.service != nil, runningReplicas[request.container] != request {
       await remember(request, as: request.container)
       Task { await follow(request) }
     }
@@ -123,26 +123,26 @@ package actor PodmanWatcher {
 
   private func follow(_ request: PodmanLabelsRequest) async {
     var (files, seen): ([String], [Date?]?) = ([], nil)
-    while followed[request.container] == request {
+    while runningReplicas[request.container] == request {
       guard await control.networkStack(inNamespaces: [request.netns]) != nil else { break }
       let times: [Date?] = Self.modificationTimes(of: files)
       if times != seen, let reading = try? await Self.read(request, lockSecondsMax: 5),
         !reading.isPartial
       {
-        guard followed[request.container] == request,
+        guard runningReplicas[request.container] == request,
           (try? await replicas.record(reading.observation, of: request.container)) != nil
         else { return }
         (files, seen) = (reading.files, Self.areSettled(times) ? times : nil)
       }
       try? await Task.sleep(for: Self.interval)
     }
-    guard followed[request.container] == request else { return }
+    guard runningReplicas[request.container] == request else { return }
     await replicas.forget(request.container)
-    if followed[request.container] == request { await remember(nil, as: request.container) }
+    if runningReplicas[request.container] == request { await remember(nil, as: request.container) }
   }
 
   private func remember(_ request: PodmanLabelsRequest?, as container: String) async {
-    followed[container] = request
+    runningReplicas[container] = request
     // The store retries a failed write and reports it in the status.
     try? await control.keep(record: StoreChange(.podmanReplica, container, request))
   }

@@ -37,7 +37,7 @@ package final class DNSController: Component {
   /// The last profiles from `resolverClients`.
   private var clients = DNSClientProfiles()
   private var egress: [IPv4Address: DNSEgressPolicy] = [:]
-  private var places: ResolverAddressBinder
+  private var listeners: ResolverAddressBinder
   private var common: Set<GlobalDNSName> = []
   private var clockSkew = ClockSkewTracker()
   /// The host's own addresses on the overlay.
@@ -56,7 +56,7 @@ package final class DNSController: Component {
     self.options = options
     resolverClients = DNSClientProfileBuilder(
       options, defaultSubnet: defaultSubnet, saved: saved.resolvers, host: dependencies.host)
-    places = ResolverAddressBinder(dependencies)
+    listeners = ResolverAddressBinder(dependencies)
     registry = NameRegistry(
       name: name, zone: options.zone,
       saved: saved.names.map {
@@ -107,15 +107,15 @@ package final class DNSController: Component {
     self.server = server
     // Publish client profiles first, because inherited sockets may already have queued queries.
     publish()
-    places.begin(server, after: inherited)
-    places.track()
+    listeners.begin(server, after: inherited)
+    listeners.track()
     listen()
   }
 
   /// Hands the sockets to a new daemon. Queries already forwarded upstream are still answered.
   package func yield() -> DNSSockets? {
     guard let server else { return nil }
-    var sockets: DNSSockets = places.yield()
+    var sockets: DNSSockets = listeners.yield()
     (sockets.ofHost, sockets.ofResolver) = server.yield()
     return sockets
   }
@@ -130,7 +130,7 @@ package final class DNSController: Component {
     table.clients.egress = egress
     server.publish(table)
     // Add routes after publishing, or a new client could be answered with the wrong profile.
-    if changed != nil { places.serve(resolverClients.addresses) }
+    if changed != nil { listeners.serve(resolverClients.addresses) }
   }
 
   package func recordFailure(_ error: NameServerError) {
@@ -139,7 +139,7 @@ package final class DNSController: Component {
   }
 
   package func end() {
-    places.end()
+    listeners.end()
     server?.stop()
     server = nil
   }
@@ -156,10 +156,10 @@ package final class DNSController: Component {
     switch event {
     case .second:
       hasTicked = true
-      return places.track()
-    case .hostMAC: return places.track()
+      return listeners.track()
+    case .hostMAC: return listeners.track()
     case .containersChanged: return publish()
-    case .heard(let message):
+    case .gossipDelivered(let message):
       guard let channel = NameGossipChannel(message.channel) else { return }
       handle(message, on: channel, at: now, &outbox)
     case .stateWanted(let wanted, let audience):
@@ -185,7 +185,7 @@ package final class DNSController: Component {
       track(AddressOwnerReport.host, prefixes, behind: "weft0")
     case .overlayAddresses(let prefixes):
       overlayAddresses = prefixes.map(\.address)
-      places.track()
+      listeners.track()
       listen()
     case .serviceAddressesChanged(let changes):
       // Services of labels, named NAME@SUBNET, arrive as `DNSControlRequest.networkService`.
@@ -268,7 +268,7 @@ package final class DNSController: Component {
     }
     if !news.entries.isEmpty {
       outbox.save(news.entries.map { StoreChange($0) })
-      outbox.send(.directory(.named(news.entries)))
+      outbox.send(.replicator(.named(news.entries)))
     }
     publish()
   }
@@ -346,7 +346,7 @@ package final class DNSController: Component {
 
   private func listen() {
     let more: [IPv4Address] =
-      overlayAddresses + (places.isOnHost ? [DNSStatusReport.resolverAddress] : [])
+      overlayAddresses + (listeners.isOnHost ? [DNSStatusReport.resolverAddress] : [])
     let wanted =
       isEverywhere ? [DNSController.anyAddress] : Set(options.config.addresses).union(more)
     condition.expect(wanted)
@@ -421,8 +421,8 @@ package final class DNSController: Component {
   ) {
     resolverClients.dockerServers = servers
     publish()
-    guard isAskedOnHost != places.isOnHost else { return }
-    places.setOnHost(isAskedOnHost)
+    guard isAskedOnHost != listeners.isOnHost else { return }
+    listeners.setOnHost(isAskedOnHost)
     listen()
     outbox.send(.firewall(.bridgesResolver(isAskedOnHost ? DNSStatusReport.resolverAddress : nil)))
   }
@@ -531,7 +531,7 @@ extension DNSController {
     var report = DNSStatusReport(
       domain: "\(options.zone.domain)", isComplete: registry.isComplete,
       timeToLive: options.zone.timeToLive, port: options.config.port)
-    report.resolver = places.servedAddress
+    report.resolver = listeners.servedAddress
     report.addresses = condition.addresses.filter { $0 != DNSStatusReport.resolverAddress }
     if condition.addresses == [DNSController.anyAddress], !overlayAddresses.isEmpty {
       report.addresses = overlayAddresses
@@ -543,7 +543,7 @@ extension DNSController {
     report.ownCount = registry.ownCount
     report.queries = server.map { DNSQueryReport($0.counts) } ?? DNSQueryReport()
     report.problems =
-      places.problems + condition.problems + clockSkew.problems
+      listeners.problems + condition.problems + clockSkew.problems
     for share in server?.quotaViolations ?? [] {
       let name = registry.table.name(of: share.client)?.description
       report.problems.append(share.message(name: name))

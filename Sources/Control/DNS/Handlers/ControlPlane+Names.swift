@@ -14,13 +14,13 @@ internal import PolicyComponents
 extension ControlPlane {
   /// Sets an attached container's names and labels. A failure is logged and does not undo the
   /// attach.
-  func introduce(_ report: AttachmentReport, as request: AttachRequest) async {
+  func setIdentity(_ report: AttachmentReport, as request: AttachRequest) async {
     do throws(ControlPlaneError) {
       try await keep { () throws(ControlPlaneError) in
         if let options = request.resolver {
           dispatcher.run { dispatcher.names?.choose(options, for: report.mac, &$0) }
         }
-        try dispatcher.introduce(report, as: request)
+        try dispatcher.setIdentity(report, as: request)
       }
     } catch .notSaved {
       // Applied but not yet persisted, which the status reports.

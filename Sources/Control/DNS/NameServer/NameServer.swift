@@ -27,16 +27,16 @@ internal import Synchronization
 public final class NameServer: Sendable {
   private let group: MultiThreadedEventLoopGroup
   private let loop: any EventLoop
-  private let side: NIOLoopBound<EventLoopState>
+  private let loopState: NIOLoopBound<EventLoopState>
   private let port: UInt16
   private let sockets: PolledUDPSocketSet
   private let tables: SharedNameTable
-  private let tallies: [QueryCounters]
+  private let threadCounters: [QueryCounters]
   private let quotaLog: QuotaViolationLog
   private let thread: ResponderThread
   private let isRunning = Mutex(true)
   /// The UDP sockets opened in other namespaces by `listenHere`.
-  private let elsewhere: Mutex<[DatagramSocket]> = Mutex([])
+  private let namespacedSockets: Mutex<[DatagramSocket]> = Mutex([])
   /// Whether the sockets have been handed over to a new daemon.
   private let hasYielded: Atomic<Bool> = Atomic(false)
 
@@ -49,30 +49,30 @@ public final class NameServer: Sendable {
     guard options.port > 0, options.upstreamPort > 0 else { throw .portMissing }
     let sockets = try PolledUDPSocketSet()
     let tables = SharedNameTable(table)
-    let tallies = [QueryCounters(), QueryCounters()]
+    let threadCounters = [QueryCounters(), QueryCounters()]
     let quotaLog = QuotaViolationLog(note)
     self.quotaLog = quotaLog
     port = options.port
     let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     let loop = group.next()
     do {
-      let side = try loop.submit {
+      let loopState = try loop.submit {
         NIOLoopBound(
-          EventLoopState(options, loop, sockets, tables, tallies[0], quotaLog, egress, note),
+          EventLoopState(options, loop, sockets, tables, threadCounters[0], quotaLog, egress, note),
           eventLoop: loop)
       }.wait()
-      let handOver = EventLoopHandoff(loop: loop, side: side, quotaLog: quotaLog)
+      let handOver = EventLoopHandoff(loop: loop, loopState: loopState, quotaLog: quotaLog)
       thread = try ResponderThread(name: "weft-names") {
-        var answering = UDPResponderLoop(sockets, tables, tallies[1], handOver, quotaLog)
+        var answering = UDPResponderLoop(sockets, tables, threadCounters[1], handOver, quotaLog)
         answering.run()
       }
-      self.side = side
+      self.loopState = loopState
     } catch {
       try? group.syncShutdownGracefully()
       throw error as? NameServerError ?? .other("\(error)")
     }
-    (self.group, self.loop, self.sockets, self.tables, self.tallies) =
-      (group, loop, sockets, tables, tallies)
+    (self.group, self.loop, self.sockets, self.tables, self.threadCounters) =
+      (group, loop, sockets, tables, threadCounters)
   }
 
   /// Replaces the table that queries are answered from. This is cheap.
@@ -81,9 +81,9 @@ public final class NameServer: Sendable {
   /// Replaces the set of listening addresses; 0.0.0.0 means all. The host need not have them yet.
   /// Responses are sent from the queried address.
   public func listen(at addresses: Set<IPv4Address>) {
-    let side = side
+    let loopState = loopState
     isRunning.withLock { isRunning in
-      if isRunning { loop.execute { side.value.listen(at: addresses) } }
+      if isRunning { loop.execute { loopState.value.listen(at: addresses) } }
     }
   }
 
@@ -101,37 +101,38 @@ public final class NameServer: Sendable {
     } catch {
       throw .system(call: error.call, errno: error.number)
     }
-    let side = side
+    let loopState = loopState
     do {
-      try loop.flatSubmit { side.value.listeners.adopt(stream) }.wait()
+      try loop.flatSubmit { loopState.value.listeners.adopt(stream) }.wait()
     } catch {
       throw .other("\(error)")
     }
     for socket in datagrams { sockets.add(socket) }
-    elsewhere.withLock { $0 += datagrams }
+    namespacedSockets.withLock { $0 += datagrams }
   }
 
   /// Stops listening and returns duplicates of the UDP descriptors from `listen(at:)` and
   /// `listenHere` for handover. Queries keep queueing on them.
-  public func yield() -> (own: [Int32], elsewhere: [Int32]) {
+  public func yield() -> (own: [Int32], namespacedSockets: [Int32]) {
     hasYielded.store(true, ordering: .relaxed)
-    let (side, others) = (side, elsewhere.withLock { $0 })
+    let (loopState, others) = (loopState, namespacedSockets.withLock { $0 })
     for socket in others { sockets.remove(socket) }
-    let own: [DatagramSocket] = (try? loop.submit { side.value.listeners.yield() }.wait()) ?? []
+    let own: [DatagramSocket] =
+      (try? loop.submit { loopState.value.listeners.yield() }.wait()) ?? []
     return (own.compactMap { $0.duplicate() }, others.compactMap { $0.duplicate() })
   }
 
   /// Waits up to 2 s for pending upstream queries.
   private func drain() {
-    let side = side
+    let loopState = loopState
     for _ in 0..<100 {
-      let open = loop.scheduleTask(in: .milliseconds(20)) { side.value.forwarder.openCount }
+      let open = loop.scheduleTask(in: .milliseconds(20)) { loopState.value.forwarder.openCount }
       guard (try? open.futureResult.wait()) ?? 0 > 0 else { return }
     }
   }
 
   public var counts: NameServerCounts {
-    var counts = NameServerCounts(tallies)
+    var counts = NameServerCounts(threadCounters)
     counts.drops[.queueFull, default: 0] += sockets.droppedCount
     return counts
   }
@@ -151,8 +152,8 @@ public final class NameServer: Sendable {
     if hasYielded.load(ordering: .relaxed) { drain() }
     sockets.stop()
     thread.join()
-    let side = side
-    try? loop.submit { side.value.close() }.wait()
+    let loopState = loopState
+    try? loop.submit { loopState.value.close() }.wait()
     // This closes the remaining channels and fails only on an event loop fault.
     try? group.syncShutdownGracefully()
   }
@@ -166,12 +167,12 @@ final class EventLoopState {
 
   init(
     _ options: NameServer.Options, _ loop: any EventLoop, _ sockets: PolledUDPSocketSet,
-    _ tables: SharedNameTable, _ tally: QueryCounters, _ quotaLog: QuotaViolationLog,
+    _ tables: SharedNameTable, _ counters: QueryCounters, _ quotaLog: QuotaViolationLog,
     _ egress: (any DNSEgressDelegate)?, _ note: @escaping @Sendable (NameServerEvent) -> Void
   ) {
     let gate = EgressGate(loop, tables, egress)
-    forwarder = UpstreamDNSForwarder(options, loop, sockets, tables, tally, quotaLog, gate, note)
-    connections = DNSTCPConnectionTable(options, loop, tables, tally, quotaLog, forwarder)
+    forwarder = UpstreamDNSForwarder(options, loop, sockets, tables, counters, quotaLog, gate, note)
+    connections = DNSTCPConnectionTable(options, loop, tables, counters, quotaLog, forwarder)
     listeners = DNSListenerManager(options, loop, sockets, connections, note)
   }
 

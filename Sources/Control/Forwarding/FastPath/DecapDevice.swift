@@ -20,9 +20,9 @@ struct DecapDevice: Sendable {
   }
 
   /// The host-side veth.
-  let entrance: InterfaceIndex
+  let hostEnd: InterfaceIndex
 
-  private let room: PrivateNamespace
+  private let privateNamespace: PrivateNamespace
   /// The veth in the private namespace.
   private let exit: InterfaceIndex
   private let programs: TCPrograms
@@ -38,16 +38,16 @@ struct DecapDevice: Sendable {
   init(_ programs: TCPrograms) throws(HostNetworkError) {
     Self.removeDevices()
     self.programs = programs
-    room = try PrivateNamespace()
+    privateNamespace = try PrivateNamespace()
     var netlink = try NetlinkSocket()
     var options = VethOptions(name: Self.pairName, peerName: Self.pairName)
     options.mtu = Int(UInt16.max)
-    let end = try netlink.createVethPair(options, peerIn: room.namespace)
-    entrance = end.index
+    let end = try netlink.createVethPair(options, peerIn: privateNamespace.namespace)
+    hostEnd = end.index
     try programs.attach(.datagram, to: end.index.rawValue, named: Self.pairName)
     try netlink.silence(end)
-    try netlink.change(entrance, .up)
-    exit = try room.namespace.run { () throws(HostNetworkError) -> InterfaceIndex in
+    try netlink.change(hostEnd, .up)
+    exit = try privateNamespace.namespace.run { () throws(HostNetworkError) -> InterfaceIndex in
       var netlink = try NetlinkSocket()
       let inner = try netlink.existingLink(named: Self.pairName)
       // The namespace has no return routes, so reverse path filtering would drop everything.
@@ -65,7 +65,7 @@ struct DecapDevice: Sendable {
     at wanted: Set<UnderlayAddress>, _ ports: Set<UInt16>
   ) throws(HostNetworkError) {
     for address in wanted.subtracting(addresses) {
-      try room.namespace.run { () throws(HostNetworkError) in
+      try privateNamespace.namespace.run { () throws(HostNetworkError) in
         var netlink = try NetlinkSocket()
         let inner = try netlink.existingLink(named: Self.pairName)
         if address.isIPv6 { try Sysctl("net/ipv6/conf/\(inner.name)/disable_ipv6").set("0") }
@@ -86,7 +86,7 @@ struct DecapDevice: Sendable {
     _ port: UInt16, in home: borrowing NetworkNamespace
   ) throws(HostNetworkError) -> InterfaceIndex {
     let (name, descriptor) = ("\(Self.devicePrefix)\(port)", home.rawDescriptor)
-    try room.namespace.run { () throws(HostNetworkError) in
+    try privateNamespace.namespace.run { () throws(HostNetworkError) in
       var netlink = try NetlinkSocket()
       try netlink.createVXLANReceiver(named: name, port: port, home: descriptor)
     }
@@ -107,8 +107,8 @@ struct DecapDevice: Sendable {
     var netlink = try NetlinkSocket()
     // Stack it on the veth, so that a new daemon can delete it without entering the namespace.
     try netlink.createVXLANReceiver(
-      named: name, port: port, home: room.namespace.rawDescriptor, above: entrance)
-    return try room.namespace.run { () throws(HostNetworkError) -> InterfaceIndex in
+      named: name, port: port, home: privateNamespace.namespace.rawDescriptor, above: hostEnd)
+    return try privateNamespace.namespace.run { () throws(HostNetworkError) -> InterfaceIndex in
       var netlink = try NetlinkSocket()
       let device = try netlink.existingLink(named: name)
       do throws(HostNetworkError) {
@@ -126,7 +126,7 @@ struct DecapDevice: Sendable {
 
   /// Sets a tunnel device up or down, which binds or closes its socket.
   func setTunnel(_ device: InterfaceIndex, isUp: Bool) throws(HostNetworkError) {
-    try room.namespace.run { () throws(HostNetworkError) in
+    try privateNamespace.namespace.run { () throws(HostNetworkError) in
       var netlink = try NetlinkSocket()
       var changes = LinkChanges()
       changes.isUp = isUp
@@ -135,7 +135,7 @@ struct DecapDevice: Sendable {
   }
 
   func removeTunnel(_ device: InterfaceIndex) throws(HostNetworkError) {
-    try room.namespace.run { () throws(HostNetworkError) in
+    try privateNamespace.namespace.run { () throws(HostNetworkError) in
       var netlink = try NetlinkSocket()
       _ = try netlink.deleteLink(device)
     }
@@ -145,7 +145,7 @@ struct DecapDevice: Sendable {
   /// Whether all devices are still up and have their tc programs.
   var isIntact: Bool {
     guard var netlink = try? NetlinkSocket() else { return true }
-    return ([entrance] + devices.values).allSatisfy {
+    return ([hostEnd] + devices.values).allSatisfy {
       (try? netlink.link(at: $0))?.isUp == true && TCPrograms.isAttached(to: $0.rawValue)
     }
   }

@@ -37,7 +37,7 @@ extension FastPath {
       timer.schedule(deadline: .now(), repeating: .milliseconds(400), leeway: .milliseconds(50))
       timer.setEventHandler { @Sendable [weak self] in self?.writeLease() }
       timer.activate()
-      terms.pulse = timer
+      terms.heartbeatTimer = timer
     }
   }
 
@@ -54,7 +54,7 @@ extension FastPath {
     old.maps.close(except: ports.withLock { $0.inherited })
     // The old programs punt flows whose conntrack entries our workers have restamped.
     if !old.hasWorkers {
-      old.maps.punt(to: terms.withLock { $0.puntPath.near }, until: Self.livenessDeadline)
+      old.maps.punt(to: terms.withLock { $0.puntPath.inputEnd }, until: Self.livenessDeadline)
     }
     ports.withLock { $0.replaceFilters() }
     // Make any old filter that could not be replaced drop everything.

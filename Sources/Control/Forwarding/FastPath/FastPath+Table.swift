@@ -125,7 +125,7 @@ extension FastPath: FastPathTable {
         end: terms.end, attendance_end: terms.livenessDeadline,
         underlay: UInt32(PortIndex.underlay.number),
         is_paused: terms.isOff || terms.isTraced ? 1 : 0,
-        punt_device: UInt32(terms.puntPath.near.rawValue),
+        punt_device: UInt32(terms.puntPath.inputEnd.rawValue),
         sockets: UInt32(PortIndex.sockets.number))
     }
   }

@@ -23,7 +23,7 @@ struct FastPathTunnels {
   /// Seconds until creating the decap device is retried.
   private var pauseSeconds: Int = 0
   /// The frames sent to and delivered by the decap device, as of the last check.
-  private var passage: (queued: UInt64, delivered: UInt64) = (0, 0)
+  private var decapCounts: (queued: UInt64, delivered: UInt64) = (0, 0)
   /// Frames sent to the decap device since its last delivery.
   private var silentCount: UInt64 = 0
   /// Frames lost in the decap device.
@@ -109,17 +109,17 @@ struct FastPathTunnels {
   /// At least one must predate the last check, because a busy host may still have new ones queued.
   private mutating func isDelivering() -> Bool {
     let port = UInt32(PortIndex.underlay.number)
-    let before = passage
+    let before = decapCounts
     // Read in this order, so that a frame in flight tends to count as delivered.
-    passage.queued = programs.counts(of: port).reduce(0) { $0 + $1.queued }
-    passage.delivered = programs.deliveredCount
-    lostCount = max(lostCount, before.queued - min(before.queued, passage.delivered))
-    if passage.delivered > before.delivered || decapDevice == nil {
+    decapCounts.queued = programs.counts(of: port).reduce(0) { $0 + $1.queued }
+    decapCounts.delivered = programs.deliveredCount
+    lostCount = max(lostCount, before.queued - min(before.queued, decapCounts.delivered))
+    if decapCounts.delivered > before.delivered || decapDevice == nil {
       silentCount = 0
       return true
     }
     let overdueCount = silentCount
-    silentCount += passage.queued - min(passage.queued, before.queued)
+    silentCount += decapCounts.queued - min(decapCounts.queued, before.queued)
     return overdueCount == 0 || silentCount <= 1
   }
 
@@ -187,7 +187,7 @@ struct FastPathTunnels {
       } else {
         programs.paths[location.bits] = entry
       }
-      let device: Int32? = isRetired ? 0 : decapDevice?.entrance.rawValue
+      let device: Int32? = isRetired ? 0 : decapDevice?.hostEnd.rawValue
       setSource(
         device.map { cprograms_source(location: location.bits, decap_device: UInt32($0)) }, of: path
       )

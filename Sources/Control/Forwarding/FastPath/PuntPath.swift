@@ -29,14 +29,14 @@ package protocol PuntPathEngine: ForwardingEngine {
 /// rest.
 struct PuntPath: Sendable {
   /// The end to which the tc programs redirect frames.
-  let near: InterfaceIndex
+  let inputEnd: InterfaceIndex
   /// The end at which frames are discarded.
-  let far: InterfaceIndex
+  let discardEnd: InterfaceIndex
   /// Whether the engine receives and sends UDP GSO packets.
   let takesUDP: Bool
 
   /// Two sets of names, so that the old and new daemons can coexist during a handover.
-  private static let names: [(near: String, far: String)] = [
+  private static let names: [(inputEnd: String, discardEnd: String)] = [
     ("weft-near", "weft-far"), ("weft-near2", "weft-far2"),
   ]
   private static let offloads: Set<String> = [
@@ -46,25 +46,27 @@ struct PuntPath: Sendable {
 
   /// Creates the veth pair, leaving any old daemon's pair in place.
   init(_ programs: TCPrograms, _ engine: any PuntPathEngine) throws(EngineFailure) {
-    let names = Self.names[Self.link(named: Self.names[0].near) == nil ? 0 : 1]
-    Self.remove(named: names.near)
+    let names = Self.names[Self.link(named: Self.names[0].inputEnd) == nil ? 0 : 1]
+    Self.remove(named: names.inputEnd)
     do {
       var netlink = try NetlinkSocket()
-      var options = VethOptions(name: names.near, peerName: names.far)
+      var options = VethOptions(name: names.inputEnd, peerName: names.discardEnd)
       options.mtu = Int(UInt16.max)
-      let ends = try [netlink.createVethPair(options), netlink.existingLink(named: names.far)]
-      (near, far) = (ends[0].index, ends[1].index)
-      try programs.attach(.puntSink, to: far.rawValue, named: names.far)
+      let ends = try [
+        netlink.createVethPair(options), netlink.existingLink(named: names.discardEnd),
+      ]
+      (inputEnd, discardEnd) = (ends[0].index, ends[1].index)
+      try programs.attach(.puntSink, to: discardEnd.rawValue, named: names.discardEnd)
       for end in ends {
         try netlink.silence(end)
         try netlink.change(end.index, .up)
       }
       takesUDP = try engine.openPuntPath(
-        at: near.rawValue, underlay: .underlay, backlogs: programs.backlogs)
+        at: inputEnd.rawValue, underlay: .underlay, backlogs: programs.backlogs)
       let kept = Self.offloads.union(takesUDP ? ["tx-udp-segmentation"] : [])
-      try EthtoolOffloads().disableOffloads(of: names.near) { kept.contains($0) }
+      try EthtoolOffloads().disableOffloads(of: names.inputEnd) { kept.contains($0) }
     } catch {
-      Self.remove(named: names.near)
+      Self.remove(named: names.inputEnd)
       throw EngineFailure("\(error)")
     }
   }
@@ -72,17 +74,17 @@ struct PuntPath: Sendable {
   /// Whether the pair is still up and has its tc program.
   var isIntact: Bool {
     guard var netlink = try? NetlinkSocket() else { return true }
-    return (try? netlink.link(at: near))?.hasCarrier == true
-      && TCPrograms.isAttached(to: far.rawValue)
+    return (try? netlink.link(at: inputEnd))?.hasCarrier == true
+      && TCPrograms.isAttached(to: discardEnd.rawValue)
   }
 
   func remove() {
     guard var netlink = try? NetlinkSocket() else { return }
-    _ = try? netlink.deleteLink(near)
+    _ = try? netlink.deleteLink(inputEnd)
   }
 
   /// Deletes the punt paths of all daemons.
-  static func removeAll() { for (near, _) in names { remove(named: near) } }
+  static func removeAll() { for (inputEnd, _) in names { remove(named: inputEnd) } }
 
   private static func remove(named name: String) {
     guard var netlink = try? NetlinkSocket(), let link = link(named: name) else { return }

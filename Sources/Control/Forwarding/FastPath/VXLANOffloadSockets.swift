@@ -24,7 +24,7 @@ struct VXLANOffloadSockets {
   /// Keyed by UDP port.
   private var devices: [UInt16: InterfaceIndex] = [:]
   /// The UDP ports that the engine has released.
-  private var ceded: Set<UInt16> = []
+  private var releasedPorts: Set<UInt16> = []
   private var refusals: [UInt16: (reason: String, seconds: Int)] = [:]
   /// Errors from returning ports to the engine.
   private var failures: [UInt16: String] = [:]
@@ -57,7 +57,7 @@ struct VXLANOffloadSockets {
         }
         let device: InterfaceIndex = try decapDevice.makeTunnel(at: port)
         devices[port] = device
-        ceded.insert(port)
+        releasedPorts.insert(port)
         guard try engine.cedeUDPPort(port, port: .sockets) else {
           throw EngineFailure("in use by another process")
         }
@@ -93,15 +93,15 @@ struct VXLANOffloadSockets {
   /// Frees all ports for the next daemon. Faster than `closeAll`.
   mutating func abandon(behind decapDevice: DecapDevice?) {
     for device in devices.values { try? decapDevice?.setTunnel(device, isUp: false) }
-    (address, devices, ceded) = (nil, [:], [])
+    (address, devices, releasedPorts) = (nil, [:], [])
   }
 
   /// Rebinds the engine's sockets. A port taken by another process is retried on the next call.
   private mutating func reclaim() {
-    for port in ceded where devices[port] == nil {
+    for port in releasedPorts where devices[port] == nil {
       do {
         try engine.reclaimUDPPort(port, port: .sockets)
-        ceded.remove(port)
+        releasedPorts.remove(port)
         failures[port] = nil
       } catch {
         failures[port] = "\(error)"

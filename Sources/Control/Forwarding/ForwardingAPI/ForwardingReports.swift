@@ -53,7 +53,7 @@ package struct ForwardingTablesReport: Codable, Sendable, Equatable {
   /// The age of the latest snapshot. Snapshots are published only on change.
   package var ageSeconds: UInt64 = 0
   /// MAC learning events dropped because a worker's ring was full.
-  package var hintsLost: UInt64 = 0
+  package var learnEventsLost: UInt64 = 0
   /// The number of MAC addresses in the fast path table; nil without a fast path.
   package var kernelStations: UInt64?
 
@@ -62,7 +62,7 @@ package struct ForwardingTablesReport: Codable, Sendable, Equatable {
   private enum CodingKeys: String, CodingKey {
     case snapshots
     case ageSeconds = "age_seconds"
-    case hintsLost = "hints_lost"
+    case learnEventsLost = "hints_lost"
     case kernelStations = "kernel_stations"
   }
 }

@@ -26,11 +26,11 @@ package final class ForwardingController: Component {
   /// Retried every second.
   private var leftOver = DeferredUpdates()
   /// Nil without a fast path.
-  private var kernel: FastPathTableWriter?
+  private var fastPathWriter: FastPathTableWriter?
   private var refusals = PolicyDenialLog()
   private var isHeld: Bool = false
   /// The MAC address assigned to each container and to the host port.
-  private var occupants: [PortIndex: MACAddress] = [:]
+  private var containersByPort: [PortIndex: MACAddress] = [:]
   private var hasKeyedPeers: Bool = false
 
   /// Desired state that did not fit in the tables.
@@ -44,7 +44,7 @@ package final class ForwardingController: Component {
     self.model.shares = MACTableQuotas()
     self.model.tracker.setPrefix(dependencies.prefix)
     self.dependencies = dependencies
-    kernel = dependencies.engine.kernelTable.map { FastPathTableWriter($0) }
+    fastPathWriter = dependencies.engine.kernelTable.map { FastPathTableWriter($0) }
   }
 
   /// Suspends publishing until `Event.configured`, so that restored ports cannot forward before
@@ -55,15 +55,15 @@ package final class ForwardingController: Component {
   package func publish() {
     guard !isHeld else { return }
     model.compileFilter()
-    kernel?.track(model.tracker.terms)
-    kernel?.withdraw(model.takeChangedStations())
+    fastPathWriter?.track(model.tracker.terms)
+    fastPathWriter?.withdraw(model.takeChangedStations())
     let wasPublished: Bool = isPublished
     isPublished = model.commit()
     if lastSnapshot?.generation != model.generation {
       lastSnapshot = (model.generation, dependencies.clock())
     }
     if isPublished {
-      kernel?.enter()
+      fastPathWriter?.enter()
     } else if wasPublished {
       dependencies.logger.error(
         "tables", metadata: ["problem": "no memory left for the next snapshot"])
@@ -74,30 +74,30 @@ package final class ForwardingController: Component {
     switch event {
     case .portOpened(let port, let receivesFloods):
       model.addPort(port, receivesFloods: receivesFloods)
-      if receivesFloods { learnOccupants([port], at: now) }
+      if receivesFloods { learnAssignedMACs([port], at: now) }
     // Drain the closed port's learning events, which are rejected while its index is unused.
     case .portClosing: learn(at: now)
     case .workersReported: learn(at: now)
     case .resolvedAddressesReplaced(let port, let new): model.tracker.setResolved(new, at: port)
     case .resolvedAddressesAdded(let port, let new): model.tracker.addResolved(new, at: port)
     case .isolation(let rules):
-      kernel?.track(rules)
+      fastPathWriter?.track(rules)
       model.setIsolation(rules)
-    case .occupant(let port, let occupant):
-      occupants[port] = occupant?.identity.mac
-      model.tracker.setOccupant(occupant?.identity, of: port)
-    case .hostMAC(let mac): occupants[.host] = mac
+    case .attachedContainer(let port, let attachedContainer):
+      containersByPort[port] = attachedContainer?.identity.mac
+      model.tracker.setContainer(attachedContainer?.identity, of: port)
+    case .hostMAC(let mac): containersByPort[.host] = mac
     case .filters(let filters):
       refusals.collect(from: model.tracker, at: now, dependencies.logger)
       model.setFilters(filters)
     case .configured(let options):
       isHeld = false
-      kernel?.vxlanPort = options.config.underlay.vxlanPort
+      fastPathWriter?.vxlanPort = options.config.underlay.vxlanPort
       dependencies.engine.kernelTable?.setCarrying(options.isKernelCarrying)
       dependencies.engine.kernelTable?.setLease(seconds: options.config.attachments.leaseSeconds)
     case .second:
       dependencies.engine.kernelTable?.renew()
-      learnOccupants(Array(occupants.keys), at: now)
+      learnAssignedMACs(Array(containersByPort.keys), at: now)
       model.tracker.sweep()
       refusals.collect(from: model.tracker, at: now, dependencies.logger)
       if let routes = leftOver.endpoints { track(routes, at: now) }
@@ -124,7 +124,7 @@ package final class ForwardingController: Component {
       learn(at: now)
       // A claim from the holder's own port only means that it changed its MAC address.
       if location(of: claim.mac, at: now) != Location(holder) {
-        outbox.send(.containers(.rival(claim)))
+        outbox.send(.containers(.addressConflict(claim)))
       }
     case .readersWanted:
       outbox.send(
@@ -149,9 +149,9 @@ package final class ForwardingController: Component {
 
   /// Applies the workers' pending MAC learning events.
   private func learn(at now: MeshInstant) {
-    var hints: [MACLearnEvent] = []
-    dependencies.engine.takeLearnEvents { hints.append($0) }
-    for hint in hints { model.learn(hint, nowSeconds: now.seconds) }
+    var learnEvents: [MACLearnEvent] = []
+    dependencies.engine.takeLearnEvents { learnEvents.append($0) }
+    for learnEvent in learnEvents { model.learn(learnEvent, nowSeconds: now.seconds) }
   }
 
   /// Imports the old daemon's MAC entries whose locations still exist.
@@ -173,10 +173,10 @@ package final class ForwardingController: Component {
 
   /// Inserts containers' MAC addresses directly during a MAC flood, which would crowd their
   /// learning events out of the rings, and for peers with keys, which query silent addresses too.
-  private func learnOccupants(_ ports: [PortIndex], at now: MeshInstant) {
+  private func learnAssignedMACs(_ ports: [PortIndex], at now: MeshInstant) {
     guard hasKeyedPeers || !model.crowded.isEmpty else { return }
     for port in ports {
-      guard let mac = occupants[port], model.location(of: mac) == nil, model.learns(at: port)
+      guard let mac = containersByPort[port], model.location(of: mac) == nil, model.learns(at: port)
       else { continue }
       model.learn(MACLearnEvent(mac: mac.bits, location: Location(port)), nowSeconds: now.seconds)
     }
@@ -191,7 +191,7 @@ package final class ForwardingController: Component {
       }
     }
     model.sweep(nowSeconds: now.seconds)
-    if hasKeyedPeers { learnOccupants(Array(occupants.keys), at: now) }
+    if hasKeyedPeers { learnAssignedMACs(Array(containersByPort.keys), at: now) }
   }
 
   /// Recycles the indices of removed endpoints after their grace period.
@@ -228,7 +228,7 @@ package final class ForwardingController: Component {
       model.setEndpoint(index, reached: route.path)
     }
     leftOver.endpoints = isShort ? routes : nil
-    kernel?.track(routes, at: endpoints)
+    fastPathWriter?.track(routes, at: endpoints)
   }
 
   private func recordRefusal(of name: StaticVTEPRoute.Name) {
@@ -261,10 +261,10 @@ package final class ForwardingController: Component {
     }
     leftOver.meshState = hasRoom ? nil : meshState
     describe(meshState)
-    kernel?.track(meshState, at: peers)
+    fastPathWriter?.track(meshState, at: peers)
     let hadKeyedPeers: Bool = hasKeyedPeers
     hasKeyedPeers = meshState.peers.contains { $0.endToEnd.rules.contains(.verifies) }
-    if hasKeyedPeers, !hadKeyedPeers { learnOccupants(Array(occupants.keys), at: now) }
+    if hasKeyedPeers, !hadKeyedPeers { learnAssignedMACs(Array(containersByPort.keys), at: now) }
   }
 
   /// Adds new peers, neighbours first because distant ones may be forged. Returns false if the
@@ -342,7 +342,7 @@ extension ForwardingController {
 
   /// Whether the kernel fast path has a tunnel to the peer.
   func hasFastPathTunnel(to peer: PeerName) -> Bool {
-    peers[peer].flatMap { kernel?.leads(to: Location(peer: $0)) } ?? false
+    peers[peer].flatMap { fastPathWriter?.leads(to: Location(peer: $0)) } ?? false
   }
 
   func stations(at now: MeshInstant) -> [ForwardingModel.MACEntrySummary] {
@@ -357,8 +357,10 @@ extension ForwardingController {
     var report = ForwardingTablesReport()
     report.snapshots = model.generation
     report.ageSeconds = UInt64(clamping: lastSnapshot?.at.duration(to: now).components.seconds ?? 0)
-    report.hintsLost = workers.reduce(0) { $0 + $1.counters[WorkerCounter.hintsLost.rawValue] }
-    if kernel != nil { report.kernelStations = UInt64(model.stationCount) }
+    report.learnEventsLost = workers.reduce(0) {
+      $0 + $1.counters[WorkerCounter.learnEventsLost.rawValue]
+    }
+    if fastPathWriter != nil { report.kernelStations = UInt64(model.stationCount) }
     return report
   }
 
@@ -423,10 +425,11 @@ extension ForwardingController {
   /// Annotates each direct connection with whether it uses the kernel fast path, and if not, why.
   package func annotateFastPath(in report: inout MeshReport, blocker: String?) {
     for (place, connection) in report.connections.enumerated() where connection.underlay == "xdp" {
-      let hasWay = connection.peer.map { hasFastPathTunnel(to: $0) } ?? false
+      let hasTunnel = connection.peer.map { hasFastPathTunnel(to: $0) } ?? false
       let reason =
-        blocker
-        ?? (hasWay ? nil : "the kernel forwards only unencrypted VXLAN, for hosts with a fast path")
+        hasTunnel
+        ? blocker
+        : blocker ?? "the kernel forwards only unencrypted VXLAN, for hosts with a fast path"
       report.connections[place].underlay = reason == nil ? "kernel" : "segments"
       report.connections[place].underlayReason = reason ?? ""
     }

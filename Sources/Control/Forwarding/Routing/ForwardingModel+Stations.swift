@@ -107,10 +107,10 @@ extension ForwardingModel {
   private mutating func store(
     _ mac: MACAddress, at location: Location, known: MACTable.Entry?, nowSeconds: UInt64
   ) -> Bool {
-    let inSnapshot = known != nil || macTable.leftovers[mac] != nil
+    let inSnapshot = known != nil || macTable.removedEntries[mac] != nil
     let pages = inSnapshot ? PageUsageEstimate.change : stationPages.adding(to: writer.stationCount)
     guard hasPages(pages) else { return false }
-    let wasLeftover = macTable.leftovers[mac] != nil
+    let wasLeftover = macTable.removedEntries[mac] != nil
     guard let number = known?.number ?? macTable.takeNumber(for: mac) else { return false }
     isChanged = true
     guard writer.setStation(mac, MACTableEntry(location: location, entry: number)) else {
@@ -135,8 +135,8 @@ extension ForwardingModel {
 
   /// Performs deferred MAC removals while free pages last.
   mutating func removeLeftovers() {
-    guard !macTable.leftovers.isEmpty else { return }
-    for mac in macTable.leftovers.keys.sorted(by: { $0.bits < $1.bits }) {
+    guard !macTable.removedEntries.isEmpty else { return }
+    for mac in macTable.removedEntries.keys.sorted(by: { $0.bits < $1.bits }) {
       guard hasReservedPages(PageUsageEstimate.change) else { return }
       removeLeftover(mac)
     }

@@ -153,7 +153,8 @@ public struct ForwardingModel: ~Copyable {
     }
     let isComplete =
       !isChanged && !isFloodPending && pendingEndpoints.isEmpty && leftoverSources.isEmpty
-      && macTable.leftovers.isEmpty && mesh.isWritten && pendingGuards == nil && !tracker.isPending
+      && macTable.removedEntries.isEmpty && mesh.isWritten && pendingGuards == nil
+      && !tracker.isPending
     if isComplete { recordRemovals() }
     return isComplete
   }

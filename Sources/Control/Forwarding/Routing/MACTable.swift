@@ -7,7 +7,7 @@ internal import Inet
 ///
 /// Entry numbers index the workers' activity marks, so they are dense and reused. Deleting from the
 /// snapshot needs pages, so a removed address may remain there as a leftover that keeps its number.
-/// The snapshot always holds exactly `entries` plus `leftovers`.
+/// The snapshot always holds exactly `entries` plus `removedEntries`.
 struct MACTable {
   struct Entry {
     var location: Location
@@ -17,7 +17,7 @@ struct MACTable {
 
   private(set) var entries: [MACAddress: Entry] = [:]
   /// The entry numbers of removed addresses that are still in the snapshot.
-  private(set) var leftovers: [MACAddress: UInt32] = [:]
+  private(set) var removedEntries: [MACAddress: UInt32] = [:]
   /// The addresses added, moved or removed since this set was cleared; nil disables tracking.
   var changed: Set<MACAddress>?
   /// The entry count of each registered location.
@@ -52,7 +52,7 @@ struct MACTable {
 
   /// Allocates an entry number, reusing the address's leftover one. Returns nil if none is free.
   mutating func takeNumber(for mac: MACAddress) -> UInt32? {
-    if let number = leftovers.removeValue(forKey: mac) { return number }
+    if let number = removedEntries.removeValue(forKey: mac) { return number }
     if let number = freeNumbers.popLast() { return number }
     guard untouchedNumber < UInt32(capacity) else { return nil }
     defer { untouchedNumber += 1 }
@@ -63,11 +63,11 @@ struct MACTable {
   mutating func release(_ number: UInt32) { freeNumbers.append(number) }
 
   /// Records a removed address that is still in the snapshot.
-  mutating func leaveOver(_ mac: MACAddress, number: UInt32) { leftovers[mac] = number }
+  mutating func leaveOver(_ mac: MACAddress, number: UInt32) { removedEntries[mac] = number }
 
   /// Frees a leftover's entry number after its deletion from the snapshot.
   mutating func removeLeftover(_ mac: MACAddress) {
-    if let number = leftovers.removeValue(forKey: mac) { release(number) }
+    if let number = removedEntries.removeValue(forKey: mac) { release(number) }
   }
 
   // MARK: Entries

@@ -61,7 +61,7 @@ struct ConfiguredPortReconciler {
     /// Attachments that match no section.
     var detach: [PortIndex] = []
     /// Attachments whose names and labels need updating.
-    var introduce: [PortIndex: Port] = [:]
+    var setIdentity: [PortIndex: Port] = [:]
     /// Sections without an attachment.
     var attach: [Port] = []
   }
@@ -75,7 +75,7 @@ struct ConfiguredPortReconciler {
   private var done: [Key: Port] = [:]
   private var failures: [Key: String] = [:]
   /// The remaining backoff of each failed port, in plans.
-  private var pauses: [Key: Int] = [:]
+  private var backoffs: [Key: Int] = [:]
   /// Whether reconciliation is needed.
   private(set) var isDue: Bool = true
   /// Whether a plan is being applied.
@@ -99,7 +99,7 @@ struct ConfiguredPortReconciler {
     let keys: Set<Key> = Set(wanted.map(\.key))
     done = done.filter { keys.contains($0.key) }
     failures = failures.filter { keys.contains($0.key) }
-    (pauses, isDue) = ([:], true)
+    (backoffs, isDue) = ([:], true)
   }
 
   /// Schedules reconciliation if the number of configured attachments is not as desired.
@@ -127,10 +127,10 @@ struct ConfiguredPortReconciler {
         continue
       }
       missing[key] = nil
-      if done[key] != port { plan.introduce[index] = port }
+      if done[key] != port { plan.setIdentity[index] = port }
     }
-    plan.attach = wanted.filter { missing[$0.key] != nil && pauses[$0.key] == nil }
-    pauses = pauses.compactMapValues { $0 > 1 ? $0 - 1 : nil }
+    plan.attach = wanted.filter { missing[$0.key] != nil && backoffs[$0.key] == nil }
+    backoffs = backoffs.compactMapValues { $0 > 1 ? $0 - 1 : nil }
     return plan
   }
 
@@ -140,7 +140,7 @@ struct ConfiguredPortReconciler {
     done[port.key] = failure == nil ? port : nil
     switch failure {
     case nil, .host(.namespaceMissing)?, .host(.notANetworkNamespace)?, .addressAwaited?: break
-    default: pauses[port.key] = Self.pauseCount
+    default: backoffs[port.key] = Self.pauseCount
     }
     // The configuration may have been reloaded while waiting for an address.
     let problem: String? = wants(port) ? failure?.description : nil
@@ -176,13 +176,13 @@ extension ControlPlane {
           "port", metadata: ["interface": "\(name)", "problem": "\(error)"])
       }
     }
-    for (index, port) in plan.introduce { introduce(port, at: index) }
+    for (index, port) in plan.setIdentity { setIdentity(port, at: index) }
     settle()
     for port in plan.attach where (mayWait || !port.mayWait) && ports.wants(port) {
       do throws(ControlPlaneError) {
         let report = try await attach(port.valid, asked: port.request.addresses)
         if let index = dispatcher.containers.port(behind: report.hostInterface) {
-          introduce(port, at: index)
+          setIdentity(port, at: index)
         }
         settle()
       } catch {
@@ -205,7 +205,7 @@ extension ControlPlane {
   }
 
   /// Replaces an attachment's names and labels with those of its section.
-  private func introduce(_ port: ConfiguredPortReconciler.Port, at index: PortIndex) {
+  private func setIdentity(_ port: ConfiguredPortReconciler.Port, at index: PortIndex) {
     ports.record(port, failure: nil)
     guard !isStopping, port.valid.vlan == nil, let report = dispatcher.containers.report(of: index)
     else { return }
@@ -215,6 +215,6 @@ extension ControlPlane {
       dependencies.logger.warning(
         "no name", metadata: ["interface": "\(report.hostInterface)", "problem": "\(error)"])
     }
-    dispatcher.pass(.introduced(index, ContainerIdentity(labels: port.request.labels ?? [:])))
+    dispatcher.pass(.identitySet(index, ContainerIdentity(labels: port.request.labels ?? [:])))
   }
 }

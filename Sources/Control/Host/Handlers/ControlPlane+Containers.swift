@@ -23,7 +23,7 @@ extension ControlPlane {
     try dispatcher.checkNames(valid.names ?? [])
     try checkPorts(of: request, in: valid.namespace)
     let report = try await attach(valid, asked: request.addresses)
-    if valid.vlan == nil { await introduce(report, as: request) }
+    if valid.vlan == nil { await setIdentity(report, as: request) }
     await publishPorts(of: request, for: report)
     return report
   }

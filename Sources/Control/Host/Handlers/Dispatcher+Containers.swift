@@ -78,17 +78,17 @@ extension Dispatcher {
   func finish(
     _ preparation: InterfaceFactory.PendingInterface, for request: AttachRequest.Validated
   ) throws(ControlPlaneError) -> PortIndex {
-    let occupant = AttachedContainer(
+    let attachedContainer = AttachedContainer(
       mac: preparation.mac, addresses: request.addresses, isIsolated: request.isIsolated)
     if let vlan = request.vlan {
       send(.onVLAN(preparation.port, VLANMember(vlan: vlan, mac: preparation.mac)))
     } else {
-      pass(.occupant(preparation.port, occupant))
+      pass(.attachedContainer(preparation.port, attachedContainer))
     }
     var outbox = EventOutbox()
     defer { pass(&outbox) }
     do throws(ControlPlaneError) { return try containers.finish(preparation, &outbox) } catch {
-      outbox.emit(.occupant(preparation.port, nil))
+      outbox.emit(.attachedContainer(preparation.port, nil))
       throw error
     }
   }

@@ -35,7 +35,7 @@ package enum NextHopState: Hashable, Sendable {
     case interfaceDown(interface: String)
     case notEthernet(interface: String)
     /// ARP or NDP resolution is in progress.
-    case asking(UnderlayAddress)
+    case resolving(UnderlayAddress)
     /// ARP or NDP resolution failed. The kernel keeps retrying.
     case silent(UnderlayAddress)
   }
@@ -46,7 +46,7 @@ extension NextHopState {
   package var neighbour: UnderlayAddress? {
     switch self {
     case .resolved(let hop): hop.neighbour
-    case .unresolved(.asking(let address)), .unresolved(.silent(let address)): address
+    case .unresolved(.resolving(let address)), .unresolved(.silent(let address)): address
     case .unresolved: nil
     }
   }
@@ -62,7 +62,7 @@ extension NextHopState.Reason: CustomStringConvertible {
     case .noSourceAddress(let name): "no source address on \(name)"
     case .interfaceDown(let name): "\(name) is down"
     case .notEthernet(let name): "\(name) is not an Ethernet interface"
-    case .asking(let address): "waiting for the MAC address of \(address)"
+    case .resolving(let address): "waiting for the MAC address of \(address)"
     case .silent(let address):
       "\(address) does not answer \(address.isIPv6 ? "neighbour discovery" : "ARP")"
     }
@@ -95,7 +95,7 @@ extension NetlinkSocket {
     let target = route.gateway ?? address
     let neighbour = try resolveNeighbour(target, on: index)
     guard let destinationMAC = neighbour?.usableMAC else {
-      return .unresolved(neighbour?.state == .failed ? .silent(target) : .asking(target))
+      return .unresolved(neighbour?.state == .failed ? .silent(target) : .resolving(target))
     }
     return .resolved(
       NextHop(

@@ -38,7 +38,7 @@ package indirect enum AttachmentsRequest {
   /// ARP packets on the overlay claimed these addresses.
   case claims(Set<ARPClaim>)
   /// A confirmed address conflict: the claim did not come from the container itself.
-  case rival(ARPClaim)
+  case addressConflict(ARPClaim)
 }
 
 package indirect enum FirewallRequest {

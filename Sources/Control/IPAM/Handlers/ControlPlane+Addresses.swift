@@ -30,7 +30,7 @@ extension ControlPlane {
   ///
   /// With a timeout, a claim fails at once unless the owning peer can be expected to respond.
   private func obtain(
-    _ wish: AddressArgument, for holder: String, timeout: Duration?
+    _ argument: AddressArgument, for holder: String, timeout: Duration?
   ) async throws(ControlPlaneError) -> AddressGrant {
     if isStopping { throw .stopping }
     try IPAMController.check(holder: holder)
@@ -38,7 +38,7 @@ extension ControlPlane {
       throw .addressAwaited("\(waiting.count) other requests are already waiting")
     }
     return try await answer(to: try dispatcher.nextAllocationID()) { number in
-      begin(number, wish, for: holder, timeout: timeout)
+      begin(number, argument, for: holder, timeout: timeout)
     }
   }
 
@@ -58,16 +58,16 @@ extension ControlPlane {
   }
 
   private func begin(
-    _ number: UInt64, _ wish: AddressArgument, for holder: String, timeout: Duration?
+    _ number: UInt64, _ argument: AddressArgument, for holder: String, timeout: Duration?
   ) {
     do throws(ControlPlaneError) {
-      try dispatcher.withAddresses { $0.order(number, wish, for: holder, at: $1, &$2) }
+      try dispatcher.withAddresses { $0.order(number, argument, for: holder, at: $1, &$2) }
     } catch {
       waiting.removeValue(forKey: number)?.resume(returning: .failure(error))
     }
     settle()
     guard waiting[number] != nil, let timeout else { return }
-    if case .address = wish, let addresses = dispatcher.addresses,
+    if case .address = argument, let addresses = dispatcher.addresses,
       !addresses.awaitsPeer(number, at: dependencies.clock()), !addresses.isSaving
     {
       return giveUp(number)
@@ -95,8 +95,8 @@ extension ControlPlane {
         grants.append(try await claim(prefix, for: holder))
       }
       for subnet in subnets {
-        let wish = subnet.map { AddressArgument.subnet($0) } ?? .defaultSubnet
-        grants.append(try await obtain(wish, for: holder, timeout: timeout))
+        let argument = subnet.map { AddressArgument.subnet($0) } ?? .defaultSubnet
+        grants.append(try await obtain(argument, for: holder, timeout: timeout))
       }
       return grants
     } catch {
@@ -165,8 +165,8 @@ extension ControlPlane {
   package func allocate(
     _ subnet: IPv4Prefix?, for holder: String
   ) async throws(ControlPlaneError) -> IPv4Prefix {
-    let wish = subnet.map { AddressArgument.subnet($0) } ?? .defaultSubnet
-    return try await finish(obtain(wish, for: holder, timeout: nil), for: holder)
+    let argument = subnet.map { AddressArgument.subnet($0) } ?? .defaultSubnet
+    return try await finish(obtain(argument, for: holder, timeout: nil), for: holder)
   }
 
   /// Claims a specific address, which the holder may already be using. An address outside the
@@ -174,8 +174,8 @@ extension ControlPlane {
   package func claim(
     _ address: IPv4Prefix, holder: String
   ) async throws(ControlPlaneError) {
-    let wish = AddressArgument.address(address)
-    _ = try await finish(obtain(wish, for: holder, timeout: nil), for: holder)
+    let argument = AddressArgument.address(address)
+    _ = try await finish(obtain(argument, for: holder, timeout: nil), for: holder)
   }
 
   /// Returns the granted address, or releases it and throws if the task was cancelled.

@@ -42,12 +42,12 @@ package struct AddressLeases {
     where address.holder.hasPrefix("/") || Self.isStranger(address.holder)
       || AddressOwnerReport.isDockerEndpoint(address.holder)
     {
-      pendingReleases[address.prefix.address] = Self.farewell(of: address.holder, at: now)
+      pendingReleases[address.prefix.address] = Self.pendingRelease(of: address.holder, at: now)
     }
   }
 
   /// A Docker container attached by weftd keeps its addresses until Docker removes it.
-  private static func farewell(of holder: String, at now: MeshInstant) -> PendingRelease {
+  private static func pendingRelease(of holder: String, at now: MeshInstant) -> PendingRelease {
     let isLinked = DockerName.container(linkedBy: holder) != nil
     return PendingRelease(
       holder: holder, end: isLinked ? MeshInstant(nanoseconds: .max) : now.advanced(by: grace))
@@ -95,7 +95,7 @@ package struct AddressLeases {
     guard let lease = present.removeValue(forKey: interface) else { return [] }
     guard !isWanted else { return lease.addresses.map(\.address) }
     for prefix in lease.addresses {
-      pendingReleases[prefix.address] = Self.farewell(of: lease.holder, at: now)
+      pendingReleases[prefix.address] = Self.pendingRelease(of: lease.holder, at: now)
     }
     return []
   }
@@ -103,16 +103,18 @@ package struct AddressLeases {
   /// Extends a returning owner's grace periods to cover the longest possible attach.
   mutating func expect(_ holder: String, at now: MeshInstant) {
     let wait = Duration.seconds(AttachRequest.waitSecondsMax) + Self.grace
-    for (address, farewell) in pendingReleases where farewell.holder == holder {
-      pendingReleases[address]?.end = max(farewell.end, now.advanced(by: wait))
+    for (address, pendingRelease) in pendingReleases where pendingRelease.holder == holder {
+      pendingReleases[address]?.end = max(pendingRelease.end, now.advanced(by: wait))
     }
   }
 
   /// Ends the grace period of an address that `holder` claims. Returns the previous owner, if any.
   mutating func dismiss(_ address: IPv4Address, for holder: String) -> String? {
-    guard let farewell = pendingReleases[address], farewell.holder != holder else { return nil }
+    guard let pendingRelease = pendingReleases[address], pendingRelease.holder != holder else {
+      return nil
+    }
     pendingReleases[address] = nil
-    return farewell.holder
+    return pendingRelease.holder
   }
 
   /// Whether the holder's address is only awaiting release.

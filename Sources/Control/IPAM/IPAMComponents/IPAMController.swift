@@ -80,7 +80,7 @@ package final class IPAMController: Component {
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
-    case .heard(let message) where message.channel == Self.channel:
+    case .gossipDelivered(let message) where message.channel == Self.channel:
       handle(message, at: now, &outbox)
     case .stateWanted(Self.channel, let audience): emitState(to: audience, at: now)
     case .digestWanted(Self.channel): outbox.send(.peers(.digest(Self.channel, digest(at: now))))
@@ -304,14 +304,14 @@ package final class IPAMController: Component {
 
   /// Starts allocating or claiming an address. The result is an `Effect.grant` with ID `number`.
   package func order(
-    _ number: UInt64, _ wish: AddressArgument, for holder: String, at now: MeshInstant,
+    _ number: UInt64, _ wanted: AddressArgument, for holder: String, at now: MeshInstant,
     _ outbox: inout EventOutbox
   ) {
     beginClaiming(at: now)
     leases.expect(holder, at: now)
     orders[number] = PendingAllocation(
       holder: holder, before: allocator.addresses(of: holder), isPresent: false)
-    switch wish {
+    switch wanted {
     case .address(let prefix):
       if let gone = leases.dismiss(prefix.address, for: holder) {
         release(prefix.address, of: gone, at: now)

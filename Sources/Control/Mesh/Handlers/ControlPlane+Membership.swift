@@ -25,7 +25,7 @@ extension ControlPlane {
     guard !isStopping, let mesh = dispatcher.meshReport() else { throw .stopping }
     members.learnAddresses(from: mesh)
     dispatcher.learnNicknames(from: mesh)
-    let authored: [PeerName: [String]] = dispatcher.cluster.directory.recordsByWriter
+    let authored: [PeerName: [String]] = dispatcher.cluster.replicator.recordsByWriter
     return try members.hosts(in: mesh).map { host in
       var host: HostReport = host
       host.authored = authored[host.name] ?? []

@@ -7,17 +7,17 @@ internal import Sealing
 package struct RootKey: Sendable {
   private let key: SigningKey
   /// The successions that lead from the cluster's first root to this key.
-  private let lineage: RecordBundle
+  private let successionChain: RecordBundle
   /// For tokens that are made without a running member.
   package let settings: ClusterSettings
 
-  package var cluster: PublicKey { lineage.cluster }
+  package var cluster: PublicKey { successionChain.cluster }
 
   /// The contents of the key file.
   package var text: String {
     """
     # The root key of Weft cluster \(fingerprint(of: cluster)). Keep this file secret.
-    \(Armour.rootKey.encode([UInt8](fields: [key.exportSeed(), lineage.bytes, settings.bytes])))
+    \(Armour.rootKey.encode([UInt8](fields: [key.exportSeed(), successionChain.bytes, settings.bytes])))
 
     """
   }
@@ -27,14 +27,14 @@ extension RootKey {
   /// Creates a cluster.
   package init(settings: ClusterSettings, random: inout some RandomNumberGenerator) {
     key = SigningKey(seed: random.seed())
-    lineage = RecordBundle(cluster: key.publicKey, records: [])
+    successionChain = RecordBundle(cluster: key.publicKey, records: [])
     self.settings = settings
   }
 
   package init(text: [UInt8]) throws(MembershipError) {
     var reader = ByteReader(try Armour.rootKey.decode(text))
     key = SigningKey(seed: try reader.key())
-    lineage = try RecordBundle(&reader)
+    successionChain = try RecordBundle(&reader)
     settings = try ClusterSettings(&reader)
     try reader.finish()
   }
@@ -48,7 +48,7 @@ extension RootKey {
     }
     guard roster.root != key.publicKey else { return }
     throw MembershipError(
-      lineage.records.count > roster.successions.count
+      successionChain.records.count > roster.successions.count
         ? "this host has not heard of the new root key yet: check 'weft hosts'"
         : "this root key has been replaced: give the current key with --root-key")
   }
@@ -59,7 +59,7 @@ extension RootKey {
   ) -> Token {
     let secret = SigningKey(seed: random.seed())
     let ticket = Ticket(key: secret.publicKey, terms: terms)
-    var roster = Roster(lineage)
+    var roster = Roster(successionChain)
     roster.merge([SignedRecord(.ticket(ticket), by: key)])
     return Token(
       roster: roster, ticket: ticket, key: secret, settings: settings ?? self.settings,
@@ -115,10 +115,11 @@ extension RootKey {
     var statements: [Statement] = kept.map { .certificate($0) }
     statements += roster.removed.union(hosts).map { .removal($0, tickets: []) }
     statements += inForce.map { .withdrawal(ticket: $0) }
-    let lineage = RecordBundle(cluster: cluster, records: roster.successions + [succession])
-    let records: [SignedRecord] = lineage.records + statements.map { SignedRecord($0, by: next) }
+    let successionChain = RecordBundle(cluster: cluster, records: roster.successions + [succession])
+    let records: [SignedRecord] =
+      successionChain.records + statements.map { SignedRecord($0, by: next) }
     return (
-      RootKey(key: next, lineage: lineage, settings: settings),
+      RootKey(key: next, successionChain: successionChain, settings: settings),
       Change(records: records, recertified: kept)
     )
   }

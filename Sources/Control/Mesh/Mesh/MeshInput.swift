@@ -113,7 +113,7 @@ public enum MeshEffect: Sendable, Equatable {
   /// These peers were removed from the topology; drop their state.
   case peersForgotten([PeerName])
   /// Deliver a gossip message to its channel's owner.
-  case heard(GossipMessage)
+  case gossipDelivered(GossipMessage)
   /// The channel's owner must send the state that the recipients lack, by `MeshInput.sendGossip`.
   case stateWanted(GossipChannel, by: GossipRecipients)
   /// The channel's owner must always reply with `MeshInput.digest`.

@@ -55,9 +55,11 @@ extension TextReport {
     if !connection.problem.isEmpty { parts.append(connection.problem) }
     if !connection.overlayReason.isEmpty { parts.append(connection.overlayReason) }
     if connection.underlay == "kernel" { parts.append("carried by the kernel") }
-    if !connection.underlayReason.isEmpty {
-      let way = connection.underlay == "segments" ? "the workers" : "the kernel's sockets"
-      parts.append("by \(way): \(connection.underlayReason)")
+    // Workers always carry encrypted frames, so that needs no explanation.
+    let isUsual: Bool = connection.underlay == "segments" && connection.encrypted == true
+    if !connection.underlayReason.isEmpty, !isUsual {
+      let carrier = connection.underlay == "segments" ? "the workers" : "the kernel's sockets"
+      parts.append("by \(carrier): \(connection.underlayReason)")
     }
     if let time = connection.path.flatMap(roundTrip) { parts.append("round trip \(time)") }
     if let advice = connection.path?.advice { parts.append(advice) }

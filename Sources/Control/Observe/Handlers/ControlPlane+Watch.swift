@@ -21,7 +21,7 @@ extension ControlPlane {
   package nonisolated var captureLostCount: UInt64 { dependencies.engine.captureLostCount }
 
   package var hasReportOnlyPolicies: Bool {
-    !dispatcher.cluster.directory.currentView.reportOnlyPolicies.isEmpty
+    !dispatcher.cluster.replicator.currentView.reportOnlyPolicies.isEmpty
   }
 
   /// Replaces the data plane's flow monitoring and capture targets.
@@ -32,11 +32,11 @@ extension ControlPlane {
 
   /// Returns the current labels for flows. Each call keeps hosts announcing their containers.
   package func flowLabels() -> FlowDisplayNames {
-    send(.directory(.membersWanted))
-    let view: ClusterView = dispatcher.cluster.directory.currentView
+    send(.replicator(.membersWanted))
+    let view: ClusterView = dispatcher.cluster.replicator.currentView
     let located: [EndpointIndex: PeerName] = dispatcher.tables.names.peers
     var nicknames: [PeerName: String] = [:]
-    for peer in view.homes.map(\.peer) + located.values {
+    for peer in view.hostEntries.map(\.peer) + located.values {
       nicknames[peer] = dispatcher.peers?.nickname(of: peer)
     }
     let options: ControlPlaneOptions = dispatcher.options

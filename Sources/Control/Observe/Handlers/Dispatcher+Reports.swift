@@ -85,7 +85,7 @@ extension Dispatcher {
     var report = containers.report(of: port)
     report?.pod = pod(at: port)
     report?.isolated = isolation.isIsolated(port)
-    report?.labels = cluster.directory.containerIdentity(at: port).labels.flatMap {
+    report?.labels = cluster.replicator.containerIdentity(at: port).labels.flatMap {
       $0.isEmpty ? nil : $0
     }
     return report
@@ -164,7 +164,7 @@ extension Dispatcher {
       },
       peers: names.peers.mapValues(\.description),
       sleevePeers: Set(names.peers.filter { bySleeve.contains($0.value) }.keys),
-      rules: tables.ruleNames, kubernetes: cluster.directory.kubernetesNames)
+      rules: tables.ruleNames, kubernetes: cluster.replicator.kubernetesNames)
   }
 
   /// Describes the location of a MAC address for use in messages.
@@ -191,13 +191,13 @@ extension Dispatcher {
   private var firewallProblems: [String] { firewall?.problems ?? [] }
 
   private var addressProblems: [String] {
-    containers.rivals.map { address, holder, mac in
+    containers.addressConflicts.map { address, holder, mac in
       "\(address) is used twice: \(holder) has it, and \(mac), \(place(of: mac)):"
         + " detach one of the two"
     }
   }
 
-  private func pod(at port: PortIndex) -> String? { cluster.directory.pod(at: port) }
+  private func pod(at port: PortIndex) -> String? { cluster.replicator.pod(at: port) }
 
   private var ownPorts: [PortIndex] { [.host, .underlay, .sockets] }
 

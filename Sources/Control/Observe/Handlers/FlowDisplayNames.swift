@@ -49,17 +49,18 @@ package struct FlowDisplayNames: Sendable {
   package func owner(of address: IPv4Address) -> AddressOwner? {
     let pod: String? = names.kubernetes.pod(at: address)
     guard let member = view.containerEntries[address]?.member else {
-      if let home = view.homes.first(where: { $0.hostRecord.addresses.contains(address) }) {
-        return AddressOwner(peer: home.peer, isHost: true, isLocal: home.isLocal)
+      if let hostEntry = view.hostEntries.first(where: { $0.hostRecord.addresses.contains(address) }
+      ) {
+        return AddressOwner(peer: hostEntry.peer, isHost: true, isLocal: hostEntry.isLocal)
       }
       // A container with unknown labels is not in any host record yet.
       guard let port = view.ports.first(where: { $0.value.addresses.contains(address) }) else {
         return pod.map { AddressOwner(workload: view.workload(at: address), name: $0) }
       }
       let name: String? = port.value.names.first ?? label(of: port.key)
-      return AddressOwner(name: name, peer: view.homes.first?.peer, isLocal: true)
+      return AddressOwner(name: name, peer: view.hostEntries.first?.peer, isLocal: true)
     }
-    let home: ClusterView.HostEntry? = view.homes.first {
+    let hostEntry: ClusterView.HostEntry? = view.hostEntries.first {
       $0.hostRecord.members.contains { $0.mac == member.mac && $0.addresses == member.addresses }
     }
     let port: PortIndex? = view.ports.first { $0.value.mac == member.mac }?.key
@@ -67,8 +68,8 @@ package struct FlowDisplayNames: Sendable {
     let name: String? = member.names.first { $0 != member.labels?["com.docker.compose.service"] }
     return AddressOwner(
       workload: view.workload(at: address),
-      name: pod ?? name ?? member.names.first ?? port.flatMap(label), peer: home?.peer,
-      isLocal: home?.isLocal == true)
+      name: pod ?? name ?? member.names.first ?? port.flatMap(label), peer: hostEntry?.peer,
+      isLocal: hostEntry?.isLocal == true)
   }
 
   /// Returns an external name that a local container has resolved to `server` under a policy.
@@ -100,7 +101,7 @@ package struct FlowDisplayNames: Sendable {
 
   /// Returns the overlay addresses of the host with a nickname.
   package func addresses(ofHost name: String) -> [IPv4Address] {
-    view.homes.filter { ($0.isLocal ? hostName : nicknames[$0.peer]) == name }
+    view.hostEntries.filter { ($0.isLocal ? hostName : nicknames[$0.peer]) == name }
       .flatMap(\.hostRecord.addresses)
   }
 

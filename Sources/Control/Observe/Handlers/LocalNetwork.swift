@@ -190,7 +190,7 @@ package struct LocalNetwork: Sendable {
 extension ControlPlane {
   package func localNetwork() -> LocalNetwork {
     LocalNetwork(
-      knowsAllContainers: dispatcher.cluster.directory.hasAllHostRecords
+      knowsAllContainers: dispatcher.cluster.replicator.hasAllHostRecords
         && dispatcher.options.config.vteps.isEmpty,
       overlayMTU: dispatcher.underlay.overlayMTU, hosts: clusterHosts().all,
       attachments: dispatcher.containers.all.byPort.compactMap { port, attachment in

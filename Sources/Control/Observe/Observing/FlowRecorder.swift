@@ -13,7 +13,7 @@ import Watching
 package actor FlowRecorder {
   private struct Recording {
     let table: FlowTable
-    let began: UInt64
+    let startedAt: UInt64
     var journal: RecentFlowBuffer
   }
 
@@ -21,7 +21,7 @@ package actor FlowRecorder {
   package static let onDemandSeconds: UInt64 = 3600
   private static let sweepPause: Duration = .milliseconds(200)
 
-  private let watch: MonitorSettingsMerger
+  private let monitorSettings: MonitorSettingsMerger
   private let clock: MonitorTimestampClock
   private let seed: @Sendable () -> UInt64
   private let logger: Logger
@@ -43,12 +43,13 @@ package actor FlowRecorder {
   private var logged: [String: UInt64] = [:]
 
   package init(
-    _ options: Configuration.Flows, watch: MonitorSettingsMerger, clock: MonitorTimestampClock,
+    _ options: Configuration.Flows, monitorSettings: MonitorSettingsMerger,
+    clock: MonitorTimestampClock,
     logger: Logger,
     seed: @escaping @Sendable () -> UInt64
   ) {
     self.options = options
-    self.watch = watch
+    self.monitorSettings = monitorSettings
     self.clock = clock
     self.logger = logger
     self.seed = seed
@@ -95,7 +96,7 @@ package actor FlowRecorder {
   }
 
   private func isWanted() async -> Bool {
-    let isTrying: Bool = await watch.control.hasReportOnlyPolicies
+    let isTrying: Bool = await monitorSettings.control.hasReportOnlyPolicies
     return isTrying || options.isEnabled || options.file != nil || clock.now() < askedUntil
   }
 
@@ -112,16 +113,16 @@ package actor FlowRecorder {
     defer { isChanging = false }
     do {
       let table = try FlowTable(
-        isForKernel: watch.control.watchers.hasKernel, seed: seed())
-      let began: UInt64 = clock.now()
-      try await watch.change { $0.flows = table }
-      let flowLabels: FlowDisplayNames = await watch.control.completeFlowLabels()
+        isForKernel: monitorSettings.control.watchers.hasKernel, seed: seed())
+      let startedAt: UInt64 = clock.now()
+      try await monitorSettings.change { $0.flows = table }
+      let flowLabels: FlowDisplayNames = await monitorSettings.control.completeFlowLabels()
       recording = Recording(
-        table: table, began: began, journal: RecentFlowBuffer(flowLabels, from: nextNumber))
+        table: table, startedAt: startedAt, journal: RecentFlowBuffer(flowLabels, from: nextNumber))
       (written, failure) = ((nextNumber, 0), nil)
       logger.info("recording flows")
     } catch {
-      try? await watch.change { $0.flows = nil }
+      try? await monitorSettings.change { $0.flows = nil }
       failure = "flows cannot be recorded: \(error)"
       throw .failed(failure ?? "")
     }
@@ -132,7 +133,7 @@ package actor FlowRecorder {
     guard recording != nil, !isChanging else { return }
     isChanging = true
     defer { isChanging = false }
-    try? await watch.change { $0.flows = nil }
+    try? await monitorSettings.change { $0.flows = nil }
     await sweep(isLast: true)
     // Wait at most 1 s, so that a hung disk cannot block shutdown.
     for _ in 0..<100 where isWriting { try? await Task.sleep(for: .milliseconds(10)) }
@@ -144,7 +145,7 @@ package actor FlowRecorder {
 
   private func sweep(isLast: Bool = false) async {
     guard recording != nil else { return }
-    let flowLabels: FlowDisplayNames = await watch.control.flowLabels()
+    let flowLabels: FlowDisplayNames = await monitorSettings.control.flowLabels()
     let now: UInt64 = clock.now()
     recording?.journal.track(flowLabels, at: now)
     let found: [Flow] = recording?.table.sweep(at: now, isLast: isLast) ?? []
@@ -217,7 +218,7 @@ package actor FlowRecorder {
     page.next = recording?.journal.next ?? nextNumber
     page.lost = recording?.table.lostCount ?? 0
     page.recordingSeconds = recording.map {
-      (clock.now() - $0.began) / MonitorTimestampClock.second
+      (clock.now() - $0.startedAt) / MonitorTimestampClock.second
     }
     return page
   }

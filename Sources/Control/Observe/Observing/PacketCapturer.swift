@@ -46,20 +46,21 @@ package actor PacketCapturer {
     3 * MonitorTimestampClock.second, 60 * MonitorTimestampClock.second
   )
 
-  private let watch: MonitorSettingsMerger
+  private let monitorSettings: MonitorSettingsMerger
   private let clock: MonitorTimestampClock
   private let logger: Logger
   private var session: Session?
 
-  package init(watch: MonitorSettingsMerger, clock: MonitorTimestampClock, logger: Logger) {
-    self.watch = watch
+  package init(monitorSettings: MonitorSettingsMerger, clock: MonitorTimestampClock, logger: Logger)
+  {
+    self.monitorSettings = monitorSettings
     self.clock = clock
     self.logger = logger
   }
 
   /// Starts a capture. The request must have passed `check()`.
   package func begin(_ request: CaptureRequest) async throws(FlowOrCaptureError) -> CaptureReport {
-    let flowLabels: FlowDisplayNames = await watch.control.completeFlowLabels()
+    let flowLabels: FlowDisplayNames = await monitorSettings.control.completeFlowLabels()
     let now: UInt64 = clock.now()
     if let session, !session.report.ended, now < session.fetchedAt + Self.timeout.contested {
       throw .conflict("another capture is under way; stop it, or capture all ports in one")
@@ -71,7 +72,7 @@ package actor PacketCapturer {
     let snapLength: Int = request.snapLength ?? CaptureRequest.snapLengthMax
     let buffers: CaptureBuffers
     do {
-      let watchers = watch.control.watchers
+      let watchers = monitorSettings.control.watchers
       buffers = try CaptureBuffers(
         program: request.program, snapLength: snapLength, workerCount: watchers.workerCount,
         isForKernel: watchers.hasKernel, ringLength: Self.ringLength)
@@ -87,9 +88,9 @@ package actor PacketCapturer {
       request: request, report: report, buffers: buffers,
       writer: PcapngWriter(host: flowLabels.hostName, snapLength: snapLength, first: first),
       flowLabels: flowLabels, locations: locations, offset: clock.offset,
-      lostBefore: watch.control.captureLostCount, fetchedAt: now)
+      lostBefore: monitorSettings.control.captureLostCount, fetchedAt: now)
     do {
-      try await watch.change { $0.capture = buffers }
+      try await monitorSettings.change { $0.capture = buffers }
     } catch {
       await abandon(report.id)
       throw .control(error)
@@ -104,7 +105,7 @@ package actor PacketCapturer {
   /// stops fetching.
   private func supervise(_ id: String) async {
     while (try? await Task.sleep(for: .milliseconds(250))) != nil {
-      let flowLabels: FlowDisplayNames = await watch.control.flowLabels()
+      let flowLabels: FlowDisplayNames = await monitorSettings.control.flowLabels()
       guard let known = session, known.report.id == id, let buffers = known.buffers else { return }
       guard clock.now() < known.fetchedAt + Self.timeout.alone else { return await abandon(id) }
       guard !known.isStopped else { continue }
@@ -114,7 +115,7 @@ package actor PacketCapturer {
       guard locations != known.locations else { continue }
       session?.locations = locations
       buffers.choose(locations)
-      try? await watch.change { _ in }
+      try? await monitorSettings.change { _ in }
     }
   }
 
@@ -125,7 +126,7 @@ package actor PacketCapturer {
 
   /// Detaches the buffers from the data plane, unless a newer capture has replaced them.
   private func release(_ buffers: CaptureBuffers?) async {
-    try? await watch.change { if $0.capture === buffers { $0.capture = nil } }
+    try? await monitorSettings.change { if $0.capture === buffers { $0.capture = nil } }
   }
 
   package func report(of id: String) throws(FlowOrCaptureError) -> CaptureReport {
@@ -180,7 +181,8 @@ package actor PacketCapturer {
         own.write(frame, bytes)
         return !own.hasEnough && own.writer.bytes.count < Self.answerLength
       }
-      let lostCount: UInt64 = buffers.lostCount + (watch.control.captureLostCount &- own.lostBefore)
+      let lostCount: UInt64 =
+        buffers.lostCount + (monitorSettings.control.captureLostCount &- own.lostBefore)
       // Ignore losses after the requested frame count is reached.
       if !own.hasEnough { own.report.lost = lostCount }
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Components
 internal import DNS
 internal import DNSComponents
 internal import Forwarding

@@ -20,7 +20,7 @@ extension ControlPlane {
     if isStopping { throw .stopping }
     let ports: [PortIndex] = dispatcher.containers.ports(inNamespaces: paths)
       .filter { dispatcher.containers.all[$0]?.vlan == nil }
-    send(.directory(.declared(ports, declaration)))
+    send(.replicator(.declared(ports, declaration)))
     return !ports.isEmpty
   }
 
@@ -43,7 +43,7 @@ extension ControlPlane {
 
   /// Returns an applied policy that admits a local container only by labels of its image.
   package func policy(admitting paths: [String], onlyBy imageKeys: Set<String>) -> String? {
-    let view: ClusterView = dispatcher.cluster.directory.currentView
+    let view: ClusterView = dispatcher.cluster.replicator.currentView
     guard !view.policies.isEmpty else { return nil }
     return dispatcher.containers.ports(inNamespaces: paths).compactMap { view.ports[$0] }
       .compactMap { view.policy(admitting: $0, onlyBy: imageKeys) }.min()

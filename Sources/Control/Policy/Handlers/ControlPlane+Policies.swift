@@ -73,10 +73,10 @@ extension ControlPlane {
   }
 
   /// Sets the labels of the Docker container with these namespace paths.
-  package func introduce(_ namespaces: [String], labels: [String: String]) {
+  package func setIdentity(_ namespaces: [String], labels: [String: String]) {
     guard !isStopping else { return }
     for port in dispatcher.containers.ports(inNamespaces: namespaces) {
-      dispatcher.pass(.introduced(port, ContainerIdentity(labels: labels)))
+      dispatcher.pass(.identitySet(port, ContainerIdentity(labels: labels)))
     }
     settle()
   }
@@ -88,29 +88,31 @@ extension Dispatcher {
   }
 
   /// Sets a newly attached container's names and labels. Docker reports its labels later.
-  func introduce(_ report: AttachmentReport, as request: AttachRequest) throws(ControlPlaneError) {
+  func setIdentity(_ report: AttachmentReport, as request: AttachRequest) throws(ControlPlaneError)
+  {
     // One pass, so that the filters are computed once for names and labels.
     try run { outbox throws(ControlPlaneError) in
       try names?.give(request.names, to: report, isReplacing: false, &outbox)
       guard !report.isDockerEndpoint else { return }
       // All interfaces share the labels; otherwise an extra interface could bypass policies.
       let ports: [PortIndex] = containers.ports(ofContainerBehind: report.hostInterface)
-      let identity: ContainerIdentity = cluster.directory.containerIdentity(for: request, at: ports)
-      for port in ports { outbox.emit(.introduced(port, identity)) }
+      let identity: ContainerIdentity = cluster.replicator.containerIdentity(
+        for: request, at: ports)
+      for port in ports { outbox.emit(.identitySet(port, identity)) }
     }
   }
 
   /// Updates the labels on all of a container's interfaces and returns the resulting set.
   func label(_ request: LabelRequest) throws(ControlPlaneError) -> [String: String] {
-    let ports = try containers.ports(called: request.container, among: cluster.directory.members)
+    let ports = try containers.ports(called: request.container, among: cluster.replicator.members)
     guard !request.labels.isEmpty || !request.remove.isEmpty else {
-      return cluster.directory.labels(at: ports)
+      return cluster.replicator.labels(at: ports)
     }
     let isDockerEndpoint: Bool = ports.contains {
       containers.report(of: $0)?.isDockerEndpoint == true
     }
     var outbox = EventOutbox()
-    let labels = try cluster.directory.label(
+    let labels = try cluster.replicator.label(
       request, at: ports, isDockerEndpoint: isDockerEndpoint, &outbox)
     pass(&outbox)
     return labels

@@ -15,25 +15,25 @@ package enum PolicyFileParser {
       throw RequestValidationError("\(name) is too long", accepted: "files of up to 4 MiB")
     }
     var (policies, names): ([NetworkPolicy], Set<String>) = ([], [])
-    func refusal(_ error: YAMLError, at place: YAMLPosition) -> RequestValidationError {
+    func refusal(_ error: YAMLError, at position: YAMLPosition) -> RequestValidationError {
       RequestValidationError(
-        "\(name):\(place.line):\(place.column): \(error.message)", accepted: error.accepted)
+        "\(name):\(position.line):\(position.column): \(error.message)", accepted: error.accepted)
     }
     var reader: YAMLReader
-    do { reader = try YAMLReader(Array(bytes)) } catch { throw refusal(error, at: error.place) }
+    do { reader = try YAMLReader(Array(bytes)) } catch { throw refusal(error, at: error.position) }
     do throws(YAMLError) {
       for document in try reader.documents() {
         for node in try items(of: document) {
           let policy = try policy(node)
           guard names.insert(policy.fullName).inserted else {
             throw YAMLError(
-              node.place, "\(policy.fullName) is repeated", "each policy its own name")
+              node.position, "\(policy.fullName) is repeated", "each policy its own name")
           }
           policies.append(policy)
         }
       }
     } catch {
-      throw refusal(error, at: reader.text.original(error.place))
+      throw refusal(error, at: reader.text.original(error.position))
     }
     guard !policies.isEmpty else {
       throw RequestValidationError(
@@ -48,14 +48,16 @@ package enum PolicyFileParser {
     case .list(let items): return items
     case .scalar(.null): return []
     default:
-      if isList { throw YAMLError(document.place, "the list has no items", "policies under items") }
+      if isList {
+        throw YAMLError(document.position, "the list has no items", "policies under items")
+      }
       return [document]
     }
   }
 
   private static func policy(_ node: YAMLNode) throws(YAMLError) -> NetworkPolicy {
     do { return try NetworkPolicy(checking: node.value) } catch {
-      throw YAMLError(node.place(of: error.field ?? ""), error.message, error.accepted)
+      throw YAMLError(node.position(of: error.field ?? ""), error.message, error.accepted)
     }
   }
 }

@@ -40,13 +40,15 @@ package struct ContainerFilterBuilder {
     compiler = PolicyCompiler(
       policies: policies, workloadIndex: workloadIndex ?? workloadTracker.workloadIndex)
     compiler.prefix = view.prefix
-    for home in view.homes where home.isReachable {
+    for hostEntry in view.hostEntries where hostEntry.isReachable {
       // A recently removed node's address may already belong to a pod.
-      let own: [IPv4Address] = home.hostRecord.addresses.filter { view.containerEntries[$0] == nil }
-      for address in home.hostRecord.nodeAddresses ?? [] {
+      let own: [IPv4Address] = hostEntry.hostRecord.addresses.filter {
+        view.containerEntries[$0] == nil
+      }
+      for address in hostEntry.hostRecord.nodeAddresses ?? [] {
         compiler.nodes[address, default: []] += own
       }
-      for address in home.hostRecord.nodeIPv6Addresses ?? [] {
+      for address in hostEntry.hostRecord.nodeIPv6Addresses ?? [] {
         compiler.ipv6Nodes[address, default: []] += own
       }
     }
@@ -112,7 +114,7 @@ package struct ContainerFilterBuilder {
       guard known == nil else { continue }
       ruleGroups.formUnion(filter.ingress.groups + filter.egress.groups)
       // The compiler must see every container that has too many rules.
-      if let selection, compiler.overlong.isEmpty { shared[selection] = filter }
+      if let selection, compiler.overRuleLimit.isEmpty { shared[selection] = filter }
     }
     // Earlier filters may contain rules of a policy that was omitted later.
     return compiler.omitted.count > omittedCount ? self.filters() : filters
@@ -203,7 +205,7 @@ package struct ContainerFilterBuilder {
         return filter(of: member, host: view.own.addresses, held: held.value)
       }
       if let one = view.containerEntries[address], !view.isForeignPod(one) {
-        return filter(of: one.member, host: one.home.addresses)
+        return filter(of: one.member, host: one.hostEntry.addresses)
       }
       return view.kubernetes?.pod(at: address).map { compiler.filter(of: $0) } ?? PortFilter()
     }

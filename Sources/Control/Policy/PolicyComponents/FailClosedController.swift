@@ -53,7 +53,7 @@ package final class FailClosedController: Component {
     /// The directions whose rules the store has lost.
     var lost: Set<FilterDirection> = []
     /// The directions that policies restricted again while rules were lost.
-    var ruled: Set<FilterDirection> = []
+    var restrictedAgain: Set<FilterDirection> = []
     /// The directions that `weft.allow` or `weft.egress` restricts, and to which no policy applies.
     var labelOnly: Set<FilterDirection> = []
     /// Whether obsolete markers may remain.
@@ -97,9 +97,10 @@ package final class FailClosedController: Component {
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
-    case .occupant(let port, let occupant): record(occupant?.identity, at: port, &outbox)
+    case .attachedContainer(let port, let attachedContainer):
+      record(attachedContainer?.identity, at: port, &outbox)
     case .attached(let report): record(report, &outbox)
-    case .introduced(let port, let containerIdentity) where containerIdentity.labels != nil:
+    case .identitySet(let port, let containerIdentity) where containerIdentity.labels != nil:
       subjects[port]?.containerIdentity = containerIdentity
       mark(port, &outbox)
     case .configured: complete(&outbox)
@@ -125,7 +126,7 @@ package final class FailClosedController: Component {
     case .rulesKnown(let known):
       for (port, directions) in known where subjects[port]?.lost.isEmpty == false {
         subjects[port]?.lost.subtract(directions)
-        subjects[port]?.ruled.formUnion(directions)
+        subjects[port]?.restrictedAgain.formUnion(directions)
         mark(port, &outbox)
       }
       emitHeld(&outbox)
@@ -139,7 +140,7 @@ package final class FailClosedController: Component {
       policies.isInDoubt = isInDoubt
       if !isInDoubt { policies.isOutdated = false }
       lastEmitted = held
-      outbox.send(.directory(.held(lastEmitted)))
+      outbox.send(.replicator(.held(lastEmitted)))
     }
   }
 
@@ -152,7 +153,7 @@ package final class FailClosedController: Component {
 
   private func emitHeld(_ outbox: inout EventOutbox) {
     let now = held
-    if now != lastEmitted { outbox.send(.directory(.held(now))) }
+    if now != lastEmitted { outbox.send(.replicator(.held(now))) }
     lastEmitted = now
   }
 
@@ -191,7 +192,7 @@ package final class FailClosedController: Component {
     }
     ) {
       (policies.isInDoubt, policies.isOutdated) = (true, true)
-      outbox.send(.directory(.policiesOutdated))
+      outbox.send(.replicator(.policiesOutdated))
     }
     for (port, subject) in subjects.sorted(by: { $0.key.number < $1.key.number }) {
       subjects[port]?.containerIdentity = containerIdentities[subject.key].flatMap {
@@ -220,7 +221,7 @@ package final class FailClosedController: Component {
         subject.marks?.containerIdentity
         ?? (isPlain && subject.lost.isEmpty ? .plain : ContainerIdentity())
       subject.containerIdentity = containerIdentity.labels == nil ? nil : containerIdentity
-      outbox.emit(.introduced(port, containerIdentity))
+      outbox.emit(.identitySet(port, containerIdentity))
     }
     subjects[port] = subject
     mark(port, &outbox)
@@ -265,10 +266,10 @@ package final class FailClosedController: Component {
     let recovered: Set<FilterDirection> = subject.lost.intersection(subject.labelOnly)
       .filter { marks.names.contains(marks.labelOnlyName(of: $0)) }
     subject.lost.subtract(recovered)
-    subject.ruled.formUnion(recovered)
+    subject.restrictedAgain.formUnion(recovered)
     let restricted: Set<FilterDirection> = filtered[port] ?? []
     let directions: Set<FilterDirection> =
-      subject.lost.isEmpty ? restricted : restricted.intersection(subject.ruled)
+      subject.lost.isEmpty ? restricted : restricted.intersection(subject.restrictedAgain)
     var wanted: Set<String> = Set(directions.map(marks.name))
     if policies.isUnsaved, !wanted.isEmpty { wanted.insert(marks.unsavedName) }
     var surplus = Set(FilterDirection.allCases.map(marks.name) + [marks.unsavedName])

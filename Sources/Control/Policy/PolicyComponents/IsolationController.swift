@@ -18,7 +18,7 @@ package final class IsolationController: Component {
   /// The IPAM range, or nil if it may overlap another network.
   private let range: IPv4Prefix?
   private let prefix: ContainerIPv6Prefix?
-  private var occupants: [PortIndex: AttachedContainer] = [:]
+  private var containersByPort: [PortIndex: AttachedContainer] = [:]
   private var hostAddresses: [IPv4Prefix] = []
   private var blocked: Set<IPv4Prefix> = []
   private var lastEmitted = IsolationRules()
@@ -32,8 +32,9 @@ package final class IsolationController: Component {
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
-    case .occupant(let port, let occupant) where occupants[port] != occupant:
-      occupants[port] = occupant
+    case .attachedContainer(let port, let attachedContainer)
+    where containersByPort[port] != attachedContainer:
+      containersByPort[port] = attachedContainer
     case .configured(let wanted): options = wanted.config.isolation
     case .hostAddresses(let addresses) where addresses != hostAddresses: hostAddresses = addresses
     default: return
@@ -71,12 +72,12 @@ package final class IsolationController: Component {
     var rules = IsolationRules()
     rules.prefix = prefix
     guard options.scope != .off else { return rules }
-    rules.ports = occupants.compactMapValues {
+    rules.ports = containersByPort.compactMapValues {
       $0.isIsolated ?? (options.scope == .all) ? permitted($0) : nil
     }
     // Needed even without isolated ports: the host must not route between remote containers.
     rules.subnets = subnets(
-      rules.ports.isEmpty ? [] : occupants.values.flatMap(\.identity.addresses))
+      rules.ports.isEmpty ? [] : containersByPort.values.flatMap(\.identity.addresses))
     rules.ipv6Prefixes = options.ipv6Prefixes
     rules.etherTypes = options.otherEtherTypes == .pass ? nil : options.etherTypes
     rules.gateway = .host

@@ -128,7 +128,7 @@ struct LabelFilterBuilder {
       .init(transport: $0.transport.number, range: $0.target...$0.target)
     }
     guard !ports.isEmpty, declaration.service != nil else { return [] }
-    var peers: [ClosedRange<IPv4Address>] = view.homes.flatMap(\.hostRecord.addresses)
+    var peers: [ClosedRange<IPv4Address>] = view.hostEntries.flatMap(\.hostRecord.addresses)
       .filter { view.containerEntries[$0] == nil }.map { $0...$0 }
     peers += [ClosedRange<IPv4Address>](
       IPv4Prefix(IPv4Address(bits: 0), clamping: 0), except: subnets)

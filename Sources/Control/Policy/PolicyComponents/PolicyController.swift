@@ -36,7 +36,7 @@ package final class PolicyController: Component {
   /// The policies that exceed the rule capacity, as `namespace/name`.
   private var omitted: Set<String> = []
   /// The first address of each container that exceeds the rule limit.
-  private var overlong: Set<IPv4Address> = []
+  private var overRuleLimit: Set<IPv4Address> = []
   private let limits: RuleLimits
 
   package init(_ options: ControlPlaneOptions, limits: RuleLimits = RuleLimits()) {
@@ -67,7 +67,7 @@ package final class PolicyController: Component {
     unknown = [:]
     var known: [PortIndex: Set<FilterDirection>] = [:]
     var labelOnly: [PortIndex: Set<FilterDirection>] = [:]
-    (omitted, overlong) = ([], [])
+    (omitted, overRuleLimit) = ([], [])
     if isActive {
       workloadTracker.track(view)
       var evaluator = evaluator(of: view)
@@ -76,7 +76,7 @@ package final class PolicyController: Component {
       filters = evaluator.filters()
       selections = evaluator.selections
       workloadTracker.workloadIndex = evaluator.compiler.workloadIndex
-      (omitted, overlong) = (evaluator.compiler.omitted, evaluator.compiler.overlong)
+      (omitted, overRuleLimit) = (evaluator.compiler.omitted, evaluator.compiler.overRuleLimit)
       ruleGroups = evaluator.ruleGroups
       for (port, held) in view.held where !held.isEmpty && filters[port] != nil {
         guard let member = view.ports[port] else { continue }
@@ -92,11 +92,11 @@ package final class PolicyController: Component {
     } else {
       (workloadTracker, ruleGroups, selections) = (WorkloadTracker(), [], [:])
     }
-    if labelOnly != lastLabelOnly { outbox.send(.restrictions(.restrictedByLabelsOnly(labelOnly))) }
+    if labelOnly != lastLabelOnly { outbox.send(.failClosed(.restrictedByLabelsOnly(labelOnly))) }
     lastLabelOnly = labelOnly
     if filters != lastEmitted { outbox.emit(.filters(filters)) }
     lastEmitted = filters
-    if !known.isEmpty { outbox.send(.restrictions(.rulesKnown(known))) }
+    if !known.isEmpty { outbox.send(.failClosed(.rulesKnown(known))) }
   }
 }
 
@@ -119,7 +119,7 @@ extension PolicyController {
           + "\(limits.policyEntryCountMax) entries with their address and port ranges")
     }
     _ = evaluator.filters()
-    if let address = evaluator.compiler.overlong.subtracting(overlong).min() {
+    if let address = evaluator.compiler.overRuleLimit.subtracting(overRuleLimit).min() {
       throw RequestValidationError(
         "the container \(address) would have too many rules",
         accepted:
@@ -170,7 +170,7 @@ extension PolicyController {
       "\(title($0)) is blocked because its labels are not known; check the connection to Docker or "
         + "weft-kube, or attach it again"
     }
-    let long: String? = overlong.sorted().map(\.description).abridged.map {
+    let long: String? = overRuleLimit.sorted().map(\.description).abridged.map {
       "containers have more than \(limits.ruleCountMax) rules in one direction, and the excess "
         + "rules allow nothing: \($0); merge rules or remove policies"
     }

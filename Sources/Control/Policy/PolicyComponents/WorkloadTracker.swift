@@ -11,7 +11,7 @@ struct WorkloadTracker {
 
   private var view = ClusterView()
   /// The addresses that hosts report for each pod, keyed by `namespace/name`.
-  private var places: [String: [IPv4Address]] = [:]
+  private var addressesByPod: [String: [IPv4Address]] = [:]
 
   /// Reindexes the addresses affected by changes since the last view.
   mutating func track(_ new: ClusterView) {
@@ -28,10 +28,10 @@ struct WorkloadTracker {
       )
       guard before != now else { continue }
       if let before {
-        let rest: [IPv4Address] = places[before]?.filter { $0 != address } ?? []
-        places[before] = rest.isEmpty ? nil : rest
+        let rest: [IPv4Address] = addressesByPod[before]?.filter { $0 != address } ?? []
+        addressesByPod[before] = rest.isEmpty ? nil : rest
       }
-      if let now { places[now, default: []].append(address) }
+      if let now { addressesByPod[now, default: []].append(address) }
     }
     if let objects = new.kubernetes {
       let earlier: KubernetesObjectCache = old.kubernetes ?? KubernetesObjectCache()
@@ -39,7 +39,7 @@ struct WorkloadTracker {
         workloadIndex.set(labels: objects.namespaces[name], of: name)
       }
       for name in objects.pods.changes(since: earlier.pods) {
-        changed += places[name] ?? []
+        changed += addressesByPod[name] ?? []
         changed += [earlier, objects].flatMap { $0.pods[name]?.addresses ?? [] }
       }
     }

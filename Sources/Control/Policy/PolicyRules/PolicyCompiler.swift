@@ -55,7 +55,7 @@ package struct PolicyCompiler: Sendable {
   /// contain their rules.
   package var omitted: Set<String> = []
   /// The first address of each workload whose rules were truncated at `RuleLimits.ruleCountMax`.
-  package private(set) var overlong: Set<IPv4Address> = []
+  package private(set) var overRuleLimit: Set<IPv4Address> = []
   /// The workloads of all hosts, with cached selector results.
   package private(set) var workloadIndex: WorkloadIndex
 
@@ -117,7 +117,7 @@ package struct PolicyCompiler: Sendable {
           list.append(group)
           room -= group.rules.count
         } else if let address = workload.addresses.first {
-          overlong.insert(address)
+          overRuleLimit.insert(address)
         }
       }
     }

@@ -25,7 +25,7 @@ package struct WorkloadIndex: Sendable {
   private var byNamespace: [String: Set<IPv4Address>] = [:]
   private var byLabel: [Label: Set<IPv4Address>] = [:]
   private var byPortName: [String: Set<IPv4Address>] = [:]
-  private var answers: [SelectorQuery: AddressRanges] = [:]
+  private var cachedRanges: [SelectorQuery: AddressRanges] = [:]
   /// The cache size: results plus their ranges.
   private var keptCount: Int = 0
   private static let keptCountMax: Int = 1 << 20
@@ -90,25 +90,25 @@ package struct WorkloadIndex: Sendable {
   private mutating func updateAnswers(
     matching workload: Workload, by edit: (inout AddressRanges) -> Void
   ) {
-    guard !answers.isEmpty, let place = namespaces[workload.namespace] else { return }
-    let questions: [SelectorQuery] = answers.keys.filter { question in
+    guard !cachedRanges.isEmpty, let place = namespaces[workload.namespace] else { return }
+    let questions: [SelectorQuery] = cachedRanges.keys.filter { question in
       let (pods, places) = (question.peer.podSelector, question.peer.namespaceSelector)
       guard pods != nil || places != nil else { return false }
       return places?.chooses(place) ?? (question.home == workload.namespace)
         && pods?.chooses(workload) != false
     }
     for question in questions {
-      guard var ranges: AddressRanges = answers.removeValue(forKey: question) else { continue }
+      guard var ranges: AddressRanges = cachedRanges.removeValue(forKey: question) else { continue }
       keptCount -= ranges.count
       edit(&ranges)
       keptCount += ranges.count
-      answers[question] = ranges
+      cachedRanges[question] = ranges
     }
   }
 
   private mutating func forget(where isMeant: (SelectorQuery) -> Bool) {
-    for question in answers.keys.filter(isMeant) {
-      keptCount -= 1 + (answers.removeValue(forKey: question)?.count ?? 0)
+    for question in cachedRanges.keys.filter(isMeant) {
+      keptCount -= 1 + (cachedRanges.removeValue(forKey: question)?.count ?? 0)
     }
   }
 
@@ -117,8 +117,8 @@ package struct WorkloadIndex: Sendable {
     var (all, merged): (AddressRanges, Int) = ([], 0)
     for peer in peers {
       let question = SelectorQuery(peer: peer, home: peer.namespaceSelector == nil ? home : nil)
-      let answer = answers[question] ?? find(peer, from: home)
-      if peer.ipBlock == nil, answers.updateValue(answer, forKey: question) == nil {
+      let answer = cachedRanges[question] ?? find(peer, from: home)
+      if peer.ipBlock == nil, cachedRanges.updateValue(answer, forKey: question) == nil {
         keptCount += 1 + answer.count
         if keptCount > Self.keptCountMax { forget() }
       }
@@ -132,7 +132,7 @@ package struct WorkloadIndex: Sendable {
     return .merged(all)
   }
 
-  private mutating func forget() { (answers, keptCount) = ([:], 0) }
+  private mutating func forget() { (cachedRanges, keptCount) = ([:], 0) }
 
   /// Resolves a named port among `peers` (nil for all), returning each port number with its
   /// addresses.

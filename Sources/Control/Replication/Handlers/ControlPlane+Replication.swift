@@ -12,24 +12,24 @@ extension ControlPlane {
   func activateReplication() async throws(ControlPlaneError) {
     if isStopping { throw .stopping }
     guard dispatcher.options.mesh != nil else { throw .noMesh }
-    guard dispatcher.cluster.directory.needsWaking else { return }
-    notify { $0.cluster.directory.wake(.everybody, &$1) }
-    for _ in 0..<50 where !dispatcher.cluster.directory.hasAllHostRecords {
+    guard dispatcher.cluster.replicator.needsWaking else { return }
+    notify { $0.cluster.replicator.wake(.everybody, &$1) }
+    for _ in 0..<50 where !dispatcher.cluster.replicator.hasAllHostRecords {
       try? await Task.sleep(for: .milliseconds(20))
     }
-    try change { dispatcher.send(.directory(.directoryDue)) }
+    try change { dispatcher.send(.replicator(.viewDue)) }
   }
 
   /// Replaces the cached Kubernetes state.
   package func set(_ state: KubernetesState) async throws(ControlPlaneError) {
-    try await keep { dispatcher.send(.directory(.kubernetes(state))) }
+    try await keep { dispatcher.send(.replicator(.kubernetes(state))) }
   }
 
   /// Applies a Kubernetes delta of `length` bytes. Returns false on a revision mismatch.
   package func apply(_ change: KubernetesDelta, length: Int) async throws(ControlPlaneError) -> Bool
   {
-    guard dispatcher.cluster.directory.kubernetesRevision == change.revision else { return false }
-    try await keep { dispatcher.send(.directory(.kubernetesChanged(change, length: length))) }
+    guard dispatcher.cluster.replicator.kubernetesRevision == change.revision else { return false }
+    try await keep { dispatcher.send(.replicator(.kubernetesChanged(change, length: length))) }
     return true
   }
 
@@ -39,7 +39,7 @@ extension ControlPlane {
   }
 
   private func kubernetesNames() -> KubernetesNamesByAddress {
-    dispatcher.cluster.directory.kubernetesNames
+    dispatcher.cluster.replicator.kubernetesNames
   }
 }
 
@@ -48,7 +48,8 @@ extension Dispatcher {
   func write(
     _ kind: ReplicatedRecord.Kind, _ bodies: [String: String]
   ) throws(ControlPlaneError) {
-    try run { outbox throws(ControlPlaneError) in try cluster.directory.write(kind, bodies, &outbox)
+    try run { outbox throws(ControlPlaneError) in
+      try cluster.replicator.write(kind, bodies, &outbox)
     }
   }
 }

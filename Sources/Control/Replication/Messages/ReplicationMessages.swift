@@ -28,7 +28,7 @@ package indirect enum ReplicatorRequest {
   /// Makes hosts announce their containers even without a policy or service.
   case membersWanted
   /// Rebuilds the cluster view once for all changes queued so far.
-  case directoryDue
+  case viewDue
 }
 
 /// Whether each replica is healthy, keyed by `BalancedService.key(of:)`.

@@ -10,12 +10,12 @@ internal import ServiceAPI
 struct ClusterAuditLog {
   /// Definitions are truncated to this many bytes.
   private static let definitionLengthMax: Int = 2048
-  /// The capacity of `overruled`.
-  private static let overruledCountMax: Int = 1024
+  /// The capacity of `loggedSuperseded`.
+  private static let supersededCountMax: Int = 1024
 
   private let logger: Logger
   /// Versions of superseded records already logged, by key. Peers resend them until they converge.
-  private var overruled: [String: Int] = [:]
+  private var loggedSuperseded: [String: Int] = [:]
 
   init(_ logger: Logger) { self.logger = logger }
 
@@ -32,10 +32,12 @@ struct ClusterAuditLog {
   }
 
   /// Checks a received record that lost to the local version for a service name conflict.
-  mutating func record(overruled lost: ReplicatedRecord, by kept: ReplicatedRecord) {
-    guard lost.kind == .service, lost != kept, overruled[lost.key] != lost.version else { return }
-    if overruled.count >= Self.overruledCountMax { overruled = [:] }
-    overruled[lost.key] = lost.version
+  mutating func record(superseded lost: ReplicatedRecord, by kept: ReplicatedRecord) {
+    guard lost.kind == .service, lost != kept, loggedSuperseded[lost.key] != lost.version else {
+      return
+    }
+    if loggedSuperseded.count >= Self.supersededCountMax { loggedSuperseded = [:] }
+    loggedSuperseded[lost.key] = lost.version
     warnIfNameConflict(kept: kept, lost: lost)
   }
 

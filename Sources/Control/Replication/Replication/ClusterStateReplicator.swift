@@ -27,7 +27,7 @@ package final class ClusterStateReplicator: Component {
   private static let clockSeconds: Int = 3600
 
   private struct UpdateSchedule {
-    /// Whether a `ReplicatorRequest.directoryDue` is queued.
+    /// Whether a `ReplicatorRequest.viewDue` is queued.
     var isDue: Bool = false
     /// Whether the last view was non-empty.
     var wasAwake: Bool = false
@@ -65,7 +65,7 @@ package final class ClusterStateReplicator: Component {
   private var view = ClusterView()
   private var records: KubernetesCachePersistence
   private var encoder = HostRecordEncoder()
-  private var feed = KubernetesSyncState()
+  private var kubernetesSync = KubernetesSyncState()
   private var pendingWork = UpdateSchedule()
 
   package init(
@@ -103,12 +103,12 @@ package final class ClusterStateReplicator: Component {
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
-    case .occupant(let port, let one):
+    case .attachedContainer(let port, let one):
       guard localContainers.record(one?.identity, at: port, isGuarded: isAwake, &outbox) else {
         return
       }
-    case .introduced(let port, let containerIdentity):
-      guard localContainers.introduce(containerIdentity, at: port, &outbox) else { return }
+    case .identitySet(let port, let containerIdentity):
+      guard localContainers.setIdentity(containerIdentity, at: port, &outbox) else { return }
     case .overlayAddresses(let prefixes):
       (base.hostPrefixes, base.own.addresses) = (prefixes, prefixes.map(\.address))
     case .hostMAC(let mac) where keepsSource: base.own.gateway = mac
@@ -130,10 +130,10 @@ package final class ClusterStateReplicator: Component {
       guard changed.contains(true) else { return }
     case .serviceAllocated(let id, let result): labelServices.finishAllocation(of: id, result)
     case .kubernetes(let state):
-      feed.begin(at: state.revision, now: now)
+      kubernetesSync.begin(at: state.revision, now: now)
       guard changeKubernetes(&outbox, by: { $0.replace(by: state) }) else { return }
     case .kubernetesChanged(let change, let length):
-      feed.advance(by: change, length: length, now: now)
+      kubernetesSync.advance(by: change, length: length, now: now)
       guard changeKubernetes(&outbox, by: { $0.apply(change) }) else { return }
     case .held(let held): base.held = held
     case .policiesOutdated: base.isOutdated = true
@@ -145,7 +145,7 @@ package final class ClusterStateReplicator: Component {
       guard pendingWork.activeSecondsLeft < 30 || pendingWork.hasNewPeers else { return }
       wake(.everybody, &outbox)
       return runPacedUpdates(at: now, &outbox)
-    case .directoryDue:
+    case .viewDue:
       emitView(&outbox)
       return runPacedUpdates(at: now, &outbox)
     }
@@ -170,7 +170,8 @@ package final class ClusterStateReplicator: Component {
   /// Handles remote and timer events, whose view updates may be batched.
   private func track(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
-    case .heard(let message) where message.channel == Self.channel: handle(message, &outbox)
+    case .gossipDelivered(let message) where message.channel == Self.channel:
+      handle(message, &outbox)
     case .stateWanted(Self.channel, let audience):
       let turn = UInt8(truncatingIfNeeded: now.seconds)
       sendGossip(
@@ -262,7 +263,7 @@ package final class ClusterStateReplicator: Component {
   private func take(_ heard: ReplicatedRecord, age: Int?) -> ReplicatedRecord? {
     var (one, known): (ReplicatedRecord, ReplicatedRecord?) = (heard, documents.all[heard.key])
     guard documents.isNew(one) else {
-      if let known { log.record(overruled: one, by: known) }
+      if let known { log.record(superseded: one, by: known) }
       return nil
     }
     if one.isRemoval, one.kind != .host {
@@ -335,7 +336,7 @@ package final class ClusterStateReplicator: Component {
       isAwake || pendingWork.wasAwake || documents.hostRecords[name] != nil
     else { return }
     pendingWork.isDue = true
-    outbox.send(.directory(.directoryDue))
+    outbox.send(.replicator(.viewDue))
   }
 
   private func emitView(_ outbox: inout EventOutbox) {
@@ -343,7 +344,7 @@ package final class ClusterStateReplicator: Component {
     guard isInDoubt == pendingWork.wasInDoubt else {
       // Defer the view until the reply, so that no container is briefly unrestricted.
       (pendingWork.wasInDoubt, pendingWork.wasAwake) = (isInDoubt, true)
-      return outbox.send(.restrictions(.policiesInDoubt(isInDoubt)))
+      return outbox.send(.failClosed(.policiesInDoubt(isInDoubt)))
     }
     unmatchedNames.viewChanged()
     guard isAwake else {
@@ -402,7 +403,7 @@ package final class ClusterStateReplicator: Component {
 
   /// Persists which hosts are down, so that the next daemon does not turn to their replicas.
   private func storeAvailability(_ outbox: inout EventOutbox) {
-    let changed: [ReplicatedRecord] = view.homes.compactMap {
+    let changed: [ReplicatedRecord] = view.hostEntries.compactMap {
       documents.mark($0.peer, isDown: $0.availability > .resuming)
     }
     if !changed.isEmpty { store(changed, &outbox) }
@@ -425,11 +426,11 @@ package final class ClusterStateReplicator: Component {
     let drafts = bodies.sorted { $0.key < $1.key }
       .map { documents.draft(kind, $0, $1, by: name, wallClock: dependencies.wallClock()) }
     if let stuck = drafts.first(where: { !$0.hasPossibleVersion }) {
-      throw .serviceInTheWay(
+      throw .serviceConflict(
         "the \(stuck.key) has reached the maximum version; remove it and use another name")
     }
     guard drafts.map(documents.growth).reduce(0, +) <= documents.room(for: kind) else {
-      throw .serviceInTheWay(
+      throw .serviceConflict(
         """
         policies and services are limited to \(ReplicatedRecords.ruleSizeMax >> 20) MiB in \
         total; remove \
@@ -488,15 +489,16 @@ extension ClusterStateReplicator {
   }
 
   /// The revision that the next Kubernetes delta must carry, or nil if a full state is required.
-  package var kubernetesRevision: UInt64? { feed.revision }
+  package var kubernetesRevision: UInt64? { kubernetesSync.revision }
 
   /// Nil outside of Kubernetes.
   package var kubernetesReport: ClusterReport.Kubernetes? {
     guard let objects = base.kubernetes else { return nil }
-    let silence: Duration? = feed.receivedAt?.duration(to: dependencies.clock())
+    let silence: Duration? = kubernetesSync.receivedAt?.duration(to: dependencies.clock())
     return ClusterReport.Kubernetes(
       pods: objects.pods.count, policies: objects.policies.count, services: objects.services.count,
-      isListed: feed.hasBegun, ageSeconds: silence.map { UInt64(clamping: $0.components.seconds) })
+      isListed: kubernetesSync.hasBegun,
+      ageSeconds: silence.map { UInt64(clamping: $0.components.seconds) })
   }
 
   package func containerIdentity(at port: PortIndex) -> ContainerIdentity {
@@ -561,7 +563,7 @@ extension ClusterStateReplicator {
     for key in request.remove { labels[key] = nil }
     labels.merge(request.labels) { $1 }
     do { try Labels.check(labels) } catch { throw .request(error) }
-    for port in ports { outbox.emit(.introduced(port, ContainerIdentity(labels: labels))) }
+    for port in ports { outbox.emit(.identitySet(port, ContainerIdentity(labels: labels))) }
     return labels
   }
 }

@@ -44,7 +44,7 @@ extension ClusterView {
   /// Whether the entry is a pod seen from a non-Kubernetes host. Its labels are unknown there, so
   /// it would wrongly match `NotIn`.
   package func isForeignPod(_ one: ContainerEntry) -> Bool {
-    kubernetes == nil && one.home.isNode == true && one.member.pod != nil
+    kubernetes == nil && one.hostEntry.isNode == true && one.member.pod != nil
   }
 
   /// Falls back to the address for containers attached by an older version.

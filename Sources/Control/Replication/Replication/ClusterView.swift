@@ -47,7 +47,7 @@ package struct ClusterView: Equatable {
   package struct ContainerEntry: Equatable {
     package let member: ContainerRecord
     /// Has neither members nor health, so that one container's change leaves the others equal.
-    package let home: HostRecord
+    package let hostEntry: HostRecord
     package let isLocal: Bool
     package let peer: PeerName
     package let availability: HostAvailability
@@ -76,7 +76,7 @@ package struct ClusterView: Equatable {
   /// The DNS domain suffix, such as `.weave.local`.
   package var suffix: String = ""
   /// The hosts last passed to `indexContainers`.
-  package private(set) var homes: [HostEntry] = []
+  package private(set) var hostEntries: [HostEntry] = []
   package private(set) var containerEntries: ShardedDictionary<IPv4Address, ContainerEntry> =
     ShardedDictionary()
 
@@ -85,9 +85,11 @@ package struct ClusterView: Equatable {
   /// Indexes the hosts' containers by address. On a conflict the first host wins.
   ///
   /// Unchanged entries share storage with `earlier`.
-  mutating func indexContainers(_ homes: [HostEntry], after earlier: ClusterView = ClusterView()) {
-    (self.homes, containerEntries) = (homes, earlier.containerEntries)
-    let (old, new) = homes.changedSlices(since: earlier.homes)
+  mutating func indexContainers(
+    _ hostEntries: [HostEntry], after earlier: ClusterView = ClusterView()
+  ) {
+    (self.hostEntries, containerEntries) = (hostEntries, earlier.containerEntries)
+    let (old, new) = hostEntries.changedSlices(since: earlier.hostEntries)
     var changed: [ArraySlice<ContainerRecord>] = []
     if old.map(\.summary) == new.map(\.summary) {
       for (old, new) in zip(old, new) {
@@ -98,12 +100,13 @@ package struct ClusterView: Equatable {
       changed = (old + new).map { $0.hostRecord.members[...] }
     }
     var open: Set<IPv4Address> = Set(changed.joined().flatMap(\.addresses))
-    for home in homes where !open.isEmpty {
-      for member in home.hostRecord.members {
+    for hostEntry in hostEntries where !open.isEmpty {
+      for member in hostEntry.hostRecord.members {
         for address in member.addresses where open.remove(address) != nil {
           containerEntries[address] = ContainerEntry(
-            member: member, home: home.summary.hostRecord, isLocal: home.isLocal, peer: home.peer,
-            availability: home.availability)
+            member: member, hostEntry: hostEntry.summary.hostRecord, isLocal: hostEntry.isLocal,
+            peer: hostEntry.peer,
+            availability: hostEntry.availability)
         }
       }
     }
@@ -129,7 +132,9 @@ package struct ClusterView: Equatable {
     var (this, other): (ClusterView, ClusterView) = (self, other)
     other.kubernetes = kubernetes.flatMap { other.kubernetes?.withServices(of: $0) }
     (other.services, other.own.health) = (services, own.health)
-    (this.homes, other.homes) = (homes.map(\.summary), other.homes.map(\.summary))
+    (this.hostEntries, other.hostEntries) = (
+      hostEntries.map(\.summary), other.hostEntries.map(\.summary)
+    )
     return this == other
   }
 }

@@ -63,7 +63,7 @@ struct LocalContainers {
   }
 
   /// Sets the labels and pod name, and keeps the declaration. Returns false if nothing changed.
-  mutating func introduce(
+  mutating func setIdentity(
     _ new: ContainerIdentity, at port: PortIndex, _ outbox: inout EventOutbox
   ) -> Bool {
     var new: ContainerIdentity = new

@@ -30,7 +30,7 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   /// The policy does not exist or is managed by Kubernetes.
   case noPolicy(String)
   /// A service's name, address or port is taken, or a size limit is exceeded.
-  case serviceInTheWay(String)
+  case serviceConflict(String)
   /// The firewall is disabled or not working, for the given reason.
   case noFirewall(String)
   /// The change was applied but could not be persisted.
@@ -66,7 +66,7 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
         + "configuration"
     case .noService(let name): "there is no service \(name); `weft service ls` lists them"
     case .noPolicy(let name): "no policy \(name) was applied by weft; `weft policy ls` lists them"
-    case .serviceInTheWay(let what), .noFirewall(let what): what
+    case .serviceConflict(let what), .noFirewall(let what): what
     case .notSaved(let problem):
       "the change is applied but not stored yet, and would be lost if weftd stopped now: \(problem)"
     case .host(let error): error.description
@@ -104,7 +104,7 @@ extension ControlPlaneError: ServiceErrorConvertible {
     case .request(let request): ServiceError(request)
     case .notAttached: ServiceError(.notFound, description)
     case .noMesh, .noMembership: ServiceError(.notFound, description)
-    case .tracing, .serviceInTheWay: ServiceError(.conflict, description)
+    case .tracing, .serviceConflict: ServiceError(.conflict, description)
     case .alreadyAttached, .addressTaken: ServiceError(.conflict, description)
     case .host(.interfaceExists), .host(.addressExists): ServiceError(.conflict, description)
     case .host(.socketInUse), .host(.notASocket): ServiceError(.conflict, description)

@@ -34,7 +34,7 @@ package indirect enum Event {
   /// The underlay's MTU or address family changed.
   case underlay(UnderlayProperties)
   /// The current underlay path to each requested host.
-  case ways([UnderlayAddress: UnderlayPath])
+  case underlayPaths([UnderlayAddress: UnderlayPath])
 
   // MARK: Ports
 
@@ -58,14 +58,14 @@ package indirect enum Event {
   // MARK: Isolation
 
   /// The container at a port, or nil once it is gone. Emitted before its frames can be forwarded.
-  case occupant(PortIndex, AttachedContainer?)
+  case attachedContainer(PortIndex, AttachedContainer?)
   /// Replaces the port isolation rules.
   case isolation(IsolationRules)
 
   // MARK: Cluster state
 
   /// The labels and pod name of the container at a port were set.
-  case introduced(PortIndex, ContainerIdentity)
+  case identitySet(PortIndex, ContainerIdentity)
   /// The new addresses of cluster-wide services, by name; nil for a service that was removed.
   case serviceAddressesChanged([String: IPv4Prefix?])
 
@@ -86,7 +86,7 @@ package indirect enum Event {
   // MARK: Gossip and membership
 
   /// A gossip message was received.
-  case heard(GossipMessage)
+  case gossipDelivered(GossipMessage)
   /// A peer proved its key, or one end refused the other.
   case authentication(AuthenticationOutcome)
   /// Asks a gossip channel's owner to send the state that the recipients lack.

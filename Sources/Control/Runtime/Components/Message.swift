@@ -19,8 +19,8 @@ package indirect enum Message {
   case containers(AttachmentsRequest)
   case peers(MeshRequest)
   case names(DNSControlRequest)
-  case restrictions(FailClosedRequest)
-  case directory(ReplicatorRequest)
+  case failClosed(FailClosedRequest)
+  case replicator(ReplicatorRequest)
   case firewall(FirewallRequest)
   case tables(ForwardingRequest)
   /// For `VLANController`. Such a container is never reported as `Event.attached` or as an
@@ -38,7 +38,7 @@ package indirect enum Message {
   case clusterViewChanged
   /// For `SourceIPPreserver`: whether a container routes all traffic through the port. Initially
   /// false.
-  case onlyWayOut(PortIndex, Bool)
+  case soleEgress(PortIndex, Bool)
   /// For `LoadBalancerController`: the addresses of this Kubernetes node's interfaces.
   case localAddresses(Set<UnderlayAddress>)
 }

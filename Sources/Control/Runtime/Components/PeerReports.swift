@@ -15,12 +15,12 @@ extension ConnectionReport {
   package static func all(
     in mesh: MeshReport, security: [PeerName: EncryptionReport] = [:]
   ) -> [ConnectionReport] {
-    let ways = PeerRouteLookup(mesh)
+    let underlayPaths = PeerRouteLookup(mesh)
     let connected = Set(mesh.connections.compactMap(\.peer))
     let others = mesh.peers.dropFirst().filter { !connected.contains($0.name) }
     let reports: [ConnectionReport] =
-      mesh.connections.map { ConnectionReport($0, ways, security) }
-      + others.map { ConnectionReport($0.name, ways) }
+      mesh.connections.map { ConnectionReport($0, underlayPaths, security) }
+      + others.map { ConnectionReport($0.name, underlayPaths) }
     guard mesh.isEncrypted || mesh.hasIdentity else { return reports }
     return reports.map { report in
       var report: ConnectionReport = report
@@ -36,11 +36,11 @@ extension ConnectionReport {
   }
 
   private init(
-    _ connection: MeshReport.Connection, _ ways: PeerRouteLookup,
+    _ connection: MeshReport.Connection, _ underlayPaths: PeerRouteLookup,
     _ security: [PeerName: EncryptionReport]
   ) {
     let attributes = connection.attributes
-    let peer = connection.peer.map { ways.reference(to: $0, orElse: connection.nickname) }
+    let peer = connection.peer.map { underlayPaths.reference(to: $0, orElse: connection.nickname) }
     self.init(
       direction: connection.isOutbound ? .outbound : .inbound, address: connection.address,
       state: State(connection.state), peer: peer, overlay: connection.overlay,
@@ -50,20 +50,20 @@ extension ConnectionReport {
         ? connection.isEncrypted : attributes["encrypted"] == "true",
       // A connected peer may also be listed as a dial target, which has no overlay.
       security: connection.overlay == nil ? nil : connection.peer.flatMap { security[$0] },
-      mtu: attributes["mtu"].flatMap { Int($0) }, via: connection.peer.flatMap(ways.relay),
+      mtu: attributes["mtu"].flatMap { Int($0) }, via: connection.peer.flatMap(underlayPaths.relay),
       problem: connection.problem,
       retrySeconds: connection.retryAfter.map { UInt64(clamping: $0.components.seconds) })
     silent = connection.isSilent ? true : nil
-    path = connection.peer.flatMap(ways.path)
+    path = connection.peer.flatMap(underlayPaths.path)
   }
 
   /// Describes a peer that is not directly connected.
-  private init(_ peer: PeerName, _ ways: PeerRouteLookup) {
-    let relay = ways.relay(to: peer)
-    let path: PathReport? = ways.path(to: peer)
+  private init(_ peer: PeerName, _ underlayPaths: PeerRouteLookup) {
+    let relay = underlayPaths.relay(to: peer)
+    let path: PathReport? = underlayPaths.path(to: peer)
     self.init(
       state: path?.kind == .direct ? .established : relay == nil ? .unreachable : .relayed,
-      peer: ways.reference(to: peer), via: relay)
+      peer: underlayPaths.reference(to: peer), via: relay)
     self.path = path
   }
 }

@@ -12,8 +12,8 @@ internal import Store
 
 /// The policy and service components, in event delivery order.
 final class ClusterComponents {
-  let restrictions: FailClosedController
-  let directory: ClusterStateReplicator
+  let failClosed: FailClosedController
+  let replicator: ClusterStateReplicator
   let policies: PolicyController
   let egress: DomainEgressController
   let sources = SourceIPPreserver()
@@ -26,8 +26,8 @@ final class ClusterComponents {
     _ options: ControlPlaneOptions, saved: SavedCluster, names: [StoredDNSRecord],
     _ dependencies: Dependencies
   ) {
-    restrictions = FailClosedController(options, saved: saved, dependencies)
-    directory = ClusterStateReplicator(options, saved: saved, names: names, dependencies)
+    failClosed = FailClosedController(options, saved: saved, dependencies)
+    replicator = ClusterStateReplicator(options, saved: saved, names: names, dependencies)
     policies = PolicyController(options)
     egress = DomainEgressController(options, saved: saved, dependencies)
     addresses = NodeAddressMonitor(dependencies)
@@ -35,8 +35,8 @@ final class ClusterComponents {
   }
 
   func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
-    restrictions.handle(event, at: now, &outbox)
-    directory.handle(event, at: now, &outbox)
+    failClosed.handle(event, at: now, &outbox)
+    replicator.handle(event, at: now, &outbox)
     egress.handle(event, at: now, &outbox)
     sources.handle(event, at: now, &outbox)
     addresses.handle(event, at: now, &outbox)
@@ -47,7 +47,7 @@ final class ClusterComponents {
 
   /// Passes the current cluster view to the components that derive their state from it.
   func applyView(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    let view: ClusterView = directory.currentView
+    let view: ClusterView = replicator.currentView
     policies.apply(view, at: now, &outbox)
     egress.apply(view)
     // Before the balancer: the firewall must know a backend before traffic is directed to it.
@@ -60,7 +60,7 @@ final class ClusterComponents {
 
   /// Nil if there are no policies or services and this host is not a Kubernetes node.
   var report: ClusterReport? {
-    let kubernetes: ClusterReport.Kubernetes? = directory.kubernetesReport
+    let kubernetes: ClusterReport.Kubernetes? = replicator.kubernetesReport
     let policyCount: Int = policies.count + policies.labelPolicyCount
     guard policyCount + balancer.count > 0 || kubernetes != nil else { return nil }
     var report = ClusterReport(
@@ -71,7 +71,7 @@ final class ClusterComponents {
   }
 
   func problems(at now: MeshInstant, hasFirewall: Bool) -> [String] {
-    restrictions.problems + directory.problems + policies.problems(at: now)
+    failClosed.problems + replicator.problems + policies.problems(at: now)
       + balancer.problems(hasFirewall: hasFirewall) + health.problems + egress.problems
   }
 

@@ -160,6 +160,6 @@ extension ControlPlane {
   private func record(lacksPolicies: Bool) {
     guard lacksPolicies != storeState.lacksPolicies else { return }
     storeState.lacksPolicies = lacksPolicies
-    send(.restrictions(.policiesUnsaved(lacksPolicies)))
+    send(.failClosed(.policiesUnsaved(lacksPolicies)))
   }
 }

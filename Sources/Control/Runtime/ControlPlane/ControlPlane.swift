@@ -35,7 +35,7 @@ package actor ControlPlane {
   let dispatcher: Dispatcher
   let dependencies: Dependencies
   var storeState: StoreWriterState
-  private let beginning: StartupParameters
+  private let startup: StartupParameters
   private var monitors: HostNetlinkMonitors
   private var listening = EventSources()
   /// Nil if Weft does not manage the firewall.
@@ -71,7 +71,7 @@ package actor ControlPlane {
     let targets: StoredPeerTargets
   }
 
-  var startedAt: MeshInstant { beginning.time }
+  var startedAt: MeshInstant { startup.time }
 
   /// The capacity of the MAC table.
   package static let stationCountMax: Int = ForwardingController.stationCountMax
@@ -96,7 +96,7 @@ package actor ControlPlane {
     self.packetFilter = packetFilter
     dispatcher = Dispatcher(options, model: model, saved: saved, random: random, dependencies)
     storeState = StoreWriterState(store)
-    beginning = StartupParameters(
+    startup = StartupParameters(
       random: random, openTransport: openTransport, time: clock(), targets: saved.targets)
   }
 
@@ -112,10 +112,9 @@ package actor ControlPlane {
     if let firewall = dispatcher.firewall { packetFilter?.protect(firewall.hostRules) }
     let inputs = MeshInputQueue()
     do throws(ControlPlaneError) {
-      try dispatcher.start(after: beginning.targets, beside: predecessor, random: beginning.random)
-      {
+      try dispatcher.start(after: startup.targets, beside: predecessor, random: startup.random) {
         address throws in
-        try self.beginning.openTransport(address) { [weak self] input in
+        try self.startup.openTransport(address) { [weak self] input in
           if inputs.append(input) { self?.enqueue { $0.receive(from: inputs) } }
         }
       }
@@ -291,19 +290,20 @@ package actor ControlPlane {
       self?.enter { $0.pass(.due) }
     }
     listening.timer = timer
-    let hints = DispatchSource.makeReadSource(
+    let learnEvents = DispatchSource.makeReadSource(
       fileDescriptor: dependencies.engine.learnEventFD, queue: queue)
-    hints.setEventHandler { @Sendable in
+    learnEvents.setEventHandler { @Sendable in
       self.enter {
         $0.dependencies.engine.clearLearnEventFD()
         $0.pass(.workersReported)
       }
     }
-    let news = DispatchSource.makeReadSource(fileDescriptor: monitors.hostDescriptor, queue: queue)
-    news.setEventHandler { @Sendable in self.enter { $0.takeHostEvents() } }
-    let containerNews = DispatchSource.makeReadSource(
+    let hostEventSource = DispatchSource.makeReadSource(
+      fileDescriptor: monitors.hostDescriptor, queue: queue)
+    hostEventSource.setEventHandler { @Sendable in self.enter { $0.takeHostEvents() } }
+    let containerEventSource = DispatchSource.makeReadSource(
       fileDescriptor: monitors.containerDescriptor, queue: queue)
-    containerNews.setEventHandler { @Sendable in self.enter { $0.takeContainerEvents() } }
+    containerEventSource.setEventHandler { @Sendable in self.enter { $0.takeContainerEvents() } }
     let second = DispatchSource.makeTimerSource(queue: queue)
     second.schedule(deadline: .now() + 1, repeating: 1, leeway: .milliseconds(100))
     second.setEventHandler { @Sendable in self.enter { $0.tick() } }
@@ -313,11 +313,11 @@ package actor ControlPlane {
       self.enter { $0.pass(.minute) }
       SystemInfo.trimMemory()
     }
-    listening.sources = [hints, news, containerNews, second, minute]
+    listening.sources = [learnEvents, hostEventSource, containerEventSource, second, minute]
     if let descriptor = monitors.ipsecDescriptor {
-      let ipsecNews = DispatchSource.makeReadSource(fileDescriptor: descriptor, queue: queue)
-      ipsecNews.setEventHandler { @Sendable in self.enter { $0.takeIPsecEvents() } }
-      listening.sources.append(ipsecNews)
+      let ipsecEventSource = DispatchSource.makeReadSource(fileDescriptor: descriptor, queue: queue)
+      ipsecEventSource.setEventHandler { @Sendable in self.enter { $0.takeIPsecEvents() } }
+      listening.sources.append(ipsecEventSource)
     }
     for source in listening.sources { source.activate() }
   }

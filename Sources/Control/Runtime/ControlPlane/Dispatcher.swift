@@ -142,11 +142,11 @@ final class Dispatcher {
     case .reservedSubnets(let subnets): addresses?.reserve(subnets)
     case .rangeOwners(let owners): networks?.setRangeOwners(owners, &outbox)
     case .names(let request): names?.handle(request, &outbox)
-    case .restrictions(let request): cluster.restrictions.handle(request, &outbox)
-    case .directory(let request): cluster.directory.handle(request, at: now, &outbox)
+    case .failClosed(let request): cluster.failClosed.handle(request, &outbox)
+    case .replicator(let request): cluster.replicator.handle(request, at: now, &outbox)
     case .clusterViewChanged: cluster.applyView(at: now, &outbox)
-    case .onlyWayOut(let port, let isOnlyWay):
-      cluster.sources.setSoleEgress(isOnlyWay, at: port, &outbox)
+    case .soleEgress(let port, let isSoleEgress):
+      cluster.sources.setSoleEgress(isSoleEgress, at: port, &outbox)
     case .localAddresses(let addresses): cluster.balancer.setLocalAddresses(addresses, &outbox)
     case .firewall(let request): firewall?.handle(request, &outbox)
     }
@@ -166,7 +166,7 @@ final class Dispatcher {
   /// The earliest time at which a component needs `Event.due`.
   var deadline: MeshInstant? {
     guard !isRetired else { return peers?.deadline }
-    return [peers?.deadline, addresses?.deadline, names?.deadline, cluster.directory.deadline]
+    return [peers?.deadline, addresses?.deadline, names?.deadline, cluster.replicator.deadline]
       .compactMap(\.self).min()
   }
 

@@ -9,8 +9,8 @@ internal import Posix
 /// adjacent `-wal` file is part of the store until it is closed.
 public final class StoreDatabase {
   /// The configured path, with symlinks unresolved.
-  public var path: String { place.path }
-  private let place: StoreLocation
+  public var path: String { location.path }
+  private let location: StoreLocation
   private let database: SQLiteConnection
   /// The identities of the database and WAL, used to detect that they were moved.
   private let parts: [(path: String, identity: FileIdentity)]
@@ -21,71 +21,74 @@ public final class StoreDatabase {
   }
 
   init(path: String, schema: Schema) throws(StoreError) {
-    let place = try StoreLocation(path)
-    if !place.exists { try Self.make(place, schema) }
-    guard let claim = InProcessFileLock(try place.identity(of: place.file)) else {
+    let location = try StoreLocation(path)
+    if !location.exists { try Self.make(location, schema) }
+    guard let claim = InProcessFileLock(try location.identity(of: location.file)) else {
       throw .inUse(path, by: "this process, \(getpid())")
     }
-    try place.checkHeader(known: schema.version)
+    try location.checkHeader(known: schema.version)
     do throws(StoreError) {
-      database = try Self.open(place, schema, claim)
+      database = try Self.open(location, schema, claim)
     } catch .inUse {
-      throw .inUse(path, by: place.user())
+      throw .inUse(path, by: location.user())
     }
-    self.place = place
+    self.location = location
     // Make the new WAL's directory entry durable.
-    try place.reaching { () throws(Errno) in try Files.sync(place.directory) }
+    try location.reaching { () throws(Errno) in try Files.sync(location.directory) }
     // Only now: overlayfs may copy a file up when it is first opened for writing.
-    let log = "\(place.file)-wal"
-    parts = [(place.file, try place.identity(of: place.file)), (log, try place.identity(of: log))]
+    let log = "\(location.file)-wal"
+    parts = [
+      (location.file, try location.identity(of: location.file)),
+      (log, try location.identity(of: log)),
+    ]
   }
 
   /// Creates an empty store atomically, through a temporary file.
-  private static func make(_ place: StoreLocation, _ schema: Schema) throws(StoreError) {
+  private static func make(_ location: StoreLocation, _ schema: Schema) throws(StoreError) {
     for ending in ["-wal", "-journal"] {
-      let rest = place.file + ending
+      let rest = location.file + ending
       if let status = try? Files.status(of: rest), status.size > 0 {
-        throw .lostFile(place.path, rest)
+        throw .lostFile(location.path, rest)
       }
     }
-    let draft = try place.reaching { () throws(Errno) in
-      try FileSystem.makeTemporaryFile(of: place.file)
+    let draft = try location.reaching { () throws(Errno) in
+      try FileSystem.makeTemporaryFile(of: location.file)
     }
     defer { Files.remove(draft) }
-    try place.explaining { () throws(SQLiteFailure) in
+    try location.explaining { () throws(SQLiteFailure) in
       let database = try SQLiteConnection(path: draft)
       try database.run("PRAGMA journal_mode=MEMORY")
       try schema.migrate(database, from: 0)
     }
-    try place.reaching { () throws(Errno) in
+    try location.reaching { () throws(Errno) in
       try Files.sync(draft)
-      do throws(Errno) { try FileSystem.link(draft, as: place.file) } catch {
+      do throws(Errno) { try FileSystem.link(draft, as: location.file) } catch {
         // Another process created it first and probably has it open.
         guard error.code == EEXIST else { throw error }
       }
-      try Files.sync(place.directory)
+      try Files.sync(location.directory)
     }
   }
 
   /// Opens the database and checks its integrity before migrating it.
   private static func open(
-    _ place: StoreLocation, _ schema: Schema, _ claim: InProcessFileLock
+    _ location: StoreLocation, _ schema: Schema, _ claim: InProcessFileLock
   ) throws(StoreError) -> SQLiteConnection {
-    let database = try place.explaining { () throws(SQLiteFailure) in
-      let database = try SQLiteConnection(path: place.file, holding: claim)
+    let database = try location.explaining { () throws(SQLiteFailure) in
+      let database = try SQLiteConnection(path: location.file, holding: claim)
       // Locks out other processes from the first read on, and needs no shared memory.
       try database.run("PRAGMA locking_mode=EXCLUSIVE")
       return database
     }
     // The WAL may hold a newer schema version than the file header.
-    let version = try place.explaining { () throws(SQLiteFailure) in
+    let version = try location.explaining { () throws(SQLiteFailure) in
       try database.version()
     }
     guard version <= schema.version else {
-      throw .newer(place.path, version: version, known: schema.version)
+      throw .newer(location.path, version: version, known: schema.version)
     }
-    guard version > 0 else { throw .damaged(place.path, "it has no schema version") }
-    try place.explaining { () throws(SQLiteFailure) in
+    guard version > 0 else { throw .damaged(location.path, "it has no schema version") }
+    try location.explaining { () throws(SQLiteFailure) in
       try database.check()
       try database.run("PRAGMA temp_store=MEMORY")
       try database.run("PRAGMA journal_mode=WAL")
@@ -99,29 +102,29 @@ public final class StoreDatabase {
   }
 
   public func contents() throws(StoreError) -> StoredState {
-    try place.explaining { () throws(SQLiteFailure) in try database.contents() }
+    try location.explaining { () throws(SQLiteFailure) in try database.contents() }
   }
 
   /// Reads an unwritable store, including its WAL, without modifying it.
   ///
   /// No lock is taken, so there must be no other writer. Throws if the schema needs migration.
   public static func contents(ofReadOnly path: String) throws(StoreError) -> StoredState {
-    let (place, known) = (try StoreLocation(path), Schema.current.version)
-    guard let claim = InProcessFileLock(try place.identity(of: place.file)) else {
+    let (location, known) = (try StoreLocation(path), Schema.current.version)
+    guard let claim = InProcessFileLock(try location.identity(of: location.file)) else {
       throw .inUse(path, by: "this process, \(getpid())")
     }
-    try place.checkHeader(known: known, forWriting: false)
-    let hasLog = ((try? Files.status(of: "\(place.file)-wal"))?.size ?? 0) > 0
-    let (database, version) = try place.explaining { () throws(SQLiteFailure) in
+    try location.checkHeader(known: known, forWriting: false)
+    let hasLog = ((try? Files.status(of: "\(location.file)-wal"))?.size ?? 0) > 0
+    let (database, version) = try location.explaining { () throws(SQLiteFailure) in
       let database = try SQLiteConnection(
-        path: place.file, holding: claim, access: hasLog ? .readWithLog : .readAlone)
+        path: location.file, holding: claim, access: hasLog ? .readWithLog : .readAlone)
       // Keeps the WAL index in memory instead of a file.
       try database.run("PRAGMA locking_mode=EXCLUSIVE")
       return (database, try database.version())
     }
     guard version <= known else { throw .newer(path, version: version, known: known) }
     guard version == known else { throw .readOnly(path, "its schema has to be migrated") }
-    return try place.explaining { () throws(SQLiteFailure) in
+    return try location.explaining { () throws(SQLiteFailure) in
       try database.check()
       return try database.contents()
     }
@@ -136,7 +139,7 @@ public final class StoreDatabase {
       guard let status = try? Files.status(of: part.path), status.identity == part.identity
       else { throw .moved(path) }
     }
-    try place.explaining { () throws(SQLiteFailure) in
+    try location.explaining { () throws(SQLiteFailure) in
       try database.transaction { () throws(SQLiteFailure) in
         for change in changes { try database.apply(change) }
       }

@@ -31,7 +31,7 @@ public final class StoreWriter: Sendable {
     /// The approximate size of `saves` in bytes.
     var size: Int = 0
     /// The `areLasting` changes that have not been attempted yet.
-    var lasting = StoreBacklog()
+    var retriedChanges = StoreBacklog()
     /// Whether the writer is running and will pick up new saves.
     var isWriting: Bool = false
     var isClosed: Bool = false
@@ -46,13 +46,13 @@ public final class StoreWriter: Sendable {
   }
 
   private let waiting: Mutex<WriteQueue> = Mutex(WriteQueue())
-  private let place: Mutex<FileState>
+  private let fileState: Mutex<FileState>
   private let queue = DispatchQueue(label: "weft.store")
   private let sizeMax: Int
 
   /// Takes ownership of a store. `sizeMax` bounds the approximate size of queued saves in bytes.
   public init(_ file: sending StoreDatabase, sizeMax: Int = 64 << 20) {
-    place = Mutex(.open(file))
+    fileState = Mutex(.open(file))
     self.sizeMax = sizeMax
   }
 
@@ -76,7 +76,7 @@ public final class StoreWriter: Sendable {
   /// Creates a writer for a store that is not writable yet. Each write tries to open it, and fails
   /// if it no longer matches `contents`.
   private init(awaiting path: String, contents: StoredState, failure: StoreError) {
-    place = Mutex(.awaited(path, contents))
+    fileState = Mutex(.awaited(path, contents))
     sizeMax = 64 << 20
     waiting.withLock { $0.condition.failure = failure }
   }
@@ -99,7 +99,9 @@ public final class StoreWriter: Sendable {
     do throws(StoreError) {
       for change in changes { try change.check() }
       let save = PendingSave(changes: areLasting ? [] : changes, then: then)
-      if try enqueue(save, lasting: areLasting ? changes : []) { queue.async { self.writeAll() } }
+      if try enqueue(save, retriedChanges: areLasting ? changes : []) {
+        queue.async { self.writeAll() }
+      }
     } catch { then(.failure(error)) }
   }
 
@@ -110,11 +112,13 @@ public final class StoreWriter: Sendable {
   }
 
   /// Queues a save and returns whether the writer must be started.
-  private func enqueue(_ save: PendingSave, lasting: [StoreChange]) throws(StoreError) -> Bool {
+  private func enqueue(
+    _ save: PendingSave, retriedChanges: [StoreChange]
+  ) throws(StoreError) -> Bool {
     let size = save.size
     return try waiting.withLock { waiting throws(StoreError) in
       guard !waiting.isClosed else { throw .closed }
-      waiting.lasting.add(lasting)
+      waiting.retriedChanges.add(retriedChanges)
       guard size <= sizeMax - waiting.size else { throw .overloaded }
       waiting.saves.append(save)
       waiting.size += size
@@ -126,23 +130,24 @@ public final class StoreWriter: Sendable {
   /// Writes transactions until the queue is empty.
   private func writeAll() {
     while true {
-      let (saves, lasting) = waiting.withLock { waiting in
-        let taken = (waiting.saves, waiting.lasting)
-        (waiting.saves, waiting.size, waiting.lasting) = ([], 0, StoreBacklog())
+      let (saves, retriedChanges) = waiting.withLock { waiting in
+        let taken = (waiting.saves, waiting.retriedChanges)
+        (waiting.saves, waiting.size, waiting.retriedChanges) = ([], 0, StoreBacklog())
         waiting.isWriting = !taken.0.isEmpty || !taken.1.isEmpty
         return taken
       }
-      guard !saves.isEmpty || !lasting.isEmpty else { return }
-      let result = write(lasting.changes, saves.flatMap(\.changes))
+      guard !saves.isEmpty || !retriedChanges.isEmpty else { return }
+      let result = write(retriedChanges.changes, saves.flatMap(\.changes))
       for save in saves { save.then(result) }
     }
   }
 
   /// Writes the backlog and new changes in one transaction, and updates `condition`.
-  private func write(_ lasting: [StoreChange], _ others: [StoreChange]) -> Result<Void, StoreError>
-  {
+  private func write(
+    _ retriedChanges: [StoreChange], _ others: [StoreChange]
+  ) -> Result<Void, StoreError> {
     var next: BacklogStatus = condition
-    next.backlog.add(lasting)
+    next.backlog.add(retriedChanges)
     let changes: [StoreChange] = next.backlog.changes + others
     defer { waiting.withLock { $0.condition = next } }
     do throws(StoreError) {
@@ -158,8 +163,8 @@ public final class StoreWriter: Sendable {
 
   /// Writes the changes, opening the file if needed. Returns whether the disk was accessed.
   private func write(_ changes: [StoreChange]) throws(StoreError) -> Bool {
-    try place.withLock { place throws(StoreError) in
-      switch place {
+    try fileState.withLock { fileState throws(StoreError) in
+      switch fileState {
       case .closed: throw .closed
       case .open(let file):
         try file.write(changes)
@@ -168,7 +173,7 @@ public final class StoreWriter: Sendable {
         let file = try StoreDatabase(path: path)
         guard try file.contents() == known else { throw .exchanged(path) }
         try file.write(changes)
-        place = .open(file)
+        fileState = .open(file)
         return true
       }
     }
@@ -180,7 +185,7 @@ public final class StoreWriter: Sendable {
     queue.sync {
       writeAll()
       if !condition.backlog.isEmpty { _ = write([], []) }
-      place.withLock { $0 = .closed }
+      fileState.withLock { $0 = .closed }
     }
   }
 }

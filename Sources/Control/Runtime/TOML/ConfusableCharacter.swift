@@ -12,22 +12,24 @@ package struct ConfusableCharacter: Equatable {
   }
 
   private let scalar: Unicode.Scalar
-  private let meant: Intended
+  private let intended: Intended
 
   /// Returns nil if the scalar is not a known lookalike.
   package init?(_ scalar: Unicode.Scalar) {
-    guard !scalar.isASCII, let meant = ConfusableCharacter.meant(by: scalar) else { return nil }
+    guard !scalar.isASCII, let intended = ConfusableCharacter.intended(by: scalar) else {
+      return nil
+    }
     self.scalar = scalar
-    self.meant = meant
+    self.intended = intended
   }
 
   /// Whether this is a lookalike of the ASCII character `byte`.
-  func isMeant(as byte: UInt8) -> Bool { meant == .character(String(Unicode.Scalar(byte))) }
+  func isMeant(as byte: UInt8) -> Bool { intended == .character(String(Unicode.Scalar(byte))) }
 
   /// An error message that names the character and its replacement.
   var complaint: String {
     let advice =
-      switch meant {
+      switch intended {
       case .blank: "type a plain space instead"
       case .lineBreak: "type a line break instead"
       case .nothing: "remove it"
@@ -44,7 +46,7 @@ package struct ConfusableCharacter: Equatable {
     return scalar.properties.name.map { "\($0.lowercased()) (\(number))" } ?? number
   }
 
-  private static func meant(by scalar: Unicode.Scalar) -> Intended? {
+  private static func intended(by scalar: Unicode.Scalar) -> Intended? {
     switch scalar.value {
     case 0xAB, 0xBB, 0x201C...0x201F, 0x2033, 0x2036, 0x301D...0x301F: return .character("\"")
     case 0xB4, 0x2018...0x201B, 0x2032, 0x2035, 0x2039, 0x203A: return .character("'")

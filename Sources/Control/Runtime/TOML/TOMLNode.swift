@@ -12,7 +12,7 @@ package struct TOMLNode: Equatable, Sendable {
     case decimal(Double)
     case boolean(Bool)
     /// A date or time. The value is discarded because no key accepts one.
-    case moment
+    case dateTime
     /// An array or an array of tables.
     case array([TOMLNode])
     case table([String: TOMLNode])
@@ -25,7 +25,7 @@ package struct TOMLNode: Equatable, Sendable {
     case .integer(let number): "\(number) is a number"
     case .decimal(let number): "\(number) is a decimal number"
     case .boolean(let flag): "\(flag) is a boolean"
-    case .moment: "is a date or time"
+    case .dateTime: "is a date or time"
     case .array: "is a list"
     case .table: "is a section"
     }

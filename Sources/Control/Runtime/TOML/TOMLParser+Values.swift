@@ -93,7 +93,7 @@ private func plainContent(_ word: String) -> TOMLNode.Content? {
   case "nan", "+nan", "-nan": return .decimal(.nan)
   default: break
   }
-  if looksLikeDate(word) || looksLikeTime(word) { return .moment }
+  if looksLikeDate(word) || looksLikeTime(word) { return .dateTime }
   return integer(word).map { .integer($0) } ?? decimal(word).map { .decimal($0) }
 }
 

@@ -76,7 +76,7 @@ extension ControlPlane {
   /// Throws if a host process, such as sshd, uses the port: a NAT rule would divert its clients.
   func checkPortUnbound(port: UInt16, isUDP: Bool) throws(ControlPlaneError) {
     guard packetFilter?.isTaken(port: port, isUDP: isUDP) == true else { return }
-    throw .serviceInTheWay(
+    throw .serviceConflict(
       "another process is using port \(port) on this host (see `ss -lntup`); choose another port")
   }
 

@@ -66,7 +66,7 @@ extension ControlPlane {
   ) async throws(ControlPlaneError) -> BalancedServiceReport {
     let report = try balancedService(name)
     guard report.published == nil else {
-      throw .serviceInTheWay("the label weft.service declares \(name); stop its containers instead")
+      throw .serviceConflict("the label weft.service declares \(name); stop its containers instead")
     }
     try change { () throws(ControlPlaneError) in try dispatcher.write(.service, [name: ""]) }
     await awaitPacketFilter()
@@ -93,13 +93,13 @@ extension ControlPlane {
         if (try? self.balancedService(id)) == nil {
           try self.dispatcher.checkUnused(addresses[0].address)
         }
-        self.send(.directory(.serviceAllocated(id, .success(addresses[0]))))
+        self.send(.replicator(.serviceAllocated(id, .success(addresses[0]))))
         if (try? self.balancedService(id))?.service.prefix != addresses[0] {
           _ = try self.dispatcher.release(addresses[0].address, of: holder)
         }
       }
     } catch {
-      send(.directory(.serviceAllocated(id, .failure(error))))
+      send(.replicator(.serviceAllocated(id, .failure(error))))
     }
   }
 

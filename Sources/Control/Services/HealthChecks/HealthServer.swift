@@ -82,7 +82,8 @@ package final class HealthServer: Sendable {
   /// Returns nil if the port cannot be bound.
   private func listen(at port: UInt16) async -> Task<Void, Never>? {
     let shutdown = ShutdownDeadline(gracePeriod: .milliseconds(200))
-    let server = HTTPServer(shares: limiter, shutdown: shutdown, logger: logger) { [self] request in
+    let server = HTTPServer(limiter: limiter, shutdown: shutdown, logger: logger) {
+      [self] request in
       answers.withLock { $0[port] }?.handler(for: request) ?? .text("closing\n", status: 503)
     }
     for address in addresses {

@@ -86,7 +86,7 @@ struct BalancedServicePlan {
     var clients: ServiceFrontend.Clients = view.own.gateway == nil ? [] : .routed
     if weights.keys.contains(where: { view.containerEntries[$0] == nil }) { clients.insert(.host) }
     guard !clients.isEmpty, view.isExposed(to: report.service) else { return }
-    let keepers = report.replicas.filter { $0.state == .up || isDraining($0) }
+    let drainingBackends = report.replicas.filter { $0.state == .up || isDraining($0) }
     for port in report.service.ports {
       var frontend = ServiceFrontend(prefix.address, port: port.port, isUDP: port.isUDP)
       (frontend.clients, frontend.choice) = (clients, report.service.balance.choices.kernel)
@@ -94,7 +94,8 @@ struct BalancedServicePlan {
         frontend.targets[SocketAddress(address, port: port.target)] = weight
       }
       if port.isUDP {
-        frontend.keepers = Set(keepers.map { SocketAddress($0.address, port: port.target) })
+        frontend.drainingBackends = Set(
+          drainingBackends.map { SocketAddress($0.address, port: port.target) })
       }
       hostFrontends.append(frontend)
     }
@@ -121,7 +122,7 @@ struct BalancedServicePlan {
       }
       if port.isUDP, direct != nil, service.mode == .ingress {
         let draining = report.replicas.filter { isDraining($0) }
-        entrance.keepers = Set(draining.map { SocketAddress($0.address, port: target) })
+        entrance.drainingBackends = Set(draining.map { SocketAddress($0.address, port: target) })
       }
       hostFrontends.append(entrance)
     }

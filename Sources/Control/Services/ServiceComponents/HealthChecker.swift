@@ -56,7 +56,7 @@ package final class HealthChecker: Component {
       keys[name] = current.isEmpty ? nil : current
     }
     let kept: ReplicaHealth = health ?? view.own.health.filter { checkedReplicas[$0.key] != nil }
-    if kept.count != knownCount { outbox.send(.directory(.health(kept))) }
+    if kept.count != knownCount { outbox.send(.replicator(.health(kept))) }
     health = kept
     startQueuedChecks(&outbox)
   }
@@ -114,6 +114,6 @@ package final class HealthChecker: Component {
     logger.notice(
       isHealthy ? "replica is healthy" : "replica failed its health check",
       metadata: ["service": "\(one.service.name)", "replica": "\(one.server)"])
-    outbox.send(.directory(.health(health ?? [:])))
+    outbox.send(.replicator(.health(health ?? [:])))
   }
 }

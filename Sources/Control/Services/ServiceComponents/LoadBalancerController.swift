@@ -110,7 +110,7 @@ extension LoadBalancerController {
     guard wanted > had, plan.entryCount - freed + wanted > ServiceFrontendPlan.entryCountMax else {
       return
     }
-    throw .serviceInTheWay(
+    throw .serviceConflict(
       """
       services are limited to \(ServiceFrontendPlan.entryCountMax) ports and replicas in total, \
       and \(service.name) would add \(wanted - freed) to \(plan.entryCount); reduce its ports or \
@@ -154,7 +154,7 @@ extension LoadBalancerController {
     let unexposed = plan.unexposed.map {
       "the service \($0) needs a host address in \($1); add one with `weft expose`"
     }
-    let rivals = plan.rivals.map {
+    let conflictLosers = plan.conflictLosers.map {
       """
       the service \($0) has the same address or published port as another service; remove one of \
       them
@@ -167,7 +167,7 @@ extension LoadBalancerController {
       ports and replicas is exceeded: \($0); remove some
       """
     }
-    return (unexposed + rivals + [large, subnetProblem].compactMap(\.self)).sorted()
+    return (unexposed + conflictLosers + [large, subnetProblem].compactMap(\.self)).sorted()
       + (hasFirewall || plan.hostFrontends.allSatisfy { $0.clients != .all } ? [] : [closed])
   }
 }
@@ -205,7 +205,7 @@ extension LoadBalancerController {
     guard subnets.count > 1, let list = subnets.map({ "net:\($0)" }).abridged else {
       return subnets.first
     }
-    throw .serviceInTheWay(
+    throw .serviceConflict(
       "the replicas of \(service.name) are in several subnets; choose one with --address: \(list)")
   }
 
@@ -215,11 +215,11 @@ extension LoadBalancerController {
     if let address = service.prefix?.address,
       let other = addresses.first(where: { $1.address == address && $0 != service.name })?.key
     {
-      throw .serviceInTheWay("the service \(other) has \(address); choose another address")
+      throw .serviceConflict("the service \(other) has \(address); choose another address")
     }
     for other in service.publish.isEmpty ? [] : publishers where other.name != service.name {
       for one in service.publish where other.publish.contains(where: one.collides) {
-        throw .serviceInTheWay(
+        throw .serviceConflict(
           "the service \(other.name) has port \(one.port); choose another port")
       }
     }
@@ -228,7 +228,7 @@ extension LoadBalancerController {
   /// Throws if an export or import conflicts with the name or port of a load-balanced service.
   package func checkRoom(for service: PortForwardRequest) throws(ControlPlaneError) {
     for other in reports.map(\.service) where other.collides(with: service) {
-      throw .serviceInTheWay(
+      throw .serviceConflict(
         "the cluster-wide service \(other.name) already uses that name or port")
     }
   }
@@ -240,7 +240,7 @@ extension LoadBalancerController {
         let taken = PortBinding(
           hostPort: one.port, port: one.port, transport: one.isUDP ? .udp : .tcp)
         guard bindings.contains(where: taken.overlaps) else { continue }
-        throw .serviceInTheWay(
+        throw .serviceConflict(
           "the service \(other.name) has port \(one.port); choose another port")
       }
     }
@@ -257,7 +257,7 @@ extension LoadBalancerController {
     let fits: Bool = known.prefix.map { service.address.means($0, defaultSubnet: nil) } == true
     if fits || service.address == .defaultSubnet { next.address = known.address }
     guard next.address == known.address, mayDiffer || next == known else {
-      throw .serviceInTheWay(
+      throw .serviceConflict(
         """
         the service \(known.name) already exists; `weft service update` changes anything but its \
         address

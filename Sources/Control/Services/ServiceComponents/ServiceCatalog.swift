@@ -77,7 +77,9 @@ struct ServiceCatalog {
   /// Returns the services for which a host reports different check results.
   private mutating func trackHealth() -> [String] {
     let previous: [PeerName: ReplicaHealth] = health
-    health = Dictionary(view.homes.map { ($0.peer, $0.hostRecord.health) }) { first, _ in first }
+    health = Dictionary(view.hostEntries.map { ($0.peer, $0.hostRecord.health) }) { first, _ in
+      first
+    }
     var keys: [String] = []
     for (peer, new) in health where new != previous[peer] {
       let old: ReplicaHealth = previous[peer] ?? [:]

@@ -53,7 +53,7 @@ struct ServiceFrontendPlan {
   /// The services that need a host address that is missing, with their subnets.
   private(set) var unexposed: [String: IPv4Prefix] = [:]
   /// The services that lost an address or port conflict with a concurrently created service.
-  private(set) var rivals: Set<String> = []
+  private(set) var conflictLosers: Set<String> = []
   /// The services left inactive to stay within `entryCountMax`, largest first.
   private(set) var omitted: [String] = []
   /// The entries used by active services.
@@ -88,16 +88,16 @@ struct ServiceFrontendPlan {
       entryCounts[service] = count
     }
     // With a conflict or beyond the limit, a change to one service can affect any other.
-    guard rivals.isEmpty, omitted.isEmpty, entryCount <= Self.entryCountMax else {
+    guard conflictLosers.isEmpty, omitted.isEmpty, entryCount <= Self.entryCountMax else {
       return rebuild(catalog)
     }
     for service in changed.map(\.service).sorted() { plan(service, catalog) }
-    if !rivals.isEmpty { rebuild(catalog) }
+    if !conflictLosers.isEmpty { rebuild(catalog) }
   }
 
   private mutating func rebuild(_ catalog: ServiceCatalog) {
     (dataPlane, firewall) = (FrontendList(), FrontendList())
-    (unexposed, rivals, omitted) = ([:], [], [])
+    (unexposed, conflictLosers, omitted) = ([:], [], [])
     entryCount = entryCounts.values.reduce(0, +)
     var active = entryCounts.sorted { ($0.value, $0.key.name) < ($1.value, $1.key.name) }
     while entryCount > Self.entryCountMax, let largest = active.popLast() {
@@ -121,8 +121,10 @@ struct ServiceFrontendPlan {
       let plan: KubernetesServicePlan? = kubernetes.plan(of: name)
       wanted = (plan?.frontends, plan?.hostFrontends)
     }
-    if !dataPlane.set(wanted.frontends ?? [], of: service) { rivals.insert(service.name) }
-    if !firewall.set(wanted.hostFrontends ?? [], of: service) { rivals.insert(service.name) }
+    if !dataPlane.set(wanted.frontends ?? [], of: service) { conflictLosers.insert(service.name) }
+    if !firewall.set(wanted.hostFrontends ?? [], of: service) {
+      conflictLosers.insert(service.name)
+    }
   }
 }
 

@@ -26,9 +26,9 @@ package final class SourceIPPreserver: Component {
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     // The view update that follows this event recomputes the paths.
-    guard case .occupant(let port, let occupant) = event else { return }
-    subnets[port] = occupant?.identity.addresses
-    if occupant == nil { routed.remove(port) }
+    guard case .attachedContainer(let port, let attachedContainer) = event else { return }
+    subnets[port] = attachedContainer?.identity.addresses
+    if attachedContainer == nil { routed.remove(port) }
   }
 
   package func apply(_ new: ClusterView, _ outbox: inout EventOutbox) {
@@ -39,8 +39,9 @@ package final class SourceIPPreserver: Component {
     updateReturnPaths(&outbox)
   }
 
-  package func setSoleEgress(_ isOnlyWay: Bool, at port: PortIndex, _ outbox: inout EventOutbox) {
-    if isOnlyWay { routed.insert(port) } else { routed.remove(port) }
+  package func setSoleEgress(_ isSoleEgress: Bool, at port: PortIndex, _ outbox: inout EventOutbox)
+  {
+    if isSoleEgress { routed.insert(port) } else { routed.remove(port) }
     updateReturnPaths(&outbox)
   }
 
@@ -58,7 +59,7 @@ package final class SourceIPPreserver: Component {
       since: view?.containerEntries ?? ShardedDictionary())
     for address in local.symmetricDifference(found.local).union(moved) {
       let isServer: Bool =
-        local.contains(address) || new.containerEntries[address]?.home.gateway != nil
+        local.contains(address) || new.containerEntries[address]?.hostEntry.gateway != nil
       guard isServer != found.all.contains(address) else { continue }
       found.all.formSymmetricDifference([address])
     }
@@ -68,8 +69,10 @@ package final class SourceIPPreserver: Component {
 
   private func returnPaths(in view: ClusterView) -> GatewayReturnPaths {
     var paths = GatewayReturnPaths()
-    for home in view.homes {
-      if let mac = home.hostRecord.gateway { paths.gateways[mac] = home.hostRecord.addresses }
+    for hostEntry in view.hostEntries {
+      if let mac = hostEntry.hostRecord.gateway {
+        paths.gateways[mac] = hostEntry.hostRecord.addresses
+      }
     }
     for (port, prefixes) in subnets {
       for one in prefixes {

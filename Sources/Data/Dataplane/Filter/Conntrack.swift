@@ -173,10 +173,10 @@ struct Conntrack: BitwiseCopyable {
     guard let holder = holder(of: key) else { return nil }
     var flags = tables.stamp(of: port) | Flag.passes(.egress)
     if direction == .egress { flags |= Flag.openedHere }
-    let rival = direction == .egress ? connections.find(key, .ingress) : nil
-    if remote == key.remote, rival?.has(Flag.translated) != true {
+    let conflictingEntry = direction == .egress ? connections.find(key, .ingress) : nil
+    if remote == key.remote, conflictingEntry?.has(Flag.translated) != true {
       // Another worker has just inserted it.
-      if let rival { return rival }
+      if let conflictingEntry { return conflictingEntry }
       flags |= Flag.passes(.ingress)
       return connections.insert(
         ConntrackEntry(key, as: key, flags: flags, receiver: receiver), for: holder)
@@ -188,7 +188,7 @@ struct Conntrack: BitwiseCopyable {
       let translation = ConnectionKey(
         local: SocketAddress(address, port: own), remote: remote, transport: key.transport)
       let forth = ConntrackEntry(key, as: translation, flags: flags, receiver: receiver)
-      guard connections.rival(of: forth.inverse) == nil else { continue }
+      guard connections.conflictingEntry(of: forth.inverse) == nil else { continue }
       guard let back = connections.insert(forth.inverse, for: holder) else { return nil }
       if let entered = connections.insert(forth, for: holder) { return entered }
       connections.remove(back)
@@ -278,7 +278,7 @@ struct Conntrack: BitwiseCopyable {
         remote: SocketAddress(client, port: keepsPort && turn == 0 ? key.remote.port : other),
         transport: key.transport)
       let answers = ConntrackEntry(seen, as: key, flags: flags, receiver: gateway)
-      guard connections.rival(of: answers) == nil else { continue }
+      guard connections.conflictingEntry(of: answers) == nil else { continue }
       guard let back = connections.insert(answers, for: holder) else { return nil }
       if let entered = connections.insert(answers.inverse, for: holder) { return entered }
       connections.remove(back)

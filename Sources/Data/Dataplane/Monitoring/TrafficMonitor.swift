@@ -35,7 +35,7 @@ struct TrafficMonitor: ~Copyable {
   private var arrivals: [64 of PendingCaptureRecord] = .init(repeating: PendingCaptureRecord())
   private var departures: [64 of PendingCaptureRecord] = .init(repeating: PendingCaptureRecord())
 
-  init(desk: CaptureControl) { slot = desk.slot }
+  init(captureControl: CaptureControl) { slot = captureControl.slot }
 
   /// Applies the settings last posted to the `CaptureControl`.
   mutating func track() {

@@ -19,7 +19,7 @@ struct FloodLimiter {
   private static var senderDebtMax: UInt32 { 256 &* framesPerCopy }
   private static var originDebtMax: UInt32 { 4 &* senderDebtMax }
 
-  /// The places of a sender and of its origin in `debts`.
+  /// The places of a sender and of its origin in `backlogs`.
   struct Account {
     fileprivate let sender: Int
     fileprivate let origin: Int
@@ -29,7 +29,7 @@ struct FloodLimiter {
   private var periodStart: UInt64 = 0
   private var backlog: Int = 0
   /// In frames, by hash: senders in the first half, and origins in the second.
-  private var debts = [256 of UInt32](repeating: 0)
+  private var backlogs = [256 of UInt32](repeating: 0)
 
   /// Call after each iteration.
   @inline(__always)
@@ -38,24 +38,24 @@ struct FloodLimiter {
     if frameCount == 0 {
       (isActive, periodStart, backlog) = (false, ticks, 0)
     } else if ticks &- periodStart >= Self.periodTicks, backlog >= Self.backlogMin {
-      (isActive, periodStart, debts) = (true, ticks, .init(repeating: 0))
+      (isActive, periodStart, backlogs) = (true, ticks, .init(repeating: 0))
     }
   }
 
   /// Returns nil if the flood must be dropped.
   mutating func admit(from sender: UInt64, at origin: UInt32) -> Account? {
     let account = Account(sender: place(of: sender), origin: 128 &+ place(of: UInt64(origin)))
-    debts[account.sender] &-= min(debts[account.sender], 1)
-    debts[account.origin] &-= min(debts[account.origin], 1)
+    backlogs[account.sender] &-= min(backlogs[account.sender], 1)
+    backlogs[account.origin] &-= min(backlogs[account.origin], 1)
     let isWithinLimits: Bool =
-      debts[account.sender] < Self.senderDebtMax && debts[account.origin] < Self.originDebtMax
+      backlogs[account.sender] < Self.senderDebtMax && backlogs[account.origin] < Self.originDebtMax
     return isWithinLimits ? account : nil
   }
 
   mutating func charge(_ account: Account, copies: UInt64) {
     let cost: UInt32 = UInt32(truncatingIfNeeded: copies) &* Self.framesPerCopy
-    debts[account.sender] &+= cost
-    debts[account.origin] &+= cost
+    backlogs[account.sender] &+= cost
+    backlogs[account.origin] &+= cost
   }
 
   /// The hash changes with each period, so that no two senders share a place for long.

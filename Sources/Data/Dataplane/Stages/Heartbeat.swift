@@ -17,11 +17,11 @@ struct HeartbeatStage: ~Copyable {
   /// Reports appended since they were last published.
   private(set) var reportCount: UInt64 = 0
   /// Limits the rate of reports about heartbeats from unknown addresses.
-  private var strangers: TokenBucket = .forReplies
+  private var unknownSenderBudget: TokenBucket = .forReplies
 
-  init(_ ends: WorkerResources) {
-    controlRequests = ends.controlRequests.consumerHalf()
-    controlFrames = ends.controlFrames.producerHalf()
+  init(_ channels: WorkerResources) {
+    controlRequests = channels.controlRequests.consumerHalf()
+    controlFrames = channels.controlFrames.producerHalf()
   }
 
   // MARK: Sending
@@ -123,7 +123,8 @@ struct HeartbeatStage: ~Copyable {
     let announced =
       isWhole ? UInt16(truncatingIfNeeded: io.memory.word(of: frame, at: 16) >> 48).byteSwapped : 0
     if record.acceptsUnencrypted, !record.isFrom(sender.address) {
-      guard UInt32(announced) == frame.length, strangers.take(at: cintrinsics_ticks()) else {
+      guard UInt32(announced) == frame.length, unknownSenderBudget.take(at: cintrinsics_ticks())
+      else {
         return io.drop(frame, .specialMisplaced)
       }
     }

@@ -9,11 +9,11 @@ public import Tables
 /// A matching entry is marked as seen. A new or moved address raises one learning event per
 /// location and snapshot. Relayed frames are ignored.
 public enum LearnStage {
-  /// `hints` collects the learning events for the control plane.
+  /// `learnEvents` collects the learning events for the control plane.
   @inline(__always)
   public static func process(
     _ batch: inout Batch, snapshot: ForwardingSnapshot, reader: borrowing SnapshotReader,
-    hints: inout LearnEventSender
+    learnEvents: inout LearnEventSender
   ) {
     let stations = snapshot.stations
     // Iterating over `batch.rows` would compile to two bounds checks per index here.
@@ -29,7 +29,7 @@ public enum LearnStage {
       if value != PagedTableReader.missing && station.location == origin {
         reader.mark(entry: station.entry)
       } else {
-        hints.send(
+        learnEvents.send(
           MACLearnEvent(mac: MACAddress(bits: key).bits, location: origin), in: snapshot.generation)
       }
     }
@@ -44,7 +44,7 @@ public enum LearnStage {
 public struct LearnEventSender: ~Copyable {
   private var ring: ProducerRing<MACLearnEvent>
   /// The events sent during `generation`, indexed by hash.
-  private var said = [128 of UInt64](repeating: 0)
+  private var sentEvents = [128 of UInt64](repeating: 0)
   private var generation: UInt64 = 0
 
   /// Events appended since the last `publish()`.
@@ -56,16 +56,16 @@ public struct LearnEventSender: ~Copyable {
   }
 
   @inline(__always)
-  mutating func send(_ hint: MACLearnEvent, in generation: UInt64) {
+  mutating func send(_ learnEvent: MACLearnEvent, in generation: UInt64) {
     if generation != self.generation {
       self.generation = generation
-      said = .init(repeating: 0)
+      sentEvents = .init(repeating: 0)
     }
-    let saying = (hint.mac | 1 << 63) ^ UInt64(hint.location.bits) << 32
+    let saying = (learnEvent.mac | 1 << 63) ^ UInt64(learnEvent.location.bits) << 32
     let slot = Int(truncatingIfNeeded: (saying &* 0x9E37_79B9_7F4A_7C15) >> 57)
-    guard said[slot] != saying else { return }
-    if ring.append(hint) {
-      said[slot] = saying
+    guard sentEvents[slot] != saying else { return }
+    if ring.append(learnEvent) {
+      sentEvents[slot] = saying
       sentCount &+= 1
     } else {
       lostCount &+= 1

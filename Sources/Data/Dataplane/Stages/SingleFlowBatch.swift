@@ -46,11 +46,11 @@ extension LearnStage {
   @inline(never)
   static func processConversation(
     _ batch: inout Batch, snapshot: ForwardingSnapshot, reader: borrowing SnapshotReader,
-    hints: inout LearnEventSender
+    learnEvents: inout LearnEventSender
   ) {
     let count = batch.count
     if batch.verdicts[0].isByAddress { batch.count = 1 }
-    process(&batch, snapshot: snapshot, reader: reader, hints: &hints)
+    process(&batch, snapshot: snapshot, reader: reader, learnEvents: &learnEvents)
     batch.count = count
   }
 }

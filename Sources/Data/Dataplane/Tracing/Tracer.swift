@@ -21,14 +21,14 @@ struct Tracer: ~Copyable {
   /// Each frame's address before decapsulation.
   private var starts = [64 of UInt32](repeating: 0)
   private var ring: ProducerRing<TraceRecord>
-  private let desk: TraceControl
+  private let traceControl: TraceControl
   private let lost: CounterBlock
   private let worker: UInt16
 
-  init(desk: TraceControl, worker: Int) {
-    ring = desk.recordEnd()
-    lost = desk.lost
-    self.desk = desk
+  init(traceControl: TraceControl, worker: Int) {
+    ring = traceControl.recordEnd()
+    lost = traceControl.lost
+    self.traceControl = traceControl
     self.worker = UInt16(truncatingIfNeeded: worker)
   }
 
@@ -38,7 +38,7 @@ struct Tracer: ~Copyable {
 
   /// Starts the trace requested through the `TraceControl`.
   mutating func arm() {
-    let order = desk.ordered
+    let order = traceControl.ordered
     filter = order.filter
     wanted = order.count
   }

@@ -7,24 +7,24 @@ internal import Logging
 actor HostProblemMonitor {
   private let logger: Logger
   private let clock: @Sendable () -> ContinuousClock.Instant
-  private let look: @Sendable () -> [HostCheckResult]
+  private let check: @Sendable () -> [HostCheckResult]
   private var known: [String] = []
   private var checkedAt: ContinuousClock.Instant?
 
   init(
     logger: Logger, clock: @escaping @Sendable () -> ContinuousClock.Instant,
-    look: @escaping @Sendable () -> [HostCheckResult]
+    check: @escaping @Sendable () -> [HostCheckResult]
   ) {
     self.logger = logger
     self.clock = clock
-    self.look = look
+    self.check = check
   }
 
   /// Returns the current problems, rechecking at most once a second. A healthy host is not
   /// rechecked.
   func current() -> [String] {
     if let checkedAt, known.isEmpty || clock() < checkedAt + .seconds(1) { return known }
-    let found: [String] = look().filter { $0.level == .problem }.map(\.sentence)
+    let found: [String] = check().filter { $0.level == .problem }.map(\.sentence)
     for problem in found where !known.contains(problem) {
       logger.warning("host", metadata: ["problem": "\(problem)"])
     }

@@ -176,7 +176,7 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
   }
 
   /// Returns an existing entry with the same key and direction.
-  public func rival(of one: ConntrackEntry) -> ConntrackEntry? {
+  public func conflictingEntry(of one: ConntrackEntry) -> ConntrackEntry? {
     let isEgress: Bool = one.has(ConntrackEntry.Flag.passes(.egress))
     return find(one.key, isEgress ? .egress : .ingress, from: one.receiver)
   }
@@ -185,7 +185,9 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
   public func partner(of one: ConntrackEntry) -> ConntrackEntry? {
     guard one.has(ConntrackEntry.Flag.translated) else { return one }
     let wanted = one.inverse
-    guard let found = rival(of: wanted), found.translation == wanted.translation else { return nil }
+    guard let found = conflictingEntry(of: wanted), found.translation == wanted.translation else {
+      return nil
+    }
     return found
   }
 

@@ -4,7 +4,7 @@
 struct DNSWriter {
   private(set) var bytes: [UInt8] = []
   /// The offset of each name suffix already written, for compression.
-  private var places: [ArraySlice<UInt8>: UInt16] = [:]
+  private var suffixOffsets: [ArraySlice<UInt8>: UInt16] = [:]
 
   /// The largest offset that a 14-bit compression pointer can hold.
   private static let placeMax = 0x3FFF
@@ -21,8 +21,8 @@ struct DNSWriter {
   private mutating func append(name wire: ArraySlice<UInt8>) {
     var rest = wire
     while let length = rest.first, length > 0 {
-      if let place = places[rest] { return append(0xC000 | place) }
-      if bytes.count <= DNSWriter.placeMax { places[rest] = UInt16(bytes.count) }
+      if let place = suffixOffsets[rest] { return append(0xC000 | place) }
+      if bytes.count <= DNSWriter.placeMax { suffixOffsets[rest] = UInt16(bytes.count) }
       append(rest.prefix(Int(length) + 1))
       rest = rest.dropFirst(Int(length) + 1)
     }
@@ -49,7 +49,7 @@ struct DNSWriter {
     let length = bytes.count - start - 2
     guard bytes.count <= limit, let length = UInt16(exactly: length) else {
       bytes.removeLast(bytes.count - before)
-      places = places.filter { $0.value < before }
+      suffixOffsets = suffixOffsets.filter { $0.value < before }
       return false
     }
     bytes[start] = UInt8(length >> 8)

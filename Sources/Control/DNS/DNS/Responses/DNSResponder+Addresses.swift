@@ -16,8 +16,8 @@ extension DNSResponder {
       shuffle(record, selection, localOnly: hasLocal, to: &draft, &memory)
     case .roundRobin:
       let turn = Int(record.hash >> 12 & 1023)
-      let first = place(turns[turn], of: record, selection)
-      turns[turn] &+= 1
+      let first = place(rotationCounters[turn], of: record, selection)
+      rotationCounters[turn] &+= 1
       for index in 0..<record.count {
         let place = (first + index) % record.count
         guard selection.contains(place, of: record) else { continue }

@@ -35,7 +35,7 @@ public struct DNSResponder: Sendable {
   private let podmanDomain = DomainName(
     wire: [3] + Array("dns".utf8) + [6] + Array("podman".utf8) + [0])
   /// Round-robin counters, indexed by part of the name's hash.
-  var turns = [UInt32](repeating: 0, count: 1024)
+  var rotationCounters = [UInt32](repeating: 0, count: 1024)
 
   public init(seed: UInt64, udpSizeMax: UInt16 = 1232) {
     self.udpSizeMax = udpSizeMax

@@ -79,14 +79,14 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
   private let options: Options
   private var random: any RandomNumberGenerator & Sendable
   private var open: [UInt64: PendingQuery] = [:]
-  private var shares: FairShareQuota<IPv4Address>
+  private var quota: FairShareQuota<IPv4Address>
   private var numbers: [Attempt: UInt64] = [:]
   private var lastNumber: UInt64 = 0
   /// Retry deadlines in ascending order; entries before `next` are done.
   private var schedule: [(deadline: Duration, number: UInt64)] = []
   private var next = 0
   /// For each server that timed out, when it regains its normal priority.
-  private var resting: [Server: Duration] = [:]
+  private var demotedUntil: [Server: Duration] = [:]
 
   /// `random` must be cryptographically secure.
   public init(
@@ -97,7 +97,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
     self.ports = ports
     self.options = options
     self.random = random
-    shares = FairShareQuota(count: options.countMax)
+    quota = FairShareQuota(count: options.countMax)
   }
 
   public var count: Int { open.count }
@@ -114,10 +114,10 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
   ) -> [Effect] {
     counts.asked += 1
     let canAsk = !(servers.isEmpty && ownServers.isEmpty) && !ports.isEmpty
-    guard canAsk, shares.take(for: source) else {
+    guard canAsk, quota.take(for: source) else {
       counts.refused += 1
       let answer = query.failure(.serverFailure)
-      return (canAsk && shares.isHolding(source) ? [.quotaExceeded(source)] : [])
+      return (canAsk && quota.isHolding(source) ? [.quotaExceeded(source)] : [])
         + [.answer(answer, to: client, .serverFailure, by: nil, after: .zero)]
     }
     lastNumber += 1
@@ -138,7 +138,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
     switch query.evaluate(message, identifier: identifier) {
     case .unrelated: return unrelated()
     case .answer(let bytes, let code):
-      resting[server] = nil
+      demotedUntil[server] = nil
       return finish(number, bytes, code, by: server, now)
     case .failure(let bytes, let code):
       counts.failures += 1
@@ -164,8 +164,8 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
       guard let late = open[number], late.deadline == deadline else { continue }
       if let server = late.attempts.last?.server, !late.failed.contains(server) {
         // Prune expired entries, or per-client servers would accumulate.
-        resting = resting.filter { $0.value > now }
-        resting[server] = now + options.rest
+        demotedUntil = demotedUntil.filter { $0.value > now }
+        demotedUntil[server] = now + options.rest
       }
       effects += send(number, now)
     }
@@ -212,7 +212,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
   /// Picks the first server with the fewest attempts, preferring those without a recent timeout.
   private func server(for question: PendingQuery, _ now: Duration) -> Server? {
     func rank(_ server: Server) -> Int {
-      let isResting = resting[server].map { $0 > now } ?? false
+      let isResting = demotedUntil[server].map { $0 > now } ?? false
       return question.attempts.count { $0.server == server } * 2 + (isResting ? 1 : 0)
     }
     return (question.servers ?? servers).filter { !question.failed.contains($0) }.min {
@@ -238,7 +238,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
     _ now: Duration
   ) -> [Effect] {
     guard let question = open.removeValue(forKey: number) else { return [] }
-    shares.release(of: question.source)
+    quota.release(of: question.source)
     for sending in question.attempts where numbers[sending] == number { numbers[sending] = nil }
     skipAnswered()
     return [.answer(bytes, to: question.client, code, by: server, after: now - question.start)]

@@ -8,24 +8,24 @@ internal import NIOCore
 final class DNSTCPConnectionTable {
   private let options: NameServer.Options
   private let loop: any EventLoop
-  private let tally: QueryCounters
+  private let counters: QueryCounters
   private let quotaLog: QuotaViolationLog
   private let forwarder: UpstreamDNSForwarder
-  private var answerer: TCPResponder
+  private var tcpResponder: TCPResponder
   private var connections: [ObjectIdentifier: DNSTCPClientConnection] = [:]
-  private var watch: Scheduled<Void>?
+  private var timeoutCheck: Scheduled<Void>?
 
   init(
     _ options: NameServer.Options, _ loop: any EventLoop, _ tables: SharedNameTable,
-    _ tally: QueryCounters,
+    _ counters: QueryCounters,
     _ quotaLog: QuotaViolationLog, _ forwarder: UpstreamDNSForwarder
   ) {
     self.options = options
     self.loop = loop
-    self.tally = tally
+    self.counters = counters
     self.quotaLog = quotaLog
     self.forwarder = forwarder
-    answerer = TCPResponder(tables)
+    tcpResponder = TCPResponder(tables)
   }
 
   /// Adds a connection. At the limit, evicts the longest-idle connection of the address that has
@@ -37,7 +37,7 @@ final class DNSTCPConnectionTable {
       let most = counts.values.max()
       let candidates = connections.values.filter { counts[$0.source] == most }
       if let idle = candidates.min(by: { $0.lastUse < $1.lastUse }) {
-        tally.count(.crowded)
+        counters.count(.crowded)
         quotaLog.add(idle.source, .connections)
         remove(idle)
         idle.close()
@@ -52,22 +52,22 @@ final class DNSTCPConnectionTable {
   }
 
   func closeAll() {
-    watch?.cancel()
+    timeoutCheck?.cancel()
     for connection in connections.values { connection.close() }
     connections = [:]
   }
 
   /// Periodically closes idle connections while any exist.
   private func startWatch() {
-    guard watch == nil, !connections.isEmpty else { return }
+    guard timeoutCheck == nil, !connections.isEmpty else { return }
     let pause = TimeAmount(options.idleTime / 4)
-    watch = loop.assumeIsolated().scheduleTask(in: pause) { [self] in
-      watch = nil
+    timeoutCheck = loop.assumeIsolated().scheduleTask(in: pause) { [self] in
+      timeoutCheck = nil
       let limit = NIODeadline.now() - TimeAmount(options.idleTime)
       for connection in connections.values where connection.lastUse < limit {
         // A client waiting for an upstream response is not idle.
         guard !connection.isWaiting else { continue }
-        if connection.isSlow { tally.count(.slow) }
+        if connection.isSlow { counters.count(.slow) }
         remove(connection)
         connection.close()
       }
@@ -78,11 +78,11 @@ final class DNSTCPConnectionTable {
   /// Returns the response, or nil if the query was dropped or forwarded
   /// (`DNSTCPClientConnection.deliver`).
   func answer(_ query: [UInt8], for connection: DNSTCPClientConnection) -> ByteBuffer? {
-    let outcome = answerer.answer(query, for: connection.source)
+    let outcome = tcpResponder.answer(query, for: connection.source)
     switch outcome {
     case .answer(let length, let type, let code):
-      tally.count(type, code, over: .tcp)
-      return answerer.message(length: length)
+      counters.count(type, code, over: .tcp)
+      return tcpResponder.message(length: length)
     case .forward:
       let client = NIOLoopBound(connection, eventLoop: loop)
       connection.expectAnswer()
@@ -91,12 +91,12 @@ final class DNSTCPConnectionTable {
       }
       return nil
     case .silence:
-      tally.count(.malformed)
+      counters.count(.malformed)
       return nil
     }
   }
 
-  func countMalformed() { tally.count(.malformed) }
+  func countMalformed() { counters.count(.malformed) }
 }
 
 /// A `DNSResponder` with a buffer for the largest TCP response.

@@ -42,24 +42,24 @@ final class EventLoopHandoff: Sendable {
     }
   }
 
-  private let room = Mutex(Capacity())
+  private let capacity = Mutex(Capacity())
   private let loop: any EventLoop
-  private let side: NIOLoopBound<EventLoopState>
+  private let loopState: NIOLoopBound<EventLoopState>
   private let quotaLog: QuotaViolationLog
 
-  init(loop: any EventLoop, side: NIOLoopBound<EventLoopState>, quotaLog: QuotaViolationLog) {
+  init(loop: any EventLoop, loopState: NIOLoopBound<EventLoopState>, quotaLog: QuotaViolationLog) {
     self.loop = loop
-    self.side = side
+    self.loopState = loopState
     self.quotaLog = quotaLog
   }
 
   /// Queues the messages that are within their sender's quota. Returns the number dropped.
   func give(_ arrivals: [HandedOffDatagram]) -> Int {
     var hog: IPv4Address?
-    let taken: [HandedOffDatagram] = room.withLock { room in
+    let taken: [HandedOffDatagram] = capacity.withLock { capacity in
       arrivals.filter { arrival in
-        if room.take(for: arrival) { return true }
-        if case .query(_, let client) = arrival, room.queries.isHolding(client.remote.address) {
+        if capacity.take(for: arrival) { return true }
+        if case .query(_, let client) = arrival, capacity.queries.isHolding(client.remote.address) {
           hog = client.remote.address
         }
         return false
@@ -68,8 +68,8 @@ final class EventLoopHandoff: Sendable {
     if let hog { quotaLog.add(hog, .queue) }
     guard !taken.isEmpty else { return arrivals.count }
     loop.execute { [self] in
-      room.withLock { room in for arrival in taken { room.release(of: arrival) } }
-      side.value.forwarder.take(taken)
+      capacity.withLock { capacity in for arrival in taken { capacity.release(of: arrival) } }
+      loopState.value.forwarder.take(taken)
     }
     return arrivals.count - taken.count
   }

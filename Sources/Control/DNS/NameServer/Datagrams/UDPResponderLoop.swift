@@ -10,7 +10,7 @@ struct UDPResponderLoop: ~Copyable {
   private static let batchesMax = 8
 
   private let sockets: PolledUDPSocketSet
-  private let tally: QueryCounters
+  private let counters: QueryCounters
   private let handOver: EventLoopHandoff
   private let quotaLog: QuotaViolationLog
   private var tables: SharedNameTable.Reader
@@ -28,12 +28,12 @@ struct UDPResponderLoop: ~Copyable {
   private var droppedCount: UInt64 = 0
 
   init(
-    _ sockets: PolledUDPSocketSet, _ tables: SharedNameTable, _ tally: QueryCounters,
+    _ sockets: PolledUDPSocketSet, _ tables: SharedNameTable, _ counters: QueryCounters,
     _ handOver: EventLoopHandoff,
     _ quotaLog: QuotaViolationLog
   ) {
     self.sockets = sockets
-    self.tally = tally
+    self.counters = counters
     self.handOver = handOver
     self.quotaLog = quotaLog
     self.tables = SharedNameTable.Reader(tables)
@@ -62,7 +62,7 @@ struct UDPResponderLoop: ~Copyable {
       received.receive(from: socket)
       tables.refresh()
       for index in 0..<received.count { answer(index, socket) }
-      tally.count(.unsent, answers.send(through: socket))
+      counters.count(.unsent, answers.send(through: socket))
       giveArrivals()
       while skipCount < received.count {
         if sample(received.source(skipCount).address) { steerHeavyHitters(in: current) }
@@ -83,7 +83,7 @@ struct UDPResponderLoop: ~Copyable {
 
   private mutating func giveArrivals() {
     guard !arrivals.isEmpty else { return }
-    tally.count(.busy, handOver.give(arrivals))
+    counters.count(.busy, handOver.give(arrivals))
     arrivals.removeAll(keepingCapacity: true)
   }
 
@@ -105,17 +105,17 @@ struct UDPResponderLoop: ~Copyable {
   }
 
   private mutating func answer(_ index: Int, _ socket: DatagramSocket) {
-    guard !received.isCut(index) else { return tally.count(.tooLong) }
+    guard !received.isCut(index) else { return counters.count(.tooLong) }
     let (source, local) = (received.source(index), received.local(index))
     switch UDPResponderLoop.write(received, index, tables.table, &responder, &answers) {
     case .answer(let length, let type, let code):
       answers.add(length: length, to: source, from: local)
-      tally.count(type, code, over: .udp)
+      counters.count(type, code, over: .udp)
     case .forward:
       arrivals.append(
         .query(
           received.copy(index), UDPReplyDestination(socket: socket, remote: source, local: local)))
-    case .silence: tally.count(.malformed)
+    case .silence: counters.count(.malformed)
     }
   }
 

@@ -47,9 +47,9 @@ struct ResolvConfWatcher {
           "\(path) cannot be read, so upstream DNS servers are unknown; create it or configure "
             + "another file")
     }
-    let former = isMissing ? nil : configuration
+    let retiredPorts = isMissing ? nil : configuration
     (state, isMissing) = (current, false)
     configuration = ParsedResolvConf(bytes)
-    return configuration == former ? .nothing : .change
+    return configuration == retiredPorts ? .nothing : .change
   }
 }

@@ -31,7 +31,7 @@ final class UpstreamDNSForwarder {
 
   private let options: NameServer.Options
   private let loop: any EventLoop
-  private let tally: QueryCounters
+  private let counters: QueryCounters
   private let note: @Sendable (NameServerEvent) -> Void
   private let quotaLog: QuotaViolationLog
   private let gate: EgressGate
@@ -60,13 +60,13 @@ final class UpstreamDNSForwarder {
 
   init(
     _ options: NameServer.Options, _ loop: any EventLoop, _ sockets: PolledUDPSocketSet,
-    _ tables: SharedNameTable, _ tally: QueryCounters, _ quotaLog: QuotaViolationLog,
+    _ tables: SharedNameTable, _ counters: QueryCounters, _ quotaLog: QuotaViolationLog,
     _ gate: EgressGate, _ note: @escaping @Sendable (NameServerEvent) -> Void
   ) {
     self.tables = SharedNameTable.Reader(tables)
     self.options = options
     self.loop = loop
-    self.tally = tally
+    self.counters = counters
     self.quotaLog = quotaLog
     self.gate = gate
     self.note = note
@@ -115,12 +115,12 @@ final class UpstreamDNSForwarder {
     do throws(DNSError) {
       query = try ForwardedQuery(bytes.span, over: client.transport)
     } catch {
-      tally.count(.malformed)
+      counters.count(.malformed)
       return false
     }
     let asker = PendingQuery(query: query, client: client, source: source)
     guard !isOwn(client) else {
-      tally.count(.loop)
+      counters.count(.loop)
       deliver(query.failure(.refused), .refused, to: asker)
       return true
     }
@@ -170,7 +170,7 @@ final class UpstreamDNSForwarder {
         perform(questions.handle(failure.span, from: server, to: port, at: NIODeadline.time))
       case .quotaExceeded(let source): quotaLog.add(source, .questions)
       case .answer(let bytes, let asker, let code, let server, let time):
-        if server != nil { tally.count(latency: time) }
+        if server != nil { counters.count(latency: time) }
         if let server, asker.client.transport == .tcp, bytes[2] & 0x02 != 0 {
           retryQuery(asker, at: server)
         } else {
@@ -207,19 +207,19 @@ final class UpstreamDNSForwarder {
       switch $0 {
       case .pass: send(bytes, code, to: asker)
       // The daemon is handing over, and the client's retry will reach the successor.
-      case .deny where asker.client.transport == .udp: tally.count(.unsent)
+      case .deny where asker.client.transport == .udp: counters.count(.unsent)
       case .deny, .fail: send(asker.query.failure(.serverFailure), .serverFailure, to: asker)
       }
     }
   }
 
   private func send(_ bytes: [UInt8], _ code: ResponseCode, to asker: PendingQuery) {
-    tally.count(asker.query.question.type, code, over: asker.client.transport)
+    counters.count(asker.query.question.type, code, over: asker.client.transport)
     switch asker.client {
     case .connection(let connection): connection.value.deliver(bytes)
     case .datagrams(let client):
       let isSent = client.socket.send(bytes, to: client.remote, from: client.local)
-      if !isSent { tally.count(.unsent) }
+      if !isSent { counters.count(.unsent) }
     }
   }
 
@@ -231,7 +231,7 @@ final class UpstreamDNSForwarder {
     counts.unrelated = questions.counts.unrelated
     counts.failures = questions.counts.failures
     counts.repeated = repeatedCount
-    tally.set(counts)
+    counters.set(counts)
   }
 
   /// Arms the retry timer for pending queries.

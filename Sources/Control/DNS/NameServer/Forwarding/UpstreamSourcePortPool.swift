@@ -5,7 +5,7 @@
 struct UpstreamSourcePortPool {
   private struct Port {
     let socket: DatagramSocket
-    let birth: Duration
+    let openedAt: Duration
   }
 
   /// The number of ports in use at a time.
@@ -17,7 +17,7 @@ struct UpstreamSourcePortPool {
   /// How long responses may still arrive on a retired port.
   private let listenTime: Duration
   private var current: [Port] = []
-  private var former: [Port] = []
+  private var retiredPorts: [Port] = []
 
   init(_ sockets: PolledUDPSocketSet, listenTime: Duration) {
     self.sockets = sockets
@@ -27,23 +27,25 @@ struct UpstreamSourcePortPool {
   var numbers: [UInt16] { current.map(\.socket.port) }
 
   /// Whether a port is in use or recently retired.
-  func contains(_ port: UInt16) -> Bool { (current + former).contains { $0.socket.port == port } }
+  func contains(_ port: UInt16) -> Bool {
+    (current + retiredPorts).contains { $0.socket.port == port }
+  }
 
   /// Opens one port if the pool is not full or its oldest has expired. Returns whether it did.
   mutating func renew(at now: Duration) throws(SystemFailure) -> Bool {
-    while let first = former.first,
-      now - first.birth > UpstreamSourcePortPool.useTime + listenTime * 2
+    while let first = retiredPorts.first,
+      now - first.openedAt > UpstreamSourcePortPool.useTime + listenTime * 2
     {
-      sockets.remove(former.removeFirst().socket)
+      sockets.remove(retiredPorts.removeFirst().socket)
     }
-    let isOld = current.first.map { now - $0.birth > UpstreamSourcePortPool.useTime } ?? false
+    let isOld = current.first.map { now - $0.openedAt > UpstreamSourcePortPool.useTime } ?? false
     guard isOld || current.count < UpstreamSourcePortPool.countMax else { return false }
     let socket = try DatagramSocket.forServers()
     if isOld {
       let port = current.removeFirst()
-      former.append(Port(socket: port.socket, birth: now - UpstreamSourcePortPool.useTime))
+      retiredPorts.append(Port(socket: port.socket, openedAt: now - UpstreamSourcePortPool.useTime))
     }
-    current.append(Port(socket: socket, birth: now))
+    current.append(Port(socket: socket, openedAt: now))
     sockets.add(socket)
     return true
   }
@@ -55,7 +57,7 @@ struct UpstreamSourcePortPool {
   }
 
   mutating func close() {
-    for port in current + former { sockets.remove(port.socket) }
-    (current, former) = ([], [])
+    for port in current + retiredPorts { sockets.remove(port.socket) }
+    (current, retiredPorts) = ([], [])
   }
 }

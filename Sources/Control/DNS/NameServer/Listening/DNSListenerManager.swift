@@ -28,7 +28,7 @@ final class DNSListenerManager {
   private let sockets: PolledUDPSocketSet
   private let clients: NIOLoopBound<DNSTCPConnectionTable>
   private let note: @Sendable (NameServerEvent) -> Void
-  private var places: [IPv4Address: BoundSockets] = [:]
+  private var socketsByAddress: [IPv4Address: BoundSockets] = [:]
   private var lastNumber = 0
   /// Listening channels for sockets bound by the caller.
   private var adopted: [any Channel] = []
@@ -53,21 +53,21 @@ final class DNSListenerManager {
   /// Stops listening and returns the UDP sockets, still open, for handover.
   func yield() -> [DatagramSocket] {
     defer { close() }
-    return places.values.flatMap(\.datagrams) + inherited.values.joined()
+    return socketsByAddress.values.flatMap(\.datagrams) + inherited.values.joined()
   }
 
   var redirects: [IPv4Address: Inet.SocketAddress] { options.redirects }
 
   /// Replaces the set of listening addresses.
   func set(_ addresses: Set<IPv4Address>) {
-    for (address, place) in places where !addresses.contains(address) {
-      places[address] = nil
+    for (address, place) in socketsByAddress where !addresses.contains(address) {
+      socketsByAddress[address] = nil
       for socket in place.datagrams { sockets.remove(socket) }
       place.connections?.close(promise: nil)
     }
-    for address in addresses.sorted() where places[address] == nil {
+    for address in addresses.sorted() where socketsByAddress[address] == nil {
       lastNumber += 1
-      places[address] = BoundSockets(number: lastNumber)
+      socketsByAddress[address] = BoundSockets(number: lastNumber)
       open(address)
     }
   }
@@ -87,7 +87,7 @@ final class DNSListenerManager {
 
   /// Opens whichever UDP and TCP sockets are missing for an address.
   private func open(_ address: IPv4Address) {
-    guard var place = places[address] else { return }
+    guard var place = socketsByAddress[address] else { return }
     let local: Inet.SocketAddress =
       options.redirects.values.first { $0.address == address }
       ?? Inet.SocketAddress(address, port: options.port)
@@ -95,7 +95,7 @@ final class DNSListenerManager {
       do throws(SystemFailure) {
         let found: [DatagramSocket] = inherited.removeValue(forKey: local) ?? []
         place.datagrams = found.isEmpty ? try DatagramSocket.forClients(at: local) : found
-        places[address] = place
+        socketsByAddress[address] = place
         for socket in place.datagrams { sockets.add(socket) }
       } catch {
         return failed(local, error, .udp)
@@ -115,20 +115,20 @@ final class DNSListenerManager {
   private func bound(
     _ result: Result<any Channel, any Error>, at local: Inet.SocketAddress, _ number: Int
   ) {
-    guard places[local.address]?.number == number else {
+    guard socketsByAddress[local.address]?.number == number else {
       // The address was removed during the bind.
       if case .success(let channel) = result { channel.close(promise: nil) }
       return
     }
     switch result {
     case .success(let channel):
-      places[local.address]?.connections = channel
-      places[local.address]?.failures = 0
+      socketsByAddress[local.address]?.connections = channel
+      socketsByAddress[local.address]?.failures = 0
       note(.listening(local))
       channel.closeFuture.assumeIsolated().whenComplete { [self] _ in
         // Reopen unless we closed it deliberately.
-        guard places[local.address]?.number == number else { return }
-        places[local.address]?.connections = nil
+        guard socketsByAddress[local.address]?.number == number else { return }
+        socketsByAddress[local.address]?.connections = nil
         failed(local, SystemFailure(call: "accept", number: EIO), .tcp)
       }
     case .failure(let error):
@@ -141,16 +141,16 @@ final class DNSListenerManager {
   private func failed(
     _ local: Inet.SocketAddress, _ failure: SystemFailure, _ transport: DNSTransport
   ) {
-    guard var place = places[local.address] else { return }
+    guard var place = socketsByAddress[local.address] else { return }
     place.failures += 1
-    places[local.address] = place
+    socketsByAddress[local.address] = place
     if place.failures == 2 {
       note(.listenFailure(local, reason: failure.reason(at: local, for: transport)))
     }
     let pause =
       place.failures == 1 ? DNSListenerManager.initialDelay : TimeAmount(options.retryInterval)
     loop.assumeIsolated().scheduleTask(in: pause) { [self] in
-      if places[local.address]?.number == place.number { open(local.address) }
+      if socketsByAddress[local.address]?.number == place.number { open(local.address) }
     }
   }
 

@@ -103,5 +103,7 @@ final class QueryCounters: Sendable {
 
 extension NameServerCounts {
   /// Sums the counters of several threads.
-  init(_ tallies: [QueryCounters]) { for tally in tallies { tally.add(to: &self) } }
+  init(_ threadCounters: [QueryCounters]) {
+    for counters in threadCounters { counters.add(to: &self) }
+  }
 }

@@ -17,7 +17,7 @@ struct BitVectorRuleClassifier {
   /// The distinct non-empty rule bitmaps, concatenated.
   private var sets: [UInt64] = []
   /// The offset of each bitmap in `sets`.
-  private var places: [[UInt64]: Int] = [:]
+  private var bitmapOffsets: [[UInt64]: Int] = [:]
 
   /// Compiles rules. `decision` returns 0 for an allow rule and the rule ID for a deny rule.
   init(_ rules: [FilterRule], decision: (FilterRule) -> UInt64) {
@@ -75,9 +75,9 @@ struct BitVectorRuleClassifier {
         for rule in owners[list] { set[rule / 64] ^= 1 << UInt64(rule % 64) }
       }
       guard index == edges.count - 1 || edges[index + 1].position != edge.position else { continue }
-      let place: Int? = set.allSatisfy { $0 == 0 } ? nil : places[set] ?? sets.count
+      let place: Int? = set.allSatisfy { $0 == 0 } ? nil : bitmapOffsets[set] ?? sets.count
       if place == sets.count {
-        places[set] = place
+        bitmapOffsets[set] = place
         sets += set
       }
       ranges.append((edge.position, place))

@@ -28,7 +28,7 @@ struct ConntrackSweeper {
   /// Scans the whole table. `seconds` is the time since the last call.
   mutating func sweep(
     _ table: ConntrackTable, seconds: Int32,
-    occupants: [PortIndex: IsolationRules.PermittedSourceAddresses]
+    containersByPort: [PortIndex: IsolationRules.PermittedSourceAddresses]
   ) {
     if idleSeconds.isEmpty { idleSeconds = Array(repeating: 0, count: ConntrackTable.slotCount) }
     let shares: ConntrackQuotas = table.shares
@@ -39,7 +39,7 @@ struct ConntrackSweeper {
     for slot in 0..<ConntrackTable.slotCount where table.isTaken(slot) {
       guard let one = table.connection(in: slot) else { continue }
       if shares.holder(of: slot) == .nobody {
-        ports = ports ?? Self.ports(of: occupants)
+        ports = ports ?? Self.ports(of: containersByPort)
         let port: PortIndex = ports?[one.key.local.address] ?? PortIndex(0)
         let isOpenedHere: Bool = one.has(
           ConntrackEntry.Flag.openedHere | ConntrackEntry.Flag.hairpin)
@@ -75,25 +75,26 @@ struct ConntrackSweeper {
       (shares.count(of: $0.key), $0.key) > (shares.count(of: $1.key), $1.key)
     }
     .prefix(Self.problemCountMax).map {
-      Self.problem(of: $0.key, with: $0.value, shares, occupants)
+      Self.problem(of: $0.key, with: $0.value, shares, containersByPort)
     }
     guard shares.freeCount < Self.reserve else { return }
-    makeRoom(in: table, sparing: ConntrackQuotas.capacity / max(occupants.count, 1))
+    makeRoom(in: table, sparing: ConntrackQuotas.capacity / max(containersByPort.count, 1))
   }
 
   private static func ports(
-    of occupants: [PortIndex: IsolationRules.PermittedSourceAddresses]
+    of containersByPort: [PortIndex: IsolationRules.PermittedSourceAddresses]
   ) -> [IPv4Address: PortIndex] {
-    let pairs = occupants.flatMap { port, one in one.addresses.map { ($0.address, port) } }
+    let pairs = containersByPort.flatMap { port, one in one.addresses.map { ($0.address, port) } }
     return Dictionary(pairs) { $0.number < $1.number ? $0 : $1 }
   }
 
   private static func problem(
     of account: UInt16, with sample: ConntrackEntry, _ shares: ConntrackQuotas,
-    _ occupants: [PortIndex: IsolationRules.PermittedSourceAddresses]
+    _ containersByPort: [PortIndex: IsolationRules.PermittedSourceAddresses]
   ) -> String {
     // Identify the container by port, as it can spoof its address.
-    let sender = occupants.first { ChargedAccounts(openedAt: $0.key).opener == account }?.value
+    let sender = containersByPort.first { ChargedAccounts(openedAt: $0.key).opener == account }?
+      .value
     let holder: ChargedAccounts = shares.holder(of: sample.slot)
     let address: IPv4Address =
       sender?.addresses.first?.address

@@ -35,14 +35,14 @@ public final class FilterController {
   }
 
   /// The conntrack table's backing memory. Entries left there by the old daemon are kept.
-  public var place: AtomicWordsMapping.Backing = .process
+  public var backing: AtomicWordsMapping.Backing = .process
   /// The fast path parameters for the most recently compiled rules.
   public private(set) var terms = BPFConntrackTableInfo()
   /// The number of conntrack entries after the last sweep.
   public var entryCount: Int { sweeper.entryCount }
   /// Warnings about conntrack quotas that were exhausted at the last sweep.
   public var quotaProblems: [String] { sweeper.problems }
-  /// The warning to show if the table could not be mapped at `place`.
+  /// The warning to show if the table could not be mapped at `backing`.
   private var placeProblem: String?
 
   var filters: [PortIndex: PortFilter] = [:] { didSet { isPending = true } }
@@ -54,8 +54,8 @@ public final class FilterController {
   var image = FilterTableBuilder()
   private var memory: AtomicWordsMapping?
   /// A private fallback table, which takes only address space until used.
-  private var spare: AtomicWordsMapping? = try? ConntrackTable.memory()
-  private var occupants: [PortIndex: IsolationRules.PermittedSourceAddresses] = [:]
+  private var fallbackTable: AtomicWordsMapping? = try? ConntrackTable.memory()
+  private var containersByPort: [PortIndex: IsolationRules.PermittedSourceAddresses] = [:]
   private var sweeper = ConntrackSweeper()
   /// Existing connections to insert when the rules are next compiled.
   private var running: [PortIndex: [ExistingConnection]] = [:]
@@ -95,9 +95,9 @@ public final class FilterController {
 
   /// Sets the container behind a port, and deletes the connections of addresses that it no longer
   /// has.
-  public func setOccupant(_ new: IsolationRules.PermittedSourceAddresses?, of port: PortIndex) {
-    let old = occupants[port]
-    occupants[port] = new
+  public func setContainer(_ new: IsolationRules.PermittedSourceAddresses?, of port: PortIndex) {
+    let old = containersByPort[port]
+    containersByPort[port] = new
     if old?.mac != new?.mac, filters[port] != nil { isPending = true }
     guard let memory, let old else { return }
     let gone = Set(old.addresses.map(\.address)).subtracting(new?.addresses.map(\.address) ?? [])
@@ -112,7 +112,7 @@ public final class FilterController {
   /// Returns the servers of a port's tracked connections, each with whether any is still open.
   public func servers(of port: PortIndex) -> [UnderlayAddress: Bool] {
     typealias Mark = ConntrackEntry.Mark
-    guard let memory, let own = occupants[port]?.addresses.map(\.address) else { return [:] }
+    guard let memory, let own = containersByPort[port]?.addresses.map(\.address) else { return [:] }
     let table = ConntrackTable(memory.words)
     var servers: [UnderlayAddress: Bool] = [:]
     for slot in 0..<ConntrackTable.slotCount where table.isTaken(slot) {
@@ -162,7 +162,7 @@ public final class FilterController {
     }
     sweeper.pinned.formUnion(pinned)
     let next = image.memory(
-      of: filters, at: occupants.mapValues(\.mac), usable, version: table.version)
+      of: filters, at: containersByPort.mapValues(\.mac), usable, version: table.version)
     guard let copy = next else { return }
     (sweeper.pinned, terms.prefix) = (pinned, image.prefix)
     for (port, addresses) in image.resolved {
@@ -176,15 +176,15 @@ public final class FilterController {
   }
 
   private func openTable() -> AtomicWordsMapping? {
-    do { memory = try ConntrackTable.memory(in: place) } catch {
+    do { memory = try ConntrackTable.memory(in: backing) } catch {
       // Rules need a table, so fall back to a private one. The fast path then misses and punts all
       // frames of filtered ports to the workers.
       placeProblem =
         "the conntrack table cannot be shared, so services may fail and connections will not "
         + "survive a restart: \(error); free some memory or disk space, and restart weftd"
-      memory = spare
+      memory = fallbackTable
     }
-    spare = nil
+    fallbackTable = nil
     guard let memory else { return nil }
     let table = ConntrackTable(memory.words)
     if table.seed == 0 { table.seed = seed | 1 }
@@ -210,7 +210,8 @@ public final class FilterController {
   /// since the last call.
   public func sweep(seconds: Int32 = 1) {
     guard let memory, isActive || entryCount > 0 else { return }
-    sweeper.sweep(ConntrackTable(memory.words), seconds: seconds, occupants: occupants)
+    sweeper.sweep(
+      ConntrackTable(memory.words), seconds: seconds, containersByPort: containersByPort)
   }
 
   /// Imports connections that predate a port's first filter at the next commit, so that rules see
@@ -222,7 +223,7 @@ public final class FilterController {
   private func insertExistingConnections(in table: ConntrackTable) {
     typealias Flag = ConntrackEntry.Flag
     for (port, connections) in running {
-      let own: Set<IPv4Address> = Set(occupants[port]?.addresses.map(\.address) ?? [])
+      let own: Set<IPv4Address> = Set(containersByPort[port]?.addresses.map(\.address) ?? [])
       // Use the previous rule version, so that the next frame is evaluated.
       let stamp: UInt64 = FilterTables.stamp(of: port, version: table.version &- 1)
       for found in connections {

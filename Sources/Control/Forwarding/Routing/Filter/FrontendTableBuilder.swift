@@ -24,7 +24,7 @@ struct FrontendTableBuilder {
   private var counters: [UInt64: Int] = [:]
   private var paths = GatewayReturnPaths()
   /// The word range of each frontend or return path in the image.
-  private var places: [UInt64: Range<Int>] = [:]
+  private var wordRanges: [UInt64: Range<Int>] = [:]
   /// Reference counts of the replica and ARP keys, which have no record.
   private var uses: [UInt64: Int32] = [:]
   private var tables: [MaglevTable: Range<Int>] = [:]
@@ -85,7 +85,7 @@ struct FrontendTableBuilder {
       if tables[table] == nil { withoutTable.append(frontend.address) }
     }
     set(own, for: frontend.key)
-    counters[frontend.key] = places[frontend.key].map { $0.lowerBound + 2 }
+    counters[frontend.key] = wordRanges[frontend.key].map { $0.lowerBound + 2 }
     for key in frontend.furtherKeys {
       uses[key, default: 0] += 1
       renewSlot(of: key)
@@ -115,8 +115,8 @@ struct FrontendTableBuilder {
   }
 
   private mutating func set(_ own: [UInt64]?, for key: UInt64) {
-    unusedCount += places[key]?.count ?? 0
-    places[key] = own.map { append($0) }
+    unusedCount += wordRanges[key]?.count ?? 0
+    wordRanges[key] = own.map { append($0) }
     renewSlot(of: key)
   }
 
@@ -137,7 +137,7 @@ struct FrontendTableBuilder {
   }
 
   private mutating func renewSlot(of key: UInt64) {
-    guard let place = places[key]?.lowerBound ?? (uses[key] == nil ? nil : 1) else {
+    guard let place = wordRanges[key]?.lowerBound ?? (uses[key] == nil ? nil : 1) else {
       if keys.remove(key) != nil { clear(slot(of: key)) }
       return
     }

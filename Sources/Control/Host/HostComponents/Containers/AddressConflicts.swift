@@ -18,7 +18,7 @@ struct AddressConflicts {
   /// How long a removed container's ARP packets may still arrive.
   static let echoSeconds: UInt64 = 5
 
-  private(set) var rivals: [IPv4Address: ConflictingOwner] = [:]
+  private(set) var addressConflicts: [IPv4Address: ConflictingOwner] = [:]
   /// The removal times of recently removed local containers.
   private var departed: [MACAddress: UInt64] = [:]
   private var askedAt: UInt64 = 0
@@ -33,18 +33,22 @@ struct AddressConflicts {
   /// Records a conflict and returns whether to log it.
   ///
   /// At most one per address and second is logged, so that random source MACs cannot flood the log.
-  mutating func record(_ address: IPv4Address, _ rival: ConflictingOwner) -> Bool {
-    if let end = departed[rival.mac], rival.seenAt < end + Self.echoSeconds { return false }
-    let known = rivals.updateValue(rival, forKey: address)
-    return known?.mac != rival.mac && known?.seenAt != rival.seenAt
+  mutating func record(_ address: IPv4Address, _ addressConflict: ConflictingOwner) -> Bool {
+    if let end = departed[addressConflict.mac], addressConflict.seenAt < end + Self.echoSeconds {
+      return false
+    }
+    let known = addressConflicts.updateValue(addressConflict, forKey: address)
+    return known?.mac != addressConflict.mac && known?.seenAt != addressConflict.seenAt
   }
 
   /// Drops expired conflicts and addresses no longer `held`. Returns the addresses due for a probe.
   mutating func track(held: (IPv4Address) -> Bool, now: UInt64) -> [IPv4Address] {
-    guard !rivals.isEmpty else { return [] }
-    rivals = rivals.filter { held($0.key) && now < $0.value.seenAt + Self.memorySeconds }
+    guard !addressConflicts.isEmpty else { return [] }
+    addressConflicts = addressConflicts.filter {
+      held($0.key) && now < $0.value.seenAt + Self.memorySeconds
+    }
     guard now >= askedAt + Self.pauseSeconds else { return [] }
     askedAt = now
-    return rivals.keys.sorted { $0.bits < $1.bits }
+    return addressConflicts.keys.sorted { $0.bits < $1.bits }
   }
 }

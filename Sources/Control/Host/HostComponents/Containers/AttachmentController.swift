@@ -23,7 +23,7 @@ package final class AttachmentController: Component {
   private let devices: [DPDKDevice]
   /// The prefix that containers route to the DNS resolver, or nil if DNS is disabled.
   private let resolver: IPv4Prefix?
-  private var maker: InterfaceFactory
+  private var factory: InterfaceFactory
   private var faults: PortFaultInjection
   private var overlayMTU = 0
   private var attachments = AttachmentTable()
@@ -48,7 +48,7 @@ package final class AttachmentController: Component {
     self.dependencies = dependencies
     devices = options.config.ports.compactMap(\.dpdk)
     resolver = options.names.map { _ in DNSStatusReport.resolverAddresses }
-    maker = InterfaceFactory(
+    factory = InterfaceFactory(
       random: random, isEncrypted: options.mesh?.isEncrypted == true, dependencies)
     faults = PortFaultInjection(options.config.faults, dependencies)
   }
@@ -75,7 +75,7 @@ package final class AttachmentController: Component {
     case .second:
       firstFilters.isAsking = true
       checkEnvironment(at: now, &outbox)
-      guard !conflicts.rivals.isEmpty else { return }
+      guard !conflicts.addressConflicts.isEmpty else { return }
       let held = Set(
         attachments.byPort.values.flatMap { $0.interface.record.addresses.map(\.address) })
       let due = conflicts.track(held: held.contains, now: now.seconds)
@@ -96,7 +96,7 @@ package final class AttachmentController: Component {
         else { continue }
         outbox.send(.tables(.claimed(claim, holder: holder.port)))
       }
-    case .rival(let claim): record(claim, at: now)
+    case .addressConflict(let claim): record(claim, at: now)
     }
   }
 
@@ -112,7 +112,7 @@ package final class AttachmentController: Component {
     attachments[port]?.routes = routes
     if routes.gateway != attachment.routes.gateway { attachment.mirror(dependencies) }
     guard routes.isSoleEgress != attachment.routes.isSoleEgress else { return }
-    outbox.send(.onlyWayOut(port, routes.isSoleEgress))
+    outbox.send(.soleEgress(port, routes.isSoleEgress))
   }
 
   // MARK: Start
@@ -330,7 +330,7 @@ package final class AttachmentController: Component {
     dependencies.removeSocket(attachment.memif)
     attachments[port] = nil
     conflicts.recordEnd(of: attachment.interface.record.mac, now: now.seconds)
-    outbox.emit(.occupant(port, nil))
+    outbox.emit(.attachedContainer(port, nil))
     guard attachment.vlan == nil else { return }
     outbox.emit(.detached(attachment.report, isWanted: departure == .detach))
   }
@@ -358,8 +358,8 @@ package final class AttachmentController: Component {
 
   private func record(_ claim: ARPClaim, at now: MeshInstant) {
     guard let holder = attachments.holder(of: claim.address) else { return }
-    let rival = AddressConflicts.ConflictingOwner(mac: claim.mac, seenAt: now.seconds)
-    guard conflicts.record(claim.address, rival) else { return }
+    let addressConflict = AddressConflicts.ConflictingOwner(mac: claim.mac, seenAt: now.seconds)
+    guard conflicts.record(claim.address, addressConflict) else { return }
     dependencies.logger.warning(
       "address is used twice",
       metadata: holder.metadata.merging(
@@ -396,20 +396,20 @@ package final class AttachmentController: Component {
   ) throws(ControlPlaneError) -> InterfaceFactory.PendingInterface {
     guard let port = attachments.freePort else { throw .tablesFull }
     let wanted: Int = mtu ?? overlayMTU
-    return try maker.prepare(
+    return try factory.prepare(
       request, at: port, mtu: request.vlan == nil ? min(wanted, overlayMTU) : wanted, for: endpoint)
   }
 
   /// Undoes `prepare`.
   package func discard(_ preparation: InterfaceFactory.PendingInterface) {
-    maker.discard(preparation)
+    factory.discard(preparation)
   }
 
   /// Brings a prepared interface up and connects it to the switch.
   package func finish(
     _ preparation: InterfaceFactory.PendingInterface, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> PortIndex {
-    let attachment = try maker.finish(preparation)
+    let attachment = try factory.finish(preparation)
     attachment.lead(to: resolver, dependencies)
     let port = attachment.port
     attachments[port] = attachment
@@ -540,9 +540,10 @@ extension AttachmentController {
   }
 
   /// The current address conflicts, each with the local owner and the conflicting MAC address.
-  package var rivals: [(address: IPv4Address, holder: String, mac: MACAddress)] {
-    conflicts.rivals.sorted { $0.key.bits < $1.key.bits }.compactMap { address, rival in
-      attachments.holder(of: address).map { (address, $0.place, rival.mac) }
+  package var addressConflicts: [(address: IPv4Address, holder: String, mac: MACAddress)] {
+    conflicts.addressConflicts.sorted { $0.key.bits < $1.key.bits }.compactMap {
+      address, addressConflict in
+      attachments.holder(of: address).map { (address, $0.place, addressConflict.mac) }
     }
   }
 }

@@ -27,7 +27,7 @@ package struct ContainerAttachment {
   /// The offload settings of the container-side veth.
   enum OffloadState {
     /// The offloads match the port's driver.
-    case fitting
+    case matching
     /// The offloads were inherited from a previous daemon.
     case unknown
     /// Disabling the offloads failed, which has been logged.
@@ -43,7 +43,7 @@ package struct ContainerAttachment {
   var device: DPDKDevice?
   /// Whether the data plane port is open.
   var isOpen = false
-  var offloads: OffloadState = .fitting
+  var offloads: OffloadState = .matching
   /// Why the attachment is not forwarding, or nil if it is.
   var problem: String?
   /// Set while the port is being closed.
@@ -159,12 +159,12 @@ package struct ContainerAttachment {
 
   /// Disables inherited offloads if the port uses AF_XDP. The fast path supports them.
   mutating func disableOffloads(_ dependencies: Dependencies) {
-    guard offloads != .fitting, isOpen, interface.record.isVeth,
+    guard offloads != .matching, isOpen, interface.record.isVeth,
       dependencies.engine.status(of: port)?.programIdentifier != 0
     else { return }
     do {
       try dependencies.host.change(&interface, .disableOffloads)
-      offloads = .fitting
+      offloads = .matching
     } catch {
       guard offloads == .unknown else { return }
       offloads = .unreachable
@@ -240,9 +240,9 @@ package struct ContainerAttachment {
     if let vlan {
       return outbox.send(.onVLAN(port, VLANMember(vlan: vlan, mac: ownMAC ?? record.mac)))
     }
-    let occupant = AttachedContainer(
+    let attachedContainer = AttachedContainer(
       mac: record.mac, addresses: record.addresses, isIsolated: record.isIsolated)
-    outbox.emit(.occupant(port, occupant))
+    outbox.emit(.attachedContainer(port, attachedContainer))
     if let number = interface.peer?.namespace {
       outbox.send(.names(.inNamespace(number, behind: interface.hostEnd)))
     }

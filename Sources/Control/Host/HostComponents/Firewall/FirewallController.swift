@@ -96,8 +96,8 @@ package final class FirewallController: Component {
       setGateway(false, of: exposed.filter { !prefixes.contains($0) }, &outbox)
       exposed = prefixes
     case .isolation(let rules): isolated = rules.subnets
-    case .occupant(let port, let occupant):
-      guard published.record(occupant, at: port, &outbox) else { return }
+    case .attachedContainer(let port, let attachedContainer):
+      guard published.record(attachedContainer, at: port, &outbox) else { return }
     // This event follows the restoration of existing attachments.
     case .configured(let options):
       published.forgetAbsent(&outbox)
@@ -155,7 +155,7 @@ package final class FirewallController: Component {
     if !names.isEmpty { outbox.send(.names(.namesWanted(names))) }
     // Host records are needed to know whether targets can reply without source NAT.
     if keepsSource, wanted.services.values.contains(where: { $0.direction == .export }) {
-      outbox.send(.directory(.membersWanted))
+      outbox.send(.replicator(.membersWanted))
     }
   }
 
@@ -240,7 +240,7 @@ package final class FirewallController: Component {
   package func check(_ service: PortForwardRequest) throws(ControlPlaneError) {
     guard wanted.services[service.name] != service else { return }
     guard wanted.services[service.name] == nil else {
-      throw .serviceInTheWay(
+      throw .serviceConflict(
         "the service \(service.name) already exists; change its target with `weft service bind`, "
           + "or remove it with `weft service rm`")
     }
@@ -248,11 +248,11 @@ package final class FirewallController: Component {
       $0.port == service.port && $0.transport == service.transport
     }
     if let rival {
-      throw .serviceInTheWay(
+      throw .serviceConflict(
         "the service \(rival.name) has port \(service.port); choose another port")
     }
     guard wanted.services.count < PortForwardRequest.countMax else {
-      throw .serviceInTheWay(
+      throw .serviceConflict(
         "this host has \(PortForwardRequest.countMax) services; remove one first")
     }
     try published.check([PortBinding(service)], for: nil)
@@ -262,7 +262,7 @@ package final class FirewallController: Component {
   package func check(_ bindings: [PortBinding], for netns: String) throws(ControlPlaneError) {
     for rival in wanted.services.values where bindings.contains(where: PortBinding(rival).overlaps)
     {
-      throw .serviceInTheWay(
+      throw .serviceConflict(
         "the service \(rival.name) has port \(rival.port); choose another port")
     }
     try published.check(bindings, for: netns)
@@ -387,7 +387,7 @@ extension FirewallController {
   /// Throws if a cluster-wide service conflicts with the name or port of an export or import.
   package func checkRoom(for service: BalancedService) throws(ControlPlaneError) {
     for other in services where service.collides(with: other.service) {
-      throw .serviceInTheWay(
+      throw .serviceConflict(
         "the local service \(other.service.name) already uses that name or port")
     }
   }

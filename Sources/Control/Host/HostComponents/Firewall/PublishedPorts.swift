@@ -43,32 +43,33 @@ package struct PublishedPorts {
 
   /// Keyed by the interface's MAC address.
   private var records: [String: Record]
-  private var occupants: [PortIndex: (key: String, address: IPv4Address?)] = [:]
+  private var containersByPort: [PortIndex: (key: String, address: IPv4Address?)] = [:]
 
   init(saved: [String: Record]) { records = saved }
 
   /// Records the container at a port, or its removal if nil. Returns whether rules are affected.
   mutating func record(
-    _ occupant: AttachedContainer?, at port: PortIndex, _ outbox: inout EventOutbox
+    _ attachedContainer: AttachedContainer?, at port: PortIndex, _ outbox: inout EventOutbox
   ) -> Bool {
-    guard let key = occupants[port]?.key ?? occupant.map({ "\($0.identity.mac)" }) else {
+    guard let key = containersByPort[port]?.key ?? attachedContainer.map({ "\($0.identity.mac)" })
+    else {
       return false
     }
-    occupants[port] = occupant.map { (key, $0.identity.addresses.first?.address) }
+    containersByPort[port] = attachedContainer.map { (key, $0.identity.addresses.first?.address) }
     guard records[key] != nil else { return false }
-    if occupant == nil { store(nil, as: key, &outbox) }
+    if attachedContainer == nil { store(nil, as: key, &outbox) }
     return true
   }
 
   /// Deletes the records of containers that exited while weftd was down.
   mutating func forgetAbsent(_ outbox: inout EventOutbox) {
-    let present: Set<String> = Set(occupants.values.map(\.key))
+    let present: Set<String> = Set(containersByPort.values.map(\.key))
     for key in records.keys where !present.contains(key) { store(nil, as: key, &outbox) }
   }
 
   /// Replaces the published ports of the container at `port`.
   mutating func set(_ record: Record, at port: PortIndex, _ outbox: inout EventOutbox) {
-    guard let key = occupants[port]?.key else { return }
+    guard let key = containersByPort[port]?.key else { return }
     var ranked: Record = record
     ranked.rank = records[key]?.rank ?? (records.values.map(\.rank).max() ?? 0) &+ 1
     store(ranked, as: key, &outbox)
@@ -83,19 +84,19 @@ package struct PublishedPorts {
   func check(_ bindings: [PortBinding], for netns: String?) throws(ControlPlaneError) {
     for record in records.values where record.netns != netns {
       for taken in record.allBindings where bindings.contains(where: taken.overlaps) {
-        throw .serviceInTheWay("\(record.netns) has published \(taken); give another port")
+        throw .serviceConflict("\(record.netns) has published \(taken); give another port")
       }
     }
     let count: Int = records.values.reduce(bindings.count) { $0 + $1.allBindings.count }
     guard netns == nil || count <= Self.countMax else {
-      throw .serviceInTheWay("this host supports at most \(Self.countMax) published port ranges")
+      throw .serviceConflict("this host supports at most \(Self.countMax) published port ranges")
     }
   }
 
   /// The records of attached containers that have an address, ordered by rank.
   private var served: [(record: Record, address: IPv4Address)] {
     guard !records.isEmpty else { return [] }
-    return occupants.values.compactMap { key, address in
+    return containersByPort.values.compactMap { key, address in
       records[key].flatMap { record in address.map { (record: record, address: $0) } }
     }.sorted { $0.record.rank < $1.record.rank }
   }

@@ -117,7 +117,7 @@ extension NextHopState.Reason {
   /// Whether the failure is temporary, so that falling back to sockets would not help.
   fileprivate var isTransient: Bool {
     switch self {
-    case .asking, .silent, .interfaceDown, .noRoute: true
+    case .resolving, .silent, .interfaceDown, .noRoute: true
     case .local, .unsupportedRoute, .otherInterface, .noSourceAddress, .notEthernet: false
     }
   }

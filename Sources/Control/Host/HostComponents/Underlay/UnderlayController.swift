@@ -17,7 +17,7 @@ package final class UnderlayController: Component {
   private var settings: UnderlaySettings
   private var interface: UnderlayInterface
   private var sockets: UDPSockets
-  private var ways: NextHopCache
+  private var underlayPaths: NextHopCache
   /// Additional UDP ports used by peers.
   private var meshPorts: [UInt16] = []
   /// The UDP ports last passed to the interface and the path MTU watcher.
@@ -31,7 +31,7 @@ package final class UnderlayController: Component {
     reportedPorts = settings.udpPorts(besides: [])
     interface = UnderlayInterface(settings, ports: reportedPorts, dependencies)
     sockets = UDPSockets(at: settings.socketAddress, dependencies)
-    ways = NextHopCache(dependencies)
+    underlayPaths = NextHopCache(dependencies)
     faults = PortFaultInjection(options.config.faults, dependencies)
   }
 
@@ -73,13 +73,13 @@ package final class UnderlayController: Component {
       let concerns = PendingChecks(events, link: interface.link, name: settings.interface)
       if concerns.interface { track(at: now, &outbox) }
       refreshPaths(&outbox)
-      if concerns.ways { outbox.send(.peers(.reachable)) }
+      if concerns.underlayPaths { outbox.send(.peers(.reachable)) }
     case .second:
       track(at: now, &outbox)
-      if ways.isIncomplete { refreshPaths(&outbox) }
+      if underlayPaths.isIncomplete { refreshPaths(&outbox) }
       syncPorts(&outbox)
       if !interface.areAssociationsInstalled { emitEncryptedPackets(&outbox) }
-    case .minute: ways.forgetOthers(on: interface.link)
+    case .minute: underlayPaths.forgetOthers(on: interface.link)
     case .portClosing(.underlay):
       dependencies.closePort(.underlay)
       // The interface may already be usable again, or have been replaced.
@@ -89,7 +89,7 @@ package final class UnderlayController: Component {
     }
     switch event {
     case .minute: syncIPsec(isRead: true, &outbox)
-    case .second: syncIPsec(isRead: ways.ipsec.failure != nil, &outbox)
+    case .second: syncIPsec(isRead: underlayPaths.ipsec.failure != nil, &outbox)
     case .configured, .hostChanged: syncIPsec(isRead: false, &outbox)
     default: break
     }
@@ -114,7 +114,7 @@ package final class UnderlayController: Component {
   private struct PendingChecks {
     var interface = false
     /// Whether previously unreachable hosts may now be reachable.
-    var ways = false
+    var underlayPaths = false
 
     init(_ events: [NetworkEvent], link: Link?, name: String?) {
       for event in events {
@@ -126,17 +126,17 @@ package final class UnderlayController: Component {
           if isOurs || changed.index == link?.index { interface = true }
           // A new bridge always reports a carrier, so its first port shows up only as a link
           // change.
-          if isOurs, changed.hasCarrier { ways = true }
+          if isOurs, changed.hasCarrier { underlayPaths = true }
         case .addressChanged(let address, let presence):
           // While the port is closed its ifindex is unknown, so any interface may be relevant.
           if link.map({ $0.index == address.interface }) ?? true { interface = true }
           // A /32 address adds no connected route, and container hosts have many of them.
-          if presence == .present, address.prefix.length < 32 { ways = true }
-        case .routeChanged(let route, .present) where route.isDefault: ways = true
+          if presence == .present, address.prefix.length < 32 { underlayPaths = true }
+        case .routeChanged(let route, .present) where route.isDefault: underlayPaths = true
         case .ipv6Changed(let index, let addsReachability):
           if let index, link.map({ $0.index == index }) ?? true { interface = true }
-          if addsReachability { ways = true }
-        case .overflow: (interface, ways) = (true, true)
+          if addsReachability { underlayPaths = true }
+        case .overflow: (interface, underlayPaths) = (true, true)
         case .neighbourChanged, .routeChanged: break
         }
       }
@@ -194,16 +194,18 @@ package final class UnderlayController: Component {
   private func want(
     _ hosts: Set<UnderlayAddress>, for destination: NextHopClient, _ outbox: inout EventOutbox
   ) {
-    let hasLeft = ways.want(
+    let hasLeft = underlayPaths.want(
       hosts, for: destination, over: interface.link, refusal: interface.directRefusal)
     syncReception()
-    outbox.emit(.ways(ways.known))
-    if hasLeft { ways.forgetOthers(on: interface.link) }
+    outbox.emit(.underlayPaths(underlayPaths.known))
+    if hasLeft { underlayPaths.forgetOthers(on: interface.link) }
   }
 
   private func refreshPaths(_ outbox: inout EventOutbox) {
-    guard ways.refresh(over: interface.link, refusal: interface.directRefusal) else { return }
-    outbox.emit(.ways(ways.known))
+    guard underlayPaths.refresh(over: interface.link, refusal: interface.directRefusal) else {
+      return
+    }
+    outbox.emit(.underlayPaths(underlayPaths.known))
   }
 
   // MARK: Host IPsec
@@ -211,11 +213,11 @@ package final class UnderlayController: Component {
   /// Re-evaluates the IPsec policies for the current addresses and ports. `isRead` reloads them
   /// first.
   private func syncIPsec(isRead: Bool, _ outbox: inout EventOutbox) {
-    let before = ways.ipsec
-    if isRead { ways.ipsec.read(from: dependencies.host) }
-    ways.ipsec.addresses = interface.ownAddresses
-    ways.ipsec.ports = settings.udpPortsOfBothEnds(besides: meshPorts)
-    guard ways.ipsec != before else { return }
+    let before = underlayPaths.ipsec
+    if isRead { underlayPaths.ipsec.read(from: dependencies.host) }
+    underlayPaths.ipsec.addresses = interface.ownAddresses
+    underlayPaths.ipsec.ports = settings.udpPortsOfBothEnds(besides: meshPorts)
+    guard underlayPaths.ipsec != before else { return }
     syncReception()
     refreshPaths(&outbox)
   }
@@ -223,8 +225,8 @@ package final class UnderlayController: Component {
   /// The BPF program does not check senders, so a policy for one host moves all reception to
   /// sockets.
   private func syncReception() {
-    let ipsec = ways.ipsec
-    let judged = ways.known.keys.filter { ipsec.needsSockets(for: $0) }.min()
+    let ipsec = underlayPaths.ipsec
+    let judged = underlayPaths.known.keys.filter { ipsec.needsSockets(for: $0) }.min()
     interface.setReceptionBlocker(
       judged.map { "receiving through the kernel's sockets because of the IPsec policy for \($0)" })
   }
@@ -259,6 +261,6 @@ extension UnderlayController {
   /// Returns the underlay status and problems. `longestMTU` is the largest container MTU.
   package func report(longestMTU: Int) -> (underlay: UnderlayReport, problems: [String]) {
     let (report, problems) = interface.report(longestMTU: longestMTU)
-    return (report, problems + [ways.ipsec.failure].compactMap(\.self))
+    return (report, problems + [underlayPaths.ipsec.failure].compactMap(\.self))
   }
 }

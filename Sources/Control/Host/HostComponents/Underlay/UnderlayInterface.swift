@@ -28,7 +28,7 @@ struct UnderlayInterface {
     }
   }
   private var refusal = OpenFailure()
-  private var pause = ReopenBackoff()
+  private var backoff = ReopenBackoff()
   private var mtu = OverlayMTU()
   /// The local UDP ports for tunnel packets.
   private var ports: [UInt16] = []
@@ -151,7 +151,7 @@ struct UnderlayInterface {
   private mutating func use(
     _ found: Link?, named name: String, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
-    pause.record(index: found?.index.rawValue, isUp: found?.isUp ?? false)
+    backoff.record(index: found?.index.rawValue, isUp: found?.isUp ?? false)
     guard let found else { return recordMissing(name) }
     if link != nil {
       link = found
@@ -165,7 +165,7 @@ struct UnderlayInterface {
   }
 
   private mutating func reopen(_ found: Link, at now: MeshInstant, _ outbox: inout EventOutbox) {
-    guard pause.isOver(at: now.seconds) else { return recordPause(of: found) }
+    guard backoff.isOver(at: now.seconds) else { return recordPause(of: found) }
     do {
       try open(found, at: now, &outbox)
     } catch {
@@ -214,7 +214,7 @@ struct UnderlayInterface {
       interfaceIndex: UInt32(found.index.rawValue), queues: queues,
       recount: dependencies.recount(found), frameLengthMax: found.mtu + 14,
       overlayAddresses: overlayAddresses,
-      securityAssociations: encryptedPackets, isRetry: pause.isRetry,
+      securityAssociations: encryptedPackets, isRetry: backoff.isRetry,
       needsNative: settings.mode != .xdp && found.facts.needsNative)
     if let socket { request.driver = .memif(listener: socket.descriptor) }
     if case .dpdk(let device)? = settings.tapped?.port {
@@ -226,13 +226,13 @@ struct UnderlayInterface {
     do {
       try dependencies.engine.openPort(request)
     } catch {
-      if error.mayFollowAttach { pause.begin(at: now.seconds) }
+      if error.mayFollowAttach { backoff.begin(at: now.seconds) }
       throw .engine(error)
     }
     link = try withOwnMAC(found)
     refusal = OpenFailure()
     mtu.settleIfDue(over: found, settings, dependencies.engine)
-    pause.recordOpening(of: found.index.rawValue, at: now.seconds)
+    backoff.recordOpening(of: found.index.rawValue, at: now.seconds)
     outbox.emit(.portOpened(.underlay, receivesFloods: false))
     let status = dependencies.engine.status(of: .underlay)
     dependencies.logger.info(
@@ -276,7 +276,7 @@ struct UnderlayInterface {
     because reason: String, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
     dependencies.logger.warning("underlay interrupted", metadata: ["reason": "\(reason)"])
-    pause.recordInterruption(at: now.seconds)
+    backoff.recordInterruption(at: now.seconds)
     link = nil
     addresses.problem = nil
     outbox.send(.tables(.portLeft(.underlay)))
@@ -416,7 +416,7 @@ extension UnderlayInterface {
   var overlayMTU: Int { mtu.value }
 
   /// How often an interface change has closed the port.
-  var interruptionCount: UInt64 { pause.interruptionCount }
+  var interruptionCount: UInt64 { backoff.interruptionCount }
 
   /// The usable underlay MTU, or nil if the interface is unconfigured or missing.
   var outerMTU: Int? {

@@ -18,7 +18,7 @@ package final class VLANController: Component {
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
-    case .occupant(let port, nil):
+    case .attachedContainer(let port, nil):
       guard let vlan = uplinks.first(where: { $1.claims[port] != nil })?.key else { return }
       uplinks[vlan]?.set(nil, at: port)
       if uplinks[vlan]?.members.isEmpty == true { uplinks[vlan] = nil }
@@ -36,7 +36,7 @@ package final class VLANController: Component {
     }
   }
 
-  /// The container stays a member until `Event.occupant` reports the port as empty.
+  /// The container stays a member until `Event.attachedContainer` reports the port as empty.
   package func add(_ member: VLANMember, at port: PortIndex, _ outbox: inout EventOutbox) {
     if uplinks[member.vlan] == nil, let free = freePort {
       uplinks[member.vlan] = VLANUplink(member.vlan, at: free, dependencies)

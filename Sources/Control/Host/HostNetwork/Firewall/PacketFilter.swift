@@ -37,7 +37,7 @@ package struct FirewallSyncResult: Equatable, Sendable {
 /// It runs on its own queue, because a sync can take 100 ms on a host with many rules.
 package final class KernelPacketFilter: PacketFilter {
   private let queue = DispatchQueue(label: "weft.firewall")
-  private let keepers: Mutex<(ipv4: RuleReconciler, ipv6: RuleReconciler)> = Mutex(
+  private let reconcilers: Mutex<(ipv4: RuleReconciler, ipv6: RuleReconciler)> = Mutex(
     (RuleReconciler(isIPv6: false), RuleReconciler(isIPv6: true)))
   private let host: Mutex<HostRuleReconciler> = Mutex(HostRuleReconciler())
   /// Whether the last sync requested only `HostRules`.
@@ -79,7 +79,7 @@ package final class KernelPacketFilter: PacketFilter {
     var findings = FirewallSyncResult()
     let isIdle: Bool = rules.isEmpty && rules.bridgesResolver == nil
     if !wasIdle.exchange(isIdle, ordering: .relaxed) || !isIdle {
-      findings = keepers.withLock { Self.enforce(rules, &$0) }
+      findings = reconcilers.withLock { Self.enforce(rules, &$0) }
     }
     let families: [NFTFamily] = rules.isEmpty ? [] : rules.prefix == nil ? [.ip] : [.ip, .ip6]
     let forwarded: [NFTFamily]? = findings.failure == nil ? families : nil
@@ -90,16 +90,16 @@ package final class KernelPacketFilter: PacketFilter {
   }
 
   private static func enforce(
-    _ rules: FirewallRules, _ keepers: inout (ipv4: RuleReconciler, ipv6: RuleReconciler)
+    _ rules: FirewallRules, _ reconcilers: inout (ipv4: RuleReconciler, ipv6: RuleReconciler)
   ) -> FirewallSyncResult {
     // Sync IPv6 once even without a prefix, to remove a previous daemon's table.
     var other = FirewallSyncResult()
-    if rules.prefix != nil || !keepers.ipv6.isClear {
-      other = keepers.ipv6.enforce(rules.share(ofIPv6: true))
-      keepers.ipv4.ignoreGenerations(keepers.ipv6.ownGenerations)
+    if rules.prefix != nil || !reconcilers.ipv6.isClear {
+      other = reconcilers.ipv6.enforce(rules.share(ofIPv6: true))
+      reconcilers.ipv4.ignoreGenerations(reconcilers.ipv6.ownGenerations)
     }
-    var findings: FirewallSyncResult = keepers.ipv4.enforce(rules.share(ofIPv6: false))
-    keepers.ipv6.ignoreGenerations(keepers.ipv4.ownGenerations)
+    var findings: FirewallSyncResult = reconcilers.ipv4.enforce(rules.share(ofIPv6: false))
+    reconcilers.ipv6.ignoreGenerations(reconcilers.ipv4.ownGenerations)
     findings.wasChanged = findings.wasChanged || other.wasChanged
     findings.blockers += other.blockers.filter { !findings.blockers.contains($0) }
     if findings.failure == nil, let failure = other.failure {

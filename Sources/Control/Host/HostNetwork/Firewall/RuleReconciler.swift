@@ -14,10 +14,10 @@ struct RuleReconciler {
   /// Other software's tables, and the generation at which they were read and ours was verified.
   private var seen: (generation: UInt64, ruleset: ThirdPartyRuleset)?
   /// The NAT rules that all UDP conntrack entries are known to match.
-  private var followed: StaleNATFlowMatcher.Translations?
+  private var appliedTranslations: StaleNATFlowMatcher.Translations?
   /// Other UDP frontends that may have conntrack entries. Nil until the installed table was read.
   private var formerFrontends: Set<SocketAddress>?
-  /// Whether `followed` corresponds to `written`.
+  /// Whether `appliedTranslations` corresponds to `written`.
   private var isFollowed: Bool = false
   private let isIPv6: Bool
   /// Whether the last requested rules were empty.
@@ -111,8 +111,8 @@ struct RuleReconciler {
   }
 
   private mutating func forgetTranslations() {
-    if let followed { formerFrontends?.formUnion(followed.frontends) }
-    followed = nil
+    if let appliedTranslations { formerFrontends?.formUnion(appliedTranslations.frontends) }
+    appliedTranslations = nil
   }
 
   /// Returns the number of transactions.
@@ -158,7 +158,9 @@ struct RuleReconciler {
   ) -> String? {
     let wanted = StaleNATFlowMatcher.Translations(rules)
     let former: Set<SocketAddress> = formerFrontends ?? []
-    isFollowed = former.isEmpty && (wanted == followed || followed == nil && rules.isEmpty)
+    isFollowed =
+      former.isEmpty
+      && (wanted == appliedTranslations || appliedTranslations == nil && rules.isEmpty)
     guard !isFollowed else { return nil }
     do throws(HostNetworkError) {
       var local = Set(try netlink.addresses(of: nil).map(\.prefix.address))
@@ -166,15 +168,15 @@ struct RuleReconciler {
       if isIPv6 {
         let own: Set<IPv6Address> = Set(try netlink.ipv6Addresses(of: nil).map(\.address))
         shorten = StaleNATFlowMatcher.shortening(
-          for: [followed, wanted].compactMap(\.self), own: own)
+          for: [appliedTranslations, wanted].compactMap(\.self), own: own)
         local = Set(
           rules.exposures.map(\.prefix.address) + [StaleNATFlowMatcher.localIPv6Placeholder])
         local.formUnion(own.compactMap { shorten?($0) })
       }
       let matcher = StaleNATFlowMatcher(
-        before: followed, formerFrontends: former, now: wanted, local: local)
+        before: appliedTranslations, formerFrontends: former, now: wanted, local: local)
       try ConntrackFlow.delete(shortening: shorten, where: matcher.contains)
-      (followed, formerFrontends, isFollowed) = (wanted, [], true)
+      (appliedTranslations, formerFrontends, isFollowed) = (wanted, [], true)
       return nil
     } catch {
       return "cannot flush UDP flows to removed targets: \(error); use a kernel with "

@@ -71,7 +71,7 @@ package struct ServiceFrontend: Equatable, Sendable {
   /// there are none (`externalTrafficPolicy: Local`).
   package var localTargets: [SocketAddress: UInt16]?
   /// Backends that keep their existing UDP flows even if they are not in `targets`.
-  package var keepers: Set<SocketAddress> = []
+  package var drainingBackends: Set<SocketAddress> = []
   package var choice: Algorithm = .roundRobin
   package var affinity: Affinity?
   /// The allowed client ranges. Empty allows all.
@@ -98,7 +98,7 @@ package struct ServiceFrontend: Equatable, Sendable {
 
   /// Whether an existing flow to this backend is still valid.
   func leads(to target: SocketAddress) -> Bool {
-    targets[target] != nil || localTargets?[target] != nil || keepers.contains(target)
+    targets[target] != nil || localTargets?[target] != nil || drainingBackends.contains(target)
   }
 }
 

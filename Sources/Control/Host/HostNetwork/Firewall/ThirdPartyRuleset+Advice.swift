@@ -16,7 +16,7 @@ extension ThirdPartyRuleset.BlockingChain {
   private var isFirewalld: Bool { table.name == "firewalld" }
 
   private var isUFW: Bool {
-    table.chains["ufw-user-input"] != nil && culprit?.hasPrefix("ufw-") != false
+    table.chains["ufw-user-input"] != nil && droppingChain?.hasPrefix("ufw-") != false
   }
 
   /// The `iptables -I` command prefix, or nil if iptables does not manage the table.

@@ -28,7 +28,7 @@ package struct ThirdPartyRuleset: Sendable {
     let table: Table
     let base: String
     /// The chain that contains the dropping rule, or nil if the policy drops the packet.
-    let culprit: String?
+    let droppingChain: String?
     /// False if an earlier rule may have accepted the packet.
     package let isCertain: Bool
   }
@@ -40,14 +40,14 @@ package struct ThirdPartyRuleset: Sendable {
     tables.filter { $0.family != (packet.isIPv6 ? "ip" : "ip6") }.flatMap { table in
       table.bases.filter { packet.direction.hooks.contains($0.hook) }.compactMap { base in
         var walk = ChainTraversal(table: table, packet: packet)
-        var culprit: String?
+        var droppingChain: String?
         switch walk.verdict(of: base.name, depth: 0) {
-        case .refused(let chain)?: culprit = chain
+        case .refused(let chain)?: droppingChain = chain
         case nil where base.drops: break
         default: return nil
         }
         return BlockingChain(
-          table: table, base: base.name, culprit: culprit, isCertain: walk.isCertain)
+          table: table, base: base.name, droppingChain: droppingChain, isCertain: walk.isCertain)
       }
     }
   }

@@ -31,7 +31,7 @@ public struct AddressAllocator: Sendable {
   /// The peers that can never connect again, whether or not their ranges have been reclaimed.
   var revoked: Set<PeerName> = []
   /// Our ranges that other peers also claim.
-  var disputes: [PeerName: OwnershipConflict] = [:] {
+  var ownershipConflicts: [PeerName: OwnershipConflict] = [:] {
     didSet { isSpaceCurrent = false }
   }
   /// Peers whose ring cannot be merged with ours.
@@ -61,7 +61,7 @@ public struct AddressAllocator: Sendable {
   /// For each range, the peers that refused space since the last `retry` or idle period.
   var refused: [AddressRange: Set<PeerName>] = [:]
   /// For each peer that refused space, the donations it had missed and was informed of.
-  var reminded: [PeerName: [AddressRange]] = [:]
+  var resentDonations: [PeerName: [AddressRange]] = [:]
   /// Whether we refused space to a peer since the last address release.
   var hasRefused = false
   /// Peers that have not responded since a request timed out, for example with a full disk.
@@ -78,7 +78,7 @@ public struct AddressAllocator: Sendable {
   /// The peers that have not yet acknowledged our departure.
   var unacknowledgedPeers: Set<PeerName> = []
   /// The ring entries at the time this host left the cluster.
-  var farewell: [RingEntry] = []
+  var finalEntries: [RingEntry] = []
   var retryAt: Duration?
 
   // MARK: Pending effects

@@ -10,7 +10,7 @@ extension AddressAllocator {
   }
 
   mutating func attempt(_ request: inout AddressRequest) -> Outcome {
-    switch request.wish {
+    switch request.wanted {
     case .any(let subnet): allocate(from: subnet, for: request.holder)
     case .one(let prefix): claim(prefix, &request)
     }
@@ -134,7 +134,7 @@ extension AddressAllocator {
     where !takeover.ranges.intersecting([range]).isEmpty {
       return .takeover(from: peer, awaiting: takeover.awaits.sorted())
     }
-    for (peer, dispute) in disputes.sorted(by: { $0.key < $1.key })
+    for (peer, dispute) in ownershipConflicts.sorted(by: { $0.key < $1.key })
     where !dispute.ranges.intersecting([range]).isEmpty {
       return .dispute(peer)
     }
@@ -178,7 +178,7 @@ extension AddressAllocator {
     trimConflicts(to: mine)
     isSpaceCurrent = true
     let doubtful =
-      takeovers.values.flatMap(\.ranges) + disputes.values.flatMap(\.ranges)
+      takeovers.values.flatMap(\.ranges) + ownershipConflicts.values.flatMap(\.ranges)
       + duplicates.keys.map { AddressRange(single: $0) }
     let current = mine.subtracting(doubtful.joined())
     guard current != usable else { return }
@@ -210,11 +210,11 @@ extension AddressAllocator {
       takeovers[peer]?.ranges = ranges
       finishTakeover(of: peer)
     }
-    for (peer, dispute) in disputes {
+    for (peer, dispute) in ownershipConflicts {
       let ranges = dispute.ranges.intersecting(mine)
       guard ranges != dispute.ranges else { continue }
-      disputes[peer]?.ranges = ranges
-      if ranges.isEmpty { disputes[peer] = nil }
+      ownershipConflicts[peer]?.ranges = ranges
+      if ranges.isEmpty { ownershipConflicts[peer] = nil }
     }
   }
 }

@@ -186,11 +186,11 @@ extension AddressAllocator {
   private mutating func remind(_ peer: PeerName, ofDonationsMissingIn theirs: AddressRing) {
     guard refused.values.contains(where: { $0.contains(peer) }) else { return }
     let gifts = ring.ranges(of: peer).subtracting(theirs.ranges(of: peer))
-    guard gifts != reminded[peer] else { return }
+    guard gifts != resentDonations[peer] else { return }
     for (range, peers) in refused where peers.contains(peer) && !gifts.intersecting([range]).isEmpty
     {
       refused[range]?.remove(peer)
-      reminded[peer] = gifts
+      resentDonations[peer] = gifts
       outbox.add(.state(peer))
     }
   }
@@ -227,18 +227,18 @@ extension AddressAllocator {
     let claimed = theirs.ranges(of: source).intersecting(mine)
     if isItsOwn {
       agree(theirs, with: source)
-      if theirs.ranges(of: name).isEmpty, theirs.knows(farewell) {
+      if theirs.ranges(of: name).isEmpty, theirs.knows(finalEntries) {
         unacknowledgedPeers.remove(source)
       }
     }
     // Ignore late messages from a removed peer.
     guard !claimed.isEmpty, isHere(source) || takeovers[source] == nil else {
-      if isItsOwn { disputes[source] = nil }
+      if isItsOwn { ownershipConflicts[source] = nil }
       return
     }
-    let known = disputes[source]
+    let known = ownershipConflicts[source]
     let version = theirs.entries.filter { $0.peer == source }.map(\.version).max() ?? 0
-    disputes[source] = OwnershipConflict(
+    ownershipConflicts[source] = OwnershipConflict(
       ranges: isItsOwn ? claimed : (claimed + (known?.ranges ?? [])).joined(), version: version,
       since: known?.since ?? now, renewed: now)
     if known == nil { sendQuery(source) }

@@ -121,7 +121,7 @@ extension AddressAllocator {
     advance(to: now)
     guard peer != name, !isHere(peer) else { throw .connected(peer: title(of: peer)) }
     let count = takeOverRanges(peer)
-    disputes[peer] = nil
+    ownershipConflicts[peer] = nil
     stopAwaiting(peer)
     settle()
     return count
@@ -131,7 +131,7 @@ extension AddressAllocator {
   public mutating func setRevoked(_ names: Set<PeerName>) {
     revoked = names.subtracting([name])
     for peer in revoked.sorted() {
-      disputes[peer] = nil
+      ownershipConflicts[peer] = nil
       stopAwaiting(peer)
     }
     settle()
@@ -210,12 +210,12 @@ extension AddressAllocator {
     for (peer, takeover) in takeovers.sorted(by: { $0.key < $1.key }) where peer != name {
       for range in takeover.ranges { ring.assign(range, to: peer) }
     }
-    for (peer, dispute) in disputes.sorted(by: { $0.key < $1.key }) {
+    for (peer, dispute) in ownershipConflicts.sorted(by: { $0.key < $1.key }) {
       for range in dispute.ranges { ring.assign(range, to: peer, above: dispute.version) }
     }
     // The withheld ranges stay ours, and must stay unused if the host restarts with this state.
     takeovers = takeovers.filter { $0.key == name }
-    disputes = [:]
+    ownershipConflicts = [:]
     ring.transfer(from: name, to: heir, except: withheld)
     announceLeave()
     return heir
@@ -235,7 +235,7 @@ extension AddressAllocator {
   /// Asks all reachable peers to acknowledge the current ring.
   private mutating func announceLeave() {
     outbox.isNew = true
-    farewell = ring.entries
+    finalEntries = ring.entries
     unacknowledgedPeers = Set(successors())
     for peer in unacknowledgedPeers.sorted() { sendQuery(peer) }
     plan()
@@ -250,9 +250,9 @@ extension AddressAllocator {
 
   /// Hands over the ranges that were still unconfirmed when this host left.
   mutating func passOnConfirmedRanges() {
-    guard hasLeft, !farewell.isEmpty else { return }
+    guard hasLeft, !finalEntries.isEmpty else { return }
     let unconfirmed: [AddressRange] =
-      takeovers.values.flatMap(\.ranges) + disputes.values.flatMap(\.ranges)
+      takeovers.values.flatMap(\.ranges) + ownershipConflicts.values.flatMap(\.ranges)
     passOn(ring.ranges(of: name).subtracting(unconfirmed.joined()))
   }
 

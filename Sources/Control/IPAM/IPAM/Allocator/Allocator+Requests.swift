@@ -11,7 +11,7 @@ struct AddressRequest: Sendable {
 
   let number: UInt64
   let holder: String
-  let wish: RequestedAddress
+  let wanted: RequestedAddress
   let since: Duration
   var reason = AllocationWaitReason.ring(known: 0, quorum: 0)
   /// How many times the owner of the claimed address was unreachable.
@@ -87,7 +87,7 @@ extension AddressAllocator {
       let problem = "it is outside of the range \(settings.range)"
       return answer(request, .failure(.subnet(subnet, problem: problem)))
     }
-    submit(AddressRequest(number: request, holder: holder, wish: .any(of: subnet), since: now))
+    submit(AddressRequest(number: request, holder: holder, wanted: .any(of: subnet), since: now))
   }
 
   /// Claims a specific address, which the holder may already be using. Addresses outside the
@@ -96,7 +96,7 @@ extension AddressAllocator {
     _ address: IPv4Prefix, for holder: String, request: UInt64, at now: Duration
   ) {
     advance(to: now)
-    submit(AddressRequest(number: request, holder: holder, wish: .one(address), since: now))
+    submit(AddressRequest(number: request, holder: holder, wanted: .one(address), since: now))
   }
 
   /// Cancels a pending request. If it was already answered, the caller must release the address.
@@ -158,7 +158,7 @@ extension AddressAllocator {
     var fruitless: [AddressRequest.RequestedAddress: AllocationWaitReason] = [:]
     for number in requests.numbers {
       guard var request = requests[number] else { continue }
-      if let reason = fruitless[request.wish] {
+      if let reason = fruitless[request.wanted] {
         requests[number]?.reason = reason
         continue
       }
@@ -169,7 +169,7 @@ extension AddressAllocator {
       case .wait(let reason):
         request.reason = reason
         requests[number] = request
-        if case .any = request.wish { fruitless[request.wish] = reason }
+        if case .any = request.wanted { fruitless[request.wanted] = reason }
       }
     }
   }

@@ -31,10 +31,10 @@ extension AddressAllocator {
   /// refusals.
   mutating func plan() {
     let isWaiting =
-      !requests.isEmpty || (isRingWanted && ring.isEmpty) || !disputes.isEmpty
+      !requests.isEmpty || (isRingWanted && ring.isEmpty) || !ownershipConflicts.isEmpty
       || !unacknowledgedPeers.isEmpty || takeovers.contains { !$0.value.awaits.isEmpty }
     if !isWaiting {
-      (retryAt, asked, refused, reminded) = (nil, [:], [:], [:])
+      (retryAt, asked, refused, resentDonations) = (nil, [:], [:], [:])
     } else if retryAt == nil {
       retryAt = now + Self.retryInterval
     }
@@ -43,11 +43,11 @@ extension AddressAllocator {
   /// Repeats unanswered and refused requests to peers.
   private mutating func retry() {
     for peers in asked.values { silent.formUnion(peers) }
-    (asked, refused, reminded) = ([:], [:], [:])
+    (asked, refused, resentDonations) = ([:], [:], [:])
     isProposed = false
     if isRingWanted || !requests.isEmpty { elect() }
     for peer in unacknowledgedPeers.sorted() { sendQuery(peer) }
-    for (peer, dispute) in disputes.sorted(by: { $0.key < $1.key }) {
+    for (peer, dispute) in ownershipConflicts.sorted(by: { $0.key < $1.key }) {
       if now - dispute.since >= Self.timeout, dispute.renewed - dispute.since >= Self.timeout / 2 {
         giveWay(to: peer, dispute)
       } else {
@@ -59,7 +59,7 @@ extension AddressAllocator {
 
   /// Ends a lasting ownership conflict by yielding all addresses that are not allocated here.
   private mutating func giveWay(to peer: PeerName, _ dispute: OwnershipConflict) {
-    disputes[peer] = nil
+    ownershipConflicts[peer] = nil
     // Ranges cannot be transferred to an incompatible ring.
     guard incompatiblePeers[peer] == nil else { return }
     let held = dispute.ranges.flatMap { allocations.ranges(in: $0) }
@@ -75,7 +75,7 @@ extension AddressAllocator {
     for (peer, known) in peers where !owners.contains(peer) {
       guard let since = known.goneSince, now - since >= Self.memory else { continue }
       peers[peer] = nil
-      disputes[peer] = nil
+      ownershipConflicts[peer] = nil
       outbox.saves.append(.ring(.peer(peer, nickname: nil)))
       stopAwaiting(peer)
       if takeovers[peer]?.ranges.isEmpty == true { takeovers[peer] = nil }

@@ -125,7 +125,7 @@ extension AddressAllocator {
   private func waiting(_ request: AddressRequest, _ now: Duration) -> AllocatorStatus.PendingRequest
   {
     let (wanted, isClaim) =
-      switch request.wish {
+      switch request.wanted {
       case .any(let subnet): (subnet, false)
       case .one(let prefix): (prefix, true)
       }
@@ -170,7 +170,7 @@ extension AddressAllocator {
     {
       conflicts.append(explain(.takeover(from: peer, awaiting: takeover.awaits.sorted())))
     }
-    for (peer, dispute) in disputes.sorted(by: { $0.key < $1.key }) {
+    for (peer, dispute) in ownershipConflicts.sorted(by: { $0.key < $1.key }) {
       let ranges = dispute.ranges.map(\.description).joined(separator: ", ")
       conflicts.append(
         "\(ranges): owned by \(title(of: name)) but also claimed by \(title(of: peer)); neither "

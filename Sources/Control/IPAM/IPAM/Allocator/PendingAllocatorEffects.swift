@@ -80,7 +80,8 @@ extension AddressAllocator {
   public mutating func comparableState(at now: Duration) -> [UInt8] {
     advance(to: now)
     let isWaiting: Bool =
-      restartWaitDeadline != nil || isCutOff || !disputes.isEmpty || !incompatiblePeers.isEmpty
+      restartWaitDeadline != nil || isCutOff || !ownershipConflicts.isEmpty
+      || !incompatiblePeers.isEmpty
       || !unacknowledgedPeers.isEmpty
       || takeovers.contains { !$0.value.awaits.isEmpty }
     return currentState().gob(from: .unknown) + (isWaiting ? name.octets : [])

@@ -17,7 +17,8 @@ struct LocalSubnetUsage {
 
   mutating func handle(_ event: Event) {
     switch event {
-    case .occupant(let port, let occupant): containers[port] = occupant?.identity.addresses
+    case .attachedContainer(let port, let attachedContainer):
+      containers[port] = attachedContainer?.identity.addresses
     case .hostAddresses(let addresses): host = addresses
     case .serviceAddressesChanged(let changes):
       for (name, address) in changes { services[name] = address }

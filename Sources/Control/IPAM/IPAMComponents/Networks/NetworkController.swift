@@ -74,7 +74,8 @@ package final class NetworkController: Component {
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     usage.handle(event)
     switch event {
-    case .heard(let message) where message.channel == Self.channel: receive(message, &outbox)
+    case .gossipDelivered(let message) where message.channel == Self.channel:
+      receive(message, &outbox)
     case .stateWanted(Self.channel, let recipients):
       let wanted: [HostNetworkClaims] = records.filter { recipients.lacks(Self.hash($0).bucket) }
       if !wanted.isEmpty { send(NetworkMessage(records: wanted), to: recipients, &outbox) }

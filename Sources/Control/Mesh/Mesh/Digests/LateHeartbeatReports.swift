@@ -14,11 +14,13 @@ struct LateHeartbeatReports: Sendable {
 
   fileprivate var askedAt: MeshInstant?
   /// The latest report from each neighbour.
-  var answers: [PeerName: (names: [PeerName], time: MeshInstant)] = [:]
+  var reportsByNeighbour: [PeerName: (names: [PeerName], time: MeshInstant)] = [:]
 
   /// Returns the unexpired reports.
   func current(at now: MeshInstant) -> [PeerName: [PeerName]] {
-    answers.compactMapValues { $0.time.duration(to: now) < Self.lifetime ? $0.names : nil }
+    reportsByNeighbour.compactMapValues {
+      $0.time.duration(to: now) < Self.lifetime ? $0.names : nil
+    }
   }
 }
 
@@ -42,6 +44,8 @@ extension MeshStateMachine {
   /// Stores a neighbour's late-heartbeat report, ignoring links that are not in the topology.
   mutating func handle(silent names: [PeerName], from neighbour: PeerName) {
     let known: PeerDescription? = topology.peers[neighbour]
-    silentLinks.answers[neighbour] = (names.filter { known?.connection(with: $0) != nil }, now)
+    silentLinks.reportsByNeighbour[neighbour] = (
+      names.filter { known?.connection(with: $0) != nil }, now
+    )
   }
 }

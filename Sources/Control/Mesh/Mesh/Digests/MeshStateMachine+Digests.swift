@@ -27,7 +27,7 @@ extension MeshStateMachine {
 
   mutating func endComparing(with neighbour: PeerName) {
     comparedChannels[neighbour] = nil
-    silentLinks.answers[neighbour] = nil
+    silentLinks.reportsByNeighbour[neighbour] = nil
     for channel in Array(exchanges.keys) { exchanges[channel]?.leave(neighbour) }
     sendQuery(for: wantedPeers.giveUp(now: now, gone: neighbour), haveWaited: true)
   }

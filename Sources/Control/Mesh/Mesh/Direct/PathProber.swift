@@ -20,7 +20,7 @@ struct PathProber: Sendable {
   private var output: [OverlayProbe] = []
   private var pending: [(sequence: UInt32, route: PathRoute, sentAt: MeshInstant)] = []
   private var sequence: UInt32 = 0
-  private var answers = TokenBucket(countMax: 64, pause: .milliseconds(20))
+  private var replyBudget = TokenBucket(countMax: 64, pause: .milliseconds(20))
   /// The packets encrypted for the peer at the last count, plus the probes then still queued.
   private var expectedCount: UInt64 = 0
   /// The probes since the last count.
@@ -92,12 +92,12 @@ struct PathProber: Sendable {
   }
 
   mutating func tooLong(pathMTU: Int, now: MeshInstant) {
-    guard answers.take(now: now) else { return }
+    guard replyBudget.take(now: now) else { return }
     probeLength(path?.updateSearch { $0.tooLong(pathMTU: pathMTU, now: now) })
   }
 
   mutating func receiveLengthProbe(_ frame: OverlayControlFrame, now: MeshInstant) {
-    guard frame.source.isCandidate, answers.take(now: now) else { return }
+    guard frame.source.isCandidate, replyBudget.take(now: now) else { return }
     let mtu = UInt16(clamping: frame.frameLength - EthernetHeader.length)
     send(PathProbe(kind: .lengthVerified, value: mtu), on: route(to: frame.source))
   }
@@ -121,7 +121,7 @@ struct PathProber: Sendable {
   }
 
   private mutating func answer(_ probe: PathProbe, on route: PathRoute, now: MeshInstant) {
-    guard route.remote.isCandidate, answers.take(now: now) else { return }
+    guard route.remote.isCandidate, replyBudget.take(now: now) else { return }
     send(PathProbe(kind: .pong, value: route.remote.port, sequence: probe.sequence), on: route)
     // A source address can be forged, so only the answer to our own ping moves the path.
     if !hasPath || (path?.isLocal == false && localCandidates.contains(route.remote)) {

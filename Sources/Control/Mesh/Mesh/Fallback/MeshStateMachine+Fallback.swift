@@ -13,8 +13,8 @@ extension MeshStateMachine {
   mutating func maintainFallback(of session: SessionIdentifier) {
     guard var fallback: TCPFallback = self[fallbackOf: session] else { return }
     let wasDown: Bool = fallback.detector.isDown
-    let heardAt: MeshInstant? = connections[session]?.peering?.overlay.heardAt
-    if fallback.detector.update(heardAt: heardAt, grace: overloadBackoff, now: now) {
+    let receivedAt: MeshInstant? = connections[session]?.peering?.overlay.receivedAt
+    if fallback.detector.update(receivedAt: receivedAt, grace: overloadBackoff, now: now) {
       send(.heartbeatsWanted, on: session)
     }
     if fallback.detector.isDown != wasDown { send(wasDown ? .udpUp : .udpDown, on: session) }

@@ -15,7 +15,7 @@ struct UDPOutageDetector: Sendable {
   private let isHurried: Bool
   private(set) var isDown: Bool = false
   private(set) var deadline: MeshInstant?
-  private var heardAt: MeshInstant?
+  private var receivedAt: MeshInstant?
   private var queryCount: Int = 0
   private var hadGrace: Bool = false
 
@@ -27,20 +27,20 @@ struct UDPOutageDetector: Sendable {
   /// Returns whether to ask the peer for heartbeats. `latest` is the arrival of the last heartbeat
   /// on an overlay that works in both directions. An overloaded host reads heartbeats late, so the
   /// first query waits for `grace`.
-  mutating func update(heardAt latest: MeshInstant?, grace: Duration, now: MeshInstant) -> Bool {
-    if let latest, heardAt.map({ $0 < latest }) ?? true {
-      (heardAt, queryCount, isDown, hadGrace) = (latest, 0, false, false)
+  mutating func update(receivedAt latest: MeshInstant?, grace: Duration, now: MeshInstant) -> Bool {
+    if let latest, receivedAt.map({ $0 < latest }) ?? true {
+      (receivedAt, queryCount, isDown, hadGrace) = (latest, 0, false, false)
       deadline = latest.advanced(by: Self.lateAfter)
     }
     guard deadline.isDue(now) else { return false }
     if grace > .zero, queryCount == 0, !hadGrace {
-      deadline = now.advanced(by: heardAt == nil ? grace : min(grace, Self.graceMax))
+      deadline = now.advanced(by: receivedAt == nil ? grace : min(grace, Self.graceMax))
       hadGrace = true
       return false
     }
     isDown = queryCount >= Self.queryCountMax
-    let countMax: Int = Self.queryCountMax + (heardAt == nil ? 0 : Self.recoveryQueryCount)
-    let interval: Duration = Self.queryInterval / (isHurried && heardAt == nil ? 2 : 1)
+    let countMax: Int = Self.queryCountMax + (receivedAt == nil ? 0 : Self.recoveryQueryCount)
+    let interval: Duration = Self.queryInterval / (isHurried && receivedAt == nil ? 2 : 1)
     deadline = queryCount < countMax ? now.advanced(by: interval) : nil
     queryCount += 1
     return deadline != nil

@@ -37,7 +37,8 @@ extension MeshStateMachine {
     case .relayed: handleRelayed(message)
     case .paths: handleDirect(message)
     case .nameConflicts: handleNameConflict(message)
-    case _ where options.channels.contains(message.channel): ownerEffects.append(.heard(message))
+    case _ where options.channels.contains(message.channel):
+      ownerEffects.append(.gossipDelivered(message))
     default: passOn(message)
     }
   }

@@ -17,7 +17,7 @@ struct TopologyGossipScheduler: Sendable {
   /// When to garbage-collect unreachable peers, if scheduled.
   private(set) var collectAt: MeshInstant?
   /// Peers with updates to relay, each mapped to the neighbour that sent the update.
-  private var heard: [PeerName: PeerName] = [:]
+  private var senderOfUpdate: [PeerName: PeerName] = [:]
   /// The peer descriptions that each neighbour has requested.
   private var wanted: [PeerName: Set<PeerName>] = [:]
   /// The peer descriptions queued for each neighbour.
@@ -64,12 +64,12 @@ struct TopologyGossipScheduler: Sendable {
   /// message.
   mutating func passOn(_ names: Set<PeerName>, from neighbour: PeerName, now: MeshInstant) {
     guard !names.isEmpty else { return }
-    for name in names { heard[name] = neighbour }
+    for name in names { senderOfUpdate[name] = neighbour }
     updatesAt = updatesAt ?? now.advanced(by: max(MeshTiming.news, backoff))
   }
 
   /// Whether any received updates still need recipients.
-  var hasUpdatesToRelay: Bool { !heard.isEmpty }
+  var hasUpdatesToRelay: Bool { !senderOfUpdate.isEmpty }
 
   /// The neighbours with queued updates.
   var recipients: [PeerName] { Array(news.keys) }
@@ -77,10 +77,10 @@ struct TopologyGossipScheduler: Sendable {
   /// Queues received updates for these neighbours, except for each update's sender.
   mutating func share(among neighbours: [PeerName]) {
     for neighbour in neighbours {
-      let names: [PeerName] = heard.compactMap { $0.value == neighbour ? nil : $0.key }
+      let names: [PeerName] = senderOfUpdate.compactMap { $0.value == neighbour ? nil : $0.key }
       if !names.isEmpty { news[neighbour, default: []].formUnion(names) }
     }
-    heard = [:]
+    senderOfUpdate = [:]
   }
 
   /// Queues peer descriptions for the next batch to these neighbours.

@@ -11,19 +11,19 @@ struct FastConvergenceWindow: Sendable {
   fileprivate static let length: Duration = .seconds(10)
   private static let pauseMin: Duration = .milliseconds(10)
 
-  private var since: MeshInstant?
-  private var occasions = TokenBucket(countMax: 12, pause: .seconds(30))
+  private var openedAt: MeshInstant?
+  private var windowBudget = TokenBucket(countMax: 12, pause: .seconds(30))
 
   /// Opens a new window, subject to the rate limit.
   mutating func begin(now: MeshInstant) {
-    if occasions.take(now: now) { since = now }
+    if windowBudget.take(now: now) { openedAt = now }
   }
 
-  mutating func end() { since = nil }
+  mutating func end() { openedAt = nil }
 
   /// Returns the current delay, the window's age divided by `parts`, or nil outside a window.
   func pause(parts: Int, now: MeshInstant) -> Duration? {
-    guard let age = since?.duration(to: now), age < Self.length else { return nil }
+    guard let age = openedAt?.duration(to: now), age < Self.length else { return nil }
     return max(Self.pauseMin, age / parts)
   }
 }

@@ -145,7 +145,7 @@ struct MeshConnection: Sendable {
   }
 
   /// Records the arrival of a TCP message.
-  mutating func heard(now: MeshInstant) {
+  mutating func recordActivity(now: MeshInstant) {
     receivedAt = now
     seenAt = now
   }

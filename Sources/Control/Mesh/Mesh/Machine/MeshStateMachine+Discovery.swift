@@ -75,20 +75,22 @@ extension MeshStateMachine {
     let distant: Set<PeerName> = Set(topology.peers.keys).subtracting(sessionOfPeer.keys)
       .subtracting([options.name])
     guard !distant.isEmpty else { return [] }
-    var said: [PeerName: [[PeerDescription.Connection]]] = [:]
-    var heard = said
+    var ownAddresses: [PeerName: [[PeerDescription.Connection]]] = [:]
+    var byNeighbour = ownAddresses
     for (name, peer) in topology.peers.sorted(by: { $0.key < $1.key }) where name != options.name {
       let others = peer.connections.filter { distant.contains($0.peer) }
         .prefix(DialScheduler.discoveredCountMax)
       guard !others.isEmpty else { continue }
       if sessionOfPeer[name] != nil {
-        said[name] = [Array(others)]
+        ownAddresses[name] = [Array(others)]
       } else {
-        heard[routes.all.unicast[name] ?? .unknown, default: []].append(Array(others))
+        byNeighbour[routes.all.unicast[name] ?? .unknown, default: []].append(Array(others))
       }
     }
-    let neighbours = Set(said.keys).union(heard.keys).sorted()
-    let lists = neighbours.map { (said[$0] ?? []).joined() + (heard[$0] ?? []).interleaved() }
+    let neighbours = Set(ownAddresses.keys).union(byNeighbour.keys).sorted()
+    let lists = neighbours.map {
+      (ownAddresses[$0] ?? []).joined() + (byNeighbour[$0] ?? []).interleaved()
+    }
     var found: Set<UnderlaySocketAddress> = []
     var discoveredAddresses: Set<DiscoveredAddress> = []
     var read: Set<AdvertisedAddress> = []

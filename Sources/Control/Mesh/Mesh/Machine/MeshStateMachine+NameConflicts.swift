@@ -71,14 +71,17 @@ extension MeshStateMachine {
     contests = []
     for session in waiting {
       guard var nameConflict = connections[session]?.nameConflict else { continue }
-      let rival = rival(of: nameConflict)
-      if let rival, nameConflict.isDistant, let neighbour = connections[rival]?.peering?.features {
+      let conflictingSession = conflictingSession(of: nameConflict)
+      if let conflictingSession, nameConflict.isDistant,
+        let neighbour = connections[conflictingSession]?.peering?.features
+      {
         // The existing peer has just become a neighbour; monitor it directly.
         nameConflict.begin(now: now, timeout: timeout(for: neighbour), isDistant: false)
         connections[session]?.nameConflict = nameConflict
         deadlineChanged(of: session)
       }
-      let isGone: Bool = nameConflict.isDistant ? !knows(nameConflict.features.name) : rival == nil
+      let isGone: Bool =
+        nameConflict.isDistant ? !knows(nameConflict.features.name) : conflictingSession == nil
       if let holder = holder(against: nameConflict) {
         refuse(session, nameConflict.features, for: holder.host, uid: holder.uid)
       } else if nameConflict.until <= now || isGone {
@@ -94,8 +97,9 @@ extension MeshStateMachine {
     against nameConflict: PendingNameConflict
   ) -> (host: PeerNameConflicts.Host, uid: UInt64)? {
     let name = nameConflict.features.name
-    if let rival = rival(of: nameConflict), let known = connections[rival]?.peering?.features,
-      let connection = connections[rival],
+    if let conflictingSession = conflictingSession(of: nameConflict),
+      let known = connections[conflictingSession]?.peering?.features,
+      let connection = connections[conflictingSession],
       nameConflict.answer?.uid == known.uid || connection.seenAt >= nameConflict.proofAt
     {
       let address = connection.remote.address
@@ -107,7 +111,7 @@ extension MeshStateMachine {
   }
 
   /// Returns our session to a peer with the same name but a different UID.
-  private func rival(of nameConflict: PendingNameConflict) -> SessionIdentifier? {
+  private func conflictingSession(of nameConflict: PendingNameConflict) -> SessionIdentifier? {
     guard let session = sessionOfPeer[nameConflict.features.name],
       connections[session]?.peering?.features.uid != nameConflict.features.uid
     else { return nil }
@@ -117,9 +121,10 @@ extension MeshStateMachine {
   private mutating func admitSession(
     _ nameConflict: PendingNameConflict, on session: SessionIdentifier
   ) {
-    if let rival = rival(of: nameConflict) {
+    if let conflictingSession = conflictingSession(of: nameConflict) {
       let problem = "no messages from the peer since it reconnected with a different UID"
-      end(rival, SessionCloseReason(refusal: .slow, problem: problem, isReplaced: true))
+      end(
+        conflictingSession, SessionCloseReason(refusal: .slow, problem: problem, isReplaced: true))
     }
     connections[session]?.nameConflict = nil
     admit(nameConflict.features, on: session)
@@ -133,7 +138,7 @@ extension MeshStateMachine {
   ) {
     guard let address = connections[session]?.remote.address else { return }
     let refused = PeerNameConflicts.Host(nickname: features.nickname, address: address)
-    let pair = PeerNameConflicts.Pair(name: features.name, staying: holder, refused: refused)
+    let pair = PeerNameConflicts.Pair(name: features.name, survivor: holder, refused: refused)
     sendNameConflict(
       NameConflictMessage(.refused, uid: uid, address: holder.address, nickname: holder.nickname),
       features.name, over: session)
@@ -154,7 +159,7 @@ extension MeshStateMachine {
     record(
       .peers, .warning, "two hosts have the same name",
       [
-        "name": pair.name.description, "stays": pair.staying.description,
+        "name": pair.name.description, "stays": pair.survivor.description,
         "refused": pair.refused.description, "hint": duplicateNameRemedy,
       ])
   }
@@ -179,13 +184,13 @@ extension MeshStateMachine {
         NameConflictMessage(.answer, uid: options.uid, nickname: options.nickname), gossip.source,
         over: way)
     case .answer: receiveAnswer(message, of: gossip.source)
-    case .kept: recordNameConflict(.init(name: options.name, staying: own, refused: other))
+    case .kept: recordNameConflict(.init(name: options.name, survivor: own, refused: other))
     case .refused:
       // A peer may close only its own connection.
       guard gossip.neighbour == gossip.source, let session = sessionOfPeer[gossip.source] else {
         return
       }
-      let pair = PeerNameConflicts.Pair(name: options.name, staying: other, refused: own)
+      let pair = PeerNameConflicts.Pair(name: options.name, survivor: other, refused: own)
       recordNameConflict(pair)
       end(
         session,

@@ -143,7 +143,7 @@ extension MeshStateMachine {
       for event in progress.events {
         // An event may have ended the session.
         guard connections[session] != nil else { return }
-        connections[session]?.heard(now: now)
+        connections[session]?.recordActivity(now: now)
         take(event, on: session)
       }
     } catch {

@@ -19,18 +19,18 @@ struct PeerNameConflicts: Sendable {
   struct Pair: Sendable, Hashable {
     var name: PeerName
     /// The host that stays connected.
-    var staying: Host
+    var survivor: Host
     /// The host that is rejected as a duplicate.
     var refused: Host
 
     /// Whether a newly connected peer is one of the two hosts, which means that the conflict is
     /// resolved.
     func concerns(_ name: PeerName, at address: UnderlayAddress) -> Bool {
-      self.name == name || staying.address == address || refused.address == address
+      self.name == name || survivor.address == address || refused.address == address
     }
 
     func problem(remedy: String) -> String {
-      "\(staying.description) and \(refused.description) have the same name in the mesh, \(name), "
+      "\(survivor.description) and \(refused.description) have the same name in the mesh, \(name), "
         + "and only the first is accepted: \(remedy)"
     }
   }

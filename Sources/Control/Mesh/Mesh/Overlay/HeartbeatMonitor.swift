@@ -61,7 +61,7 @@ struct HeartbeatMonitor: Sendable {
   }
 
   /// When a Weft peer's latest heartbeat arrived; nil unless the link works.
-  var heardAt: MeshInstant? { isWorking ? expiry?.advanced(by: .zero - Self.weftTimeout) : nil }
+  var receivedAt: MeshInstant? { isWorking ? expiry?.advanced(by: .zero - Self.weftTimeout) : nil }
 
   var nextDeadline: MeshInstant? { beatAt.earlier(expiry) }
 

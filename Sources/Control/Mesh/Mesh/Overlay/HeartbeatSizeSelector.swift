@@ -14,7 +14,7 @@ struct HeartbeatSizeSelector: Sendable {
   /// The number of full-size heartbeats sent since `provenAt`.
   private var longCount: Int = 0
   /// Whether the last received heartbeat was short.
-  private var wasShortHeard: Bool = false
+  private var wasShortAnswered: Bool = false
 
   /// Returns whether the next heartbeat may be short. `pause` is the interval between full-size
   /// ones; nil forbids short ones.
@@ -37,7 +37,7 @@ struct HeartbeatSizeSelector: Sendable {
 
   /// Records a received heartbeat and returns whether it needs an acknowledgement.
   mutating func handle(isShort: Bool) -> Bool {
-    defer { wasShortHeard = isShort }
-    return wasShortHeard && !isShort
+    defer { wasShortAnswered = isShort }
+    return wasShortAnswered && !isShort
   }
 }

@@ -77,9 +77,9 @@ public struct OverlaySelector: Sendable {
   var mtu: Int { max(0, ((best == .fastdp ? fastdpLink : sleeveLink)?.frameLengthMax ?? 0) - 14) }
 
   /// When the latest heartbeat arrived on a working overlay.
-  var heardAt: MeshInstant? {
-    let first: MeshInstant? = fastdp?.isWorking == true ? fastdp?.heartbeatMonitor.heardAt : nil
-    guard let second: MeshInstant = sleeve?.heartbeatMonitor.heardAt else { return first }
+  var receivedAt: MeshInstant? {
+    let first: MeshInstant? = fastdp?.isWorking == true ? fastdp?.heartbeatMonitor.receivedAt : nil
+    guard let second: MeshInstant = sleeve?.heartbeatMonitor.receivedAt else { return first }
     return max(first ?? second, second)
   }
 

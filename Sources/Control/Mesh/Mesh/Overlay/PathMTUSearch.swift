@@ -44,7 +44,7 @@ struct PathMTUSearch: Sendable {
   private var highestGood = 0
   private var lowestBad = 0
   /// Likely sizes to probe before the binary search.
-  private var likely: [Int] = []
+  private var likelySizes: [Int] = []
   /// Whether `highestGood` was tested rather than assumed.
   private var isProven = false
   /// Whether no probe has been acknowledged yet, so that `mtu` is a guess.
@@ -84,9 +84,9 @@ struct PathMTUSearch: Sendable {
     lowestBad = limit + 1
     isProven = false
     // On an unchanged path the known size still works and one byte more fails.
-    likely = known < limit ? [limit, known, known + 1] : [limit]
+    likelySizes = known < limit ? [limit, known, known + 1] : [limit]
     // After failed revalidation, probe the current size first to abandon it quickly.
-    if checkCount >= Self.checkCountMax, known < limit { likely = [known, limit, known + 1] }
+    if checkCount >= Self.checkCountMax, known < limit { likelySizes = [known, limit, known + 1] }
     checkCount = 0
     nextSearch = nil
     claim = nil
@@ -127,7 +127,7 @@ struct PathMTUSearch: Sendable {
     let doubted = mtu
     mtu = min(mtu, length)
     narrow(to: length, from: doubted)
-    likely = [length, lowestBad - 1, length + 1]
+    likelySizes = [length, lowestBad - 1, length + 1]
     return testNext(now: now)
   }
 
@@ -135,7 +135,7 @@ struct PathMTUSearch: Sendable {
     let doubted = mtu
     (claim, confirmationCount) = ((length, doubted), 0)
     narrow(to: length, from: doubted)
-    likely = [doubted, length, length + 1]
+    likelySizes = [doubted, length, length + 1]
     return testNext(now: now)
   }
 
@@ -192,8 +192,8 @@ struct PathMTUSearch: Sendable {
   // MARK: Candidates
 
   private mutating func testNext(now: MeshInstant) -> Int? {
-    while !likely.isEmpty {
-      let length = likely.removeFirst()
+    while !likelySizes.isEmpty {
+      let length = likelySizes.removeFirst()
       if length > highestGood || (length == highestGood && !isProven), length < lowestBad {
         return begin(testing: length, now: now)
       }

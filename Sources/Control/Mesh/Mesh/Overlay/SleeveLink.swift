@@ -22,8 +22,8 @@ struct SleeveLink: Sendable {
   private var isConfirmed = false
   private var isTested: Bool = false
   private var changes = TokenBucket(countMax: 1, pause: .seconds(1))
-  private var answers = TokenBucket(countMax: 50, pause: .milliseconds(20))
-  private var hints = TokenBucket(countMax: 10, pause: .milliseconds(100))
+  private var replyBudget = TokenBucket(countMax: 50, pause: .milliseconds(20))
+  private var mtuHintBudget = TokenBucket(countMax: 10, pause: .milliseconds(100))
 
   /// This overlay's index in control messages.
   let index: UInt8
@@ -183,7 +183,7 @@ struct SleeveLink: Sendable {
 
   /// Handles an ICMP path MTU report, subject to a rate limit.
   mutating func tooLong(pathMTU: Int, now: MeshInstant) -> [OverlayEffect] {
-    guard heartbeatMonitor.isWorking, hints.take(now: now) else { return [] }
+    guard heartbeatMonitor.isWorking, mtuHintBudget.take(now: now) else { return [] }
     return lengthTest(search.tooLong(pathMTU: pathMTU, now: now))
   }
 
@@ -315,7 +315,7 @@ struct SleeveLink: Sendable {
   private mutating func answer(
     _ subTag: UInt8, _ data: [UInt8] = [], now: MeshInstant
   ) -> [OverlayEffect] {
-    guard answers.take(now: now) else {
+    guard replyBudget.take(now: now) else {
       counts.unansweredTests += 1
       return []
     }

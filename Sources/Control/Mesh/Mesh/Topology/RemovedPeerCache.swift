@@ -45,7 +45,7 @@ extension Topology {
     }
     guard !found.isEmpty else { return }
     let more: MergeResult = merge(TopologyUpdate(peers: Array(found.values)), random: &random)
-    recalled.formUnion(more.changed)
+    restoredPeers.formUnion(more.changed)
     result.found.formUnion(more.found)
     if more.isRenumbered { (result.isOwnChanged, result.isRenumbered) = (true, true) }
   }

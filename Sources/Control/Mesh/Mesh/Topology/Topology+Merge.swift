@@ -26,7 +26,7 @@ extension Topology {
   /// Whether `peer` supersedes the stored description. Always false for this host.
   public func isNew(_ peer: PeerDescription) -> Bool {
     guard peer.name != ownName, let known = peers[peer.name] else { return peer.name != ownName }
-    if peer.uid != known.uid, peer.uid != 0, recalled.contains(peer.name) { return true }
+    if peer.uid != known.uid, peer.uid != 0, restoredPeers.contains(peer.name) { return true }
     return peer.isNewer(than: known)
   }
 
@@ -75,7 +75,7 @@ extension Topology {
     let forgotten = unreachable.sorted()
     for name in forgotten {
       guard let peer = peers.removeValue(forKey: name) else { continue }
-      recalled.remove(name)
+      restoredPeers.remove(name)
       connectionCount -= peer.connections.count
       owners.release(peer.shortID, by: name)
     }

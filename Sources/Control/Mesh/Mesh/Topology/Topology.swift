@@ -51,7 +51,7 @@ public struct Topology: Sendable {
   /// The total number of connections of all peers.
   public internal(set) var connectionCount = 0
   /// Peers restored from `RemovedPeerCache`. Any description with a different UID supersedes them.
-  var recalled: Set<PeerName> = []
+  var restoredPeers: Set<PeerName> = []
   /// Our version at the last `takeOwnChange`, and the peers whose connections changed since.
   var unreported: (base: UInt64, names: Set<PeerName>) = (0, [])
   var owners = ShortIDOwners()
@@ -81,7 +81,7 @@ public struct Topology: Sendable {
   /// Inserts or replaces a description. The caller must call `owners.refresh` afterwards.
   mutating func replace(_ peer: PeerDescription) {
     let known = peers.updateValue(peer, forKey: peer.name)
-    recalled.remove(peer.name)
+    restoredPeers.remove(peer.name)
     connectionCount += peer.connections.count - (known?.connections.count ?? 0)
     guard known?.shortID != peer.shortID else { return }
     owners.release(known?.shortID, by: peer.name)

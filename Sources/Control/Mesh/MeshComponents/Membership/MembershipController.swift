@@ -36,7 +36,7 @@ package final class MembershipController: Component {
   /// The members' current nicknames. A certificate has the nickname at the time of joining.
   private var nicknames: [PeerName: String] = [:]
   /// When each unreachable member was first missed. Updated every minute.
-  private var absences: [PeerName: MeshInstant] = [:]
+  private var unreachableSince: [PeerName: MeshInstant] = [:]
 
   package init(
     _ options: ControlPlaneOptions, name: PeerName, random: any RandomNumberGenerator & Sendable,
@@ -83,16 +83,17 @@ package final class MembershipController: Component {
     switch event {
     case .configured(let wanted): adopt(wanted.config.mesh, &outbox)
     case .authentication(let outcome): handle(outcome, &outbox)
-    case .heard(let message) where message.channel == Self.channel: receive(message, &outbox)
+    case .gossipDelivered(let message) where message.channel == Self.channel:
+      receive(message, &outbox)
     case .stateWanted(Self.channel, let recipients): sendRoster(to: recipients, &outbox)
     case .digestWanted(Self.channel): outbox.send(.peers(.digest(Self.channel, gossipDigest)))
     case .peersFound(let peers):
       dialer.reachable.formUnion(peers)
-      for peer in peers { absences[peer] = nil }
+      for peer in peers { unreachableSince[peer] = nil }
       dial(&outbox)
     case .peersForgotten(let peers), .peersRestarting(let peers):
       dialer.reachable.subtract(peers)
-      for peer in peers { absences[peer] = now }
+      for peer in peers { unreachableSince[peer] = now }
       dial(&outbox)
     case .second:
       if storageProblem != nil { save() }
@@ -103,7 +104,7 @@ package final class MembershipController: Component {
     case .minute:
       let absent: [PeerName] = (enrolment?.roster.members ?? []).map(\.name)
         .filter { $0 != name && !dialer.reachable.contains($0) }
-      absences = Dictionary(absent.map { ($0, absences[$0] ?? now) }) { $1 }
+      unreachableSince = Dictionary(absent.map { ($0, unreachableSince[$0] ?? now) }) { $1 }
       dial(isRepeating: true, &outbox)
     default: break
     }
@@ -356,7 +357,8 @@ package final class MembershipController: Component {
   private var absenceProblem: String? {
     guard let enrolment, enrolment.isMember, refusal == nil else { return nil }
     let now: MeshInstant = dependencies.clock()
-    let absent: [HostIdentity] = absences.filter { $1.duration(to: now) >= Self.absenceMax }.keys
+    let absent: [HostIdentity] = unreachableSince.filter { $1.duration(to: now) >= Self.absenceMax }
+      .keys
       .flatMap(enrolment.roster.members(named:))
     return absent.map(nickname).sorted().abridged.map {
       "members have been unreachable for more than 10 minutes: \($0); start Weft there and check "

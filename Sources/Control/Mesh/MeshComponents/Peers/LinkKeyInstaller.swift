@@ -18,7 +18,7 @@ struct LinkKeyInstaller {
   }
 
   private let dependencies: Dependencies
-  private var places: [FrameKey: InstalledKey] = [:]
+  private var keySlots: [FrameKey: InstalledKey] = [:]
   /// Keys awaiting removal, each with the first snapshot generation that omits it (nil until
   /// published).
   private var retired: [(place: InstalledKey, generation: UInt64?)] = []
@@ -38,7 +38,7 @@ struct LinkKeyInstaller {
   init(_ dependencies: Dependencies) { self.dependencies = dependencies }
 
   /// The data plane slot of each key.
-  var numbers: [FrameKey: UInt16] { places.mapValues(\.number) }
+  var numbers: [FrameKey: UInt16] { keySlots.mapValues(\.number) }
 
   /// When to call `readers(published:oldest:at:)` again. If nil, after the next snapshot.
   var deadline: MeshInstant? { checkAt }
@@ -64,8 +64,8 @@ struct LinkKeyInstaller {
     for (peer, keys) in endToEnd {
       for key in keys.openings + [keys.sealing].compactMap(\.self) { relayed[key] = peer }
     }
-    for (key, place) in places where wanted[key] == nil && relayed[key] == nil {
-      places[key] = nil
+    for (key, place) in keySlots where wanted[key] == nil && relayed[key] == nil {
+      keySlots[key] = nil
       retired.append((place, nil))
     }
     var refused: PeerName?
@@ -88,13 +88,13 @@ struct LinkKeyInstaller {
 
   /// Returns false if the data plane has no free slot for the key.
   private mutating func install(_ key: FrameKey, of link: MeshTableState.Link.Name?) -> Bool {
-    guard places[key] == nil else { return true }
+    guard keySlots[key] == nil else { return true }
     // A second installation would repeat the key's nonces, or forget its replay window. The link
     // stays without that key until it is renewed.
     guard !key.wasInstalled else { return true }
     guard let number: UInt16 = dependencies.engine.addKey(key) else { return false }
     key.markInstalled()
-    places[key] = InstalledKey(link: link, number: number)
+    keySlots[key] = InstalledKey(link: link, number: number)
     wait?.begin()
     return true
   }
@@ -154,7 +154,7 @@ struct LinkKeyInstaller {
   /// Whether a receive key needs replacing. The threshold is at most a thousandth of its nonce
   /// space.
   func needsRekey(_ key: FrameKey) -> Bool {
-    guard key.suite != .secretbox, let place = places[key] else { return false }
+    guard key.suite != .secretbox, let place = keySlots[key] else { return false }
     let limit: UInt64 = key.layout == .sleeve ? 1 << 44 : 1 << 48
     return dependencies.engine.counts(ofKey: place.number).newestNumber > limit
   }
@@ -168,7 +168,7 @@ struct LinkKeyInstaller {
     return neighbours.filter { neighbour in
       var count: UInt64 = 0
       for key in neighbour.sleeve?.security?.openings ?? [] {
-        guard let place: InstalledKey = places[key] else { continue }
+        guard let place: InstalledKey = keySlots[key] else { continue }
         let opened: UInt64 = dependencies.engine.counts(ofKey: place.number).opened
         openedCounts[key] = opened
         count &+= opened &- (former[key] ?? opened)
@@ -179,13 +179,13 @@ struct LinkKeyInstaller {
 
   /// The number of packets encrypted with a key; nil if the key is not installed.
   func sealedCount(of key: FrameKey) -> UInt64? {
-    places[key].map { dependencies.engine.counts(ofKey: $0.number).sealed }
+    keySlots[key].map { dependencies.engine.counts(ofKey: $0.number).sealed }
   }
 
   /// Returns a link's counters summed over all keys since the connection began.
   func counts(of link: MeshTableState.Link.Name) -> KeyUsageCounters {
     var counts = pastCounts[link] ?? KeyUsageCounters()
-    let all = Array(places.values) + retired.map(\.place)
+    let all = Array(keySlots.values) + retired.map(\.place)
     for place in all where place.link == link {
       counts.add(dependencies.engine.counts(ofKey: place.number))
     }

@@ -31,7 +31,7 @@ package final class MeshController: Component {
   /// Peers unknown to the state machine that were reported in `Event.peersRestarting`.
   private var absent: Set<PeerName> = []
   /// How each neighbour's underlay address is reached.
-  private var ways: [UnderlayAddress: UnderlayPath] = [:]
+  private var underlayPaths: [UnderlayAddress: UnderlayPath] = [:]
   private var overlayRouted = OverlayRoutedHosts(sources: [])
   /// When `reportSleeveTraffic` last ran.
   private var countedAt = MeshInstant(nanoseconds: 0)
@@ -220,18 +220,19 @@ package final class MeshController: Component {
       guard wanted.config.underlay.copiesDSCP != copiesDSCP else { break }
       copiesDSCP = wanted.config.underlay.copiesDSCP
       emitMeshState(&outbox)
-    case .heard(let message) where message.channel == CrashGateways.channel:
+    case .gossipDelivered(let message) where message.channel == CrashGateways.channel:
       handleGatewayMessage(message, &outbox)
-    case .heard(let message) where message.channel == GracefulRestartMessage.upgradeChannel:
+    case .gossipDelivered(let message)
+    where message.channel == GracefulRestartMessage.upgradeChannel:
       if message.way == .unicast { expectUpgrade(of: message.source) }
     case .underlay(let facts): track(facts, at: now, &outbox)
     case .overlayAddresses(let prefixes):
       overlayRouted = OverlayRoutedHosts(sources: prefixes.map(\.address))
-    case .ways(let all):
+    case .underlayPaths(let all):
       overlayRouted.record(all)
-      let before = ways
-      ways = all.filter { lastEmitted.hosts.contains($0.key) }
-      guard ways != before else { break }
+      let before = underlayPaths
+      underlayPaths = all.filter { lastEmitted.hosts.contains($0.key) }
+      guard underlayPaths != before else { break }
       emitMeshState(&outbox)
       if let can: Bool = paths.canSearchPorts { take(.canSearchPorts(can), at: now, &outbox) }
     default: break
@@ -386,7 +387,7 @@ package final class MeshController: Component {
       case .keysAwaited:
         keys.await()
         outbox.sendOncePublished(.tables(.readersWanted))
-      case .heard(let message): outbox.emit(.heard(message))
+      case .gossipDelivered(let message): outbox.emit(.gossipDelivered(message))
       case .stateWanted(let channel, let audience):
         outbox.emit(.stateWanted(channel, by: audience))
       case .digestWanted(let channel): outbox.emit(.digestWanted(channel))
@@ -509,7 +510,7 @@ package final class MeshController: Component {
     for (name, link) in known.directLinks where link.neighbour.isEstablished {
       paths[name] = .routed
     }
-    if paths != lastEmitted.peerPaths { outbox.send(.directory(.peerPaths(paths))) }
+    if paths != lastEmitted.peerPaths { outbox.send(.replicator(.peerPaths(paths))) }
     lastEmitted.peerPaths = paths
   }
 
@@ -518,7 +519,7 @@ package final class MeshController: Component {
   /// The state machine's routes and neighbours, plus direct links and paths to restarting hosts.
   private var forwarding: MeshForwardingState {
     gateways.added(to: restarting.added(to: machine.forwarding)).mergingDirectLinks { one in
-      one.sleeve?.remote.flatMap { ways[$0.address] }?.isOpen == true
+      one.sleeve?.remote.flatMap { underlayPaths[$0.address] }?.isOpen == true
     }
   }
 
@@ -594,7 +595,7 @@ package final class MeshController: Component {
 
   private var paths: NeighbourPathBuilder {
     NeighbourPathBuilder(
-      ways: ways, places: keys.numbers, sleevePort: options.port,
+      underlayPaths: underlayPaths, keySlots: keys.numbers, sleevePort: options.port,
       sendsUDPGSO: dependencies.engine.kernelTable?.sendsUDPGSO == true, copiesDSCP: copiesDSCP,
       workerCount: dependencies.engine.workerCount, underlayInterface: lastEmitted.facts.interface,
       listenAddress: options.bindAddress)
@@ -737,7 +738,8 @@ extension MeshController {
         ? "faster than fastdp when encrypted"
         : "fastdp is unavailable: ESP cannot use UDP sockets"
     }
-    switch carrier.flatMap({ neighbour.link(by: $0) })?.remote.flatMap({ ways[$0.address] }) {
+    switch carrier.flatMap({ neighbour.link(by: $0) })?.remote.flatMap({ underlayPaths[$0.address] }
+    ) {
     case .direct?: connection.underlay = "xdp"
     case .kernel(_, let reason)?:
       connection.underlay = "socket"

@@ -11,12 +11,12 @@ internal import Sealing
 extension NeighbourPathBuilder {
   /// Whether the workers build their own IPv4 headers; nil while no neighbour is reached by IPv4.
   var canSearchPorts: Bool? {
-    let open: [UnderlayPath] = ways.filter { !$0.isIPv6 && $1.isOpen }.map(\.value)
+    let open: [UnderlayPath] = underlayPaths.filter { !$0.isIPv6 && $1.isOpen }.map(\.value)
     return open.isEmpty ? nil : open.contains { if case .direct = $0 { true } else { false } }
   }
 
   private func transmitKey(to name: PeerName, in forwarding: MeshForwardingState) -> UInt16? {
-    forwarding.directTransmitKey(to: name).flatMap { places[$0] }
+    forwarding.directTransmitKey(to: name).flatMap { keySlots[$0] }
   }
 
   /// Returns nil if the probe cannot be sent. The kernel routes probes to unresolved addresses.
@@ -24,7 +24,7 @@ extension NeighbourPathBuilder {
     guard let route: PathRoute = probe.route else { return nil }
     let (remote, network) = (route.remote, VirtualNetwork(bits: 0))
     var path: TunnelEndpointPath =
-      ways[remote.address]?.path(to: remote, network: network)
+      underlayPaths[remote.address]?.path(to: remote, network: network)
       ?? TunnelEndpointPath(
         sourceMAC: .zero, destinationMAC: .zero, source: UnderlayAddress(IPv6Address.unspecified),
         destination: remote.address,

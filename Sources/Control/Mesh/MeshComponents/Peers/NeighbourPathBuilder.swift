@@ -12,9 +12,9 @@ internal import Wire
 /// Combines the mesh's neighbour state, underlay paths and key slots into data plane paths.
 struct NeighbourPathBuilder {
   /// How each neighbour's underlay address is reached.
-  let ways: [UnderlayAddress: UnderlayPath]
+  let underlayPaths: [UnderlayAddress: UnderlayPath]
   /// The data plane slot of each key.
-  let places: [FrameKey: UInt16]
+  let keySlots: [FrameKey: UInt16]
   let sleevePort: UInt16
   /// Whether sleeve can use UDP GSO, which ESP cannot.
   let sendsUDPGSO: Bool
@@ -35,13 +35,13 @@ struct NeighbourPathBuilder {
     guard let link = direct ?? neighbour.link(by: overlay) else { return nil }
     let bridge: UnderlaySocketAddress? = isForProbes ? nil : link.bridge
     guard let remote: UnderlaySocketAddress = bridge ?? link.remote else { return nil }
-    let way: UnderlayPath? = bridge.map(Self.loopback) ?? ways[remote.address]
+    let way: UnderlayPath? = bridge.map(Self.loopback) ?? underlayPaths[remote.address]
     let lengthMax = isForProbes ? link.probeLengthMax : link.frameLengthMax
     var path = way?.path(
       to: remote, from: direct == nil ? (bridge ?? neighbour.local).address : .any,
       network: VirtualNetwork(bits: 0),
       innerLengthMax: lengthMax)
-    let sealing = link.security?.sealing.flatMap { places[$0] }
+    let sealing = link.security?.sealing.flatMap { keySlots[$0] }
     // Never fall back to plaintext because a key is missing.
     guard !neighbour.isEncrypted || sealing != nil else { return nil }
     path?.sealing = sealing
@@ -74,7 +74,8 @@ struct NeighbourPathBuilder {
   func lanes(of link: MeshForwardingState.Neighbour.Link) -> LanePlan {
     guard let lanes = link.lanes else { return .single }
     // A UDP socket has one source port and one TTL.
-    guard link.bridge == nil, case .direct? = link.remote.flatMap({ ways[$0.address] }) else {
+    guard link.bridge == nil, case .direct? = link.remote.flatMap({ underlayPaths[$0.address] })
+    else {
       return .perWorker
     }
     return LanePlan(
@@ -154,8 +155,8 @@ struct NeighbourPathBuilder {
       var rules: EndToEndRules = keys.isRequired ? .verifies : []
       if !peer.isNeighbour, keys.isRequired || keys.sealing != nil { rules.insert(.encrypts) }
       state.peers[index].endToEnd = EndToEndState(
-        rules: rules, sealing: keys.sealing.flatMap { places[$0] },
-        openings: keys.openings.compactMap { places[$0] },
+        rules: rules, sealing: keys.sealing.flatMap { keySlots[$0] },
+        openings: keys.openings.compactMap { keySlots[$0] },
         remoteFrameLengthMax: keys.remoteFrameLengthMax ?? .max)
     }
   }
@@ -165,7 +166,7 @@ struct NeighbourPathBuilder {
     from neighbour: MeshForwardingState.Neighbour, by overlay: OverlayKind
   ) -> LinkReceiveState {
     let openings = neighbour.link(by: overlay)?.security?.openings ?? []
-    let known = openings.compactMap { key in places[key].map { (key, $0) } }
+    let known = openings.compactMap { key in keySlots[key].map { (key, $0) } }
     var state = LinkReceiveState(
       isReceiving: !neighbour.isEncrypted || !known.isEmpty, opening: known.first?.1,
       previousReceiveKey: known.dropFirst().first?.1,
@@ -199,7 +200,7 @@ struct NeighbourPathBuilder {
 
   /// The underlay port bypasses netfilter, where `HostRules` checks the reverse path for sockets.
   private func isBehindUnderlayInterface(_ address: UnderlayAddress) -> Bool {
-    switch ways[address] {
+    switch underlayPaths[address] {
     case .direct?: true
     case .kernel(let route, _)?: route.interface == underlayInterface
     case .none(_)?, nil: false

@@ -21,9 +21,10 @@ struct OverlayRoutedHosts {
 
   /// Adds the hosts whose route has a source address of `weft0`. An address stays after its route
   /// is no longer tracked, so that the next search for a path does not select the address again.
-  mutating func record(_ ways: [UnderlayAddress: UnderlayPath]) {
+  mutating func record(_ underlayPaths: [UnderlayAddress: UnderlayPath]) {
     if hosts.count > Self.countMax { hosts = [] }
-    for case (let host, .kernel(let route, _)) in ways where sources.contains(route.sourceAddress) {
+    for case (let host, .kernel(let route, _)) in underlayPaths
+    where sources.contains(route.sourceAddress) {
       hosts.insert(host)
     }
   }

@@ -32,7 +32,7 @@ package final class QueryInbox: Component {
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
-    case .heard(let message) where message.channel == GossipChannel.queries:
+    case .gossipDelivered(let message) where message.channel == GossipChannel.queries:
       guard message.way == .unicast, connected.contains(message.source),
         message.payload.count <= Self.payloadLengthMax
       else { return }

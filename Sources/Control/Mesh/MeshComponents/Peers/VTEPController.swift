@@ -14,7 +14,7 @@ internal import Wire
 package final class VTEPController: Component {
   private struct ConfiguredVTEP {
     var options: Configuration.VTEP
-    var way: UnderlayPath
+    var underlayPath: UnderlayPath
   }
 
   private let logger: Logger
@@ -30,7 +30,7 @@ package final class VTEPController: Component {
       guard options.config.underlay.copiesDSCP != copiesDSCP else { break }
       copiesDSCP = options.config.underlay.copiesDSCP
       emitRoutes(&outbox)
-    case .ways(let ways): track(ways, &outbox)
+    case .underlayPaths(let underlayPaths): track(underlayPaths, &outbox)
     default: break
     }
   }
@@ -39,26 +39,34 @@ package final class VTEPController: Component {
     _ wanted: [Configuration.VTEP], _ outbox: inout EventOutbox
   ) {
     guard wanted != endpoints.map(\.options) else { return }
-    let before = Dictionary(endpoints.map { ($0.options.name, $0.way) }) { first, _ in first }
+    let before = Dictionary(endpoints.map { ($0.options.name, $0.underlayPath) }) { first, _ in
+      first
+    }
     let staying = Set(wanted.map(\.name))
     for endpoint in endpoints where !staying.contains(endpoint.options.name) {
       logger.info("endpoint removed", metadata: endpoint.options.metadata)
     }
     endpoints = wanted.map {
-      ConfiguredVTEP(options: $0, way: before[$0.name] ?? .none(because: "not resolved yet"))
+      ConfiguredVTEP(
+        options: $0, underlayPath: before[$0.name] ?? .none(because: "not resolved yet"))
     }
     outbox.send(.underlay(.reach(Set(wanted.map(\.address)), for: .endpoint)))
     emitRoutes(&outbox)
   }
 
-  private func track(_ ways: [UnderlayAddress: UnderlayPath], _ outbox: inout EventOutbox) {
+  private func track(_ underlayPaths: [UnderlayAddress: UnderlayPath], _ outbox: inout EventOutbox)
+  {
     var isNew = false
     for position in endpoints.indices {
-      let before = endpoints[position].way
-      guard let way = ways[endpoints[position].options.address], way != before else { continue }
-      endpoints[position].way = way
+      let before = endpoints[position].underlayPath
+      guard let underlayPath = underlayPaths[endpoints[position].options.address],
+        underlayPath != before
+      else { continue }
+      endpoints[position].underlayPath = underlayPath
       isNew = true
-      if way.reason != before.reason || way.isOpen != before.isOpen { log(endpoints[position]) }
+      if underlayPath.reason != before.reason || underlayPath.isOpen != before.isOpen {
+        log(endpoints[position])
+      }
     }
     if isNew { emitRoutes(&outbox) }
   }
@@ -66,7 +74,7 @@ package final class VTEPController: Component {
   private func emitRoutes(_ outbox: inout EventOutbox) {
     let routes = endpoints.map { endpoint in
       let options = endpoint.options
-      var path = endpoint.way.path(
+      var path = endpoint.underlayPath.path(
         to: UnderlaySocketAddress(options.address, port: options.port), network: options.network)
       path?.copiedClass = TrafficClass.CopiedBits(ecn: true, dscp: copiesDSCP)
       return StaticVTEPRoute(name: options.name, path: path)
@@ -76,8 +84,8 @@ package final class VTEPController: Component {
 
   private func log(_ endpoint: ConfiguredVTEP) {
     var metadata = endpoint.options.metadata
-    metadata["state"] = "\(endpoint.way.isOpen ? "resolved" : "unresolved")"
-    metadata["reason"] = "\(endpoint.way.reason)"
+    metadata["state"] = "\(endpoint.underlayPath.isOpen ? "resolved" : "unresolved")"
+    metadata["reason"] = "\(endpoint.underlayPath.reason)"
     logger.info("endpoint", metadata: metadata)
   }
 }
@@ -93,8 +101,9 @@ extension VTEPController {
       let options = endpoint.options
       var report = VTEPReport(
         address: options.address, vni: options.network.bits, port: options.port,
-        state: endpoint.way.isOpen ? .resolved : .unresolved, reason: endpoint.way.reason)
-      switch endpoint.way {
+        state: endpoint.underlayPath.isOpen ? .resolved : .unresolved,
+        reason: endpoint.underlayPath.reason)
+      switch endpoint.underlayPath {
       case .direct(let hop):
         report.nextHopMAC = hop.destinationMAC
         report.sourceAddress = hop.sourceAddress

@@ -26,7 +26,7 @@ final class SessionHandler: ChannelInboundHandler {
   private var isPumping = false
   /// The number of completed writes, for stall detection.
   private var chunkCount = 0
-  private var watch: Scheduled<Void>?
+  private var timeoutCheck: Scheduled<Void>?
 
   init(_ session: SessionIdentifier, isDialed: Bool, table: SessionTable) {
     self.session = session
@@ -108,8 +108,8 @@ final class SessionHandler: ChannelInboundHandler {
   /// Closes the connection, discarding unsent data. Returns the number of unconsumed input bytes.
   func close() -> Int {
     bridge.take()?.close()
-    watch?.cancel()
-    watch = nil
+    timeoutCheck?.cancel()
+    timeoutCheck = nil
     outbox = SendBuffer()
     let forgotten = unconsumed
     unconsumed = 0
@@ -152,11 +152,11 @@ final class SessionHandler: ChannelInboundHandler {
 
   /// Arms the timer that closes the session if writes stall.
   private func startWatch() {
-    guard watch == nil, let context else { return }
+    guard timeoutCheck == nil, let context else { return }
     let before = chunkCount
     let time = TimeAmount.nanoseconds(table.options.sendStallMax.nanoseconds)
-    watch = context.eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
-      watch = nil
+    timeoutCheck = context.eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
+      timeoutCheck = nil
       guard unsentLength > 0 else { return }
       if chunkCount == before {
         table.closeAsSlow(self, DisconnectReason.stalled(unsentLength, table.options.sendStallMax))

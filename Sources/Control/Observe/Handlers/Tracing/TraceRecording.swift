@@ -7,14 +7,14 @@ internal import StatusAPI
 /// Collects and timestamps the records of a running trace.
 struct TraceRecording {
   private let count: Int
-  private let beginning: UInt64
+  private let startTicks: UInt64
   private let lostBefore: UInt64
   private var frames: [(ticks: UInt64, frame: TraceReport.Frame)] = []
 
   /// Starts a trace of `count` frames at worker clock time `ticks`.
   init(count: Int, ticks: UInt64, lostBefore: UInt64) {
     self.count = count
-    beginning = ticks
+    startTicks = ticks
     self.lostBefore = lostBefore
   }
 
@@ -30,7 +30,7 @@ struct TraceRecording {
   /// The worker clock's rate is unknown, so it is calibrated from `ticks` and the elapsed
   /// `duration`. `lost` is the cumulative count of lost records.
   func report(ticks: UInt64, after duration: Duration, lost: UInt64) -> TraceReport {
-    let passed = Double(ticks >= beginning ? ticks - beginning : 0)
+    let passed = Double(ticks >= startTicks ? ticks - startTicks : 0)
     let perTick = passed > 0 ? duration / .milliseconds(1) / passed : 0
     // Each worker records up to `count` frames, so there may be too many.
     let first = frames.enumerated().sorted {
@@ -38,7 +38,7 @@ struct TraceRecording {
     }.prefix(count)
     let placed = first.map { entry in
       var frame = entry.element.frame
-      let since = entry.element.ticks >= beginning ? entry.element.ticks - beginning : 0
+      let since = entry.element.ticks >= startTicks ? entry.element.ticks - startTicks : 0
       frame.milliseconds = (Double(since) * perTick * 1000).rounded() / 1000
       return frame
     }

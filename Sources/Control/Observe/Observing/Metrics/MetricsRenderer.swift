@@ -160,7 +160,7 @@ struct MetricsRenderer {
     }
     let rings: [(name: String, count: UInt64)] = [
       ("transmit", dropped("transmitRingFull")), ("hand_over", dropped("handOverRingFull")),
-      ("reports", dropped("controlRingFull")), ("hints", status.tables?.hintsLost ?? 0),
+      ("reports", dropped("controlRingFull")), ("hints", status.tables?.learnEventsLost ?? 0),
     ]
     counter(
       "weft_ring_full_total", "Times a worker found a ring full.",

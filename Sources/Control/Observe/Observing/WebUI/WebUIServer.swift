@@ -75,7 +75,7 @@ package struct WebUIServer: Sendable {
   package func run(onRunning: @escaping @Sendable () -> Void) async throws {
     let address: Inet.SocketAddress = access.address
     let server = HTTPServer(
-      shares: ConnectionLimiter(at: "\(address)", limitLog, logger), shutdown: shutdown,
+      limiter: ConnectionLimiter(at: "\(address)", limitLog, logger), shutdown: shutdown,
       logger: logger,
       route: { request in
         var handler: RequestHandler = handler(for: request)

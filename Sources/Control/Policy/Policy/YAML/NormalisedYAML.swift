@@ -126,20 +126,20 @@ struct NormalisedYAML {
 
   /// A line and column with its offset in `bytes`.
   struct Cursor {
-    var place = YAMLPosition(line: 1, column: 1)
+    var position = YAMLPosition(line: 1, column: 1)
     var index: Int = 0
   }
 
   /// Moves a cursor forward to a position, in linear time.
-  func advance(_ cursor: inout Cursor, to place: YAMLPosition) {
-    while cursor.index < bytes.count, cursor.place < place { step(&cursor) }
+  func advance(_ cursor: inout Cursor, to position: YAMLPosition) {
+    while cursor.index < bytes.count, cursor.position < position { step(&cursor) }
   }
 
   private func step(_ cursor: inout Cursor) {
     let byte: UInt8 = bytes[cursor.index]
     cursor.index += byte < 0x80 ? 1 : (~byte).leadingZeroBitCount
-    cursor.place.column += 1
-    if byte == 0x0A { cursor.place = YAMLPosition(line: cursor.place.line + 1, column: 1) }
+    cursor.position.column += 1
+    if byte == 0x0A { cursor.position = YAMLPosition(line: cursor.position.line + 1, column: 1) }
   }
 
   /// Inserts a space between each colon and a following bracket or comma. YAML 1.2 allows
@@ -154,15 +154,15 @@ struct NormalisedYAML {
         continue
       }
       loose.append(0x20)
-      insertions[cursor.place.line, default: []].append(cursor.place.column)
-      cursor.place.column += 1
+      insertions[cursor.position.line, default: []].append(cursor.position.column)
+      cursor.position.column += 1
     }
     bytes = loose
   }
 
   /// Maps a position in `bytes` back to the original file.
-  func original(_ place: YAMLPosition) -> YAMLPosition {
-    let count: Int = insertions[place.line]?.count { $0 < place.column } ?? 0
-    return YAMLPosition(line: place.line, column: place.column - count)
+  func original(_ position: YAMLPosition) -> YAMLPosition {
+    let count: Int = insertions[position.line]?.count { $0 < position.column } ?? 0
+    return YAMLPosition(line: position.line, column: position.column - count)
   }
 }

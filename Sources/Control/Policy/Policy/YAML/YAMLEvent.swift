@@ -20,7 +20,7 @@ struct YAMLEvent {
   }
 
   var kind: Kind
-  let place: YAMLPosition
+  let position: YAMLPosition
   var anchor: String?
   var tag: String?
 }
@@ -28,7 +28,7 @@ struct YAMLEvent {
 /// A syntax error reported by libyaml.
 struct YAMLSyntaxError: Error {
   let problem: String
-  let place: YAMLPosition
+  let position: YAMLPosition
   /// The construct being parsed, such as `while parsing a flow mapping`; may be empty.
   let context: String
   /// The start of the construct named by `context`.
@@ -45,25 +45,25 @@ struct YAMLSyntaxError: Error {
       return YAMLError(contextPlace, "the quote is not closed", "the same quote at its end")
     case ("while parsing a quoted scalar", _):
       return YAMLError(
-        place, "unknown escape sequence", "two backslashes, or single quotes")
+        position, "unknown escape sequence", "two backslashes, or single quotes")
     case ("while parsing a flow sequence", _):
-      return YAMLError(place, "the [ of line \(line) is not closed", "a comma or ]")
+      return YAMLError(position, "the [ of line \(line) is not closed", "a comma or ]")
     case ("while parsing a flow mapping", _):
-      return YAMLError(place, "the { of line \(line) is not closed", "a comma or }")
+      return YAMLError(position, "the { of line \(line) is not closed", "a comma or }")
     case ("while scanning a simple key", _):
       return YAMLError(contextPlace, "this is not a key", "a colon and a space after a key")
     case ("while parsing a block mapping", _), ("while parsing a block collection", _),
       (_, "did not find expected <document start>"):
       return YAMLError(
-        place, "this line is not indented like those before it, or something follows a value",
+        position, "this line is not indented like those before it, or something follows a value",
         "keys of one mapping the same indentation, and each of them one value")
     case (_, "mapping values are not allowed in this context"),
       (_, "block sequence entries are not allowed in this context"):
       return YAMLError(
-        place, "a list or a key follows a value, in its line or indented below it",
+        position, "a list or a key follows a value, in its line or indented below it",
         "it a line of its own and less indentation, or each key a colon and a space")
     default:
-      return YAMLError(place, context.isEmpty ? problem : "\(problem) \(context)", "valid YAML")
+      return YAMLError(position, context.isEmpty ? problem : "\(problem) \(context)", "valid YAML")
     }
   }
 }

@@ -51,12 +51,12 @@ struct YAMLEventParser: ~Copyable {
     guard unsafe yaml_parser_parse(parser, &raw) == 1 else {
       throw unsafe YAMLSyntaxError(
         problem: parser.pointee.problem.map { unsafe String(cString: $0) } ?? "out of memory",
-        place: place(parser.pointee.problem_mark),
+        position: position(parser.pointee.problem_mark),
         context: parser.pointee.context.map { unsafe String(cString: $0) } ?? "",
-        contextPlace: place(parser.pointee.context_mark))
+        contextPlace: position(parser.pointee.context_mark))
     }
     defer { unsafe yaml_event_delete(&raw) }
-    var event = YAMLEvent(kind: .streamEnd, place: place(unsafe raw.start_mark))
+    var event = YAMLEvent(kind: .streamEnd, position: position(unsafe raw.start_mark))
     switch unsafe raw.type {
     case YAML_STREAM_START_EVENT, YAML_DOCUMENT_START_EVENT: event.kind = .beginning
     case YAML_DOCUMENT_END_EVENT: event.kind = .documentEnd
@@ -81,7 +81,7 @@ struct YAMLEventParser: ~Copyable {
     return event
   }
 
-  private func place(_ mark: yaml_mark_t) -> YAMLPosition {
+  private func position(_ mark: yaml_mark_t) -> YAMLPosition {
     YAMLPosition(
       line: origin.line + mark.line, column: mark.column + (mark.line == 0 ? origin.column : 1))
   }

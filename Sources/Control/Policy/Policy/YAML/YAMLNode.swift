@@ -21,7 +21,7 @@ struct YAMLNode {
   }
 
   /// The source position; for a mapping value, that of its key.
-  var place: YAMLPosition
+  var position: YAMLPosition
   var content: Content
 
   /// The value without source positions.
@@ -43,24 +43,24 @@ struct YAMLNode {
   }
 
   /// Returns the position of a path such as `spec.ingress[0]`, or of its deepest existing ancestor.
-  func place(of field: String) -> YAMLPosition {
+  func position(of field: String) -> YAMLPosition {
     var node = self
     for step in field.split(whereSeparator: { ".[]".contains($0) }) {
       guard let next = node[String(step)] else { break }
       node = next
     }
-    return node.place
+    return node.position
   }
 }
 
 /// An error in a YAML file, with a description of the accepted input.
 struct YAMLError: Error {
-  let place: YAMLPosition
+  let position: YAMLPosition
   let message: String
   let accepted: String
 
-  init(_ place: YAMLPosition, _ message: String, _ accepted: String) {
-    self.place = place
+  init(_ position: YAMLPosition, _ message: String, _ accepted: String) {
+    self.position = position
     self.message = message
     self.accepted = accepted
   }

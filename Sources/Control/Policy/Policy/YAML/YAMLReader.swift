@@ -47,17 +47,17 @@ struct YAMLReader: ~Copyable {
 
   private init(text: NormalisedYAML) {
     self.text = text
-    events = YAMLEventParser(text.bytes[...], at: cursor.place)
+    events = YAMLEventParser(text.bytes[...], at: cursor.position)
   }
 
   /// Parses all non-empty documents. Positions refer to `text.bytes`.
   mutating func documents() throws(YAMLError) -> [YAMLNode] {
     do { return try allDocuments() } catch {
       guard let syntaxError, syntaxError.isTightColon else { throw error }
-      text.advance(&cursor, to: syntaxError.place)
+      text.advance(&cursor, to: syntaxError.position)
       text.loosenColons(from: cursor)
       (cursor, size) = (NormalisedYAML.Cursor(), Size())
-      events = YAMLEventParser(text.bytes[...], at: cursor.place)
+      events = YAMLEventParser(text.bytes[...], at: cursor.position)
       return try allDocuments()
     }
   }
@@ -74,10 +74,10 @@ struct YAMLReader: ~Copyable {
       documents.append(try value(first, depth: 0, isInFlow: false).node)
       guard case .mapping(isFlow: true) = first.kind else { continue }
       // Accept concatenated JSON objects, as printed by jq, by restarting the parser.
-      let end: YAMLPosition = try next().place
+      let end: YAMLPosition = try next().position
       text.advance(&cursor, to: end)
       if text.bytes[cursor.index...].first == UInt8(ascii: "{") {
-        events = YAMLEventParser(text.bytes[cursor.index...], at: cursor.place)
+        events = YAMLEventParser(text.bytes[cursor.index...], at: cursor.position)
       }
     }
   }
@@ -85,14 +85,15 @@ struct YAMLReader: ~Copyable {
   private mutating func next() throws(YAMLError) -> YAMLEvent {
     do { return try events.next() } catch {
       syntaxError = error
-      let isTabbed: Bool = text.tabbedLines.contains(error.place.line)
+      let isTabbed: Bool = text.tabbedLines.contains(error.position.line)
       throw isTabbed && !error.context.contains("flow") && !error.context.contains("scalar")
-        ? Self.tabulator(at: error.place) : error.explained
+        ? Self.tabulator(at: error.position) : error.explained
     }
   }
 
-  private static func tabulator(at place: YAMLPosition) -> YAMLError {
-    YAMLError(YAMLPosition(line: place.line, column: 1), "a tab is used for indentation", "spaces")
+  private static func tabulator(at position: YAMLPosition) -> YAMLError {
+    YAMLError(
+      YAMLPosition(line: position.line, column: 1), "a tab is used for indentation", "spaces")
   }
 
   // MARK: Values
@@ -101,27 +102,27 @@ struct YAMLReader: ~Copyable {
   private mutating func value(
     _ event: YAMLEvent, depth: Int, isInFlow: Bool, isKey: Bool = false
   ) throws(YAMLError) -> Value {
-    let (place, before): (YAMLPosition, Size) = (event.place, size)
-    if !isInFlow, text.tabbedLines.contains(place.line) { throw Self.tabulator(at: place) }
+    let (position, before): (YAMLPosition, Size) = (event.position, size)
+    if !isInFlow, text.tabbedLines.contains(position.line) { throw Self.tabulator(at: position) }
     if let anchor = event.anchor { anchors[anchor] = nil }
     if !isKey { size.valueCount += 1 }
     var value: Value
     switch event.kind {
-    case .alias(let name): value = try alias(name, at: place)
+    case .alias(let name): value = try alias(name, at: position)
     case .scalar(let scalar, let isPlain):
       try check(event, isTagged: "str")
-      value = try self.scalar(text.restored(scalar), isPlain && event.tag == nil, at: place)
+      value = try self.scalar(text.restored(scalar), isPlain && event.tag == nil, at: position)
     case .list(let isFlow):
       try check(event, isTagged: "seq")
-      try checkLimits(depth: depth + 1, at: place)
-      value = try list(at: place, depth: depth + 1, isFlow: isFlow)
+      try checkLimits(depth: depth + 1, at: position)
+      value = try list(at: position, depth: depth + 1, isFlow: isFlow)
     case .mapping(let isFlow):
       try check(event, isTagged: "map")
-      try checkLimits(depth: depth + 1, at: place)
-      value = try mapping(at: place, depth: depth + 1, isFlow: isFlow)
-    default: throw YAMLError(place, "a value is missing", "valid YAML")
+      try checkLimits(depth: depth + 1, at: position)
+      value = try mapping(at: position, depth: depth + 1, isFlow: isFlow)
+    default: throw YAMLError(position, "a value is missing", "valid YAML")
     }
-    try checkLimits(depth: depth + value.height, at: place)
+    try checkLimits(depth: depth + value.height, at: position)
     value.size = Size(
       valueCount: size.valueCount - before.valueCount, length: size.length - before.length)
     if let anchor = event.anchor { anchors[anchor] = value }
@@ -131,49 +132,51 @@ struct YAMLReader: ~Copyable {
   private func check(_ event: YAMLEvent, isTagged usual: String) throws(YAMLError) {
     guard let tag = event.tag, tag != "tag:yaml.org,2002:\(usual)" else { return }
     throw YAMLError(
-      event.place, "the tag \(tag.cited) is not supported",
+      event.position, "the tag \(tag.cited) is not supported",
       "the value itself, in quotes if it begins with !")
   }
 
-  private func checkLimits(depth: Int, at place: YAMLPosition) throws(YAMLError) {
+  private func checkLimits(depth: Int, at position: YAMLPosition) throws(YAMLError) {
     guard depth <= Self.depthMax else {
-      throw YAMLError(place, "this is nested too deeply", "\(Self.depthMax) levels at most")
+      throw YAMLError(position, "this is nested too deeply", "\(Self.depthMax) levels at most")
     }
     guard size.valueCount <= Self.valueCountMax else {
       throw YAMLError(
-        place, "there are too many values",
+        position, "there are too many values",
         "up to \(Self.valueCountMax) at a time, including expanded aliases")
     }
     guard size.aliasLength <= Self.aliasLengthMax else {
       throw YAMLError(
-        place, "aliases expand to too much text", "up to \(Self.aliasLengthMax >> 20) MiB by them")
+        position, "aliases expand to too much text",
+        "up to \(Self.aliasLengthMax >> 20) MiB by them")
     }
   }
 
-  private mutating func alias(_ name: String, at place: YAMLPosition) throws(YAMLError) -> Value {
+  private mutating func alias(_ name: String, at position: YAMLPosition) throws(YAMLError) -> Value
+  {
     guard var value = anchors[name] else {
       throw YAMLError(
-        place, "no value before this one in its document has the anchor \(name.cited)",
+        position, "no value before this one in its document has the anchor \(name.cited)",
         "& and that name before a value, or quotes around text that begins with *")
     }
     // The alias itself is counted already.
     size.valueCount += max(0, value.size.valueCount - 1)
     size.length += value.size.length
     size.aliasLength += value.size.length
-    value.node.place = place
+    value.node.position = position
     return value
   }
 
   private mutating func scalar(
-    _ scalar: String, _ isPlain: Bool, at place: YAMLPosition
+    _ scalar: String, _ isPlain: Bool, at position: YAMLPosition
   ) throws(YAMLError) -> Value {
     if isPlain, let first = scalar.unicodeScalars.first, 0x2018...0x201E ~= first.value {
-      throw YAMLError(place, "there are typographic quotes", "plain ones")
+      throw YAMLError(position, "there are typographic quotes", "plain ones")
     }
     size.length += scalar.utf8.count
     let content: JSONValue = isPlain ? Self.value(ofPlain: scalar) : .text(scalar)
     return Value(
-      node: YAMLNode(place: place, content: .scalar(content)), text: scalar,
+      node: YAMLNode(position: position, content: .scalar(content)), text: scalar,
       isMergeKey: isPlain && scalar == "<<")
   }
 
@@ -197,7 +200,7 @@ struct YAMLReader: ~Copyable {
   }
 
   private mutating func list(
-    at place: YAMLPosition, depth: Int, isFlow: Bool
+    at position: YAMLPosition, depth: Int, isFlow: Bool
   ) throws(YAMLError) -> Value {
     var (items, height): ([YAMLNode], Int) = ([], 0)
     while let event = try nextInside() {
@@ -205,11 +208,11 @@ struct YAMLReader: ~Copyable {
       items.append(item.node)
       height = max(height, item.height)
     }
-    return Value(node: YAMLNode(place: place, content: .list(items)), height: height + 1)
+    return Value(node: YAMLNode(position: position, content: .list(items)), height: height + 1)
   }
 
   private mutating func mapping(
-    at place: YAMLPosition, depth: Int, isFlow: Bool
+    at position: YAMLPosition, depth: Int, isFlow: Bool
   ) throws(YAMLError) -> Value {
     var (members, height): ([String: YAMLNode], Int) = ([:], 0)
     var merged: YAMLNode?
@@ -217,20 +220,20 @@ struct YAMLReader: ~Copyable {
       let (name, isMergeKey): (String, Bool) = try key(event, depth: depth, isInFlow: isFlow)
       guard isMergeKey ? merged == nil : members[name] == nil else {
         throw YAMLError(
-          event.place, "\(name.cited) is repeated", "each key once, and --- between policies")
+          event.position, "\(name.cited) is repeated", "each key once, and --- between policies")
       }
       let first: YAMLEvent = try next()
       if isFlow, isMissing(first) {
         throw YAMLError(
-          event.place, "\(name.cited) is not a key", "a colon and a space after a key")
+          event.position, "\(name.cited) is not a key", "a colon and a space after a key")
       }
       var member: Value = try value(first, depth: depth, isInFlow: isFlow)
-      member.node.place = event.place
+      member.node.position = event.position
       if isMergeKey { merged = member.node } else { members[name] = member.node }
       height = max(height, member.height)
     }
     if let merged { try Self.merge(merged, into: &members) }
-    return Value(node: YAMLNode(place: place, content: .mapping(members)), height: height + 1)
+    return Value(node: YAMLNode(position: position, content: .mapping(members)), height: height + 1)
   }
 
   private mutating func key(
@@ -243,7 +246,7 @@ struct YAMLReader: ~Copyable {
       if let name = key.text { return (name, key.isMergeKey) }
     }
     throw YAMLError(
-      event.place, "a bracket appears where a key is expected",
+      event.position, "a bracket appears where a key is expected",
       "a word, or a template's output instead")
   }
 
@@ -254,7 +257,7 @@ struct YAMLReader: ~Copyable {
       return false
     }
     // An empty value is positioned at the following comma or bracket.
-    text.advance(&cursor, to: value.place)
+    text.advance(&cursor, to: value.position)
     return text.bytes[..<cursor.index].last { $0 > 0x20 } != UInt8(ascii: ":")
   }
 
@@ -266,7 +269,8 @@ struct YAMLReader: ~Copyable {
     for source in sources {
       guard case .mapping(let others) = source.content else {
         throw YAMLError(
-          source.place, "<< merges a value that is not a mapping", "a mapping, or a list of them")
+          source.position, "<< merges a value that is not a mapping", "a mapping, or a list of them"
+        )
       }
       members.merge(others) { own, _ in own }
     }

@@ -9,7 +9,7 @@ package import Inet
 package import Mesh
 internal import Policy
 package import Replication
-package import Routing
+internal import Routing
 package import Store
 
 /// Read-only facts about local containers, which are too costly or too volatile to send as events.

@@ -17,11 +17,12 @@ struct ProtectedAddresses: Equatable {
     // The metadata services of AWS, Google Cloud, Alibaba Cloud and Azure that are not link-local.
     let metadata: [String] = ["fd00:ec2::254", "fd20:ce::254", "100.100.100.200", "168.63.129.16"]
     addresses.formUnion(metadata.compactMap { UnderlayAddress($0) })
-    let members: [ContainerRecord] = view.homes.flatMap(\.hostRecord.members) + view.ports.values
+    let members: [ContainerRecord] =
+      view.hostEntries.flatMap(\.hostRecord.members) + view.ports.values
     let overlay: [IPv4Prefix] = members.flatMap(\.prefixes) + view.services.compactMap(\.prefix)
     subnets.formUnion((ranges + overlay).map { IPv4Prefix($0.network, clamping: $0.length) })
     let others: [IPv4Address] =
-      view.homes.flatMap(\.hostRecord.addresses)
+      view.hostEntries.flatMap(\.hostRecord.addresses)
       + members.filter { $0.lengths == nil }.flatMap(\.addresses)
     addresses.formUnion(others.map { UnderlayAddress($0) })
   }

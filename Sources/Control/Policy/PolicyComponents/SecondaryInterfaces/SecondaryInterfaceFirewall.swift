@@ -8,7 +8,7 @@ package import HostNetwork
 package import Inet
 internal import Logging
 package import Mesh
-package import Routing
+internal import Routing
 
 /// Enforces policies and isolation on container interfaces that bypass the data plane, such as the
 /// one on Docker's bridge, with nftables in the container's network namespace and on the host.
@@ -103,7 +103,7 @@ package final class SecondaryInterfaceFirewall: Component {
     trackEgress(event)
     switch event {
     case .configured: (isConfigured, needsGrouping) = (true, true)
-    case .attached, .detached, .occupant(_, nil): needsGrouping = true
+    case .attached, .detached, .attachedContainer(_, nil): needsGrouping = true
     case .filters(let new): (filters, needsCompiling) = (new, true)
     case .isolation(let new): (isolation, needsCompiling) = (new, true)
     case .hostChanged(let events):
@@ -450,7 +450,7 @@ extension SecondaryInterfaceFirewall {
       egress.setResolved(new, at: port)
       needsCompiling = true
     case .resolvedAddressesAdded(let port, let new): addResolved(new, at: port)
-    case .occupant(let port, nil): egress.forget(port)
+    case .attachedContainer(let port, nil): egress.forget(port)
     case .second:
       if egress.age() { needsCompiling = true }
       resolving = resolving.filter { !$1.isIdle || namespaces[$0]?.hasDriverEndpoint == true }

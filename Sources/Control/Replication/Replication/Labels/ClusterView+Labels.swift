@@ -16,7 +16,7 @@ extension ClusterView {
   package var labelPolicyReports: [PolicyReport] {
     guard own.labels != nil else { return [] }
     var counts: [NetworkPolicy: Int] = [:]
-    for member in homes.flatMap(\.hostRecord.members) {
+    for member in hostEntries.flatMap(\.hostRecord.members) {
       guard let declaration = member.declaration, declaration.hasPolicy else { continue }
       for subnet in member.subnets {
         counts[NetworkPolicy(describing: declaration, in: subnet), default: 0] += 1

@@ -26,7 +26,7 @@ struct LabelServiceRegistry {
   }
 
   /// What the local replicas of one service declare.
-  private struct Wish {
+  private struct DeclaredService {
     let name: String
     let subnet: IPv4Prefix
     let project: String?
@@ -37,7 +37,7 @@ struct LabelServiceRegistry {
   private var record: HostLabelRecord
   /// This host's announcements. All dictionaries are keyed by `LabelService.id`.
   private var own: [String: LabelService]
-  private var wishes: [String: Wish] = [:]
+  private var declaredServices: [String: DeclaredService] = [:]
   private var allocations: [String: Allocation] = [:]
   /// The `time` at which each service lost its last local replica.
   private var vacantSince: [String: Int] = [:]
@@ -85,33 +85,38 @@ struct LabelServiceRegistry {
     labelled: [ContainerRecord], hosts: [ClusterView.HostEntry], hostPrefixes: [IPv4Prefix],
     created: some Sequence<BalancedService>, wallClock: Int, _ outbox: inout EventOutbox
   ) -> HostLabelRecord {
-    let (earlier, announced): ([String: Wish], [LabelService]) =
-      (wishes, hosts.filter { !$0.isLocal }.flatMap { $0.hostRecord.labels?.services ?? [] })
-    wishes = Self.wishes(of: labelled)
+    let (earlier, announced): ([String: DeclaredService], [LabelService]) =
+      (
+        declaredServices,
+        hosts.filter { !$0.isLocal }.flatMap { $0.hostRecord.labels?.services ?? [] }
+      )
+    declaredServices = Self.declaredServices(of: labelled)
     expireVacantServices(among: hosts)
     all = own.merging(announced.map { ($0.id, $0) }) { $0.merged(with: $1) }
-    for (id, wish) in wishes {
-      guard var service = all[id] ?? allocate(id, wish, wallClock: wallClock, &outbox) else {
+    for (id, declaredService) in declaredServices {
+      guard var service = all[id] ?? allocate(id, declaredService, wallClock: wallClock, &outbox)
+      else {
         continue
       }
       // Only a new replica changes the definition; hosts would otherwise overrule each other.
       let seen: Set<[String: String]> = own[id].map { earlier[id]?.variants ?? [$0.labels] } ?? []
-      if let labels = wish.variants.subtracting(seen).first {
+      if let labels = declaredService.variants.subtracting(seen).first {
         if labels != service.labels {
           service.changedAt = max(wallClock, min(service.changedAt, .max - 1) + 1)
         }
-        (service.labels, service.project) = (labels, wish.project)
-      } else if let known = own[id], !wish.variants.contains(service.labels) {
-        let isCurrent: Bool = wish.variants.contains(known.labels)
-        service.labels = isCurrent ? known.labels : wish.variants.first ?? [:]
+        (service.labels, service.project) = (labels, declaredService.project)
+      } else if let known = own[id], !declaredService.variants.contains(service.labels) {
+        let isCurrent: Bool = declaredService.variants.contains(known.labels)
+        service.labels = isCurrent ? known.labels : declaredService.variants.first ?? [:]
         service.changedAt = known.changedAt
       }
       service.replicaEntries = nil
       service.addReplicaEntries(
-        wish.variants.flatMap { (try? NetworkLabels($0))?.published ?? [] }.map(\.description))
+        declaredService.variants.flatMap { (try? NetworkLabels($0))?.published ?? [] }.map(
+          \.description))
       own[id] = service
     }
-    allocations = allocations.filter { wishes[$0.key] != nil && own[$0.key] == nil }
+    allocations = allocations.filter { declaredServices[$0.key] != nil && own[$0.key] == nil }
     all = own.merging(announced.map { ($0.id, $0) }) { $0.merged(with: $1) }
     collectReplicaEntries(of: hosts)
     planServices(beside: created)
@@ -130,24 +135,24 @@ struct LabelServiceRegistry {
     }
   }
 
-  private static func wishes(of members: [ContainerRecord]) -> [String: Wish] {
+  private static func declaredServices(of members: [ContainerRecord]) -> [String: DeclaredService] {
     let keys: [String] = [NetworkLabels.Key.service, .publish].map(\.rawValue)
-    var wishes: [String: Wish] = [:]
+    var declaredServices: [String: DeclaredService] = [:]
     for member in members {
       guard let declaration = member.declaration, let name = declaration.service,
         let labels = declaration.labels?.filter({ keys.contains($0.key) })
       else { continue }
       for subnet in member.subnets {
-        let first = Wish(name: name, subnet: subnet, project: declaration.project)
-        wishes[LabelService.id(name, in: subnet), default: first].variants.insert(labels)
+        let first = DeclaredService(name: name, subnet: subnet, project: declaration.project)
+        declaredServices[LabelService.id(name, in: subnet), default: first].variants.insert(labels)
       }
     }
-    return wishes
+    return declaredServices
   }
 
   private mutating func expireVacantServices(among hosts: [ClusterView.HostEntry]) {
-    vacantSince = vacantSince.filter { wishes[$0.key] == nil }
-    let vacant: [String: LabelService] = own.filter { wishes[$0.key] == nil }
+    vacantSince = vacantSince.filter { declaredServices[$0.key] == nil }
+    let vacant: [String: LabelService] = own.filter { declaredServices[$0.key] == nil }
     guard !vacant.isEmpty else { return }
     let members: [ContainerRecord] = hosts.flatMap(\.hostRecord.members)
     let used: Set<IPv4Prefix> = Set(members.flatMap(\.subnets))
@@ -167,17 +172,17 @@ struct LabelServiceRegistry {
 
   /// Returns nil until the address has been granted.
   private mutating func allocate(
-    _ id: String, _ wish: Wish, wallClock: Int, _ outbox: inout EventOutbox
+    _ id: String, _ declaredService: DeclaredService, wallClock: Int, _ outbox: inout EventOutbox
   ) -> LabelService? {
     switch allocations[id] {
     case .granted(let address):
-      return LabelService(name: wish.name, address: address, allocatedAt: wallClock)
+      return LabelService(name: declaredService.name, address: address, allocatedAt: wallClock)
     case .failed(let error, let retryAt) where retryAt <= time:
       allocations[id] = .pending(earlierError: error)
     case nil: allocations[id] = .pending(earlierError: nil)
     case .pending, .failed: return nil
     }
-    outbox.perform(.allocateService(id, in: wish.subnet))
+    outbox.perform(.allocateService(id, in: declaredService.subnet))
     return nil
   }
 
@@ -260,7 +265,7 @@ struct LabelServiceRegistry {
       case .granted, .pending: break
       }
     }
-    for (id, service) in own where wishes[id] != nil {
+    for (id, service) in own where declaredServices[id] != nil {
       for name in Set(service.published.compactMap(\.host)) {
         guard let obstacle = Self.obstacle(toPublishing: id, at: name, in: view) else { continue }
         problems.append("the service \(id) is not published at \(name): \(obstacle)")
@@ -272,7 +277,7 @@ struct LabelServiceRegistry {
   private static func obstacle(
     toPublishing id: String, at name: String, in view: ClusterView
   ) -> String? {
-    let host: ClusterView.HostEntry? = view.homes.first {
+    let host: ClusterView.HostEntry? = view.hostEntries.first {
       $0.hostRecord.labels?.nickname == name || "\($0.peer)" == name
     }
     guard let record = host?.hostRecord.labels else {

@@ -72,7 +72,8 @@ struct KubernetesServicePlan {
     }
     for var one in plan.hostFrontends {
       let targets: [SocketAddress] =
-        Array(one.targets.keys) + Array((one.localTargets ?? [:]).keys) + Array(one.keepers)
+        Array(one.targets.keys) + Array((one.localTargets ?? [:]).keys)
+        + Array(one.drainingBackends)
       one.ipv6 = meanings(targets.map(\.address) + [one.key.address].compactMap(\.self))
       if let address = one.key.address, part.restriction?.addresses.contains(address) == true {
         let own: IPv6Address = placeholders.addresses[address] ?? prefix.address(of: address)
@@ -99,7 +100,7 @@ struct KubernetesServicePlan {
     }
     // An empty frontend rejects connections, which is right only if there is no endpoint anywhere.
     guard port.transport != .sctp, !replicas.isEmpty || port.endpoints.isEmpty else { return }
-    for one in port.keepers(beside: servers) {
+    for one in port.drainingBackends(beside: servers) {
       guard let mac = station(one.address) else { continue }
       replicas.append(Frontend.Replica(one, mac: mac, weight: 0))
     }
@@ -122,14 +123,14 @@ struct KubernetesServicePlan {
       }
     let own = ServiceFrontend.Key(service.clusterIP, port: port.port, transport)
     let affinity = affinitySeconds.map { ServiceFrontend.Affinity(group: own, seconds: $0) }
-    let serving: Set<SocketAddress> = Set(port.keepers(beside: []))
+    let serving: Set<SocketAddress> = Set(port.drainingBackends(beside: []))
     func entrance(
       _ key: ServiceFrontend.Key, to targets: [SocketAddress: UInt16]
     ) -> ServiceFrontend {
       var entrance = ServiceFrontend(key)
       (entrance.targets, entrance.choice, entrance.affinity) = (targets, .random, affinity)
       (entrance.isSilent, entrance.isOfKubernetes) = (!port.endpoints.isEmpty, true)
-      entrance.keepers = serving
+      entrance.drainingBackends = serving
       return entrance
     }
     let targets: [SocketAddress: UInt16] = Self.targets(all)
@@ -165,7 +166,8 @@ extension KubernetesService.Port {
   /// Returns the endpoints that get no new flows but keep their existing UDP flows.
   ///
   /// They are dropped first if the frontend would exceed its replica limit.
-  fileprivate func keepers(beside servers: [KubernetesService.Endpoint]) -> [SocketAddress] {
+  fileprivate func drainingBackends(beside servers: [KubernetesService.Endpoint]) -> [SocketAddress]
+  {
     guard transport == .udp, endpoints.count > servers.count else { return [] }
     let chosen: Set<SocketAddress> = Set(servers.map(\.address))
     let others: [SocketAddress] = endpoints.map(\.address).filter { !chosen.contains($0) }

@@ -43,11 +43,11 @@ extension Engine {
     puntPath.withLock { $0 = open }
     for (host, sockets) in zip(hosts, open.sockets) {
       if isFirst {
-        host.ends.ports.puntPath = sockets.reader
+        host.channels.ports.puntPath = sockets.reader
         try host.command(WorkerCommand(.startPuntPath))
       }
       results += sockets.descriptors.map {
-        clinux_poller_add(host.ends.ports.poller, $0, UInt32(PortTable.none))
+        clinux_poller_add(host.channels.ports.poller, $0, UInt32(PortTable.none))
       }
     }
     if let failure = results.first(where: { $0 < 0 }) { throw PacketSockets.failure(-failure) }

@@ -154,7 +154,7 @@ final class AFXDPDevice: PortDevice {
       options.zeroCopy = true
       for isMultiBuffer in choices {
         do throws(XDPError) {
-          let frames = try UMEM(memory: host.ends.frames, isMultiBuffer: isMultiBuffer)
+          let frames = try UMEM(memory: host.channels.frames, isMultiBuffer: isMultiBuffer)
           return try Self.bind(options, umem: frames, timeout)
         } catch {
           refusal = .refused(

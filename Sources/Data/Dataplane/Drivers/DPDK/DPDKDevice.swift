@@ -29,9 +29,9 @@ final class DPDKDevice: PortDevice {
   private let handle: DPDKHandle
   private let isVhost: Bool
   /// The status text while the link is down.
-  private let absence: String
+  private let downReason: String
   private let state: Lock<State> = Lock(State())
-  private let follower: Lock<EventThread?> = Lock(nil)
+  private let eventThread: Lock<EventThread?> = Lock(nil)
 
   /// The link polling interval, for devices that signal no link events.
   private static var linkPollMilliseconds: CInt { 100 }
@@ -40,7 +40,8 @@ final class DPDKDevice: PortDevice {
     self.port = port
     isVhost = device.isVhost
     let socket = device.devargs.split(separator: ",").first { $0.hasPrefix("iface=") }
-    absence = isVhost ? "waiting for a guest at \(socket?.dropFirst(6) ?? "")" : "its link is down"
+    downReason =
+      isVhost ? "waiting for a guest at \(socket?.dropFirst(6) ?? "")" : "its link is down"
     handle = try DPDKHandle(device, for: port.request, engine: engine)
     do throws(EngineFailure) {
       try start()
@@ -49,7 +50,7 @@ final class DPDKDevice: PortDevice {
         "weft-dpdk", for: port.request.interface, upon: handle.facts.event,
         orAfter: Self.linkPollMilliseconds
       ) { [self] in syncLink() }
-      follower.withLock { $0 = thread }
+      eventThread.withLock { $0 = thread }
     } catch {
       _ = close(keepsProgram: false)
       throw error
@@ -62,7 +63,7 @@ final class DPDKDevice: PortDevice {
     }
     let isUp: Bool = state.problem == nil && state.link?.sending_count ?? 0 > 0
     let condition: String? =
-      state.problem ?? (isUp ? nil : absence)
+      state.problem ?? (isUp ? nil : downReason)
     var status = PortStatus(
       mode: .dpdk, reason: handle.summary + (condition.map { "; \($0)" } ?? ""),
       programIdentifier: 0, zeroCopy: handle.facts.is_zero_copy, queueCount: 0,
@@ -76,7 +77,7 @@ final class DPDKDevice: PortDevice {
   func setSecurityAssociations(_ associations: Set<InboundSAIdentifier>) throws(EngineFailure) {}
 
   func close(keepsProgram: Bool) -> [EngineFailure] {
-    follower.withLock { $0.take() }?.stop()
+    eventThread.withLock { $0.take() }?.stop()
     // A NIC can write to its chunks until it is closed, so reclaim them only afterwards. An
     // unresponsive worker keeps the device and the chunks.
     do { try port.suspendQueues() } catch { return [error] }

@@ -37,7 +37,7 @@ final class DPDKHandle: @unchecked Sendable {
     }
     defer { for index in unsafe texts.indices { unsafe free(texts[index]) } }
     let memories: [UnsafeMutablePointer<UInt8>?] = unsafe engine.hosts.map {
-      unsafe $0.ends.frames.base.assumingMemoryBound(to: UInt8.self)
+      unsafe $0.channels.frames.base.assumingMemoryBound(to: UInt8.self)
     }
     var (facts, sentence) = (weft_dpdk_device(), Self.room)
     let port: OpaquePointer? = unsafe memories.withUnsafeBufferPointer { memories in

@@ -28,7 +28,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   private var refusal: DropReason?
   private var droppedCount: UInt64 = 0
   /// A GSO packet being segmented over several batches, and the index of its next segment.
-  private var cutting: (packet: Frame, offload: GSOMetadata, next: Int)?
+  private var pendingGSO: (packet: Frame, offload: GSOMetadata, next: Int)?
 
   init(_ queue: OpaquePointer, isUnderlay: Bool, takesGSO: Bool) {
     unsafe self.queue = queue
@@ -59,7 +59,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   ) -> UInt64? {
     // Reset here, because a queue that sent nothing is not flushed.
     (batch.count, refusal) = (0, nil)
-    guard case nil = cutting else { return cut(into: &batch, &memory, losses) }
+    guard case nil = pendingGSO else { return cut(into: &batch, &memory, losses) }
     var (chunks, receipt) = unsafe (memory.chunks(for: slot), weft_dpdk_receipt())
     let (queue, offloads) = unsafe (queue, offloads)
     let count = unsafe withUnsafeMutablePointer(to: &batch.frames) { frames in
@@ -122,7 +122,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     }
     var piece: FrameBufferCursor = memory.firstBuffer(of: packet)
     repeat { memory.setOwner(of: piece.address, slot) } while memory.advance(&piece)
-    (cutting, batch.count) = ((packet, offload, 0), 0)
+    (pendingGSO, batch.count) = ((packet, offload, 0), 0)
     return cut(into: &batch, &memory, losses)
   }
 
@@ -131,7 +131,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   private mutating func cut(
     into batch: inout Batch, _ memory: inout FrameMemory, _ losses: DriverDropCounter
   ) -> UInt64 {
-    guard let (packet, offload, first) = cutting else { return 0 }
+    guard let (packet, offload, first) = pendingGSO else { return 0 }
     let end: Int = min(first &+ Batch.capacity, offload.segmentCount)
     var bytes: UInt64 = 0
     for number in first..<end {
@@ -140,7 +140,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
       bytes &+= UInt64(frame.length)
     }
     losses.add(end &- first &- batch.count, .noFrameForCopy)
-    cutting = end < offload.segmentCount ? (packet, offload, end) : nil
+    pendingGSO = end < offload.segmentCount ? (packet, offload, end) : nil
     if end == offload.segmentCount { memory.give(packet) }
     return bytes
   }

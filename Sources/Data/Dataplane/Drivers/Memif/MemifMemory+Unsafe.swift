@@ -35,15 +35,17 @@ struct MemifRegions: BitwiseCopyable {
 final class MemifMemory: @unchecked Sendable {
   let regions: MemifRegions
   /// An eventfd signalled to disconnect the client, after a ring error or a fault in its memory.
-  let alarm: CInt
+  let disconnectEvent: CInt
   private(set) var fromClient: [MemifRing] = []
   private(set) var toClient: [MemifRing] = []
   private var mapped: [cmemif_region] = unsafe []
 
   init() throws(MemifProtocolError) {
-    let alarm = clinux_event()
-    guard alarm >= 0 else { throw MemifProtocolError("no event counter: \(errorText(-alarm))") }
-    self.alarm = alarm
+    let disconnectEvent = clinux_event()
+    guard disconnectEvent >= 0 else {
+      throw MemifProtocolError("no event counter: \(errorText(-disconnectEvent))")
+    }
+    self.disconnectEvent = disconnectEvent
     regions = unsafe MemifRegions(regions: .allocate(capacity: MemifLimits.regionCount))
     unsafe regions.regions.initialize(
       repeating: UnsafeMutableRawBufferPointer(start: nil, count: 0), count: MemifLimits.regionCount
@@ -54,7 +56,7 @@ final class MemifMemory: @unchecked Sendable {
     for index in unsafe mapped.indices { unsafe cmemif_unmap(&mapped[index]) }
     for ring in fromClient + toClient { close(ring.event) }
     unsafe regions.regions.deallocate()
-    close(alarm)
+    close(disconnectEvent)
   }
 
   /// Whether an access to the client's memory hit a missing page.
@@ -68,7 +70,7 @@ final class MemifMemory: @unchecked Sendable {
     }
     let length = Int(min(wanted, UInt64(MemifLimits.regionLength)))
     var region = unsafe cmemif_region()
-    switch unsafe -cmemif_map(file, length, alarm, &region) {
+    switch unsafe -cmemif_map(file, length, disconnectEvent, &region) {
     case 0: unsafe mapped.append(region)
     case EMEDIUMTYPE:
       throw MemifProtocolError(

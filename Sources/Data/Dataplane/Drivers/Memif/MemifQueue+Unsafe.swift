@@ -16,10 +16,10 @@ internal import Forwarding
 /// and chunks only through frames of the same length.
 @safe
 struct MemifQueue: ~Copyable, WorkerQueue {
-  private var inward: MemifRing?
-  private var outward: MemifRing?
+  private var receiveRing: MemifRing?
+  private var transmitRing: MemifRing?
   private let regions: MemifRegions
-  private let alarm: CInt
+  private let disconnectEvent: CInt
   /// The client's buffer for each batch index.
   private var buffers: [64 of UnsafeMutableRawPointer?] = unsafe .init(repeating: nil)
   /// Whether frames were put on the outward ring since the last flush.
@@ -29,17 +29,17 @@ struct MemifQueue: ~Copyable, WorkerQueue {
 
   /// `memory` must outlive the queue.
   init(_ number: Int, of memory: MemifMemory) {
-    inward = memory.fromClient.dropFirst(number).first
-    outward = memory.toClient.dropFirst(number).first
+    receiveRing = memory.fromClient.dropFirst(number).first
+    transmitRing = memory.toClient.dropFirst(number).first
     regions = memory.regions
-    alarm = memory.alarm
+    disconnectEvent = memory.disconnectEvent
   }
 
   /// Stops using the rings and signals the control thread to disconnect the client.
   @inline(never)
   private mutating func giveUp() {
-    (inward, outward) = (nil, nil)
-    signal(alarm)
+    (receiveRing, transmitRing) = (nil, nil)
+    signal(disconnectEvent)
   }
 
   /// Roughly the number of bytes prefetched when a descriptor is read.
@@ -69,7 +69,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     into batch: inout Batch, memory: inout FrameMemory, losses: DriverDropCounter
   ) -> UInt64? {
     batch.count = 0
-    guard var ring = inward else { return nil }
+    guard var ring = receiveRing else { return nil }
     guard ring.refresh(wanting: Batch.capacity) else {
       giveUp()
       return nil
@@ -112,7 +112,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
       bytes &+= more
     }
     ring.publish()
-    inward = ring
+    receiveRing = ring
     return bytes
   }
 
@@ -179,7 +179,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
   mutating func transmit(
     _ run: TransmitRun, of batch: inout Batch, memory: inout FrameMemory
   ) -> TransmitCounts {
-    guard var ring = outward, ring.refresh(wanting: batch.count &- run.first) else {
+    guard var ring = transmitRing, ring.refresh(wanting: batch.count &- run.first) else {
       return TransmitCounts()
     }
     let (regions, end) = (regions, min(batch.rows.upperBound, run.first &+ ring.readyCount))
@@ -209,7 +209,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     }
     memory.giveChunks(of: &batch, run.first..<row)
     ring.tail &+= UInt16(truncatingIfNeeded: row &- run.first)
-    outward = ring
+    transmitRing = ring
     hasSent = hasSent || row > run.first
     return TransmitCounts(count: row &- run.first, bytes: bytes)
   }
@@ -217,7 +217,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
   /// Sends one frame, chaining several client buffers if needed.
   @inline(never)
   mutating func transmit(_ frame: Frame, memory: inout FrameMemory) -> DropReason? {
-    guard var ring = outward else { return .linkDown }
+    guard var ring = transmitRing else { return .linkDown }
     // Check the total size before writing lengths, or a failed send would leave buffers shortened.
     var (pieceCount, room) = (0, 0)
     repeat {
@@ -245,7 +245,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     }
     memory.give(frame)
     ring.tail &+= UInt16(truncatingIfNeeded: pieceCount)
-    (outward, hasSent) = (ring, true)
+    (transmitRing, hasSent) = (ring, true)
     return nil
   }
 
@@ -255,7 +255,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
   /// rechecked once after the last batch of a burst.
   @inline(never)
   mutating func flush(memory: inout FrameMemory) -> FlushResult {
-    guard let ring = outward, hasSent || needsCheck else { return FlushResult() }
+    guard let ring = transmitRing, hasSent || needsCheck else { return FlushResult() }
     if hasSent { ring.publish() } else { cintrinsics_fence_full() }
     let isAsking = ring.wantsInterrupts
     if isAsking { cmemif_interrupt(ring.event) }
@@ -267,7 +267,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
 
   /// Enables the client's interrupts only while the worker is not polling.
   mutating func notice(_ event: QueueEvent, memory: inout FrameMemory) {
-    guard let ring = inward else { return }
+    guard let ring = receiveRing else { return }
     switch event {
     case .started, .polled: ring.wantsInterrupts = false
     case .watched:
@@ -278,5 +278,5 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     }
   }
 
-  var isQuiet: Bool { inward?.isEmpty ?? true }
+  var isQuiet: Bool { receiveRing?.isEmpty ?? true }
 }

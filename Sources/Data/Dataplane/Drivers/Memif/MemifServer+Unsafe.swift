@@ -78,7 +78,9 @@ final class MemifServer: Sendable {
       signal(endEvent)
     }
     while true {
-      let watched = [stopEvent, client?.session.memory.alarm, client?.connection, listener]
+      let watched = [
+        stopEvent, client?.session.memory.disconnectEvent, client?.connection, listener,
+      ]
       let ready = Self.wait(for: watched.map { $0 ?? -1 })
       if ready[0] { return end(&client, MemifProtocolError("the port is closed")) }
       if ready[1] {

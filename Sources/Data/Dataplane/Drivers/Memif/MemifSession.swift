@@ -68,7 +68,7 @@ struct MemifSession {
     }
   }
 
-  /// The error to report after `MemifMemory.alarm` was signalled.
+  /// The error to report after `MemifMemory.disconnectEvent` was signalled.
   var problem: MemifProtocolError {
     MemifProtocolError(
       memory.isLost

@@ -4,7 +4,7 @@ import Flows
 import Inet
 import Testing
 
-@testable import APIServer
+@testable import Observing
 
 struct CompactFlowTableTests {
   private func flow(from client: UInt32, port: UInt16, _ verdict: FlowReport.Verdict) -> FlowReport

@@ -5,7 +5,7 @@ import Config
 import StatusAPI
 import Testing
 
-@testable import Node
+@testable import Observing
 
 @Suite struct RemoteAccessPolicyTests {
   @Test(arguments: PeerAccess.allCases) func anOpenMeshGetsNoAnswer(access: PeerAccess) {
