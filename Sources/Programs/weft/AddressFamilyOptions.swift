@@ -14,7 +14,7 @@ struct AddressFamilyOptions: ParsableArguments {
     help: "Also print IPv6 addresses, if the cluster has them. The default on a terminal.")
   var ipv6: Bool?
 
-  var showsIPv6: Bool { ipv6 ?? (isatty(STDOUT_FILENO) == 1 && !WeaveCompatibility.isUsed) }
+  var showsIPv6: Bool { ipv6 ?? (StandardOutput.isTerminal && !WeaveCompatibility.isUsed) }
 
   /// Returns the cluster's prefix if IPv6 addresses are to be printed.
   func prefix(_ daemon: DaemonSocketOptions) -> ContainerIPv6Prefix? {

@@ -119,7 +119,7 @@ struct DNSLookupCommand: ParsableCommand {
     }
     let lines: [String] = try daemon.call(API.lookUp, embedded?.description ?? name)
     for line in lines + ipv6Addresses(of: lines.compactMap { IPv4Address($0) }) { print(line) }
-    if lines.isEmpty, isatty(STDOUT_FILENO) == 1 { ContainerHints.show([name], daemon) }
+    if lines.isEmpty, StandardOutput.isTerminal { ContainerHints.show([name], daemon) }
   }
 
   private func ipv6Addresses(of addresses: [IPv4Address]) -> [String] {

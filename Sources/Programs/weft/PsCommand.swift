@@ -20,14 +20,15 @@ struct PsCommand: ParsableCommand {
       A namespace in /run/netns is shown by name. If the container \
       cannot pass traffic, the line ends with 'down' and the reason. A memif port shows its \
       socket, and '(no client)' while disconnected. Containers whose interface is gone are not \
-      listed. With --all-hosts, each line begins with the container's host.
+      listed. With --all-hosts, each line begins with the container's host. On a terminal the \
+      output is a table with a header.
 
       'weft ps weave:expose' lists the host itself, if it is exposed. When invoked as 'weave' \
       through a symlink, prints Weave Net's format: the host first, and only addresses after the \
       MAC address.
 
       EXAMPLE
-        $ weft ps
+        $ weft ps | cat
         c1       02:00:00:00:00:0a 10.32.0.1/12
         pid 4242 02:00:00:00:00:0b 10.32.0.2/12 192.168.7.2/24
 
@@ -71,7 +72,7 @@ struct PsCommand: ParsableCommand {
     for index in answer.hosts.indices where !containers.isEmpty {
       answer.hosts[index].response?.removeAll { !matches.joined().contains($0) }
     }
-    try connection.show(answer) { $0.table(text) }
+    try connection.show(answer) { $0.table(hasHeader: StandardOutput.isTerminal, text) }
     try answer.requireAllHosts()
     try require(matches, on: "any host")
   }
@@ -86,9 +87,9 @@ struct PsCommand: ParsableCommand {
   private func text(_ attachments: [AttachmentReport]) -> String {
     var attachments: [AttachmentReport] = attachments
     // Scripts read a container's addresses from the end of `weft ps CONTAINER`.
-    let showsNames: Bool = names ?? (containers.isEmpty || isatty(STDOUT_FILENO) == 1)
+    let showsNames: Bool = names ?? (containers.isEmpty || StandardOutput.isTerminal)
     for index in attachments.indices where !showsNames { attachments[index].containerName = nil }
-    return TextReport.text(attachments)
+    return StandardOutput.isTerminal ? TextReport.table(attachments) : TextReport.text(attachments)
   }
 
   private func candidates(of client: HostClient) throws(APIClientError) -> [AttachmentReport] {

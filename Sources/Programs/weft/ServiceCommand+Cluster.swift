@@ -129,13 +129,15 @@ extension ServiceCommand {
     }
 
     func text(_ client: APIClient) -> String {
-      let further: [String] =
-        (balanced.isEmpty
-          ? [] : [TextReport.text(ofBalanced: balanced, names: .ofAddresses(client))])
-        + (kubernetes.isEmpty ? [] : [TextReport.text(ofKubernetes: kubernetes)])
-      let first: [String] =
-        own.isEmpty && !further.isEmpty ? [] : [TextReport.text(ofServices: own)]
-      return (first + further).joined(separator: "\n")
+      let further: String = TextReport.paragraphs(
+        balanced.isEmpty
+          ? ""
+          : TextReport.text(
+            ofBalanced: balanced, names: .ofAddresses(client), showsHosts: StandardOutput.isTerminal
+          ),
+        kubernetes.isEmpty ? "" : TextReport.text(ofKubernetes: kubernetes))
+      let first: String = own.isEmpty && !further.isEmpty ? "" : TextReport.text(ofServices: own)
+      return TextReport.paragraphs(first, further)
     }
 
     func encode(to encoder: any Encoder) throws {

@@ -12,6 +12,9 @@ func print(_ text: String, terminator: String = "\n") {
 ///
 /// Sound: `poll` receives a local value that outlives the call.
 enum StandardOutput {
+  /// Output for people may differ from the lines and columns that scripts rely on.
+  static var isTerminal: Bool { isatty(STDOUT_FILENO) == 1 }
+
   static func flush() { fflush(nil) }
 
   /// Exits as if by SIGPIPE if the pipe's reader has closed, as after `grep -q`.

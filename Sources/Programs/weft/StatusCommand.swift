@@ -26,7 +26,8 @@ struct StatusCommand: ParsableCommand {
     abstract: "Show problems, the hosts and the state of weftd.",
     discussion: """
       Lines that start with 'Problem' describe a fault and how to fix it. 'Hosts' has the path to \
-      each host, and 'Firewall' the ports that hosts need.
+      each host, and 'Firewall' the ports that hosts need. On a terminal a summary follows; \
+      with --verbose, or in a pipe, the counters do.
 
       --all-hosts shows the problems of every host, then one line for each host.
 
@@ -56,15 +57,17 @@ struct StatusCommand: ParsableCommand {
 
       'targets' lists the peers from the configuration and from 'weft connect'.
 
-      'ipam' shows how many addresses each host owns, in Weave's format, starting with this host \
-      and its addresses in use. Problems and pending allocations follow.
+      'ipam' shows how many addresses each host owns, starting with this host and its addresses in \
+      use. Problems and pending allocations follow.
 
-      'dns' lists all DNS records with address, container and host, in Weave's format.
+      'dns' lists all DNS records with address, container and host. In a pipe, 'ipam' and 'dns' \
+      have Weave's format.
 
       When invoked as 'weave' through a symlink, prints Weave Net's output instead.
 
       EXAMPLES
         weft status
+        weft status --verbose
         weft status --all-hosts
         weft status macs
         weft status connections
@@ -86,19 +89,24 @@ struct StatusCommand: ParsableCommand {
   @Argument(help: "Show only this section.")
   var topic: Topic?
 
+  @Flag(name: .shortAndLong, help: "On a terminal, also show ports, counters and drop reasons.")
+  var verbose: Bool = false
+
   @OptionGroup var hosts: HostSelection
 
   @OptionGroup var connection: APIClientOptions
 
   func run() throws {
+    let isTerminal: Bool = StandardOutput.isTerminal
     switch topic {
     case .macs: try show(API.listMACs) { TextReport.text($0, names: names) }
     case .peers: try show(API.listPeers, as: WeaveCompatibleRenderer.peers)
     case .connections: try show(API.listConnections) { TextReport.text($0) }
     case .targets: try show(API.listTargets, as: WeaveCompatibleRenderer.targets)
-    case .ipam: try show(API.allocation) { TextReport.text($0) }
-    case .dns: try show(API.names) { TextReport.text($0) }
+    case .ipam: try show(API.allocation) { TextReport.text($0, hasHeader: isTerminal) }
+    case .dns: try show(API.names) { TextReport.text($0, hasHeader: isTerminal) }
     case nil where hosts.allHosts: try showAll(API.status, as: \.overview)
+    case nil where isTerminal && !verbose: try show(API.status, as: TextReport.summary)
     case nil: try show(API.status) { TextReport.text($0, names: names) }
     }
   }

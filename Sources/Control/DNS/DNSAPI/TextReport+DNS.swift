@@ -4,13 +4,19 @@ package import APICore
 import Inet
 
 extension TextReport {
-  /// `weft status dns`: the records in Weave Net's format, followed by problems.
-  package static func text(_ names: DNSStatusReport) -> String {
-    var table = TextTable([.right, .left], separator: " ")
-    if !names.isComplete { table.append(["Status:", "waiting for DNS records from other hosts"]) }
-    for problem in names.problems { table.append(["Problem:", problem]) }
-    let (entries, rest) = (WeaveCompatibleRenderer.names(names), lines(table.lines()))
-    return entries + (entries.isEmpty || rest.isEmpty ? "" : "\n") + rest
+  /// `weft status dns`: the records, followed by problems. Without a header the records are in
+  /// Weave Net's format.
+  package static func text(_ names: DNSStatusReport, hasHeader: Bool = false) -> String {
+    var table = TextTable(titles: "NAME", "ADDRESS", "CONTAINER", "HOST")
+    for entry in hasHeader ? names.entries ?? [] : [] {
+      let container = String(ContainerNamespace.label(entry.container).prefix(12))
+      table.append([names.shortName(of: entry), "\(entry.address)", container, entry.origin.title])
+    }
+    let status: [(String, String)] =
+      names.isComplete ? [] : [("Status", "waiting for DNS records from other hosts")]
+    return paragraphs(
+      hasHeader ? table.text() : WeaveCompatibleRenderer.names(names),
+      lines(labelled(status + names.problems.map { ("Problem", $0) })))
   }
 
   /// `weft dns-args`: the `docker run` flags for Weft's resolver; empty if containers cannot reach
@@ -42,15 +48,20 @@ extension TextReport {
 extension WeaveCompatibleRenderer {
   /// `weave status dns`: one line per record, with its address, container and peer.
   package static func names(_ names: DNSStatusReport) -> String {
-    let domain = ".\(names.domain)"
-    return lines(
+    lines(
       (names.entries ?? []).map { entry in
-        let isWithin = entry.hostname.lowercased().hasSuffix(domain.lowercased())
-        let name = isWithin ? String(entry.hostname.dropLast(domain.count)) : entry.hostname
+        let name: String = names.shortName(of: entry)
         let container = String(ContainerNamespace.label(entry.container).prefix(12))
         let blanks = String(repeating: " ", count: 12 - container.count)
         return "\(padded(name, to: 12)) \(padded("\(entry.address)", to: 15)) "
           + "\(blanks)\(container) \(entry.origin.name)"
       })
+  }
+}
+
+extension DNSStatusReport {
+  fileprivate func shortName(of entry: DNSEntryReport) -> String {
+    let isWithin: Bool = entry.hostname.lowercased().hasSuffix(".\(domain.lowercased())")
+    return isWithin ? String(entry.hostname.dropLast(domain.count + 1)) : entry.hostname
   }
 }

@@ -12,7 +12,7 @@ extension TextReport {
         entry.mac.description, names.naming(entry.location), duration(entry.ageSeconds),
       ])
     }
-    return lines(table.lines())
+    return table.text()
   }
 
   /// The conntrack lines of `weft status`.

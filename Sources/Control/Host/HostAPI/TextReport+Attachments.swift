@@ -8,29 +8,25 @@ extension TextReport {
   /// that are down are marked at the end of the line.
   package static func text(_ attachments: [AttachmentReport]) -> String {
     var table = TextTable([.left, .left, .left], separator: " ")
-    for attachment in attachments {
-      var last =
-        attachment.addresses.map(\.description)
-        + (attachment.ipv6Addresses ?? []).map(\.description)
-      if let vlan = attachment.vlan { last.append("vlan:\(attachment.parent ?? "").\(vlan)") }
-      if let memif = attachment.memif {
-        last.append(memif.socket == attachment.netns ? "memif" : "memif:\(memif.socket)")
-        if !memif.connected, attachment.state == .attached { last.append("(no client)") }
-      }
-      if let dpdk = attachment.dpdk {
-        last.append(dpdk.connected || attachment.state == .down ? "dpdk" : "dpdk (no link)")
-      }
-      if let name = attachment.containerName { last.append("name:\(name)") }
-      if attachment.state == .down {
-        last.append(attachment.detail.isEmpty ? "down" : "down: \(attachment.detail)")
-      }
-      let cells = [
-        attachment.identifier,
-        attachment.mac.description,
-      ]
-      table.append(cells + [last.joined(separator: " ")])
+    for one in attachments {
+      let name: [String] = one.containerName.map { ["name:\($0)"] } ?? []
+      let last: [String] = one.addressTexts + one.portRemarks + name + one.stateRemarks
+      table.append([one.identifier, one.mac.description, last.joined(separator: " ")])
     }
-    return lines(table.lines())
+    return table.text()
+  }
+
+  /// `weft ps` on a terminal: a header, then one line for each attachment.
+  package static func table(_ attachments: [AttachmentReport]) -> String {
+    var table = TextTable(titles: "CONTAINER", "NAME", "MAC", "ADDRESSES", "REMARK")
+    for one in attachments {
+      table.append([
+        one.identifier, one.containerName ?? "-", one.mac.description,
+        one.addressTexts.joined(separator: " "),
+        (one.portRemarks + one.stateRemarks).joined(separator: " "),
+      ])
+    }
+    return table.text()
   }
 
   /// `weft attach`: the requested addresses, plus the client settings for a memif port.
@@ -65,5 +61,26 @@ extension WeaveCompatibleRenderer {
         let word: String = label.split(separator: " ").joined(separator: ":")
         return ([word, "\(one.mac)"] + one.addresses.map(\.description)).joined(separator: " ")
       })
+  }
+}
+
+extension AttachmentReport {
+  fileprivate var addressTexts: [String] {
+    addresses.map(\.description) + (ipv6Addresses ?? []).map(\.description)
+  }
+
+  fileprivate var portRemarks: [String] {
+    var remarks: [String] = []
+    if let vlan { remarks.append("vlan:\(parent ?? "").\(vlan)") }
+    if let memif {
+      remarks.append(memif.socket == netns ? "memif" : "memif:\(memif.socket)")
+      if !memif.connected, state == .attached { remarks.append("(no client)") }
+    }
+    if let dpdk { remarks.append(dpdk.connected || state == .down ? "dpdk" : "dpdk (no link)") }
+    return remarks
+  }
+
+  fileprivate var stateRemarks: [String] {
+    state != .down ? [] : [detail.isEmpty ? "down" : "down: \(detail)"]
   }
 }

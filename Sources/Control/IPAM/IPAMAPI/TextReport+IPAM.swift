@@ -4,16 +4,28 @@ package import APICore
 import Inet
 
 extension TextReport {
-  /// `weft status ipam`: Weave Net's output, followed by problems and pending requests.
-  package static func text(_ allocation: AllocationReport) -> String {
-    var table = TextTable([.right, .left], separator: " ")
-    if allocation.phase != .ready {
-      table.append(["Status:", WeaveCompatibleRenderer.phase(allocation)])
+  /// `weft status ipam`: the hosts' shares, followed by problems and pending requests. Without a
+  /// header the shares are in Weave Net's format.
+  package static func text(_ allocation: AllocationReport, hasHeader: Bool = false) -> String {
+    var table = TextTable(columns: [
+      ("HOST", .left), ("PEER NAME", .left), ("ADDRESSES", .right), ("SHARE", .right),
+      ("REMARK", .left),
+    ])
+    for (index, share) in allocation.shares.enumerated() {
+      table.append([
+        share.owner.title, "\(share.owner.name)", "\(share.count)",
+        "\(share.count * 100 / max(1, allocation.rangeCount)) %",
+        index == 0
+          ? "this host, \(allocation.activeCount) in use" : share.isReachable ? "" : "unreachable",
+      ])
     }
-    for problem in allocation.problems { table.append(["Problem:", problem]) }
-    for waiting in allocation.waiting { table.append(["Waiting:", text(waiting)]) }
-    let (shares, rest) = (WeaveCompatibleRenderer.shares(allocation), lines(table.lines()))
-    return shares + (shares.isEmpty || rest.isEmpty ? "" : "\n") + rest
+    let status: [(String, String)] =
+      allocation.phase == .ready ? [] : [("Status", WeaveCompatibleRenderer.phase(allocation))]
+    let rows: [(String, String)] =
+      status + allocation.problems.map { ("Problem", $0) }
+      + allocation.waiting.map { ("Waiting", text($0)) }
+    return paragraphs(
+      hasHeader ? table.text() : WeaveCompatibleRenderer.shares(allocation), lines(labelled(rows)))
   }
 
   private static func text(_ waiting: AllocationReport.PendingRequest) -> String {
@@ -44,13 +56,13 @@ extension TextReport {
 
   /// `weft networks`: one line for each named network.
   package static func text(networks: [NetworkReport]) -> String {
-    var table = TextTable(columns: ["NETWORK", "SUBNET", "STATE", "HOSTS"].map { ($0, .left) })
+    var table = TextTable(titles: "NETWORK", "SUBNET", "STATE", "HOSTS")
     for one in networks {
       table.append([
         one.name, "\(one.subnet)", one.state.rawValue, one.hosts.joined(separator: ", "),
       ])
     }
-    return lines(table.lines())
+    return table.text()
   }
 }
 

@@ -29,7 +29,7 @@ extension TextReport {
         table.append(Array(repeating: "", count: table.columnCount - 1) + [refusals])
       }
     }
-    return lines(table.lines())
+    return table.text()
   }
 
   /// Returns the protection of a relayed path, the cipher suite of a direct one or, until that is

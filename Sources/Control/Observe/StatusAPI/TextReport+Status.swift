@@ -21,35 +21,62 @@ extension TextReport {
     return lines(Array(sections.filter { !$0.isEmpty }.joined(separator: [""])))
   }
 
+  /// `weft status` on a terminal: problems and hosts, then a summary without counters.
+  package static func summary(_ status: StatusReport) -> String {
+    let containers: Int = status.ports.count { $0.kind == .container }
+    var rows: [(String, String)] =
+      problems(status) + hosts(status) + gateways(status)
+      + [("", ""), ("Version", "\(status.version), up \(duration(status.uptimeSeconds))")]
+    if let mesh: MeshSummaryReport = status.mesh {
+      rows += [("Traffic", encryption(of: mesh))] + membership(mesh)
+    }
+    rows.append(("Containers", "\(containers) on this host, MTU \(status.overlayMTU)"))
+    rows += (allocation(status.allocation, besides: status.problems) + names(status.names))
+      .filter { !$0.0.isEmpty }
+    rows += cluster(status.cluster)
+    for port in status.ports {
+      if let faults = port.faults { rows.append(("Faults", "on \(port.interface): \(faults)")) }
+    }
+    if let problem = status.filter?.problem, !status.problems.contains(problem) {
+      rows.append(("Problem", problem))
+    }
+    return lines(
+      labelled(Array(rows.drop { $0 == ("", "") }))
+        + ["", "'weft status --verbose' adds the underlay, ports, counters and drop reasons."])
+  }
+
+  private static func problems(_ status: StatusReport) -> [(String, String)] {
+    status.problems.map { ("Problem", $0) }
+  }
+
+  private static func gateways(_ status: StatusReport) -> [(String, String)] {
+    (status.gateways ?? []).map {
+      ("Gateway", "other machines can route into \($0) through this host")
+    }
+  }
+
   private static func section(_ title: String, _ table: TextTable) -> [String] {
     let lines = table.lines(indent: "  ")
     return lines.count > 1 ? [title] + lines : []
   }
 
   private static func overview(_ status: StatusReport) -> [String] {
-    var table = TextTable([.right, .left], separator: " ")
     let isEncrypted: Bool = status.mesh?.encrypted == true && status.mesh?.trustedSubnets == nil
     let parts =
       daemon(status) + underlay(status) + mesh(status.mesh)
       + allocation(status.allocation, besides: status.problems) + names(status.names)
       + fastPath(status.fastPath, isEncrypted: isEncrypted)
       + cluster(status.cluster) + filter(status.filter) + totals(status)
-    for (label, value) in parts {
-      table.append([label.isEmpty ? "" : "\(label):", value])
-    }
-    return table.lines()
+    return labelled(parts)
   }
 
   private static func daemon(_ status: StatusReport) -> [(String, String)] {
-    let head: [(String, String)] = status.problems.map { ("Problem", $0) } + hosts(status)
+    let head: [(String, String)] = problems(status) + hosts(status)
     let facts: [(String, String)] = [
       ("Version", status.version), ("Host", status.hostName),
       ("Uptime", duration(status.uptimeSeconds)),
     ]
-    let gateway: [(String, String)] = (status.gateways ?? []).map {
-      ("Gateway", "other machines can route into \($0) through this host")
-    }
-    return (head.isEmpty ? [] : head + [("", "")]) + facts + gateway + [("", "")]
+    return (head.isEmpty ? [] : head + [("", "")]) + facts + gateways(status) + [("", "")]
   }
 
   private static func underlay(_ status: StatusReport) -> [(String, String)] {

@@ -6,8 +6,7 @@ import Inet
 extension TextReport {
   /// `weft policy ls`: one line for each policy.
   package static func text(ofPolicies reports: [PolicyReport]) -> String {
-    let titles = ["NAME", "SOURCE", "SELECTS", "CONTAINERS", "INGRESS", "EGRESS"]
-    var table = TextTable(columns: titles.map { ($0, .left) })
+    var table = TextTable(titles: "NAME", "SOURCE", "SELECTS", "CONTAINERS", "INGRESS", "EGRESS")
     for report in reports {
       let policy = report.policy
       let rules = NetworkPolicy.Direction.allCases.map { direction -> String in
@@ -19,15 +18,14 @@ extension TextReport {
       table.append(
         [policy.fullName, report.source.rawValue, selector, "\(report.subjects)"] + rules)
     }
-    return lines(table.lines())
+    return table.text()
   }
 
   /// `weft policy test`: one line for each connection.
   package static func text(
     ofAnswers answers: [PolicyTestResult], names: DisplayNames = DisplayNames()
   ) -> String {
-    let titles = ["FROM", "TO", "RESULT", "AT THE CLIENT", "AT THE SERVER"]
-    var table = TextTable(columns: titles.map { ($0, .left) })
+    var table = TextTable(titles: "FROM", "TO", "RESULT", "AT THE CLIENT", "AT THE SERVER")
     for one in answers {
       let rules = [one.verdict.egress, one.verdict.ingress].map { $0.rule ?? "no policy" }
       let result = one.verdict.admits ? "admitted" : "refused"
@@ -43,6 +41,6 @@ extension TextReport {
       }
       table.append(ends + [result] + rules)
     }
-    return lines(table.lines())
+    return table.text()
   }
 }

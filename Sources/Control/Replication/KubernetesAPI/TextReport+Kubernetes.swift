@@ -7,8 +7,7 @@ import Policy
 extension TextReport {
   /// `weft service ls`: one line per address family, port and endpoint.
   package static func text(ofKubernetes reports: [KubernetesServiceReport]) -> String {
-    let titles: [String] = ["SERVICE", "CLUSTER IP", "EXTERNAL", "PORT", "ENDPOINTS"]
-    var table = TextTable(columns: titles.map { ($0, .left) })
+    var table = TextTable(titles: "SERVICE", "CLUSTER IP", "EXTERNAL", "PORT", "ENDPOINTS")
     for report in reports {
       let service: KubernetesService = report.kubernetes
       var rows: [[String]] = []
@@ -22,7 +21,7 @@ extension TextReport {
       }
       for (place, row) in rows.enumerated() { table.append([place == 0 ? service.name : ""] + row) }
     }
-    return lines(table.lines())
+    return table.text()
   }
 }
 

@@ -15,7 +15,18 @@ package import ServiceAPI
 internal import ServiceComponents
 
 extension ControlPlane {
-  package func balancedServices() -> [BalancedServiceReport] { dispatcher.cluster.balancer.reports }
+  package func balancedServices() -> [BalancedServiceReport] {
+    let view: ClusterView = dispatcher.cluster.replicator.currentView
+    return dispatcher.cluster.balancer.reports.map { report in
+      var report: BalancedServiceReport = report
+      for (index, replica) in report.replicas.enumerated() {
+        report.replicas[index].host = view.containerEntries[replica.address].flatMap {
+          $0.isLocal ? dispatcher.options.mesh?.nickname : dispatcher.reference(to: $0.peer).title
+        }
+      }
+      return report
+    }
+  }
 
   package func balancedService(_ name: String) throws(ControlPlaneError) -> BalancedServiceReport {
     try dispatcher.cluster.balancer.service(called: name)

@@ -23,6 +23,8 @@ package struct BalancedServiceReport: Codable, Equatable, Sendable {
     package let address: IPv4Address
     package let weight: UInt16
     package let state: State
+    /// The nickname of the host. Only in the list of all services, and nil if unknown.
+    package var host: String?
 
     package init(_ address: IPv4Address, weight: UInt16, state: State) {
       self.address = address
@@ -33,7 +35,7 @@ package struct BalancedServiceReport: Codable, Equatable, Sendable {
 
   package let service: BalancedService
   /// Sorted by address.
-  package let replicas: [Replica]
+  package var replicas: [Replica]
   /// The entries of `weft.publish`, if labels declare the service. `service.publish` then has only
   /// this host's ports.
   package var published: [String]?

@@ -6,8 +6,7 @@ import Inet
 extension TextReport {
   /// `weft service ls`: one line for each service.
   package static func text(ofServices reports: [PortForwardReport]) -> String {
-    var table = TextTable(
-      columns: ["NAME", "DIRECTION", "PORT", "TARGET", "LEADS TO"].map { ($0, .left) })
+    var table = TextTable(titles: "NAME", "DIRECTION", "PORT", "TARGET", "LEADS TO")
     for report in reports {
       let service = report.service
       let addresses = report.addresses.map(\.description).joined(separator: " ")
@@ -16,15 +15,16 @@ extension TextReport {
         service.target.rawValue, addresses.isEmpty ? "the name does not resolve" : addresses,
       ])
     }
-    return lines(table.lines())
+    return table.text()
   }
 
   /// `weft service ls`: one line for each replica.
   package static func text(
-    ofBalanced reports: [BalancedServiceReport], names: DisplayNames = DisplayNames()
+    ofBalanced reports: [BalancedServiceReport], names: DisplayNames = DisplayNames(),
+    showsHosts: Bool = false
   ) -> String {
-    let titles = ["NAME", "ADDRESS", "PORTS", "PUBLISHED", "BALANCE", "REPLICAS"]
-    var table = TextTable(columns: titles.map { ($0, .left) })
+    let titles: [String] = ["NAME", "ADDRESS", "PORTS", "PUBLISHED", "BALANCE", "REPLICAS"]
+    var table = TextTable(columns: (titles + (showsHosts ? ["HOST"] : [])).map { ($0, .left) })
     for report in reports {
       let service = report.service
       let published = (report.published ?? service.publish.map(\.rawValue)).joined(separator: ",")
@@ -32,15 +32,18 @@ extension TextReport {
         "\($0.address)\($0.weight == 1 ? "" : "@\($0.weight)") \($0.state.rawValue)"
           + (names.byAddress[$0.address].map { " (\($0))" } ?? "")
       }
+      let hosts: [String] = report.replicas.map { $0.host ?? "-" }
       table.append([
         service.name, service.prefix.map { names.families(of: $0.address) } ?? "",
         service.ports.map(\.rawValue).joined(separator: ","),
         published.isEmpty ? "-" : "\(published) \(service.mode.rawValue)",
-        service.balance.rawValue, replicas.first ?? "none",
+        service.balance.rawValue, replicas.first ?? "none", hosts.first ?? "",
       ])
-      for replica in replicas.dropFirst() { table.append(["", "", "", "", "", replica]) }
+      for (replica, host) in zip(replicas, hosts).dropFirst() {
+        table.append(["", "", "", "", "", replica, host])
+      }
     }
-    return lines(table.lines())
+    return table.text()
   }
 
   /// The policy and service lines of `weft status`.

@@ -43,7 +43,7 @@ struct BugReportCommand: ParsableCommand {
   @OptionGroup var daemon: DaemonSocketOptions
 
   func validate() throws {
-    guard output != "-" || isatty(STDOUT_FILENO) != 1 else {
+    guard output != "-" || !StandardOutput.isTerminal else {
       throw ValidationError("standard output is a terminal: redirect it, or give a file")
     }
   }

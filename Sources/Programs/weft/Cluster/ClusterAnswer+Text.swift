@@ -47,14 +47,16 @@ extension ClusterAnswer {
 }
 
 extension ClusterAnswer<[AttachmentReport]> {
-  /// Puts the host before each line. `render` returns one line for each attachment.
-  func table(_ render: ([AttachmentReport]) -> String) -> String {
-    let rows: [(host: String, attachment: AttachmentReport)] = hosts.flatMap { host in
+  /// Puts the host before each line. `render` returns one line for each attachment, after its
+  /// header if `hasHeader`.
+  func table(hasHeader: Bool, _ render: ([AttachmentReport]) -> String) -> String {
+    let rows: [(host: String, attachment: AttachmentReport)] = self.hosts.flatMap { host in
       (host.response ?? []).map { (host.title, $0) }
     }
-    var table = TextTable([.left, .left], separator: " ")
-    for (row, line) in zip(rows, render(rows.map(\.attachment)).split(separator: "\n")) {
-      table.append([row.host, String(line)])
+    var table = TextTable([.left, .left], separator: hasHeader ? "  " : " ")
+    let hosts: [String] = (hasHeader ? ["HOST"] : []) + rows.map(\.host)
+    for (host, line) in zip(hosts, render(rows.map(\.attachment)).split(separator: "\n")) {
+      table.append([host, String(line)])
     }
     return table.text()
   }

@@ -2,7 +2,10 @@
 
 import APICore
 import ArgumentParser
+import Inet
 import MeshAPI
+import Queries
+import StatusAPI
 
 struct HostsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -12,6 +15,10 @@ struct HostsCommand: ParsableCommand {
       Also lists removed hosts, and peers that have no key yet. FRAMES says how unicast frames to \
       a host are protected: encrypted (on a direct link), end-to-end (through relays), hop-by-hop \
       (relays can read them), clear, or blocked.
+
+      On a terminal, VERSION is each host's own answer, and LAST CONTACT says when this host lost \
+      an unreachable member. '-' means that a host did not answer, or has not been seen since \
+      weftd started.
 
       EXAMPLES
         weft hosts
@@ -27,5 +34,17 @@ struct HostsCommand: ParsableCommand {
 
   @OptionGroup var connection: APIClientOptions
 
-  func run() throws { try connection.show(API.listHosts, as: TextReport.text(hosts:)) }
+  func run() throws {
+    try connection.show(API.listHosts) {
+      TextReport.text(hosts: $0, versions: StandardOutput.isTerminal ? versions() : nil)
+    }
+  }
+
+  /// Omits the hosts that do not answer, which the table shows as "-".
+  private func versions() -> [PeerName: String] {
+    guard var query = try? ClusterQuery(API.status, (), hosts: nil) else { return [:] }
+    query.skipsSilentHosts = true
+    let answer: ClusterAnswer<StatusReport>? = try? connection.daemon.client.ask(query)
+    return (answer?.hosts ?? []).reduce(into: [:]) { $0[$1.name] = $1.response?.version }
+  }
 }

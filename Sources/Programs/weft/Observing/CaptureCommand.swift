@@ -137,7 +137,7 @@ struct CaptureCommand: ParsableCommand {
 
   func run() throws {
     let request: CaptureRequest = try request()
-    guard file != "-" || !CaptureOutput.isTerminal else {
+    guard file != "-" || !StandardOutput.isTerminal else {
       throw ValidationError(
         "cannot write pcapng to a terminal: use -w FILE, or add | tcpdump -n -r -")
     }

@@ -14,9 +14,6 @@ struct CaptureOutput {
   /// The write error, if any. A closed pipe is not an error.
   private(set) var problem: String?
 
-  /// Whether standard output is a terminal.
-  static var isTerminal: Bool { isatty(STDOUT_FILENO) == 1 }
-
   /// Opens a file with mode 0600, or standard output for `-`.
   init(_ path: String) {
     self.path = path

@@ -9,6 +9,18 @@ package enum TextReport {
     lines.isEmpty ? "" : lines.joined(separator: "\n") + "\n"
   }
 
+  /// Separates the texts that are not empty with blank lines.
+  package static func paragraphs(_ texts: String...) -> String {
+    texts.filter { !$0.isEmpty }.joined(separator: "\n")
+  }
+
+  /// Aligns values behind their labels. An empty label continues the previous one.
+  package static func labelled(_ rows: [(String, String)]) -> [String] {
+    var table = TextTable([.right, .left], separator: " ")
+    for (label, value) in rows { table.append([label.isEmpty ? "" : "\(label):", value]) }
+    return table.lines()
+  }
+
   package static func list(_ addresses: [some CustomStringConvertible]) -> String {
     addresses.isEmpty ? "none" : addresses.map(\.description).joined(separator: " ")
   }

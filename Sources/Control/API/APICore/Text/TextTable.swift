@@ -24,6 +24,9 @@ package struct TextTable {
     rows = [columns.map(\.title)]
   }
 
+  /// Creates a table with a header row and left-aligned columns.
+  package init(titles: String...) { self.init(columns: titles.map { ($0, .left) }) }
+
   package var columnCount: Int { alignments.count }
 
   /// Adds a row. Extra cells are ignored and missing cells are empty.

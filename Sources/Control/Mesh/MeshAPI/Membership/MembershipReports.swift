@@ -56,6 +56,8 @@ package struct HostReport: Codable, Sendable, Equatable {
   package var isInSync: Bool?
   /// False if the host still accepts a password or open peers; nil if the host did not answer.
   package var requiresKeys: Bool?
+  /// For an unreachable member, the time since this host lost it; nil if this weftd never had it.
+  package var lastContactSeconds: UInt64?
   /// The policies and services that were last written in the host's name.
   package var authored: [String] = []
 
@@ -72,6 +74,7 @@ package struct HostReport: Codable, Sendable, Equatable {
     case isReachable = "reachable"
     case holdsRoot = "holds_root"
     case isInSync = "in_sync"
+    case lastContactSeconds = "last_contact_seconds"
     case requiresKeys = "requires_keys"
   }
 }

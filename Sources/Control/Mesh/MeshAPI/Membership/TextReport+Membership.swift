@@ -4,10 +4,11 @@ package import APICore
 internal import Inet
 
 extension TextReport {
-  /// `weft hosts`.
-  package static func text(hosts: [HostReport]) -> String {
-    let headings: [String] = ["HOST", "ID", "PEER NAME", "STATE", "ADDRESS", "FRAMES", "REMARK"]
-    var table = TextTable(columns: headings.map { ($0, .left) })
+  /// `weft hosts`. `versions`, which a terminal gets, adds the version and the last contact.
+  package static func text(hosts: [HostReport], versions: [PeerName: String]? = nil) -> String {
+    let more: [String] = versions == nil ? [] : ["VERSION", "LAST CONTACT"]
+    let titles: [String] = ["HOST", "ID", "PEER NAME", "STATE", "ADDRESS", "FRAMES"] + more
+    var table = TextTable(columns: (titles + ["REMARK"]).map { ($0, .left) })
     for host in hosts {
       let remarks: [String?] = [
         host.isLocal ? "this host" : nil, host.holdsRoot ? "made the root key" : nil,
@@ -15,20 +16,23 @@ extension TextReport {
         host.isInSync == false ? "not in sync" : nil,
         host.requiresKeys == false ? "accepts hosts without a key" : nil,
       ]
-      table.append([
+      var cells: [String] = [
         host.nickname, host.id ?? "-", "\(host.name)",
         host.state.rawValue.replacing("_", with: " "),
         host.address ?? "-", host.protection?.replacing("_", with: "-") ?? "-",
-        remarks.compactMap(\.self).joined(separator: ", "),
-      ])
+      ]
+      if let versions {
+        let earlier: String = host.lastContactSeconds.map { "\(duration($0)) ago" } ?? "-"
+        cells += host.isReachable ? [versions[host.name] ?? "-", "now"] : ["-", earlier]
+      }
+      table.append(cells + [remarks.compactMap(\.self).joined(separator: ", ")])
     }
-    return lines(table.lines())
+    return table.text()
   }
 
   /// `weft invite list`. `now` is Unix time in seconds.
   package static func text(invitations: [InvitationReport], now: Int) -> String {
-    let headings: [String] = ["ID", "STATE", "FOR", "EXPIRES", "USED BY", "NOTE"]
-    var table = TextTable(columns: headings.map { ($0, .left) })
+    var table = TextTable(titles: "ID", "STATE", "FOR", "EXPIRES", "USED BY", "NOTE")
     for one in invitations {
       let expiry: String =
         one.expires.map { "in \(duration(UInt64(clamping: $0 - now)))" } ?? "never"
@@ -39,7 +43,7 @@ extension TextReport {
         one.state == "open" ? expiry : "-", users.isEmpty ? "-" : users, one.note,
       ])
     }
-    return lines(table.lines())
+    return table.text()
   }
 
   /// Says whether a mesh encrypts its frames, with the exceptions.
@@ -52,7 +56,7 @@ extension TextReport {
   }
 
   /// The lines of `weft status` about members and unencrypted peers.
-  static func membership(_ mesh: MeshSummaryReport) -> [(String, String)] {
+  package static func membership(_ mesh: MeshSummaryReport) -> [(String, String)] {
     var rows: [(String, String)] = []
     if let peers = mesh.clearPeers {
       let more: String = peers.count > 8 ? " and \(peers.count - 8) more" : ""

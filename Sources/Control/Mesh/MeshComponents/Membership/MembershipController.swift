@@ -37,6 +37,8 @@ package final class MembershipController: Component {
   private var nicknames: [PeerName: String] = [:]
   /// When each unreachable member was first missed. Updated every minute.
   private var unreachableSince: [PeerName: MeshInstant] = [:]
+  /// The members in `unreachableSince` that were reachable until then.
+  private var lostMembers: Set<PeerName> = []
 
   package init(
     _ options: ControlPlaneOptions, name: PeerName, random: any RandomNumberGenerator & Sendable,
@@ -92,8 +94,10 @@ package final class MembershipController: Component {
       for peer in peers { unreachableSince[peer] = nil }
       dial(&outbox)
     case .peersForgotten(let peers), .peersRestarting(let peers):
-      dialer.reachable.subtract(peers)
-      for peer in peers { unreachableSince[peer] = now }
+      for peer in peers where dialer.reachable.remove(peer) != nil {
+        unreachableSince[peer] = now
+        lostMembers.insert(peer)
+      }
       dial(&outbox)
     case .second:
       if storageProblem != nil { save() }
@@ -105,6 +109,7 @@ package final class MembershipController: Component {
       let absent: [PeerName] = (enrolment?.roster.members ?? []).map(\.name)
         .filter { $0 != name && !dialer.reachable.contains($0) }
       unreachableSince = Dictionary(absent.map { ($0, unreachableSince[$0] ?? now) }) { $1 }
+      lostMembers.formIntersection(absent)
       dial(isRepeating: true, &outbox)
     default: break
     }
@@ -335,6 +340,10 @@ package final class MembershipController: Component {
       var host: HostReport = host
       let summary = host.isLocal ? (digest, options.requiresKeys) : summaries[host.name]
       (host.isInSync, host.requiresKeys) = (summary.map { $0.0 == digest }, summary?.1)
+      if !host.isReachable, lostMembers.contains(host.name), let time = unreachableSince[host.name]
+      {
+        host.lastContactSeconds = UInt64(time.duration(to: dependencies.clock()).components.seconds)
+      }
       return host
     }
   }
