@@ -140,15 +140,25 @@ files() {
   fi
 }
 
+# Finds undefined and unused names, wrong imports and unreachable code. The page has no type
+# annotations, so findings about the types that TypeScript has guessed do not count.
+lint_page() {
+  local findings status=0
+  findings=$(tsc --project Sources/Control/Observe/LivePage) || status=$?
+  if ((status > 2)); then return "$status"; fi
+  if grep -vE '^( |$)|error TS(2339|2345|2363|2365|2525):' <<<"$findings"; then return 1; fi
+}
+
 # Runs the linters on the files that standard input names, with a NUL after each.
 lint() {
-  local file line swift=() c=() python=() shell=()
+  local file line swift=() c=() python=() shell=() has_javascript=
   while IFS= read -r -d '' file; do
     case $file in
       Tests/Fuzz/Corpora/*) ;;
       *.swift) swift+=("$file") ;;
       *.[ch]) c+=("$file") ;;
       *.py) python+=("$file") ;;
+      */LivePage/*.js) has_javascript=yes ;;
       *)
         read -r line <"$file" || continue
         if [[ $line == '#!'*sh ]]; then shell+=("$file"); fi
@@ -159,6 +169,7 @@ lint() {
   if ((${#swift[@]} > 0)); then swift format lint --strict --parallel "${swift[@]}"; fi
   if ((${#c[@]} > 0)); then clang-format --dry-run -Werror "${c[@]}"; fi
   if ((${#python[@]} > 0)); then flake8 "${python[@]}"; fi
+  if [[ -n $has_javascript ]]; then lint_page; fi
   if ((${#shell[@]} > 0)); then
     printf '%s\0' "${shell[@]}" |
       xargs -0 -n 8 -P "$(nproc)" shellcheck --external-sources --check-sourced
