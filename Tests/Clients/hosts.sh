@@ -226,6 +226,13 @@ join_machines() {
   plug "$2" 2
 }
 
+# make_pair MACHINE MACHINE: two new machines, joined like that.
+make_pair() {
+  make_machine "$1"
+  make_machine "$2"
+  join_machines "$1" "$2"
+}
+
 # make_lan NAME...: replaces all machines with these, at 192.0.2.1 and up on the bridge `wire` of
 # the machine `switch`.
 make_lan() {
