@@ -199,9 +199,13 @@ class Model:
 
     def overlay(self, client, server, family, port):
         same_subnet = client.subnet == server.subnet
-        if (client.app and server.app) or (same_subnet and (client.app or server.app)):
-            yield (Probe("overlay", client.name, server.name, server.addresses[family], *port),
-                   self.direct(client, server, family, port, same_subnet))
+        probe = Probe("overlay", client.name, server.name, server.addresses[family], *port)
+        is_on_link = ip_address(server.addresses[4]) in ip_network(client.subnet)
+        if client.app and server.app and not (same_subnet or server.is_isolated) and is_on_link:
+            # An exempt container receives from all subnets, but may have no route for its reply.
+            yield probe, Expectation(self.direct(client, server, family, port, True).servers, False)
+        elif (client.app and server.app) or (same_subnet and (client.app or server.app)):
+            yield probe, self.direct(client, server, family, port, same_subnet)
 
     def secondary(self, client, server, family, port):
         if client.host != server.host or family not in server.bridge_addresses:
