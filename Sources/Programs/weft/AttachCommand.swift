@@ -64,12 +64,7 @@ struct AttachCommand: ParsableCommand {
         weft attach --netns c4 --memif
         weft attach --memif-socket /run/weft/fw/memif.sock --name fw 10.32.0.5/12
 
-      EXIT CODES
-        0     success
-        1     weftd rejected the request or failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section())
       """)
 
   @OptionGroup var namespace: NamespaceOptions

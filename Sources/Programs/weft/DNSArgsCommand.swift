@@ -17,12 +17,7 @@ struct DNSArgsCommand: ParsableCommand {
       EXAMPLES
         docker run $(weft dns-args) debian:12 getent hosts c1
 
-      EXIT CODES
-        0     success
-        1     weftd rejected the request or failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section())
       """)
 
   @OptionGroup var daemon: DaemonSocketOptions

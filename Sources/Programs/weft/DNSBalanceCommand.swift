@@ -24,12 +24,7 @@ struct DNSBalanceCommand: ParsableCommand {
         weft dns-balance web round-robin
         weft dns-balance web weighted --weight 10.32.0.1=3
 
-      EXIT CODES
-        0     success
-        1     weftd rejected the request or failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section())
       """)
 
   @Argument(help: ArgumentHelp("The name, with or without the domain."))

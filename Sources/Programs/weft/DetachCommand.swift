@@ -32,12 +32,7 @@ struct DetachCommand: ParsableCommand {
         weft detach --netns c1
         weft detach --pid 4242 192.168.7.2/24
 
-      EXIT CODES
-        0     success
-        1     weftd rejected the request or failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section())
       """)
 
   @OptionGroup var namespace: NamespaceOptions

@@ -25,12 +25,7 @@ struct ExposeCommand: ParsableCommand {
         weft expose net:10.40.0.0/24
         weft expose 10.32.0.1/12
 
-      EXIT CODES
-        0     success
-        1     weftd rejected the request or failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section())
       """,
     helpNames: .long)
 

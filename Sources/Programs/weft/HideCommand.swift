@@ -24,12 +24,7 @@ struct HideCommand: ParsableCommand {
         weft hide 10.32.0.1/12
         weft hide net:default net:10.40.0.0/24
 
-      EXIT CODES
-        0     success
-        1     weftd rejected the request or failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section())
       """)
 
   @Argument(

@@ -15,12 +15,7 @@ struct LabelCommand: ParsableCommand {
         weft label c1
         weft label c1 app=web canary-
 
-      EXIT CODES
-        0     success
-        1     weftd rejected the request or failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section())
       """)
 
   @Argument(help: "A local container, by name, ID, address or network namespace.")

@@ -25,12 +25,7 @@ struct DNSAddCommand: ParsableCommand {
         weft dns-add 10.32.0.7 c1 -h db.weave.local
         weft dns-add 192.0.2.7 -h printer
 
-      EXIT CODES
-        0     success
-        1     weftd rejected the request or failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section())
       """,
     helpNames: .long)
 
@@ -61,12 +56,7 @@ struct DNSRemoveCommand: ParsableCommand {
         weft dns-remove c1
         weft dns-remove 192.0.2.7 -h printer
 
-      EXIT CODES
-        0     success, even if nothing matched
-        1     weftd rejected the request or failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section(success: "success, even if nothing matched"))
       """,
     helpNames: .long)
 
@@ -95,12 +85,7 @@ struct DNSLookupCommand: ParsableCommand {
         weft dns-lookup c1
         weft dns-lookup 10.32.0.1
 
-      EXIT CODES
-        0     success, even if nothing was found
-        1     weftd rejected the request or failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section(success: "success, even if nothing was found"))
       """)
 
   @Argument(help: ArgumentHelp("A name, with or without the domain, or an address."))

@@ -18,9 +18,7 @@ struct NetworksCommand: ParsableCommand {
 
       EXIT CODES
         0     success
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.commonLines)
       """)
 
   @OptionGroup var connection: APIClientOptions

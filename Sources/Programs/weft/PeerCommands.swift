@@ -25,9 +25,7 @@ struct ConnectCommand: ParsableCommand {
       EXIT CODES
         0     success
         1     weftd rejected the request (no mesh, for example) or failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.commonLines)
       """)
 
   @Flag(help: "Replace the current targets instead of adding to them.")
@@ -69,9 +67,7 @@ struct ForgetCommand: ParsableCommand {
       EXIT CODES
         0     success
         1     weftd rejected the request (no mesh, for example) or failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.commonLines)
       """)
 
   @Argument(help: ArgumentHelp("Peers, as listed by 'weft status targets'.", valueName: "peer"))
@@ -104,12 +100,7 @@ struct RemovePeerCommand: ParsableCommand {
         weft rmpeer host-b
         weft rmpeer 02:00:00:00:00:0b host-c
 
-      EXIT CODES
-        0     success
-        1     at least one peer failed; the others were reclaimed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section(failure: "at least one peer failed; the others were reclaimed"))
       """)
 
   @Argument(help: ArgumentHelp("Hosts, by peer name or nickname.", valueName: "peer"))

@@ -23,9 +23,7 @@ struct PolicyCommand: ParsableCommand {
         0     success; for test, the connection is allowed
         1     invalid file, or weftd rejected the request or failed
         2     for test, the connection is denied
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.commonLines)
       """,
     subcommands: [Apply.self, ListAll.self, Remove.self, Test.self, SuggestPolicyCommand.self])
 

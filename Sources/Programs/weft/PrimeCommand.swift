@@ -20,9 +20,7 @@ struct PrimeCommand: ParsableCommand {
       EXIT CODES
         0     success
         1     weftd rejected the request (no mesh, for example) or failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.commonLines)
       """)
 
   @OptionGroup var daemon: DaemonSocketOptions

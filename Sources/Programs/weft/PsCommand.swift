@@ -36,9 +36,7 @@ struct PsCommand: ParsableCommand {
         0     success
         1     weftd failed, or a given container is not attached
         3     a host did not answer and is missing from the output
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.commonLines)
       """)
 
   @Argument(

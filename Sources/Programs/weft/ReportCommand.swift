@@ -20,12 +20,7 @@ struct ReportCommand: ParsableCommand {
         weft report -f '{{range .Router.Peers}}{{println .NickName}}{{end}}'
         weft report | jq '.Router.Peers | length'
 
-      EXIT CODES
-        0     success
-        1     weftd failed, or has no mesh
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section(failure: "weftd failed, or has no mesh"))
       """)
 
   @Option(

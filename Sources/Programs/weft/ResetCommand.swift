@@ -30,9 +30,7 @@ struct ResetCommand: ParsableCommand {
       EXIT CODES
         0     success
         1     weftd rejected the request or failed, or no peer can take the ranges
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.commonLines)
       """)
 
   @Flag(help: "Detach all containers, and give up the ranges even if no peer takes them.")

@@ -23,12 +23,7 @@ struct ServiceCommand: ParsableCommand {
         weft service ls
         weft service rm shop
 
-      EXIT CODES
-        0     success
-        1     weftd rejected the request or failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section())
       """,
     subcommands: [
       Create.self, Update.self, Export.self, Import.self, Bind.self, Remove.self, ListAll.self,

@@ -81,9 +81,7 @@ struct StatusCommand: ParsableCommand {
         0     success
         1     weftd failed, or has no mesh
         3     a host did not answer and is missing from the output
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.commonLines)
       """)
 
   @Argument(help: "Show only this section.")

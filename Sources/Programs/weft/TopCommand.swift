@@ -20,12 +20,7 @@ struct TopCommand: ParsableCommand {
         weft top
         weft top --seconds 10 -n 1 > view.txt
 
-      EXIT CODES
-        0     success
-        1     weftd failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section(failure: "weftd failed"))
       """)
 
   @Option(help: "The refresh interval in seconds, 0.1 to 3600.")

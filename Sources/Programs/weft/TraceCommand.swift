@@ -41,9 +41,7 @@ struct TraceCommand: ParsableCommand {
       EXIT CODES
         0     success, even if no frame arrived
         1     weftd rejected the request (another trace is running, for example) or failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.commonLines)
       """)
 
   @Option(

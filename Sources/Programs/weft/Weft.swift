@@ -35,12 +35,7 @@ struct Weft: ParsableCommand {
         /run/weft/weft.sock    weftd's socket
         /run/netns/NAME        named network namespaces
 
-      EXIT CODES
-        0     success
-        1     weftd rejected the request or failed
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section())
       """,
     version: "weft \(Version.text)",
     groupedSubcommands: [

@@ -36,9 +36,7 @@ struct EnvCommand: ParsableCommand {
       EXIT CODES
         0     success
         1     the file cannot be read or written, or Docker would not work with it
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.commonLines)
       """)
 
   /// The mutually exclusive action flags.

@@ -24,12 +24,7 @@ struct HostsCommand: ParsableCommand {
         weft hosts
         weft hosts --json
 
-      EXIT CODES
-        0     success
-        1     this host has run neither 'weft init' nor 'weft join'
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section(failure: "this host has run neither 'weft init' nor 'weft join'"))
       """)
 
   @OptionGroup var connection: APIClientOptions

@@ -26,14 +26,8 @@ struct InviteCommand: ParsableCommand {
       """,
     subcommands: [Create.self, List.self, Withdraw.self], defaultSubcommand: Create.self)
 
-  static let exitCodes: String = """
-    EXIT CODES
-      0     success
-      1     the request was rejected, or the root key is missing or wrong
-      64    usage error
-      69    weftd is not responding
-      77    permission denied on weftd's socket
-    """
+  static let exitCodes: String = ExitCodeHelp.section(
+    failure: "the request was rejected, or the root key is missing or wrong")
 
   struct Create: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -72,9 +72,7 @@ struct FlowsCommand: ParsableCommand {
         0     success, even if no flow matched
         1     weftd rejected the request or failed
         3     a host did not answer and is missing from the output
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.commonLines)
       """)
 
   @Flag(name: .shortAndLong, help: "Stream new flows until interrupted.")

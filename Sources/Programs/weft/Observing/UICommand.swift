@@ -15,12 +15,7 @@ struct UICommand: ParsableCommand {
         weft ui
         ssh -L 6785:127.0.0.1:6785 host-a    # on the browser's machine
 
-      EXIT CODES
-        0     success
-        1     the web UI is disabled
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.section(failure: "the web UI is disabled"))
       """)
 
   @OptionGroup var connection: APIClientOptions

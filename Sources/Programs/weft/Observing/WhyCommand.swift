@@ -23,9 +23,7 @@ struct WhyCommand: ParsableCommand {
         0     no problem found
         1     weftd rejected the request or failed
         2     a problem was found
-        64    usage error
-        69    weftd is not responding
-        77    permission denied on weftd's socket
+      \(ExitCodeHelp.commonLines)
       """)
 
   @Argument(help: "The source: an address, a container, a host, or a pod as namespace/name.")
