@@ -18,7 +18,15 @@ extension StrictRequest {
     fields.first { $0.name == name }?.accepted ?? "only the fields \(fieldNames)"
   }
 
+  /// Returns an error about a field, with the description of its valid values.
+  package static func invalid(_ field: String, _ message: String) -> RequestValidationError {
+    RequestValidationError(message, field: field, accepted: accepted(field))
+  }
+
   /// Throws a `RequestValidationError` for the alphabetically first unknown key.
+  ///
+  /// `RequestDecoder` calls this for a whole body. A type that is also nested or stored calls it in
+  /// its own `init(from:)`.
   package static func rejectUnknownFields(_ decoder: any Decoder) throws {
     let known = Set(fields.map(\.name))
     let given = try decoder.container(keyedBy: AnyKey.self).allKeys.map(\.stringValue)
@@ -39,8 +47,7 @@ extension KeyedDecodingContainer {
       return try decodeIfPresent(type, forKey: key)
     } catch {
       let name = key.stringValue
-      throw RequestValidationError(
-        "invalid value for '\(name)'", field: name, accepted: request.accepted(name))
+      throw request.invalid(name, "invalid value for '\(name)'")
     }
   }
 }
@@ -61,12 +68,21 @@ private struct AnyKey: CodingKey {
 
 /// Decodes request bodies, converting decoding failures to `RequestValidationError`.
 enum RequestDecoder {
+  private struct Body<Request: StrictRequest>: Decodable {
+    let request: Request
+
+    init(from decoder: any Decoder) throws {
+      try Request.rejectUnknownFields(decoder)
+      request = try Request(from: decoder)
+    }
+  }
+
   /// Rejects unknown fields, wrong types and trailing data.
   static func decode<Request: StrictRequest>(
     _ type: Request.Type, from body: Data
   ) throws(RequestValidationError) -> Request {
     do {
-      return try JSONCoding.decode(type, from: body)
+      return try JSONCoding.decode(Body<Request>.self, from: body).request
     } catch let error as RequestValidationError {
       throw error
     } catch let error as DecodingError {
@@ -82,8 +98,7 @@ enum RequestDecoder {
     switch error {
     case .keyNotFound(let key, _):
       let name = key.stringValue
-      return RequestValidationError(
-        "the field '\(name)' is missing", field: name, accepted: type.accepted(name))
+      return type.invalid(name, "the field '\(name)' is missing")
     case .typeMismatch(_, let context), .valueNotFound(_, let context),
       .dataCorrupted(let context):
       guard let name = context.codingPath.first?.stringValue else { return notAnObject(type) }

@@ -61,15 +61,12 @@ package struct DockerAttachRequest: StrictRequest {
 
   package func check() throws(RequestValidationError) {
     guard pid == nil ? DockerName.isName(container) : DockerName.isIdentifier(container) else {
-      throw RequestValidationError(
-        "invalid Docker container name", field: "container",
-        accepted: Self.accepted("container"))
+      throw Self.invalid("container", "invalid Docker container name")
     }
     let lines: [String] = hosts ?? []
     guard lines.count <= 256, lines.allSatisfy({ $0.utf8.count <= 512 && !$0.utf8.contains(10) })
     else {
-      throw RequestValidationError(
-        "invalid hosts entries", field: "hosts", accepted: Self.accepted("hosts"))
+      throw Self.invalid("hosts", "invalid hosts entries")
     }
     try Labels.check(labels ?? [:])
     _ = try AttachRequest(pid: pid ?? 1, addresses: addresses, names: names).validated()

@@ -29,12 +29,7 @@ package struct DNSRecordRequest: StrictRequest {
     (name: "addresses", accepted: "up to \(countMax) addresses like 10.32.0.1"),
   ]
 
-  private enum CodingKeys: String, CodingKey {
-    case hostname, container, addresses
-  }
-
   package init(from decoder: any Decoder) throws {
-    try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
     hostname = try container.decodeIfPresent(String.self, forKey: .hostname)
     self.container = try container.decodeIfPresent(String.self, forKey: .container)
@@ -47,14 +42,10 @@ package struct DNSRecordRequest: StrictRequest {
         "the request is empty", accepted: "a hostname, a container or addresses")
     }
     guard addresses.count <= Self.countMax else {
-      throw RequestValidationError(
-        "\(addresses.count) addresses are given", field: "addresses",
-        accepted: Self.accepted("addresses"))
+      throw Self.invalid("addresses", "\(addresses.count) addresses are given")
     }
     if let address = addresses.first(where: { !$0.isUnicast }) {
-      throw RequestValidationError(
-        "\(address) is not a unicast address", field: "addresses",
-        accepted: Self.accepted("addresses"))
+      throw Self.invalid("addresses", "\(address) is not a unicast address")
     }
   }
 }
@@ -120,9 +111,7 @@ package struct DNSBalanceRequest: StrictRequest {
     hostname = try container.decode(String.self, forKey: .hostname)
     if let word = try container.decodeIfPresent(String.self, forKey: .balancing) {
       guard let balancing = DNSBalancingMode(rawValue: word) else {
-        throw RequestValidationError(
-          "unknown balancing mode '\(word.prefix(64))'", field: "balancing",
-          accepted: Self.accepted("balancing"))
+        throw Self.invalid("balancing", "unknown balancing mode '\(word.prefix(64))'")
       }
       self.balancing = balancing
     }
@@ -130,10 +119,8 @@ package struct DNSBalanceRequest: StrictRequest {
     let typed = try container.decodeIfPresent([String: Int64].self, forKey: .weights) ?? [:]
     for (text, number) in typed {
       guard let address = IPv4Address(text), let weight = UInt16(exactly: number) else {
-        throw RequestValidationError(
-          "'\(text.prefix(64))' with \(number) is not a valid weight for an address",
-          field: "weights",
-          accepted: Self.accepted("weights"))
+        throw Self.invalid(
+          "weights", "'\(text.prefix(64))' with \(number) is not a valid weight for an address")
       }
       weights[address] = weight
     }
@@ -141,17 +128,14 @@ package struct DNSBalanceRequest: StrictRequest {
 
   package func check() throws(RequestValidationError) {
     guard !hostname.isEmpty else {
-      throw RequestValidationError(
-        "the name is empty", field: "hostname", accepted: Self.accepted("hostname"))
+      throw Self.invalid("hostname", "the name is empty")
     }
     guard balancing != nil || !weights.isEmpty else {
       throw RequestValidationError(
         "nothing is to be changed", accepted: "a balancing mode or weights")
     }
     guard weights.count <= DNSRecordRequest.countMax else {
-      throw RequestValidationError(
-        "\(weights.count) weights are given", field: "weights",
-        accepted: Self.accepted("weights"))
+      throw Self.invalid("weights", "\(weights.count) weights are given")
     }
   }
 }

@@ -175,40 +175,29 @@ extension AttachRequest {
   package func validated() throws(RequestValidationError) -> Validated {
     let namespace = try validatedNamespace()
     guard addresses.count <= Self.addressCountMax else {
-      throw RequestValidationError(
-        "\(addresses.count) addresses are given", field: "addresses",
-        accepted: Self.accepted("addresses"))
+      throw Self.invalid("addresses", "\(addresses.count) addresses are given")
     }
     let (typed, subnets) = try AddressListValidator.sorted(addresses)
     if let mac, !mac.isStation {
-      throw RequestValidationError(
-        "\(mac) is not a unicast MAC address", field: "mac",
-        accepted: Self.accepted("mac"))
+      throw Self.invalid("mac", "\(mac) is not a unicast MAC address")
     }
     if let interface, !InterfaceName.isValid(interface) {
-      throw RequestValidationError(
-        "invalid interface name", field: "interface",
-        accepted: Self.accepted("interface"))
+      throw Self.invalid("interface", "invalid interface name")
     }
     let wait = waitSeconds ?? Self.defaultWaitSeconds
     guard 1...Self.waitSecondsMax ~= wait else {
-      throw RequestValidationError(
-        "a timeout of \(wait) seconds is out of range", field: "wait_seconds",
-        accepted: Self.accepted("wait_seconds"))
+      throw Self.invalid("wait_seconds", "a timeout of \(wait) seconds is out of range")
     }
     guard names?.count ?? 0 <= Self.nameCountMax else {
-      throw RequestValidationError(
-        "\(names?.count ?? 0) names are given", field: "names", accepted: Self.accepted("names"))
+      throw Self.invalid("names", "\(names?.count ?? 0) names are given")
     }
     try resolver?.check()
     try Labels.check(labels ?? [:])
     if let pod, pod.utf8.count > 317 || !pod.contains("/") {
-      throw RequestValidationError("invalid pod name", field: "pod", accepted: Self.accepted("pod"))
+      throw Self.invalid("pod", "invalid pod name")
     }
     if let gateway, !gateway.isUnicast {
-      throw RequestValidationError(
-        "\(gateway) is not a valid gateway address", field: "gateway",
-        accepted: Self.accepted("gateway"))
+      throw Self.invalid("gateway", "\(gateway) is not a valid gateway address")
     }
     try PortBinding.check(ports ?? [])
     try bandwidth?.check()
@@ -239,8 +228,7 @@ extension AttachRequest {
     guard let memif else { return try ContainerNamespace(netns: netns, pid: pid, of: Self.self) }
     let hasNamespace = netns != nil || pid != nil
     if let problem = MemifName.problem(of: memif, hasNamespace: hasNamespace) {
-      throw RequestValidationError(
-        "the socket's name \(problem)", field: "memif", accepted: Self.accepted("memif"))
+      throw Self.invalid("memif", "the socket's name \(problem)")
     }
     guard vlan == nil, parent == nil else {
       throw RequestValidationError(
@@ -256,13 +244,11 @@ extension AttachRequest {
     // Accept Docker's macvlan syntax (eth1.100), which may exceed the interface name limit.
     let joined = vlan == nil ? parent.flatMap { VLAN($0) } : nil
     guard let parent, InterfaceName.isValid(joined?.parent ?? parent) else {
-      throw RequestValidationError(
-        "the VLAN has no usable parent", field: "parent", accepted: Self.accepted("parent"))
+      throw Self.invalid("parent", "the VLAN has no usable parent")
     }
     guard let found = vlan.map({ VLAN(Int($0), on: parent) }) ?? joined else {
-      throw RequestValidationError(
-        vlan.map { "there is no VLAN \($0)" } ?? "\(parent) is given without a VLAN",
-        field: "vlan", accepted: Self.accepted("vlan"))
+      throw Self.invalid(
+        "vlan", vlan.map { "there is no VLAN \($0)" } ?? "\(parent) is given without a VLAN")
     }
     guard addresses.allSatisfy({ if case .address = $0 { true } else { false } }) else {
       throw RequestValidationError(

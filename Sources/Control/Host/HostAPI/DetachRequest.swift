@@ -45,7 +45,6 @@ package struct DetachRequest: StrictRequest {
   }
 
   package init(from decoder: any Decoder) throws {
-    try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
     netns = try container.decodeIfPresent(String.self, forKey: .netns)
     pid = try container.decodeNumber(Int32.self, forKey: .pid, of: Self.self)
@@ -88,16 +87,11 @@ extension DetachRequest {
   package func validated() throws(RequestValidationError) -> Validated {
     let hasNamespace = netns != nil || pid != nil
     if let memif, let problem = MemifName.problem(of: memif, hasNamespace: hasNamespace) {
-      throw RequestValidationError(
-        "the socket's name \(problem)", field: "memif", accepted: Self.accepted("memif"))
+      throw Self.invalid("memif", "the socket's name \(problem)")
     }
     let namespace = try ContainerNamespace(
       netns: hasNamespace ? netns : memif, pid: pid, of: Self.self)
-    guard arguments.count <= AttachRequest.addressCountMax else {
-      throw RequestValidationError(
-        "\(arguments.count) addresses are given", field: "addresses",
-        accepted: Self.accepted("addresses"))
-    }
+    try AddressListValidator.checkCount(arguments.count, of: Self.self)
     try AddressListValidator.check(addresses)
     return Validated(namespace: namespace, addresses: addresses, interface: interface)
   }

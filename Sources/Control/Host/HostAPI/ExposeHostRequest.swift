@@ -40,12 +40,7 @@ package struct ExposeHostRequest: StrictRequest {
     (name: "gateway", accepted: "true or false"),
   ]
 
-  private enum CodingKeys: String, CodingKey {
-    case addresses, hostname, masquerade, gateway
-  }
-
   package init(from decoder: any Decoder) throws {
-    try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
     addresses = try container.decodeIfPresent([AddressArgument].self, forKey: .addresses) ?? []
     hostname = try container.decodeIfPresent(String.self, forKey: .hostname)
@@ -72,12 +67,7 @@ package struct UnexposeHostRequest: StrictRequest {
     (name: "addresses", accepted: DetachRequest.accepted("addresses"))
   ]
 
-  private enum CodingKeys: String, CodingKey {
-    case addresses
-  }
-
   package init(from decoder: any Decoder) throws {
-    try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
     addresses = try container.decodeIfPresent([IPv4Prefix].self, forKey: .addresses) ?? []
   }
@@ -94,7 +84,6 @@ extension AddressListValidator {
     _ count: Int, of request: Request.Type
   ) throws(RequestValidationError) {
     guard count > AttachRequest.addressCountMax else { return }
-    throw RequestValidationError(
-      "\(count) addresses are given", field: "addresses", accepted: Request.accepted("addresses"))
+    throw Request.invalid("addresses", "\(count) addresses are given")
   }
 }

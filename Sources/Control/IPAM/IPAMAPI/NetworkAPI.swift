@@ -55,14 +55,6 @@ package struct NetworkRequest: StrictRequest {
     (self.name, self.subnet, self.podman) = (name, subnet, podman)
   }
 
-  package init(from decoder: any Decoder) throws {
-    try Self.rejectUnknownFields(decoder)
-    let values = try decoder.container(keyedBy: CodingKeys.self)
-    name = try values.decode(String.self, forKey: .name)
-    subnet = try values.decodeIfPresent(IPv4Prefix.self, forKey: .subnet)
-    podman = try values.decodeIfPresent(String.self, forKey: .podman)
-  }
-
   /// Where rootful podman stores its networks by default.
   package static let podmanDirectory: String = "/etc/containers/networks"
 

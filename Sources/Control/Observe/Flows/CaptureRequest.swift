@@ -39,7 +39,6 @@ package struct CaptureRequest: StrictRequest {
   package init() {}
 
   package init(from decoder: any Decoder) throws {
-    try Self.rejectUnknownFields(decoder)
     let values = try decoder.container(keyedBy: CodingKeys.self)
     ports = try values.decodeIfPresent([String].self, forKey: .ports) ?? []
     peers = try values.decodeIfPresent([String].self, forKey: .peers) ?? []
@@ -50,23 +49,20 @@ package struct CaptureRequest: StrictRequest {
 
   /// Validates the request without consulting host state.
   package func check() throws(RequestValidationError) {
-    func validationError(_ message: String, _ field: String) -> RequestValidationError {
-      RequestValidationError(message, field: field, accepted: Self.accepted(field))
-    }
     guard ports.count + peers.count <= Self.placeCountMax else {
-      throw validationError("there are too many ports and peers", "ports")
+      throw Self.invalid("ports", "there are too many ports and peers")
     }
     for (field, names) in [("ports", ports), ("peers", peers)] {
       guard names.allSatisfy({ 1...512 ~= $0.utf8.count && TerminalSanitiser.line($0) == $0 })
       else {
-        throw validationError("one of the \(field) has no usable name", field)
+        throw Self.invalid(field, "one of the \(field) has no usable name")
       }
     }
     guard filter.count <= Self.filterLengthMax else {
-      throw validationError("the filter has \(filter.count) instructions", "filter")
+      throw Self.invalid("filter", "the filter has \(filter.count) instructions")
     }
     guard filter.allSatisfy({ $0.count == 4 && $0[0...2].allSatisfy { $0 <= 255 } }) else {
-      throw validationError("the filter has an invalid instruction", "filter")
+      throw Self.invalid("filter", "the filter has an invalid instruction")
     }
     // Ancillary loads and backward jumps would silently match nothing.
     let isBeyond: Bool = filter.contains { one in
@@ -74,13 +70,13 @@ package struct CaptureRequest: StrictRequest {
       return (isLoad || one[0] == 5) && one[3] > 0xFFFF
     }
     guard !isBeyond else {
-      throw validationError(
-        "the filter uses an unsupported feature, such as inbound or protochain", "filter")
+      throw Self.invalid(
+        "filter", "the filter uses an unsupported feature, such as inbound or protochain")
     }
     if let snapLength, !(14...Self.snapLengthMax ~= snapLength) {
-      throw validationError("frames cannot be cut to \(snapLength) bytes", "snap_length")
+      throw Self.invalid("snap_length", "frames cannot be cut to \(snapLength) bytes")
     }
-    if let count, count < 1 { throw validationError("\(count) frames cannot be captured", "count") }
+    if let count, count < 1 { throw Self.invalid("count", "\(count) frames cannot be captured") }
   }
 
   /// The filter as little-endian `struct sock_filter` values. Valid only after `check()`.

@@ -43,17 +43,6 @@ package struct ClusterQuery: StrictRequest {
     body = parts.body.isEmpty ? nil : try JSONCoding.decode(JSONValue.self, from: parts.body)
   }
 
-  package init(from decoder: any Decoder) throws {
-    try Self.rejectUnknownFields(decoder)
-    let values = try decoder.container(keyedBy: CodingKeys.self)
-    hosts = try values.decodeIfPresent([String].self, forKey: .hosts)
-    method = try values.decodeIfPresent(String.self, forKey: .method)
-    path = try values.decode(String.self, forKey: .path)
-    body = try values.decodeIfPresent(JSONValue.self, forKey: .body)
-    after = try values.decodeIfPresent([String: UInt64].self, forKey: .after)
-    skipsSilentHosts = try values.decodeIfPresent(Bool.self, forKey: .skipsSilentHosts)
-  }
-
   /// Validates the query and returns the request for one host.
   package func request(for host: PeerName) throws -> RemoteRequest {
     let cursor: String? = after?["\(host)"].map { "\(path.contains("?") ? "&" : "?")after=\($0)" }
@@ -66,8 +55,7 @@ package struct ClusterQuery: StrictRequest {
       body == nil ? "path" : "body": request.bytes.count <= QueryLimits.requestLength,
     ]
     guard let field: String = checks.first(where: { !$0.value })?.key else { return request }
-    throw RequestValidationError(
-      "invalid value for '\(field)'", field: field, accepted: Self.accepted(field))
+    throw Self.invalid(field, "invalid value for '\(field)'")
   }
 
   /// Resolves `hosts`. A peer name need not be known, since a host can leave between two queries.

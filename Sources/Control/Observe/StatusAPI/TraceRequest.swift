@@ -39,16 +39,10 @@ package struct TraceRequest: StrictRequest {
     (name: "seconds", accepted: "a number of seconds, 1 to 60"),
   ]
 
-  private enum CodingKeys: String, CodingKey {
-    case count, port, mac, seconds
-  }
-
   package init(from decoder: any Decoder) throws {
-    try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
     guard let count = try container.decodeNumber(Int.self, forKey: .count, of: Self.self) else {
-      throw RequestValidationError(
-        "the field 'count' is missing", field: "count", accepted: Self.accepted("count"))
+      throw Self.invalid("count", "the field 'count' is missing")
     }
     self.count = count
     port = try container.decodeIfPresent(String.self, forKey: .port)
@@ -71,22 +65,17 @@ extension TraceRequest {
   /// Validates the request without consulting host state.
   package func validated() throws(RequestValidationError) -> Validated {
     guard Self.countRange.contains(count) else {
-      throw RequestValidationError(
-        "\(count) frames cannot be traced at once", field: "count",
-        accepted: Self.accepted("count"))
+      throw Self.invalid("count", "\(count) frames cannot be traced at once")
     }
     if let port, !(1...ContainerNamespace.pathLengthMax ~= port.utf8.count) {
-      throw RequestValidationError(
-        "the port has no name", field: "port", accepted: Self.accepted("port"))
+      throw Self.invalid("port", "the port has no name")
     }
     if let mac, !mac.isStation {
-      throw RequestValidationError(
-        "\(mac) is not a unicast MAC address", field: "mac", accepted: Self.accepted("mac"))
+      throw Self.invalid("mac", "\(mac) is not a unicast MAC address")
     }
     let seconds = seconds ?? Self.defaultSeconds
     guard Self.secondsRange.contains(seconds) else {
-      throw RequestValidationError(
-        "a trace cannot last \(seconds) s", field: "seconds", accepted: Self.accepted("seconds"))
+      throw Self.invalid("seconds", "a trace cannot last \(seconds) s")
     }
     return Validated(count: count, port: port, mac: mac, seconds: seconds)
   }

@@ -21,15 +21,6 @@ package struct PolicyTestRequest: StrictRequest {
     self.port = port
   }
 
-  /// Throws `RequestValidationError` for unknown keys.
-  package init(from decoder: any Decoder) throws {
-    try Self.rejectUnknownFields(decoder)
-    let values = try decoder.container(keyedBy: CodingKeys.self)
-    from = try values.decode(String.self, forKey: .from)
-    to = try values.decode(String.self, forKey: .to)
-    port = try values.decode(String.self, forKey: .port)
-  }
-
   /// Parses `port` into an IP protocol number and a port number.
   package func numbers() throws(RequestValidationError) -> (transport: UInt8, port: UInt16) {
     let parts = port.uppercased().split(separator: "/", maxSplits: 1).map(String.init)
@@ -37,7 +28,7 @@ package struct PolicyTestRequest: StrictRequest {
     guard let number = UInt16(parts.first ?? ""), number > 0,
       let transport = parts.count == 2 ? PolicyPortProtocol(rawValue: parts[1]) : .tcp
     else {
-      throw RequestValidationError("invalid port", field: "port", accepted: Self.accepted("port"))
+      throw Self.invalid("port", "invalid port")
     }
     return (transport.number, number)
   }

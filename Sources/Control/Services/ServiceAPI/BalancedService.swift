@@ -93,7 +93,7 @@ package struct BalancedService: StrictRequest {
   package func validate() throws(RequestValidationError) {
     func demand(_ holds: Bool, _ field: String, _ mistake: String) throws(RequestValidationError) {
       if !holds {
-        throw RequestValidationError(mistake, field: field, accepted: Self.accepted(field))
+        throw Self.invalid(field, mistake)
       }
     }
     try PortForwardRequest.check(name: name)

@@ -62,16 +62,14 @@ package struct PortForwardRequest: StrictRequest {
   static func check(name: String) throws(RequestValidationError) {
     let isLabel = name.utf8.allSatisfy { 48...57 ~= $0 || 97...122 ~= $0 || $0 == 45 }
     guard isLabel, 1...63 ~= name.utf8.count else {
-      throw RequestValidationError(
-        "invalid service name", field: "name", accepted: Self.accepted("name"))
+      throw Self.invalid("name", "invalid service name")
     }
   }
 
   package func check() throws(RequestValidationError) {
     try Self.check(name: name)
     guard port > 0 else {
-      throw RequestValidationError(
-        "port 0 is invalid", field: "port", accepted: Self.accepted("port"))
+      throw Self.invalid("port", "port 0 is invalid")
     }
   }
 }
@@ -85,12 +83,6 @@ package struct PortForwardRetargetRequest: StrictRequest {
   ]
 
   package init(target: PortForwardDestination) { self.target = target }
-
-  package init(from decoder: any Decoder) throws {
-    try Self.rejectUnknownFields(decoder)
-    target = try decoder.container(keyedBy: CodingKeys.self)
-      .decode(PortForwardDestination.self, forKey: .target)
-  }
 }
 
 /// The destination of an export or import, written `HOST:PORT`.

@@ -23,8 +23,7 @@ package enum ContainerNamespace: Hashable, Sendable {
       self = .path(path)
     case (nil, let pid?):
       guard pid > 0 else {
-        throw RequestValidationError(
-          "\(pid) is not a process id", field: "pid", accepted: Request.accepted("pid"))
+        throw Request.invalid("pid", "\(pid) is not a process id")
       }
       self = .process(pid)
     case (nil, nil):

@@ -42,9 +42,4 @@ package struct PublishRecordsRequest: StrictRequest {
   package var records: Data
 
   package init(records: Data) { self.records = records }
-
-  package init(from decoder: any Decoder) throws {
-    try Self.rejectUnknownFields(decoder)
-    records = try decoder.container(keyedBy: CodingKeys.self).decode(Data.self, forKey: .records)
-  }
 }

@@ -23,7 +23,6 @@ package struct LabelRequest: StrictRequest {
   }
 
   package init(from decoder: any Decoder) throws {
-    try Self.rejectUnknownFields(decoder)
     let values = try decoder.container(keyedBy: CodingKeys.self)
     container = try values.decode(String.self, forKey: .container)
     labels = try values.decodeIfPresent([String: String].self, forKey: .labels) ?? [:]
