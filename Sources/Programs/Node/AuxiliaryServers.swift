@@ -58,7 +58,7 @@ struct AuxiliaryServers {
         let run: AuxiliaryServer.Run = {
           [driver, shutdown] onRunning in
           var server = ControlServer(socketPath: path, logger: logger, onRunning: onRunning) {
-            await driver.answer($0, in: scope)
+            await driver.respond(to: $0, $1, in: scope)
           }
           server.limitLog = limitLog
           server.shutdown = shutdown

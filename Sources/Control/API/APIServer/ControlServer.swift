@@ -2,10 +2,12 @@
 
 import APIClient
 import APICore
+package import FoundationEssentials
 package import HTTPServer
 package import Logging
 import NIOCore
 import NIOHTTP1
+import Posix
 
 /// Serves the HTTP API on a Unix socket.
 ///
@@ -49,12 +51,18 @@ package struct ControlServer: Sendable {
     onRunning = {}
   }
 
-  /// Creates a server for a different JSON API, such as Docker's plugin protocol.
+  /// Creates a server for Docker's plugin protocol, whose JSON answers have status 200.
   package init(
     socketPath: String, logger: Logger, onRunning: @escaping @Sendable () async -> Void,
-    answering answer: @escaping @Sendable (BufferedRequest) async -> JSONResponse
+    answering answer: @escaping @Sendable (_ path: String, _ body: Data) async -> Data
   ) {
-    route = { .plain(path: $0.path, answer) }
+    route = { request in
+      // A body can be long, because Docker lists each published port.
+      RequestHandler(bodyLengthMax: 16 << 20) { body in
+        guard let body else { return APIResponse(status: 413, contentType: "application/json") }
+        return APIResponse(contentType: "application/json", body: await answer(request.path, body))
+      }
+    }
     self.socket = SocketFile(path: socketPath)
     self.logger = logger
     self.onRunning = onRunning
@@ -70,7 +78,7 @@ package struct ControlServer: Sendable {
   package func run() async throws {
     try socket.prepare()
     let hidden = try socket.makePrivateDirectory()
-    var published: SocketFile.Identity?
+    var published: FileIdentity?
     defer {
       if let published { socket.remove(published) }
       socket.removePrivateDirectory(hidden)

@@ -2,6 +2,7 @@
 
 import APIClient
 import FoundationEssentials
+import Posix
 
 /// Creates and removes the API's Unix socket file with safe permissions.
 ///
@@ -14,13 +15,6 @@ struct SocketFile: Sendable {
 
   /// The length in bytes of the temporary name `.XXXXXX/s`.
   private static let hiddenNameLength = 9
-
-  /// A file's device and inode numbers, used to detect replacement. Stored as strings because their
-  /// type depends on the Foundation variant that is loaded.
-  struct Identity: Equatable, Sendable {
-    let device: String
-    let number: String
-  }
 
   private var directory: String {
     path.split(separator: "/").dropLast().reduce(into: "") { $0 += "/\($1)" }
@@ -49,7 +43,7 @@ struct SocketFile: Sendable {
   }
 
   /// Sets the bound socket's mode to 0600 and moves it to `path`.
-  func publish(from hidden: String) throws(ControlServerError) -> Identity {
+  func publish(from hidden: String) throws(ControlServerError) -> FileIdentity {
     do {
       try FileManager.default.setAttributes([.posixPermissions: 0o600], ofItemAtPath: hidden)
       if attributes(path)?[.type] as? FileAttributeType == .typeSocket {
@@ -71,7 +65,7 @@ struct SocketFile: Sendable {
   }
 
   /// Removes the socket file unless another process has replaced it.
-  func remove(_ published: Identity) {
+  func remove(_ published: FileIdentity) {
     guard identity() == published else { return }
     try? FileManager.default.removeItem(atPath: path)
   }
@@ -88,12 +82,7 @@ struct SocketFile: Sendable {
     }
   }
 
-  private func identity() -> Identity? {
-    guard let attributes = attributes(path), let device = attributes[.systemNumber],
-      let number = attributes[.systemFileNumber]
-    else { return nil }
-    return Identity(device: "\(device)", number: "\(number)")
-  }
+  private func identity() -> FileIdentity? { try? Files.status(of: path).identity }
 
   /// Does not follow symlinks. Returns nil if the file does not exist.
   private func attributes(_ path: String) -> [FileAttributeKey: Any]? {

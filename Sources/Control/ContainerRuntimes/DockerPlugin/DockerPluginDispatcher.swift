@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
-package import APIServer
 package import ControlPlane
-import FoundationEssentials
+package import FoundationEssentials
 package import Logging
 
 /// Dispatches Docker plugin requests to the network and IPAM drivers.
@@ -34,17 +33,17 @@ package struct DockerPluginDispatcher: Sendable {
     addresses = IPAMDriver(control, fixed, random: random)
   }
 
-  package func answer(_ request: BufferedRequest, in scope: Scope) async -> JSONResponse {
-    let path = request.path.dropFirst()
+  /// Returns the JSON response to a request, which also carries any error.
+  package func respond(to path: String, _ body: Data, in scope: Scope) async -> Data {
+    let path: Substring = path.dropFirst()
     do {
-      let answer = try await answer(to: path, Data(request.body), in: scope)
-      return JSONResponse(200, try JSONCoding.compact(answer))
+      return try JSONCoding.compact(try await answer(to: path, body, in: scope))
     } catch {
       let reason = Self.reason(error)
       logger.warning("refused", metadata: ["request": "\(path)", "reason": "\(reason)"])
       // Docker reads IPAM and network driver errors from different fields.
       let refusal = [path.hasPrefix("IpamDriver.") ? "Error" : "Err": reason]
-      return JSONResponse(200, (try? JSONCoding.compact(refusal)) ?? Data())
+      return (try? JSONCoding.compact(refusal)) ?? Data()
     }
   }
 
