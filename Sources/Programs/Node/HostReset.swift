@@ -7,6 +7,7 @@ internal import FastPath
 internal import FoundationEssentials
 internal import HostNetwork
 internal import Store
+internal import Posix
 
 /// Completes `weft reset` and uninstallation: sets the store aside and removes kernel state.
 package enum HostReset {
@@ -32,11 +33,11 @@ package enum HostReset {
   /// Renames a file to `PATH.reset-N`, with the first unused N, along with the files that have one
   /// of `suffixes` appended. Missing files are skipped.
   static func setAside(_ path: String, with suffixes: [String] = []) throws {
-    let files: FileManager = .default
     var number: Int = 1
-    while files.fileExists(atPath: "\(path).reset-\(number)") { number += 1 }
-    for suffix in [""] + suffixes where files.fileExists(atPath: path + suffix) {
-      try files.moveItem(atPath: path + suffix, toPath: "\(path).reset-\(number)\(suffix)")
+    while Files.exists("\(path).reset-\(number)") { number += 1 }
+    for suffix in [""] + suffixes where Files.exists(path + suffix) {
+      try FileManager.default.moveItem(
+        atPath: path + suffix, toPath: "\(path).reset-\(number)\(suffix)")
     }
   }
 
@@ -55,7 +56,7 @@ package enum HostReset {
 
   /// Whether the store records a division of the address range. True if the store is unreadable.
   static func hasAddresses(inStoreAt path: String) -> Bool {
-    guard FileManager.default.fileExists(atPath: path) else { return false }
+    guard Files.exists(path) else { return false }
     guard let (writer, stored) = try? openStore(at: path) else { return true }
     writer.close()
     return !stored.ring.isEmpty

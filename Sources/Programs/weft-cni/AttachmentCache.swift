@@ -3,6 +3,7 @@
 import APICore
 import FoundationEssentials
 import Inet
+import Posix
 
 /// Records the namespace of each attachment of a network, one file per attachment.
 ///
@@ -24,7 +25,7 @@ struct AttachmentCache {
 
   /// The IDs of all cached attachments.
   var attachments: [CNIAttachmentID] {
-    ((try? FileManager.default.contentsOfDirectory(atPath: directory.path)) ?? []).compactMap {
+    Files.entries(of: directory.path).compactMap {
       CNIAttachmentID(words: $0.split(separator: " "))
     }
   }

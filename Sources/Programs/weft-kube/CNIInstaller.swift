@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
+import Posix
 
 /// Installs the weft-cni binary and its conflist on the host.
 struct CNIInstaller {
@@ -52,13 +53,10 @@ struct CNIInstaller {
       struct Plugin: Decodable { let type: String }
       let plugins: [Plugin]
     }
-    let files = FileManager.default
     let plugins =
       (try? JSONDecoder().decode(ConfigList.self, from: SystemCalls.read(list)))?.plugins ?? []
-    let missing = plugins.map(\.type).filter {
-      !files.fileExists(atPath: "\(programDirectory)/\($0)")
-    }
-    let earlier = ((try? files.contentsOfDirectory(atPath: listDirectory)) ?? []).filter { name in
+    let missing = plugins.map(\.type).filter { !Files.exists("\(programDirectory)/\($0)") }
+    let earlier = Files.entries(of: listDirectory).filter { name in
       name < Self.listName && [".conf", ".conflist", ".json"].contains { name.hasSuffix($0) }
     }
     return missing.map { "the host has no plugin \($0): install the CNI reference plugins" }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
+import Posix
 
 /// The arguments of a Docker daemon, whose API does not report them.
 package struct DockerdCommandLine: Sendable {
@@ -10,9 +10,7 @@ package struct DockerdCommandLine: Sendable {
 
   /// Returns nil unless the PID file names a running dockerd.
   package init?(pidFile: String) {
-    func text(_ path: String) -> String {
-      String(decoding: FileManager.default.contents(atPath: path) ?? Data(), as: UTF8.self)
-    }
+    func text(_ path: String) -> String { Files.text(path, limit: .max) ?? "" }
     guard let process = Int32(text(pidFile).prefix(while: \.isNumber)) else { return nil }
     words = text("/proc/\(process)/cmdline").split { $0 == "\0" }.map(String.init)
     guard words.first?.hasSuffix("dockerd") == true else { return nil }

@@ -4,6 +4,7 @@ import APICore
 import FoundationEssentials
 import Glibc
 import HostAPI
+import Posix
 
 /// The body of `POST /podman/labels`. podman passes no labels to its network plugins.
 package struct PodmanLabelsRequest: StrictRequest {
@@ -24,8 +25,8 @@ package struct PodmanLabelsRequest: StrictRequest {
   /// For a network plugin, whose parent or grandparent is podman.
   package init(container: String, netns: String) {
     (self.container, self.netns) = (container, netns)
-    let status: Data = FileManager.default.contents(atPath: "/proc/\(getppid())/status") ?? Data()
-    let grandparent: Substring? = String(decoding: status, as: UTF8.self).split(separator: "\n")
+    let status: String? = Files.text("/proc/\(getppid())/status", limit: .max)
+    let grandparent: Substring? = status?.split(separator: "\n")
       .first { $0.hasPrefix("PPid:") }?.split(separator: "\t").last
     database = Self.database(of: "\(getppid())") ?? grandparent.flatMap(Self.database)
   }
@@ -44,9 +45,8 @@ package struct PodmanLabelsRequest: StrictRequest {
 
   /// podman keeps the file open, wherever its options have put it.
   private static func database(of process: Substring) -> String? {
-    let (files, folder): (FileManager, String) = (.default, "/proc/\(process)/fd")
-    return ((try? files.contentsOfDirectory(atPath: folder)) ?? []).lazy
-      .compactMap { try? files.destinationOfSymbolicLink(atPath: "\(folder)/\($0)") }
+    let folder: String = "/proc/\(process)/fd"
+    return Files.entries(of: folder).lazy.compactMap { Files.linkTarget(of: "\(folder)/\($0)") }
       .first { $0.hasSuffix("/db.sql") }
   }
 
@@ -57,7 +57,7 @@ package struct PodmanLabelsRequest: StrictRequest {
       ("database", database.map { $0.hasPrefix("/") && $0.hasSuffix("/db.sql") } ?? true),
     ]
     for (field, holds) in checks where !holds {
-      throw RequestValidationError("invalid \(field)", field: field, accepted: Self.accepted(field))
+      throw Self.invalid(field, "invalid \(field)")
     }
   }
 }

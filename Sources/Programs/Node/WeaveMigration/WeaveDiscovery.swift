@@ -6,6 +6,7 @@ internal import HostNetwork
 internal import IPAM
 internal import Inet
 internal import Tuning
+internal import Posix
 
 // Read-only discovery of the state left by a stopped Weave Net.
 extension WeaveMigrationState {
@@ -54,14 +55,11 @@ extension WeaveMigrationState {
   /// Reads the Weave router's database; nil if `dataPath` is nil.
   func data() throws(DaemonError) -> WeaveDatabase? {
     guard let dataPath else { return nil }
-    let path: String = URL(filePath: dataPath).resolvingSymlinksInPath().path
     var reason: String = "not a regular file of at most 64 MiB"
-    if let facts = try? FileManager.default.attributesOfItem(atPath: path),
-      facts[.type] as? FileAttributeType == .typeRegular,
-      UInt64("\(facts[.size] ?? 0)") ?? .max <= Self.dataLengthMax,
-      let bytes = FileManager.default.contents(atPath: path)
+    if let status = try? Files.status(of: dataPath), status.isFile,
+      status.size <= Self.dataLengthMax, let bytes = try? Files.read(dataPath, limit: status.size)
     {
-      do { return try WeaveDatabase(file: Array(bytes)) } catch { reason = error.description }
+      do { return try WeaveDatabase(file: bytes) } catch { reason = error.description }
     }
     throw DaemonError(
       .configuration,

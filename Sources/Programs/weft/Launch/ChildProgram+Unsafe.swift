@@ -83,8 +83,8 @@ struct ChildProgram {
     defer { close(output) }
     // Flush so that our output appears before the child's.
     fflush(nil)
-    let open = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")) ?? []
-    for file in open.compactMap({ Int32($0) }) where file > STDERR_FILENO {
+    for file in Files.entries(of: "/proc/self/fd").compactMap({ Int32($0) })
+    where file > STDERR_FILENO {
       _ = fcntl(file, F_SETFD, FD_CLOEXEC)
     }
     var actions = unsafe posix_spawn_file_actions_t()

@@ -3,6 +3,7 @@
 import APIClient
 import FoundationEssentials
 import Glibc
+import Posix
 
 /// Starts and stops weftd, through systemd if available and otherwise directly.
 struct DaemonLauncher {
@@ -37,7 +38,7 @@ struct DaemonLauncher {
 
   /// Finds weftd, preferring the one installed alongside this binary.
   static func program() throws -> ChildProgram {
-    let own = link("/proc/self/exe")?.split(separator: "/").dropLast() ?? []
+    let own = Files.linkTarget(of: "/proc/self/exe")?.split(separator: "/").dropLast() ?? []
     let folders = [own, own.dropLast() + ["sbin"]].map { "/" + $0.joined(separator: "/") }
     if let program = ChildProgram("weftd", preferring: folders) { return program }
     throw LaunchFailure("weftd not found next to weft or in PATH: install it", code: .unavailable)
@@ -88,10 +89,9 @@ struct DaemonLauncher {
 
   /// The PID of a weftd in this network namespace that uses the launch configuration.
   private static var launchedDaemon: pid_t? {
-    let all: [String] = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
-    return all.compactMap { pid_t($0) }.first { id in
+    Files.entries(of: "/proc").compactMap { pid_t($0) }.first { id in
       FileIO.text("/proc/\(id)/comm") == "weftd\n"
-        && link("/proc/\(id)/ns/net") == link("/proc/self/ns/net")
+        && Files.linkTarget(of: "/proc/\(id)/ns/net") == Files.linkTarget(of: "/proc/self/ns/net")
         && FileIO.text("/proc/\(id)/cmdline").contains(
           "\0--config\0\(GeneratedConfigFile.path)\0")
     }
@@ -150,8 +150,8 @@ struct DaemonLauncher {
   /// Returns systemctl if systemd is running and knows the unit.
   static func manager(of unit: String) -> ChildProgram? {
     // The unit runs in PID 1's network namespace, so do not use it from another one.
-    guard FileManager.default.fileExists(atPath: "/run/systemd/system"),
-      link("/proc/1/ns/net") == link("/proc/self/ns/net"),
+    guard Files.exists("/run/systemd/system"),
+      Files.linkTarget(of: "/proc/1/ns/net") == Files.linkTarget(of: "/proc/self/ns/net"),
       let systemctl = ChildProgram("systemctl")
     else { return nil }
     let state = try? systemctl.run(["show", "--property=LoadState", "--value", unit])
@@ -162,9 +162,5 @@ struct DaemonLauncher {
   private static func hasEnded(_ id: pid_t) -> Bool {
     let lines = FileIO.text("/proc/\(id)/status").split(separator: "\n")
     return lines.isEmpty || (lines.contains("State:\tZ (zombie)") && lines.contains("Threads:\t1"))
-  }
-
-  private static func link(_ path: String) -> String? {
-    try? FileManager.default.destinationOfSymbolicLink(atPath: path)
   }
 }

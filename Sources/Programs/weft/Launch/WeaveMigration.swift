@@ -8,6 +8,7 @@ import FoundationEssentials
 import HostAPI
 import Inet
 import MeshAPI
+import Posix
 
 /// Migrates this host from a stopped Weave Net to Weft, and rolls it back.
 struct WeaveMigration {
@@ -24,7 +25,7 @@ struct WeaveMigration {
   private(set) var peers: [PeerTarget] = []
 
   /// Whether a migration was started and not rolled back.
-  static var hasBegun: Bool { exists(journalPath) }
+  static var hasBegun: Bool { Files.exists(journalPath) }
 
   /// Detects Weave Net and fills in unset options from its settings. Returns nil if there is
   /// nothing to migrate.
@@ -35,8 +36,8 @@ struct WeaveMigration {
     let router: WeaveRouterSettings? =
       dataPath == nil ? try WeaveRouterSettings(docker.container(name)) : nil
     migrationState.dataPath =
-      dataPath ?? [router?.dataPath ?? Self.defaultDataPath].first(where: Self.exists)
-    let hasBridge: Bool = Self.exists("/proc/sys/net/ipv4/conf/\(WeaveMigrationState.bridge)")
+      dataPath ?? [router?.dataPath ?? Self.defaultDataPath].first(where: Files.exists)
+    let hasBridge: Bool = Files.exists("/proc/sys/net/ipv4/conf/\(WeaveMigrationState.bridge)")
     guard router != nil || migrationState.dataPath != nil || hasBridge else { return nil }
 
     let isChosen: Bool =
@@ -149,10 +150,6 @@ struct WeaveMigration {
       _ = try? client.call(
         API.addNames, DNSRecordRequest(container: String(pair.netns.trimmingPrefix("/run/netns/"))))
     }
-  }
-
-  private static func exists(_ path: String) -> Bool {
-    FileManager.default.fileExists(atPath: path)
   }
 }
 

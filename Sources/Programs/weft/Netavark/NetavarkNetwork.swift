@@ -9,6 +9,7 @@ import IPAMAPI
 import Inet
 import MeshAPI
 import StatusAPI
+import Posix
 
 /// A Podman network with the Weft driver. Podman stores the definition and passes it with each
 /// call.
@@ -184,8 +185,7 @@ struct NetavarkNetwork {
   /// directory.
   private static func otherSubnets(of driver: JSONValue) -> [IPv4Prefix] {
     let directory: String = NetworkRequest.podmanDirectory
-    let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
-    return names.filter { $0.hasSuffix(".json") }
+    return Files.entries(of: directory).filter { $0.hasSuffix(".json") }
       .compactMap { try? JSONValue(file: "\(directory)/\($0)") }.filter { $0["driver"] == driver }
       .flatMap(\.["subnets"].elements).compactMap { IPv4Prefix($0["subnet"].string ?? "") }
   }

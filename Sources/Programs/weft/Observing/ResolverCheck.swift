@@ -73,8 +73,7 @@ struct ResolverCheck {
   private static func process(in netns: String) -> Int32? {
     func identity(_ path: String) -> FileIdentity? { try? Files.status(of: path).identity }
     guard let wanted: FileIdentity = identity(netns) else { return nil }
-    let all: [String] = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
-    return all.compactMap { Int32($0) }.first {
+    return Files.entries(of: "/proc").compactMap { Int32($0) }.first {
       identity("/proc/\($0)/ns/net") == wanted
         && identity("/proc/\($0)/root") != identity("/")
     }
