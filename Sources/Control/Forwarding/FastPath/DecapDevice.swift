@@ -128,9 +128,7 @@ struct DecapDevice: Sendable {
   func setTunnel(_ device: InterfaceIndex, isUp: Bool) throws(HostNetworkError) {
     try privateNamespace.namespace.run { () throws(HostNetworkError) in
       var netlink = try NetlinkSocket()
-      var changes = LinkChanges()
-      changes.isUp = isUp
-      try netlink.change(device, changes)
+      try netlink.change(device, LinkChanges(isUp: isUp))
     }
   }
 

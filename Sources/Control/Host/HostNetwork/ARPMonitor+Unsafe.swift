@@ -34,6 +34,8 @@ package struct ARPClaim: Hashable, Sendable {
 /// Unsafe here: frame buffers are passed to the kernel only for the duration of a call, with their
 /// true length.
 package final class ARPMonitor {
+  private static let frameLengthMax: Int = 64
+
   package let interface: InterfaceIndex
   private let mac: MACAddress
   private let socket: FileDescriptor
@@ -54,9 +56,7 @@ package final class ARPMonitor {
     let frame = GratuitousARP.frame(address, at: mac, isProbe: true)
     let (descriptor, index) = (socket.rawValue, interface.rawValue)
     try shimCall("sendto", subject: "ARP for \(address)") {
-      unsafe frame.withUnsafeBytes { bytes in
-        unsafe clinux_send_packet(descriptor, index, bytes.baseAddress, bytes.count)
-      }
+      unsafe clinux_send_packet(descriptor, index, frame, frame.count)
     }
   }
 
@@ -67,12 +67,9 @@ package final class ARPMonitor {
       _ = unsafe poll(&wanted, 1, milliseconds)
     }
     var claims: Set<ARPClaim> = []
-    var frame = [UInt8](repeating: 0, count: 64)
+    var frame = [UInt8](repeating: 0, count: Self.frameLengthMax)
     for _ in 0..<1024 {
-      let descriptor = socket.rawValue
-      let count = unsafe frame.withUnsafeMutableBytes { bytes in
-        unsafe recv(descriptor, bytes.baseAddress, bytes.count, 0)
-      }
+      let count: Int = unsafe recv(socket.rawValue, &frame, Self.frameLengthMax, 0)
       guard count >= 0 else { return claims }
       if let claim = ARPClaim(frame: frame.prefix(count)) { claims.insert(claim) }
     }

@@ -38,9 +38,7 @@ extension NetlinkSocket {
     }
     if !interface.record.isVeth, hostEnd.isUp {
       // Keep the link down: no port reads it, so its frames would reach the host stack.
-      var changes = LinkChanges()
-      changes.isUp = false
-      try change(hostEnd.index, changes)
+      try change(hostEnd.index, LinkChanges(isUp: false))
     }
     guard interface.record.hasNamespace else {
       return .present(.init(hostEnd: hostEnd, containerEnd: hostEnd, addresses: []))

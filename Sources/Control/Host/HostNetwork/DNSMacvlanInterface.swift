@@ -164,9 +164,7 @@ extension NetlinkSocket {
   fileprivate mutating func createMACVLAN(
     named name: String, mac: MACAddress, on parent: InterfaceIndex, home: Int32
   ) throws(HostNetworkError) {
-    var message = NetlinkRequestBuilder(
-      type: RTM_NEWLINK, flags: NLM_F_CREATE | NLM_F_EXCL, header: ifinfomsg())
-    message.append(IFLA_IFNAME, name: name)
+    var message = NetlinkRequestBuilder(newLink: name)
     message.append(IFLA_ADDRESS, mac)
     message.append(IFLA_LINK, UInt32(bitPattern: parent.rawValue))
     message.append(IFLA_NET_NS_FD, UInt32(home))

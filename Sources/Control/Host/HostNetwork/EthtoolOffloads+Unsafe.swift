@@ -48,11 +48,7 @@ package struct EthtoolOffloads: ~Copyable {
     where EthtoolOffloads.usesSKBMetadata(name) && !isKept(name) {
       wanted[number / 32] |= 1 << UInt32(number % 32)
     }
-    try checkInterfaceName(interface)
-    let descriptor = descriptor.rawValue
-    try shimCall("ethtool", subject: interface) {
-      unsafe clinux_ethtool_disable(descriptor, interface, &wanted)
-    }
+    try call(at: interface) { unsafe clinux_ethtool_disable($0, interface, &wanted) }
     let left = names.indices.first { wanted[$0 / 32] >> UInt32($0 % 32) & 1 == 1 }
     if let left { throw .offloadStays(interface: interface, offload: names[left]) }
   }
@@ -60,19 +56,19 @@ package struct EthtoolOffloads: ~Copyable {
   /// Re-enables TX checksum offload and TSO.
   package borrowing func enableOffloads(at interface: String) throws(HostNetworkError) {
     // ETHTOOL_STXCSUM and ETHTOOL_STSO.
-    try set([(interface, 0x17, 1), (interface, 0x1F, 1)])
+    for command: UInt32 in [0x17, 0x1F] {
+      try call(at: interface) { unsafe clinux_ethtool_set($0, interface, command, 1) }
+    }
   }
 
-  private borrowing func set(
-    _ changes: [(interface: String, command: UInt32, value: UInt32)]
-  ) throws(HostNetworkError) {
-    let descriptor = descriptor.rawValue
-    for (interface, command, value) in changes {
-      try checkInterfaceName(interface)
-      try shimCall("ethtool", subject: interface) {
-        unsafe clinux_ethtool_set(descriptor, interface, command, value)
-      }
-    }
+  /// Runs a C shim with the socket's descriptor, after validating the interface name.
+  @discardableResult
+  private borrowing func call(
+    at interface: String, _ shim: (Int32) -> Int32
+  ) throws(HostNetworkError) -> Int32 {
+    try checkInterfaceName(interface)
+    let number: Int32 = descriptor.rawValue
+    return try shimCall("ethtool", subject: interface) { shim(number) }
   }
 
   /// Whether the named feature relies on skb metadata: TX checksums, segmentation, or 802.1Q and
@@ -91,22 +87,20 @@ package struct EthtoolOffloads: ~Copyable {
   /// Whether the feature with this kernel name is enabled.
   borrowing func isOn(_ feature: String, at interface: String) throws(HostNetworkError) -> Bool {
     guard let place = try featureNames(interface).firstIndex(of: feature) else { return false }
-    let number = descriptor.rawValue
-    let result = try shimCall("ethtool", subject: interface) {
-      unsafe clinux_ethtool_is_on(number, interface, UInt32(place))
-    }
-    return result != 0
+    return try call(at: interface) { unsafe clinux_ethtool_is_on($0, interface, UInt32(place)) }
+      != 0
   }
 
   /// The name of the driver, such as `veth`.
   package borrowing func driver(_ interface: String) throws(HostNetworkError) -> String {
-    try checkInterfaceName(interface)
-    let number = descriptor.rawValue
-    var result: Int32 = 0
-    let name = textFromC(capacity: 64) {
-      result = unsafe clinux_ethtool_driver(number, interface, $0, $1)
+    var name: String = ""
+    try call(at: interface) { number in
+      var result: Int32 = 0
+      name = textFromC(capacity: 64) {
+        result = unsafe clinux_ethtool_driver(number, interface, $0, $1)
+      }
+      return result
     }
-    try shimCall("ethtool", subject: interface) { result }
     return name
   }
 
@@ -114,13 +108,9 @@ package struct EthtoolOffloads: ~Copyable {
   package borrowing func channels(
     _ interface: String
   ) throws(HostNetworkError) -> ChannelCounts? {
-    try checkInterfaceName(interface)
-    let number = descriptor.rawValue
     var counts = clinux_channels()
     do {
-      try shimCall("ethtool", subject: interface) {
-        unsafe clinux_ethtool_channels(number, interface, &counts)
-      }
+      try call(at: interface) { unsafe clinux_ethtool_channels($0, interface, &counts) }
     } catch .system(let error) where error.errno == EOPNOTSUPP {
       return nil
     }
@@ -132,23 +122,17 @@ package struct EthtoolOffloads: ~Copyable {
   private borrowing func value(
     _ command: Int, _ interface: String
   ) throws(HostNetworkError) -> UInt32 {
-    try checkInterfaceName(interface)
-    let number = descriptor.rawValue
     var value: UInt32 = 0
-    try shimCall("ethtool", subject: interface) {
-      unsafe clinux_ethtool_get(number, interface, UInt32(command), &value)
-    }
+    try call(at: interface) { unsafe clinux_ethtool_get($0, interface, UInt32(command), &value) }
     return value
   }
 
   /// Returns the kernel's feature names, indexed by bit number.
   private borrowing func featureNames(_ interface: String) throws(HostNetworkError) -> [String] {
-    try checkInterfaceName(interface)
-    let number = descriptor.rawValue
     let length = Int(CLINUX_FEATURE_NAME_LENGTH)
     var text = [CChar](repeating: 0, count: Int(CLINUX_FEATURE_WORDS_MAX) * 32 * length)
-    let count = try shimCall("ethtool", subject: interface) {
-      unsafe clinux_ethtool_feature_names(number, interface, &text)
+    let count = try call(at: interface) {
+      unsafe clinux_ethtool_feature_names($0, interface, &text)
     }
     return (0..<Int(count)).map { place in
       let name = text[(place * length)..<((place + 1) * length)].prefix { $0 != 0 }

@@ -39,9 +39,7 @@ package enum GratuitousARP {
     let number = socket.rawValue
     for _ in 0..<count {
       try shimCall("sendto", subject: subject) {
-        unsafe frame.withUnsafeBytes { bytes in
-          unsafe clinux_send_packet(number, interface.rawValue, bytes.baseAddress, bytes.count)
-        }
+        unsafe clinux_send_packet(number, interface.rawValue, frame, frame.count)
       }
     }
   }
@@ -51,16 +49,11 @@ package enum GratuitousARP {
   package static func frame(
     _ address: IPv4Address, at mac: MACAddress, isProbe: Bool = false
   ) -> [UInt8] {
-    let station = octets(mac.bits, count: 6)
-    let owner = octets(UInt64(address.bits), count: 4)
-    let ethernet = octets(MACAddress.broadcast.bits, count: 6) + station + [0x08, 0x06]
-    // Ethernet, IPv4, address lengths 6 and 4, request.
-    let arp: [UInt8] = [0, 1, 0x08, 0, 6, 4, 0, 1]
-    let sender = isProbe ? octets(0, count: 4) : owner
-    return ethernet + arp + station + sender + octets(0, count: 6) + owner
-  }
-
-  private static func octets(_ bits: UInt64, count: Int) -> [UInt8] {
-    (0..<count).map { UInt8(truncatingIfNeeded: bits >> UInt64(8 * (count - 1 - $0))) }
+    var frame: [UInt8] = Array(repeating: 0, count: ARPPacket.frameLength)
+    var bytes: MutableSpan<UInt8> = frame.mutableSpan
+    ARPPacket.gratuitous(sender: mac, address: address, into: &bytes)
+    // The sender address follows the Ethernet header, the ARP header and the sender MAC.
+    if isProbe { frame.replaceSubrange(28..<32, with: [0, 0, 0, 0]) }
+    return frame
   }
 }

@@ -111,12 +111,6 @@ extension HostNetworkError: CustomStringConvertible {
         + "use fewer addresses or shorter paths"
     case .offloadStays(let interface, let offload):
       "cannot disable \(offload) on \(interface); the interface would send incomplete frames"
-    default: descriptionOfNames
-    }
-  }
-
-  private var descriptionOfNames: String {
-    switch self {
     case .namespaceMissing(let path):
       "there is no network namespace at \(path): is the container running?"
     case .notANetworkNamespace(let path, let reason):
@@ -147,7 +141,6 @@ extension HostNetworkError: CustomStringConvertible {
       "\(path) exists and is not a socket; remove it or choose another path"
     case .invalidMAC(let address):
       "\(address) cannot be an interface's address: give a unicast MAC like 02:00:00:00:00:0a"
-    default: ""
     }
   }
 }

@@ -124,10 +124,7 @@ package struct HostVethPair: Equatable, Sendable {
     try EthtoolOffloads().disableOffloads(of: options.name) {
       options.keepsOffloads && !$0.contains("-vlan-")
     }
-    var changes = LinkChanges()
-    changes.isUp = true
-    changes.alias = alias
-    changes.mtu = options.mtu
+    var changes = LinkChanges(isUp: true, mtu: options.mtu, alias: alias)
     try netlink.change(switchEnd.index, changes)
     if options.mac != host.mac { changes.mac = options.mac }
     try netlink.change(host.index, changes)

@@ -122,11 +122,15 @@ extension NetlinkRequestBuilder {
   }
 
   package mutating func append(_ type: Int, _ value: UInt16) {
-    append(type, bytes: octets(value))
+    append(type, bytes: nativeBytes(value))
   }
 
   package mutating func append(_ type: Int, _ value: UInt32) {
-    append(type, bytes: octets(value))
+    append(type, bytes: nativeBytes(value))
+  }
+
+  mutating func append(_ type: Int, _ interface: InterfaceIndex) {
+    append(type, bytes: nativeBytes(interface.rawValue))
   }
 
   /// Appends a NUL-terminated string attribute.
@@ -141,14 +145,15 @@ extension NetlinkRequestBuilder {
 
   /// Appends an address in network order.
   package mutating func append(_ type: Int, _ address: IPv4Address) {
-    append(type, bytes: octets(address.bits.bigEndian))
+    append(type, bytes: nativeBytes(address.bits.bigEndian))
   }
 
   package mutating func append(_ type: Int, _ address: MACAddress) {
-    append(type, bytes: Array(octets(address.bits.bigEndian).dropFirst(2)))
+    append(type, bytes: Array(nativeBytes(address.bits.bigEndian).dropFirst(2)))
   }
+}
 
-  private func octets<Value: FixedWidthInteger & BitwiseCopyable>(_ value: Value) -> [UInt8] {
-    unsafe withUnsafeBytes(of: value) { unsafe Array($0) }
-  }
+/// Returns an integer's bytes in native order.
+func nativeBytes<Value: FixedWidthInteger & BitwiseCopyable>(_ value: Value) -> [UInt8] {
+  unsafe withUnsafeBytes(of: value) { unsafe Array($0) }
 }

@@ -20,14 +20,13 @@ package struct InterfaceAddress: Hashable, Sendable {
     guard Int32(header.ifa_family) == AF_INET else { return nil }
     let attributes = try reply.attributes(after: ifaddrmsg.self, call: call)
     // On a point-to-point interface IFA_ADDRESS is the other side's.
-    let local =
-      attributes.first { $0.type == IFA_LOCAL } ?? attributes.first { $0.type == IFA_ADDRESS }
+    let local: NetlinkAttribute? = attributes[type: IFA_LOCAL] ?? attributes[type: IFA_ADDRESS]
     guard let address = local?.address, header.ifa_index > 0,
       let prefix = IPv4Prefix(address, length: Int(header.ifa_prefixlen))
     else { throw .malformedReply(call: call, reason: "an address without its number or length") }
     interface = InterfaceIndex(rawValue: Int32(bitPattern: header.ifa_index))
     self.prefix = prefix
-    broadcast = attributes.first { $0.type == IFA_BROADCAST }?.address
+    broadcast = attributes[type: IFA_BROADCAST]?.address
   }
 }
 
@@ -37,9 +36,7 @@ extension NetlinkSocket {
   package mutating func addresses(
     of interface: InterfaceIndex? = nil, namespace: Int32? = nil
   ) throws(HostNetworkError) -> [InterfaceAddress] {
-    var header = ifaddrmsg()
-    header.ifa_family = UInt8(AF_INET)
-    header.ifa_index = UInt32(bitPattern: interface?.rawValue ?? 0)
+    let header = ifaddrmsg(family: AF_INET, of: interface)
     var message = NetlinkRequestBuilder(type: RTM_GETADDR, header: header)
     if let namespace { message.append(IFA_TARGET_NETNSID, UInt32(bitPattern: namespace)) }
     return try dump(message, call: "RTM_GETADDR") { (reply) throws(HostNetworkError) in
@@ -68,25 +65,27 @@ extension NetlinkSocket {
     _ prefix: IPv4Prefix, from interface: InterfaceIndex
   ) throws(HostNetworkError) -> Bool {
     let message = addressMessage(RTM_DELADDR, flags: 0, prefix, interface)
-    do {
-      try request(message, call: "RTM_DELADDR", subject: prefix.description)
-      return true
-    } catch .system(let error) where error.errno == EADDRNOTAVAIL {
-      return false
-    }
+    return try request(
+      message, call: "RTM_DELADDR", subject: prefix.description, tolerating: [EADDRNOTAVAIL])
   }
 
   private func addressMessage(
     _ type: Int, flags: Int32, _ prefix: IPv4Prefix, _ interface: InterfaceIndex
   ) -> NetlinkRequestBuilder {
-    var header = ifaddrmsg()
-    header.ifa_family = UInt8(AF_INET)
-    header.ifa_prefixlen = prefix.length
-    header.ifa_index = UInt32(bitPattern: interface.rawValue)
+    let header = ifaddrmsg(family: AF_INET, of: interface, prefixLength: prefix.length)
     var message = NetlinkRequestBuilder(type: type, flags: flags, header: header)
     message.append(IFA_LOCAL, prefix.address)
     message.append(IFA_ADDRESS, prefix.address)
     return message
+  }
+}
+
+extension ifaddrmsg {
+  /// A nil interface selects all in a dump.
+  init(family: Int32, of interface: InterfaceIndex?, prefixLength: UInt8 = 0) {
+    self.init(
+      ifa_family: UInt8(family), ifa_prefixlen: prefixLength, ifa_flags: 0, ifa_scope: 0,
+      ifa_index: UInt32(bitPattern: interface?.rawValue ?? 0))
   }
 }
 

@@ -29,9 +29,7 @@ extension NetlinkSocket {
   private mutating func makeIFB(for link: Link) throws(HostNetworkError) -> Link {
     let name: String = "ifb-\(link.name.suffix(11))"
     if let old = try self.link(named: name), old.kind == "ifb" { _ = try deleteLink(old.index) }
-    var message = NetlinkRequestBuilder(
-      type: RTM_NEWLINK, flags: NLM_F_CREATE | NLM_F_EXCL, header: ifinfomsg())
-    message.append(IFLA_IFNAME, name: name)
+    var message = NetlinkRequestBuilder(newLink: name)
     message.append(IFLA_MTU, UInt32(link.mtu))
     message.nest(IFLA_LINKINFO) { $0.append(IFLA_INFO_KIND, text: "ifb") }
     try request(message, call: "RTM_NEWLINK", subject: "\(name), which needs the ifb module")
@@ -53,8 +51,8 @@ extension NetlinkSocket {
     message.nest(TCA_OPTIONS) { options in
       // `tc_tbf_qopt`: a rate on Ethernet, no peak rate, and the length of the queue.
       let words: [UInt32] = [0, UInt32(clamping: rate), 0, 0, 0, UInt32(queued), 0, 0]
-      options.append(1, bytes: [0, 1, 0, 0] + words.flatMap(Self.octets))
-      if rate > UInt32.max { options.append(4, bytes: Self.octets(rate)) }
+      options.append(1, bytes: [0, 1, 0, 0] + words.flatMap(nativeBytes))
+      if rate > UInt32.max { options.append(4, bytes: nativeBytes(rate)) }
       options.append(6, UInt32(burst))
     }
     try request(message, call: "RTM_NEWQDISC", subject: "the tbf qdisc of \(link.name)")
@@ -73,7 +71,7 @@ extension NetlinkSocket {
       options.nest(7) { actions in
         actions.nest(1) { action in
           action.append(1, name: "mirred")
-          action.nest(2) { $0.append(2, bytes: mirred.flatMap(Self.octets)) }
+          action.nest(2) { $0.append(2, bytes: mirred.flatMap(nativeBytes)) }
         }
       }
     }
@@ -90,12 +88,5 @@ extension NetlinkSocket {
       type: type, flags: NLM_F_CREATE | NLM_F_EXCL, header: header)
     message.append(TCA_KIND, name: kind)
     return message
-  }
-
-  /// Returns an integer's bytes in native order.
-  private static func octets<Number: FixedWidthInteger>(_ number: Number) -> [UInt8] {
-    stride(from: 0, to: Number.bitWidth, by: 8).map {
-      UInt8(truncatingIfNeeded: number.littleEndian >> $0)
-    }
   }
 }

@@ -50,15 +50,15 @@ extension NetlinkSocket {
     var message = NetlinkRequestBuilder(
       type: gateway == nil ? RTM_DELROUTE : RTM_NEWROUTE,
       flags: gateway == nil ? 0 : NLM_F_CREATE | NLM_F_REPLACE, header: header)
-    message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: link.index.rawValue))
+    message.append(Int(RTA_OIF.rawValue), link.index)
     if let gateway {
       message.append(Int(RTA_GATEWAY.rawValue), bytes: prefix.address(of: gateway).bytes)
     }
     // Use a distinct, higher metric: an equal one would form an ECMP route with existing defaults.
     message.append(Int(RTA_PRIORITY.rawValue), 1024 + UInt32(bitPattern: link.index.rawValue))
-    do {
-      try request(message, call: gateway == nil ? "RTM_DELROUTE" : "RTM_NEWROUTE", subject: "::/0")
-    } catch .system(let error) where error.errno == ESRCH {}
+    try request(
+      message, call: gateway == nil ? "RTM_DELROUTE" : "RTM_NEWROUTE", subject: "::/0",
+      tolerating: [ESRCH])
   }
 
   /// Enables IPv6 on an interface. Returns false if the kernel has no IPv6.
@@ -91,9 +91,7 @@ extension NetlinkSocket {
     of interface: InterfaceIndex?
   ) throws(HostNetworkError) -> [IPv6Prefix] {
     let call: String = "RTM_GETADDR"
-    var header = ifaddrmsg()
-    header.ifa_family = UInt8(AF_INET6)
-    header.ifa_index = UInt32(bitPattern: interface?.rawValue ?? 0)
+    let header = ifaddrmsg(family: AF_INET6, of: interface)
     return try dump(NetlinkRequestBuilder(type: RTM_GETADDR, header: header), call: call) {
       (reply) throws(HostNetworkError) -> IPv6Prefix? in
       guard let found = reply.header(ifaddrmsg.self), found.ifa_family == header.ifa_family,
@@ -107,19 +105,15 @@ extension NetlinkSocket {
   private mutating func change(
     _ address: IPv6Prefix, on interface: InterfaceIndex, exists: Bool
   ) throws(HostNetworkError) {
-    var header = ifaddrmsg()
-    header.ifa_family = UInt8(AF_INET6)
-    header.ifa_prefixlen = address.length
+    var header = ifaddrmsg(family: AF_INET6, of: interface, prefixLength: address.length)
     header.ifa_flags = exists ? UInt8(IFA_F_NODAD) : 0
-    header.ifa_index = UInt32(bitPattern: interface.rawValue)
     var message = NetlinkRequestBuilder(
       type: exists ? RTM_NEWADDR : RTM_DELADDR, flags: exists ? NLM_F_CREATE | NLM_F_EXCL : 0,
       header: header)
     message.append(IFA_ADDRESS, bytes: address.address.bytes)
-    do {
-      try request(
-        message, call: exists ? "RTM_NEWADDR" : "RTM_DELADDR", subject: address.description)
-    } catch .system(let error) where error.errno == EEXIST || error.errno == EADDRNOTAVAIL {}
+    try request(
+      message, call: exists ? "RTM_NEWADDR" : "RTM_DELADDR", subject: address.description,
+      tolerating: [EEXIST, EADDRNOTAVAIL])
   }
 }
 

@@ -16,12 +16,17 @@ package struct LinkChanges: Equatable, Sendable {
   /// An empty string removes the alias.
   package var alias: String?
 
-  package init() {}
+  package static let up = LinkChanges(isUp: true)
 
-  package static var up: LinkChanges {
-    var changes = LinkChanges()
-    changes.isUp = true
-    return changes
+  package init(
+    isUp: Bool? = nil, isARPOn: Bool? = nil, mtu: Int? = nil, mac: MACAddress? = nil,
+    alias: String? = nil
+  ) {
+    self.isUp = isUp
+    self.isARPOn = isARPOn
+    self.mtu = mtu
+    self.mac = mac
+    self.alias = alias
   }
 
   fileprivate func check() throws(HostNetworkError) {
@@ -63,12 +68,10 @@ extension NetlinkSocket {
   ) throws(HostNetworkError) -> Link? {
     var message = NetlinkRequestBuilder(type: RTM_GETLINK, header: linkHeader(index))
     message.append(IFLA_TARGET_NETNSID, UInt32(bitPattern: namespace))
-    do {
-      return try link(message, subject: "interface \(index) of namespace \(namespace)")
-    } catch .system(let error) where error.errno == EINVAL {
-      // The netns ID is no longer valid.
-      return nil
-    }
+    // EINVAL means that the netns ID is no longer valid.
+    return try lookUp(
+      message, call: "RTM_GETLINK", subject: "interface \(index) of namespace \(namespace)",
+      tolerating: [ENODEV, EINVAL], parse: Link.init)
   }
 
   /// Looks up an interface by name, and throws if it does not exist.
@@ -110,20 +113,15 @@ extension NetlinkSocket {
 
   /// Disables ARP and IPv6, so that the host stack sends nothing on a data plane interface.
   package mutating func silence(_ link: Link) throws(HostNetworkError) {
-    var changes = LinkChanges()
-    changes.isARPOn = false
-    try change(link.index, changes)
+    try change(link.index, LinkChanges(isARPOn: false))
     var message = NetlinkRequestBuilder(type: RTM_SETLINK, header: linkHeader(link.index))
     message.nest(IFLA_AF_SPEC) { families in
       families.nest(Int(AF_INET6)) { settings in
         settings.append(IFLA_INET6_ADDR_GEN_MODE, UInt8(IN6_ADDR_GEN_MODE_NONE.rawValue))
       }
     }
-    do {
-      try request(message, call: "RTM_SETLINK", subject: link.name)
-    } catch .system(let error) where error.errno == EAFNOSUPPORT {
-      // The kernel has no IPv6.
-    }
+    // The kernel may have no IPv6.
+    try request(message, call: "RTM_SETLINK", subject: link.name, tolerating: [EAFNOSUPPORT])
     try Sysctl("net/ipv6/conf/\(link.name)/disable_ipv6").set("1")
   }
 
@@ -131,26 +129,15 @@ extension NetlinkSocket {
   @discardableResult
   package mutating func deleteLink(_ index: InterfaceIndex) throws(HostNetworkError) -> Bool {
     let message = NetlinkRequestBuilder(type: RTM_DELLINK, header: linkHeader(index))
-    do {
-      try request(message, call: "RTM_DELLINK", subject: "interface \(index)")
-      return true
-    } catch .system(let error) where error.errno == ENODEV {
-      return false
-    }
+    return try request(
+      message, call: "RTM_DELLINK", subject: "interface \(index)", tolerating: [ENODEV])
   }
 
   private mutating func link(
     _ message: NetlinkRequestBuilder, subject: String
   ) throws(HostNetworkError) -> Link? {
-    var found: Link?
-    do {
-      try request(message, call: "RTM_GETLINK", subject: subject) {
-        (reply) throws(HostNetworkError) in found = try Link(reply)
-      }
-    } catch .system(let error) where error.errno == ENODEV {
-      return nil
-    }
-    return found
+    try lookUp(
+      message, call: "RTM_GETLINK", subject: subject, tolerating: [ENODEV], parse: Link.init)
   }
 }
 
@@ -158,6 +145,14 @@ func linkHeader(_ index: InterfaceIndex) -> ifinfomsg {
   var header = ifinfomsg()
   header.ifi_index = index.rawValue
   return header
+}
+
+extension NetlinkRequestBuilder {
+  /// Starts a request that creates an interface and fails if the name is taken.
+  init(newLink name: String) {
+    self.init(type: RTM_NEWLINK, flags: NLM_F_CREATE | NLM_F_EXCL, header: ifinfomsg())
+    append(IFLA_IFNAME, name: name)
+  }
 }
 
 extension ifinfomsg {

@@ -50,16 +50,16 @@ package struct Neighbour: Hashable, Sendable {
     }
     guard [AF_INET, AF_INET6].contains(Int32(header.ndm_family)) else { return nil }
     let attributes = try reply.attributes(after: ndmsg.self, call: call)
-    guard let address = attributes.first(where: { $0.type == NDA_DST })?.underlayAddress,
+    guard let address = attributes[type: NDA_DST]?.underlayAddress,
       header.ndm_ifindex > 0
     else { throw .malformedReply(call: call, reason: "a neighbour without address or interface") }
     interface = InterfaceIndex(rawValue: header.ndm_ifindex)
     self.address = address
     state = State(bits: Int32(header.ndm_state))
-    mac = attributes.first { $0.type == NDA_LLADDR }?.mac
-    let flags = attributes.first { $0.type == NDA_FLAGS_EXT }?.uint32 ?? 0
+    mac = attributes[type: NDA_LLADDR]?.mac
+    let flags = attributes[type: NDA_FLAGS_EXT]?.uint32 ?? 0
     isManaged = flags & UInt32(NTF_EXT_MANAGED) != 0
-    origin = attributes.first { $0.type == NDA_PROTOCOL }?.uint8 ?? 0
+    origin = attributes[type: NDA_PROTOCOL]?.uint8 ?? 0
   }
 }
 
@@ -94,15 +94,9 @@ extension NetlinkSocket {
     _ address: UnderlayAddress, on interface: InterfaceIndex
   ) throws(HostNetworkError) -> Neighbour? {
     let message = neighbourMessage(RTM_GETNEIGH, address, interface)
-    var found: Neighbour?
-    do {
-      try request(message, call: "RTM_GETNEIGH", subject: address.description) {
-        (reply) throws(HostNetworkError) in found = try Neighbour(reply)
-      }
-    } catch .system(let error) where error.errno == ENOENT || error.errno == ENODEV {
-      return nil
-    }
-    return found
+    return try lookUp(
+      message, call: "RTM_GETNEIGH", subject: address.description, tolerating: [ENOENT, ENODEV],
+      parse: Neighbour.init)
   }
 
   /// Makes the kernel resolve an address and keep it fresh, and returns the current entry.
@@ -134,25 +128,17 @@ extension NetlinkSocket {
     _ address: UnderlayAddress, on interface: InterfaceIndex
   ) throws(HostNetworkError) -> Bool {
     guard let known = try neighbour(address, on: interface), known.isOurs else { return false }
-    do {
-      try request(
-        neighbourMessage(RTM_DELNEIGH, address, interface), call: "RTM_DELNEIGH",
-        subject: address.description)
-      return true
-    } catch .system(let error) where error.errno == ENOENT {
-      return false
-    }
+    return try removeNeighbour(address, on: interface)
   }
 
-  /// Removes a neighbour entry, if present.
+  /// Removes a neighbour entry. Returns false if there is none.
+  @discardableResult
   mutating func removeNeighbour(
     _ address: UnderlayAddress, on interface: InterfaceIndex
-  ) throws(HostNetworkError) {
-    do {
-      try request(
-        neighbourMessage(RTM_DELNEIGH, address, interface), call: "RTM_DELNEIGH",
-        subject: address.description)
-    } catch .system(let error) where error.errno == ENOENT {}
+  ) throws(HostNetworkError) -> Bool {
+    try request(
+      neighbourMessage(RTM_DELNEIGH, address, interface), call: "RTM_DELNEIGH",
+      subject: address.description, tolerating: [ENOENT])
   }
 
   /// Removes all entries created by `resolveNeighbour`, in this or an earlier process, except for

@@ -39,38 +39,37 @@ package struct Route: Hashable, Sendable {
       throw .malformedReply(call: call, reason: "\(reply.payload.count) bytes for a route")
     }
     guard Int32(header.rtm_family) == AF_INET else { return nil }
-    let attributes = RouteAttributes(try reply.attributes(after: rtmsg.self, call: call))
+    let attributes: [NetlinkAttribute] = try reply.attributes(after: rtmsg.self, call: call)
     let address = attributes[RTA_DST]?.address ?? IPv4Address(bits: 0)
     guard let destination = IPv4Prefix(address, length: Int(header.rtm_dst_len)) else {
       throw .malformedReply(call: call, reason: "a prefix of \(header.rtm_dst_len) bits")
     }
     self.destination = destination
-    kind =
-      switch Int(header.rtm_type) {
-      case RTN_UNICAST: .unicast
-      case RTN_LOCAL: .local
-      default: .other(header.rtm_type)
-      }
+    kind = Kind(header)
     table = attributes[RTA_TABLE]?.uint32 ?? UInt32(header.rtm_table)
     outInterface = attributes[RTA_OIF]?.interfaceIndex
     gateway = attributes[RTA_GATEWAY]?.address
     hasForeignGateway = attributes[RTA_VIA] != nil
     preferredSource = attributes[RTA_PREFSRC]?.address
     let metrics = try attributes[RTA_METRICS]?.nested(call: call) ?? []
-    mtu = metrics.first { $0.type == RTAX_MTU }?.uint32.map { Int($0) }
+    mtu = metrics[type: RTAX_MTU]?.uint32.map { Int($0) }
   }
 }
 
-private struct RouteAttributes {
-  private let attributes: [NetlinkAttribute]
-
-  init(_ attributes: [NetlinkAttribute]) {
-    self.attributes = attributes
+extension Route.Kind {
+  init(_ header: rtmsg) {
+    self =
+      switch Int(header.rtm_type) {
+      case RTN_UNICAST: .unicast
+      case RTN_LOCAL: .local
+      default: .other(header.rtm_type)
+      }
   }
+}
 
-  subscript(type: rtattr_type_t) -> NetlinkAttribute? {
-    attributes.first { $0.type == Int(type.rawValue) }
-  }
+extension [NetlinkAttribute] {
+  /// The first route attribute of a type.
+  subscript(type: rtattr_type_t) -> NetlinkAttribute? { self[type: Int(type.rawValue)] }
 }
 
 extension NetlinkSocket {
@@ -81,9 +80,7 @@ extension NetlinkSocket {
     var header = rtmsg()
     header.rtm_family = UInt8(AF_INET)
     var message = NetlinkRequestBuilder(type: RTM_GETROUTE, header: header)
-    if let interface {
-      message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: interface.rawValue))
-    }
+    if let interface { message.append(Int(RTA_OIF.rawValue), interface) }
     return try dump(message, call: "RTM_GETROUTE") { (reply) throws(HostNetworkError) in
       guard Int(reply.type) == RTM_NEWROUTE, let route = try Route(reply),
         interface == nil || interface == route.outInterface
@@ -100,9 +97,7 @@ extension NetlinkSocket {
       RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_APPEND, addresses, interface, nil)
     // Docker adds the same route with metric 0, and fails if it exists.
     message.append(Int(RTA_PRIORITY.rawValue), UInt32(1))
-    do {
-      try request(message, call: "RTM_NEWROUTE", subject: addresses.description)
-    } catch .system(let error) where error.errno == EEXIST {}
+    try request(message, call: "RTM_NEWROUTE", subject: addresses.description, tolerating: [EEXIST])
   }
 
   /// Adds or removes a local route, which accepts addresses without assigning them. The kernel
@@ -123,11 +118,10 @@ extension NetlinkSocket {
       header: header)
     message.append(Int(RTA_DST.rawValue), addresses.network)
     if let source { message.append(Int(RTA_PREFSRC.rawValue), source) }
-    message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: interface.rawValue))
-    do {
-      try request(
-        message, call: exists ? "RTM_NEWROUTE" : "RTM_DELROUTE", subject: addresses.description)
-    } catch .system(let error) where error.errno == EEXIST || error.errno == ESRCH {}
+    message.append(Int(RTA_OIF.rawValue), interface)
+    try request(
+      message, call: exists ? "RTM_NEWROUTE" : "RTM_DELROUTE", subject: addresses.description,
+      tolerating: [EEXIST, ESRCH])
   }
 
   /// Adds a route to the main table. Returns false if one for the destination exists.
@@ -142,12 +136,8 @@ extension NetlinkSocket {
     let message = routeMessage(
       RTM_NEWROUTE, flags: NLM_F_CREATE | (isFallback ? NLM_F_APPEND : NLM_F_EXCL), destination,
       interface, gateway)
-    do {
-      try request(message, call: "RTM_NEWROUTE", subject: destination.description)
-      return true
-    } catch .system(let error) where error.errno == EEXIST {
-      return false
-    }
+    return try request(
+      message, call: "RTM_NEWROUTE", subject: destination.description, tolerating: [EEXIST])
   }
 
   /// Removes a route from the main table. Returns false if it does not exist.
@@ -156,12 +146,8 @@ extension NetlinkSocket {
     _ destination: IPv4Prefix, through interface: InterfaceIndex, gateway: IPv4Address? = nil
   ) throws(HostNetworkError) -> Bool {
     let message = routeMessage(RTM_DELROUTE, flags: 0, destination, interface, gateway)
-    do {
-      try request(message, call: "RTM_DELROUTE", subject: destination.description)
-      return true
-    } catch .system(let error) where error.errno == ESRCH {
-      return false
-    }
+    return try request(
+      message, call: "RTM_DELROUTE", subject: destination.description, tolerating: [ESRCH])
   }
 
   /// Looks up the route to `address`, or returns nil if there is none.
@@ -194,18 +180,10 @@ extension NetlinkSocket {
     header.rtm_flags = flags
     var message = NetlinkRequestBuilder(type: RTM_GETROUTE, header: header)
     message.append(Int(RTA_DST.rawValue), address)
-    if let interface {
-      message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: interface.rawValue))
-    }
-    var found: Route?
-    do {
-      try request(message, call: "RTM_GETROUTE", subject: address.description) {
-        (reply) throws(HostNetworkError) in found = try Route(reply)
-      }
-    } catch .system(let error) where Self.refusals.contains(error.errno) {
-      return nil
-    }
-    return found
+    if let interface { message.append(Int(RTA_OIF.rawValue), interface) }
+    return try lookUp(
+      message, call: "RTM_GETROUTE", subject: address.description, tolerating: Self.refusals,
+      parse: Route.init)
   }
 
   /// The lookup errors for a missing, unreachable, prohibit or blackhole route.
@@ -219,9 +197,9 @@ extension NetlinkSocket {
       exists ? RTM_NEWROUTE : RTM_DELROUTE, flags: exists ? NLM_F_CREATE | NLM_F_EXCL : 0,
       IPv4Prefix(address, clamping: 32), InterfaceIndex(rawValue: 1), nil)
     message.append(Int(RTA_PREFSRC.rawValue), source)
-    do {
-      try request(message, call: exists ? "RTM_NEWROUTE" : "RTM_DELROUTE", subject: "\(address)")
-    } catch .system(let error) where error.errno == EEXIST || error.errno == ESRCH {}
+    try request(
+      message, call: exists ? "RTM_NEWROUTE" : "RTM_DELROUTE", subject: "\(address)",
+      tolerating: [EEXIST, ESRCH])
   }
 
   private func routeMessage(
@@ -238,7 +216,7 @@ extension NetlinkSocket {
     header.rtm_type = UInt8(type == RTM_NEWROUTE ? RTN_UNICAST : 0)
     var message = NetlinkRequestBuilder(type: type, flags: flags, header: header)
     message.append(Int(RTA_DST.rawValue), destination.network)
-    message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: interface.rawValue))
+    message.append(Int(RTA_OIF.rawValue), interface)
     if let gateway { message.append(Int(RTA_GATEWAY.rawValue), gateway) }
     return message
   }

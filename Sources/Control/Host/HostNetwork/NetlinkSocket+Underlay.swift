@@ -30,14 +30,11 @@ extension UnderlayRoute {
   fileprivate init?(_ reply: NetlinkReply) throws(HostNetworkError) {
     guard let header = reply.header(rtmsg.self) else { return nil }
     let all: [NetlinkAttribute] = try reply.attributes(after: rtmsg.self, call: "RTM_GETROUTE")
-    func attribute(_ type: rtattr_type_t) -> NetlinkAttribute? { all[type: Int(type.rawValue)] }
-    let metrics: [NetlinkAttribute] = try attribute(RTA_METRICS)?.nested(call: "RTM_GETROUTE") ?? []
-    let type = Int(header.rtm_type)
+    let metrics: [NetlinkAttribute] = try all[RTA_METRICS]?.nested(call: "RTM_GETROUTE") ?? []
     self.init(
-      kind: type == RTN_UNICAST ? .unicast : type == RTN_LOCAL ? .local : .other(header.rtm_type),
-      outInterface: attribute(RTA_OIF)?.interfaceIndex,
-      gateway: attribute(RTA_GATEWAY)?.underlayAddress, hasForeignGateway: false,
-      preferredSource: attribute(RTA_PREFSRC)?.underlayAddress,
+      kind: Route.Kind(header), outInterface: all[RTA_OIF]?.interfaceIndex,
+      gateway: all[RTA_GATEWAY]?.underlayAddress, hasForeignGateway: false,
+      preferredSource: all[RTA_PREFSRC]?.underlayAddress,
       mtu: metrics[type: RTAX_MTU]?.uint32.map { Int($0) })
   }
 }
@@ -73,15 +70,9 @@ extension NetlinkSocket {
     (header.rtm_family, header.rtm_dst_len, header.rtm_flags) = (address.familyNumber, 128, flags)
     var message = NetlinkRequestBuilder(type: RTM_GETROUTE, header: header)
     message.append(Int(RTA_DST.rawValue), bytes: address.bytes)
-    var found: UnderlayRoute?
-    do {
-      try request(message, call: "RTM_GETROUTE", subject: address.description) {
-        (reply) throws(HostNetworkError) in found = try UnderlayRoute(reply)
-      }
-    } catch .system(let error) where (Self.refusals + [EOPNOTSUPP]).contains(error.errno) {
-      return nil
-    }
-    return found
+    return try lookUp(
+      message, call: "RTM_GETROUTE", subject: address.description,
+      tolerating: Self.refusals + [EOPNOTSUPP], parse: UnderlayRoute.init)
   }
 
   /// Returns the addresses of one interface or all, in the order in which peers should use them:
@@ -100,9 +91,7 @@ extension NetlinkSocket {
   private mutating func routableIPv6Addresses(
     of interface: InterfaceIndex?
   ) throws(HostNetworkError) -> [IPv6InterfaceAddress] {
-    var header = ifaddrmsg()
-    header.ifa_family = UInt8(AF_INET6)
-    header.ifa_index = UInt32(bitPattern: interface?.rawValue ?? 0)
+    let header = ifaddrmsg(family: AF_INET6, of: interface)
     // A kernel without IPv6 returns IPv4 addresses or an error.
     do {
       return try dump(NetlinkRequestBuilder(type: RTM_GETADDR, header: header), call: "RTM_GETADDR")
@@ -119,11 +108,8 @@ extension NetlinkSocket {
     _ prefix: UnderlayPrefix, to interface: InterfaceIndex
   ) throws(HostNetworkError) {
     if let prefix: IPv4Prefix = prefix.ipv4 { return try addAddress(prefix, to: interface) }
-    var header = ifaddrmsg()
-    (header.ifa_family, header.ifa_prefixlen) = (UInt8(AF_INET6), prefix.length)
-    (header.ifa_flags, header.ifa_index) = (
-      UInt8(IFA_F_NODAD), UInt32(bitPattern: interface.rawValue)
-    )
+    var header = ifaddrmsg(family: AF_INET6, of: interface, prefixLength: prefix.length)
+    header.ifa_flags = UInt8(IFA_F_NODAD)
     var message = NetlinkRequestBuilder(
       type: RTM_NEWADDR, flags: NLM_F_CREATE | NLM_F_EXCL, header: header)
     message.append(IFA_LOCAL, bytes: prefix.address.bytes)
@@ -137,7 +123,7 @@ extension NetlinkSocket {
     (header.rtm_protocol, header.rtm_type) = (UInt8(RTPROT_STATIC), UInt8(RTN_UNICAST))
     var message = NetlinkRequestBuilder(
       type: RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_REPLACE, header: header)
-    message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: interface.rawValue))
+    message.append(Int(RTA_OIF.rawValue), interface)
     try request(message, call: "RTM_NEWROUTE", subject: "::/0")
   }
 }
@@ -182,7 +168,7 @@ extension NetworkEvent {
       Int32(header.rtm_family) == AF_INET6, header.rtm_table != RT_TABLE_LOCAL.rawValue
     else { return nil }
     let all: [NetlinkAttribute] = try reply.attributes(after: rtmsg.self, call: "RTM_GETROUTE")
-    guard all[type: Int(RTA_DST.rawValue)]?.underlayAddress?.mapped.isLinkLocal != true else {
+    guard all[RTA_DST]?.underlayAddress?.mapped.isLinkLocal != true else {
       return nil
     }
     return .ipv6Changed(

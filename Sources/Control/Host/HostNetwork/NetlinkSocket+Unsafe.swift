@@ -101,6 +101,35 @@ package struct NetlinkSocket: ~Copyable, @unchecked Sendable {
     _ = try exchange(message, flags: NLM_F_ACK, call: call, subject: subject, each: each)
   }
 
+  /// Like `request`, but returns false if the kernel answers with an `expected` errno.
+  @discardableResult
+  mutating func request(
+    _ message: NetlinkRequestBuilder, call: String, subject: String, tolerating expected: [Int32]
+  ) throws(HostNetworkError) -> Bool {
+    do {
+      try request(message, call: call, subject: subject)
+      return true
+    } catch .system(let error) where expected.contains(error.errno) {
+      return false
+    }
+  }
+
+  /// Requests one object. Returns nil if the kernel answers with an `expected` errno.
+  mutating func lookUp<Value>(
+    _ message: NetlinkRequestBuilder, call: String, subject: String, tolerating expected: [Int32],
+    parse: (NetlinkReply) throws(HostNetworkError) -> Value?
+  ) throws(HostNetworkError) -> Value? {
+    var found: Value?
+    do {
+      try request(message, call: call, subject: subject) {
+        (reply) throws(HostNetworkError) in found = try parse(reply)
+      }
+    } catch .system(let error) where expected.contains(error.errno) {
+      return nil
+    }
+    return found
+  }
+
   /// Dumps a table, restarting if it changes meanwhile. Entries that `parse` maps to nil are
   /// omitted.
   package mutating func dump<Value>(

@@ -11,9 +11,7 @@ extension NetlinkSocket {
     named name: String, port: UInt16, home: Int32, above lower: InterfaceIndex? = nil
   ) throws(HostNetworkError) {
     try checkInterfaceName(name)
-    var message = NetlinkRequestBuilder(
-      type: RTM_NEWLINK, flags: NLM_F_CREATE | NLM_F_EXCL, header: ifinfomsg())
-    message.append(IFLA_IFNAME, name: name)
+    var message = NetlinkRequestBuilder(newLink: name)
     message.append(IFLA_NET_NS_FD, UInt32(home))
     message.nest(IFLA_LINKINFO) { information in
       information.append(IFLA_INFO_KIND, text: "vxlan")

@@ -53,15 +53,15 @@ extension NetlinkSocket {
     _ options: VethOptions, peerNamespace: Int32?
   ) throws(HostNetworkError) -> Link {
     try options.check()
-    var message = NetlinkRequestBuilder(
-      type: RTM_NEWLINK, flags: NLM_F_CREATE | NLM_F_EXCL, header: ifinfomsg())
-    message.appendEnd(options, name: options.name, mac: options.mac)
+    var message = NetlinkRequestBuilder(newLink: options.name)
+    message.appendEnd(options, mac: options.mac)
     message.nest(IFLA_LINKINFO) { information in
       information.append(IFLA_INFO_KIND, text: "veth")
       information.nest(IFLA_INFO_DATA) { data in
         data.nest(VETH_INFO_PEER) { peer in
           peer.append(ifinfomsg())
-          peer.appendEnd(options, name: options.peerName, mac: options.peerMAC)
+          peer.append(IFLA_IFNAME, name: options.peerName)
+          peer.appendEnd(options, mac: options.peerMAC)
           if let count = options.peerGSOSegmentCountMax {
             peer.append(IFLA_GSO_MAX_SEGS, UInt32(count))
           }
@@ -86,10 +86,8 @@ extension NetlinkSocket {
   private mutating func finish(_ options: VethOptions) throws(HostNetworkError) -> Link {
     let link = try existingLink(named: options.name)
     guard let alias = options.alias else { return link }
-    var changes = LinkChanges()
-    changes.alias = alias
     do {
-      try change(link.index, changes)
+      try change(link.index, LinkChanges(alias: alias))
       return try existingLink(named: options.name)
     } catch {
       _ = try? deleteLink(link.index)
@@ -99,8 +97,7 @@ extension NetlinkSocket {
 }
 
 extension NetlinkRequestBuilder {
-  fileprivate mutating func appendEnd(_ options: VethOptions, name: String, mac: MACAddress?) {
-    append(IFLA_IFNAME, name: name)
+  fileprivate mutating func appendEnd(_ options: VethOptions, mac: MACAddress?) {
     append(IFLA_MTU, UInt32(options.mtu))
     append(IFLA_NUM_TX_QUEUES, UInt32(options.queueCount))
     append(IFLA_NUM_RX_QUEUES, UInt32(options.queueCount))

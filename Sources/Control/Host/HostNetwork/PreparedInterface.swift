@@ -194,8 +194,6 @@ extension NetlinkSocket {
   mutating func write(
     _ record: AttachmentRecord, to hostEnd: InterfaceIndex
   ) throws(HostNetworkError) {
-    var changes = LinkChanges()
-    changes.alias = try record.encoded()
-    try change(hostEnd, changes)
+    try change(hostEnd, LinkChanges(alias: try record.encoded()))
   }
 }

@@ -58,9 +58,7 @@ package final class Tap: Sendable {
     }
     var netlink = try NetlinkSocket()
     let index: InterfaceIndex = try netlink.existingLink(named: name).index
-    var changes: LinkChanges = .up
-    (changes.mac, changes.mtu) = (options.mac, options.mtu)
-    try netlink.change(index, changes)
+    try netlink.change(index, LinkChanges(isUp: true, mtu: options.mtu, mac: options.mac))
     try netlink.addUnderlayAddress(options.address, to: index)
     self.device = device
     self.index = index
@@ -69,8 +67,6 @@ package final class Tap: Sendable {
   /// Changes the MAC address. Must be called in the tap's network namespace.
   package func setMAC(_ mac: MACAddress) throws(HostNetworkError) {
     var netlink = try NetlinkSocket()
-    var changes = LinkChanges()
-    changes.mac = mac
-    try netlink.change(index, changes)
+    try netlink.change(index, LinkChanges(mac: mac))
   }
 }

@@ -62,8 +62,7 @@ package final class TestFrameSender: TestFrameSending {
   /// Undoes `begin()`. Failures are ignored, as the pair will soon be up anyway.
   package func end() {
     guard let raisedHostEnd else { return }
-    var down = LinkChanges()
-    down.isUp = false
+    let down = LinkChanges(isUp: false)
     try? change(down)
     guard var host = try? NetlinkSocket() else { return }
     try? host.change(raisedHostEnd, down)

@@ -48,9 +48,7 @@ package final class VLANReceiveFilter {
   /// left down, unless the host already has one.
   package func admitTag() throws(HostNetworkError) {
     guard try EthtoolOffloads().isOn("rx-vlan-filter", at: parent.name) else { return }
-    var message = NetlinkRequestBuilder(
-      type: RTM_NEWLINK, flags: NLM_F_CREATE | NLM_F_EXCL, header: ifinfomsg())
-    message.append(IFLA_IFNAME, name: name)
+    var message = NetlinkRequestBuilder(newLink: name)
     message.append(IFLA_LINK, UInt32(parent.index.rawValue))
     message.nest(IFLA_LINKINFO) { information in
       information.append(IFLA_INFO_KIND, text: "vlan")
@@ -61,11 +59,7 @@ package final class VLANReceiveFilter {
       }
     }
     var netlink = try NetlinkSocket()
-    do {
-      try netlink.request(message, call: "RTM_NEWLINK", subject: name)
-    } catch .system(let error) where error.errno == EEXIST {
-      return
-    }
+    try netlink.request(message, call: "RTM_NEWLINK", subject: name, tolerating: [EEXIST])
   }
 
   /// Whether the NIC strips VLAN tags before XDP.

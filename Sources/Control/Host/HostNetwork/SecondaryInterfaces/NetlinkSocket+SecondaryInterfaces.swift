@@ -87,8 +87,7 @@ extension NetlinkSocket {
   private mutating func addresses(
     family: Int32, of indices: Set<UInt32>, inNamespace id: Int32
   ) throws(HostNetworkError) -> [UnderlayAddress] {
-    var header = ifaddrmsg()
-    header.ifa_family = UInt8(family)
+    let header = ifaddrmsg(family: family, of: nil)
     var request = NetlinkRequestBuilder(type: RTM_GETADDR, header: header)
     request.append(IFA_TARGET_NETNSID, UInt32(bitPattern: id))
     return try dump(request, call: "RTM_GETADDR") { (reply) throws(HostNetworkError) in

@@ -15,8 +15,6 @@ internal import Synchronization
 ///
 /// A sysfs shows the namespace in which it was mounted. If /sys belongs to another one, as after
 /// `nsenter --net`, a private instance is mounted.
-///
-/// Proof of safety: paths are passed to the kernel only for the duration of a call.
 package final class ActiveQueueCountReader: Sendable {
   /// Nil if the process cannot open its own namespace.
   private let namespace: NetworkNamespace?
@@ -83,7 +81,7 @@ package final class ActiveQueueCountReader: Sendable {
   /// Counts the consecutively numbered files with this prefix, starting at 0.
   private static func count(_ path: String) -> Int {
     var number = 0
-    while unsafe access("\(path)\(number)", F_OK) == 0 { number += 1 }
+    while Files.exists("\(path)\(number)") { number += 1 }
     return number
   }
 }
