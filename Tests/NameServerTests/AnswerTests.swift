@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import DNS
+import DNSAPI
 import Foundation
 import Inet
 import NameServer
@@ -19,11 +20,11 @@ import Testing
     #expect(try station.sendQuery("nobody.weave.local", over: transport).code == .nameError)
     let other = try station.sendQuery("web.weave.local", .aaaa, over: transport)
     #expect(other.code == .noError && other.answers.isEmpty)
-    let counts = station.server.counts.queries
-    #expect(counts[.init(.a, .noError, over: transport)] == 2)
-    #expect(counts[.init(.ptr, .noError, over: transport)] == 1)
-    #expect(counts[.init(.a, .nameError, over: transport)] == 1)
-    #expect(counts.values.reduce(0, +) == 5)
+    let counts = station.server.counts.answered
+    #expect(counts.contains(.init(.a, .noError, over: transport, count: 2)))
+    #expect(counts.contains(.init(.ptr, .noError, over: transport, count: 1)))
+    #expect(counts.contains(.init(.a, .nameError, over: transport, count: 1)))
+    #expect(counts.map(\.count).reduce(0, +) == 5)
   }
 
   @Test func fiftyAddressesComeByTCPWhereTheyDoNotFit() throws {

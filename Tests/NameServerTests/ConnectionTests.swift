@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import DNS
+import DNSAPI
 import Foundation
 import Inet
 import NameServer
@@ -107,7 +108,7 @@ import Testing
         ended.leave()
       }
     }
-    try station.wait("load") { station.server.counts.forwarding.asked > 100 }
+    try station.wait("load") { station.server.counts.upstream.asked > 100 }
     let start = ContinuousClock.now
     station.server.stop()
     #expect(ContinuousClock.now - start < .seconds(2))

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import DNS
+import DNSAPI
 import Foundation
 import Inet
 import NameServer
@@ -29,10 +30,11 @@ import Testing
     // Forwarded queries get fresh IDs.
     #expect(other.heard[0].query.identifier != other.heard[1].query.identifier)
     let counts = station.server.counts
-    #expect(counts.forwarding.asked == 2 && counts.latency.count == 2 && counts.latency.sum > .zero)
+    #expect(counts.upstream.asked == 2 && counts.upstream.latency.last?.count == 2)
+    #expect(counts.upstream.latencySum > 0)
     #expect(
-      counts.queries == [
-        .init(.a, .noError, over: .udp): 1, .init(.a, .noError, over: .tcp): 1,
+      counts.answered == [
+        .init(.a, .noError, over: .tcp, count: 1), .init(.a, .noError, over: .udp, count: 1),
       ])
   }
 
@@ -55,7 +57,7 @@ import Testing
     try station.replaceServers([202, 201])
     usleep(60_000)
     #expect(try station.sendQuery("www.example.net").addresses == [address("192.0.2.2")])
-    #expect(failing.heard.count == 1 && station.server.counts.forwarding.failures == 1)
+    #expect(failing.heard.count == 1 && station.server.counts.upstream.failures == 1)
   }
 
   @Test func liesAreCountedAndTheTruthIsHeard() throws {
@@ -67,7 +69,7 @@ import Testing
       return [identifier, question, MockServer.answer(query, first: 3)].map { $0.bytes() }
     }
     #expect(try station.sendQuery("www.example.org").addresses == [address("192.0.2.3")])
-    #expect(liar.heard.count == 1 && station.server.counts.forwarding.unrelated == 2)
+    #expect(liar.heard.count == 1 && station.server.counts.upstream.unrelated == 2)
   }
 
   @Test func truncatedAnswersAreAskedAgainByTCP() throws {
@@ -79,19 +81,19 @@ import Testing
     #expect(other.heard.map(\.transport) == [.udp])
     #expect(try station.sendQuery("www.example.org", over: .tcp).addresses.count == 100)
     #expect(other.heard.map(\.transport) == [.udp, .udp, .tcp])
-    #expect(station.server.counts.forwarding.repeated == 1)
+    #expect(station.server.counts.upstream.repeated == 1)
   }
 
   @Test func clientHearsThatNobodyAnswers() throws {
     let station = try ServerFixture(servers: [200]) { $0.timeout = .milliseconds(40) }
     let silent = try Self.server(station, 200) { _, _ in [] }
     #expect(try station.sendQuery("www.example.org").code == .serverFailure)
-    #expect(silent.heard.count == 4 && station.server.counts.forwarding.unanswered == 1)
+    #expect(silent.heard.count == 4 && station.server.counts.upstream.unanswered == 1)
     try station.replaceServers([1])
     usleep(60_000)
     // The server never uses its own address as an upstream.
     #expect(try station.sendQuery("www.example.org").code == .serverFailure)
-    #expect(station.server.counts.forwarding.refused == 1)
+    #expect(station.server.counts.upstream.refused == 1)
     #expect(station.notes.last == .servers([]))
   }
 
@@ -101,7 +103,7 @@ import Testing
     try station.listen(at: [address("0.0.0.0")])
     #expect(try station.sendQuery("www.example.org").code == .refused)
     let counts = station.server.counts
-    #expect(counts.drops[.loop] == 1 && counts.forwarding.asked == 1)
+    #expect(counts.drops[.loop] == 1 && counts.upstream.asked == 1)
   }
 
   @Test func fileThatIsReplacedOrMissingIsNoticed() throws {

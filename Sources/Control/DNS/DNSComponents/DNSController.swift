@@ -541,7 +541,7 @@ extension DNSController {
     report.ipv6Servers = others.isEmpty ? nil : others
     report.count = registry.liveCount
     report.ownCount = registry.ownCount
-    report.queries = server.map { DNSQueryReport($0.counts) } ?? DNSQueryReport()
+    report.queries = server?.counts ?? DNSQueryReport()
     report.problems =
       listeners.problems + condition.problems + clockSkew.problems
     for share in server?.quotaViolations ?? [] {

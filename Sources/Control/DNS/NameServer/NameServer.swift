@@ -16,6 +16,7 @@
 // unreachable, which would lose the responses of the others.
 
 public import DNS
+package import DNSAPI
 public import Inet
 internal import NIOCore
 internal import NIOPosix
@@ -131,10 +132,8 @@ public final class NameServer: Sendable {
     }
   }
 
-  public var counts: NameServerCounts {
-    var counts = NameServerCounts(threadCounters)
-    counts.drops[.queueFull, default: 0] += sockets.droppedCount
-    return counts
+  package var counts: DNSQueryReport {
+    QueryCounters.report(threadCounters, overflowCount: sockets.droppedCount)
   }
 
   /// The quota violations of the last minute.

@@ -36,18 +36,6 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
     case quotaExceeded(IPv4Address)
   }
 
-  public struct Counts: Sendable, Equatable {
-    public var asked: UInt64 = 0
-    /// Queries that no server answered.
-    public var unanswered: UInt64 = 0
-    /// Queries rejected for lack of quota or of upstream servers.
-    public var refused: UInt64 = 0
-    /// Late or unsolicited responses.
-    public var unrelated: UInt64 = 0
-    /// Upstream responses that were errors or unparsable.
-    public var failures: UInt64 = 0
-  }
-
   private struct PendingQuery {
     let query: ForwardedQuery
     let client: Client
@@ -74,7 +62,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
   public var servers: [Server]
   /// The pool of UDP source ports. More ports make spoofing harder.
   public var ports: [UInt16]
-  public private(set) var counts = Counts()
+  public private(set) var counts = UpstreamCounts()
 
   private let options: Options
   private var random: any RandomNumberGenerator & Sendable
@@ -243,4 +231,17 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
     skipAnswered()
     return [.answer(bytes, to: question.client, code, by: server, after: now - question.start)]
   }
+}
+
+/// Counters for queries forwarded upstream.
+public struct UpstreamCounts: Sendable, Equatable {
+  public var asked: UInt64 = 0
+  /// Queries that no server answered.
+  public var unanswered: UInt64 = 0
+  /// Queries rejected for lack of quota or of upstream servers.
+  public var refused: UInt64 = 0
+  /// Late or unsolicited responses.
+  public var unrelated: UInt64 = 0
+  /// Upstream responses that were errors or unparsable.
+  public var failures: UInt64 = 0
 }

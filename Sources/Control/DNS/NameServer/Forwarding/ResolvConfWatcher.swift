@@ -47,9 +47,9 @@ struct ResolvConfWatcher {
           "\(path) cannot be read, so upstream DNS servers are unknown; create it or configure "
             + "another file")
     }
-    let retiredPorts = isMissing ? nil : configuration
+    let previous = isMissing ? nil : configuration
     (state, isMissing) = (current, false)
     configuration = ParsedResolvConf(bytes)
-    return configuration == retiredPorts ? .nothing : .change
+    return configuration == previous ? .nothing : .change
   }
 }

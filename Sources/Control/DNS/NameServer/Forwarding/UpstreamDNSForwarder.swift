@@ -41,7 +41,6 @@ final class UpstreamDNSForwarder {
   private var file: ResolvConfWatcher
   private var timer: Scheduled<Void>?
   private var exchanges = FairShareQuota<IPv4Address>(count: UpstreamDNSForwarder.exchangesMax)
-  private var repeatedCount: UInt64 = 0
   private var isUnresponsive = false
   private var isClosed = false
   /// The upstream servers last reported in an event.
@@ -160,7 +159,7 @@ final class UpstreamDNSForwarder {
 
   private func perform(_ effects: [UpstreamQueries<PendingQuery, UpstreamAddress>.Effect]) {
     // Update the counters before the client gets its response.
-    count()
+    counters.set(questions.counts)
     for effect in effects {
       switch effect {
       case .send(let bytes, let server, let port):
@@ -183,8 +182,7 @@ final class UpstreamDNSForwarder {
   /// Retries a truncated response over TCP for a TCP client. UDP clients get the TC bit and retry
   /// themselves.
   private func retryQuery(_ asker: PendingQuery, at server: UpstreamAddress) {
-    repeatedCount += 1
-    count()
+    counters.countRetry()
     guard exchanges.take(for: asker.source) else {
       if exchanges.isHolding(asker.source) { quotaLog.add(asker.source, .exchanges) }
       return deliver(asker.query.failure(.serverFailure), .serverFailure, to: asker)
@@ -221,17 +219,6 @@ final class UpstreamDNSForwarder {
       let isSent = client.socket.send(bytes, to: client.remote, from: client.local)
       if !isSent { counters.count(.unsent) }
     }
-  }
-
-  private func count() {
-    var counts = NameServerCounts.Forwarding()
-    counts.asked = questions.counts.asked
-    counts.unanswered = questions.counts.unanswered
-    counts.refused = questions.counts.refused
-    counts.unrelated = questions.counts.unrelated
-    counts.failures = questions.counts.failures
-    counts.repeated = repeatedCount
-    counters.set(counts)
   }
 
   /// Arms the retry timer for pending queries.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import DNS
+internal import DNSAPI
 internal import Synchronization
 
 /// Lock-free DNS counters with a single writer and any number of readers.
@@ -12,9 +13,17 @@ final class QueryCounters: Sendable {
     .noError, .formatError, .serverFailure, .nameError, .notImplemented, .refused, .badVersion, nil,
   ]
 
+  /// The inclusive upper bounds of all latency buckets except the overflow bucket.
+  private static let bounds: [Duration] = [
+    .microseconds(500), .milliseconds(1), .microseconds(2500), .milliseconds(5),
+    .milliseconds(10), .milliseconds(25), .milliseconds(50), .milliseconds(100),
+    .milliseconds(250), .milliseconds(500), .seconds(1), .milliseconds(2500), .seconds(5),
+  ]
+
   /// The index of the first drop counter, after 12 types × 8 RCODEs × 2 transports.
   static let firstDrop = 192
   private static let firstForwarding = 208
+  private static let retries = 215
   private static let firstBucket = 216
   /// The index of the latency sum, which is in microseconds.
   private static let latencySum = 240
@@ -38,15 +47,17 @@ final class QueryCounters: Sendable {
   }
 
   func count(latency: Duration) {
-    let bucket = LatencyHistogram.bounds.firstIndex { latency <= $0 }
-    add(1, to: QueryCounters.firstBucket + (bucket ?? LatencyHistogram.bounds.count))
+    let bucket = Self.bounds.firstIndex { latency <= $0 }
+    add(1, to: QueryCounters.firstBucket + (bucket ?? Self.bounds.count))
     add(UInt64(max(0, latency / .microseconds(1))), to: QueryCounters.latencySum)
   }
 
-  func set(_ forwarding: NameServerCounts.Forwarding) {
-    for (index, path) in QueryCounters.forwardingPaths.enumerated() {
-      cells[QueryCounters.firstForwarding + index].store(
-        forwarding[keyPath: path], ordering: .relaxed)
+  /// Counts a query that is repeated over TCP after a truncated response.
+  func countRetry() { add(1, to: Self.retries) }
+
+  func set(_ counts: UpstreamCounts) {
+    for (index, paths) in Self.forwardingPaths.enumerated() {
+      cells[Self.firstForwarding + index].store(counts[keyPath: paths.0], ordering: .relaxed)
     }
   }
 
@@ -76,34 +87,43 @@ final class QueryCounters: Sendable {
     }
   }
 
-  private static var forwardingPaths: [WritableKeyPath<NameServerCounts.Forwarding, UInt64>] {
-    [\.asked, \.unanswered, \.refused, \.unrelated, \.failures, \.repeated]
+  private static var forwardingPaths:
+    [(KeyPath<UpstreamCounts, UInt64>, WritableKeyPath<DNSQueryReport.Upstream, UInt64>)]
+  {
+    [
+      (\.asked, \.asked), (\.unanswered, \.unanswered), (\.refused, \.refused),
+      (\.unrelated, \.unrelated), (\.failures, \.failures),
+    ]
   }
 
-  /// Adds these counters to a total.
-  func add(to counts: inout NameServerCounts) {
-    for cell in 0..<QueryCounters.firstDrop {
-      let value = value(cell)
-      guard value > 0 else { continue }
-      let kind = NameServerCounts.Kind(
-        QueryCounters.types[cell / 16], QueryCounters.codes[cell / 2 % 8],
-        over: cell % 2 == 1 ? .tcp : .udp)
-      counts.queries[kind, default: 0] += value
+  /// Sums the counters of several threads. `overflowCount` is the kernel's drop count.
+  static func report(_ threads: [QueryCounters], overflowCount: UInt64) -> DNSQueryReport {
+    func total(_ cell: Int) -> UInt64 { threads.reduce(0) { $0 + $1.value(cell) } }
+    var report = DNSQueryReport()
+    for cell in 0..<firstDrop where total(cell) > 0 {
+      let transport: DNSTransport = cell % 2 == 1 ? .tcp : .udp
+      report.answered.append(
+        DNSQueryReport.AnswerCount(
+          type: types[cell / 16]?.description ?? "other",
+          result: codes[cell / 2 % 8]?.description ?? "other", transport: transport.rawValue,
+          count: total(cell)))
     }
-    for drop in QueryDropReason.allCases { counts.drops[drop, default: 0] += value(drop.cell) }
-    for (index, path) in QueryCounters.forwardingPaths.enumerated() {
-      counts.forwarding[keyPath: path] += value(QueryCounters.firstForwarding + index)
+    report.answered.sort { ($0.type, $0.result, $0.transport) < ($1.type, $1.result, $1.transport) }
+    report.dropped = QueryDropReason.allCases.compactMap { drop in
+      let count: UInt64 = total(drop.cell) + (drop == .queueFull ? overflowCount : 0)
+      return count == 0 ? nil : DNSQueryReport.Drop(reason: drop.rawValue, count: count)
     }
-    for index in counts.latency.buckets.indices {
-      counts.latency.buckets[index] += value(QueryCounters.firstBucket + index)
+    for (index, paths) in forwardingPaths.enumerated() {
+      report.upstream[keyPath: paths.1] = total(firstForwarding + index)
     }
-    counts.latency.sum += .microseconds(Int64(clamping: value(QueryCounters.latencySum)))
-  }
-}
-
-extension NameServerCounts {
-  /// Sums the counters of several threads.
-  init(_ threadCounters: [QueryCounters]) {
-    for counters in threadCounters { counters.add(to: &self) }
+    report.upstream.repeated = total(retries)
+    var count: UInt64 = 0
+    for index in 0...bounds.count {
+      count += total(firstBucket + index)
+      let seconds: Double? = index < bounds.count ? bounds[index] / .seconds(1) : nil
+      report.upstream.latency.append(DNSQueryReport.LatencyBucket(seconds: seconds, count: count))
+    }
+    report.upstream.latencySum = Duration.microseconds(total(latencySum)) / .seconds(1)
+    return report
   }
 }

@@ -12,12 +12,12 @@ final class SharedNameTable: Sendable {
 
   func publish(_ table: NameTable) {
     // Release the old table outside the lock.
-    let retiredPorts = self.table.withLock { current in
+    let previous = self.table.withLock { current in
       defer { current = table }
       return current
     }
     version.add(1, ordering: .releasing)
-    _ = retiredPorts
+    _ = previous
   }
 
   /// One thread's cached copy of the table.
