@@ -159,7 +159,9 @@ extension GobValue {
 }
 
 extension [UInt8] {
-  fileprivate mutating func appendGob(_ number: UInt64) {
+  /// Appends a gob uint: one byte up to 127, else the negated byte count and big-endian bytes.
+  @inlinable
+  public mutating func appendGob(_ number: UInt64) {
     guard number > 127 else { return append(UInt8(number)) }
     let count = (64 - number.leadingZeroBitCount + 7) / 8
     append(UInt8(256 - count))
@@ -168,7 +170,9 @@ extension [UInt8] {
     }
   }
 
-  fileprivate mutating func appendGob(_ number: Int64) {
+  /// Appends a gob int, in which bit 0 means that the other bits are complemented.
+  @inlinable
+  public mutating func appendGob(_ number: Int64) {
     let doubled = UInt64(bitPattern: number) << 1
     appendGob(number < 0 ? ~doubled : doubled)
   }
@@ -177,7 +181,8 @@ extension [UInt8] {
     appendGob(number.bitPattern.byteSwapped)
   }
 
-  fileprivate mutating func appendGob(_ bytes: some Collection<UInt8>) {
+  @inlinable
+  public mutating func appendGob(_ bytes: some Collection<UInt8>) {
     appendGob(UInt64(bytes.count))
     append(contentsOf: bytes)
   }

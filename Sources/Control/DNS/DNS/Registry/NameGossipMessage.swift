@@ -101,12 +101,12 @@ struct NameGossipMessage {
       field = 2
     } else {
       value.append(1)
-      value.append(signed: timestamp)
+      value.appendGob(timestamp)
     }
     value.append(field)
-    value.append(unsigned: UInt64(count))
+    value.appendGob(UInt64(count))
     var gob = definitions
-    gob.append(unsigned: UInt64(value.count + body.count + 1))
+    gob.appendGob(UInt64(value.count + body.count + 1))
     return gob + value + body + [0]
   }
 
@@ -146,47 +146,26 @@ extension [UInt8] {
     }
     if !entry.container.isEmpty {
       append(delta(1))
-      append(text: entry.container)
+      appendGob(entry.container.utf8)
     }
     if entry.origin.bits > 0 {
       append(delta(2))
-      append(unsigned: entry.origin.bits)
+      appendGob(entry.origin.bits)
     }
     if entry.address.bits > 0 {
       append(delta(3))
-      append(unsigned: UInt64(entry.address.bits))
+      appendGob(UInt64(entry.address.bits))
     }
     append(delta(4))
-    append(text: entry.hostname)
+    appendGob(entry.hostname.utf8)
     if entry.version != 0 {
       append(delta(5))
-      append(signed: entry.version)
+      appendGob(entry.version)
     }
     if entry.tombstone != 0 {
       append(delta(6))
-      append(signed: entry.tombstone)
+      appendGob(entry.tombstone)
     }
     append(0)
-  }
-
-  private mutating func append(text: String) {
-    append(unsigned: UInt64(text.utf8.count))
-    append(contentsOf: text.utf8)
-  }
-
-  /// Appends a gob uint: one byte up to 127, else the negated byte count and big-endian bytes.
-  fileprivate mutating func append(unsigned number: UInt64) {
-    guard number > 127 else { return append(UInt8(number)) }
-    let count = (71 - number.leadingZeroBitCount) / 8
-    append(UInt8(256 - count))
-    for index in (0..<count).reversed() {
-      append(UInt8(truncatingIfNeeded: number >> UInt64(8 * index)))
-    }
-  }
-
-  /// Appends a gob int, in which bit 0 means that the other bits are complemented.
-  fileprivate mutating func append(signed number: Int64) {
-    let doubled = UInt64(bitPattern: number) << 1
-    append(unsigned: number < 0 ? ~doubled : doubled)
   }
 }
