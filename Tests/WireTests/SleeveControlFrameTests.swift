@@ -15,13 +15,8 @@ private func zeros(_ count: Int) -> [UInt8] { [UInt8](repeating: 0, count: count
 private let golden = zeros(14) + hexadecimal("1122 3344 5566 7788")
 
 @Suite struct SleeveControlFrameTests {
-  @Test func goldenHeartbeatIsDecodedAndEncodedBack() {
+  @Test func goldenHeartbeatIsDecoded() {
     #expect(parse(golden) == .heartbeat(connectionUID: 0x1122_3344_5566_7788))
-    var bytes = [UInt8](repeating: 0xEE, count: 24)
-    var span = bytes.mutableSpan
-    SleeveControlFrame.encodeHeartbeat(
-      connectionUID: 0x1122_3344_5566_7788, into: &span, at: 1)
-    #expect(bytes == [0xEE] + golden + [0xEE])
   }
 
   @Test func lengthTellsWhichItIs() {

@@ -45,19 +45,6 @@ public enum SleeveControlFrame: Hashable, Sendable, BitwiseCopyable {
       self = .mtuTest(mtu: UInt16(clamping: frame.count &- EthernetLayout.length))
     }
   }
-
-  /// Writes a 22-byte heartbeat at `offset`.
-  @_lifetime(bytes: copy bytes)
-  public static func encodeHeartbeat(
-    connectionUID: UInt64, into bytes: inout MutableSpan<UInt8>, at offset: Int = 0
-  ) {
-    precondition(
-      offset >= 0 && bytes.count &- offset >= SleeveControlLayout.heartbeatLength,
-      "a heartbeat needs 22 bytes")
-    bytes.storeUInt48(0, at: offset)
-    bytes.store(0 as UInt64, at: offset &+ 6)
-    bytes.store(connectionUID, at: offset &+ SleeveControlLayout.connectionUID)
-  }
 }
 
 private func isZero(_ bytes: Span<UInt8>) -> Bool {

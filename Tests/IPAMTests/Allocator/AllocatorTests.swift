@@ -111,7 +111,9 @@ private struct Lone {
     #expect(
       host.allocator.addresses(of: "c1").map(\.description) == ["10.32.0.5/24", "192.168.0.7/24"])
     #expect(host.allocator.report(at: .zero).activeCount == 1)
-    let released = host.allocator.releaseAll(of: "c1", at: .zero)
+    let released = host.allocator.addresses(of: "c1").filter {
+      host.allocator.release($0.address, of: "c1", at: .zero)
+    }
     #expect(released.count == 2)
     #expect(host.claim("c2", "10.32.0.5/24") == "10.32.0.5/24")
     let isReleased = host.allocator.release(IPv4Address(bits: 0x0A20_0005), of: "c1", at: .zero)
@@ -128,7 +130,7 @@ private struct Lone {
     #expect(waiting.map(\.holder) == ["w11", "w12", "w13"] && waiting[0].time == .seconds(3))
     #expect(waiting[0].reason == .space && waiting[0].explanation.contains("release some"))
     host.allocator.cancel(request: 11)
-    host.allocator.releaseAll(of: "c2", at: .zero)
+    _ = host.allocator.release(IPv4Address(bits: 0x0A20_0002), of: "c2", at: .zero)
     let answers = host.allocator.takeEffects().filter {
       if case .answer = $0 { true } else { false }
     }

@@ -117,16 +117,6 @@ extension AddressAllocator {
     return true
   }
 
-  /// Releases and returns all addresses of a holder.
-  @discardableResult
-  public mutating func releaseAll(of holder: String, at now: Duration) -> [IPv4Prefix] {
-    advance(to: now)
-    let addresses = allocations.addresses(of: holder)
-    for prefix in addresses { drop(prefix.address.bits) }
-    if !requests.isEmpty, !addresses.isEmpty { settle() }
-    return addresses
-  }
-
   /// All local allocations, sorted by address.
   public var held: [AllocatedAddress] { allocations.all }
 

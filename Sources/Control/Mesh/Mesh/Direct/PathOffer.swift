@@ -13,8 +13,6 @@ public enum NATMapping: UInt8, Sendable {
   /// Peers at only one address have reported a translated port.
   case undetermined
   case endpointDependent
-
-  var isPredictable: Bool { rawValue <= Self.endpointIndependent.rawValue }
 }
 
 /// The addresses at which a host may be reachable.

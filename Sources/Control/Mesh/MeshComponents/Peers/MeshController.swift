@@ -628,9 +628,6 @@ package final class MeshController: Component {
 // MARK: - Reports
 
 extension MeshController {
-  /// The peers to dial, as the user wrote them.
-  var wantedTargets: [String] { targets.texts }
-
   package var protection: [PeerName: PeerProtection] { machine.protection }
 
   package var requiresEncryption: Bool { machine.requiresEncryption }

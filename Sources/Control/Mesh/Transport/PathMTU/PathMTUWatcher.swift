@@ -28,15 +28,10 @@ package final class PathMTUWatcher: Sendable {
   /// arbitrary.
   ///
   /// `report` runs on the watcher's thread and must not block. Throws without `CAP_NET_RAW`.
-  package convenience init(
-    ports: Set<UInt16>, report: @escaping @Sendable (PacketTooBigReport) -> Void
-  ) throws(TransportError) {
-    try self.init(ports: ports, now: Self.monotonicNow, report: report)
-  }
-
-  /// Starts watching with an injected nanosecond clock.
-  init(
-    ports: Set<UInt16>, now: @escaping @Sendable () -> UInt64,
+  /// `now` is a clock in nanoseconds.
+  package init(
+    ports: Set<UInt16>,
+    now: @escaping @Sendable () -> UInt64 = { DispatchTime.now().uptimeNanoseconds },
     report: @escaping @Sendable (PacketTooBigReport) -> Void
   ) throws(TransportError) {
     let inbox = ICMPProcessor(ports: ports, now: now, report: report)
@@ -71,8 +66,6 @@ package final class PathMTUWatcher: Sendable {
   private static let batch = 64
   /// The read buffer size, above any legitimate ICMP error. Truncated ones are rejected.
   private static let lengthMax = 2048
-
-  private static func monotonicNow() -> UInt64 { DispatchTime.now().uptimeNanoseconds }
 }
 
 /// Validates ICMP packets and reports path MTU errors, subject to a rate limit.

@@ -10,13 +10,8 @@ internal import Glibc
 @safe
 struct ReceivingThread: ~Copyable {
   private final class Body {
-    let run: @Sendable (Int32) -> Void
-    let event: Int32
-
-    init(event: Int32, run: @escaping @Sendable (Int32) -> Void) {
-      self.event = event
-      self.run = run
-    }
+    let run: @Sendable () -> Void
+    init(_ run: @escaping @Sendable () -> Void) { self.run = run }
   }
 
   private let event: Int32
@@ -26,14 +21,13 @@ struct ReceivingThread: ~Copyable {
   init(name: String, run: @escaping @Sendable (Int32) -> Void) throws(TransportError) {
     let event = clinux_event()
     guard event >= 0 else { throw .system(call: "eventfd", errno: -event) }
-    let context = unsafe Unmanaged.passRetained(Body(event: event, run: run)).toOpaque()
+    let context = unsafe Unmanaged.passRetained(Body { run(event) }).toOpaque()
     var thread: UInt64 = 0
     let result = unsafe clinux_start_thread(
       name, &thread,
       { context in
         guard let context = unsafe context else { return }
-        let body = unsafe Unmanaged<Body>.fromOpaque(context).takeRetainedValue()
-        body.run(body.event)
+        unsafe Unmanaged<Body>.fromOpaque(context).takeRetainedValue().run()
       }, context)
     guard result >= 0 else {
       unsafe Unmanaged<Body>.fromOpaque(context).release()
