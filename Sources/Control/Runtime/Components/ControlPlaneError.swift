@@ -94,35 +94,29 @@ extension [String] {
 
 extension ControlPlaneError: ServiceErrorConvertible {
   package var serviceError: ServiceError {
-    var error: ServiceError = refusal
+    if case .request(let request) = self { return ServiceError(request) }
+    if case .name = self { return ServiceError(kind, description, field: "hostname") }
+    var error = ServiceError(kind, description)
     if case .notSaved = self { error.isDone = true }
     return error
   }
 
-  private var refusal: ServiceError {
+  private var kind: ServiceError.Kind {
     switch self {
-    case .request(let request): ServiceError(request)
-    case .notAttached: ServiceError(.notFound, description)
-    case .noMesh, .noMembership: ServiceError(.notFound, description)
-    case .tracing, .serviceConflict: ServiceError(.conflict, description)
-    case .alreadyAttached, .addressTaken: ServiceError(.conflict, description)
-    case .host(.interfaceExists), .host(.addressExists): ServiceError(.conflict, description)
-    case .host(.socketInUse), .host(.notASocket): ServiceError(.conflict, description)
-    case .host(.namespaceMissing): ServiceError(.notFound, description)
-    case .host(.notANetworkNamespace), .host(.hostNamespace):
-      ServiceError(.invalidRequest, description)
-    case .name: ServiceError(.invalidRequest, description, field: "hostname")
-    case .noNames, .noService, .noPolicy: ServiceError(.notFound, description)
-    case .notSaved, .noFirewall: ServiceError(.unavailable, description)
-    case .noAllocation: ServiceError(.notFound, description)
-    case .address(let address): ServiceError(kind(of: address), description)
-    case .addressAwaited: ServiceError(.unavailable, description)
-    case .stopping: ServiceError(.unavailable, description)
-    default: ServiceError(.failed, description)
+    case .notAttached, .noMesh, .noMembership, .noNames, .noService, .noPolicy, .noAllocation,
+      .host(.namespaceMissing):
+      .notFound
+    case .tracing, .serviceConflict, .alreadyAttached, .addressTaken, .host(.interfaceExists),
+      .host(.addressExists), .host(.socketInUse), .host(.notASocket):
+      .conflict
+    case .request, .name, .host(.notANetworkNamespace), .host(.hostNamespace): .invalidRequest
+    case .notSaved, .noFirewall, .addressAwaited, .stopping: .unavailable
+    case .address(let address): Self.kind(of: address)
+    default: .failed
     }
   }
 
-  private func kind(of error: AddressError) -> ServiceError.Kind {
+  private static func kind(of error: AddressError) -> ServiceError.Kind {
     switch error {
     case .malformed, .subnet, .ambiguousPeer: .invalidRequest
     case .unknownPeer: .notFound

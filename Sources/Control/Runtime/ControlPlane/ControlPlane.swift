@@ -290,20 +290,12 @@ package actor ControlPlane {
       self?.enter { $0.pass(.due) }
     }
     listening.timer = timer
-    let learnEvents = DispatchSource.makeReadSource(
-      fileDescriptor: dependencies.engine.learnEventFD, queue: queue)
-    learnEvents.setEventHandler { @Sendable in
-      self.enter {
-        $0.dependencies.engine.clearLearnEventFD()
-        $0.pass(.workersReported)
-      }
+    onReadable(dependencies.engine.learnEventFD) {
+      $0.dependencies.engine.clearLearnEventFD()
+      $0.pass(.workersReported)
     }
-    let hostEventSource = DispatchSource.makeReadSource(
-      fileDescriptor: monitors.hostDescriptor, queue: queue)
-    hostEventSource.setEventHandler { @Sendable in self.enter { $0.takeHostEvents() } }
-    let containerEventSource = DispatchSource.makeReadSource(
-      fileDescriptor: monitors.containerDescriptor, queue: queue)
-    containerEventSource.setEventHandler { @Sendable in self.enter { $0.takeContainerEvents() } }
+    onReadable(monitors.hostDescriptor) { $0.takeHostEvents() }
+    onReadable(monitors.containerDescriptor) { $0.takeContainerEvents() }
     let second = DispatchSource.makeTimerSource(queue: queue)
     second.schedule(deadline: .now() + 1, repeating: 1, leeway: .milliseconds(100))
     second.setEventHandler { @Sendable in self.enter { $0.tick() } }
@@ -313,13 +305,17 @@ package actor ControlPlane {
       self.enter { $0.pass(.minute) }
       SystemInfo.trimMemory()
     }
-    listening.sources = [learnEvents, hostEventSource, containerEventSource, second, minute]
-    if let descriptor = monitors.ipsecDescriptor {
-      let ipsecEventSource = DispatchSource.makeReadSource(fileDescriptor: descriptor, queue: queue)
-      ipsecEventSource.setEventHandler { @Sendable in self.enter { $0.takeIPsecEvents() } }
-      listening.sources.append(ipsecEventSource)
-    }
+    listening.sources += [second, minute]
+    if let descriptor = monitors.ipsecDescriptor { onReadable(descriptor) { $0.takeIPsecEvents() } }
     for source in listening.sources { source.activate() }
+  }
+
+  private func onReadable(
+    _ descriptor: Int32, _ body: @escaping @Sendable (isolated ControlPlane) -> Void
+  ) {
+    let source = DispatchSource.makeReadSource(fileDescriptor: descriptor, queue: executor.queue)
+    source.setEventHandler { @Sendable in self.enter(body) }
+    listening.sources.append(source)
   }
 
   private func takeIPsecEvents() {
