@@ -316,7 +316,8 @@ let upperLayers: [Target] = [
     "Transport",
     ["CLinux", "Inet", "Mesh", "Posix", "Telemetry", "Wire", nioCore, nioPosix, logging]),
   module("HealthChecks", ["APICore", "HTTPServer", "Inet", nioCore, nioPosix, nioHTTP1, logging]),
-  module("NameServer", ["CLinux", "DNS", "Inet", "Posix", nioCore, nioPosix], settings: quick),
+  module(
+    "NameServer", ["CLinux", "DNS", "DNSAPI", "Inet", "Posix", nioCore, nioPosix], settings: quick),
   module("HTTP", ["Posix"]),
   module("HTTPServer", ["APICore", nioCore, nioPosix, nioHTTP1, logging]),
   module("APICore", ["Inet"]),
@@ -325,7 +326,7 @@ let upperLayers: [Target] = [
   module("DNSAPI", ["APICore", "Inet"]),
   module("HostAPI", ["APICore", "DNSAPI", "ForwardingAPI", "IPAMAPI", "Inet", "MeshAPI"]),
   module("ServiceAPI", ["APICore", "Inet"]),
-  module("ContainerRuntimeAPI", ["APICore", "HostAPI", "Inet"]),
+  module("ContainerRuntimeAPI", ["APICore", "HostAPI", "Inet", "Posix"]),
   module("ForwardingAPI", ["APICore", "Inet"]),
   module(
     "StatusAPI",
@@ -433,8 +434,8 @@ let upperLayers: [Target] = [
     "APIServer",
     [
       "APIClient", "APICore", "Components", "DNSAPI", "ForwardingAPI", "HTTPServer", "HostAPI",
-      "IPAMAPI", "Inet", "Mesh", "MeshAPI", "Queries", "ServiceAPI", "StatusAPI", nioCore, nioHTTP1,
-      logging,
+      "IPAMAPI", "Inet", "Mesh", "MeshAPI", "Posix", "Queries", "ServiceAPI", "StatusAPI", nioCore,
+      nioHTTP1, logging,
     ]),
   module("DockerClient", ["APICore", "HTTP"]),
   module(
@@ -446,9 +447,9 @@ let upperLayers: [Target] = [
   module(
     "DockerPlugin",
     [
-      "APICore", "APIServer", "Components", "ContainerRuntimeAPI", "ControlPlane", "DNSAPI",
-      "DockerClient", "DockerProxy", "HostAPI", "HostNetwork", "IPAMAPI", "Inet", "Policy",
-      "ServiceAPI", "Store", logging,
+      "APICore", "Components", "ContainerRuntimeAPI", "ControlPlane", "DNSAPI", "DockerClient",
+      "DockerProxy", "HostAPI", "HostNetwork", "IPAMAPI", "Inet", "Policy", "ServiceAPI", "Store",
+      logging,
     ]),
   module(
     "Podman",
@@ -583,7 +584,7 @@ let upperTests: [Target] = [
       "HealthChecks", "HostNetwork", "Inet", "Laboratory", "Mesh", "Transport", "Wire", nioCore,
       nioPosix, logging,
     ]),
-  tests("NameServerTests", ["DNS", "Inet", "Laboratory", "NameServer"]),
+  tests("NameServerTests", ["DNS", "DNSAPI", "Inet", "Laboratory", "NameServer"]),
   tests(
     "HostNetworkTests",
     [

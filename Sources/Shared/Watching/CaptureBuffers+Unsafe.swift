@@ -25,8 +25,6 @@ public struct CapturedFrame: BitwiseCopyable, Sendable {
 /// writer, and calls to `take` must be serialised. A record is read only before it is skipped, and
 /// only for the length that its writer reserved.
 public final class CaptureBuffers: Sendable {
-  /// The maximum number of filter instructions.
-  public static var programLengthMax: Int { Int(CWATCH_PROGRAM_LENGTH) }
   /// The maximum number of ports and endpoints that a capture can select.
   public static var locationCountMax: Int { Int(CWATCH_PLACE_COUNT) }
 

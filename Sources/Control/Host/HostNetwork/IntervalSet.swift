@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Inet
+
 /// A set of addresses or ports.
 ///
 /// Unlike `RangeSet`, it can hold the largest value of its type, as `::/0` requires.
@@ -34,11 +36,7 @@ package struct IntervalSet: Hashable, Sendable {
   }
 
   private func index(of value: UInt128) -> Int? {
-    var (low, high): (Int, Int) = (0, ranges.count)
-    while low < high {
-      let middle: Int = (low + high) / 2
-      if ranges[middle].upperBound < value { low = middle + 1 } else { high = middle }
-    }
+    let low: Int = ranges.partitionPoint { $0.upperBound < value }
     return low < ranges.count && ranges[low].contains(value) ? low : nil
   }
 }

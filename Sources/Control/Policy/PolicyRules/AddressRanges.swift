@@ -65,12 +65,7 @@ extension [ClosedRange<IPv4Address>] {
 
   /// Finds the first range that does not end before an address, by binary search.
   private func position(of address: IPv4Address) -> Int {
-    var (low, high) = (0, count)
-    while low < high {
-      let middle = (low + high) / 2
-      if self[middle].upperBound < address { low = middle + 1 } else { high = middle }
-    }
-    return low
+    partitionPoint { $0.upperBound < address }
   }
 }
 

@@ -2,6 +2,7 @@
 
 internal import APICore
 package import Components
+internal import Config
 internal import HostAPI
 internal import HostComponents
 internal import HostNetwork

@@ -90,15 +90,8 @@ extension String {
 extension [GossipedDNSRecord] {
   /// Finds an entry's index or insertion point by binary search among the entries of one name.
   private func place(of entry: GossipedDNSRecord) -> (index: Int, exists: Bool) {
-    var low = 0
-    var high = count
-    while low < high {
-      let middle = (low + high) / 2
-      let order = self[middle].order(entry)
-      if order == 0 { return (middle, true) }
-      if order < 0 { low = middle + 1 } else { high = middle }
-    }
-    return (low, false)
+    let index: Int = partitionPoint { $0.order(entry) < 0 }
+    return (index, index < count && self[index].order(entry) == 0)
   }
 
   /// Returns the entry with the same key.

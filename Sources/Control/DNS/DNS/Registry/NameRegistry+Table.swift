@@ -163,12 +163,7 @@ extension NameTable {
 extension [String] {
   /// Inserts a string into this sorted array, or removes it.
   fileprivate mutating func set(_ text: String, exists: Bool) {
-    var low = 0
-    var high = count
-    while low < high {
-      let middle = (low + high) / 2
-      if self[middle] < text { low = middle + 1 } else { high = middle }
-    }
+    let low: Int = partitionPoint { $0 < text }
     let wasThere = low < count && self[low] == text
     guard wasThere != exists else { return }
     if exists { insert(text, at: low) } else { remove(at: low) }

@@ -108,11 +108,7 @@ extension [AddressRange] {
   }
 
   func contains(_ address: UInt32) -> Bool {
-    var (low, high) = (0, count)
-    while low < high {
-      let middle = (low + high) / 2
-      if self[middle].end > address { high = middle } else { low = middle + 1 }
-    }
+    let low: Int = partitionPoint { $0.end <= address }
     return low < count && self[low].start <= address
   }
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Inet
+
 /// The set of free addresses, as sorted ranges. They are stored in bounded chunks, so an update
 /// moves at most a few kilobytes.
 struct FreeAddressRanges: Sendable {
@@ -20,23 +22,9 @@ struct FreeAddressRanges: Sendable {
 
   /// Finds the first range that ends after `address`, or else the end position.
   private func place(endingAfter address: UInt32) -> Position {
-    var (low, high) = (0, pieces.count)
-    while low < high {
-      let middle = (low + high) / 2
-      if pieces[middle][pieces[middle].count - 1].end > address {
-        high = middle
-      } else {
-        low = middle + 1
-      }
-    }
-    guard low < pieces.count else { return Position(piece: low, index: 0) }
-    let piece = low
-    (low, high) = (0, pieces[piece].count)
-    while low < high {
-      let middle = (low + high) / 2
-      if pieces[piece][middle].end > address { high = middle } else { low = middle + 1 }
-    }
-    return Position(piece: piece, index: low)
+    let piece: Int = pieces.partitionPoint { $0[$0.count - 1].end <= address }
+    guard piece < pieces.count else { return Position(piece: piece, index: 0) }
+    return Position(piece: piece, index: pieces[piece].partitionPoint { $0.end <= address })
   }
 
   func contains(_ address: UInt32) -> Bool {

@@ -59,11 +59,7 @@ struct PeerDescriptionDelta: Sendable, Equatable {
 extension PeerDescription {
   /// Finds the connection to a peer by binary search.
   func connection(with name: PeerName) -> Connection? {
-    var (low, high): (Int, Int) = (0, connections.count)
-    while low < high {
-      let middle: Int = (low + high) / 2
-      if connections[middle].peer < name { low = middle + 1 } else { high = middle }
-    }
+    let low: Int = connections.partitionPoint { $0.peer < name }
     return low < connections.count && connections[low].peer == name ? connections[low] : nil
   }
 }

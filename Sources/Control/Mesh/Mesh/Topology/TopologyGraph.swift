@@ -52,12 +52,8 @@ struct TopologyGraph: Sendable {
       low += step
       step *= 2
     }
-    var high = min(low + step - 1, names.count)
-    while low < high {
-      let middle = (low + high) / 2
-      if names[middle] < name { low = middle + 1 } else { high = middle }
-    }
-    return low
+    let high: Int = min(low + step - 1, names.count)
+    return low < high ? (low..<high).partitionPoint { names[$0] < name } : low
   }
 
   /// Removes the edges that only one end reports.

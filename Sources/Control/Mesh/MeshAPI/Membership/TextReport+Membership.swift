@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import APICore
-internal import Inet
+package import Inet
 
 extension TextReport {
   /// `weft hosts`. `versions`, which a terminal gets, adds the version and the last contact.
