@@ -370,32 +370,32 @@ let upperLayers: [Target] = [
   module(
     "ServiceComponents",
     [
-      "APICore", "Components", "Forwarding", "HealthChecks", "HostNetwork", "Inet", "KubernetesAPI",
-      "Mesh", "Policy", "Replication", "Routing", "ServiceAPI", logging,
+      "Components", "Forwarding", "HealthChecks", "HostNetwork", "Inet", "KubernetesAPI", "Mesh",
+      "Policy", "Replication", "Routing", "ServiceAPI", logging,
     ]),
   module(
     "DNSComponents",
     [
-      "APICore", "Components", "Config", "DNS", "DNSAPI", "HostAPI", "HostNetwork", "IPAMAPI",
-      "Inet", "Mesh", "NameServer", "Store", logging,
+      "Components", "Config", "DNS", "DNSAPI", "HostAPI", "HostNetwork", "IPAMAPI", "Inet", "Mesh",
+      "NameServer", "Store", logging,
     ]),
   module(
     "IPAMComponents",
     [
-      "APICore", "Components", "Forwarding", "HostAPI", "HostNetwork", "IPAM", "IPAMAPI", "Inet",
-      "Mesh", "Routing", "Store", logging,
+      "APICore", "Components", "Forwarding", "HostAPI", "IPAM", "IPAMAPI", "Inet", "Mesh",
+      "Routing", "Store", logging,
     ]),
   module(
     "MeshComponents",
     [
-      "APICore", "Components", "Config", "Forwarding", "HostNetwork", "Inet", "Membership", "Mesh",
-      "MeshAPI", "Routing", "Sealing", "Store", "Transport", "Wire", logging,
+      "Components", "Config", "Forwarding", "HostNetwork", "Inet", "Membership", "Mesh", "MeshAPI",
+      "Routing", "Sealing", "Store", "Transport", "Wire", logging,
     ]),
   module(
     "ForwardingComponents",
     [
       "Components", "Config", "Forwarding", "ForwardingAPI", "HostNetwork", "Inet", "Mesh",
-      "Routing", "Wire", logging,
+      "Routing", logging,
     ]),
   module(
     "HostComponents",
@@ -427,7 +427,7 @@ let upperLayers: [Target] = [
       "APICore", "APIServer", "CPage", "Components", "Config", "ControlPlane", "DNSAPI", "Flows",
       "Forwarding", "ForwardingAPI", "HTTPServer", "HostAPI", "IPAMAPI", "Inet", "KubernetesAPI",
       "Mesh", "MeshAPI", "MeshComponents", "Policy", "Posix", "Queries", "ServiceAPI", "StatusAPI",
-      "Tables", "Watching", nioCore, nioHTTP1, logging,
+      "Watching", nioCore, nioHTTP1, logging,
     ]),
   module("APIClient", ["APICore", "HTTP", "Posix"]),
   module(

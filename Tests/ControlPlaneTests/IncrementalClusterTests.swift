@@ -11,6 +11,7 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
+@testable import ServiceComponents
 
 /// A change costs what it changes, and has the same result as a fresh start.
 @Suite struct IncrementalClusterTests {

@@ -11,6 +11,7 @@ import PolicyRules
 import Replication
 import Routing
 import ServiceAPI
+import ServiceComponents
 import TestSupport
 import Testing
 

@@ -8,6 +8,8 @@ import Mesh
 import Policy
 import Replication
 import Routing
+import ServiceAPI
+import ServiceComponents
 import TestSupport
 import Testing
 

@@ -3,11 +3,11 @@
 import Config
 import ControlPlaneTestSupport
 import Mesh
-import MeshComponents
 import Testing
 
 @testable import Components
 @testable import ControlPlane
+@testable import MeshComponents
 
 /// Tests which peers are dialled after a reload and after the host gains an address.
 @Suite struct RetargetTests {

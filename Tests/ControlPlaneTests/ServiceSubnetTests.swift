@@ -6,6 +6,8 @@ import Inet
 import Mesh
 import Replication
 import Routing
+import ServiceAPI
+import ServiceComponents
 import TestSupport
 import Testing
 

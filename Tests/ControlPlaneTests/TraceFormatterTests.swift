@@ -86,7 +86,7 @@ struct TraceFormatterTests {
     record.innerOffset = 50
     record.innerLength = UInt32(inner.count)
     record.learnResult = .elsewhere
-    record.hostEntry = Location(PortIndex(3))
+    record.learnedLocation = Location(PortIndex(3))
     record.finding = .group
     record.isForEndpoint = false
     record.receiverCount = 3

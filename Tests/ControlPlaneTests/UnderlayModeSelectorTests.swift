@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Config
-import HostComponents
 import Testing
 
 @testable import Components
 @testable import ControlPlane
+@testable import HostComponents
 
 @Suite struct UnderlayModeSelectorTests {
   private func blocker(

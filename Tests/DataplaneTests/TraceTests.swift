@@ -46,7 +46,7 @@ struct TraceTests {
     let bridge = try MemorySwitch()
     bridge.learn(1, at: behind(endpoint: 1))
     let record = try bridge.traced(frame(from: 1, to: 2), into: port(0))
-    #expect(record.learnResult == .elsewhere && record.home == behind(endpoint: 1))
+    #expect(record.learnResult == .elsewhere && record.learnedLocation == behind(endpoint: 1))
   }
 
   @Test func floodSaysToHowManyItWent() throws {

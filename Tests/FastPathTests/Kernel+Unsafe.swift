@@ -17,12 +17,12 @@ struct Refusal: Error {
 
 /// Runs `body` with the current thread in a temporary network namespace.
 func inOwnNamespace(_ body: () throws -> Void) throws {
-  let hostEntry = unsafe open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC)
-  guard hostEntry >= 0 else { throw Refusal(call: "open", number: errno) }
-  defer { close(hostEntry) }
+  let original = unsafe open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC)
+  guard original >= 0 else { throw Refusal(call: "open", number: errno) }
+  defer { close(original) }
   try enterNewNetworkNamespace()
   defer {
-    let result = clinux_enter_network_namespace(hostEntry)
+    let result = clinux_enter_network_namespace(original)
     precondition(result == 0, "the thread returns to its namespace")
   }
   try body()

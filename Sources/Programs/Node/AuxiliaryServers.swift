@@ -6,7 +6,6 @@ internal import ControlPlane
 internal import DockerPlugin
 internal import FoundationEssentials
 internal import HTTPServer
-internal import Inet
 internal import Logging
 internal import Observing
 internal import Podman

@@ -2,14 +2,12 @@
 
 internal import Components
 package import Config
-internal import ControlPlane
 internal import FoundationEssentials
 internal import HostComponents
 package import HostNetwork
 internal import Inet
 internal import Membership
 internal import MeshAPI
-internal import TOML
 internal import Tuning
 
 /// Loads the daemon's configuration file and validates it against the host.

@@ -2,12 +2,11 @@
 
 internal import Components
 internal import Config
-internal import ControlPlane
 internal import FastPath
 internal import FoundationEssentials
 internal import HostNetwork
-internal import Store
 internal import Posix
+internal import Store
 
 /// Completes `weft reset` and uninstallation: sets the store aside and removes kernel state.
 package enum HostReset {

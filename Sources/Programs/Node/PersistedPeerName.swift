@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Components
-internal import ControlPlane
 internal import FoundationEssentials
 package import Inet
 internal import Sealing

@@ -2,7 +2,6 @@
 
 internal import Components
 internal import Config
-internal import ControlPlane
 internal import Forwarding
 internal import FoundationEssentials
 internal import Glibc

@@ -3,7 +3,6 @@
 import APIClient
 import APICore
 import IPAMAPI
-import Inet
 
 /// The CNI IPAM role: allocates addresses for another plugin that creates the interface.
 struct IPAMPlugin {

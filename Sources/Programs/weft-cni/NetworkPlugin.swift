@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
-import APICore
 import ContainerRuntimeAPI
 import DNSAPI
 import HostAPI
@@ -54,10 +53,11 @@ struct NetworkPlugin {
     try cache.write(cacheEntry, for: attachmentID)
     var mayBeAttached = false
     do throws(PluginError) {
-      let home = if let other { try home(from: other.add()) } else { try home() }
+      let ipConfiguration =
+        if let other { try addressing(from: other.add()) } else { try addressing() }
       var request = AttachRequest(
-        netns: invocation.namespace, addresses: home.addresses, mac: mac,
-        interface: invocation.interface, names: names, gateway: home.gateway,
+        netns: invocation.namespace, addresses: ipConfiguration.addresses, mac: mac,
+        interface: invocation.interface, names: names, gateway: ipConfiguration.gateway,
         isolated: invocation.configuration.isolated ?? true)
       request.pod = invocation.arguments["K8S_POD_NAMESPACE"].map {
         "\($0)/\(invocation.arguments["K8S_POD_NAME"] ?? "")"
@@ -70,7 +70,7 @@ struct NetworkPlugin {
       cacheEntry.mac = report.mac
       try cache.write(cacheEntry, for: attachmentID)
       try applyLabels(to: report)
-      return result(report, at: home)
+      return result(report, at: ipConfiguration)
     } catch {
       // If the address may still be in use, leave it for DEL or GC.
       if !mayBeAttached || (try? remove(attachmentID)) != nil {
@@ -82,7 +82,8 @@ struct NetworkPlugin {
   }
 
   /// Appends this attachment to `prevResult`.
-  private func result(_ report: AttachmentReport, at home: IPConfiguration) -> CNIResult {
+  private func result(_ report: AttachmentReport, at ipConfiguration: IPConfiguration) -> CNIResult
+  {
     var result = invocation.configuration.prevResult ?? CNIResult()
     result.cniVersion = invocation.version
     var interfaces = result.interfaces ?? []
@@ -96,11 +97,12 @@ struct NetworkPlugin {
     }
     result.interfaces = interfaces
     let addresses = CNIResult.addresses(
-      report.granted ?? report.addresses, gateway: home.gateway, alsoIn: report.ipv6Prefix,
+      report.granted ?? report.addresses, gateway: ipConfiguration.gateway,
+      alsoIn: report.ipv6Prefix,
       interface: interfaces.count - 1,
       for: invocation.version)
     result.ips = (result.ips ?? []) + addresses
-    if let gateway = home.gateway {
+    if let gateway = ipConfiguration.gateway {
       result.routes =
         (result.routes ?? []) + [.init(dst: CNIInvocation.everywhere, gw: "\(gateway)")]
       if let other: IPv6Address = report.ipv6Prefix?.address(of: gateway) {
@@ -108,8 +110,9 @@ struct NetworkPlugin {
       }
     }
     // Go plugins write an empty object when there are no DNS settings.
-    let resolvers = [invocation.configuration.dns, home.resolver, result.dns].compactMap(\.self)
-    result.dns = resolvers.first { $0 != .init() } ?? resolver(for: report, at: home)
+    let resolvers = [invocation.configuration.dns, ipConfiguration.resolver, result.dns].compactMap(
+      \.self)
+    result.dns = resolvers.first { $0 != .init() } ?? resolver(for: report, at: ipConfiguration)
     return result
   }
 
@@ -125,7 +128,7 @@ struct NetworkPlugin {
   }
 
   /// Builds the IP configuration from a delegated IPAM plugin's result.
-  private func home(from given: CNIResult) throws(PluginError) -> IPConfiguration {
+  private func addressing(from given: CNIResult) throws(PluginError) -> IPConfiguration {
     let all = given.ips ?? []
     let prefixes = all.compactMap { IPv4Prefix($0.address) }
     guard !all.isEmpty, prefixes.count == all.count else {
@@ -133,40 +136,41 @@ struct NetworkPlugin {
         .configuration,
         "ipam.type: the plugin returned \(all.map(\.address)); configure it for IPv4 only")
     }
-    var home = IPConfiguration(addresses: prefixes.map { .address($0) }, resolver: given.dns)
+    var ipConfiguration = IPConfiguration(
+      addresses: prefixes.map { .address($0) }, resolver: given.dns)
     let routes = given.routes ?? invocation.configuration.ipam?.routes
     if try invocation.hasDefaultRoute(among: routes) {
       let gateways = [routes?.first?.gw] + all.map(\.gateway)
-      home.gateway = gateways.compactMap { IPv4Address($0 ?? "") }.first
+      ipConfiguration.gateway = gateways.compactMap { IPv4Address($0 ?? "") }.first
     }
-    return home
+    return ipConfiguration
   }
 
   /// Builds the IP configuration for Weft's own IPAM, exposing the host as the gateway if needed.
-  private func home() throws(PluginError) -> IPConfiguration {
+  private func addressing() throws(PluginError) -> IPConfiguration {
     let hasDefaultRoute = try invocation.hasDefaultRoute(
       among: invocation.configuration.ipam?.routes)
     let (client, subnet) = (client, try invocation.subnet())
-    var home = IPConfiguration(addresses: subnet.map { [.subnet($0)] } ?? [])
+    var ipConfiguration = IPConfiguration(addresses: subnet.map { [.subnet($0)] } ?? [])
     let wanted = try invocation.wantedAddresses(client)
-    if !wanted.isEmpty { home.addresses = wanted.map { .address($0) } }
-    guard hasDefaultRoute else { return home }
-    home.gateway = try invocation.gateway()
-    if home.gateway == nil {
+    if !wanted.isEmpty { ipConfiguration.addresses = wanted.map { .address($0) } }
+    guard hasDefaultRoute else { return ipConfiguration }
+    ipConfiguration.gateway = try invocation.gateway()
+    if ipConfiguration.gateway == nil {
       // The gateway must be in the container's subnet for replies to be routed back.
       let own = wanted.first.map { IPv4Prefix($0.network, clamping: $0.length) } ?? subnet
-      home.gateway = try asking { () throws(APIClientError) in
+      ipConfiguration.gateway = try asking { () throws(APIClientError) in
         try client.call(API.expose, ExposeHostRequest.forOwnUse(own.map { [.subnet($0)] } ?? []))
           .addresses.first?.address
       }
-      home.isOurs = true
+      ipConfiguration.isOurs = true
     }
-    return home
+    return ipConfiguration
   }
 
   /// Returns DNS settings that point to weftd; nil for Kubernetes pods, which use cluster DNS.
   private func resolver(
-    for report: AttachmentReport, at home: IPConfiguration
+    for report: AttachmentReport, at ipConfiguration: IPConfiguration
   ) -> CNIInvocation.Configuration.Resolver? {
     guard invocation.arguments["K8S_POD_NAMESPACE"] == nil, let names = try? client.call(API.names)
     else { return nil }
@@ -174,7 +178,7 @@ struct NetworkPlugin {
       return .init(
         nameservers: ["\(server)"], domain: names.domain, search: [DNSStatusReport.searchDomain])
     }
-    guard home.isOurs, let gateway = home.gateway else { return nil }
+    guard ipConfiguration.isOurs, let gateway = ipConfiguration.gateway else { return nil }
     return .init(nameservers: ["\(gateway)"], domain: names.domain, search: [names.domain])
   }
 

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APICore
 import IPAMAPI
-import Inet
 
 /// Decides when to reclaim the addresses of nodes that are both deleted and unreachable.
 ///

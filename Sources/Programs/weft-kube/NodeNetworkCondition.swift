@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APICore
 import IPAMAPI
-import Inet
 
 /// Decides the `NetworkUnavailable` node condition, which keeps new pods off a node.
 ///

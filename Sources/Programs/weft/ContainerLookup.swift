@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
-import APICore
 import DNSAPI
 import Flows
 import HostAPI
 import IPAMAPI
-import Inet
 
 extension ContainerIndex {
   /// Leaves out what weftd cannot tell, such as other hosts' containers while DNS is disabled.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
-import APICore
 import ArgumentParser
 import DNSAPI
 import HostAPI

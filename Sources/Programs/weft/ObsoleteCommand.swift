@@ -12,7 +12,7 @@ enum ObsoleteCommand {
       "weft-cni is installed with this program; docs/how-to/containers.md has its file"
     ),
     (["config"], 0, "prints the option by which docker goes through the proxy; see 'weft env'"),
-    (["bridge-type"], 0, "there is no bridge; 'weft status' says at Mode how frames travel"),
+    (["bridge-type"], 0, "there is no bridge; 'weft status -v' says at Mode how frames travel"),
     (["attach-bridge"], 1, "there is no bridge to join; 'weft expose' has this host route instead"),
     (["docker-bridge-ip"], 1, "names are not answered there; 'weft dns-args' prints where"),
     (["run", "start"], 1, "Docker does that itself, after: eval $(weft env)"),

@@ -9,7 +9,7 @@ struct ReportCommand: ParsableCommand {
     commandName: "report",
     abstract: "Print the mesh state as JSON, in the format of 'weave report'.",
     discussion: """
-      For tools that parse Weave Net's report. 'weft status' shows more detail.
+      For tools that parse Weave Net's report. 'weft status -v' shows more detail.
 
       Templates use Go syntax: fields, pipes, range, if, with, else, and the functions len, json, \
       index, eq, ne, not, println and printf.

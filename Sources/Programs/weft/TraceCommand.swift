@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APICore
 import ArgumentParser
 import Inet
 import StatusAPI
@@ -28,9 +27,9 @@ struct TraceCommand: ParsableCommand {
         encapsulate  the remote endpoint and the encapsulated length
         sent         the egress port
         flooded      the number of recipients, and any lost copies
-        dropped      the reason, with its 'weft status' identifier in brackets
+        dropped      the reason, with its 'weft status -v' identifier in brackets
 
-      A frame that does not appear never reached a worker: see KERNEL DROPS in 'weft status'.
+      A frame that does not appear never reached a worker: see KERNEL DROPS in 'weft status -v'.
 
       EXAMPLES
         weft trace
@@ -52,7 +51,7 @@ struct TraceCommand: ParsableCommand {
   @Option(
     help: ArgumentHelp(
       "Only frames received on this port.",
-      discussion: "An interface as in 'weft status', or a container's name or ID.",
+      discussion: "An interface as in 'weft status -v', or a container's name or ID.",
       valueName: "name"))
   var port: String?
 

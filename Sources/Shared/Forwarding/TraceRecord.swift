@@ -43,7 +43,7 @@ public struct TraceRecord: BitwiseCopyable, Sendable {
     case inPlace
     /// The address is new and raises a learning event.
     case unknown
-    /// The address has moved from `home` and raises a learning event.
+    /// The address has moved from `learnedLocation` and raises a learning event.
     case elsewhere
   }
 
@@ -76,7 +76,7 @@ public struct TraceRecord: BitwiseCopyable, Sendable {
   /// The port or endpoint that the frame came from.
   public var origin = Location(bits: 0)
   /// The source's location in the MAC table, if `learnResult` is `elsewhere`.
-  public var home = Location(bits: 0)
+  public var learnedLocation = Location(bits: 0)
   /// Valid if `finding` is `station` or `relay`.
   public var destination = Location(bits: 0)
   /// The number of recipients, which is 1 unless the frame was flooded.

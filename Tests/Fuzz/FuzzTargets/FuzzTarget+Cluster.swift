@@ -65,7 +65,7 @@ extension FuzzTarget {
       view.hostEntries + [.init(hostRecord: view.own, isLocal: true, isReachable: true)])
     var evaluator = ContainerFilterBuilder(view, namePort: 53)
     for one in view.containerEntries {
-      let filter = evaluator.filter(of: one.member, host: one.hostEntry.addresses)
+      let filter = evaluator.filter(of: one.member, host: one.hostRecord.addresses)
       for case let last? in [Array(filter.ingress).last, Array(filter.egress).last] {
         try hold(last == FilterRule(last.name, admits: false), "what is not admitted is refused")
       }

@@ -56,7 +56,8 @@ struct MarkdownTableUpdater {
   private static func table(_ measures: [BenchmarkResult]) -> [String] {
     guard !measures.isEmpty else { return ["This run has not measured it."] }
     let isCompared: Bool = measures.contains { $0.ratio != nil || $0.theirs != nil }
-    let titles: [String] = ["what", "Weft"] + (isCompared ? ["against", "competitor", "ratio"] : [])
+    let titles: [String] =
+      ["what", "Weft"] + (isCompared ? ["against", "competitor", "ratio"] : [])
     let rows: [[String]] = measures.map { one in
       let ratio: String? = one.ratio.map {
         "**\(digits($0.median))** (\(digits($0.min)) to \(digits($0.max)))"

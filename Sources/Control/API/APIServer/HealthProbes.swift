@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APICore
 import ForwardingAPI
 import HostAPI
 import IPAMAPI
@@ -47,7 +46,7 @@ struct HealthProbes: Sendable {
 extension StatusReport {
   /// The reason a new container would get no connectivity; nil if the daemon is ready.
   fileprivate var notReadyReason: String? {
-    guard underlay.state == .up else { return "the underlay is not up; see `weft status`" }
+    guard underlay.state == .up else { return "the underlay is not up; see `weft status -v`" }
     guard let phase = allocation?.phase, phase != .ready, phase != .idle else { return nil }
     return "cannot allocate addresses (\(phase)); see `weft status ipam`"
   }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 package import HostAPI
+@_exported public import APICore
 
 // The requests that concern the containers of Docker and podman, and the formats that the Docker
 // proxy and the daemon's driver share, such as `DockerProxyEndpointOptions`.

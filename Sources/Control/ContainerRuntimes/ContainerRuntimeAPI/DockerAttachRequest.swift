@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 import HostAPI
 
 /// The body of `POST` and `DELETE /docker/attachments`, which attach or detach a Docker container

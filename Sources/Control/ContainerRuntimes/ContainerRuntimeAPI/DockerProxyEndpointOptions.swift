@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
-
 /// Container information passed from the Docker API proxy to weftd's network driver.
 ///
 /// Docker stores it as endpoint options and gives it to the driver at each start, when the

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
-import Inet
 
 /// Request bodies of the Docker plugin protocol, reduced to the fields that Weft uses.
 enum DockerPluginRequest {

@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
-import APICore
 import ContainerRuntimeAPI
 import DNSAPI
 import DockerClient
 import FoundationEssentials
 import HTTP
-import Inet
 import Policy
 import Posix
 

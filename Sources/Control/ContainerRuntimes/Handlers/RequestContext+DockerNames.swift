@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 package import Flows
 import HostAPI
-import Inet
 import Mesh
 package import Policy
 package import StatusAPI

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 internal import Components
 package import ContainerRuntimeAPI
 package import ControlPlane
@@ -15,7 +14,7 @@ internal import Store
 /// podman has no daemon to send events, so the watcher polls the modification times of its files.
 package actor PodmanWatcher {
   package static let routes: [APIRoute<PodmanWatcher>] = [
-    .on(API.applyPodmanLabels) { try await $0.apply($1) },
+    .on(API.applyPodmanLabels) { try await $0.apply($1) }
   ]
 
   private static let interval: Duration = .milliseconds(100)

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 package import FoundationEssentials
 package import Inet
+@_exported public import APICore
 
 // The requests, reports and text of DNS: `DNSRecordRequest` adds and removes names,
 // `ResolverOptions` sets how a container resolves, and `DNSStatusReport` lists the records.

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 package import Inet
 
 /// The body of `POST /names` and `DELETE /names`, which add and remove DNS records.

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 package import Inet
 
 /// How one container's queries for external names are forwarded. Field names are part of the

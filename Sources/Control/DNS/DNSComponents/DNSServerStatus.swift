@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import DNS
-internal import DNSAPI
 internal import HostNetwork
 internal import Inet
 internal import Logging

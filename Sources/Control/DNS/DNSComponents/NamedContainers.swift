@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
 internal import DNS
 internal import HostAPI
 internal import IPAMAPI

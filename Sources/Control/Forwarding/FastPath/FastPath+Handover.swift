@@ -2,8 +2,6 @@
 
 package import Components
 import Dispatch
-import Forwarding
-import HostNetwork
 package import Inet
 import Synchronization
 

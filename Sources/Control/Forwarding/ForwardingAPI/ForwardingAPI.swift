@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 import FoundationEssentials
+@_exported public import APICore
 
 // The reports and text of the data plane: learned MAC addresses, ports, workers with their frame
 // accounting, the memory budget, conntrack and the kernel fast path.

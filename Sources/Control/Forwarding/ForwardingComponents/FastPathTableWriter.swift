@@ -4,7 +4,6 @@ internal import Components
 internal import Forwarding
 internal import Inet
 internal import Routing
-internal import Wire
 
 /// Updates a `FastPathTable` so that it never contradicts the published snapshot.
 struct FastPathTableWriter {

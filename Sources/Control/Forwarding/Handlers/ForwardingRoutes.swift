@@ -5,6 +5,6 @@ import ForwardingAPI
 
 extension RequestContext {
   static let forwardingRoutes: [APIRoute<Self>] = [
-    .on(API.listMACs) { context, _ in await context.control.macReports() },
+    .on(API.listMACs) { context, _ in await context.control.macReports() }
   ]
 }

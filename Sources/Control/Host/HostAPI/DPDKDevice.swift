@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APICore
-
 /// A DPDK device in devargs syntax: a name followed by driver arguments.
 ///
 ///     0000:01:00.0

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 package import Inet
 
 /// The body of `DELETE /attachments`, which removes addresses or a whole interface from a

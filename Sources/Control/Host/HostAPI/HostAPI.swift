@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 package import IPAMAPI
-import Inet
+@_exported public import APICore
 
 // The requests, reports and text of this host's interfaces: `AttachRequest` and `DetachRequest` for
 // containers, `ExposeHostRequest` for the host itself, and `UnderlayReport`.

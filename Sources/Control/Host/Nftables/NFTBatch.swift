@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Inet
+import Inet
 
 /// A command that has no encoding, such as an IPv6 address in an IPv4 rule.
 package struct NFTEncodingError: Error, Equatable {

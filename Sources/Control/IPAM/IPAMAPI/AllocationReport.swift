@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 package import Inet
 
 /// The IPAM status: how the allocation range is divided among peers, and the pending requests.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 package import Inet
+@_exported public import APICore
 
 // The requests, reports and text of address allocation. This file has the paths of Weave Net's API,
 // and `NetworkAPI.swift` those of named networks.

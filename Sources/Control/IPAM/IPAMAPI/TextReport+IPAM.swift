@@ -1,8 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
-import Inet
-
 extension TextReport {
   /// `weft status ipam`: the hosts' shares, followed by problems and pending requests. Without a
   /// header the shares are in Weave Net's format.

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
 internal import Components
 package import HostAPI
-internal import HostNetwork
 package import IPAM
 package import IPAMAPI
 internal import Inet

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
-internal import Components
 internal import IPAM
 internal import IPAMAPI
 internal import Inet

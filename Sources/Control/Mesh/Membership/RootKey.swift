@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Inet
 internal import Sealing
 
 /// The private key that signs a cluster's invitations and removals.

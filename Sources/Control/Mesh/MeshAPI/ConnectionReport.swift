@@ -1,8 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
-import Inet
-
 /// The state of a peer connection, a dial target, or a peer with no direct connection.
 package struct ConnectionReport: Codable, Sendable, Equatable {
   package enum Direction: String, Codable, Sendable {

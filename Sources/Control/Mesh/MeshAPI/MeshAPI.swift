@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
+@_exported public import APICore
 
 // The requests, reports and text of the mesh: peers, connections and paths here, and hosts,
 // invitations and key tasks in Membership/. Most paths in this file are those of Weave Net's API.

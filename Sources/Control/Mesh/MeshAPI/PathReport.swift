@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
-
 /// How frames reach another host.
 package struct PathReport: Codable, Sendable, Equatable {
   package enum Kind: String, Codable, Sendable {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
-import Inet
 
 /// Formats flows as the table of `weft flows`.
 package struct FlowFormatter {

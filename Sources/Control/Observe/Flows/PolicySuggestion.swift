@@ -19,12 +19,12 @@ package struct PolicySuggestion {
     /// The selector's YAML without braces, or a CIDR.
     let selector: String
     /// The namespace of a container that is identified by address.
-    var home: String?
+    var ownNamespace: String?
     /// Whether `selector` is an external DNS name.
     var isDomain: Bool = false
 
     /// The namespace of the group's policy.
-    var place: String { namespace ?? home ?? NetworkPolicy.defaultNamespace }
+    var place: String { namespace ?? ownNamespace ?? NetworkPolicy.defaultNamespace }
 
     static func < (left: Group, right: Group) -> Bool {
       (left.namespace ?? "~", left.title, left.selector)
@@ -104,7 +104,8 @@ package struct PolicySuggestion {
     var other: Group = group(of: peer)
     if other.namespace == nil, let ipv6: IPv6Address = peer.ipv6 {
       other = Group(
-        title: other.title, namespace: nil, selector: "\"\(ipv6)/128\"", home: other.home)
+        title: other.title, namespace: nil, selector: "\"\(ipv6)/128\"",
+        ownNamespace: other.ownNamespace)
     }
     if direction == .egress, peer.kind == .other, let name = peer.name,
       DomainPattern(name)?.isWildcard == false
@@ -116,7 +117,8 @@ package struct PolicySuggestion {
 
   private func group(of party: FlowReport.Endpoint) -> Group {
     let address = Group(
-      title: party.title, namespace: nil, selector: "\(party.address)/32", home: party.namespace)
+      title: party.title, namespace: nil, selector: "\(party.address)/32",
+      ownNamespace: party.namespace)
     guard let namespace = party.namespace else { return address }
     let labels: [String: String] = party.labels ?? [:]
     var chosen: [String]? = ([keys] + Self.roles).first { role in

@@ -5,6 +5,6 @@ import StatusAPI
 
 extension RequestContext {
   static let traceRoutes: [APIRoute<Self>] = [
-    .on(API.trace) { try await $0.control.trace($0.resolvingDockerNames(in: $1)) },
+    .on(API.trace) { try await $0.control.trace($0.resolvingDockerNames(in: $1)) }
   ]
 }

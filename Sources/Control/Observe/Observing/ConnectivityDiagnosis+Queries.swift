@@ -4,7 +4,6 @@ import APICore
 import Components
 package import ControlPlane
 package import Flows
-import Inet
 package import Policy
 
 extension ConnectivityDiagnosis {

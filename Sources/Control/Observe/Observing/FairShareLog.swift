@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Inet
+
 /// A bounded log of numbered records in which one owner cannot crowd out the others.
 ///
 /// When full, it evicts an eighth of its capacity: the oldest records of the largest owners.
@@ -31,9 +33,9 @@ struct FairShareLog<Owner: Hashable, Record> {
     let sizes: [Int] = Array(counts.values)
     // Find the largest per-owner quota that frees enough records.
     let share: Int =
-      (0..<countMax).firstIndex(bisecting: { share in
-        sizes.reduce(0) { $0 + max(0, $1 - share) } < wanted
-      }) - 1
+      (0..<countMax).partitionPoint { share in
+        sizes.reduce(0) { $0 + max(0, $1 - share) } >= wanted
+      } - 1
     var left: [Owner: Int] = counts
     entries.removeAll { entry in
       guard wanted > 0, let count = left[entry.owner], count > share else { return false }
@@ -50,7 +52,7 @@ struct FairShareLog<Owner: Hashable, Record> {
     from start: UInt64, count: Int, where isWanted: (Record) -> Bool
   ) -> (records: [Record], next: UInt64, missed: UInt64) {
     let start: UInt64 = min(max(start, first), next)
-    let begin: Int = entries.indices.firstIndex(bisecting: { entries[$0].number >= start })
+    let begin: Int = entries.partitionPoint { $0.number < start }
     var (found, index): ([Record], Int) = ([], begin)
     while index < entries.count, found.count < count {
       if isWanted(entries[index].record) { found.append(entries[index].record) }
@@ -58,18 +60,5 @@ struct FairShareLog<Owner: Hashable, Record> {
     }
     let end: UInt64 = index < entries.count ? entries[index].number : next
     return (found, end, end - start - UInt64(index - begin))
-  }
-}
-
-extension Range<Int> {
-  /// Binary-searches for the first value that satisfies a monotonic predicate. Returns `upperBound`
-  /// if none does.
-  fileprivate func firstIndex(bisecting isTrue: (Int) -> Bool) -> Int {
-    var (low, high): (Int, Int) = (lowerBound, upperBound)
-    while low < high {
-      let middle: Int = (low + high) / 2
-      if isTrue(middle) { high = middle } else { low = middle + 1 }
-    }
-    return low
   }
 }

@@ -2,7 +2,6 @@
 
 import ControlPlane
 import Flows
-import Forwarding
 import Inet
 import Policy
 import Watching

@@ -3,9 +3,7 @@
 package import Config
 import ControlPlane
 package import Flows
-import Inet
 package import Logging
-import Tables
 import Watching
 
 /// Records this host's flows while the configuration, a report-only policy or an API client

@@ -7,7 +7,6 @@ import ControlPlane
 package import Flows
 import Forwarding
 package import Logging
-import Tables
 import Watching
 
 /// Runs one packet capture at a time and serves it as pcapng. Between fetches, frames wait in the

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 package import FoundationEssentials
+@_exported public import APICore
 
 // `StatusReport` combines the reports of all features, for `weft status`, `weft top` and the
 // metrics. The module also declares the health probes and `weft trace`.

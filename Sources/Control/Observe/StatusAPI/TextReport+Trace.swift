@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 import ForwardingAPI
 
 /// `weft trace`: one paragraph for each frame, a line for each stage.

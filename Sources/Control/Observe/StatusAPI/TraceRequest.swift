@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 package import Inet
 
 /// The body of `POST /trace`, which traces the next frames through the data plane.
@@ -32,7 +31,7 @@ package struct TraceRequest: StrictRequest {
     (name: "count", accepted: "a number of frames, 1 to 1000"),
     (
       name: "port",
-      accepted: "the interface of a port as in `weft status`, or a container's namespace as in"
+      accepted: "the interface of a port as in `weft status -v`, or a container's namespace as in"
         + " `weft ps`"
     ),
     (name: "mac", accepted: "a unicast MAC address like 02:00:00:00:00:0a"),

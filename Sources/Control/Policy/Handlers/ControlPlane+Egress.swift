@@ -2,7 +2,6 @@
 
 internal import Components
 internal import DNS
-internal import DNSComponents
 internal import Forwarding
 internal import ForwardingComponents
 internal import HostComponents
@@ -11,7 +10,6 @@ internal import Inet
 internal import Logging
 internal import NameServer
 internal import PolicyComponents
-internal import Routing
 
 /// Passes the DNS server's responses to `DomainEgressController`.
 struct ControlPlaneEgressDelegate: DNSEgressDelegate {

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
 internal import Components
 internal import DNSAPI
 internal import Forwarding
@@ -205,7 +204,7 @@ package struct ContainerFilterBuilder {
         return filter(of: member, host: view.own.addresses, held: held.value)
       }
       if let one = view.containerEntries[address], !view.isForeignPod(one) {
-        return filter(of: one.member, host: one.hostEntry.addresses)
+        return filter(of: one.member, host: one.hostRecord.addresses)
       }
       return view.kubernetes?.pod(at: address).map { compiler.filter(of: $0) } ?? PortFilter()
     }

@@ -14,7 +14,7 @@ package struct WorkloadIndex: Sendable {
   private struct SelectorQuery: Hashable {
     let peer: NetworkPolicy.Peer
     /// The policy's namespace; nil if the result does not depend on it.
-    let home: String?
+    let policyNamespace: String?
   }
 
   private var workloads: [IPv4Address: Workload] = [:]
@@ -61,7 +61,7 @@ package struct WorkloadIndex: Sendable {
     labels[name] = new
     guard namespaces[name] != nil else { return }
     namespaces[name] = namespace(name)
-    forget { $0.home == nil }
+    forget { $0.policyNamespace == nil }
   }
 
   private func namespace(_ name: String) -> Workload {
@@ -94,7 +94,7 @@ package struct WorkloadIndex: Sendable {
     let questions: [SelectorQuery] = cachedRanges.keys.filter { question in
       let (pods, places) = (question.peer.podSelector, question.peer.namespaceSelector)
       guard pods != nil || places != nil else { return false }
-      return places?.chooses(place) ?? (question.home == workload.namespace)
+      return places?.chooses(place) ?? (question.policyNamespace == workload.namespace)
         && pods?.chooses(workload) != false
     }
     for question in questions {
@@ -112,12 +112,15 @@ package struct WorkloadIndex: Sendable {
     }
   }
 
-  /// Resolves the peers of a policy in namespace `home` to addresses.
-  mutating func addresses(of peers: [NetworkPolicy.Peer], from home: String) -> AddressRanges {
+  /// Resolves the peers of a policy in namespace `policyNamespace` to addresses.
+  mutating func addresses(
+    of peers: [NetworkPolicy.Peer], from policyNamespace: String
+  ) -> AddressRanges {
     var (all, merged): (AddressRanges, Int) = ([], 0)
     for peer in peers {
-      let question = SelectorQuery(peer: peer, home: peer.namespaceSelector == nil ? home : nil)
-      let answer = cachedRanges[question] ?? find(peer, from: home)
+      let question = SelectorQuery(
+        peer: peer, policyNamespace: peer.namespaceSelector == nil ? policyNamespace : nil)
+      let answer = cachedRanges[question] ?? find(peer, from: policyNamespace)
       if peer.ipBlock == nil, cachedRanges.updateValue(answer, forKey: question) == nil {
         keptCount += 1 + answer.count
         if keptCount > Self.keptCountMax { forget() }
@@ -149,12 +152,14 @@ package struct WorkloadIndex: Sendable {
     return found.sorted { $0.key < $1.key }.map { ($0.key, .merged($0.value)) }
   }
 
-  private func find(_ peer: NetworkPolicy.Peer, from home: String) -> AddressRanges {
+  private func find(_ peer: NetworkPolicy.Peer, from policyNamespace: String) -> AddressRanges {
     if let block = peer.ipBlock { return AddressRanges(block: block) }
     // An unknown peer type from a newer Kubernetes matches nothing.
     guard peer.podSelector != nil || peer.namespaceSelector != nil else { return [] }
     let places: Set<String> = Set(
-      peer.namespaceSelector.map { namespaces.values.filter($0.chooses).map(\.namespace) } ?? [home]
+      peer.namespaceSelector.map { namespaces.values.filter($0.chooses).map(\.namespace) } ?? [
+        policyNamespace
+      ]
     )
     var candidates: [Set<IPv4Address>] = places.compactMap { byNamespace[$0] }
     var count: Int = candidates.reduce(0) { $0 + $1.count }

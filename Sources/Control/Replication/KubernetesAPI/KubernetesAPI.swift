@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 import FoundationEssentials
+@_exported public import APICore
 
 // What weft-kube sends to the daemon: the pods, policies and Services of a Kubernetes cluster, as a
 // whole `KubernetesState` or as a `KubernetesDelta`, and the report of the Services.

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 package import Policy
 
 /// The body of `PATCH /kubernetes`: the changed objects of a `KubernetesState`.

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Components
 internal import Inet
 internal import Logging
 internal import Policy

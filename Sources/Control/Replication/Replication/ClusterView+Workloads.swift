@@ -2,7 +2,6 @@
 
 package import Inet
 package import Policy
-internal import PolicyRules
 
 extension ClusterView {
   /// The containers and pods of all hosts, without duplicate addresses.
@@ -44,7 +43,7 @@ extension ClusterView {
   /// Whether the entry is a pod seen from a non-Kubernetes host. Its labels are unknown there, so
   /// it would wrongly match `NotIn`.
   package func isForeignPod(_ one: ContainerEntry) -> Bool {
-    kubernetes == nil && one.hostEntry.isNode == true && one.member.pod != nil
+    kubernetes == nil && one.hostRecord.isNode == true && one.member.pod != nil
   }
 
   /// Falls back to the address for containers attached by an older version.

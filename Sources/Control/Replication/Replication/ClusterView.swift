@@ -4,7 +4,7 @@ package import Components
 package import Forwarding
 package import Inet
 package import Policy
-internal import Routing
+import Routing
 package import ServiceAPI
 
 /// The state that a host announces about itself. The field names are persisted.
@@ -47,7 +47,7 @@ package struct ClusterView: Equatable {
   package struct ContainerEntry: Equatable {
     package let member: ContainerRecord
     /// Has neither members nor health, so that one container's change leaves the others equal.
-    package let hostEntry: HostRecord
+    package let hostRecord: HostRecord
     package let isLocal: Bool
     package let peer: PeerName
     package let availability: HostAvailability
@@ -104,7 +104,7 @@ package struct ClusterView: Equatable {
       for member in hostEntry.hostRecord.members {
         for address in member.addresses where open.remove(address) != nil {
           containerEntries[address] = ContainerEntry(
-            member: member, hostEntry: hostEntry.summary.hostRecord, isLocal: hostEntry.isLocal,
+            member: member, hostRecord: hostEntry.summary.hostRecord, isLocal: hostEntry.isLocal,
             peer: hostEntry.peer,
             availability: hostEntry.availability)
         }

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Components
-internal import Forwarding
-internal import Mesh
 package import Store
 
 /// The cluster state loaded from the store at startup.

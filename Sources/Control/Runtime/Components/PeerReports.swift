@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APICore
 package import Inet
 package import Mesh
 package import MeshAPI

@@ -2,7 +2,6 @@
 
 package import HostAPI
 import Inet
-import Sealing
 package import TOML
 
 /// The sections of a configuration file, in the order of the reference.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Components
-internal import Forwarding
 internal import Mesh
 internal import Policy
 internal import PolicyComponents

@@ -5,7 +5,6 @@ internal import Config
 internal import DNSAPI
 internal import DNSComponents
 internal import Dispatch
-internal import Forwarding
 internal import ForwardingComponents
 import HealthChecks
 internal import HostComponents

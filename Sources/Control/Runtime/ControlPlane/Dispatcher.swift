@@ -6,7 +6,6 @@ internal import DNSComponents
 internal import Forwarding
 internal import ForwardingComponents
 internal import HostComponents
-internal import HostNetwork
 internal import IPAM
 internal import IPAMComponents
 internal import Inet

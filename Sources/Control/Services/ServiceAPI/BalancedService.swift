@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 package import Inet
 
 /// A cluster-wide virtual IP that load-balances across replicas. This is the body of `POST

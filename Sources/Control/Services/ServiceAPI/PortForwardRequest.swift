@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 package import Inet
 
 /// The body of `POST /services`, which forwards a host port into or out of the overlay. Also the

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
+@_exported public import APICore
 
 // The requests, reports and text of services: a `BalancedService` has replicas on any host, and a
 // `PortForwardRequest` exports or imports one port of this host.

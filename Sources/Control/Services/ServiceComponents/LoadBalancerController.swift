@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
 package import Components
-internal import Forwarding
-internal import HostNetwork
+import HostNetwork
 package import Inet
 package import Mesh
-internal import Policy
+import Policy
 package import Replication
 package import Routing
 package import ServiceAPI

@@ -59,7 +59,7 @@ package final class SourceIPPreserver: Component {
       since: view?.containerEntries ?? ShardedDictionary())
     for address in local.symmetricDifference(found.local).union(moved) {
       let isServer: Bool =
-        local.contains(address) || new.containerEntries[address]?.hostEntry.gateway != nil
+        local.contains(address) || new.containerEntries[address]?.hostRecord.gateway != nil
       guard isServer != found.all.contains(address) else { continue }
       found.all.formSymmetricDifference([address])
     }

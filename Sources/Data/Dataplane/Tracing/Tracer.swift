@@ -134,14 +134,14 @@ struct Tracer: ~Copyable {
     let stations = snapshot.stations
     for row in 0..<batch.count where isRecording(row) && batch.verdicts[row].isByAddress {
       let sender = stations.value(for: batch.sourceKeys[row])
-      let home = MACTableEntry(value: sender).location
+      let learned = MACTableEntry(value: sender).location
       if sender == PagedTableReader.missing {
         records[row].learnResult = .unknown
-      } else if home == records[row].origin {
+      } else if learned == records[row].origin {
         records[row].learnResult = .inPlace
       } else {
         records[row].learnResult = .elsewhere
-        records[row].home = home
+        records[row].learnedLocation = learned
       }
       let receiver = stations.value(for: batch.destinationKeys[row])
       if batch.verdicts[row] == .flood {

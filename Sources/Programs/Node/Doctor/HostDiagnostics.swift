@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
 internal import Components
 internal import Config
-internal import ControlPlane
 internal import FastPath
 internal import Forwarding
 internal import FoundationEssentials

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Config
-internal import ControlPlane
 internal import HostAPI
 internal import HostNetwork
 internal import Inet

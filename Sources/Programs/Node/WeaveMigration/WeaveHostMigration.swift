@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
 internal import Components
 internal import Config
 internal import ControlPlane
@@ -9,7 +8,6 @@ internal import FastPath
 internal import FoundationEssentials
 internal import HostAPI
 internal import HostNetwork
-internal import IPAM
 internal import Inet
 internal import Posix
 internal import Store

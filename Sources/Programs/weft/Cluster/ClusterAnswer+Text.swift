@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APICore
 import ForwardingAPI
 import HostAPI
-import Inet
 import MeshAPI
 import Queries
 import StatusAPI

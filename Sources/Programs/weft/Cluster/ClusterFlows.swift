@@ -3,7 +3,6 @@
 import APICore
 import Flows
 import Glibc
-import Inet
 import Queries
 
 /// The recorded flows of several hosts, with each connection once.

@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
-import APICore
 import ArgumentParser
 import DNSAPI
 import DockerClient
 import FoundationEssentials
 import HostAPI
-import Inet
 import StatusAPI
 
 struct EnvCommand: ParsableCommand {

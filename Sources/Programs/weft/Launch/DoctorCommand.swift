@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
-import APICore
 import ArgumentParser
 import Flows
 import Glibc
 import HostAPI
-import Inet
 import MeshAPI
 import Posix
 import Queries

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
-import APICore
 import MeshAPI
 
 /// The configuration file that `weft launch` writes. A checksum in the last line detects manual

@@ -52,7 +52,7 @@ struct ObsoleteFlags {
       names: "--expect-npc", reason: "weave-npc does not see Weft's traffic; omit it",
       isRefused: true),
     ObsoleteFlags(
-      names: "--print-peer-name", reason: "'weft status' shows the name", isRefused: true),
+      names: "--print-peer-name", reason: "'weft status -v' shows the name", isRefused: true),
   ]
 
   /// Extracts peers from the unparsed arguments. Warns about obsolete flags and throws for unknown

@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
-import APICore
 import DNSAPI
 import FoundationEssentials
 import HostAPI
 import IPAMAPI
 import Inet
 import MeshAPI
-import StatusAPI
 import Posix
+import StatusAPI
 
 /// A Podman network with the Weft driver. Podman stores the definition and passes it with each
 /// call.

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APICore
 import Components
 import ControlPlane
 import DNSAPI
-import HostNetwork
 import Inet
 import Policy
 import ServiceAPI

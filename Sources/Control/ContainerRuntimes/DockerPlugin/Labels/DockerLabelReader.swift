@@ -115,8 +115,7 @@ actor DockerLabelReader {
       "/containers/json?all=1&filters=\(FormParameters.encoded(filters))", timeout: timeout)
   }
 
-  private func declaration(of summary: Summary) async throws -> ContainerDeclaration?
-  {
+  private func declaration(of summary: Summary) async throws -> ContainerDeclaration? {
     let labels: [String: String] = summary.Labels ?? [:]
     guard !ContainerDeclaration.relevantKeys(of: labels).isEmpty else { return nil }
     // Legacy links add names like /web/db.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Inet
+import Inet
 
 /// A bit-vector packet classifier for a list of rules, in the layout of `FilterTables`.
 struct BitVectorRuleClassifier {

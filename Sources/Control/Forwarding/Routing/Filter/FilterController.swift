@@ -2,7 +2,6 @@
 
 public import Forwarding
 public import Inet
-internal import Tables
 
 /// The parameters that the BPF fast path needs to use the conntrack table.
 public struct BPFConntrackTableInfo: Equatable, Sendable {

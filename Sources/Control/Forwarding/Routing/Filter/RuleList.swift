@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Inet
-
 /// An immutable run of rules that is stored and compiled once and shared between lists.
 public final class RuleGroup: Hashable, Sendable {
   /// The maximum number of rules per group and per classifier, whose size is quadratic in it.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Components
+import Components
 package import Forwarding
 package import HostNetwork
 package import Inet

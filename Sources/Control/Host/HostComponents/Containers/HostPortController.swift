@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
 package import Components
 internal import Config
 internal import Forwarding

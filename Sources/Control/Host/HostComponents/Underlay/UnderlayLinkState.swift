@@ -3,7 +3,6 @@
 internal import Components
 internal import Config
 internal import Forwarding
-internal import HostNetwork
 internal import Inet
 internal import Wire
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Inet
 internal import Nftables
 
 /// The nftables transactions that update Weft's table.

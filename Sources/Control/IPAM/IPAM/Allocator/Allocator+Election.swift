@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Inet
-
 extension AddressAllocator {
   /// Starts establishing the address ring without waiting for the first request.
   public mutating func establish(at now: Duration) {

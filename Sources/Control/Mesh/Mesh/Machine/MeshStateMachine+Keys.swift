@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
-import Sealing
 
 extension MeshConnection {
   /// Whether the peer uses a password that we accept but cannot decrypt our primary one.

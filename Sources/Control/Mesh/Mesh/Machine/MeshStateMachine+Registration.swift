@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
-import Sealing
 
 // Adds connections to the mesh after the handshake, and removes them.
 extension MeshStateMachine {

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Inet
-
 extension MeshStateMachine {
   /// When to deliver `MeshInput.deadline`, if at all.
   public var nextDeadline: MeshInstant? {

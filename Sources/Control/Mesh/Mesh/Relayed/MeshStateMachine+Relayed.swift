@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import Inet
-import Sealing
 
 /// The state of end-to-end encryption with all peers.
 struct RelayedPeers: Sendable {

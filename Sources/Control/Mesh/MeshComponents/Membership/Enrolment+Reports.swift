@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Inet
 internal import Membership
 internal import Mesh
 internal import MeshAPI

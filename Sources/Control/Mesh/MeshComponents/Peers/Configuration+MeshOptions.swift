@@ -5,7 +5,6 @@ internal import Config
 internal import Inet
 internal import Mesh
 internal import MeshAPI
-internal import Sealing
 
 extension Configuration.Mesh {
   /// The local password and those accepted from peers, or nil without encryption.

@@ -5,7 +5,6 @@ internal import Forwarding
 internal import Inet
 internal import Mesh
 internal import Routing
-internal import Sealing
 
 // Direct links, whose probes go to addresses that the forwarding tables do not have.
 extension NeighbourPathBuilder {

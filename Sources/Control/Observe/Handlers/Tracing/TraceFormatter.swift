@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
 internal import Forwarding
 internal import ForwardingAPI
 internal import Inet
@@ -177,7 +176,7 @@ struct TraceFormatter {
     case .notAsked: ""
     case .inPlace: "known at this \(record.origin.isEndpoint ? "endpoint" : "port")"
     case .unknown: "new, reported to the control plane"
-    case .elsewhere: "known at \(names.text(record.home)), reported to the control plane"
+    case .elsewhere: "known at \(names.text(record.learnedLocation)), reported to the control plane"
     }
   }
 

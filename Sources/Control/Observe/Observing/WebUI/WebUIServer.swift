@@ -2,7 +2,6 @@
 
 import APICore
 import APIServer
-import ControlPlane
 import FoundationEssentials
 package import HTTPServer
 package import Inet

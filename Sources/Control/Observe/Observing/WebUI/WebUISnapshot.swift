@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APICore
 import APIServer
-import ControlPlane
 import Flows
 import ForwardingAPI
 import FoundationEssentials

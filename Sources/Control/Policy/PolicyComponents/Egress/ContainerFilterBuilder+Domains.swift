@@ -44,7 +44,7 @@ extension ContainerFilterBuilder {
       view.short(text) == pattern.description, (try? addresses(of: text, field: "to")) == nil
     else { return nil }
     let filters: [PortFilter] = clients.map { client in
-      view.containerEntries[client].map { filter(of: $0.member, host: $0.hostEntry.addresses) }
+      view.containerEntries[client].map { filter(of: $0.member, host: $0.hostRecord.addresses) }
         ?? PortFilter()
     }
     func isRestricted(_ filter: PortFilter) -> Bool {

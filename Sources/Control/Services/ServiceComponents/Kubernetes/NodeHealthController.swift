@@ -2,9 +2,8 @@
 
 package import Components
 import HealthChecks
-internal import HostNetwork
-internal import Inet
-internal import KubernetesAPI
+import HostNetwork
+import KubernetesAPI
 package import Mesh
 package import Replication
 
