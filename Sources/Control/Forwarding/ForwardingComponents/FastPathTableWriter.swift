@@ -15,10 +15,12 @@ struct FastPathTableWriter {
   private var toPeers: [Location: FastPathTunnel] = [:]
   /// The tunnels currently installed.
   private var written: [Location: FastPathTunnel] = [:]
+  /// Whether the desired tunnels may differ from `written`.
   private var arePathsPending: Bool = false
   /// MAC entries withheld from the kernel until a snapshot contains them.
   private var pending: [MACAddress: Location] = [:]
   private var isolation = IsolationRules()
+  /// The conntrack parameters last written to the kernel.
   private var tracking = BPFConntrackTableInfo()
 
   init(_ table: any FastPathTable) { self.table = table }

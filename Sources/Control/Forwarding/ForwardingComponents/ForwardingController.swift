@@ -23,14 +23,16 @@ package final class ForwardingController: Component {
   private var endpoints: [StaticVTEPRoute.Name: EndpointIndex] = [:]
   private var peers: [PeerName: EndpointIndex] = [:]
   private var links: [MeshTableState.Link.Name: EndpointIndex] = [:]
-  /// Retried every second.
+  /// Desired state that did not fit in the tables, retried every second.
   private var leftOver = DeferredUpdates()
   /// Nil without a fast path.
   private var fastPathWriter: FastPathTableWriter?
-  private var refusals = PolicyDenialLog()
+  private var denialLog = PolicyDenialLog()
+  /// Whether publishing is suspended until the configuration arrives.
   private var isHeld: Bool = false
   /// The MAC address assigned to each container and to the host port.
   private var containersByPort: [PortIndex: MACAddress] = [:]
+  /// Whether any peer's relayed frames are verified with an end-to-end key.
   private var hasKeyedPeers: Bool = false
 
   /// Desired state that did not fit in the tables.
@@ -88,7 +90,7 @@ package final class ForwardingController: Component {
       model.tracker.setContainer(attachedContainer?.identity, of: port)
     case .hostMAC(let mac): containersByPort[.host] = mac
     case .filters(let filters):
-      refusals.collect(from: model.tracker, at: now, dependencies.logger)
+      denialLog.collect(from: model.tracker, at: now, dependencies.logger)
       model.setFilters(filters)
     case .configured(let options):
       isHeld = false
@@ -99,7 +101,7 @@ package final class ForwardingController: Component {
       dependencies.engine.kernelTable?.renew()
       learnAssignedMACs(Array(containersByPort.keys), at: now)
       model.tracker.sweep()
-      refusals.collect(from: model.tracker, at: now, dependencies.logger)
+      denialLog.collect(from: model.tracker, at: now, dependencies.logger)
       if let routes = leftOver.endpoints { track(routes, at: now) }
       if let meshState = leftOver.meshState { track(meshState, at: now) }
     case .minute: sweep(at: now)
@@ -391,7 +393,7 @@ extension ForwardingController {
     guard tracker.isActive else { return nil }
     return ConntrackReport(
       entries: UInt64(tracker.entryCount), limit: UInt64(ConntrackQuotas.capacity),
-      refused: refusals.totals, problem: tracker.problem)
+      refused: denialLog.totals, problem: tracker.problem)
   }
 
   package func macCountReport() -> MACCountReport {

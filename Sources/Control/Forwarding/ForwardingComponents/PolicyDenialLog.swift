@@ -11,7 +11,7 @@ internal import Routing
 struct PolicyDenialLog {
   /// Denied frames per rule name, for existing rules.
   private(set) var totals: [String: UInt64] = [:]
-  /// The lines logged within the last `pauseSeconds`, keyed by rule.
+  /// The time and client of each line logged within the last `pauseSeconds`, by rule name.
   private var recent: [String: (second: UInt64, client: IPv4Address)] = [:]
 
   private static let pauseSeconds: UInt64 = 10

@@ -90,6 +90,7 @@ extension MemoryBudgetReport {
 struct WorkerLoads {
   private struct Load {
     var busyTicks: UInt64 = 0
+    /// The timestamp counter at the last sample; `busyTicks` uses the same clock.
     var ticks: UInt64 = 0
     var percent = 0.0
   }

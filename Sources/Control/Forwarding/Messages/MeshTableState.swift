@@ -20,7 +20,7 @@ package struct MeshTableState {
 
     package var name: Name
     package var shortID: ShortID?
-    /// Nil if the neighbour is unreachable.
+    /// The underlay path to the neighbour; nil if it is unreachable.
     package var path: TunnelEndpointPath?
     /// Which packets are accepted on the link.
     package var receives: LinkReceiveState
@@ -47,8 +47,9 @@ package struct MeshTableState {
     /// Whether the mesh has a direct or relayed route to the peer.
     package var hasRoute: Bool
     package var isNeighbour: Bool
-    /// See `MeshForwardingState.Neighbour`.
+    /// Whether this is a Weft neighbour whose ports do not accept GSO packets.
     package var lacksGSO: Bool = false
+    /// Whether both ends keep forwarding on the path while a daemon is down.
     package var outlivesDaemon: Bool = false
     /// Whether the peer is absent but expected to rejoin shortly.
     package var isAwaited: Bool = false
@@ -135,7 +136,7 @@ package struct StaticVTEPRoute {
   }
 
   package var name: Name
-  /// Nil while the VTEP is unreachable.
+  /// The underlay path to the VTEP; nil while it is unreachable.
   package var path: TunnelEndpointPath?
 
   package init(name: Name, path: TunnelEndpointPath? = nil) {

@@ -12,7 +12,7 @@ struct VTEPSourceKey: Equatable {
 extension ForwardingModel {
   /// A configured VTEP, mesh peer or neighbour link, with its path.
   struct TunnelEndpointEntry {
-    /// Set only for a configured VTEP.
+    /// The source address and VNI of a configured VTEP; nil for a peer or link.
     let source: VTEPSourceKey?
     let underlayPort: PortIndex
     var shortID: ShortID?
@@ -31,10 +31,11 @@ extension ForwardingModel {
       guard source == nil, name != .unknown else { return nil }
       return link.map { SnapshotTableKey.link(name, $0) } ?? SnapshotTableKey.peer(name)
     }
+    /// The underlay path to the endpoint; nil while unresolved or after removal.
     var reached: TunnelEndpointPath?
     /// The underlay port that packets are sent through.
     var portInUse: PortIndex { reached?.underlayPort ?? underlayPort }
-    /// Nil unless the endpoint has been removed.
+    /// The progress of the endpoint's removal; nil while it is in use.
     var removal: RemovalPhase?
   }
 

@@ -21,7 +21,7 @@ extension ForwardingModel {
     var writtenNeighbours: [UnderlayAddress: NeighbourSource] = [:]
     /// Whether `neighbours` differs from `writtenNeighbours`.
     var areNeighboursPending = false
-    /// The desired lookup keys of peers and links.
+    /// The desired endpoint for each peer, link or SPI key (`SnapshotTableKey`).
     var names: [UInt64: EndpointIndex] = [:]
     var writtenNames: [UInt64: EndpointIndex] = [:]
     /// The keys in which `names` and `writtenNames` differ.
@@ -32,8 +32,9 @@ extension ForwardingModel {
     var reservedPageCount = 0
     /// Whether the peer table, ports or local short ID need writing.
     var isPending = false
-    /// The number of live peers; `listedCount` is the total length of their relay lists.
+    /// The number of live peers.
     var peerCount = 0
+    /// The total length of the live peers' flood relay lists.
     var listedCount = 0
     /// The total length of the relay lists in the snapshot.
     var writtenRelayCount = 0
@@ -207,6 +208,7 @@ extension ForwardingModel {
     var entries: [PeerEntry] = []
     /// The concatenated, deduplicated flood relay lists.
     var relays: [UInt16] = []
+    /// The number of peers whose relay list did not fit.
     var leftOutCount = 0
   }
 

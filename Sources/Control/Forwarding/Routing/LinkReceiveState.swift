@@ -12,7 +12,7 @@ public struct LinkReceiveState: Sendable, Equatable {
   public var probeKey: UInt16?
   /// The ESP SPIs of the receive keys; VXLAN only.
   public var identifiers: [UInt32] = []
-  /// See `EndpointRecord.isTrusted`.
+  /// Whether the link is in a trusted subnet: unencrypted, checked only by source and ingress port.
   public var isTrusted: Bool = false
 
   public init() {}

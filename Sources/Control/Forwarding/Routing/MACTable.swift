@@ -11,7 +11,9 @@ internal import Inet
 struct MACTable {
   struct Entry {
     var location: Location
+    /// The index of the entry's activity mark, which workers set on seeing the address.
     let number: UInt32
+    /// The time at which the address was last seen.
     var seenSeconds: UInt64
   }
 

@@ -25,13 +25,13 @@ public struct TunnelEndpointPath: Sendable, Equatable {
   public var underlayPort: PortIndex?
   /// The transmit key's index in `FrameKeys`; nil if unencrypted.
   public var sealing: UInt16?
-  /// Nil if the path uses VXLAN.
+  /// The parameters of sleeve, Weave Net's UDP encapsulation; nil if the path uses VXLAN.
   public var sleeve: Sleeve?
   /// The inner traffic class bits copied to the outer VXLAN or ESP packet.
   public var copiedClass: TrafficClass.CopiedBits = .ecn
-  /// See `EndpointRecord.isUnattended`.
+  /// Whether the peer's kernel forwards without a daemon, with this host as its gateway.
   public var isUnattended: Bool = false
-  /// Applies to IPv4 only.
+  /// The outer packet's TTL; IPv4 only.
   public var timeToLive: UInt8 = 64
 
   /// The additional parameters of a sleeve path.

@@ -15,6 +15,7 @@ internal import Logging
 struct ConfiguredPortReconciler {
   /// Identifies a port by its namespace or socket path and its interface name.
   struct Key: Hashable {
+    /// The path of the network namespace or socket.
     let path: String
     let interface: String
   }
@@ -73,7 +74,7 @@ struct ConfiguredPortReconciler {
   /// The sections as last applied.
   private var done: [Key: Port] = [:]
   private var failures: [Key: String] = [:]
-  /// The remaining backoff of each failed port, in plans.
+  /// The number of reconciliation rounds that each failed port still skips.
   private var backoffs: [Key: Int] = [:]
   /// Whether reconciliation is needed.
   private(set) var isDue: Bool = true

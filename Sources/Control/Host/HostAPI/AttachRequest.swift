@@ -11,7 +11,7 @@ package struct AttachRequest: StrictRequest, Hashable {
   package var pid: Int32?
   /// Static addresses or subnets to allocate from. Empty means one address from the default subnet.
   package var addresses: [AddressArgument]
-  /// Nil to generate a MAC address.
+  /// The container's MAC address; nil to generate one.
   package var mac: MACAddress?
   /// The interface name in the container; nil for the default.
   package var interface: String?
@@ -152,12 +152,12 @@ extension AttachRequest {
     package let timeout: Duration
     /// DNS names as entered; nil to use the network namespace's name.
     package let names: [String]?
-    /// The default gateway, if any.
+    /// The default gateway; nil adds no default route.
     package let gateway: IPv4Address?
-    /// Nil if the request did not specify isolation.
+    /// Whether to restrict the container to its own addresses and subnets; nil if unspecified.
     package var isIsolated: Bool?
     package var hasMulticastRoute: Bool = true
-    /// Nil for the overlay.
+    /// The VLAN to attach to; nil for the overlay.
     package var vlan: VLAN?
     /// The socket of a memif port; nil for a veth.
     package var memif: String?

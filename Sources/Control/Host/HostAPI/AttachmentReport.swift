@@ -24,7 +24,7 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var mac: MACAddress
   /// The assigned addresses; in a detach response, the removed ones.
   package var addresses: [IPv4Prefix]
-  /// In the same order as `addresses`; nil if IPv6 is disabled.
+  /// The IPv6 counterparts of `addresses`, in the same order; nil if IPv6 is disabled.
   package var ipv6Addresses: [IPv6Prefix]?
   package var state: State
   /// An explanation of `state`; may be empty.
@@ -37,8 +37,7 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var containerName: String?
   /// The Kubernetes pod, as `namespace/name`.
   package var pod: String?
-  /// Whether the container is restricted to its own addresses and subnets; nil in a detach
-  /// response.
+  /// Whether the container is restricted to its own addresses and subnets; nil after a detach.
   package var isolated: Bool?
   /// Labels for policy and service selectors; nil if there are none.
   package var labels: [String: String]?

@@ -78,7 +78,7 @@ extension DetachRequest {
     package let namespace: ContainerNamespace
     /// Up to eight different addresses; none means all.
     package let addresses: [IPv4Prefix]
-    /// Nil selects all interfaces.
+    /// The interface name in the container; nil selects all interfaces.
     package let interface: String?
   }
 

@@ -5,14 +5,14 @@ package import Inet
 
 /// The body of `POST /expose`, which assigns overlay addresses to the host.
 package struct ExposeHostRequest: StrictRequest {
-  /// Empty means one address from the default subnet.
+  /// Static addresses or subnets to allocate from; empty means one from the default subnet.
   package var addresses: [AddressArgument]
   /// A DNS name for the addresses, with or without the domain.
   package var hostname: String?
   /// Whether to masquerade traffic forwarded to and from the exposed subnets. Nil keeps the current
   /// setting, initially true.
   package var masquerade: Bool?
-  /// Nil stands for true, and is not encoded, so that older daemons accept the request.
+  /// Whether other machines may route into the subnets. True is stored as nil, for older daemons.
   private var gateway: Bool?
 
   /// Whether other machines may route into the subnets. False keeps the current setting.

@@ -16,7 +16,7 @@ internal import Synchronization
 /// A sysfs shows the namespace in which it was mounted. If /sys belongs to another one, as after
 /// `nsenter --net`, a private instance is mounted.
 package final class ActiveQueueCountReader: Sendable {
-  /// Nil if the process cannot open its own namespace.
+  /// The process's own network namespace; nil if it cannot be opened.
   private let namespace: NetworkNamespace?
   private let offloads: EthtoolOffloads
   private let own = Mutex(SysfsMount())
@@ -24,6 +24,7 @@ package final class ActiveQueueCountReader: Sendable {
   /// The private sysfs instance, mounted on demand.
   private struct SysfsMount: ~Copyable {
     var wasTried = false
+    /// The root of a private sysfs mount; nil if mounting failed or was not tried.
     var root: FileDescriptor?
   }
 

@@ -55,7 +55,7 @@ package struct AttachmentRecord: Hashable, Sendable {
   package let namespacePath: String
   /// The explicit isolation setting, or nil for the configured default.
   package let isIsolated: Bool?
-  /// Nil on the overlay.
+  /// The VLAN that the interface is attached to; nil on the overlay.
   package let vlan: VLAN?
   /// The socket name if this is a memif port (see `MemifSocket`).
   package var memif: String?

@@ -13,7 +13,7 @@ package struct AttachSpecification: Hashable, Sendable {
   /// The interface's name inside of the container.
   package var interfaceName = AttachSpecification.defaultInterfaceName
   package var addresses: [IPv4Prefix]
-  /// Random if nil.
+  /// The container's MAC address; random if nil.
   package var mac: MACAddress?
   package var mtu: Int
   /// The queues of each end, one per worker.
@@ -29,6 +29,7 @@ package struct AttachSpecification: Hashable, Sendable {
   package var keepsOffloads: Bool = false
   /// The most segments in a GSO packet of the container; nil for the kernel's default.
   package var gsoSegmentCountMax: Int?
+  /// Whether to restrict the container to its own addresses and subnets; nil for the default.
   package var isIsolated: Bool?
   package var vlan: VLAN?
   /// Whether to add a multicast route, unless the container already has one.
@@ -37,6 +38,7 @@ package struct AttachSpecification: Hashable, Sendable {
   package var memif: String?
   /// Whether this is a DPDK device, which has no container.
   package var isDPDK: Bool = false
+  /// Whether the attachment comes from the configuration file.
   package var isConfigured: Bool = false
 
   /// Ingress and egress rate limits, or nil for none.

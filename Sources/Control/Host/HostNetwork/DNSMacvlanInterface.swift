@@ -20,11 +20,12 @@ package final class DNSMacvlanInterface {
     ("arp_announce", "2"),
   ]
 
+  /// The prefix that is routed as local in the resolver's namespace.
   private let addresses: IPv4Prefix
   private let namespace: NetworkNamespace
   /// A netlink socket in the resolver's namespace.
   private let netlink: SocketBox
-  /// Nil until the interface is up.
+  /// The macvlan's ifindex in the resolver's namespace; nil until it is up.
   private var index: InterfaceIndex?
   /// The containers that currently have a route in the namespace.
   private var clients: Set<IPv4Address> = []

@@ -172,7 +172,7 @@ extension ARPMonitor: ARPListener {}
 /// Container operations use the calling thread's namespace, which in the daemon is the same.
 package final class KernelHost: HostNetworking {
   private let netlink: Mutex<NetlinkSocket>
-  /// Nil on a kernel without IPsec.
+  /// The socket for IPsec policies; nil on a kernel without IPsec.
   private let xfrm: Mutex<NetlinkSocket?>
   private let queueCounter: ActiveQueueCountReader
   private let ipv6: ContainerIPv6Prefix?

@@ -18,7 +18,7 @@ package struct IPsecPolicy: Equatable, Sendable {
   /// Whether the policy allows packets without transforming them.
   private let isBypass: Bool
   private let isForOneInterface: Bool
-  /// The lowest value wins.
+  /// The policy's precedence; the lowest value wins.
   fileprivate let priority: UInt32
 
   private struct MaskedPort: Equatable {

@@ -6,7 +6,7 @@ import Inet
 ///
 /// Unlike `RangeSet`, it can hold the largest value of its type, as `::/0` requires.
 package struct IntervalSet: Hashable, Sendable {
-  /// Ascending; no two ranges overlap or touch.
+  /// The members, in ascending ranges that neither overlap nor touch.
   package private(set) var ranges: [ClosedRange<UInt128>] = []
 
   package init(_ unsorted: [ClosedRange<UInt128>] = []) {

@@ -12,7 +12,7 @@ package struct Link: Equatable, Sendable {
   package var otherNames: [String] = []
   /// The free-form description (IFLA_IFALIAS).
   package var alias: String?
-  /// Nil unless the hardware address is six bytes long.
+  /// The hardware address; nil unless it is six bytes long.
   package var mac: MACAddress?
   package var mtu: Int = 0
   /// The administrative state (IFF_UP).

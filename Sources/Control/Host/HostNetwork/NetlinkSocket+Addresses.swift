@@ -8,7 +8,6 @@ package import Inet
 package struct InterfaceAddress: Hashable, Sendable {
   package let interface: InterfaceIndex
   package let prefix: IPv4Prefix
-  /// The subnet's broadcast address, if one is set.
   package let broadcast: IPv4Address?
 
   /// Parses an `RTM_NEWADDR` or `RTM_DELADDR` message. Returns nil unless it is IPv4.

@@ -9,11 +9,11 @@ package struct LinkChanges: Equatable, Sendable {
   package var isUp: Bool?
   /// The inverse of IFF_NOARP.
   package var isARPOn: Bool?
-  /// Before Linux 6.2, renaming requires the interface to be down.
+  /// The new name. Before Linux 6.2, renaming requires the interface to be down.
   package var name: String?
   package var mtu: Int?
   package var mac: MACAddress?
-  /// An empty string removes the alias.
+  /// The new description (IFLA_IFALIAS); an empty string removes it.
   package var alias: String?
 
   package static let up = LinkChanges(isUp: true)

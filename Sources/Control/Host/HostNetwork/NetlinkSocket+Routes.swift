@@ -14,14 +14,14 @@ package struct Route: Hashable, Sendable {
     case other(UInt8)
   }
 
-  /// A /32 in the result of a lookup.
+  /// The destination prefix; a /32 in the result of a lookup.
   package let destination: IPv4Prefix
   package let kind: Kind
   /// The routing table ID; 254 is the main table.
   package let table: UInt32
-  /// Nil if the route has no output interface, or several.
+  /// The output interface; nil if the route has none, or several.
   package let outInterface: InterfaceIndex?
-  /// Nil for an on-link route.
+  /// The next-hop router; nil for an on-link route.
   package let gateway: IPv4Address?
   /// Whether the next hop is an IPv6 address (RFC 5549).
   package let hasForeignGateway: Bool

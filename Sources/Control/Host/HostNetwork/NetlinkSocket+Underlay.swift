@@ -10,8 +10,9 @@ package import Inet
 struct UnderlayRoute {
   let kind: Route.Kind
   let outInterface: InterfaceIndex?
-  /// Usually link-local for IPv6.
+  /// The next-hop router, usually link-local for IPv6; nil for an on-link route.
   let gateway: UnderlayAddress?
+  /// Whether an IPv4 route has an IPv6 next hop (RFC 5549).
   let hasForeignGateway: Bool
   var preferredSource: UnderlayAddress?
   var mtu: Int?

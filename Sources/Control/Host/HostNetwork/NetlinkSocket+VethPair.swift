@@ -13,13 +13,13 @@ package struct VethOptions: Equatable, Sendable {
   /// The number of RX queues and of TX queues at each end.
   package var queueCount = 1
   package var mtu = 1500
-  /// Random if nil.
+  /// This end's MAC address; random if nil.
   package var mac: MACAddress?
-  /// Random if nil.
+  /// The other end's MAC address; random if nil.
   package var peerMAC: MACAddress?
   /// The most segments in a GSO packet that the other end sends; nil for the kernel's default.
   package var peerGSOSegmentCountMax: Int?
-  /// The alias of this end.
+  /// The description (IFLA_IFALIAS) of the end that stays in this namespace, if any.
   package var alias: String?
 
   package init(name: String, peerName: String) {

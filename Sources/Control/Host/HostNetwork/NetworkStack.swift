@@ -6,6 +6,7 @@ package import Inet
 package struct NetworkStack: Sendable {
   package static let host = NetworkStack(container: nil)
 
+  /// The interface of the container to query; nil for the host.
   private let container: ContainerInterface?
 
   /// Returns nil if the port has no kernel interface in a container.

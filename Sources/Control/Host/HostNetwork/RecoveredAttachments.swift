@@ -9,7 +9,7 @@ package struct RecoveredAttachments: Equatable, Sendable {
     package let reason: AttachmentRecord.DecodingError
   }
 
-  /// Sorted by host-side ifindex.
+  /// The container interfaces found, sorted by host-side ifindex.
   package let attachments: [ContainerInterface]
   /// Interfaces with other aliases. Only damaged records need attention.
   package let ignored: [Ignored]

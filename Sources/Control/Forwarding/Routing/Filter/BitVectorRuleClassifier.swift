@@ -7,10 +7,13 @@ struct BitVectorRuleClassifier {
   /// A sweep-line event at the start (+1) or end (−1) of a range.
   private struct RangeBoundary<Position> {
     let position: Position
+    /// The index of the range list that the boundary belongs to.
     let list: Int32
+    /// +1 where a range starts, -1 just past its end, 0 for the initial boundary.
     let change: Int32
   }
 
+  /// The compiled classifier.
   private(set) var words: [UInt64] = []
   /// The number of words in a rule bitmap.
   private let setLength: Int

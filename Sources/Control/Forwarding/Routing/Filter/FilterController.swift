@@ -11,7 +11,7 @@ public struct BPFConntrackTableInfo: Equatable, Sendable {
   public internal(set) var version: UInt64 = 0
   /// The ports that have rules.
   public internal(set) var ports: Set<PortIndex> = []
-  /// Frontends and their replicas, by `FilterTables.key`.
+  /// The hash keys (`FilterTables.key`) of service frontends, replicas and return paths.
   public internal(set) var targets: Set<UInt64> = []
 
   /// The IPv6 prefix of containers; nil if IPv6 is not tracked.
@@ -51,6 +51,7 @@ public final class FilterController {
 
   private let seed: UInt64
   var image = FilterTableBuilder()
+  /// The conntrack table's memory; nil until first needed.
   private var memory: AtomicWordsMapping?
   /// A private fallback table, which takes only address space until used.
   private var fallbackTable: AtomicWordsMapping? = try? ConntrackTable.memory()

@@ -10,6 +10,7 @@ struct FilterTableBuilder {
   private struct FilterImageSections {
     var head: [UInt64]
     var pieces: [[UInt64]] = []
+    /// The total length of `head` and `pieces` in words.
     var count: Int
 
     /// Appends a section and returns its word offset.
@@ -32,16 +33,17 @@ struct FilterTableBuilder {
   /// The IPv6 prefix of containers; nil without IPv6.
   var prefix: ContainerIPv6Prefix?
   var resolved: [PortIndex: ResolvedAddresses] = [:]
-  /// Writes to the last image, whose tables start empty.
+  /// Adds DNS-resolved addresses to the last image, whose address tables start empty.
   private(set) var resolvedWriter = ResolvedAddressWriter()
 
   /// The ID of each deny rule, by name. Missing rules use `sharedNumber`.
   private(set) var numbers: [String: UInt16] = [:]
-  /// Frontends and return paths.
+  /// The encoded service frontends and return paths.
   private(set) var targets = FrontendTableBuilder()
   /// Whether the last image is a deny-all fallback after an allocation failure.
   private(set) var isFallback: Bool = false
 
+  /// A cache of the compiled classifier for each sequence of rule groups.
   private var classifiers: [[RuleGroup]: [UInt64]] = [:]
   /// The filters of the last complete image.
   private var written: [PortIndex: PortFilter] = [:]

@@ -47,8 +47,8 @@ public struct Frontend: Hashable, Sendable {
   public let affinitySeconds: Int
   /// The client subnets served; empty means all. Other clients' frames pass untranslated.
   public let clients: [IPv4Prefix]
-  /// Nil for IPv4. An IPv6 frontend's addresses are looked up in this map, or else embedded in the
-  /// cluster prefix.
+  /// The IPv6 addresses that the IPv4 fields stand for; unlisted ones are embedded in the cluster
+  /// prefix. Nil for an IPv4 frontend.
   public var ipv6: [IPv4Address: IPv6Address]?
 
   public init(

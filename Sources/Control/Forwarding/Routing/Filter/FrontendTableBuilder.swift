@@ -18,7 +18,7 @@ struct FrontendTableBuilder {
   /// The frontends whose Maglev table exceeded the size limit.
   private(set) var withoutTable: [SocketAddress] = []
 
-  /// The frontends last passed to `track`.
+  /// The frontends currently encoded.
   private var tracked: [Frontend] = []
   /// The offset of each frontend's round-robin counter.
   private var counters: [UInt64: Int] = [:]

@@ -6,17 +6,17 @@ internal import Inet
 /// A Maglev consistent hashing table (NSDI 2016). It ignores ports, so all ports of a service share
 /// one table and map a client to the same replica.
 struct MaglevTable: Hashable {
-  private let keys: [UInt64]
+  private let replicaAddresses: [UInt64]
   private let weights: [Int]
 
   /// `replicas` must be in index order, with at least one non-zero weight.
   init(_ replicas: ArraySlice<Frontend.Replica>) {
-    keys = replicas.map { UInt64($0.address.address.bits) }
+    replicaAddresses = replicas.map { UInt64($0.address.address.bits) }
     weights = replicas.map { Int($0.weight) }
   }
 
   /// Bits per entry: the smallest power of two that can index the replicas.
-  var width: Int { [1, 2, 4, 8].first { keys.count <= 1 << $0 } ?? 16 }
+  var width: Int { [1, 2, 4, 8].first { replicaAddresses.count <= 1 << $0 } ?? 16 }
 
   /// The length of `words`.
   var wordCount: Int { (FilterTables.maglevLength * width + 63) / 64 }
@@ -24,13 +24,13 @@ struct MaglevTable: Hashable {
   /// The packed table, populated by weighted turns over each replica's permutation (section 3.4).
   var words: [UInt64] {
     let (length, width, heaviest) = (FilterTables.maglevLength, width, weights.max() ?? 1)
-    let skips: [Int] = keys.map { FilterTables.home(of: ~$0) % (length - 1) + 1 }
-    var entries: [Int] = keys.map { FilterTables.home(of: $0) % length }
-    var credits: [Int] = Array(repeating: 0, count: keys.count)
+    let skips: [Int] = replicaAddresses.map { FilterTables.home(of: ~$0) % (length - 1) + 1 }
+    var entries: [Int] = replicaAddresses.map { FilterTables.home(of: $0) % length }
+    var credits: [Int] = Array(repeating: 0, count: replicaAddresses.count)
     var isTaken: [Bool] = Array(repeating: false, count: length)
     var (words, left) = ([UInt64](repeating: 0, count: wordCount), length)
     while left > 0 {
-      for index in keys.indices where left > 0 {
+      for index in replicaAddresses.indices where left > 0 {
         credits[index] += weights[index]
         guard credits[index] >= heaviest else { continue }
         credits[index] -= heaviest

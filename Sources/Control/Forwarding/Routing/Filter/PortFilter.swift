@@ -57,7 +57,7 @@ public struct FilterRule: Hashable, Sendable {
   public let peers: [ClosedRange<IPv4Address>]?
   /// The remote IPv6 addresses; nil derives them from `peers` through the cluster prefix.
   public let ipv6Peers: [ClosedRange<IPv6Address>]?
-  /// Nil matches every protocol and port.
+  /// The protocols and ports to match; nil matches all.
   public let ports: [Ports]?
   /// Name patterns whose addresses are allowed once the container has resolved them, whatever the
   /// other rules say. A rule with names has empty `peers` and `ipv6Peers`.

@@ -8,10 +8,13 @@ public typealias ResolvedAddresses = [[FilterRule.Ports]?: Set<UnderlayAddress>]
 
 /// Lays out and fills the `ResolvedAddressTable`s at the end of a filter image.
 struct ResolvedAddressWriter {
-  /// The directory and the service lists.
+  /// The table offset of each port, followed by the encoded lists of protocol and port ranges.
   private(set) var head: [UInt64] = []
+  /// The word offset of each port's address table in the filter image.
   private var tables: [PortIndex: Int] = [:]
+  /// The word offset of each list of protocol and port ranges; the nil key means all.
   private var lists: [[FilterRule.Ports]?: Int] = [:]
+  /// The filter image; nil until it is allocated.
   var memory: AtomicWordsMapping?
 
   /// The size of the tables, which follow `head`. Their pages are committed only when written.

@@ -19,8 +19,9 @@ struct AddressConflicts {
   static let echoSeconds: UInt64 = 5
 
   private(set) var addressConflicts: [IPv4Address: ConflictingOwner] = [:]
-  /// The removal times of recently removed local containers.
+  /// The removal time in seconds of each recently removed local container.
   private var departed: [MACAddress: UInt64] = [:]
+  /// When the conflicting addresses were last probed, in seconds.
   private var askedAt: UInt64 = 0
 
   /// Records a container's removal, so that its late ARP packets do not conflict with the next

@@ -33,7 +33,7 @@ package final class AttachmentController: Component {
   /// Errors from deleting the veth pairs of detached containers.
   private var refusals: [PortIndex: HostNetworkError] = [:]
   private var losses = ExternalRemovalCounts()
-  private var firstFilters = ExistingConnectionScanner()
+  private var connectionScanner = ExistingConnectionScanner()
 
   /// Attachments and addresses removed externally since startup.
   private struct ExternalRemovalCounts {
@@ -71,9 +71,9 @@ package final class AttachmentController: Component {
     case .attached(let report):
       if let port = port(behind: report.hostInterface) { readRoutes(port, &outbox) }
     case .filters(let filters):
-      firstFilters.track(Set(filters.keys), attachments, dependencies, &outbox)
+      connectionScanner.track(Set(filters.keys), attachments, dependencies, &outbox)
     case .second:
-      firstFilters.isAsking = true
+      connectionScanner.isAsking = true
       checkEnvironment(at: now, &outbox)
       guard !conflicts.addressConflicts.isEmpty else { return }
       let held = Set(

@@ -46,7 +46,7 @@ package struct ContainerAttachment {
   var offloads: OffloadState = .matching
   /// Why the attachment is not forwarding, or nil if it is.
   var problem: String?
-  /// Set while the port is being closed.
+  /// What to do once the port has closed; nil unless it is closing.
   var departure: CloseAction?
   /// The effective MTU of the veth pair, as last observed.
   var mtu = 0

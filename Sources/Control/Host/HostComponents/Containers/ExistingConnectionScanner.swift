@@ -9,10 +9,10 @@ internal import Logging
 ///
 /// They were not tracked until then, and a mid-stream packet does not identify the initiator.
 struct ExistingConnectionScanner {
-  /// False for the first second: the inherited conntrack table covers existing containers, and
-  /// scanning hundreds would delay startup.
+  /// Whether scanning is enabled. It is off for the first second: the inherited conntrack table
+  /// covers existing containers, and scanning hundreds would delay startup.
   var isAsking: Bool = false
-  private var filtered: Set<PortIndex> = []
+  private var filteredPorts: Set<PortIndex> = []
 
   /// Takes the current set of filtered ports and scans those that are new.
   mutating func track(
@@ -20,9 +20,9 @@ struct ExistingConnectionScanner {
     _ dependencies: Dependencies,
     _ outbox: inout EventOutbox
   ) {
-    defer { filtered = ports }
+    defer { filteredPorts = ports }
     guard isAsking else { return }
-    for port in ports.subtracting(filtered).sorted(by: { $0.number < $1.number }) {
+    for port in ports.subtracting(filteredPorts).sorted(by: { $0.number < $1.number }) {
       guard let attachment = attachments[port] else { continue }
       do {
         let found = try dependencies.host.runningConnections(of: attachment.interface)

@@ -28,13 +28,15 @@ package final class HostPortController: Component {
   private var random: any RandomNumberGenerator & Sendable
   private var faults: PortFaultInjection
   private var overlayMTU = 0
+  /// The weft0 veth pair; nil until it is set up and after its deletion.
   private var pair: HostVethPair?
+  /// Why the port is not open; nil if it is.
   private var problem: String?
   /// The addresses assigned by Weft, restored whenever weft0 is recreated.
   private var exposed: [IPv4Prefix] = []
   /// The last value sent in `Event.overlayAddresses`.
   private var reportedAddresses: [IPv4Prefix] = []
-  /// Nil while weft0 is missing.
+  /// The ARP socket on weft0; nil while weft0 is missing or the socket cannot be opened.
   private var listener: (any ARPListener)?
 
   package init(

@@ -36,9 +36,8 @@ package struct InterfaceFactory {
     fileprivate let container: any PreparedContainerVeth
     fileprivate let mtu: Int
     package let mac: MACAddress
-    /// Nil for a veth.
+    /// The listening socket of a memif port; nil for other ports.
     fileprivate var socket: MemifSocket?
-    /// Nil unless this is a DPDK port.
     fileprivate var device: DPDKDevice?
   }
 

@@ -17,11 +17,11 @@ package struct SavedFirewall {
   static let gatewaysName: String = "addresses"
 
   var services: [String: PortForwardRequest] = [:]
-  /// Keyed by host address. The default is to masquerade.
+  /// Whether to masquerade, by host overlay address; true if absent.
   var masquerades: [String: Bool] = [:]
   /// The host addresses that route for other machines. Nil in a store from before version 0.5.0.
   var gateways: Set<IPv4Address>?
-  /// Keyed by container MAC address.
+  /// The published ports of each container, by MAC address.
   var published: [String: PublishedPorts.Record] = [:]
 
   package init() {}
@@ -44,6 +44,7 @@ package final class FirewallController: Component {
 
   private let logger: Logger
   private let nameServer: FirewallRules.DNSListener?
+  /// Whether forwarded connections keep the client's address (`keep_source`).
   private let keepsSource: Bool
   private let prefix: ContainerIPv6Prefix?
   private var configuredHostRules: HostRules
@@ -51,8 +52,9 @@ package final class FirewallController: Component {
   private var meshPorts: [UInt16] = []
   private var wanted: SavedFirewall
   private var published: PublishedPorts
+  /// The host's own overlay addresses.
   private var exposed: [IPv4Prefix] = []
-  /// Nil unless containers on Docker bridges use Weft's resolver.
+  /// The address at which containers on Docker bridges use Weft's resolver; nil if they do not.
   private var bridgesResolver: IPv4Address?
   /// The subnets that may contain isolated containers.
   private var isolated: [IPv4Prefix] = []

@@ -19,10 +19,9 @@ package struct PublishedPorts {
     /// The container's network namespace path.
     package let netns: String
     private let bindings: [PortBinding]
-    /// Stored separately, because older versions reject a binding with an unknown field.
+    /// The IPv6 bindings, stored apart because older versions reject a binding with unknown fields.
     fileprivate let ipv6Bindings: [PortBinding]?
-    /// Whether the container's default route is through this host, so that source NAT is
-    /// unnecessary.
+    /// Whether source NAT is unnecessary, because the container's default route is via this host.
     let keepsSource: Bool
     /// The publication order. The lowest rank takes precedence.
     var rank: Int = 0
@@ -41,7 +40,7 @@ package struct PublishedPorts {
   /// The limit per host. Each binding is a rule that new connections must traverse.
   private static let countMax: Int = 4096
 
-  /// Keyed by the interface's MAC address.
+  /// The published ports of each container interface, by MAC address.
   private var records: [String: Record]
   private var containersByPort: [PortIndex: (key: String, address: IPv4Address?)] = [:]
 

@@ -13,7 +13,7 @@ struct IPsecPathSelector: Equatable {
   /// The maximum ESP overhead in bytes: tunnel IPv4 and UDP, header, IV, padding, trailer and ICV.
   private static let overheadMax: Int = 20 + 8 + 8 + 16 + 15 + 2 + 32
 
-  /// In priority order.
+  /// The kernel's IPsec policies, in priority order.
   private var policies: [IPsecPolicy] = []
   /// The error from reading the policies, if any.
   private(set) var failure: String?

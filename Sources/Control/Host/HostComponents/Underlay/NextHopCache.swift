@@ -13,7 +13,7 @@ struct NextHopCache {
   private var neighbours: [UnderlayAddress: UnderlayAddress] = [:]
   /// The current path to each requested host.
   private(set) var known: [UnderlayAddress: UnderlayPath] = [:]
-  /// Changes affect only paths resolved afterwards.
+  /// The host's IPsec policies. Changes affect only paths resolved afterwards.
   var ipsec = IPsecPathSelector()
 
   init(_ dependencies: Dependencies) { self.dependencies = dependencies }

@@ -13,9 +13,10 @@ struct ReopenBackoff {
 
   /// The ifindex of the last attempt.
   private var index: Int32?
-  private var seconds: UInt64 = 0
+  private var delaySeconds: UInt64 = 0
+  /// The earliest time of the next attempt, in seconds.
   private var end: UInt64 = 0
-  /// When the port was opened; nil if it is not open.
+  /// When the port was opened, in seconds; nil if it is not open.
   private var openedAt: UInt64?
   /// Interruptions in a row that came soon after the port was opened.
   private var soonCount = 0
@@ -42,7 +43,7 @@ struct ReopenBackoff {
     isRetry = false
     openedAt = now
     end = 0
-    if soonCount <= ReopenBackoff.soonCountMax { seconds = 0 }
+    if soonCount <= ReopenBackoff.soonCountMax { delaySeconds = 0 }
   }
 
   /// Records that an interface change closed the port.
@@ -59,14 +60,14 @@ struct ReopenBackoff {
   }
 
   mutating func stop() {
-    seconds = 0
+    delaySeconds = 0
     end = 0
     isRetry = false
     soonCount = 0
   }
 
   private mutating func wait(from now: UInt64) {
-    seconds = min(max(1, seconds * 2), ReopenBackoff.secondsMax)
-    end = now + seconds
+    delaySeconds = min(max(1, delaySeconds * 2), ReopenBackoff.secondsMax)
+    end = now + delaySeconds
   }
 }

@@ -112,6 +112,7 @@ package final class UnderlayController: Component {
 
   /// The checks that a batch of netlink events requires.
   private struct PendingChecks {
+    /// Whether the underlay interface may have changed.
     var interface = false
     /// Whether previously unreachable hosts may now be reachable.
     var underlayPaths = false

@@ -17,7 +17,7 @@ internal import Mesh
 struct UnderlayInterface {
   private let dependencies: Dependencies
   private var settings: UnderlaySettings
-  /// Nil while the port is closed.
+  /// The interface on which the underlay port is open; nil while the port is closed.
   private(set) var link: Link?
   private var addresses = Addresses() {
     didSet {

@@ -105,7 +105,6 @@ package struct UserspaceUnderlay: Equatable, Sendable {
     mac ?? MACAddress(bits: 0x0200_0000_0000 | UInt64(address.address.digest))
   }
 
-  /// The path of memif's socket; nil for DPDK.
   package var socket: String? { if case .memif(let path) = port { path } else { nil } }
 
   /// The status message to show while the link is down.

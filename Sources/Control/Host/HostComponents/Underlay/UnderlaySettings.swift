@@ -8,17 +8,18 @@ internal import MeshAPI
 
 /// The underlay-related settings from the configuration.
 struct UnderlaySettings {
-  /// If nil, all hosts are reached through kernel sockets.
+  /// The underlay interface's name; if nil, all hosts are reached through kernel sockets.
   let interface: String?
   let mode: UnderlayMode
-  /// Nil unless the underlay is memif or DPDK.
+  /// The settings of a memif or DPDK underlay; nil for other modes.
   let tapped: UserspaceUnderlay?
   let isEncrypted: Bool
   /// The configured container MTU, or nil to derive it from the underlay.
   private(set) var overlayMTU: Int?
   /// Whether the listen address, a peer or a VTEP is configured with an IPv6 address.
   private(set) var namesIPv6: Bool
-  /// Whether one of those is an auxiliary address, which makes the underlay's own count as IPv4.
+  /// Whether a configured address is loopback, link-local or 464XLAT/DS-Lite IPv4, in which case
+  /// such addresses of the underlay count as IPv4 connectivity.
   let namesAuxiliaryAddress: Bool
   let vxlanPort: UInt16
   private let meshPort: UInt16?

@@ -14,7 +14,7 @@ struct DockerReplyExceptions {
 
   private let table: NFTTable
   private let bridges: [String]
-  /// Packets for a gateway, which is the host itself, get no exception.
+  /// The subnets of Docker's bridges. Packets for a gateway (the host itself) get no exception.
   private var subnets: [(text: String, gateway: NFTValue, subnet: NFTValue)] = []
 
   init(_ rules: FirewallRules, links: [Link], isIPv6: Bool, _ netlink: inout NetlinkSocket) {

@@ -27,7 +27,7 @@ package struct FirewallRules: Equatable, Sendable {
     package let isUDP: Bool
     /// Whether the port is forwarded only on the host's overlay addresses.
     package let isForOverlay: Bool
-    /// Connections are distributed round-robin.
+    /// The backend addresses, used round-robin.
     package let targets: [IPv4Address]
     package let targetPort: UInt16
 
@@ -75,11 +75,11 @@ package struct FirewallRules: Equatable, Sendable {
   package var hostFrontends: [ServiceFrontend] = []
   /// The sorted addresses of local pods. They reply through this node, so need no source NAT.
   package var localPods: [IPv4Address] = []
-  /// Nil if client addresses are preserved only for pods.
+  /// The backends that need no source NAT; nil if client addresses are preserved only for pods.
   package var servers: NoSNATBackends?
   /// Disjoint subnets between which the host must not route.
   package var unrouted: [IPv4Prefix] = []
-  /// Nil if DNS is disabled.
+  /// The port and addresses of Weft's DNS server; nil if DNS is disabled.
   package var nameServer: DNSListener?
   /// The resolver address used by containers on Docker bridges, if any. Needs no table of its own.
   package var bridgesResolver: IPv4Address?
@@ -169,8 +169,7 @@ extension FirewallRules {
   struct AddressSet {
     let name: String
     let addresses: Set<IPv4Address>
-    /// Whether each address is stored paired with itself, so that a rule can test source =
-    /// destination.
+    /// Whether each address is paired with itself, so that a rule can test source = destination.
     var isOfPairs: Bool = false
 
     var declaration: NFTSet { NFTSet(name, key: isOfPairs ? [.source, .destination] : [.source]) }

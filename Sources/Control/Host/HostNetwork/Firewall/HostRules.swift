@@ -13,7 +13,7 @@ package struct HostRules: Equatable, Sendable {
   package var guardedUDPPorts: Set<UInt16> = []
   /// Sources that are accepted at `guardedUDPPorts` only on the interface that leads to them.
   package var trustedSubnets: [UnderlayPrefix] = []
-  /// Never treated as a container bridge.
+  /// The underlay interface's name, if any. It is never treated as a container bridge.
   package var underlay: String?
   /// The address at which the host's own processes reach the DNS server, or nil without DNS.
   package var resolver: SocketAddress?
@@ -131,6 +131,7 @@ struct HostBridges {
   private(set) var ofContainers: [String] = []
   /// `ofContainers`, and the bridges of virtual machines and system containers, which may be peers.
   private(set) var ofGuests: [String] = []
+  /// The bridges that are not in `ofGuests`.
   private(set) var others: [String] = []
 
   static let guestPrefixes: [String] = containerPrefixes + machinePrefixes

@@ -15,7 +15,7 @@ struct NftablesQuery {
   }
 
   let kind: Kind
-  /// Nil for all tables.
+  /// The table to dump; nil for all.
   var table: NFTTable?
   var set: String?
   /// The dump fails if its replies have more bytes.

@@ -10,7 +10,7 @@ struct NftablesUpdate {
   /// A transaction with this many rule commands takes no further frontends.
   private static let commandCountMax: Int = 2000
 
-  /// To be run in order.
+  /// The nftables transactions, to be run in order.
   private(set) var transactions: [[NFTCommand]] = []
 
   /// This and the following properties hold the pending transaction, grouped by dependency.

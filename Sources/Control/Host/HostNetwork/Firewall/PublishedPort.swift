@@ -11,8 +11,7 @@ package struct PublishedPort: Equatable, Sendable {
   let target: IPv4Address
   /// The host's address in the container's subnet.
   let host: IPv4Address
-  /// Whether external client addresses are preserved, because the container replies through this
-  /// host.
+  /// Whether external client addresses are preserved, as the container replies via this host.
   let keepsSource: Bool
 
   /// `binding` must have passed `PortBinding.check`.

@@ -15,7 +15,7 @@ struct RuleReconciler {
   private var seen: (generation: UInt64, ruleset: ThirdPartyRuleset)?
   /// The NAT rules that all UDP conntrack entries are known to match.
   private var appliedTranslations: StaleNATFlowMatcher.Translations?
-  /// Other UDP frontends that may have conntrack entries. Nil until the installed table was read.
+  /// Earlier UDP frontends that may have conntrack entries; nil until the installed table is read.
   private var formerFrontends: Set<SocketAddress>?
   /// Whether `appliedTranslations` corresponds to `written`.
   private var isFollowed: Bool = false

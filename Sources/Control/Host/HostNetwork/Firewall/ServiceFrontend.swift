@@ -25,7 +25,7 @@ package struct ServiceFrontend: Equatable, Sendable {
 
   /// The destination that clients connect to, unique among frontends.
   package struct Key: Hashable, Sendable {
-    /// Nil matches any address of the host.
+    /// The virtual address; nil matches any address of the host.
     package let address: IPv4Address?
     package let port: UInt16
     package let transport: Transport
@@ -81,8 +81,8 @@ package struct ServiceFrontend: Equatable, Sendable {
   package var clients: Clients = .all
   /// Whether this is a Kubernetes frontend, which takes its port even if a process listens there.
   package var isOfKubernetes: Bool = false
-  /// Set for a Kubernetes IPv6 frontend; see `Frontend.ipv6`. Non-Kubernetes frontends are
-  /// dual-stack.
+  /// The IPv6 addresses that the IPv4 fields of a Kubernetes IPv6 frontend stand for; else nil.
+  /// Non-Kubernetes frontends are dual-stack.
   package var ipv6: [IPv4Address: IPv6Address]?
   /// The IPv6 counterpart of `sources`.
   package var ipv6Sources: [IPv6Prefix] = []

@@ -21,17 +21,17 @@ package struct SimulatedPacket: Equatable, Sendable {
   package let direction: Direction
   /// UDP if true, otherwise TCP.
   package let isUDP: Bool
-  /// The destination port.
+  /// The destination port; nil if unknown.
   package let port: UInt16?
-  /// The input interface.
+  /// The input interface's name; empty if there is none, nil if unknown.
   var input: String?
-  /// The output interface.
+  /// The output interface's name; empty if there is none, nil if unknown.
   var output: String?
   /// The range of possible source addresses.
   package var source: IPv4Prefix?
   /// The range of possible destination addresses.
   package var destination: IPv4Prefix?
-  /// The addresses of an IPv6 packet are always treated as unknown.
+  /// Whether the packet is IPv6, whose addresses are always treated as unknown.
   package var isIPv6: Bool = false
   /// Whether DNAT has been applied.
   var isTranslated: Bool = false

@@ -7,7 +7,7 @@ internal import Nftables
 struct StaleNATFlowMatcher {
   /// The parts of the firewall rules that affect UDP NAT.
   struct Translations: Equatable {
-    /// Keyed by original destination. 0.0.0.0 matches any host address.
+    /// The service frontends by original destination; 0.0.0.0 matches any host address.
     fileprivate var hostFrontends: [SocketAddress: ServiceFrontend] = [:]
     fileprivate let exposures: [FirewallRules.ExposedAddress]
     fileprivate let prefix: ContainerIPv6Prefix?

@@ -109,6 +109,7 @@ private struct LoadedPacketField {
 
   let field: Field
   var register: Int = 0
+  /// The bitwise AND applied since the load; nil if none.
   var mask: UInt128?
 }
 
@@ -143,6 +144,7 @@ extension LoadedPacketField.Field {
 private struct NftablesRuleDecoder {
   private struct Element {
     var values: Values
+    /// The key length in bytes.
     let length: Int
     let action: ChainRule.Action
   }
@@ -154,9 +156,9 @@ private struct NftablesRuleDecoder {
   private let interfaceName: (InterfaceIndex) -> String?
   private let dump: ThirdPartyRuleset.Dump
   private var setFlags: [String: Int] = [:]
-  /// Sets are read when a rule needs them; nil if that failed.
+  /// The elements of each set, by name, read on demand; nil if reading failed.
   private var sets: [String: [Element]?] = [:]
-  /// Bounds the memory for a table in which many rules use large sets.
+  /// The remaining budget of set elements, which bounds memory when many rules use large sets.
   private var elementsLeft: Int = 1 << 18
 
   init(

@@ -10,6 +10,7 @@ package struct ThirdPartyRuleset: Sendable {
   struct Table: Equatable {
     let family: String
     let name: String
+    /// Whether the table belongs to iptables-legacy rather than nftables.
     var isLegacy: Bool = false
     var bases: [BaseChain] = []
     var chains: [String: [ChainRule]] = [:]
@@ -26,10 +27,11 @@ package struct ThirdPartyRuleset: Sendable {
   /// A base chain that drops a packet.
   package struct BlockingChain: Equatable {
     let table: Table
+    /// The base chain's name.
     let base: String
     /// The chain that contains the dropping rule, or nil if the policy drops the packet.
     let droppingChain: String?
-    /// False if an earlier rule may have accepted the packet.
+    /// Whether the drop is certain; false if an earlier rule may have accepted the packet.
     package let isCertain: Bool
   }
 

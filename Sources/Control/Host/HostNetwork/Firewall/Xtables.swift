@@ -8,6 +8,7 @@ internal import Glibc
 struct XtablesMatch {
   let name: String
   let revision: Int
+  /// The match's options, as the kernel's `xt_…` structure.
   let bytes: ArraySlice<UInt8>
 
   var conditions: [ChainRule.Condition] {

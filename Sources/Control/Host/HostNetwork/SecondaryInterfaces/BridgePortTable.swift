@@ -36,11 +36,12 @@ struct BridgePortTable {
   private static let sourceCheck: String = "check_source"
 
   private(set) var builder = PolicyTableBuilder()
-  /// The chain of each restricted port, by base chain.
+  /// This and the next three map each restricted port to its chain, for one dispatch point each.
   private var senders: [[NFTValue]: String] = [:]
   private var receivers: [[NFTValue]: String] = [:]
   private var bridgedSenders: [[NFTValue]: String] = [:]
   private var bridgedReceivers: [[NFTValue]: String] = [:]
+  /// The name of the nftables set of bridge ports whose containers own the blocked addresses.
   private var blockedPortSets: [ContainerFirewall.AddressSet: String] = [:]
 
   init(_ firewall: HostEndFirewall) {

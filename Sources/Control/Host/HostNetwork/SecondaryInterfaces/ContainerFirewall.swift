@@ -33,7 +33,7 @@ package struct ContainerFirewall: Equatable, Sendable {
     package let peers: AddressSet?
     /// Server ports by IP protocol number; nil matches any protocol.
     package let ports: [UInt8: IntervalSet]?
-    /// Further remote addresses.
+    /// Further remote addresses, learned from DNS responses; nil if none.
     package var resolved: ResolvedAddressSet?
 
     package init(allows: Bool, peers: AddressSet? = nil, ports: [UInt8: IntervalSet]? = nil) {
@@ -45,7 +45,7 @@ package struct ContainerFirewall: Equatable, Sendable {
   package var exemptInterfaces: [InterfaceIndex] = []
   /// Packets from these addresses are dropped, replies included.
   package var blockedSources = AddressSet()
-  /// Every list has to allow a connection. Within a list the first matching rule decides.
+  /// Inbound rule lists, all of which must allow a connection. In each, the first match decides.
   package var ingress: [[Rule]] = []
   package var egress: [[Rule]] = []
   package var dns: DNSRedirect?

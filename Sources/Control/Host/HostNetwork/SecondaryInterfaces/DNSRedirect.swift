@@ -11,7 +11,7 @@ package struct DNSRedirect: Equatable, Sendable {
   package enum Scope: Sendable {
     /// Only completes the queries that were redirected earlier.
     case responses
-    /// Spares Docker's server, which is known to forward from the container's namespace.
+    /// Redirects all queries but those to Docker's server, which forwards from the same namespace.
     case externalServers
     case allServers
   }

@@ -12,6 +12,7 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
 
   private var socket: NetlinkSocket
   private var ruleCounts: [NFTTable: Int] = [:]
+  /// The nftables generation at which the tables were last found intact, if any.
   private var verifiedGeneration: UInt64?
   private var resolvedSets: Set<String> = []
 

@@ -14,6 +14,7 @@ struct PolicyTableBuilder {
   private(set) var chains: [NFTChain] = []
   /// The sets that packets fill. An update of the table keeps their elements.
   private(set) var dynamicSets: Set<String> = []
+  /// The names of the sets that hold addresses from DNS responses.
   private(set) var resolvedSets: Set<String> = []
   private var sets: [NFTCommand] = []
   private var setNames: [NFTFamily: [IntervalSet: String]] = [:]
