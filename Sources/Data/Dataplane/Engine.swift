@@ -46,8 +46,7 @@ public final class Engine: Sendable {
   let keys = FrameKeys()
   let pool: WorkerPool
   var hosts: [WorkerHandle] { pool.hosts }
-  /// An eventfd that workers signal after queuing MAC learning events. Reset it with
-  /// `clearLearnEventFD()`.
+  /// An eventfd that workers signal after queuing MAC learning events; see `clearLearnEventFD()`.
   public let learnEventFD: CInt
   let ports = Mutex<[PortIndex: any PortDevice]>([:])
   let puntPath: Mutex<PuntPathResources> = Mutex(PuntPathResources())

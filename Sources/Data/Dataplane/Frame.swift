@@ -75,8 +75,7 @@ public struct Batch: ~Copyable {
   public var relayCount = 0
   /// The number of ESP packets and sleeve datagrams awaiting the decrypt stage.
   public var encryptedCount = 0
-  /// The outer source of frames from mesh peers. The UDP port is set only for sleeve datagrams and
-  /// heartbeats.
+  /// The outer source of mesh frames. Only sleeve datagrams and heartbeats have the UDP port set.
   var senders = OuterSourceAddresses()
   /// A bitmap of the rows for this host that came through a relay, until `EndToEndStage` has run.
   var indirectRows: UInt64 = 0

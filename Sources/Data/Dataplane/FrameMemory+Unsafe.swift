@@ -27,6 +27,7 @@ public struct FrameMemory: ~Copyable {
   let fillFloor: Int
   /// A stack of `freeCount` chunk indices.
   private let free: UnsafeMutablePointer<UInt32>
+  /// For each chunk, the `PortTable` slot of the queue that holds it, or `nobody`.
   private let owner: UnsafeMutablePointer<UInt16>
   /// For each chunk, the next chunk of its frame. Undefined for a frame's last chunk.
   private let successors: UnsafeMutablePointer<UInt32>

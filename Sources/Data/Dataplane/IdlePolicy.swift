@@ -11,6 +11,7 @@ internal import Forwarding
 struct IdlePolicy {
   enum Action: Equatable {
     case again
+    /// Execute this many CPU pause instructions before the next iteration.
     case pause(Int)
     case sleep
   }
@@ -19,6 +20,7 @@ struct IdlePolicy {
   private var emptyPolls = 0
   private var emptyPollsLimit: Int = IdlePolicy.emptyPollsMax
   private var dataFrameCount: UInt64 = 0
+  /// The timestamp counter when a full spin was last granted for periodic work.
   private var housekeepingTicks: UInt64 = 0
 
   /// Empty iterations before sleeping: up to half a millisecond, depending on the CPU.

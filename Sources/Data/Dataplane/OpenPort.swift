@@ -24,7 +24,7 @@ final class OpenPort: Sendable {
     var counted: [UInt64] = PortCounter.allCases.map { _ in 0 }
     var faults: FaultInjectionRates?
     var modeSource: XDPModeSelection
-    /// Once set, the port index may already belong to another port.
+    /// Whether the port is closed, after which its index may belong to another port.
     var isStopped: Bool = false
   }
 

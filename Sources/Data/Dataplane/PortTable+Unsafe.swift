@@ -31,23 +31,27 @@ public final class PortTable: @unchecked Sendable {
 
   let queues: UnsafeMutablePointer<PortQueue>
   // Only the worker accesses these lists and their counts.
+  /// The slots polled in every iteration.
   private let polled: UnsafeMutablePointer<UInt16>
-  /// The number of slots polled in every iteration.
   private(set) var polledCount = 0
+  /// The slots awaiting a flush.
   private let pending: UnsafeMutablePointer<UInt16>
   private(set) var pendingCount = 0
+  /// All slots that the worker has started, whether polled or idle.
   private let served: UnsafeMutablePointer<UInt16>
   private var servedCount = 0
   /// The number of idle slots watched with epoll.
   private(set) var watchedCount = 0
   /// The number of slots with `needsPolling`. The worker sleeps only if this is 0.
   private(set) var alwaysPolledCount = 0
-  /// The time of the last check for idle slots.
+  /// The CPU timestamp counter at the last check for idle slots.
   private var settledTicks: UInt64 = 0
   /// The epoll descriptor for idle slots. If negative, all slots are polled.
   let poller: CInt
+  /// Receives the slots that epoll reports as readable.
   private let ready: UnsafeMutablePointer<UInt32>
-  /// Written by the engine before the `startPuntPath` command and read by the worker during it.
+  /// The sockets on which tc programs deliver frames. The engine writes this before the
+  /// `startPuntPath` command, and the worker reads it during that command.
   var puntPath: PuntReader?
   /// The slot of the underlay's tap, or `none`.
   private(set) var tapSlot: UInt16 = PortTable.none

@@ -19,7 +19,6 @@ struct StageResources: ~Copyable {
   var scratch = ScratchMemory()
   /// Shared because stages create frames that are in no batch, and captures must include them.
   var watcher: TrafficMonitor
-  /// The worker's index.
   let worker: Int
 
   @inline(__always)

@@ -9,11 +9,13 @@ enum PipelinePoint: BitwiseCopyable {
   case received(slot: UInt16)
   case decapsulated
   case parsed
+  /// Source MAC learning is done.
   case learned
   /// Policies and service translation have been applied to locally sent frames.
   case filtered
   /// Just before the destination lookup.
   case admitted
+  /// The destination lookup and ingress policies are done.
   case lookedUp
   /// VLAN frames have their forwarding verdicts.
   case switchedOnVLAN

@@ -31,7 +31,7 @@ public struct Worker: ~Copyable {
   var heldCount = 0
   /// A wrapping counter that schedules periodic work.
   private(set) var iterationNumber: UInt32 = 0
-  /// The last iteration that received a burst of a stream.
+  /// The last iteration that received a burst of bulk traffic.
   var streamIteration: UInt32 = 1 << 31
   private(set) var isStopping = false
   /// Receives the frames of AF_PACKET ports. Nil until the punt path is opened.

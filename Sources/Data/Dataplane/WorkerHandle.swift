@@ -26,6 +26,7 @@ final class WorkerHandle: Sendable {
     var learnEvents: ConsumerRing<MACLearnEvent>
     var controlFrames: ConsumerRing<ControlFrame>
     var controlRequests: ProducerRing<ControlFrameRequest>
+    /// The number of commands sent to the worker.
     var issued: UInt64 = 0
     var freeSlots: [UInt16] = (0..<UInt16(PortTable.capacity)).reversed()
     /// Registered for the first socket and shared by later ones.
@@ -39,7 +40,7 @@ final class WorkerHandle: Sendable {
     let keys: FrameKeys
     /// One eventfd per worker, signalled for new commands and handed-off frames.
     let events: [CInt]
-    /// Nil if there is only one worker.
+    /// The rings that pass frames between workers. Nil if there is only one worker.
     let handOver: HandoffMemory?
   }
 

@@ -6,8 +6,7 @@ internal import Glibc
 public enum CopyModeReason: Sendable, Equatable, CustomStringConvertible {
   /// Generic XDP cannot support zero-copy.
   case genericMode
-  /// The zero-copy bind failed with errno `number`. `needsMultiBuffer` is set if the MTU requires
-  /// multi-buffer support.
+  /// The zero-copy bind failed with errno `number`. `needsMultiBuffer` depends on the MTU.
   case refused(queue: Int, number: CInt, needsMultiBuffer: Bool)
 
   public var description: String {

@@ -11,7 +11,7 @@ public struct IRQDeferral: Sendable {
   ]
 
   private let directory: InterfaceSysfs
-  private var changed: [(name: String, value: UInt64)] = []
+  private var appliedSettings: [(name: String, value: UInt64)] = []
 
   /// Applies each setting that is currently 0. Rolls back on failure.
   public init(_ directory: InterfaceSysfs) throws(XDPError) {
@@ -19,7 +19,7 @@ public struct IRQDeferral: Sendable {
     do throws(XDPError) {
       for setting in Self.settings where try directory.number(setting.name) == 0 {
         try directory.set(setting.name, to: setting.value)
-        changed.append(setting)
+        appliedSettings.append(setting)
       }
     } catch {
       end()
@@ -29,7 +29,7 @@ public struct IRQDeferral: Sendable {
 
   /// Resets the settings that this value applied, unless they were changed since.
   public func end() {
-    for setting in changed where (try? directory.number(setting.name)) == setting.value {
+    for setting in appliedSettings where (try? directory.number(setting.name)) == setting.value {
       try? directory.set(setting.name, to: 0)
     }
   }

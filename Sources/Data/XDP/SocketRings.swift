@@ -7,7 +7,7 @@ public struct XDPDescriptor: BitwiseCopyable, Sendable, Equatable {
   /// The byte offset in the UMEM.
   public var address: UInt64
   public var length: UInt32
-  /// 0 or `continued`.
+  /// `continued` if the frame continues in the next descriptor, otherwise 0.
   public var options: UInt32
 
   /// The flag for a frame that continues in the next descriptor (`XDP_PKT_CONTD`, Linux 6.6).

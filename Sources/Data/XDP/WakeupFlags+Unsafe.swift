@@ -9,8 +9,10 @@ internal import CXDP
 /// `XDPSocket.socketHalf()`, while those rings are valid.
 @safe
 public struct WakeupFlags: BitwiseCopyable, @unchecked Sendable {
+  /// The flags words of the fill and TX rings.
   let fill: UnsafeMutablePointer<UInt32>
   let transmit: UnsafeMutablePointer<UInt32>
+  /// The producer indices of the fill and TX rings.
   let fillProducer: UnsafeMutablePointer<UInt32>
   let transmitProducer: UnsafeMutablePointer<UInt32>
 

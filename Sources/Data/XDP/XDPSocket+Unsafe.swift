@@ -18,8 +18,7 @@ public final class XDPSocket: @unchecked Sendable {
     public var queue: UInt32
     /// The size of the RX and TX rings, a power of two.
     public var ringCapacity: UInt32
-    /// Requires zero-copy mode, failing if the driver lacks it. The caller must then honour
-    /// `wakeupFlags`.
+    /// Requires zero-copy, failing if the driver lacks it. The caller must honour `wakeupFlags`.
     public var zeroCopy: Bool
 
     public init(interface: String, queue: UInt32, ringCapacity: UInt32, zeroCopy: Bool = false) {

@@ -131,6 +131,7 @@ private struct AuxiliaryServer: Sendable {
 
 /// The current errors of the auxiliary servers, for the status report.
 final class AuxiliaryServerErrors: Sendable {
+  /// The error messages by configuration key or other source.
   private let reasons: Mutex<[String: String]> = Mutex([:])
 
   var problems: [String] { reasons.withLock { $0.values.sorted() } }

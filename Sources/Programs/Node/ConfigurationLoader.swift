@@ -13,8 +13,7 @@ internal import Tuning
 /// Loads the daemon's configuration file and validates it against the host.
 package struct ConfigurationLoader: Sendable {
   let path: String
-  /// The usable cores: the start-up affinity mask plus isolated cores. Saved because the daemon
-  /// later narrows its affinity.
+  /// The usable cores: isolated ones plus the affinity mask from before the daemon narrowed it.
   private let cores: [Int]
 
   /// `machine` must be the host's state at start-up.

@@ -36,8 +36,10 @@ package struct Daemon: Sendable {
 
   private let configuration: Configuration
   private let file: ConfigurationLoader
+  /// The workers' cores.
   private let cores: [Int]
-  private let coresLeft: [Int]
+  private let nonWorkerCores: [Int]
+  /// The host's route destinations, except the default route and routes through weft0.
   private let routes: [IPv4Prefix]
   private let logger: Logger
   private let threshold: LogThreshold
@@ -63,7 +65,7 @@ package struct Daemon: Sendable {
     let cores =
       configuration.workers.cores ?? Daemon.defaultCores(of: machine.cores, queueCount: queueCount)
     self.cores = cores
-    coresLeft = machine.cores.filter { !cores.contains($0) }
+    nonWorkerCores = machine.cores.filter { !cores.contains($0) }
   }
 
   /// Returns the default worker cores. `queueCount` is the underlay's, or nil if it cannot use
@@ -77,7 +79,7 @@ package struct Daemon: Sendable {
   /// Removes the worker cores from this thread's affinity, unless none would remain. Call before
   /// starting other threads, so that busy-polling workers cannot starve them.
   package func leaveCoresToWorkers(_ machine: SystemInfo) {
-    if !coresLeft.isEmpty { machine.restrict(to: coresLeft) }
+    if !nonWorkerCores.isEmpty { machine.restrict(to: nonWorkerCores) }
   }
 
   /// Removes the kernel fast path left by a killed weftd. Does nothing while a daemon is running.
@@ -101,7 +103,7 @@ package struct Daemon: Sendable {
     if configuration.mesh.usesLibraryCiphers { CipherSuite.useLibrariesOnly() }
     let shortage = Daemon.openFileLimitError(
       limit: SystemInfo.raiseOpenFileLimit(), workers: cores.count,
-      cores: cores.count + coresLeft.count)
+      cores: cores.count + nonWorkerCores.count)
     if let shortage { throw DaemonError(.unavailable, shortage) }
     try predecessor?.checkRoom(for: configuration)
     let claim = DaemonLockHolder(after: predecessor, at: configuration.api.socket)
@@ -212,7 +214,7 @@ package struct Daemon: Sendable {
   }
 
   private func warnIfNoCoreIsLeft() {
-    guard coresLeft.isEmpty, configuration.workers.idle == .spin else { return }
+    guard nonWorkerCores.isEmpty, configuration.workers.idle == .spin else { return }
     logger.warning(
       "busy-polling workers occupy all cores; remove one from workers.cores",
       metadata: ["cores": "\(coreList)"])

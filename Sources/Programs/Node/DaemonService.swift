@@ -34,6 +34,7 @@ struct DaemonService: ObservedService {
   let queries: QueryExchange
   /// Why the configured kernel fast path is unavailable.
   let fastPathBlocker: String?
+  /// Nil if the web UI is disabled.
   let pageAccess: WebUIAccess?
   /// The results of the periodic host checks.
   let hostProblems: HostProblemMonitor?

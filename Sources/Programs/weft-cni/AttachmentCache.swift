@@ -13,7 +13,7 @@ struct AttachmentCache {
   /// The values that identify an attachment in weftd.
   struct Entry: Codable {
     var netns: String
-    /// Distinguishes a later attachment at the same path; nil until attached.
+    /// The container's MAC address, to tell apart attachments at one path; nil until attached.
     var mac: MACAddress?
   }
 

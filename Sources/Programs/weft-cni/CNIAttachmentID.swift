@@ -25,7 +25,7 @@ struct ValidAttachments: Decodable {
     case earlier = "cni.dev/attachments"
   }
 
-  /// Nil if the request has no list, in which case nothing is removed.
+  /// The attachments to keep. Nil if the request has no list, so that nothing is removed.
   private let attachments: Set<CNIAttachmentID>?
 
   init(from decoder: any Decoder) throws {

@@ -58,6 +58,7 @@ struct CNIInvocation {
     struct Runtime: Decodable {
       var ips: [String]?
       var mac: String?
+      /// Additional DNS names for the container, by network name.
       var aliases: [String: [String]]?
       /// Pod annotations, from runtimes that support this capability.
       var annotations: [String: String]?

@@ -9,6 +9,7 @@ struct CNIResult: Codable {
   struct Interface: Codable {
     var name: String
     var mac: String?
+    /// The container's network namespace path; nil for a host interface.
     var sandbox: String?
     // Decoded so that other plugins' values are passed on.
     var mtu: Int?
@@ -19,6 +20,7 @@ struct CNIResult: Codable {
   struct Address: Codable {
     var address: String
     var gateway: String?
+    /// An index into `interfaces`.
     var interface: Int?
     /// The IP version; used only before CNI 1.0.
     var version: String?

@@ -119,7 +119,7 @@ struct NetworkPlugin {
   /// The addresses, gateway and DNS settings for a container.
   private struct IPConfiguration {
     var addresses: [AddressArgument]
-    /// Nil for no default route.
+    /// The next hop of the default route; nil for no default route.
     var gateway: IPv4Address?
     /// Whether the gateway is this host, which also serves DNS.
     var isOurs: Bool = false

@@ -8,11 +8,16 @@ import FoundationEssentials
 struct PluginError: Error, Decodable {
   /// The error codes of the CNI specification; 100 and above are Weft's own.
   enum Code: Int {
+    /// The CNI version is not supported.
     case version = 1
+    /// A `CNI_*` environment variable is missing or invalid.
     case environment = 4
+    /// An I/O operation failed.
     case system = 5
+    /// JSON could not be decoded or encoded.
     case unreadable = 6
     case configuration = 7
+    /// A transient failure; the runtime should retry.
     case later = 11
     case unavailable = 50
     /// The plugin is unavailable and existing containers may have lost connectivity.

@@ -4,11 +4,11 @@
 struct Backoff {
   static let pauseMax: Duration = .seconds(30)
 
-  private var limit: Duration = .seconds(1)
+  private var nextDelayMax: Duration = .seconds(1)
 
   /// Returns the next retry delay, added to the server's `Retry-After`.
   mutating func next(after error: KubeError? = nil) -> Duration {
-    defer { limit = min(limit * 2, Self.pauseMax) }
-    return (error?.retryAfter ?? .zero) + limit * Double.random(in: 0.5...1)
+    defer { nextDelayMax = min(nextDelayMax * 2, Self.pauseMax) }
+    return (error?.retryAfter ?? .zero) + nextDelayMax * Double.random(in: 0.5...1)
   }
 }

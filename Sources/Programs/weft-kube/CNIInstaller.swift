@@ -7,33 +7,34 @@ import Posix
 struct CNIInstaller {
   private static let listName: String = "10-weft.conflist"
 
-  private let program: String
+  private let programSourcePath: String
+  /// The path of the conflist to install.
   private let list: String
   private let programDirectory: String
-  private let listDirectory: String
-  private var hasList: Bool = false
+  private let conflistDirectory: String
+  private var isConflistInstalled: Bool = false
   /// When to retry after failing to write the conflist.
   private var next: ContinuousClock.Instant?
 
   init(_ settings: Settings) {
-    program = settings["WEFT_CNI_PROGRAM"] ?? "/usr/bin/weft-cni"
+    programSourcePath = settings["WEFT_CNI_PROGRAM"] ?? "/usr/bin/weft-cni"
     list = settings["WEFT_CNI_LIST"] ?? "/usr/share/weft/\(Self.listName)"
     programDirectory = settings["WEFT_CNI_BIN_DIR"] ?? "/host/cni/bin"
-    listDirectory = settings["WEFT_CNI_CONF_DIR"] ?? "/host/cni/net.d"
+    conflistDirectory = settings["WEFT_CNI_CONF_DIR"] ?? "/host/cni/net.d"
   }
 
   /// Installs the binary. The runtime does not call it until the conflist exists.
   func installProgram() throws(KubeError) {
-    try copy(program, to: "\(programDirectory)/weft-cni", mode: 0o755)
+    try copy(programSourcePath, to: "\(programDirectory)/weft-cni", mode: 0o755)
     for problem in problems { Log.warning(problem) }
   }
 
   /// Installs the conflist once weftd has the policies, so that no pod starts unprotected.
   mutating func runIfDue(to sender: ClusterStateSender, at now: ContinuousClock.Instant) {
-    guard !hasList, sender.hasDelivered, now >= next ?? now else { return }
+    guard !isConflistInstalled, sender.hasDelivered, now >= next ?? now else { return }
     do {
-      try copy(list, to: "\(listDirectory)/\(Self.listName)", mode: 0o644)
-      hasList = true
+      try copy(list, to: "\(conflistDirectory)/\(Self.listName)", mode: 0o644)
+      isConflistInstalled = true
     } catch {
       Log.warning("\(error); a new node gets no pods until then")
       next = now + .seconds(30)
@@ -42,7 +43,7 @@ struct CNIInstaller {
 
   /// Removes the conflist and then the binary.
   func remove() throws(KubeError) {
-    for path in ["\(listDirectory)/\(Self.listName)", "\(programDirectory)/weft-cni"] {
+    for path in ["\(conflistDirectory)/\(Self.listName)", "\(programDirectory)/weft-cni"] {
       try SystemCalls.remove(path)
     }
   }
@@ -56,7 +57,7 @@ struct CNIInstaller {
     let plugins =
       (try? JSONDecoder().decode(ConfigList.self, from: SystemCalls.read(list)))?.plugins ?? []
     let missing = plugins.map(\.type).filter { !Files.exists("\(programDirectory)/\($0)") }
-    let earlier = Files.entries(of: listDirectory).filter { name in
+    let earlier = Files.entries(of: conflistDirectory).filter { name in
       name < Self.listName && [".conf", ".conflist", ".json"].contains { name.hasSuffix($0) }
     }
     return missing.map { "the host has no plugin \($0): install the CNI reference plugins" }

@@ -13,6 +13,7 @@ struct ClusterCache {
     var namespaces: Set<String> = []
     var policies: Set<String> = []
     var services: Set<String> = []
+    /// Whether this node's own Node object changed.
     var hasNode: Bool = false
   }
 

@@ -10,8 +10,7 @@ struct ClusterNode: Equatable {
   var address: UnderlayAddress?
   /// Whether the node's OS and architecture match the DaemonSet's selector.
   var canRunWeft: Bool = true
-  /// The `NetworkUnavailable` condition; nil if absent, unknown or cleared by another network
-  /// plugin.
+  /// The `NetworkUnavailable` condition; nil if absent, unknown or cleared by another CNI plugin.
   var isNetworkUnavailable: Bool?
   /// The node information that is sent to the node's own weftd.
   var facts = KubernetesState.Node()

@@ -31,11 +31,13 @@ struct ClusterStateSender {
     ClusterReport.Kubernetes.ageSecondsMax / 4)
 
   private let clock: () -> ContinuousClock.Instant
+  /// Identifies the running weftd by its socket's file status; nil if there is none to update.
   private var daemon: AnyHashable?
   /// The revision that weftd has; nil if it needs the full state.
   private var revision: UInt64?
   /// The earliest time for the next update.
   private var next: ContinuousClock.Instant?
+  /// When the last heartbeat or full state was sent; nil before the first.
   private var lastSign: ContinuousClock.Instant?
   private var backoff = Backoff()
   /// The last error, kept to avoid logging it repeatedly.

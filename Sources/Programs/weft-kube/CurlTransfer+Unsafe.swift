@@ -9,6 +9,7 @@ import FoundationEssentials
 /// before the next call.
 @safe final class CurlTransfer: HTTPTransfer {
   private let handle: OpaquePointer
+  /// The API server's base URL.
   private let origin: String
 
   /// Starts a request, rereading the token and CA certificate because the kubelet rotates them.

@@ -7,6 +7,7 @@ import Inet
 struct DaemonConfigFile {
   /// TOML-encoded values by section and key. Top-level keys use the empty section name.
   private var sections: [String: [String: String]] = [:]
+  /// Additional peers to dial outside the cluster (`WEFT_PEERS`).
   private let otherPeers: [String]
 
   /// Sets the values that come from environment variables.

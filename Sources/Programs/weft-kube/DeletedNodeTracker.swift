@@ -10,6 +10,7 @@ struct DeletedNodeTracker {
   private let cluster: NodePeerMapping
   private let own: PeerReference
   private let grace: Duration
+  /// The peers of the nodes that existed at the last check.
   private var members: Set<PeerReference> = []
   /// When each peer became both deleted and unreachable.
   private var missing: [PeerReference: ContinuousClock.Instant] = [:]

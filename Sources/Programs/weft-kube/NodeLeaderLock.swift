@@ -3,11 +3,11 @@
 /// Elects one weft-kube per node to update weftd while old and new pods overlap. Two would
 /// overwrite each other's changes.
 struct NodeLeaderLock {
-  /// The file that the leader locks exclusively.
+  /// The descriptor that the leader locks exclusively; nil if its file cannot be opened.
   private let leaderFile: Int32?
-  /// The file on which every instance holds a shared lock.
+  /// The descriptor on which every instance holds a shared lock; nil if it cannot be opened.
   private let presenceFile: Int32?
-  private var isTaken: Bool = false
+  private var isLeader: Bool = false
 
   /// Opens lock files next to weftd's socket. If that fails, this instance assumes it is alone.
   init(socket: String) {
@@ -19,8 +19,8 @@ struct NodeLeaderLock {
 
   /// Tries to become the leader. Leadership lasts until the process exits.
   mutating func take() -> Bool {
-    isTaken = isTaken || leaderFile.map { SystemCalls.lock($0) } ?? true
-    return isTaken
+    isLeader = isLeader || leaderFile.map { SystemCalls.lock($0) } ?? true
+    return isLeader
   }
 
   /// Returns whether this is the last instance. Call only when exiting.

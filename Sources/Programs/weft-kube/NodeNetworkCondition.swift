@@ -10,8 +10,11 @@ struct NodeNetworkCondition {
   /// The raw value is the condition's `reason`.
   enum Verdict: String {
     case up = "WeftIsUp"
+    /// The Weft pod runs, but weftd does not serve.
     case down = "WeftIsDown"
+    /// The node's Weft pod has ended.
     case stopped = "WeftIsStopped"
+    /// Other nodes cannot reach weftd, and the node has no ready Weft pod.
     case gone = "WeftIsGone"
 
     var message: String {
@@ -30,8 +33,7 @@ struct NodeNetworkCondition {
 
   private let cluster: NodePeerMapping
   private let node: String
-  /// When weftd was last seen up, or first checked. Measured from here because a hung daemon fails
-  /// slowly.
+  /// When weftd was last up, or first checked. Not the first failure, which a hang delays.
   private var lastUp: ContinuousClock.Instant?
   /// When each node that is marked available became unreachable.
   private var missing: [String: ContinuousClock.Instant] = [:]

@@ -14,6 +14,7 @@ struct NodeReconciler {
     let node: String
     /// The namespace of Weft's pods.
     let namespace: String
+    /// Additional peers to dial outside the cluster (`WEFT_PEERS`).
     let otherPeers: [String]
     /// How long a deleted node must be unreachable before its addresses are reclaimed.
     let grace: Duration
@@ -40,6 +41,7 @@ struct NodeReconciler {
   private var lastRound: ContinuousClock.Instant?
   /// weftd's uptime at the last round, to detect restarts; nil if it did not respond.
   private var uptime: UInt64?
+  /// Whether the running weftd has given this node an overlay address.
   private var isExposed: Bool = false
   /// The last round's errors, kept to avoid logging them repeatedly.
   private var problems: Set<String> = []

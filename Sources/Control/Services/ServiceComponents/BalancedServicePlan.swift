@@ -11,6 +11,7 @@ struct BalancedServicePlan {
   private typealias Weights = [IPv4Address: UInt16]
 
   private(set) var frontends: [Frontend] = []
+  /// Frontends implemented in nftables rather than in the data plane.
   private(set) var hostFrontends: [ServiceFrontend] = []
   /// The service's subnet, if the host needs an address there and has none.
   private(set) var unexposed: IPv4Prefix?

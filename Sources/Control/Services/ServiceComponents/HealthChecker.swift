@@ -16,17 +16,18 @@ package final class HealthChecker: Component {
   private struct CheckedReplica {
     let service: BalancedService
     let server: SocketAddress
-    /// The time of the next probe, on the `HealthChecker.time` clock.
+    /// The time of the next probe, in seconds of `HealthChecker.time`.
     var next: Int
     var failureCount: Int
   }
 
   private let logger: Logger
   private var checkedReplicas: [String: CheckedReplica] = [:]
-  /// The keys of each service's checked replicas.
+  /// The `checkedReplicas` keys ("SERVICE ADDRESS") by service name.
   private var keys: [String: Set<String>] = [:]
-  /// Nil until the first view supplies the previous run's results.
+  /// The latest results. Nil until the first view supplies those of the previous run.
   private var health: ReplicaHealth?
+  /// Keys of the replicas with a probe in flight.
   private var open: Set<String> = []
   /// Keys of the replicas due for a probe, dequeued from the end.
   private var queue: [String] = []

@@ -13,10 +13,12 @@ package import ServiceAPI
 /// `ServiceFrontendPlan`).
 package final class LoadBalancerController: Component {
   private var catalog = ServiceCatalog()
+  /// The MAC address of weft0; nil until known.
   private var gateway: MACAddress?
   private var localAddresses: Set<UnderlayAddress> = []
   private var plan = ServiceFrontendPlan()
   private var localPods: [IPv4Address] = []
+  /// Each service's virtual IP address and prefix length, by service name.
   private var addresses: [String: IPv4Prefix] = [:]
   /// The names of the services that publish a port.
   private var publishing: Set<String> = []

@@ -56,7 +56,7 @@ struct ServiceFrontendPlan {
   private(set) var conflictLosers: Set<String> = []
   /// The services left inactive to stay within `entryCountMax`, largest first.
   private(set) var omitted: [String] = []
-  /// The entries used by active services.
+  /// The size of the active services: one entry per frontend, plus one per backend of each.
   private(set) var entryCount: Int = 0
   /// How often a service has been planned, as a measure of cost.
   private(set) var stepCount: Int = 0
@@ -65,6 +65,7 @@ struct ServiceFrontendPlan {
   private var firewall = FrontendList<ServiceFrontend>()
   private var entryCounts: [ServiceID: Int] = [:]
   private var kubernetes = KubernetesPlanCache()
+  /// The MAC address of weft0; nil until known.
   private var gateway: MACAddress?
 
   /// Replans the catalog's services in `names`, and the Kubernetes Services that have changed.

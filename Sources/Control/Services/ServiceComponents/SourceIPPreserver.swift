@@ -14,12 +14,13 @@ internal import Routing
 /// Both ends must cooperate: the ingress host skips source NAT, and the backend's port sends
 /// replies back through that host. Hosts advertise support in `HostRecord.gateway`.
 package final class SourceIPPreserver: Component {
-  /// Nil unless the feature is enabled and the replicator is active.
+  /// The last cluster view. Nil unless the feature is enabled and the replicator is active.
   private var view: ClusterView?
   private var subnets: [PortIndex: [IPv4Prefix]] = [:]
-  /// The ports whose containers route all traffic through them.
+  /// The ports that carry all of their container's traffic.
   private var routed: Set<PortIndex> = []
   private var paths = GatewayReturnPaths()
+  /// The backends last sent to the firewall; nil while the feature is inactive.
   private var servers: FirewallRules.NoSNATBackends?
 
   package init() {}

@@ -12,6 +12,7 @@ struct PendingTransmitFrames: ~Copyable {
   private static var capacity: Int { 2048 }
 
   private let frames: UnsafeMutablePointer<Frame>
+  /// The position of the oldest frame in the circular buffer `frames`.
   private var first: Int = 0
   private(set) var count: Int = 0
 

@@ -54,6 +54,7 @@ enum QueueEvent: BitwiseCopyable {
 
 /// Consecutive single-buffer frames of a batch, starting at `first`, with the same egress port.
 struct TransmitRun: BitwiseCopyable {
+  /// The batch index of the first frame.
   let first: Int
   let verdict: Verdict
   /// The exclusive upper bound on frame length.

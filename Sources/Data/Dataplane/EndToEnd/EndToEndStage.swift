@@ -22,6 +22,7 @@ struct EndToEndStage: ~Copyable {
   private static var datagramOffset: UInt32 { overhead &- UInt32(FrameKey.Layout.sleeveTextOffset) }
 
   private let keys: FrameKeys
+  /// The number of this worker's lane, a stream of packets that relays keep in order.
   private let lane: UInt8
   private var packets = CryptoBatch()
   /// The batch row of each entry in `packets`.

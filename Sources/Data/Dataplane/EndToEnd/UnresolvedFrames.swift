@@ -7,7 +7,7 @@ struct UnresolvedFrames: ~Copyable {
   struct Entry: BitwiseCopyable {
     var frame = Frame(address: 0, length: 0)
     var origin = Location(bits: 0)
-    /// In ticks.
+    /// When the frame stops waiting, in CPU timestamp counter ticks.
     var deadline: UInt64 = 0
   }
 

@@ -10,9 +10,10 @@ internal import Telemetry
 /// most eight frames are delayed at once, so at most 16 are held including due frames and a
 /// duplicate.
 struct FaultInjector: BitwiseCopyable {
-  /// A held frame and the number of arrivals until its release.
+  /// A frame held back for reordering.
   private struct DelayedFrame: BitwiseCopyable {
     var frame: Frame
+    /// The number of frames that must still arrive before this one is released.
     var arrivals: UInt32
   }
 
@@ -22,7 +23,7 @@ struct FaultInjector: BitwiseCopyable {
   private var arrivedCount = 0
   /// The index of the next unprocessed frame in `arrived`.
   private var next = 0
-  /// The first `heldCount` entries are valid, in arrival order.
+  /// The delayed frames, in arrival order. Only the first `heldCount` entries are valid.
   private var waiting = [16 of DelayedFrame](
     repeating: DelayedFrame(frame: Frame(address: 0, length: 0), arrivals: 0))
   private(set) var heldCount = 0

@@ -9,7 +9,7 @@ internal import Wire
 private struct PrefetchedConntrackKey: BitwiseCopyable {
   var key = ConnectionKey(addresses: 0, ports: 0)
   var hash: UInt64 = 0
-  /// The marks to set on the entry, or 0 if the frame needs the slow path.
+  /// The `ConntrackEntry.Mark` state bits to set, or 0 if the frame needs the slow path.
   var marks: UInt64 = 0
 }
 

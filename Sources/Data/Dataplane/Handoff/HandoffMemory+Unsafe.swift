@@ -8,6 +8,7 @@ public import Tables
 ///
 /// A frame longer than a chunk uses several identical consecutive entries.
 struct HandoffEntry: BitwiseCopyable {
+  /// The egress `PortIndex`.
   let port: UInt16
   let length: UInt32
 

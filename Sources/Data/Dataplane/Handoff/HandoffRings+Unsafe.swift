@@ -15,7 +15,7 @@ struct HandoffRings: ~Copyable {
   private let memory: HandoffMemory?
   private let senders: UnsafeMutablePointer<HandoffSender>
   private let receivers: UnsafeMutablePointer<HandoffReceiver>
-  /// Nil for a single worker.
+  /// Signals which incoming rings have new frames. Nil for a single worker.
   private let doorbell: HandoffDoorbell?
   /// A bit for each sender with unpublished frames.
   private var unpublished: UInt64 = 0

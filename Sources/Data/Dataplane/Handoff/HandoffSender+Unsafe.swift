@@ -16,8 +16,8 @@ struct HandoffSender: ~Copyable {
   /// This ring's index at the receiver.
   private let place: Int
   private let wakeEvent: CInt
-  private var appended: UInt32 = 0
-  private var published: UInt32 = 0
+  private var appendedEntryCount: UInt32 = 0
+  private var publishedEntryCount: UInt32 = 0
 
   @unsafe
   init(
@@ -39,11 +39,11 @@ struct HandoffSender: ~Copyable {
     let count = entry.chunkCount
     guard ring.room(for: count) == count else { return false }
     for index in 0..<Int(count) {
-      let place = Int(appended & (HandoffMemory.capacity &- 1))
+      let place = Int(appendedEntryCount & (HandoffMemory.capacity &- 1))
       unsafe memory.gather(
         frame, from: index &* HandoffMemory.chunkLength, count: entry.length(ofChunk: index),
         into: chunks + place &* HandoffMemory.chunkLength)
-      appended &+= 1
+      appendedEntryCount &+= 1
       _ = ring.append(entry)
     }
     return true
@@ -51,8 +51,8 @@ struct HandoffSender: ~Copyable {
 
   /// Publishes the appended frames and wakes the receiver if it sleeps.
   mutating func publish() {
-    guard appended != published else { return }
-    published = appended
+    guard appendedEntryCount != publishedEntryCount else { return }
+    publishedEntryCount = appendedEntryCount
     ring.publish()
     if doorbell.ring(place) { signal(wakeEvent) }
   }
@@ -66,7 +66,7 @@ struct HandoffSender: ~Copyable {
 struct HandoffReceiver: ~Copyable {
   private var ring: ConsumerRing<HandoffEntry>
   private let chunks: UnsafeMutableRawPointer
-  private var taken: UInt32 = 0
+  private var takenEntryCount: UInt32 = 0
 
   @unsafe
   init(ring: consuming ConsumerRing<HandoffEntry>, chunks: UnsafeMutableRawPointer) {
@@ -82,8 +82,8 @@ struct HandoffReceiver: ~Copyable {
     let frame = memory.allocateFrame(length: Int(entry.length))
     for index in 0..<Int(entry.chunkCount) {
       if index > 0 { _ = ring.next() }
-      let place = Int(taken & (HandoffMemory.capacity &- 1))
-      taken &+= 1
+      let place = Int(takenEntryCount & (HandoffMemory.capacity &- 1))
+      takenEntryCount &+= 1
       guard let frame else { continue }
       unsafe memory.scatter(
         chunks + place &* HandoffMemory.chunkLength, count: entry.length(ofChunk: index),
@@ -101,7 +101,8 @@ struct HandoffReceiver: ~Copyable {
 
 /// A frame that came from another worker.
 struct HandoffFrame: BitwiseCopyable {
+  /// The egress `PortIndex`.
   let port: UInt16
-  /// Nil if no chunk was free for the copy.
+  /// The copy in this worker's memory; nil if no chunk was free.
   let frame: Frame?
 }

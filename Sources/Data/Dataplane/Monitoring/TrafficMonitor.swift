@@ -29,6 +29,7 @@ struct TrafficMonitor: ~Copyable {
   private var openRows: UInt64 = 0
   /// A bitmap of the rows with a parsed flow.
   private var flowRows: UInt64 = 0
+  /// The parsed flow of each row in `flowRows`.
   private var sightings: [64 of cwatch_sighting] = .init(repeating: cwatch_sighting())
   /// A bitmap of the rows with a pending capture record.
   private(set) var capturedRows: UInt64 = 0

@@ -18,8 +18,9 @@ struct SleeveGROCursor {
   private let link: EndpointIndex
   private let keys: ReceiveKeyIndices
   private let sender: UnderlaySocketAddress
-  /// The indices of the most recently decrypted datagrams, and of the first unread one.
+  /// The indices of the most recently decrypted datagrams.
   private var opened: Range<Int> = 0..<0
+  /// The index of the first unread datagram.
   private var next: Int = 0
 
   /// Consecutive segments of one flow.

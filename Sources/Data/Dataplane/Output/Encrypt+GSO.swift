@@ -155,12 +155,12 @@ extension ScratchMemory {
 
 /// Converts GSO segments into sleeve records in the borrowed buffer. Must be used in segment order.
 private struct SleeveSegmenter {
-  /// Holds the headers as modified by the stages.
+  /// The GSO packet's headers, as modified by the stages.
   let packet: Frame
   let offload: GSOMetadata
   let borrowed: BorrowedPayload
   let source: PeerName
-  /// Nil if the destination is the neighbour itself and it accepts partial checksums.
+  /// The final peer. Nil if that is the next hop itself and it accepts partial checksums.
   let destination: PeerName?
 
   /// Writes a segment's record, overwriting part of the previous one. Returns its range in the

@@ -25,20 +25,21 @@ struct FloodLimiter {
     fileprivate let origin: Int
   }
 
+  /// Whether the worker is overloaded, so that floods are limited.
   private(set) var isActive: Bool = false
-  private var periodStart: UInt64 = 0
-  private var backlog: Int = 0
-  /// In frames, by hash: senders in the first half, and origins in the second.
+  private var periodStartTicks: UInt64 = 0
+  private var framesSinceIdle: Int = 0
+  /// The cost of recent floods in frames, by hash: source MACs, then ingress ports or peers.
   private var backlogs = [256 of UInt32](repeating: 0)
 
   /// Call after each iteration.
   @inline(__always)
   mutating func track(frameCount: Int, at ticks: UInt64) {
-    backlog &+= frameCount
+    framesSinceIdle &+= frameCount
     if frameCount == 0 {
-      (isActive, periodStart, backlog) = (false, ticks, 0)
-    } else if ticks &- periodStart >= Self.periodTicks, backlog >= Self.backlogMin {
-      (isActive, periodStart, backlogs) = (true, ticks, .init(repeating: 0))
+      (isActive, periodStartTicks, framesSinceIdle) = (false, ticks, 0)
+    } else if ticks &- periodStartTicks >= Self.periodTicks, framesSinceIdle >= Self.backlogMin {
+      (isActive, periodStartTicks, backlogs) = (true, ticks, .init(repeating: 0))
     }
   }
 
@@ -60,6 +61,6 @@ struct FloodLimiter {
 
   /// The hash changes with each period, so that no two senders share a place for long.
   private func place(of key: UInt64) -> Int {
-    Int(truncatingIfNeeded: ((key ^ periodStart) &* 0x9E37_79B9_7F4A_7C15) >> 57)
+    Int(truncatingIfNeeded: ((key ^ periodStartTicks) &* 0x9E37_79B9_7F4A_7C15) >> 57)
   }
 }

@@ -65,6 +65,7 @@ extension OutputStage {
   /// A frame's destination and the peer at which it entered the mesh (nil for this host).
   private struct ForwardingPath {
     let receiver: Location
+    /// The peer at which the frame entered the mesh; nil for this host.
     let entry: EndpointIndex?
 
     /// Whether the frame travels in an envelope, given the receiver's record.

@@ -11,8 +11,7 @@ internal import Telemetry
 struct IngressPeer: BitwiseCopyable {
   /// Identifies the peer in sleeve.
   let name: PeerName
-  /// Identifies the peer in VXLAN. Nil for this host, whose short ID is already in the header
-  /// templates.
+  /// Identifies the peer in VXLAN. Nil for this host, whose ID is already in the header templates.
   let shortID: ShortID?
 
   /// Returns the value for a locally originated frame.
@@ -24,7 +23,7 @@ struct IngressPeer: BitwiseCopyable {
 /// Where a frame of a batch came from; its copies and fragments share the value.
 struct Ingress: BitwiseCopyable {
   let origin: Location
-  /// Valid only if `origin` is a peer.
+  /// The VNI that the frame arrived with. Valid only if `origin` is a peer.
   let network: VirtualNetwork
 
   @inline(__always)
@@ -57,7 +56,7 @@ struct OutputStage: ~Copyable {
   private var encrypt: EncryptStage
   private var packer: SleevePacker
   private let loops: FloodLoopDetector
-  /// Replaces the processor's clock for `loops`.
+  /// Replaces the CPU timestamp counter in flood loop detection; nil to use the real one.
   var simulatedTicks: UInt64?
   var endToEnd: EndToEndStage
   var unresolved = UnresolvedFrames()

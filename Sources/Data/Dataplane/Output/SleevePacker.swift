@@ -11,7 +11,7 @@ internal import XDP
 struct PendingSleeveDatagram: BitwiseCopyable {
   /// The UDP payload so far. Empty once sent.
   var payload = Frame(address: 0, length: 0)
-  /// The free space, limited by both the MTU and the chunk.
+  /// The free space in bytes, limited by both the MTU and the chunk.
   var room: UInt32 = 0
   var hop = SleeveHop()
 }
@@ -19,7 +19,7 @@ struct PendingSleeveDatagram: BitwiseCopyable {
 /// The parts of an `EndpointRecord` needed to send a sleeve datagram to the next hop.
 struct SleeveHop: BitwiseCopyable {
   let template: VXLANTemplate
-  /// Valid only for an IPv6 underlay.
+  /// The outer addresses. Valid only for an IPv6 underlay.
   let ipv6: OuterIPv6Addresses
   /// The index of the encryption key, or `EndpointRecord.noKey` if unencrypted.
   let sealing: UInt16
@@ -115,15 +115,15 @@ struct SleevePacker: ~Copyable {
   private(set) var openCount = 0
   /// The round-robin index for evicting a slot when all are in use.
   private var nextPlace = 0
-  private var lastIdentification: UInt16
+  private var lastIPv4Identification: UInt16
 
   /// Spreads the workers' initial IPv4 identifications far apart.
-  init(worker: Int) { lastIdentification = UInt16(truncatingIfNeeded: worker &* 0x9E37) }
+  init(worker: Int) { lastIPv4Identification = UInt16(truncatingIfNeeded: worker &* 0x9E37) }
 
   /// Returns the next nonzero IPv4 identification.
   mutating func identification() -> UInt16 {
-    lastIdentification = lastIdentification == .max ? 1 : lastIdentification &+ 1
-    return lastIdentification
+    lastIPv4Identification = lastIPv4Identification == .max ? 1 : lastIPv4Identification &+ 1
+    return lastIPv4Identification
   }
 
   /// Returns the slot of the open datagram for a next hop.

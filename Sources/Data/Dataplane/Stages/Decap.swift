@@ -433,8 +433,9 @@ struct DecapSnapshotView: BitwiseCopyable {
   let meshPort: UInt16
   /// The sleeve port, or 0 without a mesh.
   let sleevePort: UInt16
+  /// The VXLAN port if it is set, otherwise the sleeve port.
   private let likely: UInt16
-  /// Bits in which both ports are the same.
+  /// The bits in which `meshPort` and `sleevePort` are the same.
   private let mask: UInt16
 
   @inline(__always)

@@ -273,6 +273,7 @@ extension DropReason {
 
 /// The indices of a link's current and previous receive keys.
 struct ReceiveKeyIndices: BitwiseCopyable {
+  /// The index of the current receive key.
   let opening: UInt16
   let previousReceiveKey: UInt16
 
@@ -291,6 +292,7 @@ struct ReceiveKeyIndices: BitwiseCopyable {
 /// The last ESP packet accepted for local delivery. Packets with the same headers skip the lookups.
 private struct AcceptedSender: BitwiseCopyable {
   let headers: OuterHeaderFields
+  /// The ingress `Location`, as raw bits.
   let origin: UInt32
 
   @inline(__always)
@@ -302,11 +304,13 @@ private struct AcceptedSender: BitwiseCopyable {
 
 /// Caches the link of an SPI across consecutive ESP packets.
 private struct ESPLinkCache: BitwiseCopyable {
+  /// The SPI, or `.max` if the cache is empty.
   private let identifier: UInt64
   private let keys: ReceiveKeyIndices
   private let address: UnderlayAddress
+  /// Whether the link's next hop is known, in which case packets must come from `address`.
   private let isResolved: Bool
-  /// Set if all packets with this SPI are dropped.
+  /// Why all packets with this SPI are dropped; nil if they are not.
   private let refusal: DropReason?
 
   /// An empty cache that matches no SPI.

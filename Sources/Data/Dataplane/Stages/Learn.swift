@@ -43,7 +43,7 @@ public enum LearnStage {
 /// retried.
 public struct LearnEventSender: ~Copyable {
   private var ring: ProducerRing<MACLearnEvent>
-  /// The events sent during `generation`, indexed by hash.
+  /// The events sent during the snapshot numbered `generation`, indexed by hash.
   private var sentEvents = [128 of UInt64](repeating: 0)
   private var generation: UInt64 = 0
 

@@ -21,10 +21,12 @@ struct SleeveUnpackStage: ~Copyable {
   /// Queued datagrams, at most `Batch.capacity`.
   private(set) var count: Int = 0
   private var datagrams = [64 of DecryptedDatagram](repeating: DecryptedDatagram())
-  // The current datagram, the offset of its next record, and the records before that offset.
+  /// The index of the datagram being unpacked.
   private var place: Int = 0
+  /// The byte offset of that datagram's next record; `recordCount` records precede it.
   private var offset: Int = 0
   private var recordCount: Int = 0
+  /// The heartbeats and probes among the preceding records.
   private var specialCount: Int = 0
 
   mutating func append(_ datagram: DecryptedDatagram) {

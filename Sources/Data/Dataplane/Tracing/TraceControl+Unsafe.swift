@@ -18,6 +18,7 @@ internal import Telemetry
 public final class TraceControl: @unchecked Sendable {
   struct Request: BitwiseCopyable {
     var filter = TraceFilter()
+    /// The number of frames to trace.
     var count: UInt32 = 0
   }
 
@@ -27,13 +28,13 @@ public final class TraceControl: @unchecked Sendable {
   private let order: UnsafeMutablePointer<Request>
   private let counterWords: UnsafeMutablePointer<UInt64>
   private let records: RingMemory<TraceRecord>
-  private let end: Mutex<ConsumerRing<TraceRecord>>
+  private let consumer: Mutex<ConsumerRing<TraceRecord>>
 
   /// The ring's memory is committed on first use.
   public init() throws(MemoryError) {
     let ring = try RingMemory<TraceRecord>(capacity: TraceControl.capacity, name: "weft-trace")
     records = ring
-    end = Mutex(ring.consumerHalf())
+    consumer = Mutex(ring.consumerHalf())
     unsafe order = .allocate(capacity: 1)
     unsafe order.initialize(to: Request())
     let words = CounterBlock.wordCount(for: 1)
@@ -66,7 +67,7 @@ public final class TraceControl: @unchecked Sendable {
 
   /// Drains the records, oldest first.
   public func take(_ body: (TraceRecord) -> Void) {
-    end.withLock { ring in
+    consumer.withLock { ring in
       while let record = ring.next() { body(record) }
       ring.release()
     }

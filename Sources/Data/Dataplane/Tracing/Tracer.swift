@@ -22,6 +22,7 @@ struct Tracer: ~Copyable {
   private var starts = [64 of UInt32](repeating: 0)
   private var ring: ProducerRing<TraceRecord>
   private let traceControl: TraceControl
+  /// Counts records lost to a full ring.
   private let lost: CounterBlock
   private let worker: UInt16
 

@@ -7,7 +7,7 @@ internal import Glibc
 struct AttachedXDPProgramInfo {
   let identifier: UInt32
 
-  /// Nil if the program is offloaded or attached in several modes, which Weft never does.
+  /// Native or generic. Nil if offloaded or attached in several modes, which Weft never does.
   let mode: AttachMode?
 
   /// At most 15 characters; empty if it cannot be read.

@@ -55,7 +55,6 @@ public enum AttachError: Error, Equatable, Sendable {
   case noInterface(index: UInt32)
 
   /// Another program is attached and was left in place. `name` is empty if unreadable.
-  ///
   /// This includes a Weft program that another process holds by a BPF link.
   case foreignProgram(interface: String, id: UInt32, name: String)
 

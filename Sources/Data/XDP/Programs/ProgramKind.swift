@@ -3,12 +3,10 @@
 /// Weft's XDP programs, compiled from `bpf/underlay.bpf.c` and `bpf/port.bpf.c`.
 public enum ProgramKind: String, Sendable, BitwiseCopyable, CaseIterable {
   /// Redirects overlay traffic for this host from the underlay interface to the sockets.
-  ///
   /// Other traffic, and all traffic of queues without a socket, goes to the host stack.
   case underlay
 
   /// Redirects every frame from the host end of a container's veth pair to the sockets.
-  ///
   /// Without a socket, frames are dropped and counted as missed.
   case port
 

@@ -14,8 +14,7 @@ public enum AttachMode: String, Sendable, BitwiseCopyable {
 
 /// How long a program stays attached.
 public enum AttachmentLifetime: String, Sendable, BitwiseCopyable {
-  /// Until detached, or until the attachment is destroyed or the process exits. Used for the
-  /// underlay.
+  /// Until detached, the attachment is destroyed or the process exits. Used for the underlay.
   case withProcess
 
   /// Until detached or the interface is deleted, surviving the process. Used for access ports.
@@ -40,7 +39,6 @@ public struct XDPAttachment: ~Copyable, Sendable {
   public let programIdentifier: UInt32
 
   /// The BPF link, owned by this value. Nil for a `withDevice` attachment.
-  ///
   /// A new daemon that receives a duplicate keeps the program attached without a gap.
   public let linkDescriptor: CInt?
 

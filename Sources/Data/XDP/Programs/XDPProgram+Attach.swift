@@ -8,6 +8,7 @@ struct AttachResult {
   let interfaceIndex: UInt32
   let mode: AttachMode
   let programIdentifier: UInt32
+  /// The BPF link. Nil for a `withDevice` attachment, which has none.
   let linkDescriptor: CInt?
 }
 

@@ -18,10 +18,10 @@ public struct XDPProgram: ~Copyable, Sendable {
   /// The map from queue to socket.
   private let socketsDescriptor: CInt
 
-  /// `overlay_addresses` or `missed`, by kind.
+  /// The BPF map `overlay_addresses` on the underlay, or `missed` on an access port.
   let mapDescriptor: CInt
 
-  /// `security_associations` of the underlay; -1 for a port.
+  /// The BPF map `security_associations` on the underlay; -1 on an access port.
   let securityDescriptor: CInt
 
   /// The capacity of the socket map.

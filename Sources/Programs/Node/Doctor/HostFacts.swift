@@ -20,6 +20,7 @@ struct HostFacts {
     var receiveQueues: Int = 1
     var transmitQueues: Int = 1
     var driver: String = ""
+    /// Whether TX checksum offload is on.
     var leavesChecksums: Bool = false
     /// Whether the interface has only IPv6 addresses.
     var lacksIPv4: Bool = false
@@ -40,6 +41,7 @@ struct HostFacts {
   var release: String = ""
   /// Whether the kernel supports AF_XDP multi-buffer frames.
   var supportsMultiBuffer: Bool = false
+  /// The underlay interface; nil if none is configured or it does not exist.
   var interface: Interface?
   /// The routes to peers and VTEPs that are configured by IP address.
   var routes: [(host: UnderlayAddress, route: SocketRoute?)] = []
@@ -52,10 +54,13 @@ struct HostFacts {
   var uplinkCount: Int = 1
   /// Unix time in seconds.
   var wallClock: Int = 0
+  /// Whether the kernel reports the clock as synchronised; nil if that cannot be queried.
   var isClockSynchronised: Bool?
   /// Why the cipher library is unavailable, if it is.
   var cipherProblem: String?
+  /// Whether AES-256-GCM is Weft's own code instead of a library's.
   var usesOwnAES: Bool = false
+  /// Whether Weft's own AES-256-GCM is unused because it disagreed with libsodium.
   var hasOwnAESFailed: Bool = false
   /// Kernel tables that drop packets when full, each with its sysctl.
   var tables: [(name: String, count: Int, limit: Int, setting: String)] = []

@@ -8,7 +8,7 @@ actor HostProblemMonitor {
   private let logger: Logger
   private let clock: @Sendable () -> ContinuousClock.Instant
   private let check: @Sendable () -> [HostCheckResult]
-  private var known: [String] = []
+  private var problems: [String] = []
   private var checkedAt: ContinuousClock.Instant?
 
   init(
@@ -23,12 +23,12 @@ actor HostProblemMonitor {
   /// Returns the current problems, rechecking at most once a second. A healthy host is not
   /// rechecked.
   func current() -> [String] {
-    if let checkedAt, known.isEmpty || clock() < checkedAt + .seconds(1) { return known }
+    if let checkedAt, problems.isEmpty || clock() < checkedAt + .seconds(1) { return problems }
     let found: [String] = check().filter { $0.level == .problem }.map(\.sentence)
-    for problem in found where !known.contains(problem) {
+    for problem in found where !problems.contains(problem) {
       logger.warning("host", metadata: ["problem": "\(problem)"])
     }
-    (known, checkedAt) = (found, clock())
+    (problems, checkedAt) = (found, clock())
     return found
   }
 

@@ -12,6 +12,7 @@ struct IPv4PlaceholdersForIPv6 {
   /// The size at which the map is reset, as most entries then belong to deleted Services.
   static let countMax: Int = 1 << 20
 
+  /// The IPv6 address that each placeholder stands for.
   private(set) var addresses: [IPv4Address: IPv6Address] = [:]
 
   private mutating func placeholder(for address: IPv6Address) -> IPv4Address {

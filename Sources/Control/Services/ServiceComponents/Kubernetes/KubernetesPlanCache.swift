@@ -12,6 +12,7 @@ struct KubernetesPlanCache {
   private var containerEntries: ShardedDictionary<IPv4Address, ClusterView.ContainerEntry> =
     ShardedDictionary()
   private var node = KubernetesServicePlan.Node()
+  /// The MAC address of weft0; nil until known.
   private var gateway: MACAddress?
   private var placeholders = IPv4PlaceholdersForIPv6()
   /// The names of the Services that have an endpoint at an address.

@@ -12,7 +12,7 @@ package final class NodeAddressMonitor: Component {
   private static let ipvsInterface: String = "kube-ipvs0"
 
   private let host: any HostNetworking
-  /// Nil outside of Kubernetes.
+  /// The node addresses last reported. Nil outside of Kubernetes.
   private var lastEmitted: Set<UnderlayAddress>?
 
   package init(_ dependencies: Dependencies) { host = dependencies.host }

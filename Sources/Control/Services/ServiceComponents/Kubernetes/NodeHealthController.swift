@@ -17,15 +17,17 @@ package final class NodeHealthController: Component {
   /// A Service with `healthCheckNodePort`, and its ready endpoints on this node.
   private struct Check: Equatable {
     let name: String
+    /// The number of ready endpoints on this node.
     let count: Int
   }
 
-  /// Nil unless this node replaces kube-proxy.
+  /// The Service checks by `healthCheckNodePort`. Nil unless this node replaces kube-proxy.
   private var checks: [UInt16: Check]?
+  /// Whether the node is being deleted, or is marked for deletion by the autoscaler.
   private var isLeaving: Bool = false
   /// Whether the last firewall sync succeeded.
   private var isWorking: Bool = true
-  private var lastEmitted: [UInt16: HealthResponse] = [:]
+  private var responsesByPort: [UInt16: HealthResponse] = [:]
   /// Ports in use by another process. Binding is retried every second.
   private var taken: [UInt16] = []
 
@@ -34,7 +36,7 @@ package final class NodeHealthController: Component {
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
     case .enforced(let findings) where isWorking != (findings.failure == nil): isWorking.toggle()
-    case .second where !taken.isEmpty: return outbox.perform(.answerChecks(lastEmitted))
+    case .second where !taken.isEmpty: return outbox.perform(.answerChecks(responsesByPort))
     default: return
     }
     updateAnswers(&outbox)
@@ -50,8 +52,8 @@ package final class NodeHealthController: Component {
 
   private func updateAnswers(_ outbox: inout EventOutbox) {
     let answers: [UInt16: HealthResponse] = answers
-    if answers != lastEmitted { outbox.perform(.answerChecks(answers)) }
-    lastEmitted = answers
+    if answers != responsesByPort { outbox.perform(.answerChecks(answers)) }
+    responsesByPort = answers
   }
 
   /// Records the ports of `Effect.answerChecks` that could not be bound.

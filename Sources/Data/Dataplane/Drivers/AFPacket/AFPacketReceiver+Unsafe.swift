@@ -26,17 +26,20 @@ struct AFPacketReceiver: ~Copyable {
   let descriptor: CInt
   /// Whether this is the underlay's socket, whose UDP checksums no stage verifies.
   private let isUnderlay: Bool
-  /// Publishes read progress to the tc programs. Nil unless this is a punt socket.
+  /// Publishes read progress to the tc programs that redirect frames here; nil without them.
   private let backlogs: PuntBacklogs?
   private let buffers: UnsafeMutablePointer<UInt8>
   private let messages: UnsafeMutablePointer<clinux_received_segment>
   private var messageCount: Int = 0
-  /// Indices of the next message and of its next segment.
+  /// The index in `messages` of the next message to convert.
   private var message: Int = 0
+  /// The index of that message's next GSO segment.
   private var segment: Int = 0
-  /// The number of messages passed to `recordSent`, and the last unpublished mark (0 if none).
+  /// The number of messages whose progress was recorded for `backlogs`.
   private var sentCount: Int = 0
+  /// The last skb mark not yet published to `backlogs`, or 0 if none.
   private var sentMark: UInt32 = 0
+  /// Whether the last read returned a GSO packet.
   private var wasLarge: Bool = false
   private var emptyReads: UInt32 = 0
 

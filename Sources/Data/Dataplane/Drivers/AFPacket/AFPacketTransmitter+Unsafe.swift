@@ -17,12 +17,14 @@ struct AFPacketTransmitter: ~Copyable {
   struct Egress: BitwiseCopyable {
     /// A socket opened by `clinux_open_segments`.
     let descriptor: CInt
+    /// The ifindex.
     let interface: Int32
     let isUnderlay: Bool
     /// Whether the kernel supports UDP GSO on packet sockets.
     let supportsUDPGSO: Bool
     /// The VLAN ID to insert, or 0 for untagged frames.
     let tag: UInt16
+    /// The memory-mapped TX ring; nil to send without one.
     var ring: TransmitRing?
   }
 

@@ -10,7 +10,7 @@ struct PuntPathResources: Sendable {
   var sockets: [PacketSockets] = []
   /// Whether the kernel supports UDP GSO on packet sockets.
   var takesUDP: Bool = false
-  /// Drops accumulated by replaced sockets, indexed by lane.
+  /// Drops accumulated by replaced sockets: the underlay's, then the access ports'.
   var droppedBefore: [UInt64] = [0, 0]
 
   func droppedCount(of lane: Int) -> UInt64 {
@@ -59,8 +59,7 @@ extension Engine {
     puntPath.withLock { $0.droppedCount(of: kind == .underlay ? 0 : 1) }
   }
 
-  /// One thread-safe closure per punt socket that closes it. The worker's reads then return
-  /// nothing.
+  /// A thread-safe closure to close each punt socket. The worker's reads then return nothing.
   public var puntPathClosers: [@Sendable () -> Void] {
     puntPath.withLock { $0.sockets }.flatMap { sockets in
       sockets.descriptors.indices.map { lane in

@@ -14,11 +14,11 @@ internal import Wire
 /// descriptor numbers stay valid equally long.
 @safe
 final class PacketSockets: @unchecked Sendable {
-  /// On the punt path: the underlay's socket, then the socket shared by all access ports.
+  /// The VLAN parent's socket, or the underlay's socket and then that of all access ports.
   let descriptors: [CInt]
   fileprivate let inboxes: UnsafeMutablePointer<AFPacketReceiver>
   fileprivate let outbox: UnsafeMutablePointer<AFPacketTransmitter>
-  /// Retained because the receivers point into it.
+  /// The read progress shared with the tc programs. Retained for the receivers' pointers.
   private let backlogs: AtomicWordsMapping?
 
   /// Takes ownership of the sockets. Punt sockets also need the memory of the `PuntBacklogs`.
@@ -129,7 +129,7 @@ struct AFPacketQueue: ~Copyable, WorkerQueue {
   private var done = FlushResult()
   private let exit: AFPacketTransmitter.Egress
   private let outbox: UnsafeMutablePointer<AFPacketTransmitter>
-  /// Nil unless the port is a VLAN uplink.
+  /// The socket's receiver. Nil unless the port is a VLAN uplink.
   private let inbox: UnsafeMutablePointer<AFPacketReceiver>?
 
   var ring: TransmitRing? { exit.ring }

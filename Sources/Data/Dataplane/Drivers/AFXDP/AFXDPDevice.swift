@@ -16,6 +16,7 @@ final class AFXDPDevice: PortDevice {
 
   /// The outcome of requesting zero-copy mode, which may differ between the underlay's queues.
   private struct ZeroCopy {
+    /// The NIC's zero-copy state; nil if no queue uses zero-copy.
     var interface: ZeroCopyInterface?
     /// Why the first copy-mode queue fell back.
     var refusal: CopyModeReason?
@@ -223,8 +224,7 @@ final class AFXDPQueueOwner: QueueOwner {
 }
 
 extension PortRequest {
-  /// The number of queues that both receive and transmit. At least 1, since queue 0 can always
-  /// send.
+  /// The number of queues that both receive and transmit. At least 1: queue 0 can always send.
   var sendingQueueCount: Int { max(1, min(queues.transmit, queues.receive)) }
 
   /// Returns the worker of AF_XDP queue 0. Containers with fewer queues than there are workers

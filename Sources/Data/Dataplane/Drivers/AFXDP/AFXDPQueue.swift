@@ -32,6 +32,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   private var needsTXWakeup: Bool = false
   /// Whether the socket supports multi-buffer frames.
   let isMultiBuffer: Bool
+  /// The queue's slot in the worker's `PortTable`.
   private(set) var slot: UInt16 = 0
   /// The socket, or a negative value if the kernel side is simulated (`MemoryPort`).
   private let descriptor: CInt
@@ -43,6 +44,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   private let fillTargetMax: UInt32
   /// Extra fill ring chunks for multi-buffer frames. Nil unless this is an access port.
   private let longFrameFill: Int?
+  /// Wakes or busy-polls the NIC driver; nil in copy mode.
   private var waker: DriverWaker?
 
   /// `fillTarget` is the initial and idle number of chunks on the fill ring.

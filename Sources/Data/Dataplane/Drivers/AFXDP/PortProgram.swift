@@ -8,7 +8,9 @@ internal import XDP
 final class PortProgram: Sendable {
   let program: XDPProgram
   let mode: AttachMode
+  /// Explains the choice of mode for status output.
   let reason: String
+  /// The kernel's ID of the attached program.
   let identifier: UInt32
   private let attachment: Mutex<Slot>
 

@@ -9,7 +9,7 @@ struct ZeroCopyInterface: Sendable {
   private(set) var remark: String?
   private var directory: InterfaceSysfs?
   private var deferral: IRQDeferral?
-  private var missedBefore: UInt64 = 0
+  private var missedCountAtOpen: UInt64 = 0
 
   private static let missedName: String = "statistics/rx_missed_errors"
 
@@ -18,7 +18,7 @@ struct ZeroCopyInterface: Sendable {
     do throws(XDPError) {
       let directory = try InterfaceSysfs(interface: interface)
       self.directory = directory
-      missedBefore = (try? directory.number(Self.missedName)) ?? 0
+      missedCountAtOpen = (try? directory.number(Self.missedName)) ?? 0
       guard idle == .spin else { return }
       deferral = try IRQDeferral(directory)
       remark = "busy polling"
@@ -33,7 +33,7 @@ struct ZeroCopyInterface: Sendable {
   var missedCount: UInt64 {
     let now: UInt64 = (try? directory?.number(Self.missedName)) ?? 0
     // Some drivers reset the counter along with the NIC.
-    return now < missedBefore ? now : now - missedBefore
+    return now < missedCountAtOpen ? now : now - missedCountAtOpen
   }
 
   /// Restores the original interrupt settings.

@@ -20,8 +20,8 @@ final class DPDKDevice: PortDevice {
     var link: weft_dpdk_link?
     /// Why configuring the queues failed.
     var problem: String?
-    /// The last counters, during a restart. A driver can take many seconds to stop a removed NIC,
-    /// and `status` must not wait for the handle meanwhile.
+    /// The drop counters from before a restart, during which `status` must not wait for the
+    /// handle: a driver can take many seconds to stop a removed NIC. Nil at other times.
     var frozenLosses: KernelDrops?
   }
 
@@ -153,6 +153,7 @@ extension weft_dpdk_link {
 private final class DPDKQueueOwner: QueueOwner {
   let capabilities: QueueCapabilities
   private let memory: QueueMemory<DPDKQueue>
+  /// The queue's index on the device.
   private let number: Int
   private let handle: DPDKHandle
 

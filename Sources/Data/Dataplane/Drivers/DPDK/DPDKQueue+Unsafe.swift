@@ -18,6 +18,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   private let queue: OpaquePointer
   private let isUnderlay: Bool
   private let takesGSO: Bool
+  /// The queue's slot in the worker's `PortTable`.
   private var slot: UInt16 = 0
   private let offloads: UnsafeMutablePointer<weft_dpdk_offload>
   /// The frames, or the buffers of one frame, for the next send call.

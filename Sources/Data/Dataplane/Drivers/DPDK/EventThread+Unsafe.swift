@@ -11,6 +11,7 @@ internal import Glibc
 final class EventThread: Sendable {
   private final class Loop: Sendable {
     let events: (watched: CInt, stop: CInt)
+    /// The longest wait between runs of `body`.
     let milliseconds: CInt
     let body: @Sendable () -> Void
 
@@ -32,6 +33,7 @@ final class EventThread: Sendable {
   }
 
   private let stopEvent: CInt
+  /// The `pthread_t`.
   private let thread: UInt64
 
   /// Starts the thread. `event` must be non-blocking and stay open until `stop`.

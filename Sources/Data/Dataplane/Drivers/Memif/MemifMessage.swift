@@ -6,7 +6,7 @@
 /// HELLO. The client sends INIT, one ADD_REGION per memory file, one ADD_RING per ring, and
 /// CONNECT. The server answers CONNECT with CONNECTED and the others with ACK.
 enum MemifMessage: Equatable {
-  /// INIT, with the requested interface ID and the client's application name.
+  /// INIT, with the requested interface ID, mode (0 is Ethernet) and the application's name.
   case initialise(version: UInt16, interface: UInt32, mode: UInt8, name: String)
   /// Accompanied by the region's file descriptor.
   case addRegion(index: Int, length: UInt64)

@@ -22,7 +22,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
   private let disconnectEvent: CInt
   /// The client's buffer for each batch index.
   private var buffers: [64 of UnsafeMutableRawPointer?] = unsafe .init(repeating: nil)
-  /// Whether frames were put on the outward ring since the last flush.
+  /// Whether frames were put on the TX ring since the last flush.
   private var hasSent: Bool = false
   /// Whether the client may have gone to sleep without seeing the last published frames.
   private var needsCheck: Bool = false

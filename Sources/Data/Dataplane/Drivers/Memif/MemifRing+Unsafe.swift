@@ -20,6 +20,7 @@ struct MemifRing: BitwiseCopyable {
   struct Descriptor: BitwiseCopyable {
     /// Flags, region and length.
     let word: UInt64
+    /// The buffer's byte offset in its region.
     let offset: UInt32
 
     /// The flag for a frame that continues in the next buffer.
@@ -31,7 +32,7 @@ struct MemifRing: BitwiseCopyable {
   }
 
   private let base: UnsafeMutableRawPointer
-  private let mask: UInt16
+  private let indexMask: UInt16
   /// The index of the next descriptor to process.
   var tail: UInt16 = 0
   /// The cached head index, at most one ring size ahead of `tail`.
@@ -45,7 +46,7 @@ struct MemifRing: BitwiseCopyable {
   @unsafe
   init(at base: UnsafeMutableRawPointer, order: Int, event: CInt) {
     unsafe self.base = base
-    mask = UInt16(1 << order - 1)
+    indexMask = UInt16(1 << order - 1)
     self.event = event
   }
 
@@ -73,7 +74,7 @@ struct MemifRing: BitwiseCopyable {
   mutating func refresh(wanting wanted: Int) -> Bool {
     guard readyCount < wanted else { return true }
     let claimed = unsafe cmemif_load_16(base + 6)
-    guard claimed &- tail <= mask &+ 1 else { return false }
+    guard claimed &- tail <= indexMask &+ 1 else { return false }
     head = claimed
     return true
   }
@@ -113,6 +114,6 @@ struct MemifRing: BitwiseCopyable {
 
   @inline(__always)
   private func address(of place: Int) -> UnsafeMutableRawPointer {
-    unsafe base + (128 &+ Int((tail &+ UInt16(truncatingIfNeeded: place)) & mask) &* 16)
+    unsafe base + (128 &+ Int((tail &+ UInt16(truncatingIfNeeded: place)) & indexMask) &* 16)
   }
 }

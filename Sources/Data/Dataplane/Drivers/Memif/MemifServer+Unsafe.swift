@@ -22,6 +22,7 @@ final class MemifServer: Sendable {
 
   struct LinkStatus {
     var isLinkUp: Bool = false
+    /// The link state in words, for status output.
     var sentence: String = "waiting for a client"
     /// Connections rejected while the current client was connected.
     var refusedCount: Int = 0
@@ -30,8 +31,8 @@ final class MemifServer: Sendable {
   let condition: Lock<LinkStatus> = Lock(LinkStatus())
   private let port: OpenPort
   private let listener: CInt
-  private let stopEvent: CInt
-  private let endEvent: CInt
+  private let stopEventFD: CInt
+  private let threadExitEventFD: CInt
 
   /// The delay between clients, so that a reconnect loop cannot keep the workers busy.
   private static var pauseMilliseconds: CInt { 10 }
@@ -39,8 +40,8 @@ final class MemifServer: Sendable {
   /// Starts accepting on a listening socket. The caller keeps ownership of the descriptor.
   init(_ port: OpenPort, listener given: CInt) throws(EngineFailure) {
     self.port = port
-    (stopEvent, endEvent) = (clinux_event(), clinux_event())
-    let failure: CInt = min(stopEvent, endEvent)
+    (stopEventFD, threadExitEventFD) = (clinux_event(), clinux_event())
+    let failure: CInt = min(stopEventFD, threadExitEventFD)
     listener = failure < 0 ? -1 : fcntl(given, F_DUPFD_CLOEXEC, 0)
     guard failure >= 0 else { throw .event(number: -failure) }
     guard listener >= 0 else { throw .descriptor(of: "the socket of memif", number: errno) }
@@ -62,24 +63,24 @@ final class MemifServer: Sendable {
   }
 
   deinit {
-    for descriptor in [stopEvent, endEvent] where descriptor >= 0 { close(descriptor) }
+    for descriptor in [stopEventFD, threadExitEventFD] where descriptor >= 0 { close(descriptor) }
   }
 
   /// Disconnects the client and waits up to two seconds for the thread to exit.
   func stop() {
-    signal(stopEvent)
-    _ = Self.wait(for: [endEvent], milliseconds: 2000)
+    signal(stopEventFD)
+    _ = Self.wait(for: [threadExitEventFD], milliseconds: 2000)
   }
 
   private func run() {
     var client: Client?
     defer {
       close(listener)
-      signal(endEvent)
+      signal(threadExitEventFD)
     }
     while true {
       let watched = [
-        stopEvent, client?.session.memory.disconnectEvent, client?.connection, listener,
+        stopEventFD, client?.session.memory.disconnectEvent, client?.connection, listener,
       ]
       let ready = Self.wait(for: watched.map { $0 ?? -1 })
       if ready[0] { return end(&client, MemifProtocolError("the port is closed")) }
@@ -101,7 +102,7 @@ final class MemifServer: Sendable {
     return waiting.map { $0.revents != 0 }
   }
 
-  private func pause() { _ = Self.wait(for: [stopEvent], milliseconds: Self.pauseMilliseconds) }
+  private func pause() { _ = Self.wait(for: [stopEventFD], milliseconds: Self.pauseMilliseconds) }
 
   /// Accepts a connection. It replaces the current client only if that has not finished its
   /// handshake.

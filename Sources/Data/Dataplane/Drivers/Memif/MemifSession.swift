@@ -10,6 +10,7 @@ struct MemifSession {
   /// The client's application name. Nil before INIT.
   private(set) var name: String?
   private(set) var isConnected: Bool = false
+  /// The interface name that is reported to the client.
   private let interface: String
 
   init(interface: String) throws(MemifProtocolError) {

@@ -98,7 +98,7 @@ public struct PcapWriter: ~Copyable {
   public let format: PcapFormat
   private let file: SequentialFile
   private var buffer: [UInt8]
-  private var written: UInt64 = 0
+  private var writtenByteCount: UInt64 = 0
 
   /// The buffer size in bytes that triggers a flush.
   private static var pieceLength: Int { 65_536 }
@@ -130,8 +130,8 @@ public struct PcapWriter: ~Copyable {
 
   /// Writes the buffered records. Must be called after the last `append`.
   public mutating func flush() throws(PcapError) {
-    try file.write(buffer, at: written)
-    written += UInt64(buffer.count)
+    try file.write(buffer, at: writtenByteCount)
+    writtenByteCount += UInt64(buffer.count)
     buffer.removeAll(keepingCapacity: true)
   }
 }

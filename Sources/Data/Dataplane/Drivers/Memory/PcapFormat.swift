@@ -96,6 +96,7 @@ public struct PcapError: Error, Equatable, CustomStringConvertible {
     case linkType(UInt32)
     /// The file ends inside a header or record.
     case truncated(missing: Int)
+    /// A record claims this many bytes, more than `PcapFormat.recordLengthMax`.
     case recordTooLong(UInt32)
   }
 

@@ -31,6 +31,7 @@ public final class PcapPort {
     public var cut: UInt64 = 0
     /// Input frames skipped for exceeding `Frame.lengthMax`.
     public var tooLong: UInt64 = 0
+    /// Frames that the worker transmitted.
     public var sent: UInt64 = 0
   }
 

@@ -16,7 +16,7 @@ public final class SocketPairPort {
 
   private let port: PortIndex
   private let kind: PortKind
-  private let farEnd: CInt
+  private let farEndSocket: CInt
   private let sockets: PacketSockets
   private let memory: QueueMemory<AFPacketQueue>
 
@@ -26,7 +26,7 @@ public final class SocketPairPort {
     guard unsafe socketpair(AF_UNIX, type, 0, &ends) == 0 else {
       throw EngineFailure("cannot open a socket pair: error \(errno)")
     }
-    (self.port, self.kind, farEnd) = (port, kind, ends[1])
+    (self.port, self.kind, farEndSocket) = (port, kind, ends[1])
     // The first of two sockets is read as the underlay's.
     sockets = PacketSockets(kind == .underlay ? [ends[0], clinux_event()] : [ends[0]])
     let exit = AFPacketTransmitter.Egress(
@@ -35,7 +35,7 @@ public final class SocketPairPort {
     memory = QueueMemory(AFPacketQueue(sockets, exit: exit, receives: true))
   }
 
-  deinit { close(farEnd) }
+  deinit { close(farEndSocket) }
 
   /// Returns the queue for the slot with the port's number. This object must outlive the queue.
   public func queue(of ends: WorkerResources) -> PortQueue {
@@ -47,14 +47,14 @@ public final class SocketPairPort {
 
   /// Queues a message for the worker. Returns false if the socket is full.
   public func inject(_ message: [UInt8]) -> Bool {
-    unsafe send(farEnd, message, message.count, 0) == message.count
+    unsafe send(farEndSocket, message, message.count, 0) == message.count
   }
 
   /// Removes and returns the messages that the worker has sent.
   public func takeSent() -> [[UInt8]] {
     var buffer = [UInt8](repeating: 0, count: Self.headerLength + Frame.lengthMax)
     var messages: [[UInt8]] = []
-    while case let length = unsafe recv(farEnd, &buffer, buffer.count, 0), length > 0 {
+    while case let length = unsafe recv(farEndSocket, &buffer, buffer.count, 0), length > 0 {
       messages.append(Array(buffer[..<length]))
     }
     return messages

@@ -12,7 +12,7 @@ internal import Inet
 @safe
 final class OverlayAddressTable: @unchecked Sendable {
   static var countMax: Int { 1024 }
-  /// Each entry is a `key`, or 0 if unused.
+  /// Each entry is an address and UDP port as packed by `key(of:)`, or 0 if unused.
   fileprivate let words: UnsafeMutablePointer<UInt64>
 
   init() {
@@ -49,11 +49,12 @@ final class OverlayAddressTable: @unchecked Sendable {
 @safe
 struct TapQueue: ~Copyable, WorkerQueue {
   private let descriptor: CInt
+  /// The entries of the `OverlayAddressTable`.
   private let addresses: UnsafePointer<UInt64>
   private let buffer: UnsafeMutableRawPointer
   /// Polls since the last frame. Only every 64th calls `read`, which costs as much as ten frames.
   private var emptyReads: UInt32 = 0
-  private var done = FlushResult()
+  private var sinceLastFlush = FlushResult()
 
   /// `addresses` must outlive the queue.
   init(descriptor: CInt, addresses: OverlayAddressTable) {
@@ -108,7 +109,7 @@ struct TapQueue: ~Copyable, WorkerQueue {
     let length = Int(frame.length)
     guard length <= Frame.lengthMax else { return .tooLongForPort }
     unsafe memory.gather(frame, from: 0, count: length, into: buffer)
-    done.calls &+= 1
+    sinceLastFlush.calls &+= 1
     guard unsafe write(descriptor, buffer, length) == length else { return .linkDown }
     // The host may already have replied.
     emptyReads = 0
@@ -117,8 +118,8 @@ struct TapQueue: ~Copyable, WorkerQueue {
   }
 
   mutating func flush(memory: inout FrameMemory) -> FlushResult {
-    defer { done = FlushResult() }
-    return done
+    defer { sinceLastFlush = FlushResult() }
+    return sinceLastFlush
   }
 
   mutating func notice(_ event: QueueEvent, memory: inout FrameMemory) {

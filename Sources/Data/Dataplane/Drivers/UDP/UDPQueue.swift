@@ -11,6 +11,7 @@ struct UDPQueue: ~Copyable, WorkerQueue {
   private var inbox: UDPReceiveBuffer
   private var outbox: UDPTransmitter
   private var waiting = PendingTransmitFrames()
+  /// The queue's slot in the worker's `PortTable`.
   private var slot: UInt16 = 0
   /// Frames appended to `waiting` in this iteration.
   private var newCount: Int = 0

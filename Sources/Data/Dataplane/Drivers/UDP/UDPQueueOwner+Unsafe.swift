@@ -39,9 +39,10 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
   /// The UDP port for each entry of `descriptors`.
   private var boundPorts: [UInt16]
   private let memory: QueueMemory<UDPQueue>
-  private let poller: CInt
+  private let epollFD: CInt
   private let counters: CounterBlock
   private let buffers: MappedMemory
+  /// The storage of `counters`.
   private let words: UnsafeMutablePointer<UInt64>
   /// Kernel drops accumulated by closed sockets.
   private var droppedBefore: UInt64 = 0
@@ -51,8 +52,8 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
   public init(_ options: Options) throws(MemoryError) {
     self.options = options
     buffers = try MappedMemory(length: UDPReceiveBuffer.length, name: "weft-datagrams")
-    poller = clinux_poller()
-    guard poller >= 0 else { throw MemoryError(call: "epoll_create1", number: -poller) }
+    epollFD = clinux_poller()
+    guard epollFD >= 0 else { throw MemoryError(call: "epoll_create1", number: -epollFD) }
     descriptors = Array(repeating: -1, count: UDPQueueOwner.udpPortCountMax)
     boundPorts = Array(repeating: 0, count: UDPQueueOwner.udpPortCountMax)
     let wordCount = CounterBlock.wordCount(for: UDPCounter.allCases.count)
@@ -71,7 +72,7 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
   }
 
   var driver: QueueDriverDispatch { .udp(memory.handle) }
-  var capabilities: QueueCapabilities { QueueCapabilities(descriptor: poller, keepsChunks: true) }
+  var capabilities: QueueCapabilities { QueueCapabilities(descriptor: epollFD, keepsChunks: true) }
 
   /// Returns the queue for a standalone worker without an `Engine`. This object must outlive it.
   public func queue(for slot: UInt16, of ends: WorkerResources) -> PortQueue {
@@ -104,7 +105,7 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
 
   /// Takes ownership of a socket and closes the one it replaces.
   private func use(_ descriptor: CInt, for udpPort: UInt16, at place: Int) throws(EngineFailure) {
-    let watched = clinux_poller_add(poller, descriptor, 0)
+    let watched = clinux_poller_add(epollFD, descriptor, 0)
     guard watched == 0 else {
       _ = Glibc.close(descriptor)
       throw .datagramSocket(address: options.address, udpPort: udpPort, number: -watched)
@@ -128,13 +129,13 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
     guard !isClosed else { return }
     isClosed = true
     for place in descriptors.indices { closeSocket(at: place) }
-    if poller >= 0 { Glibc.close(poller) }
+    if epollFD >= 0 { Glibc.close(epollFD) }
   }
 
   /// Whether a socket has an event that would wake a sleeping worker.
   package var wouldWake: Bool {
     var number: UInt32 = 0
-    return unsafe clinux_poller_ready(poller, &number, 1) > 0
+    return unsafe clinux_poller_ready(epollFD, &number, 1) > 0
   }
 
   /// Datagrams dropped on receive, rejected on send, or dropped by a full interface queue.

@@ -41,6 +41,7 @@ struct UDPReceiveBuffer: ~Copyable {
   /// The round-robin index of the last socket read.
   private var place = 0
   private var emptyReads: UInt32 = 0
+  /// Iterations for which the next datagram has waited for free chunks.
   private var waited: UInt32 = 0
   /// Whether a datagram is waiting for free chunks.
   var isStarved: Bool { waited > 0 }

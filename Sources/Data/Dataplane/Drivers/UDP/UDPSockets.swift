@@ -10,7 +10,7 @@ struct UDPSocket: BitwiseCopyable {
   let udpPort: UInt16
   /// Whether datagrams are sent without the DF bit.
   private(set) var mayFragment = false
-  /// The socket's current `OutgoingDatagram.timeToLive`.
+  /// The IPv4 TTL currently set on the socket, or 0 for the default.
   var timeToLive: UInt8 = 0
   /// The largest segment size for which UDP GSO is used, or 0 if GSO is off.
   private var segmentLengthMax: UInt32
@@ -131,10 +131,13 @@ struct OutgoingDatagram: BitwiseCopyable {
 struct OutgoingMessage: BitwiseCopyable {
   /// The argument for `clinux_send_datagrams`.
   var sent: clinux_sent_datagrams
+  /// The `OutgoingDatagram.flow` (destination and ports) that all its datagrams share.
   var flow: UInt64
   /// The total payload length.
   var length: UInt32
+  /// The number of datagrams.
   var count: UInt32
+  /// An index into `UDPSockets`.
   var socket: UInt8
   var mayFragment: Bool
   var timeToLive: UInt8

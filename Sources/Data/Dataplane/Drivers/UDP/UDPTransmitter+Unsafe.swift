@@ -34,10 +34,12 @@ struct UDPTransmitter: ~Copyable {
   /// The index of the first unfinished message.
   var firstOpen = 0
   let pieces: UnsafeMutablePointer<iovec>
+  /// The frame memory offset of each iovec's buffer, for freeing its chunk after sending.
   private let chunks: UnsafeMutablePointer<UInt32>
   private var pieceCount = 0
-  // The messages of one system call and their indices in `messages`.
+  /// The messages of one system call.
   let run: UnsafeMutablePointer<clinux_sent_datagrams>
+  /// The index in `messages` of each entry of `run`.
   let runPlaces: UnsafeMutablePointer<Int>
   /// Whether sending stopped early and must be retried.
   var hasPendingWork = false

@@ -27,7 +27,7 @@ struct XDPModeProbe: ~Copyable {
   private var attached: AttachMode?
   /// Whether the probe has brought both ends of the veth pair up.
   private var isBegun = false
-  private var timeoutLeft = XDPModeProbe.wholeTimeoutMilliseconds
+  private var millisecondsLeft = XDPModeProbe.wholeTimeoutMilliseconds
   private var comparison: XDPModeComparison
 
   init(
@@ -185,13 +185,13 @@ struct XDPModeProbe: ~Copyable {
 
   /// Polls until the whole burst has arrived or the timeout expires. Returns the number received.
   private mutating func awaitArrival(of count: Int, _ index: Int) -> Int {
-    var waits = min(XDPModeProbe.timeoutMilliseconds, timeoutLeft)
+    var waits = min(XDPModeProbe.timeoutMilliseconds, millisecondsLeft)
     while true {
       for frame in receiver.take() { frames[index].record(frame) }
       guard frames[index].arrivedCount < count, waits > 0 else { break }
       usleep(1000)
       waits -= 1
-      timeoutLeft -= 1
+      millisecondsLeft -= 1
     }
     return frames[index].arrivedCount
   }

@@ -8,10 +8,12 @@ internal import Inet
 struct XDPSelfTestFrames {
   let length: Int
   private let header: [UInt8]
-  private let filling: [UInt8]
+  private let payloadPattern: [UInt8]
+  /// The next sequence number.
   private var number: UInt64 = 0
   /// Sequence numbers sent but not yet received.
   private var awaited: Set<UInt64> = []
+  /// The frames last generated, concatenated. Their sequence numbers start at `firstNumber`.
   private var burst: [UInt8] = []
   private var firstNumber: UInt64 = 0
 
@@ -27,7 +29,7 @@ struct XDPSelfTestFrames {
     header =
       XDPSelfTestFrames.octets(destination.bits, 6) + XDPSelfTestFrames.octets(source.bits, 6)
       + XDPSelfTestFrames.etherType + XDPSelfTestFrames.octets(cookie, 8)
-    filling = (0..<length).map {
+    payloadPattern = (0..<length).map {
       UInt8(truncatingIfNeeded: cookie >> UInt64($0 & 31)) &+ UInt8(truncatingIfNeeded: $0)
     }
   }
@@ -40,7 +42,7 @@ struct XDPSelfTestFrames {
       let start = burst.count
       burst += header
       burst += XDPSelfTestFrames.octets(number, 8)
-      burst += filling.suffix(length - (burst.count - start))
+      burst += payloadPattern.suffix(length - (burst.count - start))
       number += 1
     }
     awaited = Set(firstNumber..<number)
