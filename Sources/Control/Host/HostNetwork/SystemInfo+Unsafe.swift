@@ -22,7 +22,7 @@ package struct SystemInfo: Sendable {
   package let routes: [IPv4Prefix]
   /// The host's unconnected UDP sockets; empty if they cannot be listed.
   package let udpReceivers: [BoundUDPSocket]
-  private let queueCounts: [String: Int]
+  private let receiveQueueCounts: [String: Int]
 
   package init() throws(HostNetworkError) {
     var numbers = [UInt32](repeating: 0, count: 1024)
@@ -39,7 +39,7 @@ package struct SystemInfo: Sendable {
     for link in links where !RecoveredAttachments.isHostEndName(link.name) {
       counts[link.name] = try? queues.counts(of: link).receive
     }
-    queueCounts = counts
+    receiveQueueCounts = counts
     let names = Dictionary(links.map { ($0.index, $0.name) }) { first, _ in first }
     underlayAddresses = Dictionary(grouping: try netlink.underlayAddresses()) {
       names[$0.interface] ?? ""
@@ -57,7 +57,7 @@ package struct SystemInfo: Sendable {
 
   /// Returns an interface's RX queue count, or nil if it does not exist.
   package func queueCount(of interface: String) -> Int? {
-    links.first { $0.isNamed(interface) }.flatMap { queueCounts[$0.name] }
+    links.first { $0.isNamed(interface) }.flatMap { receiveQueueCounts[$0.name] }
   }
 
   /// Sets the CPU affinity of the calling thread and of threads that it starts later.

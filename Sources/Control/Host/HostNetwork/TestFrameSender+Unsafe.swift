@@ -23,7 +23,7 @@ package final class TestFrameSender: TestFrameSending {
   package let frameLengthMax: Int
   /// The sending end, in its own namespace.
   private let interface: InterfaceIndex
-  /// The data plane's end, if both ends have to be brought up.
+  /// The data plane's end, which `begin()` brings up; nil if the pair is already up.
   private let raisedHostEnd: InterfaceIndex?
   private let sockets: Mutex<Sockets>
 

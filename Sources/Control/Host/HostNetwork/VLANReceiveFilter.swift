@@ -15,15 +15,15 @@ package final class VLANReceiveFilter {
 
   private let socket: FileDescriptor
   private let parent: Link
-  private let number: UInt16
-  private var stations: Set<MACAddress> = []
+  private let vlanID: UInt16
+  private var acceptedMACs: Set<MACAddress> = []
 
   /// Enables all-multicast, because the host does not know which groups containers join.
-  init(_ number: UInt16, on parent: Link) throws(HostNetworkError) {
+  init(_ vlanID: UInt16, on parent: Link) throws(HostNetworkError) {
     let descriptor = try shimCall("socket", subject: parent.name) { clinux_open_packet_socket() }
     socket = FileDescriptor(owning: descriptor)
     self.parent = parent
-    self.number = number
+    self.vlanID = vlanID
     try set(0, isWanted: true)
   }
 
@@ -36,9 +36,9 @@ package final class VLANReceiveFilter {
 
   /// Replaces the unicast MAC addresses that the NIC accepts for this VLAN.
   package func admit(_ wanted: Set<MACAddress>) throws(HostNetworkError) {
-    for mac in stations.symmetricDifference(wanted) {
+    for mac in acceptedMACs.symmetricDifference(wanted) {
       try set(mac.bits, isWanted: wanted.contains(mac))
-      stations.formSymmetricDifference([mac])
+      acceptedMACs.formSymmetricDifference([mac])
     }
   }
 
@@ -53,7 +53,7 @@ package final class VLANReceiveFilter {
     message.nest(IFLA_LINKINFO) { information in
       information.append(IFLA_INFO_KIND, text: "vlan")
       information.nest(IFLA_INFO_DATA) { data in
-        data.append(IFLA_VLAN_ID, number)
+        data.append(IFLA_VLAN_ID, vlanID)
         // VLAN_FLAG_LOOSE_BINDING, as value and mask, keeps it from coming up with its parent.
         data.append(IFLA_VLAN_FLAGS, bytes: [4, 0, 0, 0, 4, 0, 0, 0])
       }
@@ -68,7 +68,7 @@ package final class VLANReceiveFilter {
   }
 
   private var name: String {
-    "\(Self.namePrefix)\(String(parent.index.rawValue, radix: 36).suffix(5)).\(number)"
+    "\(Self.namePrefix)\(String(parent.index.rawValue, radix: 36).suffix(5)).\(vlanID)"
   }
 
   private func set(_ station: UInt64, isWanted: Bool) throws(HostNetworkError) {

@@ -52,7 +52,7 @@ package indirect enum FirewallRequest {
   case servers(FirewallRules.NoSNATBackends?)
   /// Replaces the sorted pod addresses for which external clients are not masqueraded.
   case localPods([IPv4Address])
-  /// The sorted addresses of the names in `DNSControlRequest.namesWanted`.
+  /// The sorted addresses of each overlay DNS name that the firewall has subscribed to.
   case namesKnown([String: [IPv4Address]])
 }
 
@@ -62,7 +62,7 @@ package struct UnderlayProperties: Equatable {
   package var overlayMTU: Int
   /// The underlay interface's MTU, or nil if the interface is unconfigured or missing.
   package var outerMTU: Int?
-  /// See `MeshInput.onlyFamily`.
+  /// The host's only address family; nil if the host is dual-stack or the family is unknown.
   package var onlyFamily: AddressFamily?
   /// The underlay interface's addresses that receive mesh traffic.
   package var addresses: [UnderlayAddress]

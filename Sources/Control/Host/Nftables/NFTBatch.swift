@@ -24,6 +24,7 @@ package struct NFTBatch {
   var ipVersion: NFTFamily
   /// The expressions of the current rule.
   var expressions: [NFTOutgoingAttribute] = []
+  /// Why the current command cannot be encoded; nil if there is no error.
   var failure: String?
   private let substitute: (NFTValue) -> NFTValue
   private var sequence: UInt32 = 0
@@ -296,6 +297,7 @@ struct NFTDataType {
   enum ByteOrder: UInt32 { case mixed, host, network }
 
   var id: UInt32
+  /// The size of a value in bytes.
   var length: Int
   var order: ByteOrder = .network
 

@@ -29,12 +29,13 @@ package enum NFTStatement: Equatable, Sendable {
   /// The field equals one of the values, or lies within one.
   case matchAny(NFTField, [NFTValue], negated: Bool = false)
   case matchTuples([NFTField], Set<[NFTValue]>)
+  /// Matches if the concatenated fields are an element of the named set.
   case lookup([NFTField], in: String, negated: Bool = false)
   /// The connection is in any of these states.
   case state(Set<NFTConnectionState>)
-  /// `ct status dnat`, and its negation.
+  /// Matches connections with, or without, destination NAT (`ct status dnat`).
   case wasDNATed, wasNotDNATed
-  /// Compares a counter, a random number or a hash.
+  /// Matches if a counter, a random number or a hash is less than the limit.
   case below(NFTField, UInt32)
   /// Adds the field's value to a dynamic set or restarts its timeout. No match if the set is full.
   case update(set: String, NFTField, seconds: Int)
@@ -54,6 +55,7 @@ package enum NFTStatement: Equatable, Sendable {
   case reject
   case resetTCP
   case verdict(NFTVerdict)
+  /// Applies the verdict that the named map holds for the concatenated fields.
   case verdictMap([NFTField], String)
 
   package static let accept: Self = .verdict(.accept)
@@ -98,22 +100,23 @@ package enum NFTField: Hashable, Sendable {
   case source, destination, dscp
   /// Nonzero in all fragments but the first. An unfragmented IPv6 packet matches no value.
   case fragmentOffset
-  /// `meta l4proto`. Match it before a port or an ICMP type.
+  /// The layer 4 protocol (`meta l4proto`). Match it before a port or an ICMP type.
   case transport
   case sourcePort, destinationPort, icmpType
   /// The SYN and ACK bits of the TCP flags.
   case tcpHandshakeFlags
   /// `meta protocol`.
   case etherType
-  /// The route type of the address (`fib saddr type`), such as `.local`.
+  /// The route type of the source or destination address (`fib … type`), such as `.local`.
   case sourceType, destinationType
   /// `fib saddr . iif oif`: 0 unless the route to the source uses the input interface. Linux 5.10
   /// has it only in the prerouting hook.
   case reversePath
-  /// `.original` or `.reply`.
+  /// The packet's conntrack direction: `.original` or `.reply`.
   case direction
-  /// As the client sent them, before NAT.
+  /// The connection's destination address and port as the client sent them, before NAT.
   case originalDestination, originalPort
+  /// A number that increments on each evaluation (`numgen inc`), for round-robin selection.
   case counter(modulus: UInt32)
   case random(modulus: UInt32)
   case hash([NFTField], modulus: UInt32, seed: UInt32)

@@ -72,9 +72,9 @@ package struct NFTSet: Hashable, Sendable {
   package let name: String
   let key: [NFTField]
   let kind: Kind
+  /// `.ip` or `.ip6`, which a set of addresses in an `inet` or `bridge` table needs; else nil.
   let ipVersion: NFTFamily?
 
-  /// A set of addresses in an `inet` or `bridge` table needs `ipVersion`: `.ip` or `.ip6`.
   package init(_ name: String, key: [NFTField], kind: Kind = .plain, ipVersion: NFTFamily? = nil) {
     self.name = name
     self.key = key
@@ -84,11 +84,12 @@ package struct NFTSet: Hashable, Sendable {
 }
 
 package struct NFTElement: Equatable, Sendable {
+  /// One value for each field of the set's key.
   let key: [NFTValue]
+  /// What the key maps to; nil unless the set's kind is `.map`.
   let value: NFTValue?
   let verdict: NFTVerdict?
 
-  /// `key` has one value for each field of the set's key.
   package init(_ key: [NFTValue], value: NFTValue? = nil, verdict: NFTVerdict? = nil) {
     self.key = key
     self.value = value

@@ -6,7 +6,7 @@ package import HostAPI
 package struct CPUPlacementCheck {
   /// The cores of the polling threads.
   let pollers: [Int]
-  /// All available cores.
+  /// The numbers of all available CPU cores.
   let cores: [Int]
   let files: SystemFiles
   let check: HostCheckResult.Check

@@ -7,7 +7,7 @@ package import HostNetwork
 /// doctor` and `pktbench doctor`.
 package struct TuningCheck {
   private let placement: CPUPlacementCheck
-  /// The NIC used with AF_XDP, and its queue count.
+  /// The NIC used with AF_XDP, if any, and its RX queue count if known.
   private let nic: (name: String, queueCount: Int?)?
 
   private var files: SystemFiles { placement.files }

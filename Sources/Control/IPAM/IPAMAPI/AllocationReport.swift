@@ -36,7 +36,7 @@ package struct AllocationReport: Codable, Sendable, Equatable {
   /// A contiguous block of addresses owned by one peer.
   package struct OwnedRange: Codable, Sendable, Equatable {
     package var first: IPv4Address
-    /// The number of addresses.
+    /// The number of addresses in the block.
     package var size: UInt64
     package var owner: PeerReference
     package var isReachable: Bool
@@ -114,11 +114,11 @@ package struct AllocationReport: Codable, Sendable, Equatable {
   package var phase: Phase
   /// The cluster-wide allocation range.
   package var range: IPv4Prefix
-  /// Used by requests that specify no subnet.
+  /// The subnet for requests that specify none.
   package var defaultSubnet: IPv4Prefix
   /// The prefix of container IPv6 addresses; nil if IPv6 is disabled.
   package var ipv6Prefix: ContainerIPv6Prefix?
-  /// Nil unless the initial consensus is in progress.
+  /// The progress of the initial consensus; nil unless that is in progress.
   package var consensus: Consensus?
   /// The ring entries in address order; empty before the initial consensus.
   package var parts: [OwnedRange]
@@ -126,7 +126,7 @@ package struct AllocationReport: Codable, Sendable, Equatable {
   package var shares: [PeerTotal]
   /// The number of addresses allocated from the range on this host.
   package var activeCount: Int
-  /// Oldest first.
+  /// The allocations and claims that have not completed, oldest first.
   package var waiting: [PendingRequest]
   /// Current errors with suggested fixes.
   package var problems: [String]

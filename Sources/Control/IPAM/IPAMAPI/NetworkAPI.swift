@@ -47,7 +47,9 @@ package struct NetworkRequest: StrictRequest {
   package static let timeout: Duration = .seconds(20)
 
   package var name: String
+  /// The subnet to claim; nil lets the cluster choose.
   package var subnet: IPv4Prefix?
+  /// The name of the podman network that uses the subnet, if any.
   package var podman: String?
 
   package init(name: String, subnet: IPv4Prefix? = nil, podman: String? = nil) {

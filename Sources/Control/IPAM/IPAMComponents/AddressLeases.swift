@@ -30,7 +30,7 @@ package struct AddressLeases {
   /// How long an address found in use without an allocation is withheld.
   static let quarantineTime = Duration.seconds(600)
 
-  /// Keyed by host interface name.
+  /// The active leases, keyed by host interface name.
   private var present: [String: Lease] = [:]
   private var pendingReleases: [IPv4Address: PendingRelease] = [:]
 

@@ -23,8 +23,8 @@ struct AllocatorWriteBarrier {
   private var changes: [StoreChange] = []
   /// Effects that wait for `changes` or for the transaction in progress.
   private var deferredEffects: [DeferredEffect] = []
-  private var written: Transaction?
-  private var pauseEnd: MeshInstant?
+  private var inFlight: Transaction?
+  private var retryAt: MeshInstant?
   /// Effects that are ready to run.
   private var free: [DeferredEffect] = []
   /// The error of the last write, if it failed.
@@ -40,10 +40,10 @@ struct AllocatorWriteBarrier {
 
   /// Queues an effect to run once all earlier changes are durable.
   mutating func add(_ deed: DeferredEffect) {
-    if changes.isEmpty, written == nil { free.append(deed) } else { deferredEffects.append(deed) }
+    if changes.isEmpty, inFlight == nil { free.append(deed) } else { deferredEffects.append(deed) }
   }
 
-  var isWriting: Bool { written != nil }
+  var isWriting: Bool { inFlight != nil }
 
   /// Whether any effect is ready to run.
   var hasReadyEffects: Bool { !free.isEmpty }
@@ -57,21 +57,21 @@ struct AllocatorWriteBarrier {
   /// Starts the next transaction. Returns nil during a write or a retry delay, or if nothing is
   /// queued.
   mutating func takeChanges() -> [StoreChange]? {
-    guard written == nil, pauseEnd == nil, !changes.isEmpty else { return nil }
-    written = Transaction(changes: changes, deferredEffects: deferredEffects)
+    guard inFlight == nil, retryAt == nil, !changes.isEmpty else { return nil }
+    inFlight = Transaction(changes: changes, deferredEffects: deferredEffects)
     (changes, deferredEffects) = ([], [])
-    return written?.changes
+    return inFlight?.changes
   }
 
   /// Completes the current transaction, or requeues it if `problem` is set.
   mutating func recordSaved(_ problem: String?, at now: MeshInstant) {
-    guard let transaction = written else { return }
-    written = nil
+    guard let transaction = inFlight else { return }
+    inFlight = nil
     self.problem = problem
     guard problem == nil else {
       changes = transaction.changes + changes
       deferredEffects = transaction.deferredEffects + deferredEffects
-      pauseEnd = now.advanced(by: AllocatorWriteBarrier.pause)
+      retryAt = now.advanced(by: AllocatorWriteBarrier.pause)
       return
     }
     free += transaction.deferredEffects
@@ -83,12 +83,12 @@ struct AllocatorWriteBarrier {
 
   /// Ends the retry delay once it has elapsed.
   mutating func tryAgain(at now: MeshInstant) {
-    if let end = pauseEnd, end <= now { pauseEnd = nil }
+    if let end = retryAt, end <= now { retryAt = nil }
   }
 
   /// Withdraws a response that has not been delivered, and returns the address that it granted.
   mutating func withdraw(_ number: UInt64) -> IPv4Prefix? {
-    let answer = deferredEffects.takeAnswer(number) ?? written?.deferredEffects.takeAnswer(number)
+    let answer = deferredEffects.takeAnswer(number) ?? inFlight?.deferredEffects.takeAnswer(number)
     guard case .success(let prefix) = answer else { return nil }
     return prefix
   }

@@ -25,18 +25,17 @@ package final class IPAMController: Component {
   private var leases: AddressLeases
   /// Pending requests, keyed by request ID.
   private var orders: [UInt64: PendingAllocation] = [:]
-  private var lastNumber: UInt64 = 0
+  private var lastRequestID: UInt64 = 0
   /// Container addresses whose claim was rejected, with the reason.
   private var refusals: [IPv4Address: String] = [:]
   /// The host's saved overlay addresses. Nil once they have been restored.
   private var exposed: [IPv4Prefix]?
   /// The addresses of cluster-wide services, keyed by name.
   private var services: [String: IPv4Prefix] = [:]
-  /// Whether containers' static addresses are claimed in the ring.
-  ///
-  /// This starts with the first allocation on any host, as no ring is needed before then.
+  /// Whether containers' static addresses are claimed in the ring. Claiming starts with the first
+  /// allocation on any host, as no ring is needed before then.
   private var isClaiming = false
-  /// The last value sent in `Message.rangeOwners`.
+  /// The peers that own address ranges, as last announced to other components.
   private var rangeOwners: Set<PeerName> = []
 
   private struct PendingAllocation {
@@ -291,8 +290,8 @@ package final class IPAMController: Component {
 
   /// Returns a new request ID.
   package func nextNumber() -> UInt64 {
-    lastNumber += 1
-    return lastNumber
+    lastRequestID += 1
+    return lastRequestID
   }
 
   private func number(_ order: PendingAllocation) -> UInt64 {

@@ -10,6 +10,7 @@ package final class IPAMSchema: SectionSchema {
     help: "Automatic allocation of container addresses. Needs `[mesh]`.")
 
   package enum AddressRange: Hashable, Sendable {
+    /// An empty string, which disables allocation on this host.
     case nothing
     case network(IPv4Prefix)
   }

@@ -12,7 +12,7 @@ public struct GobDecoder: Sendable {
   private var valueCount = 0
   private var depth = 0
 
-  /// The offset of the message that held the last value.
+  /// The byte offset of the message that held the last value.
   public private(set) var valueOffset = 0
 
   public var offset: Int { input.position }

@@ -7,14 +7,14 @@
 /// components.
 public struct GobEncoder: Sendable {
   public private(set) var bytes: [UInt8] = []
-  private var numbers: [GobType: Int64] = [:]
-  private var defined: Set<GobType> = []
-  private var nextNumber: Int64
+  private var typeIDs: [GobType: Int64] = [:]
+  private var definedTypes: Set<GobType> = []
+  private var nextTypeID: Int64
 
   /// Starts a stream whose type IDs begin at `firstNumber`, which must be at least 64.
   public init(firstNumber: Int64 = 65) {
     precondition(firstNumber >= GobTypeDefinition.firstNumber, "a number that is free to use")
-    nextNumber = firstNumber
+    nextTypeID = firstNumber
   }
 
   /// Appends a value, which must match `type`. Missing struct fields are zero or nil.
@@ -33,22 +33,22 @@ public struct GobEncoder: Sendable {
     bytes += message
   }
 
-  private func number(of type: GobType) -> Int64 { type.builtInNumber ?? numbers[type] ?? 0 }
+  private func number(of type: GobType) -> Int64 { type.builtInNumber ?? typeIDs[type] ?? 0 }
 
   private mutating func assignNumber(_ type: GobType) {
-    guard type.builtInNumber == nil, numbers[type] == nil else { return }
+    guard type.builtInNumber == nil, typeIDs[type] == nil else { return }
     if !type.isStructure {
       for part in type.parts { assignNumber(part) }
     }
-    numbers[type] = nextNumber
-    nextNumber += 1
+    typeIDs[type] = nextTypeID
+    nextTypeID += 1
     if type.isStructure {
       for part in type.parts { assignNumber(part) }
     }
   }
 
   private mutating func define(_ type: GobType) {
-    guard type.builtInNumber == nil, defined.insert(type).inserted else { return }
+    guard type.builtInNumber == nil, definedTypes.insert(type).inserted else { return }
     var message: [UInt8] = []
     message.appendGob(-number(of: type))
     // Go's `wireType`: the field that selects the kind, then `CommonType`.

@@ -4,6 +4,7 @@
 enum GobTypeDefinition: Sendable {
   struct Field: Sendable {
     let name: String
+    /// The gob type ID.
     let type: Int64
   }
 

@@ -28,7 +28,7 @@ package struct Refusal: Error, Equatable, Sendable {
 
 extension Enrolment {
   package enum Verdict: Sendable {
-    /// Merge the records, so that the peer is listed and removable even if it never gossips.
+    /// The peer is a member. Merge the records, so that it is listed and removable without gossip.
     case member([SignedRecord])
     /// The host may join. Pass the certificate and its ticket to `admit`.
     case newcomer([SignedRecord])

@@ -13,7 +13,7 @@ package struct Enrolment: Sendable {
   let application: SignedRecord
   package let settings: ClusterSettings
   package var roster: Roster
-  /// The token's contacts, and later the last known addresses of neighbours.
+  /// The members to dial: first those in the token, later the last known neighbours.
   package var contacts: [Contact]
 
   /// Signs the host's certificate. The result does not contain the token's secret.

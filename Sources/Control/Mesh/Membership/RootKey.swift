@@ -5,9 +5,9 @@ internal import Sealing
 /// The private key that signs a cluster's invitations and removals.
 package struct RootKey: Sendable {
   private let key: SigningKey
-  /// The successions that lead from the cluster's first root to this key.
+  /// The root key replacements that lead from the cluster's first root to this key.
   private let successionChain: RecordBundle
-  /// For tokens that are made without a running member.
+  /// The cluster settings to put in tokens that are made without a running member.
   package let settings: ClusterSettings
 
   package var cluster: PublicKey { successionChain.cluster }

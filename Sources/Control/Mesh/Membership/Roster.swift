@@ -16,9 +16,10 @@ package struct Roster: Sendable {
   /// cannot block its removal by filling the set.
   static let recordCountMax: Int = 30_000
 
+  /// The cluster's first root key, which identifies the cluster.
   package let cluster: PublicKey
   package private(set) var root: PublicKey
-  /// Oldest first.
+  /// The records that replaced the root key, oldest first.
   private(set) var successions: [SignedRecord] = []
   /// Whether a replaced root has signed a second successor, which this roster does not follow.
   package private(set) var hasSeenFork: Bool = false
@@ -28,7 +29,7 @@ package struct Roster: Sendable {
   private var formerRemovals: [SignedRecord] = []
   private var proofs: [HostIdentity: Proof] = [:]
   private var membersByName: [PeerName: [HostIdentity]] = [:]
-  /// The members that may not use their name, because another member has a better claim.
+  /// The members that may not use their peer name, because another member has a better claim.
   var outranked: Set<HostIdentity> = []
 
   /// The records under the current root, with indices.
@@ -40,20 +41,23 @@ package struct Roster: Sendable {
     /// The signers of each host's certificates.
     var issuers: [HostIdentity: [PublicKey]] = [:]
     var signingKeys: Set<PublicKey> = []
+    /// The withdrawn tickets, and the former root keys whose removals stay valid.
     var withdrawn: Set<PublicKey> = []
+    /// The tickets whose certificates are void because a host that used the ticket was removed.
     var closed: Set<PublicKey> = []
     var removed: Set<HostIdentity> = []
     var certifiedNames: Set<PeerName> = []
     var removedNames: Set<PeerName> = []
     /// The hosts that a former root key has removed, and the current root has not.
     var lateRemovals: [HostIdentity: [SignedRecord.ID]] = [:]
-    /// The other successors of roots whose removals are valid.
+    /// Root keys off this roster's chain, named as successors by roots whose removals are valid.
     var forks: Set<PublicKey> = []
   }
 
   /// The last link of a member's shortest chain of signatures from the root.
   private struct Proof {
     let certificate: SignedRecord
+    /// The countersignature and its signer; nil if the certificate needs none.
     var admission: (record: SignedRecord, by: HostIdentity)?
   }
 

@@ -6,7 +6,7 @@ package enum RosterMessage: Sendable {
   case records(RecordBundle)
   /// Asks every host for a `summary`.
   case poll
-  /// Unauthenticated, and used only for display and to repair a stale roster.
+  /// The sender's roster hash. Unauthenticated: used only for display and to repair a stale roster.
   case summary(digest: [UInt8], requiresKeys: Bool)
 
   package init(bytes: [UInt8]) throws(MembershipError) {

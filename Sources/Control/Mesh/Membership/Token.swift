@@ -5,32 +5,32 @@ internal import Sealing
 
 /// A member to dial.
 package struct Contact: Hashable, Sendable {
-  /// `.unknown` if the token was made without a roster.
+  /// The member's peer name; `.unknown` if the token was made without a roster.
   package let name: PeerName
   /// `host` or `host:port`.
   package let address: String
-  private let keyHash: [UInt8]
+  private let handshakeKeyHash: [UInt8]
 
   package init(_ host: HostIdentity?, address: String) {
     name = host?.name ?? .unknown
     self.address = address
-    keyHash = Self.hash(host?.handshakeKey ?? [])
+    handshakeKeyHash = Self.hash(host?.handshakeKey ?? [])
   }
 
   init(_ reader: inout ByteReader) throws(MembershipError) {
     name = PeerName(bits: UInt64(try reader.number(width: 6)))
     address = try reader.text()
-    keyHash = try reader.bytes(16)
+    handshakeKeyHash = try reader.bytes(16)
   }
 
-  var bytes: [UInt8] { [UInt8](fields: [name.octets, .init(text: address), keyHash]) }
+  var bytes: [UInt8] { [UInt8](fields: [name.octets, .init(text: address), handshakeKeyHash]) }
 
   /// Nil for a hostname, or if the member at the address is unknown.
   package var socketAddress: UnderlaySocketAddress? {
     name == .unknown ? nil : UnderlaySocketAddress(address)
   }
 
-  func accepts(_ key: PublicKey) -> Bool { name == .unknown || keyHash == Self.hash(key) }
+  func accepts(_ key: PublicKey) -> Bool { name == .unknown || handshakeKeyHash == Self.hash(key) }
 
   private static func hash(_ key: PublicKey) -> [UInt8] { Array(SHA256.digest(of: key).prefix(16)) }
 }
@@ -70,9 +70,10 @@ package struct ClusterSettings: Equatable, Sendable {
 package struct Token: Sendable {
   package static let contactCountMax: Int = 3
 
-  /// Contains the successions and the ticket.
+  /// The records that prove the ticket: the root key replacements and the signed ticket.
   package let roster: Roster
   package let ticket: Ticket
+  /// The ticket's private key, with which a joining host signs its own certificate.
   let key: SigningKey
   package let settings: ClusterSettings
   package let contacts: [Contact]

@@ -14,23 +14,20 @@ public struct MeshForwardingState: Sendable, Equatable {
     public struct Link: Sendable, Equatable {
       /// The remote UDP address, or nil until it is learned.
       public var remote: UnderlaySocketAddress?
-      /// The local UDP port.
       public var localPort: UInt16
       /// Whether heartbeats have confirmed the link in both directions.
       public var isWorking: Bool
-      /// The largest inner frame that needs no fragmentation, in bytes including the Ethernet
-      /// header.
+      /// The longest inner frame that needs no fragmentation, in bytes with the Ethernet header.
       public var frameLengthMax: Int
-      /// The size limit for heartbeats and probes. It ignores the peer's MTU, which if lower would
-      /// block our heartbeats.
+      /// The longest heartbeat or probe in bytes. Ignores the peer's MTU, which could block them.
       public var probeLengthMax: Int
-      /// The largest unfragmented UDP payload for sleeve; 0 for VXLAN.
+      /// The largest unfragmented UDP payload for sleeve, in bytes; 0 for VXLAN.
       public var datagramLengthMax: Int
       /// Whether a probe has shown that IP fragments reach the peer.
       public var mayFragment: Bool
       /// The link's keys, or nil if it is unencrypted.
       public var security: LinkKeySet?
-      /// Nil if the link has a single sequence of packet numbers.
+      /// The parameters for several sequences of packet numbers (lanes); nil if there is only one.
       public var lanes: LinkLanes?
       /// While frames travel over TCP, the local address that replaces `remote` for them.
       /// Heartbeats and probes stay on UDP.
@@ -67,14 +64,13 @@ public struct MeshForwardingState: Sendable, Equatable {
     public var fastdp: Link?
     /// The sleeve link; nil if not negotiated or disabled.
     public var sleeve: Link?
-    /// A direct link that carries the frames instead of `sleeve`, whose heartbeats do not pass.
+    /// A link through NAT that replaces `sleeve` while its heartbeats fail; nil otherwise.
     public var directPath: Link?
     /// The active overlay; nil until the connection is established.
     public var chosen: OverlayKind?
     /// Whether this is a Weft peer whose ports do not accept GSO packets.
     public var lacksGSO: Bool
-    /// Whether this is a Weft peer that discards outer ECN marks. Weave Net's kernel VXLAN keeps
-    /// them.
+    /// Whether this is a Weft peer that discards outer ECN marks, unlike Weave Net's VXLAN.
     public var dropsECN: Bool
     /// Whether the peer accepts encrypted sleeve records with a partial checksum.
     public var finishesChecksums: Bool
@@ -106,7 +102,7 @@ public struct MeshForwardingState: Sendable, Equatable {
     public var name: PeerName
     /// The peer's VXLAN short ID. Without one, only sleeve can reach it.
     public var shortID: ShortID?
-    /// Nil if the peer is unreachable.
+    /// The neighbour to which unicast frames are sent; nil if the peer is unreachable.
     public var nextHop: PeerName?
     /// The neighbours to which this peer's flooded frames are relayed.
     public var broadcast: [PeerName]
@@ -124,18 +120,19 @@ public struct MeshForwardingState: Sendable, Equatable {
     /// Whether relayed frames are encrypted in both directions or dropped. If false, frames are
     /// encrypted as soon as there is a transmit key.
     public var isRequired: Bool
+    /// The transmit key; nil until an end-to-end handshake has completed.
     public var sealing: FrameKey?
     /// Up to two receive keys, newest first.
     public var openings: [FrameKey]
-    /// The frame size limit of the peer's first hop.
+    /// The longest frame on the peer's first hop, in bytes; nil if unknown.
     public var remoteFrameLengthMax: Int?
   }
 
-  /// Empty without host keys.
+  /// The keys for relayed frames, by peer; empty without host keys.
   public var endToEnd: [PeerName: EndToEnd] = [:]
-  /// Not part of `neighbours` and `peers`; see `mergingDirectLinks`.
+  /// The links opened by NAT traversal, which `neighbours` and `peers` do not include.
   public var directLinks: [PeerName: DirectLink] = [:]
-  /// This host's short ID; nil during a collision, which disables VXLAN.
+  /// This host's ID in VXLAN headers; nil during a collision, which disables VXLAN.
   public var shortID: ShortID?
   /// The directly connected peers, sorted by name.
   public var neighbours: [Neighbour]

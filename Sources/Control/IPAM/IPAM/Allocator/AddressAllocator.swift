@@ -13,7 +13,7 @@ public struct AddressAllocator: Sendable {
   let allocationRange: AddressRange
   var random: any RandomNumberGenerator & Sendable
   var now: Duration
-  /// The Unix time at which `now` was 0, once known.
+  /// The Unix time in seconds at which `now` was 0; nil until known.
   var epoch: Int?
 
   // MARK: Replicated state
@@ -40,7 +40,7 @@ public struct AddressAllocator: Sendable {
   // MARK: Local allocations
 
   var allocations = AllocationTable()
-  /// Local addresses that another peer has also allocated.
+  /// Local IPv4 addresses that another peer has also allocated, each with that peer.
   var duplicates: [UInt32: PeerName] = [:] {
     didSet { isSpaceCurrent = false }
   }
@@ -68,27 +68,31 @@ public struct AddressAllocator: Sendable {
   var silent: Set<PeerName> = []
   /// Whether to establish a ring even without pending requests.
   var isRingWanted = false
+  /// Whether this host has started a ring election since the last retry.
   var isProposed = false
   /// After a restart, allocation is suspended until this time or until a peer's ring arrives.
   var restartWaitDeadline: Duration?
   /// When a majority of peers, including this host, was last reachable.
   var majoritySeen: Duration
+  /// Whether allocation is suspended because the majority was unreachable for `takesOverAfter`.
   var isCutOff = false
   var hasLeft = false
   /// The peers that have not yet acknowledged our departure.
   var unacknowledgedPeers: Set<PeerName> = []
   /// The ring entries at the time this host left the cluster.
   var finalEntries: [RingEntry] = []
+  /// When to repeat unanswered requests to peers; nil if nothing is pending.
   var retryAt: Duration?
 
   // MARK: Pending effects
 
   var outbox = PendingAllocatorEffects()
   var savedRing: AddressRing
-  /// The peer name under which the ring was saved.
+  /// The peer name under which the ring was saved; nil if no ring is saved.
   var savedOwner: PeerName?
   var savedTakeovers: [PeerName: RangeTakeover] = [:]
   var isRingSaved = true
+  /// Whether `usable` and `free` are up to date.
   var isSpaceCurrent = false
 
   /// The anonymous holder ID. Each address allocated for it becomes its own holder ID.

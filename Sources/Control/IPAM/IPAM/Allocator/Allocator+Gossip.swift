@@ -8,13 +8,14 @@ struct OwnershipConflict: Sendable, Equatable {
   /// The highest version among the peer's ring entries.
   var version: UInt32
   let since: Duration
-  /// When the peer last repeated its claim.
+  /// When the peer last repeated its claim, in the allocator's monotonic time.
   var renewed: Duration
 }
 
 /// A peer with a ring that cannot be merged with ours.
 struct PeerWithIncompatibleRing: Sendable, Equatable {
   let allocationRange: AddressRange
+  /// The peers among which that ring was first divided.
   let seeds: [PeerName]
   let since: Duration
   /// Whether more reachable peers use that ring than ours, which suspends local allocation.

@@ -3,9 +3,11 @@
 public import Inet
 
 struct KnownPeer: Sendable, Equatable {
-  /// Nil if the peer has never appeared in IPAM gossip; it may not run IPAM.
+  /// The nickname from IPAM gossip; nil if the peer has not appeared there and may not run IPAM.
   var nickname: String?
+  /// Whether the peer is reachable, directly or through other peers.
   var isHere = false
+  /// Whether the peer has ever been reachable, or was restored from the saved state.
   var wasHere = false
   var goneSince: Duration?
 }

@@ -9,7 +9,9 @@ struct AddressRequest: Sendable {
     case one(IPv4Prefix)
   }
 
+  /// The request ID, chosen by the caller.
   let number: UInt64
+  /// The ID of the container or other owner.
   let holder: String
   let wanted: RequestedAddress
   let since: Duration

@@ -22,7 +22,6 @@ public struct AllocatorStatus: Sendable, Equatable {
   public struct Consensus: Sendable, Equatable {
     /// The number of participants whose votes are known.
     public var knownCount: Int
-    /// The number of votes needed.
     public var quorum: Int
   }
 
@@ -46,7 +45,7 @@ public struct AllocatorStatus: Sendable, Equatable {
     public var count: UInt64
     /// Whether the peer is reachable or is this host.
     public var isReachable: Bool
-    /// How long the peer has been unreachable from this host.
+    /// How long the peer has been unreachable from this host; nil if it is reachable.
     public var goneFor: Duration?
   }
 
@@ -57,6 +56,7 @@ public struct AllocatorStatus: Sendable, Equatable {
     public var holder: String
     /// The claimed address, or the subnet to allocate from.
     public var wanted: IPv4Prefix
+    /// Whether a specific address is requested.
     public var isClaim: Bool
     /// How long the request has been waiting.
     public var time: Duration

@@ -6,7 +6,6 @@ public import Inet
 ///
 /// Effects after a `save` must wait until it is durable. Consecutive saves form one transaction.
 public enum AllocatorEffect: Sendable, Hashable {
-  /// Persist a change.
   case save(AllocatorStateChange)
   /// Broadcast a gossip payload.
   case sendToAll([UInt8])
@@ -25,7 +24,7 @@ struct PendingAllocatorEffects: Sendable {
   }
 
   var saves: [AllocatorStateChange] = []
-  /// Whether our state must be broadcast.
+  /// Whether our state has changed and must be broadcast.
   var isNew = false
   var messages: [Message] = []
   var answers: [AllocatorEffect] = []

@@ -11,7 +11,7 @@ public enum AllocatorStateChange: Hashable, Sendable, Codable {
 
 /// An upsert or deletion of one row of the persisted ring state.
 public struct PersistedRingChange: Hashable, Sendable, Codable {
-  /// At most 40 bytes of ASCII.
+  /// The row's key, such as `ring` or `entry 10.32.0.0`: at most 40 bytes of ASCII.
   public var key: String
   /// The new value, or nil to delete the row.
   public var row: PersistedRingRow?

@@ -47,7 +47,6 @@ public struct PaxosVote: Hashable, Sendable, Codable {
 /// Single-decree Paxos over gossip, which chooses the peers of the initial address ring.
 struct PaxosElection: Sendable {
   let me: PaxosNodeID
-  /// The number of votes needed.
   let quorum: Int
   var votes: [PaxosNodeID: PaxosVote] = [:]
 

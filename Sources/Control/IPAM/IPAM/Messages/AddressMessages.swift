@@ -29,6 +29,7 @@ struct IPAMGossipState: Equatable {
   var nicknames: [PeerName: String] = [:]
   /// The Paxos votes; nil from observers and once a ring exists.
   var votes: [PaxosNodeID: PaxosVote]?
+  /// The division of the allocation range among peers; nil before the initial consensus.
   var ring: AddressRing?
 }
 

@@ -5,6 +5,7 @@ public import Inet
 /// A half-open range of IPv4 addresses. It cannot include 255.255.255.255.
 public struct AddressRange: Hashable, Sendable, Codable {
   public var start: UInt32
+  /// The first address after the range.
   public var end: UInt32
 
   /// Creates `start..<end`, which is empty if `end` is not above `start`.

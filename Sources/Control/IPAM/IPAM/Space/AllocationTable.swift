@@ -20,7 +20,7 @@ struct AllocationTable: Sendable {
   private var byAddress: [UInt32: AllocatedAddress] = [:]
   /// The addresses of each holder, in ascending order.
   private var byHolder: [String: [UInt32]] = [:]
-  /// The number of allocations in each subnet.
+  /// The number of allocations in each subnet, except /31 and /32.
   private var countBySubnet: [IPv4Prefix: Int] = [:]
   /// The cluster's allocation range. Set it before the first `insert`.
   var allocationRange = AddressRange(0, 0)

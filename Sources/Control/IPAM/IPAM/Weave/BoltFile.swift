@@ -12,11 +12,11 @@ package struct BoltFile {
 
   private let bytes: Bytes
   private let pageLength: Int
-  private let root: Int
+  private let rootPage: Int
 
   package init(_ file: [UInt8]) throws(WeaveDatabaseError) {
     bytes = file[...]
-    var best: (transaction: Int, pageLength: Int, root: Int)?
+    var best: (transaction: Int, pageLength: Int, rootPage: Int)?
     for offset in [0, 4096, 8192, 16_384, 65_536] {
       guard let meta = try? bytes.part(offset + Self.headerLength, 64), Self.isSound(meta) else {
         continue
@@ -27,12 +27,12 @@ package struct BoltFile {
       best = (transaction, length, try meta.number(16, 8))
     }
     guard let best else { throw WeaveDatabaseError("not a BoltDB database") }
-    (pageLength, root) = (best.pageLength, best.root)
+    (pageLength, rootPage) = (best.pageLength, best.rootPage)
   }
 
   /// Returns the key-value pairs of a top-level bucket.
   package func values(in name: String) throws(WeaveDatabaseError) -> [String: ArraySlice<UInt8>] {
-    guard let bucket = try leaves(below: try page(root))[name] else {
+    guard let bucket = try leaves(below: try page(rootPage))[name] else {
       throw WeaveDatabaseError("it is the database of another program")
     }
     return try values(of: bucket)

@@ -12,14 +12,14 @@ struct LocalSubnetUsage {
   /// Subnets by the name of the podman network.
   var podman: [String: IPv4Prefix] = [:]
   private var containers: [PortIndex: [IPv4Prefix]] = [:]
-  private var host: [IPv4Prefix] = []
+  private var hostIPs: [IPv4Prefix] = []
   private var services: [String: IPv4Prefix] = [:]
 
   mutating func handle(_ event: Event) {
     switch event {
     case .attachedContainer(let port, let attachedContainer):
       containers[port] = attachedContainer?.identity.addresses
-    case .hostAddresses(let addresses): host = addresses
+    case .hostAddresses(let addresses): hostIPs = addresses
     case .serviceAddressesChanged(let changes):
       for (name, address) in changes { services[name] = address }
     default: break
@@ -34,13 +34,13 @@ struct LocalSubnetUsage {
   func hasService(in subnet: IPv4Prefix) -> Bool { services.values.contains(where: subnet.covers) }
 
   func hostAddresses(in subnets: Set<IPv4Prefix>) -> [IPv4Prefix] {
-    host.filter { subnets.contains(Self.subnet(of: $0)) }
+    hostIPs.filter { subnets.contains(Self.subnet(of: $0)) }
   }
 
   /// The addresses that a new network must avoid. The default subnet may contain named networks, so
   /// only its single addresses count.
   func occupied(defaultSubnet: IPv4Prefix) -> [IPv4Prefix] {
-    let all: [IPv4Prefix] = Array(containers.values.joined()) + host + Array(services.values)
+    let all: [IPv4Prefix] = Array(containers.values.joined()) + hostIPs + Array(services.values)
     return (all + docker).map {
       $0.covers(defaultSubnet) ? IPv4Prefix($0.address, clamping: 32) : Self.subnet(of: $0)
     }

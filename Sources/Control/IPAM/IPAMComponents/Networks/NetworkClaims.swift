@@ -47,8 +47,9 @@ struct NetworkMessage: Codable {
   }
 
   var records: [HostNetworkClaims]
+  /// Asks for the recipient's claims and its use of a proposed subnet; nil in other messages.
   var query: Query?
-  /// The query that this message answers.
+  /// The query that this message answers, if any.
   var answered: Query?
   /// Addresses within or around the queried subnet that the sender uses without a name.
   var occupied: IPv4Prefix?

@@ -45,12 +45,12 @@ package final class NetworkController: Component {
   private var own: HostNetworkClaims
   private var others: [PeerName: HostNetworkClaims] = [:]
   private var reachable: Set<PeerName> = []
-  /// Nil until known. An unreachable host's claims count while the host owns addresses.
+  /// The peers that own addresses, whose claims count even while unreachable; nil until known.
   private var rangeOwners: Set<PeerName>?
   private var table = NetworkTable()
   private var usage = LocalSubnetUsage()
   private var attempts: [String: Attempt] = [:]
-  /// The expiry of each claim that nothing uses yet.
+  /// The subnets claimed here that nothing uses yet, each with the expiry of the claim.
   private var awaited: [IPv4Prefix: MeshInstant] = [:]
   /// The subnets that the last host has released since `takeObsoleteHostAddresses`.
   private var released: Set<IPv4Prefix> = []
@@ -106,7 +106,7 @@ package final class NetworkController: Component {
     reachable.contains(host) || rangeOwners?.contains(host) != false
   }
 
-  /// Empty on a host that has never claimed a network.
+  /// This host's record of claims; empty if the host has never claimed a network.
   private var ownRecords: [HostNetworkClaims] { own.version == 0 ? [] : [own] }
   private var records: [HostNetworkClaims] { ownRecords + others.values.filter { counts($0.host) } }
 

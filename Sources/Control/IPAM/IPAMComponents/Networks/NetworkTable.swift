@@ -8,8 +8,9 @@ internal import Inet
 struct NetworkTable {
   struct Network {
     var report: NetworkReport
+    /// When the first host created the network, in Unix seconds.
     var created: Int
-    /// The network that this one loses against.
+    /// The older network whose name or subnet conflicts with this one; nil without a conflict.
     var winner: NetworkReport?
   }
 

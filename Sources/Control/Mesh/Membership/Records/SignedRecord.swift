@@ -4,10 +4,10 @@ internal import Sealing
 
 /// One decision about membership. The root signs every kind that names no other signer.
 enum Statement: Sendable {
-  /// Replaces the root. `holder` is the member that stores the new root key, if any.
+  /// Replaces the root key. `holder` is the member that stores the new key, if any.
   case succession(root: PublicKey, holder: HostIdentity?)
   case ticket(Ticket)
-  /// Signed by a ticket or by the root.
+  /// Certifies a host's name and keys. Signed by a ticket or by the root.
   case certificate(HostIdentity)
   /// A member's countersignature of the certificate with this ID.
   case admission(SignedRecord.ID)
@@ -102,7 +102,7 @@ package final class SignedRecord: Sendable {
   /// The host that the record removes; nil for other kinds.
   var removed: HostIdentity? { if case .removal(let host, _) = statement { host } else { nil } }
 
-  /// Whether the record can be valid under a later root than its signer.
+  /// Whether the record can stay valid after the root key that signed it is replaced.
   var mayBeLate: Bool { if case .succession = statement { true } else { removed != nil } }
 
   /// The host that the record certifies; nil for other kinds.

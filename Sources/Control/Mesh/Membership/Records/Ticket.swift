@@ -3,7 +3,7 @@
 /// The public part of an invitation: a key that may sign certificates.
 package struct Ticket: Hashable, Sendable {
   package struct Terms: Hashable, Sendable {
-    /// Unix time in seconds; nil if the ticket never expires.
+    /// When the ticket expires, in Unix seconds; nil if it never does.
     package var expiry: Int?
     package var isReusable: Bool
     /// Whether the ticket's certificates need no countersignature, as a cluster's first hosts have

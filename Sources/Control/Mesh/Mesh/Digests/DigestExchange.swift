@@ -36,7 +36,7 @@ struct DigestExchange: Sendable {
   /// The number of consecutive pull timeouts.
   private var lateCount: Int = 0
   private var isDigestNeeded: Bool = false
-  private var isOwnerAsked: Bool = false
+  private var isDigestRequested: Bool = false
 
   init(_ channel: GossipChannel) { self.channel = channel }
 
@@ -46,8 +46,8 @@ struct DigestExchange: Sendable {
   /// Returns whether to request the digest from the channel's owner. Only one request is
   /// outstanding, so the reply reflects all earlier messages.
   mutating func takeDigestRequest() -> Bool {
-    guard isDigestNeeded, !isOwnerAsked else { return false }
-    (isDigestNeeded, isOwnerAsked) = (false, true)
+    guard isDigestNeeded, !isDigestRequested else { return false }
+    (isDigestNeeded, isDigestRequested) = (false, true)
     return true
   }
 
@@ -105,7 +105,7 @@ struct DigestExchange: Sendable {
 
   /// Processes pending work against the current local digest.
   mutating func take(_ own: GossipDigest, now: MeshInstant) -> [Action] {
-    isOwnerAsked = false
+    isDigestRequested = false
     var steps: [Action] = answer(own)
     if let over = pull, let after = over.after {
       pull = nil

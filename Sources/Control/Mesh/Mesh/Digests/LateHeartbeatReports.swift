@@ -12,8 +12,9 @@ struct LateHeartbeatReports: Sendable {
   /// How long a report stays valid.
   private static let lifetime: Duration = .seconds(2)
 
+  /// When the neighbours were last asked for reports; nil if never.
   fileprivate var askedAt: MeshInstant?
-  /// The latest report from each neighbour.
+  /// Each neighbour's latest list of peers with late heartbeats, and its arrival time.
   var reportsByNeighbour: [PeerName: (names: [PeerName], time: MeshInstant)] = [:]
 
   /// Returns the unexpired reports.

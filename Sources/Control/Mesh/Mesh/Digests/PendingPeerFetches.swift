@@ -17,7 +17,7 @@ struct PendingPeerFetches: Sendable {
     /// The neighbour that was asked, or nil during a hold-down.
     let asked: PeerName?
     let until: MeshInstant
-    /// The newest version advertised in the meantime.
+    /// The newest version advertised during the request or hold-down, to fetch afterwards.
     var next: Offer?
   }
 

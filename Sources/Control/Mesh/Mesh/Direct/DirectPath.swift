@@ -19,7 +19,7 @@ struct DirectPath: Sendable {
   private static let mtuMin: Int = 1280
 
   let route: PathRoute
-  /// Whether the remote address is one of the peer's own.
+  /// Whether the remote address is one of the peer's own, rather than a NAT's.
   let isLocal: Bool
   private(set) var roundTrip: Duration
   /// When the path stopped answering; nil while it answers.
@@ -29,9 +29,10 @@ struct DirectPath: Sendable {
   private(set) var search: PathMTUSearch
 
   private var wantedMTU: Int = 0
-  private var isMeasured: Bool = false
-  private var unansweredCount: Int = 0
+  private var isMTUMeasured: Bool = false
+  private var unansweredPingCount: Int = 0
   private var pingAt: MeshInstant
+  /// Until when the path counts as carrying frames, and is pinged more often; nil if idle.
   private var busyUntil: MeshInstant?
 
   init(_ route: PathRoute, isLocal: Bool, roundTrip: Duration, now: MeshInstant) {
@@ -42,11 +43,11 @@ struct DirectPath: Sendable {
 
   var isAnswering: Bool { downSince == nil }
 
-  var canCarry: Bool { isAnswering && isMeasured && search.mtu >= min(Self.mtuMin, wantedMTU) }
+  var canCarry: Bool { isAnswering && isMTUMeasured && search.mtu >= min(Self.mtuMin, wantedMTU) }
 
   var deadline: MeshInstant? { (isSearching ? search.nextDeadline : nil).earlier(pingAt) }
 
-  /// An idle path's MTU is not revalidated.
+  /// Whether path MTU probing runs. An idle path's MTU is not revalidated.
   private var isSearching: Bool { isAnswering && (busyUntil != nil || !canCarry) }
 
   /// Prefers the peer's own address to a NAT's, and then a clearly shorter round trip.
@@ -60,8 +61,8 @@ struct DirectPath: Sendable {
 
   mutating func recordAnswer(after time: Duration, reflectedPort: UInt16, now: MeshInstant) {
     roundTrip = (roundTrip * 3 + time) / 4
-    (unansweredCount, downSince, self.reflectedPort) = (0, nil, reflectedPort)
-    pingAt = now.advanced(by: busyUntil == nil && isMeasured ? Self.idlePause : Self.busyPause)
+    (unansweredPingCount, downSince, self.reflectedPort) = (0, nil, reflectedPort)
+    pingAt = now.advanced(by: busyUntil == nil && isMTUMeasured ? Self.idlePause : Self.busyPause)
   }
 
   mutating func recordTraffic(now: MeshInstant) {
@@ -70,7 +71,7 @@ struct DirectPath: Sendable {
   }
 
   mutating func verify(now: MeshInstant) {
-    if unansweredCount == 0 { pingAt = now }
+    if unansweredPingCount == 0 { pingAt = now }
   }
 
   /// Stops using the path until the next answer.
@@ -83,8 +84,8 @@ struct DirectPath: Sendable {
   mutating func takePing(now: MeshInstant) -> Bool {
     guard pingAt <= now else { return false }
     if busyUntil.isDue(now) { busyUntil = nil }
-    let hasFailed: Bool = unansweredCount >= Self.unansweredCountMax
-    if hasFailed { suspend(now: now) } else { unansweredCount += 1 }
+    let hasFailed: Bool = unansweredPingCount >= Self.unansweredCountMax
+    if hasFailed { suspend(now: now) } else { unansweredPingCount += 1 }
     pingAt = now.advanced(by: hasFailed ? Self.downPause : Self.retryPause + roundTrip / 4)
     return true
   }
@@ -98,12 +99,12 @@ struct DirectPath: Sendable {
       return isSearching ? updateSearch { $0.advance(now: now) } : nil
     }
     wantedMTU = wanted
-    search.underlayChanged(wanted + search.overhead, isUsed: isMeasured)
+    search.underlayChanged(wanted + search.overhead, isUsed: isMTUMeasured)
     return search.begin(now: now)
   }
 
   mutating func updateSearch(_ input: (inout PathMTUSearch) -> Int?) -> Int? {
-    defer { if search.candidate == nil { isMeasured = true } }
+    defer { if search.candidate == nil { isMTUMeasured = true } }
     return input(&search)
   }
 }

@@ -10,7 +10,7 @@ struct DirectPeers: Sendable {
   var host = PathFinder.Host()
   /// The underlay addresses of this host.
   var addresses: [UnderlayAddress] = []
-  /// See `MeshInput.canSearchPorts`.
+  /// Whether the underlay can send from ports without a socket, as a NAT port search does.
   var canSearch: Bool = true
   /// The static Noise key for password handshakes, created on first use.
   var key: KeyPair?
@@ -28,7 +28,7 @@ struct DirectPeer: Sendable {
   var finder: PathFinder
   /// Whether gossip reaches the peer.
   var hasGossip: Bool = true
-  /// When a password session with a newly certified peer ends.
+  /// When to end a password session because the peer now has a certificate; nil otherwise.
   var upgradeDeadline: MeshInstant?
 
   var path: DirectPath? { finder.prober.path }

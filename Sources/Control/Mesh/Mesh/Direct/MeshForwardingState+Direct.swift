@@ -6,11 +6,11 @@ public import Sealing
 extension MeshForwardingState {
   /// An encrypted sleeve link to a peer that no session's UDP reaches. The topology omits it.
   public struct DirectLink: Sendable, Equatable {
-    /// Established while frames should use the link. The connection UID is the peer's UID.
+    /// The link, established while frames should use it. The connection UID is the peer's UID.
     public var neighbour: Neighbour
-    /// A local port that must receive datagrams, besides the mesh port.
+    /// A local UDP port that NAT traversal has opened besides the mesh port, if any.
     public var traversalPort: UInt16?
-    /// An address whose next hop a port search needs.
+    /// The address that a NAT port search is probing, which needs a next hop; nil without a search.
     public var searchTarget: UnderlayAddress?
   }
 

@@ -10,6 +10,7 @@ struct AddressReflection: Sendable {
 
   /// This host's address as the neighbour sees it. The port is 0 until a datagram has arrived.
   var own: UnderlaySocketAddress?
+  /// The neighbour's source address as we last reported it; nil before the first report.
   var lastReported: UnderlaySocketAddress?
   /// When to query the neighbour, which keeps the session's NAT mapping and reveals its loss.
   var queryAt: MeshInstant?

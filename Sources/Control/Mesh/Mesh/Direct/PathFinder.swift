@@ -21,27 +21,28 @@ struct PathFinder: Sendable {
   /// The lower name begins most rounds, so that the roles of the two ends agree.
   private static let followerDelay: Duration = .seconds(2)
 
+  /// Whether this host has the lower peer name, and therefore begins most rounds.
   private let isLeader: Bool
   var prober: PathProber
   /// The peer's latest offer.
   private(set) var remote = PathOffer()
 
   private var round: PunchRound?
-  private var number: UInt32 = 0
-  private var failureCount: Int = 0
-  private var roundAt: MeshInstant? = MeshInstant(nanoseconds: 0)
+  private var roundNumber: UInt32 = 0
+  private var failedRounds: Int = 0
+  private var nextRoundAt: MeshInstant? = MeshInstant(nanoseconds: 0)
   private var hadPath: Bool = false
-  /// Nil unless this host has recently exchanged frames with the peer.
+  /// Until when the peer counts as exchanging frames with this host; nil if it is idle.
   private var busyUntil: MeshInstant?
-  /// The seconds with received frames that occasional floods, such as ARP, can account for.
+  /// A budget of seconds with received frames that count as floods, such as ARP, not as traffic.
   private var floodAllowance = TokenBucket(countMax: 3, pause: .seconds(10))
-  /// Bounds the probes that the peer can cause.
+  /// Rate-limits hole-punching rounds, which bounds the probes that the peer can cause.
   private var rounds = TokenBucket(countMax: 12, pause: .seconds(2))
 
   init(own: PeerName, peer: PeerName) { (isLeader, prober) = (own < peer, PathProber(peer: peer)) }
 
   /// When to call `advance`.
-  var deadline: MeshInstant? { round == nil ? roundAt : round?.deadline }
+  var deadline: MeshInstant? { round == nil ? nextRoundAt : round?.deadline }
 
   /// The address that a port search probes from ports without a socket.
   var searchTarget: UnderlayAddress? {
@@ -50,7 +51,7 @@ struct PathFinder: Sendable {
 
   /// Begins again without backoff, because the network has changed.
   mutating func restart(now: MeshInstant) {
-    (round, failureCount, roundAt) = (nil, 0, now)
+    (round, failedRounds, nextRoundAt) = (nil, 0, now)
     prober.path?.verify(now: now)
   }
 
@@ -58,7 +59,7 @@ struct PathFinder: Sendable {
 
   /// Whether the first search has passed, possibly as a plain round for lack of budget.
   private var hasMissedSearch: Bool {
-    failureCount > 2 || (failureCount > 0 && round?.role ?? .plain == .plain)
+    failedRounds > 2 || (failedRounds > 0 && round?.role ?? .plain == .plain)
   }
 
   /// See `PathProber.recordSent`.
@@ -87,21 +88,21 @@ struct PathFinder: Sendable {
     _ host: inout Host, random: inout some RandomNumberGenerator, now: MeshInstant
   ) -> PathOffer? {
     if hadPath != prober.hasPath {
-      (hadPath, failureCount) = (prober.hasPath, 0)
-      roundAt = hadPath ? nextRound(host, now: now) : now
+      (hadPath, failedRounds) = (prober.hasPath, 0)
+      nextRoundAt = hadPath ? nextRound(host, now: now) : now
     }
     if let batch: PunchRound.Batch = round?.advance(now: now) { send(batch, now: now) }
     if round != nil, round?.deadline == nil {
-      (round, roundAt) = (nil, nextRound(host, now: now))
-      if !prober.hasPath { failureCount += 1 }
+      (round, nextRoundAt) = (nil, nextRound(host, now: now))
+      if !prober.hasPath { failedRounds += 1 }
     }
-    if round == nil, roundAt.isDue(now) {
-      begin(number &+ 1, as: plannedRole(host), &host, random: &random, now: now)
+    if round == nil, nextRoundAt.isDue(now) {
+      begin(roundNumber &+ 1, as: plannedRole(host), &host, random: &random, now: now)
     }
     guard let round, round.isOfferDue else { return nil }
     self.round?.isOfferDue = false
     return PathOffer(
-      candidates: host.candidates, round: number, completedSteps: round.completedSteps,
+      candidates: host.candidates, round: roundNumber, completedSteps: round.completedSteps,
       role: round.role, hasPath: prober.hasPath, hasTraffic: busyUntil != nil, port: round.port)
   }
 
@@ -109,7 +110,7 @@ struct PathFinder: Sendable {
     // Hosts behind one NAT keep looking for a path that avoids the NAT.
     let sharesNAT: Bool = host.candidates.outside?.address == remote.candidates.outside?.address
     if prober.hasPath, prober.path?.isLocal == true || !sharesNAT { return nil }
-    let index: Int = min(prober.hasPath ? .max : failureCount, Self.pauses.count - 1)
+    let index: Int = min(prober.hasPath ? .max : failedRounds, Self.pauses.count - 1)
     let seconds: Int = min(Self.pauses[index], hasTraffic ? Self.busyPauseMax : .max)
     return now.advanced(by: .seconds(seconds) + (isLeader ? .zero : Self.followerDelay))
   }
@@ -119,7 +120,7 @@ struct PathFinder: Sendable {
     guard isLeader, !prober.hasPath else { return .plain }
     let (ours, theirs) = (host.candidates.mapping, remote.candidates.mapping)
     let first: PunchRound.Role = ours.rawValue >= theirs.rawValue ? .searcher : .listener
-    switch failureCount % 32 {
+    switch failedRounds % 32 {
     case 1, 8: return first
     case 2, 9: return first.counterpart
     default: return .plain
@@ -127,12 +128,12 @@ struct PathFinder: Sendable {
   }
 
   private mutating func begin(
-    _ number: UInt32, as role: PunchRound.Role, _ host: inout Host,
+    _ roundNumber: UInt32, as role: PunchRound.Role, _ host: inout Host,
     random: inout some RandomNumberGenerator, now: MeshInstant
   ) {
-    self.number = number
+    self.roundNumber = roundNumber
     guard rounds.take(now: now) else {
-      return (round, roundAt) = (nil, now.advanced(by: rounds.wait(now: now)))
+      return (round, nextRoundAt) = (nil, now.advanced(by: rounds.wait(now: now)))
     }
     round = PunchRound(admits(role, &host, now: now) ? role : .plain, now: now)
     if round?.role == .searcher { round?.port = .random(in: host.traversalPorts, using: &random) }
@@ -158,7 +159,7 @@ struct PathFinder: Sendable {
   private mutating func send(_ batch: PunchRound.Batch, now: MeshInstant) {
     for route in batch.routes {
       if round?.role == .searcher {
-        let probe = PathProbe(kind: .search, value: route.localPort ?? 0, sequence: number)
+        let probe = PathProbe(kind: .search, value: route.localPort ?? 0, sequence: roundNumber)
         prober.send(probe, on: route, timeToLive: batch.timeToLive)
       } else if batch.timeToLive == nil {
         prober.ping(route, now: now)
@@ -177,17 +178,17 @@ struct PathFinder: Sendable {
     now: MeshInstant
   ) {
     let isNewlyBusy: Bool = offer.hasTraffic && !hasTraffic && hasMissedSearch
-    if isNewlyBusy || offer.candidates.adds(to: remote.candidates) { failureCount = 0 }
+    if isNewlyBusy || offer.candidates.adds(to: remote.candidates) { failedRounds = 0 }
     (remote, prober.localCandidates) = (offer, offer.candidates.local)
     if offer.role == .listener { openFoundPort(offer.port, host, now: now) }
-    if offer.round > number {
+    if offer.round > roundNumber {
       if !offer.hasPath { prober.path?.suspend(now: now) }
       begin(offer.round, as: offer.role.counterpart, &host, random: &random, now: now)
     } else if round == nil, offer.completedSteps == 0 {
       // The peer has lost its state, or has missed our last round.
-      roundAt = now
+      nextRoundAt = now
     }
-    guard offer.round == number, round != nil else { return }
+    guard offer.round == roundNumber, round != nil else { return }
     if round?.routes == nil {
       if round?.role != offer.role.counterpart { round?.role = .plain }
       let routes: [PathRoute] = routes(host, random: &random)
@@ -227,7 +228,7 @@ struct PathFinder: Sendable {
       return
     }
     prober.receive(probe, from: frame.source, now: now)
-    guard probe.kind == .search, probe.sequence == number, round?.role == .listener,
+    guard probe.kind == .search, probe.sequence == roundNumber, round?.role == .listener,
       round?.port == 0
     else { return }
     round?.port = probe.value

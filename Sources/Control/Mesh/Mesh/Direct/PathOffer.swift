@@ -25,7 +25,7 @@ struct PathCandidates: Sendable, Equatable {
   /// The source addresses that neighbours see.
   var reflected: [UnderlaySocketAddress] = []
   var mapping: NATMapping = .untranslated
-  /// Whether the host can be the searcher of a port search.
+  /// Whether the host can probe from many local ports, as the searcher in a NAT port search.
   var canSearch: Bool = true
 
   var all: [UnderlaySocketAddress] { local + reflected.filter { !local.contains($0) } }
@@ -49,11 +49,12 @@ struct PathOffer: Sendable, Equatable {
   var role: PunchRound.Role = .plain
   /// Whether the sender's pings on a direct path are answered.
   var hasPath: Bool = false
+  /// Whether the sender accepts encrypted sleeve records with a partial checksum.
   var finishesChecksums: Bool = false
   /// Whether the sender has recently exchanged frames with the receiver.
   var hasTraffic: Bool = false
   var workerCount: UInt8 = 0
-  /// The searcher's first local port; from the listener, the port whose probe arrived, or 0.
+  /// In a port search, the searcher's first local port, or the one the listener heard from; else 0.
   var port: UInt16 = 0
 
   var bytes: [UInt8] {

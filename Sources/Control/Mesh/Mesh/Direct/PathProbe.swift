@@ -5,7 +5,7 @@ public import Inet
 /// The two ends of a possible direct path.
 public struct PathRoute: Sendable, Hashable {
   public var remote: UnderlaySocketAddress
-  /// A port of `MeshStateMachine.Options.traversalPorts`, or nil for the mesh port.
+  /// A local UDP port opened for NAT traversal, or nil for the mesh port.
   public var localPort: UInt16?
 }
 
@@ -26,6 +26,7 @@ struct PathProbe: Sendable, Equatable {
   }
 
   let kind: Kind
+  /// A port or an MTU, as `Kind` describes; otherwise 0.
   var value: UInt16 = 0
   var sequence: UInt32 = 0
 

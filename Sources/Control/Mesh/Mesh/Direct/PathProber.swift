@@ -17,13 +17,13 @@ struct PathProber: Sendable {
   /// The route that a port search has found, and when to close its local port.
   private(set) var searched: (route: PathRoute, until: MeshInstant)?
 
-  private var output: [OverlayProbe] = []
-  private var pending: [(sequence: UInt32, route: PathRoute, sentAt: MeshInstant)] = []
+  private var queuedProbes: [OverlayProbe] = []
+  private var pendingPings: [(sequence: UInt32, route: PathRoute, sentAt: MeshInstant)] = []
   private var sequence: UInt32 = 0
   private var replyBudget = TokenBucket(countMax: 64, pause: .milliseconds(20))
-  /// The packets encrypted for the peer at the last count, plus the probes then still queued.
+  /// The packets encrypted for the peer at the last `recordSent`, plus the probes then queued.
   private var expectedCount: UInt64 = 0
-  /// The probes since the last count.
+  /// The probes sent since the last `recordSent`, which must not count as traffic.
   private var probeCount: UInt64 = 0
 
   init(peer: PeerName) { self.peer = peer }
@@ -33,9 +33,9 @@ struct PathProber: Sendable {
   var deadline: MeshInstant? { (path?.deadline).earlier(searched?.until) }
 
   mutating func takeOutput() -> [OverlayProbe] {
-    defer { output = [] }
-    probeCount &+= UInt64(output.count)
-    return output
+    defer { queuedProbes = [] }
+    probeCount &+= UInt64(queuedProbes.count)
+    return queuedProbes
   }
 
   /// Keeps a session's heartbeat, which shares the path's key, from counting as traffic.
@@ -48,18 +48,18 @@ struct PathProber: Sendable {
       overlay: .sleeve, peer: peer, frameLength: SleeveControlFrame.heartbeatLength,
       connectionUID: probe.bits)
     (one.route, one.timeToLive) = (route, timeToLive)
-    output.append(one)
+    queuedProbes.append(one)
   }
 
   mutating func ping(_ route: PathRoute, now: MeshInstant) {
     sequence &+= 1
-    pending = pending.suffix(Self.pendingCountMax - 1) + [(sequence, route, now)]
+    pendingPings = pendingPings.suffix(Self.pendingCountMax - 1) + [(sequence, route, now)]
     send(PathProbe(kind: .ping, sequence: sequence), on: route)
   }
 
   mutating func open(_ route: PathRoute, now: MeshInstant) {
     if path?.route.localPort != nil, path?.route != route { path = nil }
-    pending.removeAll { $0.route.localPort != nil }
+    pendingPings.removeAll { $0.route.localPort != nil }
     searched = (route, now.advanced(by: Self.portLifetime))
   }
 
@@ -67,7 +67,7 @@ struct PathProber: Sendable {
     guard let mtu else { return }
     var one = OverlayProbe(overlay: .sleeve, peer: peer, frameLength: mtu + EthernetHeader.length)
     one.route = path?.route
-    output.append(one)
+    queuedProbes.append(one)
   }
 
   // MARK: Inputs
@@ -130,10 +130,10 @@ struct PathProber: Sendable {
   }
 
   private mutating func receivePong(_ probe: PathProbe, now: MeshInstant) {
-    guard let index: Int = pending.firstIndex(where: { $0.sequence == probe.sequence }) else {
+    guard let index: Int = pendingPings.firstIndex(where: { $0.sequence == probe.sequence }) else {
       return
     }
-    let (_, route, sentAt) = pending.remove(at: index)
+    let (_, route, sentAt) = pendingPings.remove(at: index)
     let time: Duration = sentAt.duration(to: now)
     guard time < .seconds(5) else { return }
     if route != path?.route {

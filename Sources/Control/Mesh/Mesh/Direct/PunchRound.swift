@@ -20,7 +20,7 @@ struct PunchRound: Sendable {
   struct Batch: Sendable {
     let routes: ArraySlice<PathRoute>
     let isFirstStep: Bool
-    /// Nil for the default.
+    /// The IP TTL of the probes; nil for the default.
     let timeToLive: UInt8?
   }
 
@@ -34,27 +34,27 @@ struct PunchRound: Sendable {
   private static let repeatCountMax: Int = 6
 
   var role: Role
-  /// See `PathOffer.port`.
+  /// In a port search, the searcher's first local port, or the one the listener heard from; else 0.
   var port: UInt16 = 0
   /// Whether the peer needs an offer with this round's progress.
   var isOfferDue: Bool = true
   private(set) var completedSteps: UInt8 = 0
-  /// Nil once the round is over.
+  /// When to call `advance`; nil once the round is over.
   private(set) var deadline: MeshInstant?
-  /// Nil until the peer has joined.
+  /// The routes to probe; nil until the peer has joined the round.
   private(set) var routes: [PathRoute]?
 
   private var remoteSteps: UInt8 = 0
   /// The probes sent in the current step; nil while waiting for the peer.
   private var sentCount: Int?
-  private var repeatCount: Int = 0
+  private var offerRepeatCount: Int = 0
 
   init(_ role: Role, now: MeshInstant) {
     self.role = role
     deadline = now.advanced(by: Self.repeatPause)
   }
 
-  /// The steps after the last low TTL repeat lost probes and wait for answers.
+  /// The number of steps: one for each low TTL, then some to repeat probes and await answers.
   private var stepCount: Int { Self.timesToLive.count + (role == .plain ? 2 : 3) }
 
   private var mayBeginStep: Bool {
@@ -72,8 +72,8 @@ struct PunchRound: Sendable {
   mutating func advance(now: MeshInstant) -> Batch? {
     guard deadline.isDue(now) else { return nil }
     guard let sent: Int = sentCount, let routes else {
-      repeatCount += 1
-      isOfferDue = repeatCount <= Self.repeatCountMax
+      offerRepeatCount += 1
+      isOfferDue = offerRepeatCount <= Self.repeatCountMax
       deadline = isOfferDue ? now.advanced(by: Self.repeatPause) : nil
       return nil
     }

@@ -24,16 +24,19 @@ struct TCPFallback: Sendable {
   private static let offerIntervalMin: Duration = .milliseconds(500)
 
   var detector: UDPOutageDetector
+  /// Whether the peer has reported that UDP is failing.
   var isDownAtPeer: Bool = false
   var heartbeatBudget = TokenBucket(countMax: 4, pause: .milliseconds(200))
-  /// The hello of the latest offer. The accepting end forgets a hello at its first use.
+  /// The bytes that open the stream last offered; the accepting end forgets them at first use.
   var hello: [UInt8]?
   var stream: SessionIdentifier?
   /// The local UDP address that leads into the stream; nil until the stream is open.
   private(set) var bridge: UnderlaySocketAddress?
+  /// Until when the connection waits for a lost stream's replacement; nil if it is not waiting.
   private var graceEnd: MeshInstant?
+  /// When to close the stream; nil unless there is an unused one.
   private var closeAt: MeshInstant?
-  /// No offer is sent until then.
+  /// The earliest time of the next stream offer; nil if an offer may be sent now.
   private var offerAt: MeshInstant?
   private var offerInterval: Duration = offerIntervalMin
   private var openedAt: MeshInstant?

@@ -12,14 +12,15 @@ struct UDPOutageDetector: Sendable {
   /// Further queries once a working link is down, so that a burst of loss costs little time on TCP.
   private static let recoveryQueryCount: Int = 6
 
+  /// Whether to halve the query interval until UDP has worked once.
   private let isHurried: Bool
   private(set) var isDown: Bool = false
   private(set) var deadline: MeshInstant?
+  /// When the last heartbeat arrived on a working overlay; nil if UDP has never worked.
   private var receivedAt: MeshInstant?
   private var queryCount: Int = 0
-  private var hadGrace: Bool = false
+  private var wasQueryDelayed: Bool = false
 
-  /// `isHurried` halves the query interval until UDP has worked once.
   init(firstQueryAt: MeshInstant, isHurried: Bool) {
     (deadline, self.isHurried) = (firstQueryAt, isHurried)
   }
@@ -29,13 +30,13 @@ struct UDPOutageDetector: Sendable {
   /// first query waits for `grace`.
   mutating func update(receivedAt latest: MeshInstant?, grace: Duration, now: MeshInstant) -> Bool {
     if let latest, receivedAt.map({ $0 < latest }) ?? true {
-      (receivedAt, queryCount, isDown, hadGrace) = (latest, 0, false, false)
+      (receivedAt, queryCount, isDown, wasQueryDelayed) = (latest, 0, false, false)
       deadline = latest.advanced(by: Self.lateAfter)
     }
     guard deadline.isDue(now) else { return false }
-    if grace > .zero, queryCount == 0, !hadGrace {
+    if grace > .zero, queryCount == 0, !wasQueryDelayed {
       deadline = now.advanced(by: receivedAt == nil ? grace : min(grace, Self.graceMax))
-      hadGrace = true
+      wasQueryDelayed = true
       return false
     }
     isDown = queryCount >= Self.queryCountMax

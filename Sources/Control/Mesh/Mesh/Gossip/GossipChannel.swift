@@ -128,7 +128,7 @@ public struct GossipMessage: Sendable, Equatable {
 
 /// An invalid gossip message, which closes the connection that delivered it.
 struct GossipError: Error, Equatable, CustomStringConvertible {
-  /// Nil if the channel name could not be decoded.
+  /// The message's channel; nil if its name could not be decoded.
   var channel: GossipChannel?
   var problem: String
 

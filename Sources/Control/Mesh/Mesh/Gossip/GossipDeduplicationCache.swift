@@ -7,26 +7,26 @@ struct GossipDeduplicationCache: Sendable {
   static let countMax = 4096
 
   // Hashes suffice: `Hasher` is seeded per process, so peers cannot craft collisions.
-  private var known: Set<Int> = []
+  private var hashes: Set<Int> = []
   private var order: [(hash: Int, seenAt: MeshInstant)] = []
-  private var first = 0
+  private var oldest = 0
 
-  var count: Int { known.count }
+  var count: Int { hashes.count }
 
   /// Adds a payload. Returns false if it was seen within the last gossip interval.
   mutating func insert(_ payload: [UInt8], channel: String, now: MeshInstant) -> Bool {
     forget(before: now)
     let hash = Self.hash(payload, channel)
-    guard known.insert(hash).inserted else { return false }
+    guard hashes.insert(hash).inserted else { return false }
     order.append((hash, now))
-    if known.count > Self.countMax { forgetFirst() }
+    if hashes.count > Self.countMax { forgetFirst() }
     return true
   }
 
   /// Whether a payload was seen within the last gossip interval.
   mutating func contains(_ payload: [UInt8], channel: String, now: MeshInstant) -> Bool {
     forget(before: now)
-    return known.contains(Self.hash(payload, channel))
+    return hashes.contains(Self.hash(payload, channel))
   }
 
   /// Hashes eight bytes at a time, as payloads can be megabytes long.
@@ -44,17 +44,17 @@ struct GossipDeduplicationCache: Sendable {
   }
 
   private mutating func forget(before now: MeshInstant) {
-    while first < order.count, order[first].seenAt.duration(to: now) >= MeshTiming.gossip {
+    while oldest < order.count, order[oldest].seenAt.duration(to: now) >= MeshTiming.gossip {
       forgetFirst()
     }
   }
 
   private mutating func forgetFirst() {
-    known.remove(order[first].hash)
-    first += 1
-    if first > Self.countMax {
-      order.removeFirst(first)
-      first = 0
+    hashes.remove(order[oldest].hash)
+    oldest += 1
+    if oldest > Self.countMax {
+      order.removeFirst(oldest)
+      oldest = 0
     }
   }
 }

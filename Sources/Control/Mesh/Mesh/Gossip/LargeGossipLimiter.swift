@@ -19,7 +19,7 @@ struct LargeGossipLimiter: Sendable {
     let neighbour: PeerName
   }
 
-  /// 32 MiB per second, with a burst of 32 MiB.
+  /// One token per 64 KiB sent: 32 MiB per second, with a burst of 32 MiB.
   private var budget = TokenBucket(countMax: 512, pause: .seconds(1) / 512)
   private var deferredSends: [DeferredSend] = []
   /// When to call `takeDeferredSend`, or nil if nothing is deferred.

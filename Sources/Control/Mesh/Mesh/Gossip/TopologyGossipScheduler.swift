@@ -12,7 +12,6 @@ struct TopologyGossipScheduler: Sendable {
   private var announced: Set<PeerName> = []
   /// When to announce local topology changes, or nil if there are none.
   private(set) var announceAt: MeshInstant?
-  /// The time of the last announcement.
   private var announcedAt: MeshInstant?
   /// When to garbage-collect unreachable peers, if scheduled.
   private(set) var collectAt: MeshInstant?

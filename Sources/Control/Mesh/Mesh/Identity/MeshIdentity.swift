@@ -9,7 +9,7 @@ public struct MeshIdentity: Sendable {
 
   /// The static X25519 key of Noise handshakes.
   public var key: KeyPair
-  /// Opaque to the mesh. Any host that connects can read the credential, so it holds no secret.
+  /// This host's proof of membership, opaque to the mesh. Not secret: any host can read it.
   public var credential: [UInt8]
   public var judge: any PeerJudge
   /// Whether a host without a password still accepts peers that have no key, unauthenticated and
@@ -71,12 +71,11 @@ public enum PeerStanding: Sendable, Equatable {
 
 /// Why a judge refuses a peer. The refused peer receives both fields.
 public struct PeerRefusal: Sendable, Hashable {
-  /// Defined by the judge.
+  /// The cause of the refusal, in a numbering that the `PeerJudge` defines.
   public var code: UInt8
-  /// A sentence that reads correctly on both hosts, of at most 300 characters.
+  /// The explanation: a sentence of at most 300 characters that reads correctly on both hosts.
   public var reason: String
-  /// Whether the operator has removed the peer, which is then not reported as a problem.
-  /// The peer does not receive this field.
+  /// Whether the operator has removed the peer, so that no problem is reported. Not sent.
   public var isRemoval: Bool = false
 
   public init(code: UInt8, reason: String) {

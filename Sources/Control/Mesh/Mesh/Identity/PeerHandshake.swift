@@ -32,8 +32,9 @@ struct PeerHandshake: Sendable {
   private static let refusal: UInt8 = 1
 
   private let isInitiator: Bool
-  /// Our name and credential.
+  /// Our peer name and credential, as sent in the handshake.
   private let introduction: [UInt8]
+  /// Data sent with our acceptance, which only an accepted peer can read.
   private let attachment: [UInt8]
   private var state: State
 

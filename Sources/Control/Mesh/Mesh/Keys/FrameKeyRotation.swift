@@ -50,11 +50,11 @@ struct FrameKeyRotation: Sendable {
   /// Whether to rekey as soon as possible.
   private var isRenewalWanted = false
   private var renewsAt: MeshInstant?
-  private var dropsAt: MeshInstant?
+  private var dropsOldKeyAt: MeshInstant?
   /// When the pending offer times out; nil if it is confirmed or is the first offer.
   private var refusedAt: MeshInstant?
-  private var nonces: [[UInt8]] = []
-  private var offers = TokenBucket(countMax: 8, pause: .milliseconds(400))
+  private var usedPeerNonces: [[UInt8]] = []
+  private var offerBudget = TokenBucket(countMax: 8, pause: .milliseconds(400))
 
   private(set) var security: LinkKeySet
 
@@ -76,7 +76,7 @@ struct FrameKeyRotation: Sendable {
 
   /// When to call `advance`, if at all.
   var nextDeadline: MeshInstant? {
-    forgetsAt.earlier(dropsAt ?? refusedAt ?? (hasRoom ? renewsAt : nil))
+    forgetsAt.earlier(dropsOldKeyAt ?? refusedAt ?? (hasRoom ? renewsAt : nil))
   }
 
   /// Whether another key may be offered.
@@ -110,8 +110,8 @@ struct FrameKeyRotation: Sendable {
 
   mutating func advance(now: MeshInstant) -> [Message] {
     if forgetsAt.isDue(now) { (bases, forgetsAt) = ([bases[0]], nil) }
-    if dropsAt.isDue(now) {
-      dropsAt = nil
+    if dropsOldKeyAt.isDue(now) {
+      dropsOldKeyAt = nil
       security.openings.removeLast()
     }
     return refusedAt.isDue(now) ? offerAnother(now: now) : offerIfDue(now: now)
@@ -120,11 +120,11 @@ struct FrameKeyRotation: Sendable {
   /// Installs the transmit key offered by the peer. Returns nil if the offer is invalid or
   /// rate-limited.
   mutating func receiveOffer(_ bytes: ArraySlice<UInt8>, now: MeshInstant) -> [Message]? {
-    guard let offer = FrameKeyOffer(bytes), isUsable(offer.identifier), offers.take(now: now),
+    guard let offer = FrameKeyOffer(bytes), isUsable(offer.identifier), offerBudget.take(now: now),
       // Reinstalling a key would reuse its sequence numbers.
-      !nonces.contains(offer.nonce), let base = base(of: offer)
+      !usedPeerNonces.contains(offer.nonce), let base = base(of: offer)
     else { return nil }
-    nonces = [offer.nonce] + nonces.prefix(Self.nonceCountMax - 1)
+    usedPeerNonces = [offer.nonce] + usedPeerNonces.prefix(Self.nonceCountMax - 1)
     security.sealing = FrameKey(
       suite, layout: layout, isEncrypting: true, identifier: offer.identifier, from: base,
       nonce: offer.nonce, info: terms.info(layout, receiver: remote))
@@ -140,7 +140,7 @@ struct FrameKeyRotation: Sendable {
     isConfirmed = true
     refusedAt = nil
     if security.openings.count > 1 {
-      dropsAt = now.advanced(by: min(Self.overlapMax, terms.rekeyInterval))
+      dropsOldKeyAt = now.advanced(by: min(Self.overlapMax, terms.rekeyInterval))
     }
     return offerIfDue(now: now)
   }

@@ -17,7 +17,7 @@ struct DialScheduler: Sendable {
     var room = Int.max
     /// Limits the dials of discovered addresses; nil in a small mesh.
     var pacer: DiscoveryPacer?
-    /// Higher addresses are dialled first, so that two hosts seldom dial each other at once.
+    /// Our address in a large mesh. Higher ones are dialled first, so that dials seldom cross.
     var localAddress: UnderlayAddress?
 
     /// Whether this host has an address of the same family.
@@ -64,9 +64,9 @@ struct DialScheduler: Sendable {
   /// The maximum number of concurrent connection attempts.
   static let dialingCountMax = 64
 
-  /// The default port for targets.
+  /// The port for configured peer addresses that specify none.
   private let port: UInt16
-  /// The configured targets, in the user's order.
+  /// The configured peer addresses and hostnames, in the user's order.
   private(set) var targets: [ConfiguredDialTarget] = []
   /// The state of every configured or discovered address.
   private(set) var candidates: [UnderlaySocketAddress: Candidate] = [:]

@@ -12,14 +12,18 @@ enum HandshakeRejection: String, CaseIterable, Sendable {
   case features
   case closed
   case slow
+  /// Evicted because too many inbound handshakes were pending.
   case crowded
   case selfConnection = "connect_to_self"
+  /// The peer has this host's name.
   case nameCollision = "name_collision"
+  /// Another running host has the same name as one end of the connection.
   case namesake
   case unknownPeer = "unknown_peer"
   case overlay
   case limit
   case duplicate
+  /// The TCP connect failed.
   case dial
 
   init(_ error: SessionError) {
@@ -44,7 +48,7 @@ struct SessionCloseReason {
   /// The counter to increment if the handshake had not completed.
   var refusal: HandshakeRejection
   var problem: String
-  /// What to do, if `problem` does not say.
+  /// What the user can do; nil if `problem` says so.
   var remedy: String?
   /// Whether the transport has closed the session already.
   var isClosed = false
@@ -52,6 +56,6 @@ struct SessionCloseReason {
   var isReplaced = false
   /// Whether the peer timed out.
   var isSilence = false
-  /// See `PeerRefusal.isRemoval`.
+  /// Whether the operator has removed the peer, so that no problem is reported.
   var isRemoval: Bool = false
 }

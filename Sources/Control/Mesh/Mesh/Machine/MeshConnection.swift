@@ -16,7 +16,7 @@ struct MeshConnection: Sendable {
     /// Password rotation state; nil if unsupported on this connection.
     @CopyOnWrite var reauthentication: Reauthentication?
     @CopyOnWrite var upgrade = SessionUpgrade()
-    /// Nil unless both ends have the feature `stream`.
+    /// The state for sending frames over TCP while UDP fails; nil unless both ends support that.
     var fallback: TCPFallback?
     /// Whether an overlay has been confirmed to work.
     var isEstablished = false
@@ -58,16 +58,16 @@ struct MeshConnection: Sendable {
   let connectionID: UInt64
   /// Whether the remote address is in a trusted subnet.
   let isTrusting: Bool
-  /// Our passwords at the start of the session.
+  /// Our passwords at the start of the session; nil if none was set.
   let passwords: PasswordRing?
   let beganAt: MeshInstant
   @CopyOnWrite var codec: SessionCodec
   /// What the peer proved by Noise; nil for a password or open session.
   @CopyOnWrite var credential: PeerCredential?
-  /// Nil until the handshake completes.
+  /// The peer's features and overlays; nil until the handshake completes.
   var peering: PeerState?
   var reflection = AddressReflection()
-  /// Set while the handshake is on hold for a duplicate peer name check.
+  /// The duplicate peer name check for which the handshake is on hold, if any.
   @CopyOnWrite var nameConflict: PendingNameConflict?
   /// The first bytes of an inbound connection; nil once the connection is known to be a session.
   var streamHello: [UInt8]?

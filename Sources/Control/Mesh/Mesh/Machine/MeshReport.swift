@@ -29,7 +29,7 @@ public struct MeshReport: Sendable, Equatable {
     public var overlayReason = ""
     /// How encapsulated packets are sent: `xdp`, `socket`, or nil if none are yet.
     public var underlay: String?
-    /// Why sockets are used; empty otherwise.
+    /// Why sockets are used instead of XDP; empty if they are not.
     public var underlayReason = ""
     /// Whether the peer's heartbeats are late. A pending connection uses the TCP heartbeats.
     public var isSilent: Bool = false
@@ -51,7 +51,7 @@ public struct MeshReport: Sendable, Equatable {
   public struct FrameStreamCounts: Sendable, Equatable {
     public var sentBytes: UInt64 = 0
     public var receivedBytes: UInt64 = 0
-    /// Dropped because a queue was full.
+    /// The bytes dropped because a queue was full.
     public var droppedBytes: UInt64 = 0
 
     public init() {}
@@ -78,7 +78,7 @@ public struct MeshReport: Sendable, Equatable {
     public var unknownDatagrams: UInt64 = 0
     /// Overlay counters, summed over current and past connections.
     public var overlays = OverlaySelector.Counts()
-    /// Set outside `MeshStateMachine`.
+    /// The traffic sent over TCP while UDP fails. Set outside `MeshStateMachine`.
     public var frameStreams = FrameStreamCounts()
 
     public init() {}
@@ -93,7 +93,7 @@ public struct MeshReport: Sendable, Equatable {
   public var paths: [PeerName: MeshPathStatus] = [:]
   /// All connections and unconnected dial targets.
   public var connections: [Connection] = []
-  /// The peers with late heartbeats, by reporting neighbour. See `MeshInput.silentLinksWanted`.
+  /// For each neighbour that reported any, its peers with late heartbeats.
   public var silentLinks: [PeerName: [PeerName]] = [:]
   /// The configured peer addresses, as entered by the user.
   public var targets: [String] = []
@@ -102,6 +102,7 @@ public struct MeshReport: Sendable, Equatable {
   public var counts = Counts()
   /// Whether every peer needs a password or a key.
   public var isEncrypted = false
+  /// Whether this host authenticates with a host key.
   public var hasIdentity: Bool = false
   public var acceptsPassword: Bool = false
   public var protection: [PeerName: PeerProtection] = [:]

@@ -109,7 +109,7 @@ extension MeshStateMachine {
   private struct AdvertisedAddress: Hashable {
     let peer: PeerName
     let isOutbound: Bool
-    /// Excludes the ephemeral port of an inbound connection.
+    /// The advertised `ip:port`, without the ephemeral port if the connection is inbound.
     let address: String
 
     init(_ connection: PeerDescription.Connection) {

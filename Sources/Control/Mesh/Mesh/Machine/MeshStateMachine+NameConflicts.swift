@@ -240,18 +240,17 @@ extension MeshStateMachine {
 /// The state of a handshake on hold while an existing peer with the same name is probed.
 struct PendingNameConflict: Sendable {
   let features: HandshakeFeatures
-  /// Only traffic after this time proves that the existing peer is alive; earlier traffic may be
-  /// from a dead process.
+  /// From when traffic proves the existing peer alive; earlier traffic may be from a dead process.
   private(set) var proofAt: MeshInstant
   /// When the existing peer is presumed dead.
   private(set) var until: MeshInstant
   /// Whether the existing peer is reachable only through other peers.
   private(set) var isDistant: Bool
-  /// The existing peer's response to the probe.
+  /// The existing peer's response to the probe; nil until it arrives.
   var answer: NameConflictMessage?
   /// Messages from the new peer, buffered while on hold.
   private(set) var messages: [(tag: MessageTag, payload: [UInt8])] = []
-  private var length = 0
+  private var bufferedBytes = 0
 
   /// The buffer limit in bytes. A restarted peer has little state to send.
   static let lengthMax = 1 << 20
@@ -274,8 +273,8 @@ struct PendingNameConflict: Sendable {
   /// Buffers a message. Returns false if the buffer is full.
   mutating func keep(_ tag: MessageTag, _ payload: [UInt8]) -> Bool {
     // Charge an overhead, so that empty messages count too.
-    length += payload.count + 64
-    guard length <= Self.lengthMax else { return false }
+    bufferedBytes += payload.count + 64
+    guard bufferedBytes <= Self.lengthMax else { return false }
     messages.append((tag, payload))
     return true
   }

@@ -17,7 +17,7 @@ public struct MeshStateMachine: Sendable {
     public var nickname: String
     /// The mesh's TCP and UDP port.
     public var port: UInt16 = 6783
-    /// Enables authentication by host keys.
+    /// This host's key and credential; nil disables authentication by host keys.
     public var identity: MeshIdentity?
     /// The shared mesh passwords. Without these or an identity, nothing is encrypted.
     public var passwords: PasswordRing?
@@ -32,20 +32,19 @@ public struct MeshStateMachine: Sendable {
     public var canUseESP = CipherSuite.aes256gcm.isAvailable
     /// The lifetime of a frame key.
     public var rekeyInterval = EncryptionParameters.rekeyInterval
-    /// Whether to offer the feature `renewal`.
+    /// Whether to offer periodic new handshakes on sessions with host keys (feature `renewal`).
     public var renewsSessions: Bool = true
     /// Whether peers learned from the topology are dialled.
     public var hasDiscovery = true
-    /// Whether the caller performs `MeshEffect.bridge`, which enables the feature `stream`.
+    /// Whether frames may fall back to TCP (feature `stream`), which needs `MeshEffect.bridge`.
     public var hasFrameStreams: Bool = false
     /// Whether other peers may route frames through this host.
     public var relays: Bool = true
-    /// The local UDP ports for port searches; nil disables NAT traversal altogether.
+    /// The extra local UDP ports for NAT hole punching; nil disables NAT traversal altogether.
     public var traversalPorts: Range<UInt16>?
     /// The connection limit; 0 means unlimited.
     public var connectionCountMax = 500
-    /// The limit on buffered partial messages across all sessions, in bytes. Beyond it, the session
-    /// with the most is closed.
+    /// The byte limit on all buffered partial messages; beyond it, the fullest session is closed.
     public var unfinishedLengthMax = 128 << 20
     /// The underlay subnets within which frames are not encrypted.
     public var trustedSubnets: [UnderlayPrefix] = []
@@ -60,14 +59,13 @@ public struct MeshStateMachine: Sendable {
     public var overlayMTU = 1376
     /// The gossip channels handled by local components. Other channels are only relayed.
     public var channels: Set<GossipChannel> = []
-    /// The subset of `channels` that answers `MeshEffect.digestWanted`. Names must not contain
-    /// spaces.
+    /// The `channels` that are synchronised by digests. Their names must not contain spaces.
     public var digestedChannels: Set<GossipChannel> = []
     /// Whether to offer digests and the `quiet` feature, rather than gossip as Weave Net does.
     public var hasDigests: Bool = true
     /// Whether to advertise that our ports accept GSO packets.
     public var hasSegments: Bool = false
-    /// The number of workers to advertise; nil disables lanes.
+    /// The number of workers to advertise; nil disables spreading encrypted flows over lanes.
     public var workerCount: Int?
     /// Whether to advertise that the kernel fast path keeps forwarding while the daemon is down.
     public var outlivesDaemon: Bool = false
@@ -75,7 +73,7 @@ public struct MeshStateMachine: Sendable {
     public var prefix: ContainerIPv6Prefix?
     /// Whether to accept IPv6 sessions even on a dual-stack host with no password or IPv6 prefix.
     public var acceptsIPv6: Bool = true
-    /// The initial short ID; nil picks a random one.
+    /// The initial ID of this host in VXLAN headers; nil picks a random one.
     public var shortID: ShortID?
 
     public init(name: PeerName, uid: UInt64, nickname: String) {
@@ -108,11 +106,11 @@ public struct MeshStateMachine: Sendable {
   var forgottenPeers = RemovedPeerCache()
   /// Former neighbours that are still in the topology.
   var departures: [PeerName: PeerDisconnect] = [:]
-  /// Opens when this host or a neighbour returns from a restart.
+  /// A period of short timers that opens when this host or a neighbour returns from a restart.
   var fastConvergence = FastConvergenceWindow()
-  /// Opens on the first connection to a previously unreachable peer.
+  /// A period of short timers that opens on the first connection to an unreachable peer.
   var joining = FastConvergenceWindow()
-  /// Opens when gossip adds a peer, whose first link is announced by both ends in turn.
+  /// A period of short timers after gossip adds a peer, whose first link both ends announce.
   var newPeerWindow = FastConvergenceWindow()
   /// Whether gossip has mentioned a previous run of this peer.
   var isRestarted = false
@@ -134,14 +132,16 @@ public struct MeshStateMachine: Sendable {
   /// The cached result of `discover()`; nil if stale.
   var discoveredAddresses: [DiscoveredAddress]?
   var lostInboundPeers = LostInboundPeers()
+  /// The neighbours from before the daemon's restart, whose addresses count as discovered.
   var formerPeers: [PeerName: UnderlaySocketAddress] = [:]
   var connections: [SessionIdentifier: MeshConnection] = [:]
   /// The registered session of each neighbour.
   var sessionOfPeer: [PeerName: SessionIdentifier] = [:]
   /// The source address of each neighbour whose session is inbound.
   var inboundHosts: [PeerName: UnderlayAddress] = [:]
-  /// The session that each frame stream belongs to.
+  /// For each TCP stream that carries frames, the mesh session that the stream belongs to.
   var streamOwners: [SessionIdentifier: SessionIdentifier] = [:]
+  /// Measures round-trip times to peers.
   var echoes = PeerEchoes()
   var authenticationFailures = AuthenticationFailures()
   var pendingHandshakes = PendingHandshakes()

@@ -13,7 +13,7 @@ struct OverloadDetector: Sendable {
   private static let sampleMax: Duration = .milliseconds(400)
   private static let backoffFactor: Int = 32
 
-  /// An exponentially weighted moving average.
+  /// How late timers fire, as an exponentially weighted moving average.
   private var lateness: Duration = .zero
 
   mutating func record(lateness sample: Duration) {

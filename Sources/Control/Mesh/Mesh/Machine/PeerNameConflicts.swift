@@ -6,7 +6,7 @@ import Inet
 struct PeerNameConflicts: Sendable {
   struct Host: Sendable, Hashable {
     var nickname: String
-    /// Nil for this host; 0.0.0.0 if unknown.
+    /// The host's underlay address; nil for this host, 0.0.0.0 if unknown.
     var address: UnderlayAddress?
 
     var description: String {
