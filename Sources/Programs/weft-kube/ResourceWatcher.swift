@@ -27,6 +27,7 @@ extension WatchableResource {
 struct ResourceWatcher<Object: WatchableResource> {
   /// A watch event.
   private enum Event: Decodable {
+    /// An `ADDED` or `MODIFIED` event, with the object's resource version.
     case present(Object, version: String)
     case deleted(Object, version: String)
     case bookmark(version: String)
@@ -60,7 +61,7 @@ struct ResourceWatcher<Object: WatchableResource> {
   private(set) var objects: [String: Object]?
   /// Whether the server has accepted a watch that is still open.
   private(set) var isWatching: Bool = false
-  /// The watch that is open or being opened.
+  /// The watch request that is open or being opened; nil between requests.
   private(set) var transfer: (any HTTPTransfer)?
 
   private let server: KubernetesClient

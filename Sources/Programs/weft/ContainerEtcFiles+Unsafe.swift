@@ -12,6 +12,7 @@ import Posix
 /// is closed once.
 struct ContainerEtcFiles {
   private let root: String
+  /// The path components from the directory `root` to the container's `/etc`.
   private let folders: [String]
   /// The namespace name; nil if the container is identified by PID.
   private let label: String?

@@ -8,7 +8,7 @@ import Glibc
 ///
 /// Sound: each pointer refers to a local value and is used for one call.
 struct TerminalScreen: ~Copyable {
-  /// The original terminal settings; nil in plain mode.
+  /// The terminal settings to restore; nil if the output is not full-screen.
   private let originalSettings: termios?
 
   /// Enters full-screen mode if `isWanted` and a terminal is attached.

@@ -6,8 +6,9 @@ public struct EndToEndState: Sendable, Equatable {
   @inlinable public static var overhead: Int { 38 }
 
   public var rules: EndToEndRules
-  /// The `FrameKeys` indices of the transmit key and of up to two receive keys.
+  /// The `FrameKeys` index of the transmit key; nil without one.
   public var sealing: UInt16?
+  /// The `FrameKeys` indices of up to two receive keys.
   public var openings: [UInt16]
   /// The longest frame, including `overhead`, on the peer's own link to its relay.
   public var remoteFrameLengthMax: Int

@@ -27,7 +27,7 @@ public struct PortStatus: Sendable, Equatable {
   public var queueCount: Int
   /// The interface's TX queue count when the port was opened. Nil without an interface.
   public var transmitQueueCount: Int?
-  /// Summed over queues, in the order of `PortCounter`.
+  /// The value of each `PortCounter`, in case order, summed over the queues.
   public var counters: [UInt64]
   public var kernelDrops: KernelDrops
   /// Nil unless fault injection is enabled.
@@ -66,17 +66,14 @@ public struct KernelDrops: Equatable, Sendable {
   public var receiveRingFull: UInt64 = 0
   /// How often the fill ring was empty. In copy mode each occurrence is a drop.
   public var fillRingEmpty: UInt64 = 0
-  /// The kernel's `rx_invalid_descs`.
-  ///
-  /// In tests, out-of-bounds fill ring entries were counted in `fillRingEmpty` and `receiveDropped`
-  /// instead.
+  /// Invalid RX descriptors (`rx_invalid_descs`). In tests, out-of-bounds fill ring entries were
+  /// counted in `fillRingEmpty` and `receiveDropped` instead.
   public var receiveInvalid: UInt64 = 0
   /// Out-of-bounds TX descriptors or, for UDP sockets, datagrams that the kernel rejected.
   public var transmitInvalid: UInt64 = 0
   /// Frames that the interface dropped on transmit.
   public var transmitDropped: UInt64 = 0
-  /// Frames dropped by an access port's program for lack of a socket, or by a zero-copy NIC for
-  /// lack of buffers.
+  /// Frames that found no socket on an access port, or no buffer on a zero-copy NIC.
   public var missed: UInt64 = 0
 
   public init() {}
@@ -103,13 +100,12 @@ public enum IdleMode: String, Sendable, CaseIterable, Codable {
 /// The state and counters of a worker.
 public struct WorkerStatus: Sendable, Equatable {
   public var core: Int
-  /// In the order of `WorkerCounter`, then drops.
+  /// The value of each `WorkerCounter` in case order, then the count of each `DropReason`.
   public var counters: [UInt64]
   /// The number of chunks in the worker's pool.
   public var frameCount: Int
   /// Whether the idle mode is `spin`.
   public var isSpinning: Bool
-  /// Whether the worker is currently asleep.
   public var isSleeping: Bool
   /// The current value of the clock used for `busyTicks`.
   public var ticks: UInt64

@@ -33,7 +33,6 @@ public struct FaultInjectionRates: BitwiseCopyable, Sendable, Hashable {
     self.truncation = truncation
   }
 
-  /// Whether all rates are zero.
   public var isNone: Bool { loss | duplication | reordering | corruption | truncation == 0 }
 
   /// Returns the settings with a per-queue seed, so that queues do not fail in the same pattern.

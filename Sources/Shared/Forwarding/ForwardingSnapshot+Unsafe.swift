@@ -5,14 +5,13 @@ public import Tables
 
 /// The root page of a snapshot, from which all its tables are reached.
 public struct SnapshotRoot: BitwiseCopyable, Sendable {
-  /// Counts publications, from 1.
+  /// The snapshot's version, which starts at 1 and increases with each publication.
   public var generation: UInt64
   /// The MAC table, from `SnapshotTableKey.station` to `MACTableEntry`.
   public var stations: PagedTableHeader
-  /// The source table, which identifies endpoints, neighbours, links and VLAN ports by the other
-  /// `SnapshotTableKey`s.
+  /// Identifies endpoints, neighbours, links and VLAN ports by the non-MAC `SnapshotTableKey`s.
   public var sources: PagedTableHeader
-  /// `EndpointRecord`s.
+  /// The `EndpointRecord`s of the tunnel destinations, by endpoint index.
   public var endpoints: PagedArrayHeader
   /// The endpoint indices to flood to.
   public var floodEndpoints: PagedArrayHeader
@@ -64,6 +63,7 @@ public struct SnapshotRoot: BitwiseCopyable, Sendable {
 /// outlive.
 @safe
 public struct ForwardingSnapshot: BitwiseCopyable {
+  /// The address of page 0 of the snapshot memory.
   @usableFromInline let base: UnsafeRawPointer
   @usableFromInline let root: UnsafePointer<SnapshotRoot>
   @usableFromInline let accessChecker: PageAccessChecker

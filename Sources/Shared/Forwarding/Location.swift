@@ -62,7 +62,7 @@ public struct Location: Hashable, Sendable, BitwiseCopyable {
 /// The value of a MAC table entry: the address's location and the index of its activity mark.
 public struct MACTableEntry: Hashable, Sendable, BitwiseCopyable {
   public let location: Location
-  /// The control plane's ID for the entry, which indexes the marks used for ageing.
+  /// The control plane's ID for the entry, and the index of its activity flag for ageing.
   public let entry: UInt32
 
   @inlinable

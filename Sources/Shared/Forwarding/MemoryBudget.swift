@@ -8,6 +8,7 @@ public struct MemoryBudget: Sendable, Equatable {
 
   /// The chunk (packet buffer) budget of the worker with the most queues.
   public struct Frames: Sendable, Equatable {
+    /// The number of chunks (packet buffers) in each worker's pool.
     public var perWorker = 0
     /// Chunks on fill rings when idle.
     public var onFillRings = 0
@@ -20,12 +21,12 @@ public struct MemoryBudget: Sendable, Equatable {
   /// The kernel's memory for the ports, in bytes.
   public struct Kernel: Sendable, Equatable {
     public var queueCount = 0
-    /// The estimated total for all ports.
+    /// The estimated kernel memory of all ports.
     public var bytes = 0
     public var bytesPerQueue = 0
-    /// The cost of one more port with its queues.
+    /// The kernel memory that one more port and its queues would need.
     public var bytesOfNextPort = 0
-    /// The limit for all ports together.
+    /// The kernel memory limit for all ports together, in bytes.
     public var limit = 0
     /// How many more ports fit within `limit` and the workers' slots and chunks.
     public var portsLeft = 0

@@ -79,16 +79,16 @@ public struct ControlFrameRequest: BitwiseCopyable, Sendable, Equatable {
   public let name: UInt64
   /// A heartbeat's mesh connection ID, otherwise 0.
   public let connectionUID: UInt64
-  /// 14 to 65,535 bytes, including the Ethernet header.
+  /// The length to send, including the Ethernet header: 14 to 65,535 bytes.
   public let frameLength: UInt32
   public let overlay: Overlay
-  /// False for a probe.
+  /// True for a heartbeat, false for a path MTU or fragmentation probe.
   public let isHeartbeat: Bool
-  /// Whether the underlay may fragment it.
+  /// Whether the underlay may fragment the packet.
   public let isFragmentable: Bool
-  /// The probed lane, or a value that is not a lane.
+  /// The number of the `Lane` whose source port is probed, or 255 to send from the mesh port.
   private let laneNumber: UInt8
-  /// Replaces the path of a sleeve link.
+  /// The path to probe in place of the sleeve link's own; nil for the link's path.
   public var path: ProbePath?
 
   /// The lane whose source port the frame is sent from; nil for the mesh port.

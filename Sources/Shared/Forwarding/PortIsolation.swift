@@ -56,8 +56,7 @@ public struct IsolationParameters: BitwiseCopyable, Sendable, Equatable {
   public var prefix: ContainerIPv6Prefix?
   /// The EtherTypes allowed besides IPv4, ARP and IPv6.
   public var etherTypes = BitPatternRange()
-  /// The host's port, which may reach every port because it is the gateway and DNS server of all
-  /// subnets.
+  /// The host's port, which may reach every port as the gateway and DNS server of all subnets.
   public var gateway = Location(bits: .max)
   /// The host's addresses with their netmasks, if its subnets are nested.
   public var gatewayAddresses = BitPatternRange()

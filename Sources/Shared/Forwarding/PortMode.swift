@@ -31,8 +31,7 @@ public enum PortMode: String, Sendable {
 public enum XDPModeSelection: Sendable {
   /// Try native mode and fall back to generic, without a self-test.
   case driver
-  /// Keep the mode of the attached program, or act like `driver`. No self-test runs, because there
-  /// may be live traffic.
+  /// Keep the attached program's mode, or act like `driver`. No self-test, as traffic may be live.
   case present
   /// Select a working mode with test frames, which `cookie` identifies.
   case tested(any TestFrameSending, cookie: UInt64)

@@ -35,8 +35,7 @@ public struct PortRequest: Sendable {
   public var interfaceIndex: UInt32
   /// The interface's queue counts before opening.
   public var queues: QueueCounts
-  /// Recounts the queues after the XDP program is attached, since some drivers add queues. Returns
-  /// nil to keep `queues`.
+  /// Recounts the queues once XDP is attached, as some drivers add queues. Nil keeps `queues`.
   public var recount: @Sendable () -> QueueCounts?
   /// In bytes, including the Ethernet header.
   public var frameLengthMax: Int

@@ -7,6 +7,7 @@ public import Wire
 public struct ProbePath: BitwiseCopyable, Sendable, Equatable {
   public let template: VXLANTemplate
   public let ipv6: OuterIPv6Addresses
+  /// The `FrameKeys` index of the transmit key, or `EndpointRecord.noKey` if unencrypted.
   public let sealing: UInt16
   public let port: PortIndex
 

@@ -18,6 +18,7 @@ public struct PuntBacklogs: BitwiseCopyable, Sendable {
   private static var blockLength: Int { (portCount + 1) * stride + sentMarkCount }
 
   private let words: SharedAtomicWords
+  /// The index in `words` of this worker's block.
   private let start: Int
 
   public init(_ words: SharedAtomicWords, worker: Int = 0) {

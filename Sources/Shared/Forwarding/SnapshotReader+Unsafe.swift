@@ -13,12 +13,13 @@ public import Tables
 @safe
 public struct SnapshotReader: ~Copyable {
   private let memory: SnapshotMemory
+  /// The address of page 0 of the snapshot memory.
   @usableFromInline let base: UnsafeRawPointer
-  /// Only the control plane writes this word.
+  /// The index of the current snapshot's root page. Only the control plane writes it.
   @usableFromInline let publication: UnsafePointer<UInt64>
-  /// Only this worker writes this word.
+  /// The generation that this worker reads, or 0 while it sleeps. Only this worker writes it.
   @usableFromInline let reached: UnsafeMutablePointer<UInt64>
-  /// Workers set these bytes, the control plane clears them.
+  /// An activity flag per MAC table entry, for ageing. Workers set it, the control plane clears it.
   @usableFromInline let marks: UnsafeMutablePointer<UInt8>
 
   /// Creates an offline reader. Each worker index may have only one, and a snapshot must already be

@@ -15,7 +15,9 @@ public import Tables
 public struct SnapshotWriter: ~Copyable {
   private let memory: SnapshotMemory
   private var arena: PageArena
+  /// The MAC table.
   private var stations: PagedTableWriter
+  /// The table that maps a packet's source to its endpoint, neighbour, link or VLAN port.
   private var sources: PagedTableWriter
   private var endpoints = PagedArrayWriter<EndpointRecord>()
   private var floodEndpoints = PagedArrayWriter<UInt16>()
@@ -32,6 +34,7 @@ public struct SnapshotWriter: ~Copyable {
     var shortID = PeerEntry.nobody
     var sleevePort: UInt16 = 0
     var name: UInt64 = 0
+    /// Up to four additional mesh VXLAN ports, packed as 16 bits each.
     var otherPorts: UInt64 = 0
     var endToEndRules: EndToEndRules = []
   }

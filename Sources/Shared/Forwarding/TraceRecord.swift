@@ -4,9 +4,9 @@ public import Inet
 
 /// Selects the frames to trace. Nil fields match everything.
 public struct TraceFilter: BitwiseCopyable, Sendable, Equatable {
-  /// The ingress port.
+  /// The ingress port to match; nil for any.
   public var port: PortIndex?
-  /// Matches the source or destination MAC address of the inner frame.
+  /// The inner frame's source or destination MAC address to match; nil for any.
   public var mac: MACAddress?
 
   public init(port: PortIndex? = nil, mac: MACAddress? = nil) {
@@ -77,7 +77,7 @@ public struct TraceRecord: BitwiseCopyable, Sendable {
   public var origin = Location(bits: 0)
   /// The source's location in the MAC table, if `learnResult` is `elsewhere`.
   public var learnedLocation = Location(bits: 0)
-  /// Valid if `finding` is `station` or `relay`.
+  /// The port or endpoint that the lookup found. Valid if `finding` is `station` or `relay`.
   public var destination = Location(bits: 0)
   /// The number of recipients, which is 1 unless the frame was flooded.
   public var receiverCount: UInt32 = 0
@@ -92,7 +92,6 @@ public struct TraceRecord: BitwiseCopyable, Sendable {
   public var port = PortIndex(0)
   /// The egress port. Not set for flooded frames.
   public var exit = PortIndex(0)
-  /// Whether the frame was received from the underlay.
   public var isUnderlay = false
   public var learnResult = LearnResult.notAsked
   public var finding = LookupResult.notAsked
@@ -100,7 +99,7 @@ public struct TraceRecord: BitwiseCopyable, Sendable {
   public var isForEndpoint = false
   /// Why the frame, or one of its copies, was dropped. Nil if all were sent.
   public var drop: DropReason?
-  /// Valid only if `drop` is set.
+  /// The stage that dropped the frame. Valid only if `drop` is set.
   public var dropStage = TraceStage.open
   /// The number of valid bytes in `bytes`.
   public var byteCount: UInt8 = 0

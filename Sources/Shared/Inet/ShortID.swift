@@ -5,7 +5,7 @@
 /// Peers choose theirs at random. On a collision the peer with the lowest name keeps it and the
 /// others choose again.
 public struct ShortID: Hashable, Sendable, BitwiseCopyable, Comparable {
-  /// The number, from 0 to 4095.
+  /// The peer's 12-bit ID, from 0 to 4095.
   public let number: UInt16
 
   public static let count = 4096

@@ -15,8 +15,9 @@ public struct FileStatus: Hashable, Sendable {
   public let mode: mode_t
   /// In bytes.
   public let size: Int
-  /// When the contents and the inode last changed, since the Unix epoch.
+  /// When the contents last changed (`st_mtim`), since the Unix epoch.
   public let modifiedAt: Duration
+  /// When the inode last changed (`st_ctim`), since the Unix epoch.
   public let changedAt: Duration
 
   public var isFile: Bool { mode & S_IFMT == S_IFREG }

@@ -45,7 +45,7 @@ public struct CryptoBatch: ~Copyable {
 
   @inlinable public var count: Int { usedCount }
   @usableFromInline var usedCount: Int = 0
-  /// Accessed directly in loops, because an accessor would copy the array.
+  /// The first `usedCount` are the batch. Loops access them directly, as an accessor would copy.
   @usableFromInline var packets = [64 of Packet](repeating: Packet(offset: 0, length: 0, key: .max))
   @usableFromInline var outcomes = [64 of Outcome](repeating: .pending)
 

@@ -9,8 +9,9 @@ public struct DatagramEncryptor: ~Copyable {
   fileprivate let slot: KeySlot
   fileprivate let attributes: KeyAttributes
   fileprivate let sequence: PacketSequence
+  /// The next sequence number to use.
   fileprivate var number: UInt64
-  /// The exclusive end of the reserved range.
+  /// The exclusive end of the reserved range of sequence numbers.
   fileprivate let end: UInt64
 
   /// The number of datagrams that can still be encrypted.

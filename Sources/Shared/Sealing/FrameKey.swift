@@ -8,7 +8,7 @@ internal import Synchronization
 public final class FrameKey: Sendable, Hashable {
   /// The wire format of encrypted packets. Field sizes are in bytes.
   public enum Layout: UInt8, Sendable, BitwiseCopyable {
-    /// Sender name 6, sequence number 8, tag 16, ciphertext.
+    /// In bytes: sender name 6, sequence number 8, tag 16, then the ciphertext.
     case sleeve
     /// RFC 4303 and 4106: SPI 4, low sequence number 4, IV 8, ciphertext with trailer, tag 16.
     case esp
@@ -24,8 +24,7 @@ public final class FrameKey: Sendable, Hashable {
   public let layout: Layout
   /// True for a transmit key, false for a receive key.
   public let isEncrypting: Bool
-  /// The key ID on the wire: the ESP SPI, or 7 bits of the sleeve sequence field. 0 for
-  /// `secretbox`, which sends none.
+  /// The key ID on the wire: the ESP SPI, or 7 bits of the sleeve sequence field; 0 for secretbox.
   public let identifier: UInt32
   /// The 32-byte key. For `secretbox`, the direction's subkey.
   let secret: SecretBytes

@@ -18,12 +18,14 @@ public final class FrameKeys: @unchecked Sendable {
   public static let capacity = 4096
   public static let none: UInt16 = .max
 
+  /// The mapping that holds `table`. Both are nil if the mapping failed.
   private let memory: MappedMemory?
   private let table: KeyTable?
-  private let places = Mutex(FreeSlots())
+  private let freeSlots = Mutex(FreeSlots())
   private let hasAES: Bool
 
   private struct FreeSlots {
+    /// The index of the first slot that has never held a key.
     var neverUsed = 0
     var returned: [UInt16] = []
 
@@ -54,7 +56,7 @@ public final class FrameKeys: @unchecked Sendable {
   }
 
   deinit {
-    for place in 0..<places.withLock({ $0.neverUsed }) { slot(at: UInt16(place))?.clear() }
+    for place in 0..<freeSlots.withLock({ $0.neverUsed }) { slot(at: UInt16(place))?.clear() }
   }
 
   // MARK: For the control plane
@@ -75,7 +77,7 @@ public final class FrameKeys: @unchecked Sendable {
   /// Installs a key with custom initial sequence numbers.
   func add(_ key: FrameKey, firstNumbers: InitialSequenceNumbers) -> UInt16? {
     guard let table, hasAES || key.suite != .aes256gcm,
-      let place = places.withLock({ $0.take() })
+      let place = freeSlots.withLock({ $0.take() })
     else { return nil }
     table.slot(at: place).fill(key, firstNumbers)
     return place
@@ -85,7 +87,7 @@ public final class FrameKeys: @unchecked Sendable {
   public func remove(_ place: UInt16) {
     guard let slot = slot(at: place), slot.attributes.isInUse else { return }
     slot.clear()
-    places.withLock { $0.returned.append(place) }
+    freeSlots.withLock { $0.returned.append(place) }
   }
 
   /// Returns a key's counters, or zeros for an unused index.

@@ -69,6 +69,7 @@ struct KeySlot: BitwiseCopyable {
   }
 
   private let record: UnsafeMutableRawPointer
+  /// The replay windows of lane 0 and of fragmentable datagrams.
   private let windows: UnsafeMutableRawPointer
   private let laneWindows: UnsafeMutableRawPointer
 

@@ -5,7 +5,9 @@ struct PacketGrouper {
   /// Kept small, so that a preempted thread delays few sequence numbers.
   static let groupCapacity = 32
 
+  /// A bit for each row of the batch that is not yet in a group.
   private var waiting: UInt64 = 0
+  /// Each row's value to group by, such as its key index.
   private var marks = [64 of UInt32](repeating: 0)
 
   @inline(__always)
@@ -38,6 +40,7 @@ struct PacketGrouper {
     let mark: UInt32
     /// The initial number of rows. `next()` does not change it.
     fileprivate(set) var count = 0
+    /// A bit for each batch row of the group that `next()` has not yet returned.
     fileprivate var rows: UInt64 = 0
 
     fileprivate init(mark: UInt32) { self.mark = mark }

@@ -20,6 +20,7 @@ struct SecretBoxPacket {
   private let bytes: UnsafeMutablePointer<UInt8>
   private let textCount: Int
   private let key: UnsafePointer<UInt8>
+  /// Scratch memory for the keystream.
   private let run: UnsafeMutablePointer<UInt8>
 
   @inline(__always)

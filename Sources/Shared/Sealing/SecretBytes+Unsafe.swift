@@ -14,6 +14,7 @@ internal import CSodium
 final class SecretBytes: @unchecked Sendable, Equatable {
   private let memory: UnsafeMutablePointer<UInt8>
   let count: Int
+  /// Whether `memory` is from `sodium_malloc`, with guard pages, and not from the heap.
   private let isGuarded: Bool
 
   /// Allocates zeroed bytes, which must be filled before the object is shared.

@@ -11,16 +11,15 @@ public import CIntrinsics
 @safe
 public struct ConsumerRing<Entry: BitwiseCopyable>: ~Copyable {
   @usableFromInline let entries: UnsafeMutablePointer<Entry>
-  /// Written only by the producer.
+  /// The shared count of entries appended. Only the producer writes it.
   @usableFromInline let publishedProducer: UnsafeMutablePointer<UInt32>
-  /// Written only by the consumer.
+  /// The shared count of entries released. Only the consumer writes it.
   @usableFromInline let publishedConsumer: UnsafeMutablePointer<UInt32>
   @usableFromInline let mask: UInt32
 
   /// Entries taken so far; runs ahead of `publishedConsumer` until `release()`.
   @usableFromInline var consumer: UInt32
-  /// The last published cursor, kept locally because the other side could overwrite the shared
-  /// word.
+  /// The last published cursor, kept locally as the other side could overwrite the shared word.
   @usableFromInline var released: UInt32
   /// The cached producer cursor. Never before `consumer` or more than `capacity` after `released`.
   @usableFromInline var producerSeen: UInt32

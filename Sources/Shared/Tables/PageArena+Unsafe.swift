@@ -29,7 +29,7 @@ public struct PageArena: ~Copyable {
   /// The generation being written; starts at 1.
   public private(set) var pending: UInt64 = 1
 
-  private let stamps: PageGenerations
+  private let pageGenerations: PageGenerations
   private var free: [PageIndex] = []
   /// The index of the first page that has never been allocated.
   private var untouched: Int = 1
@@ -38,7 +38,7 @@ public struct PageArena: ~Copyable {
 
   public init(memory: MappedMemory) {
     self.memory = memory
-    stamps = PageGenerations(memory: memory)
+    pageGenerations = PageGenerations(memory: memory)
     pageCount = min(memory.length / MappedMemory.pageLength, Int(UInt32.max))
     allocationGenerations = Array(repeating: 0, count: pageCount)
   }
@@ -76,7 +76,7 @@ public struct PageArena: ~Copyable {
   /// Releases a page that the pending generation no longer references.
   public mutating func retire(_ page: PageIndex) {
     if allocationGenerations[Int(page.number)] == pending {
-      stamps.markFree(page)
+      pageGenerations.markFree(page)
       free.append(page)
     } else {
       retired.append((pending, page))
@@ -92,7 +92,7 @@ public struct PageArena: ~Copyable {
     let count = retired.prefix { $0.generation <= observed }.count
     guard count > 0 else { return }
     for index in 0..<count {
-      stamps.markFree(retired[index].page)
+      pageGenerations.markFree(retired[index].page)
       free.append(retired[index].page)
     }
     retired.removeFirst(count)
@@ -108,7 +108,7 @@ public struct PageArena: ~Copyable {
       untouched += 1
     }
     allocationGenerations[Int(page.number)] = pending
-    stamps.markBorn(page, in: pending)
+    pageGenerations.markBorn(page, in: pending)
     return page
   }
 }

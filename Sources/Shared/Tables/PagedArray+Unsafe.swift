@@ -18,11 +18,11 @@ public struct PagedArrayHeader: BitwiseCopyable, Sendable {
 /// Proof of safety: as for `PagedTableReader`; indices are checked against the count.
 @safe
 public struct PagedArrayReader<Element: BitwiseCopyable>: BitwiseCopyable {
+  /// The address of the arena's page 0.
   @usableFromInline let base: UnsafeRawPointer
   @usableFromInline let header: UnsafePointer<PagedArrayHeader>
   @usableFromInline let accessChecker: PageAccessChecker
 
-  /// `base` is the address of the arena's page 0.
   @unsafe
   @inlinable
   public init(

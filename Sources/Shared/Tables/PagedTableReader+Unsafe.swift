@@ -12,14 +12,14 @@ public import CIntrinsics
 /// verify this with `PageAccessChecker`.
 @safe
 public struct PagedTableReader: BitwiseCopyable {
+  /// The address of the arena's page 0.
   @usableFromInline let base: UnsafeRawPointer
   @usableFromInline let header: UnsafePointer<PagedTableHeader>
-  /// Cached from the header to avoid a load per key.
+  /// The hash seed, cached from the header to avoid a load per key.
   public let seed: UInt64
   @usableFromInline let leafMask: UInt32
   @usableFromInline let accessChecker: PageAccessChecker
 
-  /// `base` is the address of the arena's page 0.
   @unsafe
   @inlinable
   public init(

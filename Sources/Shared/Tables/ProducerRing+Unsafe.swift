@@ -16,9 +16,9 @@ public import CIntrinsics
 @safe
 public struct ProducerRing<Entry: BitwiseCopyable>: ~Copyable {
   @usableFromInline let entries: UnsafeMutablePointer<Entry>
-  /// Written only by the producer.
+  /// The shared count of entries appended. Only the producer writes it.
   @usableFromInline let publishedProducer: UnsafeMutablePointer<UInt32>
-  /// Written only by the consumer.
+  /// The shared count of entries released. Only the consumer writes it.
   @usableFromInline let publishedConsumer: UnsafeMutablePointer<UInt32>
   @usableFromInline let mask: UInt32
 

@@ -9,7 +9,7 @@
 @safe
 public final class RingMemory<Entry: BitwiseCopyable>: Sendable {
   private let memory: MappedMemory
-  /// A power of two.
+  /// The number of entries, a power of two.
   public let capacity: UInt32
 
   /// Maps a ring of `capacity` entries, a power of two.
@@ -52,6 +52,7 @@ public final class RingMemory<Entry: BitwiseCopyable>: Sendable {
 public struct RingEntries<Entry: BitwiseCopyable>: BitwiseCopyable {
   @usableFromInline let entries: UnsafeMutablePointer<Entry>
   @usableFromInline let mask: UInt32
+  /// The ring cursor of the view's first entry, before masking.
   @usableFromInline let first: UInt32
 
   @inlinable

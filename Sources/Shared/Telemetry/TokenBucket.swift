@@ -4,6 +4,7 @@
 ///
 /// Times are in any one unit of a monotonic clock. Nothing traps, so workers may use it.
 public struct TokenBucket: Sendable {
+  /// The time to refill one token, in the unit of the caller's monotonic clock.
   @usableFromInline let interval: UInt64
   /// The time to fill an empty bucket.
   @usableFromInline let fillTime: UInt64

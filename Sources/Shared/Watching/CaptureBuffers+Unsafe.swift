@@ -7,7 +7,7 @@ public import Tables
 
 /// The metadata of a captured frame.
 public struct CapturedFrame: BitwiseCopyable, Sendable {
-  /// In nanoseconds of CLOCK_MONOTONIC.
+  /// When the frame was captured, in nanoseconds of CLOCK_MONOTONIC.
   public let time: UInt64
   /// The original length, before truncation to the snap length.
   public let length: Int
@@ -15,7 +15,7 @@ public struct CapturedFrame: BitwiseCopyable, Sendable {
   public let location: Location
   /// True for egress, false for ingress.
   public let isLeaving: Bool
-  /// Nil if the frame was forwarded.
+  /// Why the frame was dropped; nil if it was forwarded.
   public let drop: DropCause?
 }
 
@@ -28,7 +28,7 @@ public final class CaptureBuffers: Sendable {
   /// The maximum number of ports and endpoints that a capture can select.
   public static var locationCountMax: Int { Int(CWATCH_PLACE_COUNT) }
 
-  /// The address of the `cwatch_terms`.
+  /// The address of the `cwatch_terms`, which select the frames to capture.
   let terms: UInt
   /// The addresses of the `cwatch_ring`s: the workers', then the kernel's.
   let rings: [UInt]

@@ -15,6 +15,7 @@ internal import Synchronization
 public final class CaptureControl: Sendable {
   /// The worker's unowned view of the posted settings.
   public struct Slot: BitwiseCopyable, Sendable {
+    /// The address of the worker's `MonitorHandles`.
     fileprivate let address: UInt
 
     public var handles: MonitorHandles {
@@ -23,7 +24,7 @@ public final class CaptureControl: Sendable {
   }
 
   public let slot: Slot
-  private let kept: Mutex<[FlowAndCaptureSinks]> = Mutex([])
+  private let retainedSinks: Mutex<[FlowAndCaptureSinks]> = Mutex([])
 
   public init() {
     let place = UnsafeMutablePointer<MonitorHandles>.allocate(capacity: 1)
@@ -35,7 +36,7 @@ public final class CaptureControl: Sendable {
 
   /// Stages the settings that the worker applies on its next `watch` command.
   public func post(_ watch: FlowAndCaptureSinks, for worker: Int) {
-    kept.withLock { $0.append(watch) }
+    retainedSinks.withLock { $0.append(watch) }
     var handles = MonitorHandles()
     handles.table = watch.flows?.address ?? 0
     if let capture = watch.capture {
@@ -45,11 +46,12 @@ public final class CaptureControl: Sendable {
   }
 
   /// Releases older settings. Call after the worker has applied the latest.
-  public func releasePreviousTargets() { kept.withLock { $0 = Array($0.suffix(1)) } }
+  public func releasePreviousTargets() { retainedSinks.withLock { $0 = Array($0.suffix(1)) } }
 }
 
 /// One worker's unowned pointers into a `FlowAndCaptureSinks`.
 public struct MonitorHandles: BitwiseCopyable, Sendable {
+  /// The addresses of the flow table and of the capture's `terms` and `ring`; 0 while disabled.
   fileprivate var table: UInt = 0
   fileprivate var terms: UInt = 0
   fileprivate var ring: UInt = 0

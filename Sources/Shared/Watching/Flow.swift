@@ -34,7 +34,7 @@ public struct Flow: BitwiseCopyable, Sendable {
     public let address: SocketAddress
     /// The full address of an IPv6 flow, of which `address` holds the low 32 bits.
     public let ipv6: IPv6Address?
-    /// Nil until a frame was sent by this end or unicast to it.
+    /// The port or tunnel that this end is behind; nil until it sends a frame or is sent unicast.
     public let location: Location?
     /// Frames sent by this end, including dropped ones.
     public let frames: UInt64
@@ -77,6 +77,7 @@ public struct Flow: BitwiseCopyable, Sendable {
   public let slot: UInt32
   /// Whether this is the flow's final report.
   public let hasEnded: Bool
+  /// `CWATCH_` bits that record what the flow has shown, such as an ACK, FIN or reset.
   private let marks: UInt32
 
   init(_ flow: cwatch_flow, slot: UInt32, hasEnded: Bool) {

@@ -9,9 +9,9 @@
 
 /// The destinations for flow statistics and captured frames.
 public struct FlowAndCaptureSinks: Sendable {
-  /// Nil disables flow monitoring.
+  /// The table in which flows are recorded; nil disables flow monitoring.
   public var flows: FlowTable?
-  /// Nil disables packet capture.
+  /// The buffers for captured frames; nil disables packet capture.
   public var capture: CaptureBuffers?
 
   public init(flows: FlowTable? = nil, capture: CaptureBuffers? = nil) {

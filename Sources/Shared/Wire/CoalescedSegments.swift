@@ -13,6 +13,7 @@ public struct CoalescedSegments: BitwiseCopyable, Sendable {
   public private(set) var dataLength: Int
   /// The FIN and PSH flags seen. FIN ends the run, as does PSH unless `passesPush`.
   private var lastFlags: UInt8 = 0
+  /// Whether coalescing continues past a segment with PSH, moving the flag to the last segment.
   private let passesPush: Bool
 
   /// Linux's UDP_MAX_SEGMENTS.
@@ -22,8 +23,6 @@ public struct CoalescedSegments: BitwiseCopyable, Sendable {
   private static var endFlags: UInt8 { TCPLayout.finish | TCPLayout.push }
 
   /// Starts a run, or returns nil if the frame cannot be coalesced.
-  ///
-  /// With `passesPush`, PSH does not end the run and moves to its last segment.
   public init?(_ first: Span<UInt8>, passesPush: Bool = false) {
     guard first.count > Self.sizeMin, first[0] & 1 == 0,
       let layout = OffloadHeaderOffsets(plain: first)

@@ -63,6 +63,7 @@ struct FlowHashInput {
   /// The last four bytes of the source MAC.
   @usableFromInline let source: UInt32
   @usableFromInline let etherType: EtherType
+  /// Both IPv4 addresses, or a hash of both IPv6 addresses.
   @usableFromInline var addresses: UInt64
   @usableFromInline var protocolNumber: UInt8
   @usableFromInline var ports: UInt32

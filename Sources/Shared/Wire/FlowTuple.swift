@@ -19,12 +19,12 @@ public struct FlowTuple: BitwiseCopyable, Sendable {
   public let hasMore: Bool
   /// Whether this is a non-first fragment.
   public let isLater: Bool
-  /// The port is 0 if the packet has none. For ICMP echo, the requester's port is the identifier
-  /// and the responder's is its complement.
+  /// The source address and port, 0 if the packet has none. For ICMP echo, the requester's port is
+  /// the identifier and the responder's is its complement.
   public private(set) var source: SocketAddress
-  /// See `source` for the port.
+  /// The destination address and port. As in `source`, the port is 0 if the packet has none.
   public private(set) var destination: SocketAddress
-  /// ACK for non-TCP packets.
+  /// The TCP header's flags byte, or ACK (16) for other protocols.
   public private(set) var tcpFlags: UInt8 = 16
   /// Whether this is a TCP SYN without ACK, or an echo request.
   public private(set) var isOpening: Bool = false

@@ -8,15 +8,15 @@
 public struct HeaderWords: BitwiseCopyable, Sendable, Hashable {
   public static let length = 40
 
-  /// Ethernet's destination and the first two bytes of the source.
+  /// The destination MAC and the first two bytes of the source MAC.
   @usableFromInline let stations: UInt64
-  /// The rest of the source, EtherType, then IPv4: version and length, class of service.
+  /// The rest of the source MAC, EtherType, then IPv4: version and length, class of service.
   @usableFromInline let type: UInt64
-  /// Total length, identification, flags and offset, time to live, protocol.
+  /// IPv4's total length, identification, flags and offset, time to live and protocol.
   @usableFromInline let middle: UInt64
-  /// Checksum, source, and the destination's first half.
+  /// IPv4's checksum, source address and the first half of the destination address.
   @usableFromInline let addresses: UInt64
-  /// The destination's other half, both ports, and what follows them.
+  /// The rest of the IPv4 destination, both transport ports and the next two bytes.
   @usableFromInline let ports: UInt64
 
   /// Takes the words at 0, 8, 16, 24 and 32 bytes from the frame's start.

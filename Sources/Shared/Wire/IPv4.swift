@@ -146,7 +146,7 @@ public struct IPv4Header: ~Escapable {
 public struct IPv4Fields: Hashable, Sendable, BitwiseCopyable {
   public var source: IPv4Address
   public var destination: IPv4Address
-  /// See `IPProtocol`.
+  /// The payload's IP protocol, such as `IPProtocol.udp`.
   public var protocolNumber: UInt8
   /// Bytes after the header, at most 65,515.
   public var payloadLength: Int

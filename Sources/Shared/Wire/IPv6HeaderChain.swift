@@ -12,7 +12,7 @@ public struct IPv6HeaderChain: BitwiseCopyable, Sendable {
   public private(set) var payload: Int
   /// The frame offset of the packet's end, capped at the available bytes.
   public let end: Int
-  /// Nil without a fragment header.
+  /// The fragment header's identification; nil without a fragment header.
   public private(set) var identification: UInt32?
   /// The more-fragments flag.
   public private(set) var hasMore: Bool = false

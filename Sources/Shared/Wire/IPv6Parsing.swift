@@ -8,12 +8,12 @@ public import Inet
 /// UDP checksum is ignored and may be 0 (RFC 6936), because it arrives partial between namespaces
 /// and VMs.
 public struct ParsedIPv6: Hashable, Sendable, BitwiseCopyable {
-  /// Never an IPv4-mapped address.
+  /// The sender's IPv6 address, which is never IPv4-mapped.
   public let source: UnderlayAddress
   public let destination: UnderlayAddress
   public let nextHeader: UInt8
   public let trafficClass: UInt8
-  /// Excludes Ethernet padding.
+  /// The bytes after the IPv6 header, excluding Ethernet padding.
   public let payloadLength: Int
 
   /// The number of the fragment header (RFC 8200, section 4.5).

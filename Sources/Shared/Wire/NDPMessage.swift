@@ -4,7 +4,7 @@ public import Inet
 
 /// An IPv6 neighbour solicitation or advertisement (RFC 4861, sections 4.3 and 4.4).
 public struct NDPMessage: BitwiseCopyable, Sendable {
-  /// False for an advertisement.
+  /// True for a neighbour solicitation, false for an advertisement.
   public let isSolicitation: Bool
   /// The address being resolved or advertised.
   public let target: IPv6Address

@@ -14,7 +14,7 @@ public struct PartialChecksum: Sendable, Equatable {
   public let covered: Range<Int>
   /// The pseudo-header sum, which is the field's current value.
   public let pseudoSum: UInt16
-  /// False for TCP.
+  /// True for UDP, false for TCP.
   public let isUDP: Bool
 
   /// Returns nil unless the frame is TCP or UDP and its checksum field equals the pseudo-header

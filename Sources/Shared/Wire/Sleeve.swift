@@ -146,7 +146,7 @@ public struct SleeveRecordFields: Hashable, Sendable, BitwiseCopyable {
 public struct SleeveFields: Hashable, Sendable, BitwiseCopyable {
   /// The peer that sends the datagram over this hop.
   public var sender: PeerName
-  /// Nil for an unencrypted datagram.
+  /// The sequence number of an encrypted datagram; nil for an unencrypted one.
   public var sequence: SleeveSequence?
 
   @inlinable

@@ -9,7 +9,7 @@ public struct SleeveRecord: Hashable, Sendable, BitwiseCopyable {
   /// The destination peer or, for a flood, the receiving neighbour.
   public let destination: PeerName
   public let frameOffset: Int
-  /// May be shorter than an Ethernet header.
+  /// The inner frame's length in bytes, which may be less than an Ethernet header.
   public let frameLength: Int
 
   @inlinable public var frame: Range<Int> {

@@ -5,8 +5,7 @@
 public struct TrafficClass: BitwiseCopyable, Sendable {
   /// The traffic class bits to copy from the inner to the outer header.
   public enum CopiedBits: UInt8, BitwiseCopyable, Sendable {
-    /// RFC 6040 compatibility mode (section 4.3), for receivers that would discard congestion
-    /// marks.
+    /// RFC 6040 compatibility mode (section 4.3), for receivers that would discard CE marks.
     case nothing = 0
     /// RFC 6040 normal mode.
     case ecn = 0x03

@@ -53,7 +53,7 @@ public struct UDPFields: Hashable, Sendable, BitwiseCopyable {
   public var destinationPort: UInt16
   /// Bytes of header and payload, at least 8.
   public var length: UInt16
-  /// 0 means no checksum.
+  /// The UDP checksum, or 0 for none.
   public var checksum: UInt16
 
   @inlinable

@@ -5,11 +5,11 @@ public import Inet
 /// The source, destination port and payload position of an unfragmented UDP datagram.
 public struct ParsedUDP: Hashable, Sendable, BitwiseCopyable {
   public let source: UnderlaySocketAddress
-  /// Not validated; the caller must check it.
+  /// The UDP destination port, which the caller must validate.
   public let destinationPort: UInt16
   /// Where the payload starts: 42, up to 82 with IPv4 options, and 62 over IPv6.
   public let payloadOffset: Int
-  /// May be 0. Excludes Ethernet padding.
+  /// The UDP payload's length in bytes, excluding Ethernet padding. May be 0.
   public let payloadLength: Int
 
   init(

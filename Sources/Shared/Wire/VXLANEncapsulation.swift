@@ -22,13 +22,14 @@ enum OuterHeaderLayout {
 /// The layout is fixed at 56 bytes with alignment 8, and every bit pattern is valid, so it can be
 /// stored in mapped memory.
 public struct VXLANTemplate: BitwiseCopyable, Sendable, Hashable {
+  /// Bytes 0 to 7 of the outer headers. `word1` to `word6` continue in wire order.
   @usableFromInline let word0: UInt64
   @usableFromInline let word1: UInt64
-  /// Its first two bytes are the IPv4 total length, zero.
+  /// Header bytes 16 to 23, which start with the IPv4 total length, left zero.
   @usableFromInline let word2: UInt64
-  /// Its first two bytes are the IPv4 checksum, zero.
+  /// Header bytes 24 to 31, which start with the IPv4 checksum, left zero.
   @usableFromInline let word3: UInt64
-  /// Bytes 2 and 3 are the UDP source port, bytes 6 and 7 the UDP length, all zero.
+  /// Header bytes 32 to 39. The UDP source port (34) and length (38) are left zero.
   @usableFromInline let word4: UInt64
   @usableFromInline let word5: UInt64
   @usableFromInline let word6: UInt16

@@ -8,7 +8,7 @@ public struct ParsedVXLAN: Hashable, Sendable, BitwiseCopyable {
   public let source: UnderlayAddress
   /// The underlay address that the frame was sent to.
   public let destination: UnderlayAddress
-  /// Not validated; the caller must check it.
+  /// The outer UDP destination port, which the caller must validate.
   public let destinationPort: UInt16
   public let network: VirtualNetwork
   /// Where the inner frame starts: 50, up to 90 with IPv4 options, and 70 over IPv6.

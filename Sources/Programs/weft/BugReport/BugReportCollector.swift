@@ -34,6 +34,7 @@ struct BugReportCollector {
     "firewall.txt": ["nft list ruleset", "iptables-legacy-save", "ip6tables-legacy-save"],
   ]
 
+  /// The path of the configuration file; nil for the default.
   private let config: String?
   private let file: GeneratedConfigFile
   private let client: APIClient

@@ -7,10 +7,10 @@ struct TarArchive {
     (0..<8).reduce(byte) { (sum: UInt32, _: Int) in (sum >> 1) ^ ((sum & 1) * 0xEDB8_8320) }
   }
 
+  /// The modification time of all files, in seconds since the Unix epoch.
   private let modified: Int
   private var blocks: [UInt8] = []
 
-  /// `modified` is the Unix time of all files.
   init(modified: Int) { self.modified = modified }
 
   /// Adds a file of mode 600. `path` has at most 100 bytes.

@@ -15,7 +15,9 @@ struct ClusterDiagnosis {
 
   private let question: PolicyTestRequest
   private let daemon: APIClient
+  /// Where the question's source was found in the cluster.
   private let clients: [LocationReport]
+  /// Where the question's destination was found in the cluster.
   private let servers: [LocationReport]
   /// The other host whose underlay address is the destination.
   private let hostAtDestination: PeerReference?

@@ -13,12 +13,13 @@ struct ClusterFlowFollower {
   private static let renewalInterval: Duration = .seconds(3)
 
   private let daemon: DaemonSocketOptions
+  /// The peer names of the hosts to follow; nil for all, including hosts that join later.
   private let selection: [String]?
   private let query: FormParameters
   /// Each host's latest response, for its cursor and loss count.
   private var positions: [PeerName: FlowQueryResponse] = [:]
   private var missing: Set<PeerName> = []
-  private var renewedAt: ContinuousClock.Instant = .now
+  private var recordingRenewedAt: ContinuousClock.Instant = .now
   private var merger = FlowMerger()
 
   /// Starts recording. `hosts` is nil for all hosts, including those that join later.
@@ -36,7 +37,7 @@ struct ClusterFlowFollower {
   /// Returns the connections that changed in the next round.
   mutating func next() throws -> [FlowMerger.Update] {
     usleep(Self.pauseMicroseconds)
-    if .now > renewedAt + Self.renewalInterval { try renew() }
+    if .now > recordingRenewedAt + Self.renewalInterval { try renew() }
     let active: [PeerName: FlowQueryResponse] = positions.filter { !missing.contains($0.key) }
     var poll = try ClusterQuery(API.listFlows, query, hosts: active.keys.map { "\($0)" })
     poll.after = Dictionary(uniqueKeysWithValues: active.map { ("\($0.key)", $0.value.next) })
@@ -65,7 +66,7 @@ struct ClusterFlowFollower {
       }
       positions[host.name] = page
     }
-    renewedAt = .now
+    recordingRenewedAt = .now
   }
 
   /// Reports the hosts that have stopped or resumed answering.

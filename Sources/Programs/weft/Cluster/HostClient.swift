@@ -10,7 +10,7 @@ import Queries
 /// Calls the API of one host. Requests for another host pass through the local daemon.
 struct HostClient {
   let daemon: APIClient
-  /// Nil for this host.
+  /// The host whose API is called; nil for this host.
   var host: String?
   /// Decides whether to repeat a request that the host has left unanswered for some time.
   var keepsTrying: (_ silence: Duration) -> Bool = { _ in false }

@@ -14,7 +14,7 @@ struct DaemonLauncher {
   private static let secondsMax: Int = 90
 
   let client: APIClient
-  /// Nil unless systemd manages the daemon.
+  /// The `systemctl` program; nil unless systemd manages the daemon.
   private let systemctl: ChildProgram?
   /// Whether this is the daemon that `weft launch` manages.
   private let isLaunched: Bool

@@ -6,7 +6,7 @@ import MeshAPI
 
 /// What the files of this host say about its cluster, whether or not weftd is running.
 struct InstalledHost {
-  /// Nil if there is no readable configuration.
+  /// The installed configuration; nil if it is missing or unreadable.
   let file: GeneratedConfigFile?
 
   static var current: InstalledHost { InstalledHost(file: try? GeneratedConfigFile.read()) }

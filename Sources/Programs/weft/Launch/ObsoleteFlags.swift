@@ -10,8 +10,7 @@ struct ObsoleteFlags {
   let names: String
   /// The explanation shown to the user.
   let reason: String
-  /// Whether to fail instead of warning, because ignoring the flag would leave the host unprotected
-  /// or disconnected.
+  /// Whether to fail, not warn, as ignoring the flag would leave the host unprotected or cut off.
   var isRefused: Bool = false
 
   private static let all: [ObsoleteFlags] = [

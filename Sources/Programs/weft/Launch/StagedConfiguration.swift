@@ -7,8 +7,9 @@ struct StagedConfiguration {
   static let passwordPath: String = "\(GeneratedConfigFile.directory)/launch.password"
 
   let file: GeneratedConfigFile
-  /// Nil if there is no password or it is unchanged.
+  /// The cluster password to install; nil if there is none or it is unchanged.
   let password: [UInt8]?
+  /// The configuration being replaced, if any.
   let old: GeneratedConfigFile?
   /// Whether to omit the list of changes.
   var isQuiet: Bool = false

@@ -20,7 +20,7 @@ struct WeaveMigration {
   private var migrationState = WeaveMigrationState()
   /// Descriptions of the inherited flags and password, for the summary.
   private var settings: [String] = []
-  /// The Weave router's dial targets.
+  /// The peers that the Weave router was told to connect to.
   private(set) var peers: [PeerTarget] = []
 
   /// Whether a migration was started and not rolled back.

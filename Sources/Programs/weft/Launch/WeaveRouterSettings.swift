@@ -72,7 +72,7 @@ struct WeaveRouterSettings {
 
 /// The Docker Engine API queries needed for migration.
 struct DockerQueries {
-  /// Nil without Docker.
+  /// The path of Docker's API socket; nil without Docker.
   let socketPath: String?
 
   /// Inspects a container; `.null` if it does not exist or the request fails.

@@ -12,7 +12,7 @@ import StatusAPI
 /// namespace and interface.
 struct NetavarkEndpoint {
   private let network: NetavarkNetwork
-  private let identifier: String
+  private let containerID: String
   /// The container or pod name, and its aliases.
   private let words: [String]
   /// The `--ip` addresses. A set, because `podman network reload` passes duplicates.
@@ -34,7 +34,7 @@ struct NetavarkEndpoint {
     let own: JSONValue = call["network_options"]
     let interface: String = try Self.interface(of: call)
     network = try NetavarkNetwork(call["network"])
-    identifier = call["container_id"].string ?? ""
+    containerID = call["container_id"].string ?? ""
     words = ([call["container_name"]] + own["aliases"].elements).compactMap(\.string)
     let typed: [JSONValue] = own["static_ips"].elements
     fixedIPv6 = typed.compactMap { IPv6Address($0.string ?? "") }
@@ -72,7 +72,7 @@ struct NetavarkEndpoint {
     _ = DaemonLauncher.wait(seconds: Self.timeoutSeconds) { client.isServed() }
     var request: AttachRequest = request
     let names: DNSStatusReport? = network.hasNames ? try client.call(API.status).names : nil
-    request.names = names?.names(among: words, ofContainer: identifier) ?? []
+    request.names = names?.names(among: words, ofContainer: containerID) ?? []
     try checkFixed()
     // The claim has lapsed if podman stores its networks in another directory.
     if let claim = network.claim { _ = try client.call(API.claimNetwork, claim) }
@@ -98,8 +98,8 @@ struct NetavarkEndpoint {
 
   /// Detaches the container if its labels are invalid or unreadable.
   private func applyLabels(to report: AttachmentReport) throws {
-    guard DockerName.isIdentifier(identifier) else { return }
-    let request = PodmanLabelsRequest(container: identifier, netns: report.netns)
+    guard DockerName.isIdentifier(containerID) else { return }
+    let request = PodmanLabelsRequest(container: containerID, netns: report.netns)
     do { _ = try client.call(API.applyPodmanLabels, request) } catch {
       // An older weftd has no labels.
       if case .refused(status: 404, _) = error { return }

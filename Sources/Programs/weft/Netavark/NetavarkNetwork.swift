@@ -34,7 +34,7 @@ struct NetavarkNetwork {
   let hasMulticastRoute: Bool
   let labels: [String: String]
   let client: APIClient
-  /// Nil unless this is a named network.
+  /// Declares that this host uses a named Weft network; nil if the options name none.
   let claim: NetworkRequest?
 
   private static let options: [String] = [

@@ -9,7 +9,7 @@ import Posix
 /// Sound: system calls receive only strings and buffers that outlive the call.
 struct CaptureOutput {
   private let path: String
-  /// Negative after a failure. Closed at process exit.
+  /// The output file descriptor, closed at process exit. Negative after a failure.
   private var descriptor: Int32
   /// The write error, if any. A closed pipe is not an error.
   private(set) var problem: String?

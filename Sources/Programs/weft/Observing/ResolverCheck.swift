@@ -11,13 +11,13 @@ import Posix
 /// Finds local containers whose resolv.conf does not lead to Weft's DNS server.
 struct ResolverCheck {
   private let index: ContainerIndex
-  private let servers: [IPv4Address]
+  private let weftNameServers: [IPv4Address]
 
   /// Returns nil if weftd serves no names to containers.
   init?(_ client: APIClient) {
     guard let dns = try? client.call(API.names), dns.hasContainerNameserver else { return nil }
     index = ContainerIndex(attachments: (try? client.call(API.listAttachments)) ?? [], dns: dns)
-    servers = dns.containerNameservers + dns.addresses
+    weftNameServers = dns.containerNameservers + dns.addresses
   }
 
   /// Returns the finding for a client that connects to a server by name.
@@ -33,7 +33,7 @@ struct ResolverCheck {
       attachment.pod == nil, attachment.memif == nil, attachment.dpdk == nil,
       attachment.vlan == nil, let used: [IPv4Address] = nameservers(of: attachment),
       !used.contains(where: {
-        servers.contains($0) || DNSStatusReport.resolverAddresses.contains($0)
+        weftNameServers.contains($0) || DNSStatusReport.resolverAddresses.contains($0)
       })
     else { return nil }
     let namespace: String =

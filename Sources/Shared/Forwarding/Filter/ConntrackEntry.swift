@@ -116,11 +116,11 @@ public struct ConntrackEntry: BitwiseCopyable, Sendable {
   public let key: ConnectionKey
   /// The tuple after NAT.
   public let translation: ConnectionKey
-  /// See `Flag`.
+  /// The entry's properties, such as the directions that it matches, as `Flag` bits.
   public let flags: UInt64
   /// The destination MAC of translated egress frames: a replica or a return path gateway.
   public internal(set) var receiver: MACAddress
-  /// See `Mark`.
+  /// The connection state that packets have shown so far, as `Mark` bits.
   public internal(set) var marks: UInt64 = 0
   /// The entry's index in the table.
   public internal(set) var slot: Int = 0

@@ -3,7 +3,6 @@
 /// Locates one worker's counters in the memory of the `ConntrackTable`, so that workers do not
 /// write the same cache line for each new or denied connection.
 struct ConntrackShard: BitwiseCopyable, Sendable {
-  /// The shard of the control plane. A worker's shard has the worker's index plus one.
   static var controlPlane: ConntrackShard { ConntrackShard(number: 0) }
   /// The size of all shards. Only the pages in use are committed.
   static var wordCount: Int { (SnapshotMemory.workerCountMax + 1) * length }
@@ -13,6 +12,7 @@ struct ConntrackShard: BitwiseCopyable, Sendable {
     ConntrackQuotas.accountCount + ConntrackTable.ruleCount + turnCount
   }
 
+  /// The worker's index plus one, or 0 for the control plane.
   let number: Int
 
   private var start: Int {

@@ -35,15 +35,15 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     case version
     /// The number of per-port entries.
     case portCount
-    /// The offset of the target hash table, or 0 without frontends.
+    /// The offset of the hash table of service frontends and replicas, or 0 without frontends.
     case targets
-    /// The target table's slot count minus one.
+    /// The slot count of the `targets` hash table minus one.
     case targetMask
     /// The high 64 bits of the cluster's IPv6 prefix, or 0 without one.
     case prefixHigh
     /// The low 64 bits of the cluster's IPv6 prefix.
     case prefixLow
-    /// The offset of the resolved addresses, or 0 without egress by name.
+    /// The offset of the per-port addresses resolved from DNS names in egress rules, or 0.
     case resolved
     /// The start of the per-port entries.
     case ports

@@ -16,6 +16,7 @@ public struct ResolvedAddressTable: BitwiseCopyable, Sendable {
   private static var slotCount: Int { capacity * 2 }
 
   private let words: SharedAtomicWords
+  /// The index in `words` of the table's first slot.
   private let start: Int
   private let seed: UInt64
 

@@ -11,6 +11,7 @@ public import Tables
 /// snapshot, whose memory retains it until no worker reads the snapshot. An all-zero value is an
 /// empty array.
 public struct SharedAtomicWords: BitwiseCopyable, Sendable {
+  /// The virtual address of the first word.
   @usableFromInline let address: UInt
   public let count: Int
 

@@ -10,7 +10,7 @@ public struct NoiseCipher: Sendable {
   private static let payloadLengthMax: Int = messageLengthMax - tagLength
 
   private let key: SecretBytes
-  /// No session lasts for 2⁶⁴ - 1 messages.
+  /// The next message's nonce. It cannot wrap: no session lasts for 2⁶⁴ - 1 messages.
   private var counter: UInt64 = 0
 
   init(key: SecretBytes) { self.key = key }

@@ -26,7 +26,7 @@ public struct NoiseHandshake: Sendable {
 
   /// The transcript hash, which is not secret.
   public private(set) var hash: [UInt8]
-  /// Empty until received, and authentic only once `read` has returned.
+  /// The peer's public key. Empty until received, and authentic only once `read` has returned.
   public private(set) var remoteStaticKey: [UInt8] = []
 
   private let isInitiator: Bool
