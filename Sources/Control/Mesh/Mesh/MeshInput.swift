@@ -20,7 +20,7 @@ public enum MeshInput: Sendable {
   case received(SessionIdentifier, [UInt8])
   /// The peer or the transport closed the connection.
   case closed(SessionIdentifier, reason: String)
-  /// Answers `MeshEffect.bridge` with the local UDP address that leads into the stream.
+  /// Answers `MeshEffect.bridge` with the local UDP address that feeds the TCP connection.
   case bridged(SessionIdentifier, UnderlaySocketAddress)
   /// A heartbeat or MTU probe arrived from a neighbour.
   case special(OverlayControlFrame)
@@ -31,11 +31,11 @@ public enum MeshInput: Sendable {
   case onlyFamily(AddressFamily?)
   /// The addresses of the underlay interface changed.
   case addresses([UnderlayAddress])
-  /// Once a second, the packets encrypted with each direct link's and end-to-end transmit key.
+  /// Once a second, the packet count of each directly linked peer's current transmit keys.
   case directTraffic([PeerName: UInt64])
-  /// Once a second, those of `MeshForwardingState.uncountedPeers` whose frames have arrived.
+  /// Once a second, the peers in `MeshForwardingState.uncountedPeers` whose frames have arrived.
   case relayedTraffic([PeerName])
-  /// Whether the underlay can send from ports without a socket, as a port search does.
+  /// Whether the underlay can send from ports without a socket, as NAT traversal's search does.
   case canSearchPorts(Bool)
   /// The MTU of container interfaces changed.
   case overlayMTU(Int)
@@ -43,14 +43,13 @@ public enum MeshInput: Sendable {
   case keyUsed(PeerName, OverlayKind)
   /// Many authentic sleeve datagrams have arrived from these neighbours since the given time.
   case sleeveTraffic(from: [PeerName], since: MeshInstant)
-  /// Answers `MeshEffect.keysAwaited`: the data plane has installed all keys except those of the
-  /// listed peers, which did not fit.
+  /// Answers `MeshEffect.keysAwaited`: all keys are installed but these peers', which did not fit.
   case keysRead(except: Set<PeerName>)
   /// The configured passwords changed.
   case passwords(PasswordRing)
   /// Stops accepting passwords, and closes the sessions that rely on one. Needs an identity.
   case passwordsDropped
-  /// This host's key, credential or judge changed. All sessions are judged again.
+  /// This host's key, credential or membership check changed. All sessions are checked again.
   case identity(MeshIdentity?)
   /// Backpressure on a session's send queue started or ended.
   case congested(SessionIdentifier, Bool)
@@ -60,7 +59,7 @@ public enum MeshInput: Sendable {
   case refuse(GossipMessage, problem: String)
   /// The owner of a channel answers `MeshEffect.digestWanted`.
   case digest(GossipChannel, GossipDigest)
-  /// `nextDeadline` is reached.
+  /// The time in `MeshStateMachine.nextDeadline` is reached.
   case deadline
   /// Adds peers to connect to, or replaces the list if `isReplacing`.
   case connect([ConfiguredDialTarget], isReplacing: Bool)
@@ -96,8 +95,7 @@ public enum MeshEffect: Sendable, Equatable {
   /// Open a TCP connection and report `dialed` or `dialFailed`.
   case dial(SessionIdentifier, UnderlaySocketAddress)
   case send(SessionIdentifier, [UInt8])
-  /// Make the connection a frame stream, whose records follow the given bytes, and report `bridged`
-  /// or `closed`.
+  /// Tunnel frames over the TCP connection after the given bytes; report `bridged` or `closed`.
   case bridge(SessionIdentifier, after: [UInt8])
   /// Close immediately, discarding unsent data. No `closed` input follows.
   case close(SessionIdentifier)
@@ -105,10 +103,9 @@ public enum MeshEffect: Sendable, Equatable {
   case probe(OverlayProbe)
   /// Routes or links changed; read `forwarding` again.
   case forwardingChanged
-  /// Report `keysRead` once the whole data plane has the keys in `forwarding`. Key exchange
-  /// messages are held until then.
+  /// Report `keysRead` once the data plane has all keys in `forwarding`. Key exchange waits for it.
   case keysAwaited
-  /// These peers were added to the topology, possibly as placeholders.
+  /// These peers were added to the topology, possibly known only by name.
   case peersFound([PeerName])
   /// These peers were removed from the topology; drop their state.
   case peersForgotten([PeerName])
@@ -116,7 +113,7 @@ public enum MeshEffect: Sendable, Equatable {
   case gossipDelivered(GossipMessage)
   /// The channel's owner must send the state that the recipients lack, by `MeshInput.sendGossip`.
   case stateWanted(GossipChannel, by: GossipRecipients)
-  /// The channel's owner must always reply with `MeshInput.digest`.
+  /// The channel's owner must always send a digest of its state, by `MeshInput.digest`.
   case digestWanted(GossipChannel)
   case authentication(AuthenticationOutcome)
   case note(MeshLogMessage)

@@ -29,12 +29,12 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
     case unreachable
   }
 
-  /// Nil for a peer without a connection.
+  /// Whether this host dialled or accepted; nil for a peer without a connection.
   package var direction: Direction?
   /// The remote address; nil for a peer without a connection.
   package var address: String?
   package var state: State
-  /// Nil if the remote peer is not identified yet.
+  /// The remote peer; nil if not identified yet.
   package var peer: PeerReference?
   /// The encapsulation in use, such as `sleeve`; nil without a data path.
   package var overlay: String?
@@ -44,10 +44,9 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
   package var underlay: String?
   /// Why a slower send method is used; otherwise empty.
   package var underlayReason: String
-  /// Whether the data path (or, until it is up, the TCP session) is encrypted; nil without a
-  /// session.
+  /// Whether the data path (until it is up, the TCP session) is encrypted; nil without a session.
   package var encrypted: Bool?
-  /// Nil unless an encrypted data path is up.
+  /// The data path's cipher and counters; nil unless an encrypted data path is up.
   package var security: EncryptionReport?
   /// The overlay MTU to this peer in bytes; nil if unknown.
   package var mtu: Int?
@@ -64,7 +63,7 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
   /// How unicast frames to the peer travel: `encrypted`, `end_to_end` or `hop_by_hop` through
   /// relays, `clear` or `blocked`. Nil in an open mesh.
   package var protection: String?
-  /// Nil unless the peer is known.
+  /// How frames reach the peer; nil if the peer is unknown.
   package var path: PathReport?
 
   package init(

@@ -50,7 +50,7 @@ extension API {
 
 /// The parameters of `POST /connect`, which adds peers to dial.
 package struct ConnectRequest: Sendable, Equatable {
-  /// Each is `host` or `host:port`.
+  /// The peers to dial, each `host` or `host:port`.
   package var targets: [String]
   /// Whether `targets` replaces the current list.
   package var isReplacing: Bool
@@ -68,7 +68,7 @@ package struct ConnectRequest: Sendable, Equatable {
 
 /// The parameters of `POST /forget`, which stops dialling peers.
 package struct ForgetRequest: Sendable, Equatable {
-  /// Spelled as in the original `ConnectRequest`.
+  /// The peers to stop dialling, spelled as in the original `ConnectRequest`.
   package var targets: [String]
 
   package init(targets: [String]) {

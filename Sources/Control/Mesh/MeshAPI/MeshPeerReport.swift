@@ -72,13 +72,13 @@ package struct MeshSummaryReport: Codable, Sendable, Equatable {
   package var trustedSubnets: [String]?
   /// The peers to which a host with keys or a password sends frames in clear; nil if none.
   package var clearPeers: [PeerReference]?
-  /// Nil without keys.
+  /// This host's cluster membership; nil without host keys.
   package var membership: MembershipReport?
   /// The path to each other host; nil from earlier releases.
   package var paths: [PeerPathReport]?
   /// The bytes of frames that this host has relayed between other hosts; nil from earlier releases.
   package var relayedBytes: UInt64?
-  /// Handshakes that have replaced the secrets of a running path; nil without keys.
+  /// The number of handshakes that have rekeyed a running path; nil without host keys.
   package var renewals: UInt64?
 
   package init(

@@ -12,11 +12,11 @@ package struct PathReport: Codable, Sendable, Equatable {
   }
 
   package var kind: Kind
-  /// Nil until measured, and for Weave Net and earlier releases.
+  /// The minimum of recent samples; nil until measured, and for Weave Net and earlier releases.
   package var roundTripMilliseconds: Double?
-  /// For a relayed path, the MTU of the first hop.
+  /// The overlay MTU in bytes, of the first hop if relayed; nil if the host is unreachable.
   package var mtu: Int?
-  /// What to change for a better path.
+  /// What to change for a better path; nil for a direct path.
   package var advice: String?
 
   package init(

@@ -6,6 +6,7 @@ internal import Inet
 package struct PeerTarget: Hashable, Sendable, LosslessStringConvertible {
   /// A hostname or IP address, without brackets.
   package let host: String
+  /// The TCP port; nil for this host's own mesh port.
   package let port: UInt16?
 
   /// Describes the syntax in error messages.

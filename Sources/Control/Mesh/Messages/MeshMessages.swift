@@ -12,8 +12,7 @@ package indirect enum MeshRequest {
   case reachable
   /// Whether the underlay's BPF program has the current security associations.
   case encryptedPacketsKnown(Bool)
-  /// The published snapshot generation (nil while changes are pending), and the oldest one that a
-  /// worker may still read.
+  /// Snapshot generations: the published one (nil while changes are pending) and the oldest in use.
   case readers(published: UInt64?, oldest: UInt64)
   /// Heartbeats and MTU probes to send over links in the published snapshot.
   case probes([OverlayProbe])
@@ -30,7 +29,7 @@ package enum PeerPath: Sendable {
   case routed
   /// The daemon at one end is handing over to its successor, and the route is about to return.
   case upgrading
-  /// Only the peer's kernel is known to forward.
+  /// The session is gone, and only the peer's kernel fast path is known to forward.
   case retained
 }
 

@@ -7,6 +7,7 @@ internal import Posix
 
 /// An error in opening the mesh's sockets.
 package enum TransportError: Error, Equatable, Sendable {
+  /// The port is in use. `kind` is the protocol's name, such as `TCP`.
   case portTaken(Inet.UnderlaySocketAddress, kind: String)
   case addressMissing(Inet.UnderlaySocketAddress)
   case system(call: String, errno: Int32)

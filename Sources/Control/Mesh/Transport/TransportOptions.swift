@@ -11,13 +11,12 @@ package struct TransportOptions: Sendable {
   package var listen = UnderlaySocketAddress(UnderlayAddress.any, port: 6783)
   /// The sustained accept rate: one connection per interval.
   package var acceptInterval = Duration.milliseconds(50)
-  /// The burst size of the accept rate limit.
+  /// The number of connections that may be accepted in a burst.
   package var acceptBurst = 20
   /// The maximum number of inbound sessions.
   package var acceptedSessionsMax = 256
   /// The maximum number of outbound sessions, including attempts in progress.
   package var dialedSessionsMax = 256
-  /// The TCP connect timeout.
   package var dialTimeout = Duration.seconds(10)
   /// The number of unconsumed bytes at which reading from a session pauses.
   package var unconsumedLengthMax = 256 << 10
@@ -28,7 +27,7 @@ package struct TransportOptions: Sendable {
   package var congestedLength = 2 << 20
   /// The send queue size in bytes above which a session is closed.
   package var unsentLengthMax = 16 << 20
-  /// The limit on all send queues together. Above it, the session with the longest queue is closed.
+  /// The byte limit of all send queues together. Above it, the longest queue's session is closed.
   package var unsentLengthTotalMax = 192 << 20
   /// How long sending may make no progress before the session is closed.
   package var sendStallMax = Duration.seconds(30)

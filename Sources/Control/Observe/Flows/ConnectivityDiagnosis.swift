@@ -31,7 +31,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
   private static let listensNow: String =
     "was reset, but a socket listens now; if that recurs, check its firewall"
 
-  /// Ordered along the connection's path.
+  /// The results of the checks, ordered along the connection's path.
   package private(set) var findings: [Finding] = []
 
   package init() {}

@@ -12,18 +12,18 @@ package struct ContainerIndex: Sendable {
   package struct Container: Equatable, Sendable {
     /// The short ID, if a runtime assigned one.
     package var id: String?
-    /// The first name is the one to display.
+    /// The container's display name, then its other DNS names.
     package var names: [String] = []
     package var addresses: [IPv4Address] = []
-    /// Empty for a container of another host.
+    /// The container's overlay interfaces; empty for a container of another host.
     package var attachments: [AttachmentReport] = []
   }
 
   package private(set) var containers: [Container] = []
-  private let domain: String
+  private let dnsDomain: String
 
   package init(attachments: [AttachmentReport], dns: DNSStatusReport?) {
-    domain = dns?.domain.lowercased() ?? ""
+    dnsDomain = dns?.domain.lowercased() ?? ""
     var found: [String: Container] = [:]
     var keys: [IPv4Address: String] = [:]
     for attachment in attachments {
@@ -82,7 +82,7 @@ package struct ContainerIndex: Sendable {
   /// Removes the cluster's domain from a name.
   package func short(_ name: String) -> String {
     let labels: [Substring] = name.lowercased().split(separator: ".")
-    let suffix: [Substring] = domain.split(separator: ".")
+    let suffix: [Substring] = dnsDomain.split(separator: ".")
     return labels.dropLast(labels.suffix(suffix.count) == suffix[...] ? suffix.count : 0)
       .joined(separator: ".")
   }

@@ -8,7 +8,7 @@ package struct FlowFormatter {
   private let showsAllHosts: Bool
   /// Column widths, kept across pages so that streamed rows stay aligned.
   private var widths: [Int] = [12, 18, 24, 9, 12, 10, 9, 13, 13]
-  private var hasTitles: Bool = false
+  private var hasWrittenHeader: Bool = false
 
   /// Without `showsAllHosts`, only remote endpoints are shown with their host.
   package init(isSummary: Bool, showsAllHosts: Bool = false) {
@@ -18,12 +18,12 @@ package struct FlowFormatter {
   /// Formats one row per flow. The first call also includes the header.
   package mutating func text(of flows: [FlowReport]) -> String {
     var rows: [[String]] = flows.map(cells)
-    if !hasTitles {
+    if !hasWrittenHeader {
       let titles: [String] = ["CLIENT", "SERVER", "PORT", "VERDICT", "STATE", "FRAMES", "BYTES"]
       rows.insert(
         [isSummary ? "CONNECTIONS" : "TIME (UTC)"] + titles + ["CARRIED BY", "RULE OR REASON"],
         at: 0)
-      hasTitles = true
+      hasWrittenHeader = true
     }
     var table = TextTable(Array(repeating: .left, count: widths.count + 1))
     for row in rows {

@@ -17,6 +17,7 @@ package struct FlowMerger {
   private struct Connection {
     /// The latest record of each host, in order of first arrival.
     var records: [(host: PeerName, flow: FlowReport)] = []
+    /// The merged record that was last returned; nil before the first.
     var reported: FlowReport?
     var firstRound: Int
     var lastRound: Int = 0
@@ -29,6 +30,7 @@ package struct FlowMerger {
 
   private var connections: [FlowTuple: [Connection]] = [:]
   private var changed: Set<FlowTuple> = []
+  /// The number of `takeUpdates` calls so far.
   private var round: Int = 0
 
   package init() {}
@@ -147,6 +149,7 @@ extension FlowMerger {
 private struct FlowTuple: Hashable {
   let transport: String
   let ends: [SocketAddress]
+  /// The client's and the server's IPv6 address; nil elements for IPv4.
   let ipv6: [IPv6Address?]
 
   init(_ flow: FlowReport) {

@@ -58,10 +58,11 @@ package struct FlowQuery: Equatable, Sendable {
 
   /// The maximum number of flows to return.
   package var count: Int = 50
-  /// A cursor: return records from this sequence number on, waiting briefly for the first.
+  /// The sequence number of the first record to return; nil for the latest connections.
   package var after: UInt64?
+  /// Whether a query with `after` waits briefly for a first record.
   package private(set) var waits: Bool = true
-  private var ends: [EndpointFilter] = []
+  private var eitherEndFilters: [EndpointFilter] = []
   private var clients: [EndpointFilter] = []
   private var servers: [EndpointFilter] = []
   private var labels: [String] = []
@@ -86,7 +87,7 @@ package struct FlowQuery: Equatable, Sendable {
   private mutating func take(_ value: String, as name: String) -> Bool {
     guard 1...512 ~= value.utf8.count else { return false }
     switch name {
-    case "name": ends.append(EndpointFilter(value))
+    case "name": eitherEndFilters.append(EndpointFilter(value))
     case "from": clients.append(EndpointFilter(value))
     case "to": servers.append(EndpointFilter(value))
     case "label": labels.append(value)
@@ -132,7 +133,7 @@ package struct FlowQuery: Equatable, Sendable {
         port.transport ?? flow.transport == flow.transport
           && (port.number == nil || [flow.serverPort, flow.service?.port].contains(port.number))
       }
-      && meets(ends) { $0.fits(flow.client) || $0.fitsServer(of: flow) }
+      && meets(eitherEndFilters) { $0.fits(flow.client) || $0.fitsServer(of: flow) }
       && meets(clients) { $0.fits(flow.client) } && meets(servers) { $0.fitsServer(of: flow) }
       && (hasLabels(flow.client) || hasLabels(flow.server))
   }

@@ -40,7 +40,7 @@ package struct FlowReport: Codable, Equatable, Sendable {
 
     /// The overlay IPv4 address; 0.0.0.0 for an IPv6-only endpoint.
     package var address: IPv4Address
-    /// Set for IPv6 flows.
+    /// The endpoint's address in an IPv6 flow; nil in an IPv4 flow.
     package var ipv6: IPv6Address?
     package var kind: Kind = .other
     /// The display name; `namespace/name` for a pod.
@@ -62,10 +62,10 @@ package struct FlowReport: Codable, Equatable, Sendable {
 
   /// The service frontend that the client connected to.
   package struct Service: Codable, Hashable, Sendable {
-    /// Nil if the service has since been deleted.
+    /// The service's name; nil if the service has since been deleted.
     package var name: String?
     package var address: IPv4Address
-    /// Set for IPv6 flows.
+    /// The service's address in an IPv6 flow; nil in an IPv4 flow.
     package var ipv6: IPv6Address?
     package var port: UInt16
 
@@ -76,9 +76,9 @@ package struct FlowReport: Codable, Equatable, Sendable {
 
   /// Traffic in one direction, including dropped frames.
   package struct TrafficCounts: Codable, Equatable, Sendable {
-    /// A GSO packet counts as its number of segments.
+    /// The number of frames, counting each segment of a GSO packet.
     package var frames: UInt64
-    /// Includes inner headers but not encapsulation.
+    /// The size of the frames, including inner headers but not encapsulation.
     package var bytes: UInt64
 
     package init(frames: UInt64 = 0, bytes: UInt64 = 0) {
@@ -100,13 +100,13 @@ package struct FlowReport: Codable, Equatable, Sendable {
   package var transport: String
   /// The endpoint that opened the connection.
   package var client: Endpoint
-  /// Nil in a summary, and for a protocol without ports.
+  /// The source port; nil in a summary, and for a protocol without ports.
   package var clientPort: UInt16?
   /// The destination; for a service, the selected replica.
   package var server: Endpoint
-  /// Nil for a protocol without ports.
+  /// The destination port; nil for a protocol without ports.
   package var serverPort: UInt16?
-  /// Nil unless the client connected to a service.
+  /// The service that the client connected to; nil for a direct connection.
   package var service: Service?
   package var verdict: Verdict = .forwarded
   /// The policy rule that denies (or would deny) the flow, or the rules that allow it; nil if no
@@ -116,16 +116,15 @@ package struct FlowReport: Codable, Equatable, Sendable {
   package var refusedElsewhere: Bool?
   /// The drop reason as named by `weft status`, if the flow is dropped.
   package var dropReason: String?
-  /// In a summary, `open` also covers `closed` and `reset`.
+  /// How far the connection got. In a summary, `open` also covers `closed` and `reset`.
   package var state: State = .open
-  /// True if the connection predates the recording. The endpoint with the higher port is then
-  /// assumed to be the client.
+  /// True if the connection predates the recording; the higher port is then taken as the client's.
   package var midstream: Bool?
   /// Client-to-server traffic.
   package var sent = TrafficCounts()
   /// Server-to-client traffic.
   package var received = TrafficCounts()
-  /// The total for both directions.
+  /// The number of dropped frames in both directions.
   package var droppedFrames: UInt64 = 0
   /// The datapaths that forwarded the flow: `kernel`, `worker` or both.
   package var carriedBy: [String] = []

@@ -14,7 +14,7 @@ package struct PolicySuggestion {
   private struct Group: Hashable, Comparable {
     /// The policy name before sanitising.
     let title: String
-    /// Nil if the group is identified by address.
+    /// The selector's policy namespace; nil if the group is identified by address.
     let namespace: String?
     /// The selector's YAML without braces, or a CIDR.
     let selector: String
@@ -51,10 +51,11 @@ package struct PolicySuggestion {
     "apps.kubernetes.io/pod-index",
   ]
 
+  /// The preferred label keys for selectors.
   private let keys: [String]
   private let directions: [NetworkPolicy.Direction]
   private var rules: [Group: [NetworkPolicy.Direction: [Group: Ports]]] = [:]
-  /// Groups with midstream connections, whose direction is a guess.
+  /// Groups with connections that predate the recording, so that their direction is a guess.
   private var guessed: Set<Group> = []
   /// The number of connections that the policies allow.
   package private(set) var connectionCount: UInt64 = 0

@@ -13,7 +13,7 @@ package import MeshComponents
 package struct ClusterHosts: Sendable {
   package let local: PeerName
   package let connected: Set<PeerName>
-  /// Includes this host, and disconnected hosts that are members or own addresses.
+  /// This host, its connected or restarting peers, and hosts that are members or own addresses.
   package let all: [PeerReference]
 }
 

@@ -29,8 +29,8 @@ package struct FlowDisplayNames: Sendable {
 
   let view: ClusterView
   let names: TraceDisplayNames
+  /// The port of the hosts' DNS servers; nil if DNS is disabled.
   let namePort: UInt16?
-  /// The peer at each endpoint index.
   let peers: [EndpointIndex: PeerName]
   package let nicknames: [PeerName: String]
   package let hostName: String

@@ -15,10 +15,10 @@ internal import Replication
 package struct LocalNetwork: Sendable {
   /// How an IP stack sends to an address.
   package enum Route: Equatable, Sendable {
-    /// The stack cannot be inspected.
+    /// The network namespace's routes cannot be inspected.
     case unknown
     case missing
-    /// The address is the stack's own.
+    /// The address belongs to the network namespace itself.
     case local
     case overlay(source: UnderlayAddress)
     /// Through an interface that is not Weft's.
@@ -28,7 +28,7 @@ package struct LocalNetwork: Sendable {
   /// Whether the cluster view lists all containers, which it cannot for a VTEP or Weave Net router.
   package let knowsAllContainers: Bool
   package let overlayMTU: Int
-  /// Includes the hosts that are disconnected.
+  /// All hosts of the cluster, including disconnected ones.
   package let hosts: [PeerReference]
   fileprivate let attachments: [(report: AttachmentReport, stack: NetworkStack?)]
   fileprivate let rules: FirewallRules

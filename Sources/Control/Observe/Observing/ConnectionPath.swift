@@ -11,13 +11,13 @@ import Policy
 struct ConnectionPath {
   /// A client or server.
   struct End {
-    /// Has the overlay address of a container, or 0.0.0.0 for an external IPv6 address.
+    /// The end's identity, with a container's overlay address or 0.0.0.0 for an external IPv6 one.
     let party: FlowReport.Endpoint
     /// The address in the connection's packets.
     let address: UnderlayAddress
-    /// Empty unless the end is a local container.
+    /// A local container's overlay interfaces; empty for any other end.
     let interfaces: [AttachmentReport]
-    /// Empty unless the end is a container.
+    /// A container's overlay addresses with their prefix lengths; empty for any other end.
     let subnets: [IPv4Prefix]
     let isThisHost: Bool
     let title: String

@@ -13,7 +13,7 @@ extension ConnectionTracer {
   enum Forwarding {
     /// A published port, an export or an import. `source` replaces the client's address.
     case weft([(target: SocketAddress, source: IPv4Address?)])
-    /// `docker run -p`.
+    /// A port of `docker run -p`: the container's overlay address, and its secondary interface's.
     case docker(container: SocketAddress, at: UnderlayAddress)
   }
 

@@ -21,9 +21,10 @@ struct ConnectionTracer {
   let local: LocalNetwork
   let connections: [ConnectionReport]
   let localPeer: PeerName?
+  /// The IP protocol number.
   let transport: UInt8
   var diagnosis = ConnectivityDiagnosis()
-  /// The latest flow of each pair.
+  /// The latest recorded flow of each client-server pair.
   var flows: [FlowReport] = []
   /// The servers that were found listening.
   var listening: Set<IPv4Address> = []

@@ -9,7 +9,7 @@ struct FairShareLog<Owner: Hashable, Record> {
   private let countMax: Int
   private let first: UInt64
   private var entries: [(number: UInt64, owner: Owner, record: Record)] = []
-  private var counts: [Owner: Int] = [:]
+  private var recordCountByOwner: [Owner: Int] = [:]
   /// The sequence number of the next record.
   private(set) var next: UInt64
 
@@ -24,26 +24,26 @@ struct FairShareLog<Owner: Hashable, Record> {
   mutating func append(_ record: Record, of owner: Owner) {
     if entries.count >= countMax { makeRoom() }
     entries.append((next, owner, record))
-    counts[owner, default: 0] += 1
+    recordCountByOwner[owner, default: 0] += 1
     next += 1
   }
 
   private mutating func makeRoom() {
     var wanted: Int = max(1, countMax / 8)
-    let sizes: [Int] = Array(counts.values)
+    let sizes: [Int] = Array(recordCountByOwner.values)
     // Find the largest per-owner quota that frees enough records.
     let share: Int =
       (0..<countMax).partitionPoint { share in
         sizes.reduce(0) { $0 + max(0, $1 - share) } >= wanted
       } - 1
-    var left: [Owner: Int] = counts
+    var left: [Owner: Int] = recordCountByOwner
     entries.removeAll { entry in
       guard wanted > 0, let count = left[entry.owner], count > share else { return false }
       left[entry.owner] = count > 1 ? count - 1 : nil
       wanted -= 1
       return true
     }
-    counts = left
+    recordCountByOwner = left
   }
 
   /// Returns up to `count` matching records from `start` on, the next cursor, and the number of

@@ -38,9 +38,9 @@ struct FlowEnricher {
   private static let keptCountMax: Int = 8192
 
   let flowLabels: FlowDisplayNames
-  private var kinds: [Key: FlowMetadata] = [:]
+  private var metadataCache: [Key: FlowMetadata] = [:]
   private var owners: [IPv4Address: FlowReport.Endpoint] = [:]
-  /// Built lazily, because that is slow in a large cluster.
+  /// Evaluates the enforced policies. Built lazily, because that is slow in a large cluster.
   private var inForce: FlowPolicyEvaluator?
   private var reportOnly: FlowPolicyEvaluator?
 
@@ -54,7 +54,7 @@ struct FlowEnricher {
       client: address(of: flow.client), server: server, transport: flow.transport,
       service: flow.service,
       ipv6: flow.server.ipv6.map { [flow.client.ipv6, $0, flow.ipv6Service] })
-    if let known = kinds[key] { return known }
+    if let known = metadataCache[key] { return known }
     var report = FlowReport(
       FlowReport.transport(flow.transport), from: party(at: flow.client),
       to: party(at: flow.server), port: hasPorts ? server.port : nil)
@@ -73,9 +73,9 @@ struct FlowEnricher {
       report.server.name = flowLabels.domain(of: address, for: key.client)
     }
     evaluate(&report, key)
-    if kinds.count >= Self.keptCountMax { kinds = [:] }
+    if metadataCache.count >= Self.keptCountMax { metadataCache = [:] }
     let kind = FlowMetadata(report)
-    kinds[key] = kind
+    metadataCache[key] = kind
     return kind
   }
 

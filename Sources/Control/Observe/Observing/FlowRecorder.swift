@@ -11,6 +11,7 @@ import Watching
 package actor FlowRecorder {
   private struct Recording {
     let table: FlowTable
+    /// Monotonic time in nanoseconds.
     let startedAt: UInt64
     var journal: RecentFlowBuffer
   }
@@ -27,6 +28,7 @@ package actor FlowRecorder {
   private var recording: Recording?
   /// Whether recording is starting or stopping.
   private var isChanging: Bool = false
+  /// The end of client-requested recording in monotonic nanoseconds; 0 without a request.
   private var askedUntil: UInt64 = 0
   /// The first sequence number of the next recording.
   private var nextNumber: UInt64 = 0
@@ -37,7 +39,7 @@ package actor FlowRecorder {
   private var losses: (tables: UInt64, file: UInt64) = (0, 0)
   private var failure: String?
   private var fileFailure: String?
-  /// The last time each report-only rule was logged, for rate limiting.
+  /// When each report-only rule was last logged, in monotonic nanoseconds, for rate limiting.
   private var logged: [String: UInt64] = [:]
 
   package init(

@@ -53,9 +53,9 @@ package enum FlowOrCaptureError: Error, Sendable {
 
 /// The monotonic and wall clocks used for timestamps, in nanoseconds.
 package struct MonitorTimestampClock: Sendable {
-  /// CLOCK_MONOTONIC, the data plane's clock.
+  /// Returns CLOCK_MONOTONIC, the data plane's clock, in nanoseconds.
   let now: @Sendable () -> UInt64
-  /// Unix time.
+  /// Returns Unix time in nanoseconds.
   let wall: @Sendable () -> UInt64
 
   package init(wall: @escaping @Sendable () -> UInt64) {

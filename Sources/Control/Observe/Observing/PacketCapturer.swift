@@ -15,23 +15,24 @@ package actor PacketCapturer {
   fileprivate struct Session {
     let request: CaptureRequest
     var report: CaptureReport
-    /// Nil once all frames have been fetched.
+    /// The rings that hold captured frames; nil once all frames have been fetched.
     var buffers: CaptureBuffers?
     var writer: PcapngWriter
     var flowLabels: FlowDisplayNames
+    /// The ports and peers to capture: empty for all, `[nil]` if the requested ones are gone.
     var locations: [Location?]
     /// Caches the pcapng interface ID of each port or peer until the flow labels change.
     var interfaces: [Location: UInt32] = [:]
-    /// Converts monotonic time to Unix time. Fixed per capture so that timestamps never go
-    /// backwards.
+    /// Unix minus monotonic time in nanoseconds. Fixed, so that timestamps never go backwards.
     let offset: UInt64
     /// The kernel's loss counter when the capture started.
     let lostBefore: UInt64
+    /// The time of the last fetch in monotonic nanoseconds.
     var fetchedAt: UInt64
     var isStopped: Bool = false
     /// The number of bytes that fetches have returned.
     var fetchedLength: UInt64 = 0
-    /// The last of those bytes, for a client that has not received them.
+    /// The bytes of the last fetch, for a client that has not received them.
     var lastResponse: [UInt8] = []
   }
 

@@ -14,7 +14,7 @@ struct PcapngWriter {
   /// The output since the last `take()`.
   private(set) var bytes: [UInt8] = []
   private let snapLength: UInt32
-  private var numbers: [Interface: UInt32] = [:]
+  private var interfaceIDs: [Interface: UInt32] = [:]
 
   /// Writes the section header and a first interface, which libpcap requires.
   init(host: String, snapLength: Int, first: Interface) {
@@ -36,7 +36,7 @@ struct PcapngWriter {
 
   /// Returns an interface's ID, writing its description block on first use.
   mutating func number(of interface: Interface) -> UInt32 {
-    if let known = numbers[interface] { return known }
+    if let known = interfaceIDs[interface] { return known }
     block(1) { writer in
       // LINKTYPE_ETHERNET.
       writer.put(1)
@@ -45,8 +45,8 @@ struct PcapngWriter {
       writer.option(3, Array(TerminalSanitiser.line(interface.description).utf8))
       writer.option(9, [9])
     }
-    let number = UInt32(numbers.count)
-    numbers[interface] = number
+    let number = UInt32(interfaceIDs.count)
+    interfaceIDs[interface] = number
     return number
   }
 

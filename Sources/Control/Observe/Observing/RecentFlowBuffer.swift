@@ -63,7 +63,7 @@ struct FlowRecord: Sendable {
 /// Aggregated counters of several flows.
 private struct FlowTotals {
   private(set) var count: UInt64 = 0
-  /// The start time of the newest flow.
+  /// The start time of the newest flow in monotonic nanoseconds.
   private(set) var started: UInt64 = 0
   private var sent = FlowReport.TrafficCounts()
   private var received = FlowReport.TrafficCounts()
@@ -94,7 +94,7 @@ struct FlowSummary {
   private struct Key: Hashable {
     let client: IPv4Address
     let server: IPv4Address
-    /// Part of the key because addresses are reused by other containers.
+    /// The client's display name, which tells apart containers that reuse an address.
     let clientName: String?
     let serverName: String?
     let port: UInt16?
@@ -112,8 +112,8 @@ struct FlowSummary {
   /// The maximum rows per client, so that a port scan cannot evict other clients.
   static let quotaMax: Int = 2048
 
-  private var lines: [Key: (latest: FlowRecord, tally: FlowTotals)] = [:]
-  private var shares: [IPv4Address: Int] = [:]
+  private var rows: [Key: (latest: FlowRecord, tally: FlowTotals)] = [:]
+  private var rowCounts: [IPv4Address: Int] = [:]
   /// The number of connections that were evicted or over quota.
   private(set) var missedCount: UInt64 = 0
 
@@ -126,30 +126,30 @@ struct FlowSummary {
       verdict: record.verdict, reason: flow.drop?.reason,
       state: record.state == .closed || record.state == .reset ? .open : record.state,
       isMidstream: !flow.isSeenFromStart, isRefusedElsewhere: ends.report.refusedElsewhere == true)
-    var tally: FlowTotals = lines[key]?.tally ?? FlowTotals()
+    var tally: FlowTotals = rows[key]?.tally ?? FlowTotals()
     if tally.count == 0 {
-      guard shares[key.client, default: 0] < Self.quotaMax else { return missedCount += 1 }
-      if lines.count >= Self.countMax { makeRoom() }
-      shares[key.client, default: 0] += 1
+      guard rowCounts[key.client, default: 0] < Self.quotaMax else { return missedCount += 1 }
+      if rows.count >= Self.countMax { makeRoom() }
+      rowCounts[key.client, default: 0] += 1
     }
     tally.add(flow)
-    lines[key] = (record, tally)
+    rows[key] = (record, tally)
   }
 
   /// Evicts an eighth of the rows: failed connections first, then the oldest.
   private mutating func makeRoom() {
-    let ranked: [(key: Key, rank: UInt64)] = lines.map { key, line in
+    let ranked: [(key: Key, rank: UInt64)] = rows.map { key, line in
       (key, line.tally.started | (key.state == .open ? 1 << 63 : 0))
     }
     for (key, _) in ranked.sorted(by: { $0.rank < $1.rank }).prefix(Self.countMax / 8) {
-      missedCount += lines.removeValue(forKey: key)?.tally.count ?? 0
-      shares[key.client] = shares[key.client].flatMap { $0 > 1 ? $0 - 1 : nil }
+      missedCount += rows.removeValue(forKey: key)?.tally.count ?? 0
+      rowCounts[key.client] = rowCounts[key.client].flatMap { $0 > 1 ? $0 - 1 : nil }
     }
   }
 
   /// Returns the matching rows, sorted by descending connection count.
   func reports(_ query: FlowQuery, offset: UInt64) -> [FlowReport] {
-    let chosen = lines.filter { query.matches($0.value.latest.outline) }.sorted {
+    let chosen = rows.filter { query.matches($0.value.latest.outline) }.sorted {
       ($0.value.tally.count, $0.value.tally.started) > (
         $1.value.tally.count, $1.value.tally.started
       )
@@ -175,9 +175,9 @@ struct RecentFlowBuffer {
   private var interpreters: [(interpreter: FlowEnricher, end: UInt64)]
   /// The metadata of active flows, by flow table slot.
   private var kinds: [UInt32: FlowMetadata] = [:]
-  /// Capacity is shared fairly among the ports and peers that clients are behind.
+  /// The recent records, with a fair share for each port or peer that clients are behind.
   private var records: FairShareLog<Location?, FlowRecord>
-  /// Covers only flows that have ended.
+  /// The aggregate of the flows that have ended.
   private var summary = FlowSummary()
 
   /// `first` is the first record's sequence number.

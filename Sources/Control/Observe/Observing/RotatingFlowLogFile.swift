@@ -20,6 +20,7 @@ package struct RotatingFlowLogFile: Equatable, Sendable {
 
   private let path: String
   private let lengthMax: Int
+  /// The number of rotated files to keep.
   private let keptCount: Int
 
   /// The file is rotated to `path.1` at `lengthMax` bytes, keeping `keptCount` old files.

@@ -8,7 +8,7 @@ public struct GossipEnvelope: Sendable, Equatable {
   public var channel: String
   /// The originating peer; for hop-by-hop gossip, the sending neighbour.
   public var source: PeerName
-  /// Set only for unicasts.
+  /// The recipient of a unicast; nil for other gossip.
   public var destination: PeerName?
   public var payload: [UInt8]
 

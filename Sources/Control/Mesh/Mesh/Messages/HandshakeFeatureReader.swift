@@ -4,6 +4,7 @@ import Inet
 
 /// The known keys of a handshake's `HandshakeFeatureMap`.
 enum HandshakeFeatureKey: String {
+  /// The peer naming scheme, always `mac`.
   case flavour = "PeerNameFlavour"
   case name = "Name"
   case nickname = "NickName"
@@ -14,6 +15,7 @@ enum HandshakeFeatureKey: String {
   case overlays = "Overlays"
   case extensions = "Weft"
   case suites = "WeftSuites"
+  /// The version of the protocol for changing passwords without reconnecting.
   case keys = "WeftKeys"
   case digests = "WeftDigests"
   case highestVersion = "WeftVersion"

@@ -17,14 +17,13 @@ public struct HandshakeFeatures: Sendable, Equatable {
   public var overlays: [String]?
   /// The `HandshakeFeatureFlag`s of a Weft peer.
   public var extensions: [String]
-  /// The supported `CipherSuite` names in order of preference; nil for Weave Net or without
-  /// encryption.
+  /// The supported `CipherSuite` names, preferred first; nil for Weave Net or without encryption.
   public var suites: [String]?
   /// Whether the peer can change passwords without reconnecting.
   public var canReauthenticate = false
   /// The gossip channels on which the peer supports digests.
   public var digests: [String] = []
-  /// The highest version in the sender's header; nil if the sender cannot upgrade a session.
+  /// The sender's highest protocol version; nil if the sender cannot upgrade a live session.
   public var highestVersion: UInt8?
 
   public init(

@@ -22,19 +22,19 @@ struct FastdpLink: Sendable {
   private let options: OverlaySelector.Options
   private var underlayMTU: Int
   private var overlayMTU: Int
-  private var announcedLength: Int?
+  private var peerFrameLengthMax: Int?
   /// The latest ICMP path MTU report, which may be forged.
   private var report: (pathMTU: Int, expiry: MeshInstant)?
   /// The path MTU according to both `report` and sleeve's probes, if below the underlay's MTU.
   private var pathMTU: Int?
-  private var exchange: FrameKeyRotation?
-  private var isConfirmed = false
-  private var lengths = HeartbeatSizeSelector()
-  private var changes = TokenBucket(countMax: 1, pause: .seconds(1))
+  private var keyRotation: FrameKeyRotation?
+  private var isStarted = false
+  private var heartbeatSizes = HeartbeatSizeSelector()
+  private var roamingBudget = TokenBucket(countMax: 1, pause: .seconds(1))
 
   /// This overlay's index in control messages.
   let index: UInt8
-  /// The reason that VXLAN is disabled on this connection, if it is.
+  /// Why VXLAN is disabled on this connection; nil if VXLAN is enabled.
   private(set) var refusal: String?
   private(set) var heartbeatMonitor: HeartbeatMonitor
   private(set) var remote: UnderlaySocketAddress
@@ -61,7 +61,7 @@ struct FastdpLink: Sendable {
         "fastdp has no port"
       } else { nil }
     guard refusal == nil, let key = options.key, let terms = options.terms else { return }
-    exchange = FrameKeyRotation(
+    keyRotation = FrameKeyRotation(
       .aes256gcm, layout: .esp, terms: terms, base: key, own: options.own, remote: options.remote)
   }
 
@@ -69,7 +69,7 @@ struct FastdpLink: Sendable {
 
   /// The largest inner frame that needs no fragmentation.
   var frameLengthMax: Int {
-    max(0, min(ownLengthMax, announcedLength ?? .max, pathMTU.map(lengthMax) ?? .max))
+    max(0, min(ownLengthMax, peerFrameLengthMax ?? .max, pathMTU.map(lengthMax) ?? .max))
   }
 
   /// The frame size limit imposed by the local underlay MTU alone.
@@ -77,7 +77,7 @@ struct FastdpLink: Sendable {
 
   private func lengthMax(within packetLength: Int) -> Int {
     let mtu: Int = packetLength - remote.address.extraHeaderLength
-    guard exchange != nil else { return mtu - Self.overhead }
+    guard keyRotation != nil else { return mtu - Self.overhead }
     // Outer IPv4, SPI, sequence number, IV and ICV; then UDP, VXLAN and ESP trailer, padded to 4.
     return ((mtu - 52) & ~3) - 18
   }
@@ -88,12 +88,12 @@ struct FastdpLink: Sendable {
     return MeshForwardingState.Neighbour.Link(
       remote: remote, localPort: localPort, isWorking: heartbeatMonitor.isWorking,
       frameLengthMax: frameLengthMax, datagramLengthMax: 0, mayFragment: false,
-      probeLengthMax: max(0, ownLengthMax), security: exchange?.security)
+      probeLengthMax: max(0, ownLengthMax), security: keyRotation?.security)
   }
 
   var nextDeadline: MeshInstant? {
     guard refusal == nil else { return nil }
-    return heartbeatMonitor.nextDeadline.earlier(exchange?.nextDeadline)
+    return heartbeatMonitor.nextDeadline.earlier(keyRotation?.nextDeadline)
   }
 
   // MARK: Inputs
@@ -102,8 +102,8 @@ struct FastdpLink: Sendable {
   mutating func confirm(now: MeshInstant) -> [OverlayEffect] {
     guard refusal == nil else { return [] }
     heartbeatMonitor.begin(now: now)
-    isConfirmed = true
-    return send(exchange?.begin(now: now)) + heartbeat(now: now)
+    isStarted = true
+    return send(keyRotation?.begin(now: now)) + heartbeat(now: now)
   }
 
   mutating func receive(_ special: OverlayControlFrame, now: MeshInstant) -> [OverlayEffect] {
@@ -121,17 +121,17 @@ struct FastdpLink: Sendable {
     let isShort: Bool = options.isQuiet && length == Self.heartbeatLengthMin
     // Only a full-size heartbeat can bring the link up.
     guard heartbeatMonitor.isHeard || !isShort else { return [] }
-    if !isShort { announcedLength = length }
+    if !isShort { peerFrameLengthMax = length }
     if special.source.address != remote.address,
       special.source.address.family == remote.address.family
     {
-      if changes.take(now: now) {
+      if roamingBudget.take(now: now) {
         remote.address = special.source.address
       } else {
         counts.unfollowedAddresses += 1
       }
     }
-    let isAwaited: Bool = lengths.handle(isShort: isShort)
+    let isAwaited: Bool = heartbeatSizes.handle(isShort: isShort)
     return heartbeatMonitor.handle(now: now) || isAwaited
       ? [.control([index, OverlayControlMessageType.fastdpAcknowledged])] : []
   }
@@ -144,10 +144,10 @@ struct FastdpLink: Sendable {
       return subTag <= OverlayControlMessageType.fastdpSecurity ? [] : nil
     case OverlayControlMessageType.fastdpSecurity: return takeOffer(payload.dropFirst(), now: now)
     case OverlayControlMessageType.keyConfirmed:
-      return exchange?.receiveConfirmation(payload.dropFirst(), now: now).map(send)
+      return keyRotation?.receiveConfirmation(payload.dropFirst(), now: now).map(send)
     case OverlayControlMessageType.fastdpAcknowledged:
       guard heartbeatMonitor.acknowledge(now: now) else { return nil }
-      lengths.prove(now: now)
+      heartbeatSizes.prove(now: now)
       return []
     case OverlayControlMessageType.retracted where options.hasFastHeartbeats:
       heartbeatMonitor.retract(now: now)
@@ -164,7 +164,7 @@ struct FastdpLink: Sendable {
       effects.append(.control([index, OverlayControlMessageType.retracted]))
     }
     if heartbeatMonitor.beatAt.isDue(now) { effects += heartbeat(now: now) }
-    return effects + send(exchange?.advance(now: now))
+    return effects + send(keyRotation?.advance(now: now))
   }
 
   /// Records an ICMP path MTU report, which takes effect through `confirmReport`.
@@ -177,31 +177,31 @@ struct FastdpLink: Sendable {
   /// until the full-size heartbeats time out and sleeve takes over.
   mutating func confirmReport(probedMTU: Int) {
     pathMTU = probedMTU < underlayMTU ? report.map { max($0.pathMTU, probedMTU) } : nil
-    if let pathMTU, lengthMax(within: pathMTU) < overlayMTU + 14 { lengths.doubt() }
+    if let pathMTU, lengthMax(within: pathMTU) < overlayMTU + 14 { heartbeatSizes.doubt() }
   }
 
   mutating func underlayChanged(_ mtu: Int) {
     underlayMTU = mtu
-    lengths.doubt()
+    heartbeatSizes.doubt()
   }
 
   mutating func overlayChanged(_ mtu: Int) {
     overlayMTU = mtu
-    lengths.doubt()
+    heartbeatSizes.doubt()
   }
 
   /// Sends a heartbeat unless the transmit key is still missing.
   private mutating func heartbeat(now: MeshInstant) -> [OverlayEffect] {
-    guard exchange?.canSend != false else { return [] }
+    guard keyRotation?.canSend != false else { return [] }
     heartbeatMonitor.beat(now: now, isAligned: probeIntervals.isLargeMesh)
     let pause: Duration? =
       options.isQuiet && heartbeatMonitor.isAcknowledged ? probeIntervals.longHeartbeat : nil
-    return [.probe(heartbeatProbe(isShort: lengths.takeShort(pause: pause, now: now)))]
+    return [.probe(heartbeatProbe(isShort: heartbeatSizes.takeShort(pause: pause, now: now)))]
   }
 
   func heartbeatProbe(isShort: Bool) -> OverlayProbe {
     // Cap the size, or the link would never come up for frames that do fit.
-    let isPlain: Bool = exchange == nil && !remote.address.isIPv6
+    let isPlain: Bool = keyRotation == nil && !remote.address.isIPv6
     let lengthMax = isPlain ? .max : max(ownLengthMax, Self.heartbeatLengthMin)
     return OverlayProbe(
       overlay: .fastdp, peer: options.remote,
@@ -212,21 +212,21 @@ struct FastdpLink: Sendable {
   // MARK: Keys
 
   mutating func renewKey(now: MeshInstant) -> [OverlayEffect] {
-    refusal == nil ? send(exchange?.renew(now: now)) : []
+    refusal == nil ? send(keyRotation?.renew(now: now)) : []
   }
 
   /// Rekeys from a new session key.
   mutating func rebase(
     _ key: SessionKey, generation: UInt8, now: MeshInstant
   ) -> [OverlayEffect] {
-    refusal == nil ? send(exchange?.rebase(key, generation: generation, now: now)) : []
+    refusal == nil ? send(keyRotation?.rebase(key, generation: generation, now: now)) : []
   }
 
   private mutating func takeOffer(
     _ offer: ArraySlice<UInt8>, now: MeshInstant
   ) -> [OverlayEffect]? {
-    guard exchange != nil else { return nil }
-    guard let answer = exchange?.receiveOffer(offer, now: now) else {
+    guard keyRotation != nil else { return nil }
+    guard let answer = keyRotation?.receiveOffer(offer, now: now) else {
       // Weave Net also disables the overlay in this case.
       guard options.terms?.isRenewable == false, offer.count != FrameKeyOffer.length else {
         return nil
@@ -234,7 +234,7 @@ struct FastdpLink: Sendable {
       refusal = "the peer offered a key for fastdp of \(offer.count) bytes instead of 64"
       return []
     }
-    guard isConfirmed, heartbeatMonitor.beatAt == nil else { return send(answer) }
+    guard isStarted, heartbeatMonitor.beatAt == nil else { return send(answer) }
     return send(answer) + heartbeat(now: now)
   }
 

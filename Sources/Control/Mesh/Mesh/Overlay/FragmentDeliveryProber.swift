@@ -16,7 +16,7 @@ struct FragmentDeliveryProber: Sendable {
   private(set) var isPassed = false
   private(set) var nextDeadline: MeshInstant?
 
-  /// The interval between rounds.
+  /// The interval between rounds of probes.
   var pause: Duration = ProbeIntervals().fragmentationTest
 
   private var nextRound: MeshInstant?

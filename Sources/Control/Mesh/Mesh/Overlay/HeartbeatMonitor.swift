@@ -40,7 +40,7 @@ struct HeartbeatMonitor: Sendable {
   private(set) var problem = DownReason.unproven
   /// When the next heartbeat is due; nil before the first.
   private(set) var beatAt: MeshInstant?
-  /// When the heartbeat timeout expires.
+  /// When the heartbeat timeout expires; nil before the start and after expiry.
   private(set) var expiry: MeshInstant?
   private var isAckSent = false
   private var retryInterval: Duration

@@ -13,8 +13,7 @@ struct HeartbeatSizeSelector: Sendable {
   private var provenAt: MeshInstant?
   /// The number of full-size heartbeats sent since `provenAt`.
   private var longCount: Int = 0
-  /// Whether the last received heartbeat was short.
-  private var wasShortAnswered: Bool = false
+  private var wasLastReceivedShort: Bool = false
 
   /// Returns whether the next heartbeat may be short. `pause` is the interval between full-size
   /// ones; nil forbids short ones.
@@ -37,7 +36,7 @@ struct HeartbeatSizeSelector: Sendable {
 
   /// Records a received heartbeat and returns whether it needs an acknowledgement.
   mutating func handle(isShort: Bool) -> Bool {
-    defer { wasShortAnswered = isShort }
-    return wasShortAnswered && !isShort
+    defer { wasLastReceivedShort = isShort }
+    return wasLastReceivedShort && !isShort
   }
 }

@@ -11,11 +11,11 @@ struct LanePortMonitor: Sendable {
   /// The same for one lane: two rounds, so that a single lost probe changes nothing.
   private static let laneSilenceMax: Int = 2 * Int(laneCount) + silenceMax
 
-  /// Whether the peer receives our probes.
+  /// Whether the peer receives our probes from the UDP source ports of all lanes.
   var arePortsOpen: Bool = false
   private var nextLane: UInt8 = 0
-  private var heartbeatCount: Int = 0
-  /// The `heartbeatCount` at each lane's last probe from the peer.
+  private var receivedHeartbeatCount: Int = 0
+  /// The `receivedHeartbeatCount` at each lane's last probe from the peer.
   private var arrivals: [UInt8: Int] = [:]
   private var isReportedOpen: Bool = false
 
@@ -27,7 +27,7 @@ struct LanePortMonitor: Sendable {
 
   /// Returns whether to tell the peer that its ports are open.
   mutating func receiveProbe(lane: UInt8) -> Bool {
-    arrivals[lane] = heartbeatCount
+    arrivals[lane] = receivedHeartbeatCount
     guard !isReportedOpen, doAllLanesArrive else { return false }
     isReportedOpen = true
     return true
@@ -35,7 +35,7 @@ struct LanePortMonitor: Sendable {
 
   /// Returns whether to tell the peer that its ports are blocked.
   mutating func receiveHeartbeat() -> Bool {
-    heartbeatCount += 1
+    receivedHeartbeatCount += 1
     guard isReportedOpen, !doAllLanesArrive else { return false }
     // Every lane must be seen again, since the firewall may now admit only some ports.
     arrivals.removeAll()
@@ -45,7 +45,7 @@ struct LanePortMonitor: Sendable {
 
   private var doAllLanesArrive: Bool {
     arrivals.count == Int(Self.laneCount)
-      && arrivals.values.allSatisfy { heartbeatCount - $0 <= Self.laneSilenceMax }
-      && arrivals.values.contains { heartbeatCount - $0 <= Self.silenceMax }
+      && arrivals.values.allSatisfy { receivedHeartbeatCount - $0 <= Self.laneSilenceMax }
+      && arrivals.values.contains { receivedHeartbeatCount - $0 <= Self.silenceMax }
   }
 }

@@ -51,13 +51,12 @@ public struct OverlayProbe: Sendable, Equatable {
   public var frameLength: Int
   /// The connection UID for a heartbeat; nil for an all-zero probe.
   public var connectionUID: UInt64?
-  /// Whether the underlay may fragment it.
   public var isFragmentable: Bool
-  /// The lane whose source port is probed, modulo the number of lanes; nil for the mesh port.
+  /// The index of the UDP source port to probe, modulo the number of lanes; nil for the mesh port.
   public var lane: UInt8?
-  /// The route of a probe on a direct link.
+  /// The remote address and local port of a NAT traversal path; nil for the session's own path.
   public var route: PathRoute?
-  /// A lowered IPv4 TTL, with which the probe opens NATs without reaching the peer.
+  /// A low IPv4 TTL, which opens NATs without reaching the peer; nil for the default.
   public var timeToLive: UInt8?
 
   public init(
@@ -77,8 +76,7 @@ public enum OverlayEffect: Sendable, Equatable {
   case probe(OverlayProbe)
   /// Send an overlay control message: index, sub-tag, data.
   case control([UInt8])
-  /// Send a key exchange message only after the data plane has the key, as the peer may use it
-  /// immediately.
+  /// Send a key exchange message once the data plane has the key, which the peer may use at once.
   case keyControl([UInt8])
   /// A key offer timed out and is being replaced.
   case keyUnconfirmed(OverlayKind)

@@ -17,8 +17,7 @@ extension OverlaySelector {
     public var port: UInt16 = 6783
     /// The session key; nil if frames are not encrypted.
     public var key: SessionKey?
-    /// The negotiated ciphers. If nil while `key` is set, sleeve uses secretbox and VXLAN is
-    /// disabled.
+    /// The negotiated ciphers. If nil while `key` is set, sleeve uses secretbox and VXLAN is off.
     public var terms: EncryptionParameters?
     public var underlayMTU: Int
     /// The MTU of container interfaces.
@@ -29,7 +28,7 @@ extension OverlaySelector {
     public var isQuiet: Bool = false
     /// Whether both peers have short IDs, which VXLAN requires.
     public var hasShortIDs = true
-    /// The number of the peer's workers; nil unless both ends support lanes.
+    /// The peer's data plane worker count; nil unless both ends accept parallel senders (lanes).
     public var remoteWorkerCount: Int?
 
     public init(

@@ -16,7 +16,7 @@ public struct OverlaySelector: Sendable {
   private var options: Options
   private var fastdp: FastdpLink?
   private var sleeve: SleeveLink?
-  private var badControls: UInt64 = 0
+  private var invalidControlCount: UInt64 = 0
 
   public let isEncrypted: Bool
   /// The active overlay; nil until one works.
@@ -24,8 +24,8 @@ public struct OverlaySelector: Sendable {
   /// Why the active overlay was selected.
   public private(set) var reason = ""
   private(set) var stream: FrameStreamUse = .unused
-  private var isConfirmed = false
-  private var isOver = false
+  private var isStarted = false
+  private var hasFailed = false
 
   /// Sets up the overlays that both ends support. Each is indexed by its position in the common
   /// list; a Weave Net peer must never see a higher index.
@@ -120,12 +120,12 @@ public struct OverlaySelector: Sendable {
   public var counts: Counts {
     var counts = fastdp?.counts ?? Counts()
     if let sleeve { counts.add(sleeve.counts) }
-    counts.badControls += badControls
+    counts.badControls += invalidControlCount
     return counts
   }
 
   public var nextDeadline: MeshInstant? {
-    guard !isOver else { return nil }
+    guard !hasFailed else { return nil }
     return (fastdp?.nextDeadline).earlier(sleeve?.nextDeadline)
   }
 
@@ -142,8 +142,8 @@ public struct OverlaySelector: Sendable {
 
   /// Starts the overlays once the connection is in the topology.
   public mutating func confirm(now: MeshInstant) -> [OverlayEffect] {
-    guard !isOver, !isConfirmed else { return [] }
-    isConfirmed = true
+    guard !hasFailed, !isStarted else { return [] }
+    isStarted = true
     let effects = (fastdp?.confirm(now: now) ?? []) + (sleeve?.confirm(now: now) ?? [])
     return effects + choose()
   }
@@ -151,7 +151,7 @@ public struct OverlaySelector: Sendable {
   /// Handles a heartbeat or probe from the peer.
   public mutating func receive(_ special: OverlayControlFrame, now: MeshInstant) -> [OverlayEffect]
   {
-    guard isConfirmed, !isOver, special.peer == options.remote else { return [] }
+    guard isStarted, !hasFailed, special.peer == options.remote else { return [] }
     let effects =
       switch special.overlay {
       case .fastdp: fastdp?.receive(special, now: now)
@@ -167,7 +167,7 @@ public struct OverlaySelector: Sendable {
 
   /// Handles an overlay control message. Invalid ones are counted and ignored.
   public mutating func receiveControl(_ payload: [UInt8], now: MeshInstant) -> [OverlayEffect] {
-    guard !isOver else { return [] }
+    guard !hasFailed else { return [] }
     var effects: [OverlayEffect]?
     if payload.count >= 2 {
       switch payload[0] {
@@ -176,13 +176,13 @@ public struct OverlaySelector: Sendable {
       default: break
       }
     }
-    if effects == nil { badControls += 1 }
+    if effects == nil { invalidControlCount += 1 }
     return (effects ?? []) + choose()
   }
 
   /// Handles an ICMP path MTU report.
   public mutating func tooLong(pathMTU: Int, now: MeshInstant) -> [OverlayEffect] {
-    guard !isOver else { return [] }
+    guard !hasFailed else { return [] }
     fastdp?.tooLong(pathMTU: pathMTU, now: now)
     defer { sharePathMTU() }
     return sleeve?.tooLong(pathMTU: pathMTU, now: now) ?? []
@@ -190,7 +190,7 @@ public struct OverlaySelector: Sendable {
 
   /// Applies a new underlay MTU.
   public mutating func underlayChanged(_ mtu: Int, now: MeshInstant) -> [OverlayEffect] {
-    guard !isOver else { return [] }
+    guard !hasFailed else { return [] }
     options.underlayMTU = mtu
     fastdp?.underlayChanged(mtu)
     return sleeve?.underlayChanged(mtu, now: now) ?? []
@@ -200,7 +200,7 @@ public struct OverlaySelector: Sendable {
   mutating func setStream(_ use: FrameStreamUse) -> [OverlayEffect] {
     let isMove: Bool = (use == .unused) != (stream == .unused)
     stream = use
-    return isOver ? [] : choose(isReasonStale: isMove)
+    return hasFailed ? [] : choose(isReasonStale: isMove)
   }
 
   /// Applies a new container MTU.
@@ -208,7 +208,7 @@ public struct OverlaySelector: Sendable {
 
   /// Rekeys an overlay whose key is close to its usage limit.
   public mutating func keyUsed(_ overlay: OverlayKind, now: MeshInstant) -> [OverlayEffect] {
-    guard isConfirmed, !isOver else { return [] }
+    guard isStarted, !hasFailed else { return [] }
     let effects =
       switch overlay {
       case .fastdp: fastdp?.renewKey(now: now)
@@ -221,16 +221,16 @@ public struct OverlaySelector: Sendable {
   public mutating func rebase(
     _ key: SessionKey, generation: UInt8, now: MeshInstant
   ) -> [OverlayEffect] {
-    guard isConfirmed, !isOver else { return [] }
+    guard isStarted, !hasFailed else { return [] }
     return (fastdp?.rebase(key, generation: generation, now: now) ?? [])
       + (sleeve?.rebase(key, generation: generation, now: now) ?? [])
   }
 
   public mutating func advance(now: MeshInstant) -> [OverlayEffect] {
-    guard isConfirmed, !isOver else { return [] }
+    guard isStarted, !hasFailed else { return [] }
     let effects = (fastdp?.advance(now: now) ?? []) + (sleeve?.advance(now: now) ?? [])
     let choice = choose()
-    return isOver ? choice : effects + choice
+    return hasFailed ? choice : effects + choice
   }
 }
 
@@ -278,7 +278,7 @@ extension OverlaySelector {
   }
 
   private mutating func fail() -> [OverlayEffect] {
-    isOver = true
+    hasFailed = true
     chosen = nil
     let problems = [
       fastdp == nil ? nil : problem(of: .fastdp), sleeve == nil ? nil : problem(of: .sleeve),

@@ -36,11 +36,12 @@ struct PathMTUSearch: Sendable {
   var checkPause: Duration = ProbeIntervals().lengthCheck
   /// The inner MTU currently in use.
   private(set) var mtu: Int
-  /// The size being probed; nil outside a search.
+  /// The inner MTU being probed; nil outside a search.
   private(set) var candidate: Int?
   private(set) var nextDeadline: MeshInstant?
 
-  private var limit: Int
+  private var mtuMax: Int
+  /// The lower bound of the binary search: the largest inner MTU taken to work.
   private var highestGood = 0
   private var lowestBad = 0
   /// Likely sizes to probe before the binary search.
@@ -61,8 +62,8 @@ struct PathMTUSearch: Sendable {
 
   init(underlayMTU: Int, overhead: Int) {
     self.overhead = overhead
-    limit = max(0, min(underlayMTU, 65_535) - overhead)
-    mtu = limit
+    mtuMax = max(0, min(underlayMTU, 65_535) - overhead)
+    mtu = mtuMax
   }
 
   /// The largest unfragmented UDP payload, assuming an IPv4 underlay.
@@ -73,20 +74,20 @@ struct PathMTUSearch: Sendable {
     claim.flatMap { $0.doubted == candidate && $0.length < mtu ? $0.length : nil }
   }
 
-  private var floor: Int { min(limit, max(0, Self.pathMTUMin - overhead)) }
+  private var floor: Int { min(mtuMax, max(0, Self.pathMTUMin - overhead)) }
 
   // MARK: Inputs
 
   /// Starts a search at the underlay MTU. Like the other inputs, returns the size to probe, if any.
   mutating func begin(now: MeshInstant) -> Int? {
     let known = mtu
-    highestGood = min(Self.assumed, limit)
-    lowestBad = limit + 1
+    highestGood = min(Self.assumed, mtuMax)
+    lowestBad = mtuMax + 1
     isProven = false
     // On an unchanged path the known size still works and one byte more fails.
-    likelySizes = known < limit ? [limit, known, known + 1] : [limit]
+    likelySizes = known < mtuMax ? [mtuMax, known, known + 1] : [mtuMax]
     // After failed revalidation, probe the current size first to abandon it quickly.
-    if checkCount >= Self.checkCountMax, known < limit { likelySizes = [known, limit, known + 1] }
+    if checkCount >= Self.checkCountMax, known < mtuMax { likelySizes = [known, mtuMax, known + 1] }
     checkCount = 0
     nextSearch = nil
     claim = nil
@@ -103,8 +104,8 @@ struct PathMTUSearch: Sendable {
 
   /// Applies a new underlay MTU. An active link raises its MTU only after a successful probe.
   mutating func underlayChanged(_ underlayMTU: Int, isUsed: Bool) {
-    limit = max(0, min(underlayMTU, 65_535) - overhead)
-    mtu = isUsed ? min(mtu, limit) : limit
+    mtuMax = max(0, min(underlayMTU, 65_535) - overhead)
+    mtu = isUsed ? min(mtu, mtuMax) : mtuMax
     stop()
   }
 
@@ -113,7 +114,7 @@ struct PathMTUSearch: Sendable {
   mutating func tooLong(pathMTU: Int, now: MeshInstant) -> Int? {
     guard pathMTU >= Self.pathMTUMin else { return nil }
     let length = pathMTU - overhead
-    guard length <= limit else { return nil }
+    guard length <= mtuMax else { return nil }
     if let candidate, length >= candidate { return nil }
     if candidate == nil, length >= mtu { return nil }
     // Each verification probe triggers the same report again.
@@ -214,7 +215,7 @@ struct PathMTUSearch: Sendable {
 
   /// Falls back to the assumed MTU after probes of every size were lost.
   private mutating func giveUp(now: MeshInstant) -> Int? {
-    mtu = min(Self.assumed, limit)
+    mtu = min(Self.assumed, mtuMax)
     rest(now: now)
     return nil
   }

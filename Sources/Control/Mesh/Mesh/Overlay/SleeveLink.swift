@@ -16,12 +16,12 @@ struct SleeveLink: Sendable {
   private var search: PathMTUSearch
   private var fragmentation = FragmentDeliveryProber()
   private var lanePorts = LanePortMonitor()
-  private var exchange: FrameKeyRotation?
+  private var keyRotation: FrameKeyRotation?
   /// The secretbox keys, which use the session key without a key exchange.
   private var sharedSecurity: LinkKeySet?
-  private var isConfirmed = false
-  private var isTested: Bool = false
-  private var changes = TokenBucket(countMax: 1, pause: .seconds(1))
+  private var isStarted = false
+  private var isProbing: Bool = false
+  private var roamingBudget = TokenBucket(countMax: 1, pause: .seconds(1))
   private var replyBudget = TokenBucket(countMax: 50, pause: .milliseconds(20))
   private var mtuHintBudget = TokenBucket(countMax: 10, pause: .milliseconds(100))
 
@@ -30,7 +30,7 @@ struct SleeveLink: Sendable {
   private(set) var heartbeatMonitor: HeartbeatMonitor
   /// The remote UDP address. The accepting end learns it from the first heartbeat.
   private(set) var remote: UnderlaySocketAddress?
-  var security: LinkKeySet? { exchange?.security ?? sharedSecurity }
+  var security: LinkKeySet? { keyRotation?.security ?? sharedSecurity }
   /// Whether IP fragments are known to reach the peer.
   var mayFragment: Bool { fragmentation.isPassed }
   var probeIntervals: ProbeIntervals = ProbeIntervals() {
@@ -51,7 +51,7 @@ struct SleeveLink: Sendable {
     remote = options.isOutbound ? options.remoteAddress : nil
     if let key = options.key {
       if let terms = options.terms, terms.suite != .secretbox {
-        exchange = FrameKeyRotation(
+        keyRotation = FrameKeyRotation(
           terms.suite, layout: .sleeve, terms: terms, base: key, own: options.own,
           remote: options.remote)
       } else {
@@ -103,13 +103,13 @@ struct SleeveLink: Sendable {
 
   /// Secretbox has no room for a lane in its sequence field.
   private var lanes: LinkLanes? {
-    guard exchange != nil, let count = options.remoteWorkerCount else { return nil }
+    guard keyRotation != nil, let count = options.remoteWorkerCount else { return nil }
     return LinkLanes(remoteWorkerCount: count, arePortsOpen: lanePorts.arePortsOpen)
   }
 
   var nextDeadline: MeshInstant? {
     heartbeatMonitor.nextDeadline.earlier(search.nextDeadline).earlier(fragmentation.nextDeadline)
-      .earlier(exchange?.nextDeadline)
+      .earlier(keyRotation?.nextDeadline)
   }
 
   // MARK: Inputs
@@ -117,9 +117,9 @@ struct SleeveLink: Sendable {
   /// Starts key exchange and heartbeats.
   mutating func confirm(now: MeshInstant) -> [OverlayEffect] {
     heartbeatMonitor.begin(now: now)
-    isConfirmed = true
+    isStarted = true
     sharedSecurity?.renewedAt = now
-    return send(exchange?.begin(now: now)) + heartbeat(now: now)
+    return send(keyRotation?.begin(now: now)) + heartbeat(now: now)
   }
 
   mutating func receive(_ special: OverlayControlFrame, now: MeshInstant) -> [OverlayEffect] {
@@ -168,7 +168,7 @@ struct SleeveLink: Sendable {
       return lengthTest(search.verified(length, now: now))
     case OverlayControlMessageType.sleeveSecurity: return takeOffer(payload.dropFirst(), now: now)
     case OverlayControlMessageType.keyConfirmed:
-      return exchange?.receiveConfirmation(payload.dropFirst(), now: now).map(send)
+      return keyRotation?.receiveConfirmation(payload.dropFirst(), now: now).map(send)
     case OverlayControlMessageType.lanePortsOpen, OverlayControlMessageType.lanePortsBlocked:
       guard lanes != nil else { return nil }
       lanePorts.arePortsOpen = payload.first == OverlayControlMessageType.lanePortsOpen
@@ -204,7 +204,7 @@ struct SleeveLink: Sendable {
     if isSpare { fragmentation.stop() }
     if fragmentation.advance(now: now) { effects.append(fragmentationTest) }
     effects += testFragments(now: now)
-    effects += send(exchange?.advance(now: now))
+    effects += send(keyRotation?.advance(now: now))
     guard let length: Int = search.advance(now: now, isAnswering: fragmentation.isPassed) else {
       return effects
     }
@@ -213,20 +213,20 @@ struct SleeveLink: Sendable {
 
   // MARK: Keys
 
-  mutating func renewKey(now: MeshInstant) -> [OverlayEffect] { send(exchange?.renew(now: now)) }
+  mutating func renewKey(now: MeshInstant) -> [OverlayEffect] { send(keyRotation?.renew(now: now)) }
 
   /// Rekeys from a new session key.
   mutating func rebase(
     _ key: SessionKey, generation: UInt8, now: MeshInstant
   ) -> [OverlayEffect] {
-    send(exchange?.rebase(key, generation: generation, now: now))
+    send(keyRotation?.rebase(key, generation: generation, now: now))
   }
 
   private mutating func takeOffer(
     _ offer: ArraySlice<UInt8>, now: MeshInstant
   ) -> [OverlayEffect]? {
-    guard let answer = exchange?.receiveOffer(offer, now: now) else { return nil }
-    guard isConfirmed, heartbeatMonitor.beatAt == nil else { return send(answer) }
+    guard let answer = keyRotation?.receiveOffer(offer, now: now) else { return nil }
+    guard isStarted, heartbeatMonitor.beatAt == nil else { return send(answer) }
     return send(answer) + heartbeat(now: now)
   }
 
@@ -244,7 +244,7 @@ struct SleeveLink: Sendable {
       remote = address
       effects = heartbeat(now: now)
     } else if remote != address {
-      if changes.take(now: now) { remote = address } else { counts.unfollowedAddresses += 1 }
+      if roamingBudget.take(now: now) { remote = address } else { counts.unfollowedAddresses += 1 }
     }
     if lanePorts.receiveHeartbeat() {
       effects.append(.control([index, OverlayControlMessageType.lanePortsBlocked]))
@@ -258,7 +258,7 @@ struct SleeveLink: Sendable {
 
   /// Sends a heartbeat unless the remote address or the transmit key is still missing.
   private mutating func heartbeat(now: MeshInstant) -> [OverlayEffect] {
-    guard remote != nil, exchange?.canSend != false else { return [] }
+    guard remote != nil, keyRotation?.canSend != false else { return [] }
     heartbeatMonitor.beat(now: now, isAligned: probeIntervals.isLargeMesh)
     return laneProbes(count: 1)
       + [probe(SleeveControlFrame.heartbeatLength, connectionUID: options.connectionUID)]
@@ -281,8 +281,8 @@ struct SleeveLink: Sendable {
 
   /// Starts MTU, fragmentation and lane probing once the link works.
   private mutating func test(now: MeshInstant) -> [OverlayEffect] {
-    guard heartbeatMonitor.isWorking, !isTested else { return [] }
-    isTested = true
+    guard heartbeatMonitor.isWorking, !isProbing else { return [] }
+    isProbing = true
     // In a large mesh, a whole round for every neighbour at once would crowd out heartbeats.
     let laneCount: UInt8 = probeIntervals.isLargeMesh ? 0 : LanePortMonitor.laneCount
     return testFragments(now: now) + lengthTest(search.begin(now: now))
@@ -291,14 +291,14 @@ struct SleeveLink: Sendable {
 
   /// Starts fragmentation probing unless it is running or the link is on standby.
   private mutating func testFragments(now: MeshInstant) -> [OverlayEffect] {
-    guard isTested, !isSpare, fragmentation.nextDeadline == nil else { return [] }
+    guard isProbing, !isSpare, fragmentation.nextDeadline == nil else { return [] }
     fragmentation.begin(now: now)
     return [fragmentationTest]
   }
 
   /// Stops probing while the link is down.
   private mutating func rest() {
-    isTested = false
+    isProbing = false
     search.stop()
     fragmentation.stop()
   }

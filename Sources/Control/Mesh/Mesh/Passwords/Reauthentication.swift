@@ -57,16 +57,20 @@ public struct Reauthentication: Sendable {
   /// The number of invalid messages received.
   public internal(set) var ignoredCount = 0
 
+  /// The handshake's session key, from which all later session keys are derived.
   let base: SessionKey
   let own: PeerName
   let remote: PeerName
   let isOutbound: Bool
   var pending: Proof?
   var retryAt: MeshInstant?
+  /// When the connection closes because its password was removed; nil while that is accepted.
   var failsAt: MeshInstant?
+  /// Limits the rate at which the peer's password proofs are verified.
   var proofs = TokenBucket(
     countMax: countMaxOfProofs, pause: .seconds(1) / countMaxOfProofs)
-  private var isOver = false
+  private var hasFailed = false
+  /// The random seed from which nonces are derived.
   private let nonces: SessionKey
   private var nonceCount: UInt64 = 0
 
@@ -93,7 +97,7 @@ public struct Reauthentication: Sendable {
 
   /// Applies the configured passwords. Idempotent.
   public mutating func setRing(_ ring: PasswordRing, now: MeshInstant) -> [Effect] {
-    guard !isOver, ring != self.ring || !isAccepted(by: ring) else { return [] }
+    guard !hasFailed, ring != self.ring || !isAccepted(by: ring) else { return [] }
     self.ring = ring
     updateGracePeriod(now: now)
     return proveIfNeeded()
@@ -126,7 +130,7 @@ public struct Reauthentication: Sendable {
   }
 
   private mutating func fail() -> Effect {
-    isOver = true
+    hasFailed = true
     pending = nil
     retryAt = nil
     failsAt = nil
@@ -143,7 +147,7 @@ public struct Reauthentication: Sendable {
     _ subTag: UInt8, _ data: [UInt8], now: MeshInstant
   ) -> [Effect]? {
     // The connection is about to close.
-    guard !isOver else { return [] }
+    guard !hasFailed else { return [] }
     let effects: [Effect]? =
       switch subTag {
       case Reauthentication.prove: receiveProof(data, now: now)

@@ -7,6 +7,7 @@ struct AuthenticationFailures: Sendable {
   private struct Failure: Sendable {
     let address: UnderlayAddress
     let problem: String
+    /// False if a wrong password is only inferred from a connection reset.
     let isCertain: Bool
     let firstAt: MeshInstant
     let expiry: MeshInstant

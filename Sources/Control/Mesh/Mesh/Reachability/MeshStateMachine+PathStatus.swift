@@ -8,9 +8,9 @@ public struct MeshPathStatus: Sendable, Equatable {
 
   public var kind: Kind
   public var roundTrip: Duration?
-  /// For a relayed path, the MTU of the first hop.
+  /// The overlay MTU in bytes, of the first hop if relayed; nil if the peer is unreachable.
   public var mtu: Int?
-  /// What to change for a better path.
+  /// What to change for a better path; nil for a direct path.
   public var advice: String?
 
   /// The advice for a host that does not answer, which is more often down than filtered.

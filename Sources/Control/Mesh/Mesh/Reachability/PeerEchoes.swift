@@ -11,9 +11,10 @@ struct PeerEchoes: Sendable {
     let uid: UInt64
     var nextHop: PeerName?
     var requestedAt = MeshInstant(nanoseconds: 0)
-    /// The requests since the route changed.
+    /// The number of echo requests sent since the route changed.
     var requestCount: Int = 0
     var hasReplied: Bool = false
+    /// The latest round-trip times.
     var samples: [Duration] = []
 
     /// Whether the peer appears to be Weave Net or an earlier Weft.
@@ -28,6 +29,7 @@ struct PeerEchoes: Sendable {
   private static let refreshInterval: Duration = .seconds(10)
 
   var peers: [PeerName: Peer] = [:]
+  /// When to send the next echo requests; nil if none are scheduled.
   var dueAt: MeshInstant?
   private var refreshAt = MeshInstant(nanoseconds: 0)
 

@@ -9,7 +9,7 @@ struct RelayedPeers: Sendable {
   var keyless: Set<PeerName> = []
   /// Until when each newly certified peer may still exchange frames hop by hop.
   var graceEnds: [PeerName: MeshInstant] = [:]
-  /// When to call `maintainRelayedPeers`.
+  /// The earliest timer of any relayed peer, at which `maintainRelayedPeers` must run.
   var deadline: MeshInstant?
 }
 

@@ -10,12 +10,14 @@ struct RelayedMessage: Sendable {
     case begin = 1
     /// Any later handshake message.
     case proceed
+    /// Confirms that the sender has the receive key, and gives its frame size limit.
     case status
     /// Authenticated data for the owner of the session.
     case note
   }
 
   let kind: Kind
+  /// The initiator's random ID of the handshake.
   let identifier: UInt64
   let data: [UInt8]
 
@@ -39,6 +41,7 @@ struct RelayedPeer: Sendable {
   struct Attempt: Sendable {
     let identifier: UInt64
     let isInitiator: Bool
+    /// Our handshake payload: the ID of our receive key, then our cipher suites.
     let attachment: [UInt8]
     var handshake: PeerHandshake
     /// Our first message, until the peer has replied.
@@ -52,19 +55,21 @@ struct RelayedPeer: Sendable {
   var attempt: Attempt?
   /// Limits the handshakes that the peer, or a relay in its name, can begin.
   var responses = TokenBucket(countMax: 8, pause: .milliseconds(250))
-  /// When to discard this value, because the peer is no longer reached through a relay.
+  /// When to discard this state; nil while the peer is still reached through a relay.
   var expiresAt: MeshInstant?
   /// The session that frames are encrypted with.
   private(set) var current: RelayedSession?
   /// When to begin the next handshake, abandoning any other.
   private(set) var handshakeAt = MeshInstant(nanoseconds: 0)
 
-  /// A session that awaits the peer's first status.
+  /// A new session, which replaces `current` once the peer confirms its receive key.
   private var next: RelayedSession?
   private var currentExpiry: MeshInstant?
+  /// The replaced receive key, kept for frames in flight.
   private var previous: (key: FrameKey, until: MeshInstant)?
-  private var timeout: Duration = timeoutMin
-  /// Starts apart from the IDs of a neighbour's link, which inherits a direct link's receive key.
+  private var handshakeTimeout: Duration = timeoutMin
+  /// The last receive key ID, 1 to 127. Starts apart from a neighbour link's IDs, as that link
+  /// inherits a direct link's receive key.
   private var keyIdentifier: UInt8 = 63
   private let timeoutMax: Duration
 
@@ -92,14 +97,14 @@ struct RelayedPeer: Sendable {
 
   /// Gives the handshake in progress more time. `backsOff` doubles later timeouts.
   mutating func extendTimeout(backsOff: Bool, now: MeshInstant) {
-    handshakeAt = max(handshakeAt, now.advanced(by: timeout))
-    if backsOff { timeout = min(timeout * 2, timeoutMax) }
+    handshakeAt = max(handshakeAt, now.advanced(by: handshakeTimeout))
+    if backsOff { handshakeTimeout = min(handshakeTimeout * 2, timeoutMax) }
   }
 
   /// Shortens the backoff after a change that may let a refused handshake succeed.
   mutating func resetBackoff(now: MeshInstant) {
-    timeout = Self.timeoutMin
-    if current == nil { handshakeAt = min(handshakeAt, now.advanced(by: timeout)) }
+    handshakeTimeout = Self.timeoutMin
+    if current == nil { handshakeAt = min(handshakeAt, now.advanced(by: handshakeTimeout)) }
   }
 
   mutating func scheduleHandshake(at time: MeshInstant) { handshakeAt = time }
@@ -137,7 +142,7 @@ struct RelayedPeer: Sendable {
     previous = current.map { ($0.opening, now.advanced(by: Self.overlap)) }
     current = next.take()
     currentExpiry = now.advanced(by: max(lifetime * 3, .seconds(60)))
-    (handshakeAt, timeout) = (now.advanced(by: lifetime), Self.timeoutMin)
+    (handshakeAt, handshakeTimeout) = (now.advanced(by: lifetime), Self.timeoutMin)
   }
 
   /// Expires old keys and returns the status messages to send.

@@ -20,9 +20,9 @@ struct RelayedSession: Sendable {
   let sealing: FrameKey
   let opening: FrameKey
   let createdAt: MeshInstant
-  /// Whether the data plane has `opening`.
+  /// Whether the data plane has the receive key, `opening`.
   var isInstalled: Bool = false
-  /// Nil until the peer's first status.
+  /// The frame size limit of the peer's first hop in bytes; nil until the peer's first status.
   private(set) var remoteFrameLengthMax: UInt16?
   /// When to repeat an unacknowledged status.
   private(set) var repeatAt: MeshInstant?
@@ -30,6 +30,7 @@ struct RelayedSession: Sendable {
   private let own: PeerName
   private let key: SessionKey
   private var frameLengthMax: UInt16?
+  /// The version of our status, incremented when `frameLengthMax` changes.
   private var version: UInt32 = 0
   private var remoteVersion: UInt32 = 0
   private var isReplyWanted: Bool = false

@@ -29,7 +29,7 @@ struct SessionCipher: Sendable {
   }
 
   private let isOutbound: Bool
-  private let sealing: SessionKey
+  private let transmitKey: SessionKey
   /// The candidate receive keys, reduced to one by the first message.
   private var opening: [SessionKey]
   /// The index of the peer's key among the initial candidates, once known.
@@ -42,7 +42,7 @@ struct SessionCipher: Sendable {
 
   /// The session's key; nil until it is known.
   var agreedKey: SessionKey? {
-    if isOutbound { return sealing }
+    if isOutbound { return transmitKey }
     return openingIndex == nil ? nil : opening.first
   }
 
@@ -53,7 +53,7 @@ struct SessionCipher: Sendable {
   /// Encrypts with `key`, and accepts `key` or any of `others` from the peer.
   init(_ key: SessionKey, others: [SessionKey], isOutbound: Bool) {
     self.isOutbound = isOutbound
-    sealing = key
+    transmitKey = key
     opening = [key] + others
     openingIndex = others.isEmpty ? 0 : nil
     sent = NonceCounter(isSenderOutbound: isOutbound)
@@ -62,7 +62,7 @@ struct SessionCipher: Sendable {
 
   /// Encrypts the next message and appends it to `output`.
   mutating func seal(_ body: [UInt8], appendingTo output: inout [UInt8]) {
-    SecretBox.seal(body.span, nonce: sent.nextNonce(), key: sealing, appendingTo: &output)
+    SecretBox.seal(body.span, nonce: sent.nextNonce(), key: transmitKey, appendingTo: &output)
   }
 
   /// Decrypts the next message. Returns nil if authentication fails.

@@ -13,7 +13,7 @@ public struct SessionCodec: Sendable {
     public var isOutbound: Bool
     /// The shared mesh passwords; nil disables encryption.
     public var passwords: PasswordRing?
-    /// Enables version 3.
+    /// This host's key and credential, which enable protocol version 3 (Noise); nil without keys.
     public var identity: MeshIdentity?
     /// The name that `identity` certifies.
     public var name: PeerName = .unknown
@@ -46,8 +46,7 @@ public struct SessionCodec: Sendable {
     /// Handshake bytes to send before any later message.
     public var reply: [UInt8] = []
     public var events: [Event] = []
-    /// The result of a version 3 handshake, which precedes `events`. After a refusal, send `reply`
-    /// and close the session.
+    /// The Noise handshake's result, preceding `events`. After a refusal, send `reply` and close.
     public var outcome: AuthenticationOutcome?
   }
 
@@ -150,6 +149,6 @@ public enum MessageTag: UInt8, Sendable {
   case gossipUnicast = 5
   case gossipBroadcast = 6
   case overlayControl = 7
-  /// A Weft extension, sent only to neighbours that advertise `WeftDigests`.
+  /// A digest of a gossip channel's state, sent only to neighbours that advertise `WeftDigests`.
   case digest = 16
 }

@@ -6,15 +6,15 @@ public enum SessionError: Error, Equatable, Sendable, CustomStringConvertible {
   case notWeave
   /// The peer's range of protocol versions excludes ours.
   case version(minimum: UInt8, maximum: UInt8)
-  /// One end has a password and the other has none.
+  /// Only one end has a password: this host if `isOurs`.
   case passwordMismatch(isOurs: Bool)
-  /// One end accepts only hosts with keys, and the other end has no key.
+  /// One end (this host if `isOurs`) accepts only hosts with keys, and the other end has no key.
   case keyMismatch(isOurs: Bool)
-  /// A judge refused one of the two ends.
+  /// One end did not accept the other end's certificate.
   case refused
   /// The peer's public key is a low-order point.
   case weakPublicKey
-  /// Decryption failed: the password differs or the stream was tampered with.
+  /// Decryption failed: the password differs (first message) or the stream was tampered with.
   case notAuthentic(isFirst: Bool)
   case tooLong(length: Int)
   /// The handshake features cannot be decoded.

@@ -38,7 +38,7 @@ struct SessionFramer: Sendable {
   let start: [UInt8]
   var identity: MeshIdentity?
 
-  private let name: PeerName
+  private let ownName: PeerName
   private let versions: ClosedRange<UInt8>
   /// The peer's counterpart of `start`, as far as received.
   private var remoteStart: [UInt8] = []
@@ -47,8 +47,9 @@ struct SessionFramer: Sendable {
   private let featureLengthMax: Int
   private let messageLengthMax: Int
   private let passwords: PasswordRing?
-  /// Discarded after key derivation, for forward secrecy.
+  /// The ephemeral key pair; nil if unused, and after key derivation for forward secrecy.
   private var keyPair: KeyPair?
+  /// Our encoded handshake features; empty once sent.
   private var features: [UInt8]
   private var phase = Phase.header
   private var buffer = SessionReceiveBuffer()
@@ -76,7 +77,7 @@ struct SessionFramer: Sendable {
     messageLengthMax = options.messageLengthMax
     self.features = features
     passwords = options.passwords
-    (identity, name) = (options.identity, options.name)
+    (identity, ownName) = (options.identity, options.name)
     let isKeyRequired: Bool = passwords == nil && identity?.acceptsOpenPeers == false
     let highest: UInt8 = identity == nil ? Self.weaveVersion : Self.noiseVersion
     versions = (isKeyRequired ? Self.noiseVersion : Self.weaveVersion)...highest
@@ -236,7 +237,7 @@ struct SessionFramer: Sendable {
   private mutating func beginNoise(_ progress: inout DecodeResult) throws(SessionError) {
     guard let identity, let ephemeralKey: KeyPair = keyPair.take() else { throw .notReady }
     var handshake = PeerHandshake(
-      identity, name: name, isInitiator: isOutbound, ephemeralKey: ephemeralKey,
+      identity, name: ownName, isInitiator: isOutbound, ephemeralKey: ephemeralKey,
       prologue: isOutbound ? start + remoteStart : remoteStart + start, attachment: features)
     for message in handshake.start() { progress.reply += try frame(message) }
     (features, phase) = ([], .handshake(handshake))
@@ -308,13 +309,13 @@ struct SessionFramer: Sendable {
 /// linear overall.
 struct SessionReceiveBuffer: Sendable {
   private var bytes: [UInt8] = []
-  private var start = 0
+  private var offset = 0
 
-  var count: Int { bytes.count - start }
+  var count: Int { bytes.count - offset }
 
   var capacity: Int { bytes.capacity }
 
-  subscript(index: Int) -> UInt8 { bytes[start + index] }
+  subscript(index: Int) -> UInt8 { bytes[offset + index] }
 
   mutating func append(_ more: [UInt8]) {
     if bytes.isEmpty {
@@ -327,14 +328,14 @@ struct SessionReceiveBuffer: Sendable {
   /// Consumes `length` bytes, or returns nil if fewer are buffered.
   mutating func take(_ length: Int) -> ArraySlice<UInt8>? {
     guard length <= count else { return nil }
-    defer { start += length }
-    return bytes[start..<start + length]
+    defer { offset += length }
+    return bytes[offset..<offset + length]
   }
 
   /// Frees the consumed bytes. Call once after each read.
   mutating func compact() {
-    guard start > 0 else { return }
-    bytes = Array(bytes[start...])
-    start = 0
+    guard offset > 0 else { return }
+    bytes = Array(bytes[offset...])
+    offset = 0
   }
 }

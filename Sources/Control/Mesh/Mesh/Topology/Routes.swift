@@ -21,6 +21,7 @@ public struct Routes: Sendable {
   /// The number of edges traversed so far, as a measure of cost.
   public private(set) var stepCount = 0
   private let graph: TopologyGraph
+  /// This host's index in `graph`; nil if absent.
   private let ownIndex: Int?
   /// The cached results of `broadcast`, by source.
   private var broadcasts: [PeerName: [PeerName]] = [:]
@@ -60,7 +61,7 @@ struct MeshRouteCache: Sendable {
   var established: Routes
   /// When to recompute the frame routes; nil if they are current.
   private(set) var dueAt: MeshInstant?
-  /// The minimum interval while the host is overloaded.
+  /// The minimum interval between route calculations while the host is overloaded.
   var backoff: Duration = .zero
   private var isGossipStale = false
   private var calculatedAt: MeshInstant?

@@ -6,7 +6,7 @@ import Inet
 ///
 /// Claims apply immediately. Releases are resolved in one pass by `refresh`.
 struct ShortIDOwners: Sendable {
-  /// Indexed by short ID; `.unknown` marks a free one.
+  /// The owner of each short ID, indexed by that ID; `.unknown` marks a free ID.
   private var owners = [PeerName](repeating: .unknown, count: ShortID.count)
   private var isStale = false
 

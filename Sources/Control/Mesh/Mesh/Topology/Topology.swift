@@ -25,7 +25,7 @@ public struct Topology: Sendable {
 
   /// Bounds on the topology accepted from peers.
   public struct Limits: Sendable, Equatable {
-    /// The maximum number of peers including placeholders. Neighbours are exempt.
+    /// The maximum number of peers, including those known only by name. Neighbours are exempt.
     public var peerCount = 8192
     /// The total connection limit. Beyond it, descriptions over their peer's quota are rejected.
     public var connectionCount = 1 << 18
@@ -43,7 +43,7 @@ public struct Topology: Sendable {
     public init() {}
   }
 
-  public var own: PeerDescription { peers[ownName] ?? placeholder }
+  public var own: PeerDescription { peers[ownName] ?? initialOwnDescription }
   public let ownName: PeerName
   public let limits: Limits
   /// All peers including this host, each with its connections sorted by name.
@@ -55,7 +55,7 @@ public struct Topology: Sendable {
   /// Our version at the last `takeOwnChange`, and the peers whose connections changed since.
   var unreported: (base: UInt64, names: Set<PeerName>) = (0, [])
   var owners = ShortIDOwners()
-  private let placeholder: PeerDescription
+  private let initialOwnDescription: PeerDescription
 
   /// Creates a topology with only this host, ignoring the connections of `own`.
   public init(own: PeerDescription, limits: Limits = Limits()) {
@@ -63,7 +63,7 @@ public struct Topology: Sendable {
     self.limits = limits
     var alone = own
     alone.connections = []
-    placeholder = alone
+    initialOwnDescription = alone
     replace(alone)
   }
 

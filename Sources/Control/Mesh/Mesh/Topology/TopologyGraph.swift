@@ -6,7 +6,7 @@ import Inet
 struct TopologyGraph: Sendable {
   /// All peer names, sorted so that index order equals name order.
   let names: [PeerName]
-  /// The concatenated, sorted adjacency lists.
+  /// The concatenated, sorted adjacency lists, as indices into `names`.
   private var neighbours: [Int32] = []
   /// Each peer's offset into `neighbours`, followed by the end offset.
   private var starts: [Int] = []

@@ -18,9 +18,10 @@ package struct KeyTask: Codable, Sendable {
   }
 
   package struct Invitation: Codable, Sendable {
-    /// Unix time in seconds.
+    /// Unix time in seconds; nil if the invitation never expires.
     package var expiry: Int?
     package var isReusable: Bool = false
+    /// Whether hosts join without a member's countersignature, as a cluster's first hosts must.
     package var isFounding: Bool = false
     package var note: String = ""
     /// The addresses to dial. `KeyTask.ids` has the host at each address, or an empty string.
@@ -31,14 +32,16 @@ package struct KeyTask: Codable, Sendable {
 
   package struct Result: Codable, Sendable {
     package var error: String?
+    /// Whether the error is an incomplete token, which more input could complete.
     package var isTruncated: Bool = false
+    /// The cluster's ID.
     package var cluster: String = ""
     package var settings: [String: String] = [:]
     package var rootKey: String = ""
     package var token: String = ""
     package var invitationID: String = ""
     package var invitation = Invitation()
-    /// For `API.publishRecords`.
+    /// Signed membership records, encoded for `API.publishRecords`.
     package var records = Data()
     /// The IDs of the hosts that the records certify anew.
     package var recertified: [String] = []
@@ -49,16 +52,16 @@ package struct KeyTask: Codable, Sendable {
   package var operation: Operation
   /// The contents of the root key file or of the token file.
   package var secret: Data
-  /// Nil without a running member.
+  /// The cluster's membership records; nil without a running member.
   package var roster: RosterReport?
-  /// The settings of a new cluster.
+  /// The settings of a new cluster, as TOML values by dotted key.
   package var settings: [String: String] = [:]
   package var invitation = Invitation()
-  /// The hosts or invitations that the operation applies to.
+  /// The IDs of the hosts or invitations that the operation applies to.
   package var ids: [String] = []
   /// The ID of the host that will store a new root key.
   package var holder: String?
-  /// Whether the removals of a replaced root key stay valid.
+  /// Whether a replaced root key can still remove hosts; nil means false.
   package var keepsLateRemovals: Bool?
 
   package init(_ operation: Operation, secret: [UInt8] = []) {

@@ -23,8 +23,9 @@ extension API {
 
 /// The public state that operations with the root key start from.
 package struct RosterReport: Codable, Sendable, Equatable {
+  /// The signed membership records, encoded as a `RecordBundle`.
   package var records: Data
-  /// TOML values by dotted key.
+  /// The settings that tokens carry, as TOML values by dotted key.
   package var settings: [String: String]
 
   package init(records: [UInt8], settings: [String: String]) {

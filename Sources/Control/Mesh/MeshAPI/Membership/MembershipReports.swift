@@ -15,7 +15,7 @@ package struct MembershipReport: Codable, Sendable, Equatable {
   package var cluster: String
   package var state: State
   package var members: Int
-  /// Why members refuse this host.
+  /// Why members refuse this host; nil if none does.
   package var refusal: String?
   /// What remains to be done while this host accepts peers without a key.
   package var migration: String?
@@ -39,7 +39,7 @@ package struct HostReport: Codable, Sendable, Equatable {
     case withoutKey = "no_key"
   }
 
-  /// Nil for a peer without a certificate.
+  /// The host's ID in the cluster; nil for a peer without a certificate.
   package var id: String?
   package var name: PeerName
   package var nickname: String
@@ -50,13 +50,13 @@ package struct HostReport: Codable, Sendable, Equatable {
   package var holdsRoot: Bool = false
   /// The address at which this host last saw the host.
   package var address: String?
-  /// As `ConnectionReport.protection`.
+  /// How unicast frames to the host are protected; values as in `ConnectionReport.protection`.
   package var protection: String?
   /// Whether the host has the same records as this host; nil if the host did not answer.
   package var isInSync: Bool?
   /// False if the host still accepts a password or open peers; nil if the host did not answer.
   package var requiresKeys: Bool?
-  /// For an unreachable member, the time since this host lost it; nil if this weftd never had it.
+  /// The time since a member became unreachable; nil if reachable or never reached by this weftd.
   package var lastContactSeconds: UInt64?
   /// The policies and services that were last written in the host's name.
   package var authored: [String] = []

@@ -12,12 +12,13 @@ struct MemberDialer {
 
   /// The peers in the topology.
   var reachable: Set<PeerName> = []
+  /// Whether sessions or members have changed since the members' addresses were last recorded.
   var needsAddresses: Bool = false
-  /// How long this host has waited for any member's verdict. A member that is reachable only
-  /// through hosts without keys gives none, and must be dialled.
+  /// How long this host has waited for any member to admit or refuse it. A member that is reachable
+  /// only through hosts without keys does neither, and must be dialled.
   var unansweredSeconds: Int = 0
   private var targets: [ConfiguredDialTarget] = []
-  /// Advances with each repetition, so that a large cluster's members all get a turn.
+  /// The index of the first member to dial. Rotates, so that all of a large cluster get a turn.
   private var offset: Int = 0
 
   /// Returns the changes to the mesh's targets. `isRepeating` also resets their backoff.

@@ -23,10 +23,10 @@ package final class MembershipController: Component {
   private var options: Configuration.Mesh
   private var random: any RandomNumberGenerator & Sendable
   private var enrolment: Enrolment?
-  /// `Roster.digest`, cached.
+  /// The cached SHA-256 digest of the membership records.
   private var digest: [UInt8] = []
   private var dialer = MemberDialer()
-  /// The answers to the latest poll.
+  /// Each member's answer to the latest poll for the digest of its membership records.
   private var summaries: [PeerName: (digest: [UInt8], requiresKeys: Bool)] = [:]
   /// Why a member last refused this host; nil once a member has accepted this host.
   private var refusal: PeerRefusal?

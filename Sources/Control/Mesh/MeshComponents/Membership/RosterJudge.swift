@@ -10,6 +10,7 @@ struct RosterJudge: PeerJudge {
   /// Whether to accept only the members that the token names. A newcomer knows no removals, so a
   /// removed host could otherwise pose as the cluster.
   let requiresPin: Bool
+  /// Returns Unix time in seconds.
   let wallClock: @Sendable () -> Int
 
   func refusal(of peer: PeerCredential, on occasion: JudgingOccasion) -> PeerRefusal? {

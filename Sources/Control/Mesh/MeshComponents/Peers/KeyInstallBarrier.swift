@@ -15,17 +15,16 @@ struct KeyInstallBarrier {
 
   enum State: Equatable {
     case waiting
-    /// Every worker has read the snapshot.
+    /// Every worker has read the forwarding snapshot with the new keys.
     case over
     /// The wait timed out, with a message for the log.
     case late(String)
   }
 
-  /// The first snapshot that contains all keys, or nil until it is published.
+  /// The generation of the first forwarding snapshot with all keys; nil until published.
   private(set) var generation: UInt64?
   /// When the first of the pending keys was published.
   private var publishedAt: MeshInstant?
-  /// Whether a check is scheduled.
   var isCheckDue = false
 
   /// Restarts the wait for a snapshot, because keys were added.

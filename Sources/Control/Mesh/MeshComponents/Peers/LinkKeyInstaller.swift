@@ -12,19 +12,19 @@ internal import Sealing
 struct LinkKeyInstaller {
   /// A key's link and its slot in the data plane.
   private struct InstalledKey {
-    /// Nil for an end-to-end key.
+    /// The link that uses the key; nil for an end-to-end key.
     let link: MeshTableState.Link.Name?
+    /// The key's slot in the data plane's key table.
     let number: UInt16
   }
 
   private let dependencies: Dependencies
   private var keySlots: [FrameKey: InstalledKey] = [:]
-  /// Keys awaiting removal, each with the first snapshot generation that omits it (nil until
-  /// published).
+  /// Keys awaiting removal, with the first snapshot generation that omits each (nil until known).
   private var retired: [(place: InstalledKey, generation: UInt64?)] = []
   /// The accumulated counters of removed keys, per link.
   private var pastCounts: [MeshTableState.Link.Name: KeyUsageCounters] = [:]
-  /// The counts at the last `takeBusyNeighbours`.
+  /// The number of packets that each key had decrypted at the last `takeBusyNeighbours`.
   private var openedCounts: [FrameKey: UInt64] = [:]
   /// The barrier for a pending key announcement, if any.
   private var wait: KeyInstallBarrier?

@@ -23,17 +23,17 @@ package final class MeshController: Component {
   private var options: Configuration.Mesh
   private var machine: MeshStateMachine
   private var targets: PeerTargets
-  /// Nil without discovery, and once another daemon has the store.
+  /// Former neighbours to redial; nil without discovery, and once another daemon has the store.
   private var remembered: RememberedPeers?
   private var keys: LinkKeyInstaller
   private var restarting: RestartingNeighbours
   private var gateways = CrashGateways()
-  /// Peers unknown to the state machine that were reported in `Event.peersRestarting`.
+  /// Peers that the state machine does not know, but that were reported as restarting.
   private var absent: Set<PeerName> = []
   /// How each neighbour's underlay address is reached.
   private var underlayPaths: [UnderlayAddress: UnderlayPath] = [:]
   private var overlayRouted = OverlayRoutedHosts(sources: [])
-  /// When `reportSleeveTraffic` last ran.
+  /// When sleeve traffic was last counted.
   private var countedAt = MeshInstant(nanoseconds: 0)
   private var copiesDSCP: Bool
   private var isInBatch: Bool = false
@@ -45,7 +45,9 @@ package final class MeshController: Component {
 
   private struct CachedInputs {
     var facts = UnderlayProperties(overlayMTU: 0)
+    /// The underlay addresses of neighbours, for which routes are resolved.
     var hosts: Set<UnderlayAddress> = []
+    /// Additional UDP receive ports, for VXLAN and NAT traversal.
     var ports: [UInt16] = []
     var peerPaths: [PeerName: PeerPath]?
     var encryptedPackets: Set<InboundSAIdentifier> = []

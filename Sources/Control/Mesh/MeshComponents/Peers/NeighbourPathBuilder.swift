@@ -22,7 +22,7 @@ struct NeighbourPathBuilder {
   let copiesDSCP: Bool
   let workerCount: Int
   var underlayInterface: String?
-  /// `mesh.listen`.
+  /// The local address of the mesh's sockets (`mesh.listen`).
   var listenAddress: UnderlayAddress = .any
 
   /// Returns the path to a neighbour over an overlay, or nil if it is unusable. `isForProbes`

@@ -11,7 +11,7 @@ internal import Inet
 struct OverlayRoutedHosts {
   private static let countMax: Int = 4096
 
-  /// The addresses of `weft0`.
+  /// The addresses of `weft0`, the host's overlay interface.
   private let sources: Set<UnderlayAddress>
   private var hosts: Set<UnderlayAddress> = []
 

@@ -40,8 +40,8 @@ struct PeerHostnameCache {
   }
 
   private var entries: [String: Entry] = [:]
-  private var queue: [String] = []
-  private var lookUpCount = 0
+  private var queuedNames: [String] = []
+  private var runningLookUpCount = 0
 
   /// Queues a lookup whose result is to be dialled immediately.
   mutating func want(_ name: String) {
@@ -74,14 +74,14 @@ struct PeerHostnameCache {
   private mutating func sendQuery(_ name: String) {
     guard entries[name]?.isAsked == false else { return }
     entries[name]?.isAsked = true
-    queue.append(name)
+    queuedNames.append(name)
   }
 
   /// Dequeues the names to resolve now.
   mutating func next() -> [String] {
-    let names = Array(queue.prefix(max(0, Self.lookUpCountMax - lookUpCount)))
-    queue.removeFirst(names.count)
-    lookUpCount += names.count
+    let names = Array(queuedNames.prefix(max(0, Self.lookUpCountMax - runningLookUpCount)))
+    queuedNames.removeFirst(names.count)
+    runningLookUpCount += names.count
     return names
   }
 
@@ -89,7 +89,7 @@ struct PeerHostnameCache {
   mutating func answered(
     _ name: String, _ addresses: [UnderlaySocketAddress], now: MeshInstant
   ) -> LookupResult {
-    lookUpCount -= 1
+    runningLookUpCount -= 1
     var entry = entries[name] ?? Entry()
     let isNew = !addresses.isEmpty && Set(addresses) != Set(entry.addresses)
     if isNew { entry.addresses = addresses }

@@ -24,7 +24,7 @@ struct PeerTargets {
   private var lookUpsAt: [String: MeshInstant] = [:]
   /// The dials waiting for the resolver, with their deadlines.
   private var dials: [(dial: PeerHostnameCache.PendingDial, end: MeshInstant)] = []
-  /// The targets as the user wrote them.
+  /// The peers to dial, each `host` or `host:port` as the user wrote it.
   private(set) var texts: [String] = []
 
   init(defaultPort: UInt16, _ logger: Logger) {

@@ -19,7 +19,7 @@ package final class QueryInbox: Component {
 
   private static let payloadLengthMax: Int = 65 << 10
 
-  /// Senders repeat the messages that an overflow drops.
+  /// The items awaiting the consumer. Senders repeat the messages that an overflow drops.
   private let queue = AsyncStream.makeStream(of: Item.self, bufferingPolicy: .bufferingOldest(1024))
   private var connected: Set<PeerName> = []
   private var restarting: Set<PeerName> = []

@@ -8,7 +8,7 @@ package import Store
 package struct SavedPeers: Codable, Equatable, Sendable {
   private static let recordName: String = "host"
 
-  /// The sorted targets through which the peers were found.
+  /// The sorted dial targets (`host` or `host:port`) through which the peers were found.
   var targets: [String] = []
   /// Socket addresses, keyed by peer name.
   var addresses: [String: String] = [:]
@@ -45,7 +45,7 @@ struct RememberedPeers {
   private var entries: [PeerName: Entry] = [:]
   private var targets: [String] = []
   private var neighbours: [PeerName: UnderlaySocketAddress] = [:]
-  /// Neighbours that are or were targets, or were forgotten. Their connections stay open.
+  /// Connected neighbours not to remember: current or former dial targets, and forgotten peers.
   private var excluded: Set<PeerName> = []
   private var uptimeSeconds: Int = 0
 

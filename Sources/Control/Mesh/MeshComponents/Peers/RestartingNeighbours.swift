@@ -42,12 +42,9 @@ struct RestartingNeighbours {
 
   private struct RetainedPath {
     let path: ConnectedPath
-    /// Whether one end is known to be restarting.
-    ///
-    /// Daemons that merely lost their session must not retain the path, as they may need a relay.
+    /// Whether one end is known to be restarting. A mere session loss may need a relay instead.
     var isConfirmed: Bool
-    /// The time after which beacons no longer sustain the path. Kernel replies end with the peer's
-    /// lease.
+    /// When the peer daemon's beacons stop sustaining the path. Kernel replies end with its lease.
     var beaconEnd: MeshInstant
     /// Probes sent since the last response.
     var unansweredCount: Int = 0

@@ -25,7 +25,7 @@ final class FrameBridge: ChannelInboundHandler {
   private let stream: any Channel
   private let meshAddress: UnderlaySocketAddress
   private let counter: TransportCountsStorage
-  /// Nil once closed.
+  /// The callback for events; nil once closed.
   private var report: ((Event) -> Void)?
   private var decoder: FrameStreamDecoder
   private var queue = FrameStreamQueue()

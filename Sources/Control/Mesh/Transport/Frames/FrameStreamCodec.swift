@@ -14,6 +14,7 @@ struct FrameStreamDecoder {
   /// The limit on bytes before the hello, where the accepting end has sent a session header.
   private static let skippedLengthMax: Int = 256
 
+  /// The bytes that precede the first record; empty once received.
   private var hello: [UInt8]
   private var skippedLength: Int = 0
   private var input = ByteBuffer()

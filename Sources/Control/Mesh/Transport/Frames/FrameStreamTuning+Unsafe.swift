@@ -16,7 +16,7 @@ struct FrameStreamTuning {
   private static let bufferLock: CInt = 72
   private static let fixedBufferLength: Int = 2 << 20
 
-  private var sentLength: Int = 0
+  private var bytesSentInInterval: Int = 0
   private var wasBusy: Bool = false
 
   /// Lets the buffers grow with the path, or else enlarges them, and limits unsent data.
@@ -31,12 +31,12 @@ struct FrameStreamTuning {
     _ = set(.tcpOption(.init(rawValue: TCP_WINDOW_CLAMP)), fixedBufferLength)
   }
 
-  mutating func recordSent(_ length: Int) { sentLength += length }
+  mutating func recordSent(_ length: Int) { bytesSentInInterval += length }
 
   /// Returns whether a busy stream has just become idle.
   mutating func endInterval() -> Bool {
-    let isBusy: Bool = sentLength >= Self.busyLength
-    defer { (sentLength, wasBusy) = (0, isBusy) }
+    let isBusy: Bool = bytesSentInInterval >= Self.busyLength
+    defer { (bytesSentInInterval, wasBusy) = (0, isBusy) }
     return wasBusy && !isBusy
   }
 

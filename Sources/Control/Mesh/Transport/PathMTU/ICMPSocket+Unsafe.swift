@@ -10,7 +10,7 @@ internal import Glibc
 @safe
 final class ICMPSocket: Sendable {
   private let descriptor: Int32
-  /// The ICMPv6 descriptor; negative on a host without IPv6.
+  /// The ICMPv6 socket's file descriptor; negative on a host without IPv6.
   private let ipv6: Int32
 
   /// The receive buffer size, enough for a few hundred messages.

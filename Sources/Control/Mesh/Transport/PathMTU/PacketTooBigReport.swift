@@ -79,7 +79,7 @@ extension PacketTooBigReport {
 /// The IPv4 and UDP headers quoted in an ICMP error.
 private struct ICMPQuotedHeaders {
   let totalLength: Int
-  /// Nil for ESP.
+  /// The UDP source port; nil for ESP.
   let sourcePort: UInt16?
   let destination: UnderlaySocketAddress
 

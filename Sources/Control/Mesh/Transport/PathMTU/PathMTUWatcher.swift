@@ -76,6 +76,7 @@ private final class ICMPProcessor: Sendable {
     var counts = PathMTUWatcher.Counts()
   }
 
+  /// Returns monotonic time in nanoseconds.
   private let now: @Sendable () -> UInt64
   private let report: @Sendable (PacketTooBigReport) -> Void
   private let state: Mutex<State>

@@ -14,7 +14,9 @@ struct ReceivingThread: ~Copyable {
     init(_ run: @escaping @Sendable () -> Void) { self.run = run }
   }
 
+  /// The eventfd that signals shutdown.
   private let event: Int32
+  /// The `pthread_t`.
   private let thread: UInt64
 
   /// Starts the thread. `run` must return when its descriptor argument becomes readable.

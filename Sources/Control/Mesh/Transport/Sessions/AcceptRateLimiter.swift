@@ -18,11 +18,11 @@ final class AcceptRateLimiter: ChannelInboundHandler {
   private let table: SessionTable
   private let logger: Logger
   private var bucket: TokenBucket
-  /// Replaces `bucket` while handshakes are limited by source.
+  /// The accept rate limit that replaces `bucket` while handshakes are limited by source address.
   private var fastBucket = TokenBucket(countMax: 256, pause: .microseconds(200))
-  private var wait = Duration.zero
+  private var timeUntilNextAccept = Duration.zero
   private var isFailing = false
-  private var pause: Scheduled<Void>?
+  private var resumeTimer: Scheduled<Void>?
 
   init(table: SessionTable, logger: Logger) {
     self.table = table
@@ -35,7 +35,7 @@ final class AcceptRateLimiter: ChannelInboundHandler {
     isFailing = false
     let now = MeshInstant(nanoseconds: NIODeadline.now().uptimeNanoseconds)
     _ = table.throttle != nil ? fastBucket.take(now: now) : bucket.take(now: now)
-    wait = (table.throttle != nil ? fastBucket : bucket).wait(now: now)
+    timeUntilNextAccept = (table.throttle != nil ? fastBucket : bucket).wait(now: now)
     if table.mayAccept, isAdmitted(unwrapInboundIn(data), now: now) {
       context.fireChannelRead(data)
     } else {
@@ -51,9 +51,9 @@ final class AcceptRateLimiter: ChannelInboundHandler {
   }
 
   func channelReadComplete(context: ChannelHandlerContext) {
-    if wait > .zero || table.isMeshBehind, pause == nil {
+    if timeUntilNextAccept > .zero || table.isMeshBehind, resumeTimer == nil {
       table.counter.count { $0.acceptsDelayed += 1 }
-      rest(.nanoseconds(wait.nanoseconds), context)
+      rest(.nanoseconds(timeUntilNextAccept.nanoseconds), context)
     }
     context.fireChannelReadComplete()
   }
@@ -70,17 +70,17 @@ final class AcceptRateLimiter: ChannelInboundHandler {
   }
 
   func handlerRemoved(context: ChannelHandlerContext) {
-    pause?.cancel()
-    pause = nil
+    resumeTimer?.cancel()
+    resumeTimer = nil
   }
 
   private func rest(_ time: TimeAmount, _ context: ChannelHandlerContext) {
-    guard pause == nil else { return }
+    guard resumeTimer == nil else { return }
     let options = context.channel.syncOptions
     try? options?.setOption(.autoRead, value: false)
-    pause = context.eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
-      pause = nil
-      wait = .zero
+    resumeTimer = context.eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
+      resumeTimer = nil
+      timeUntilNextAccept = .zero
       guard !table.isMeshBehind else { return rest(.milliseconds(5), context) }
       try? options?.setOption(.autoRead, value: true)
     }

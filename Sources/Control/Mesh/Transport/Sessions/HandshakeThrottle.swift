@@ -18,6 +18,7 @@ struct HandshakeThrottle: Sendable {
   private var current: [UnderlayAddress: Int] = [:]
   private var previous: [UnderlayAddress: Int] = [:]
   private var periodEnd = MeshInstant(nanoseconds: 0)
+  /// The handshake rate shared by sources with several unfinished handshakes.
   private var suspectBudget = TokenBucket(countMax: 64, pause: .milliseconds(50))
   private var generalBudget = TokenBucket(countMax: 1024, pause: .milliseconds(2))
 

@@ -17,16 +17,17 @@ final class SessionHandler: ChannelInboundHandler {
   /// The first error, reported as the reason for closing.
   private var error: (any Error)?
 
+  /// The number of received bytes that the mesh has not consumed yet.
   private var unconsumed = 0
   private var isReading = false
 
   private var outbox = SendBuffer()
-  /// The size of the write in progress.
+  /// The size in bytes of the write in progress; 0 if there is none.
   private var chunkLength = 0
-  private var isPumping = false
+  private var isInWriteLoop = false
   /// The number of completed writes, for stall detection.
   private var chunkCount = 0
-  private var timeoutCheck: Scheduled<Void>?
+  private var stallTimer: Scheduled<Void>?
 
   init(_ session: SessionIdentifier, isDialed: Bool, table: SessionTable) {
     self.session = session
@@ -37,7 +38,7 @@ final class SessionHandler: ChannelInboundHandler {
   /// Whether congestion has been reported to the mesh.
   var isCongested = false
 
-  /// Set if the connection is a frame stream.
+  /// Copies frames between UDP and this connection; nil unless the connection tunnels frames.
   var bridge: FrameBridge?
 
   var channel: (any Channel)? { context?.channel }
@@ -108,8 +109,8 @@ final class SessionHandler: ChannelInboundHandler {
   /// Closes the connection, discarding unsent data. Returns the number of unconsumed input bytes.
   func close() -> Int {
     bridge.take()?.close()
-    timeoutCheck?.cancel()
-    timeoutCheck = nil
+    stallTimer?.cancel()
+    stallTimer = nil
     outbox = SendBuffer()
     let forgotten = unconsumed
     unconsumed = 0
@@ -126,15 +127,15 @@ final class SessionHandler: ChannelInboundHandler {
   /// Writes chunks until one blocks. Synchronous completions continue the loop instead of
   /// recursing.
   private func pump() {
-    guard !isPumping, let context else { return }
-    isPumping = true
+    guard !isInWriteLoop, let context else { return }
+    isInWriteLoop = true
     while chunkLength == 0, let chunk = outbox.takeFirst() {
       chunkLength = chunk.readableBytes
       let promise = context.eventLoop.makePromise(of: Void.self)
       promise.futureResult.assumeIsolated().whenComplete { [self] result in sent(result) }
       context.writeAndFlush(wrapOutboundOut(chunk), promise: promise)
     }
-    isPumping = false
+    isInWriteLoop = false
     if unsentLength > 0 { startWatch() }
   }
 
@@ -152,11 +153,11 @@ final class SessionHandler: ChannelInboundHandler {
 
   /// Arms the timer that closes the session if writes stall.
   private func startWatch() {
-    guard timeoutCheck == nil, let context else { return }
+    guard stallTimer == nil, let context else { return }
     let before = chunkCount
     let time = TimeAmount.nanoseconds(table.options.sendStallMax.nanoseconds)
-    timeoutCheck = context.eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
-      timeoutCheck = nil
+    stallTimer = context.eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
+      stallTimer = nil
       guard unsentLength > 0 else { return }
       if chunkCount == before {
         table.closeAsSlow(self, DisconnectReason.stalled(unsentLength, table.options.sendStallMax))

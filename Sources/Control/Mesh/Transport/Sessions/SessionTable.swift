@@ -12,7 +12,7 @@ internal import Synchronization
 final class SessionTable {
   let options: TransportOptions
   let counter: TransportCountsStorage
-  /// See `MeshTransport.setLimitsBySource`.
+  /// Limits inbound handshakes by source address; nil while the overall accept rate applies.
   var throttle: HandshakeThrottle?
   /// With `throttle`, the accepted sessions that the mesh has not answered, even if closed since.
   private var unanswered: Set<SessionIdentifier> = []
@@ -22,7 +22,7 @@ final class SessionTable {
   private var sessions: [SessionIdentifier: SessionHandler] = [:]
   private var opened: Set<SessionIdentifier> = []
   private var dialedCount = 0
-  private var acceptedEver: UInt64 = 0
+  private var totalAcceptedCount: UInt64 = 0
   private var unsentLength = 0
 
   init(
@@ -54,8 +54,8 @@ final class SessionTable {
   }
 
   func makeAccepted() -> SessionHandler {
-    acceptedEver += 1
-    let session = SessionIdentifier(acceptedEver | 1 << 63)
+    totalAcceptedCount += 1
+    let session = SessionIdentifier(totalAcceptedCount | 1 << 63)
     let handler = SessionHandler(session, isDialed: false, table: self)
     insert(handler)
     return handler

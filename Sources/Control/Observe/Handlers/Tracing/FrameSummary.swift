@@ -27,6 +27,7 @@ enum FrameSummary {
 /// A frame of which only the first `known` bytes were captured.
 private struct TruncatedFrame {
   let bytes: [UInt8]
+  /// The number of captured bytes; the rest of `bytes` is padding.
   let known: Int
 
   /// Describes the payload after the EtherType at `offset`, skipping up to two VLAN tags.

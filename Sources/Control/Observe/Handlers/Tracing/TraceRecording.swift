@@ -5,8 +5,10 @@ internal import StatusAPI
 
 /// Collects and timestamps the records of a running trace.
 struct TraceRecording {
+  /// The number of frames to record.
   private let count: Int
   private let startTicks: UInt64
+  /// The cumulative count of lost records when the trace started.
   private let lostBefore: UInt64
   private var frames: [(ticks: UInt64, frame: TraceReport.Frame)] = []
 

@@ -10,6 +10,7 @@ struct PrometheusText {
   struct Sample {
     /// In output order.
     let labels: [(name: String, value: String)]
+    /// The value in the exposition format.
     fileprivate let written: String
 
     init(_ value: UInt64, _ labels: [(name: String, value: String)] = []) {

@@ -5,8 +5,9 @@ import Flows
 /// A flow summary that has each label, endpoint and outcome once, and refers to them by index.
 struct CompactFlowTable: Encodable {
   struct Endpoint: Encodable {
-    /// Without labels.
+    /// The endpoint without its labels.
     let identity: FlowReport.Endpoint
+    /// Indices into `CompactFlowTable.labels`.
     let labels: [Int]
   }
 
@@ -29,8 +30,11 @@ struct CompactFlowTable: Encodable {
 
   /// Encoded as `[client, server, outcome, connections, bytes sent, bytes received, time]`.
   struct Row: Encodable {
+    /// An index into `endpoints`.
     let client: Int
+    /// An index into `endpoints`.
     let server: Int
+    /// An index into `outcomes`.
     let outcome: Int
     let flow: FlowReport
 
@@ -42,11 +46,12 @@ struct CompactFlowTable: Encodable {
     }
   }
 
-  /// Pairs of key and value.
+  /// The distinct labels, each as `[key, value]`.
   let labels: [[String]]
   let endpoints: [Endpoint]
   let outcomes: [Outcome]
   let rows: [Row]
+  /// How long flow recording has been on; nil if it is off.
   let recordingSeconds: UInt64?
   /// The number of connections that are in no row.
   let missing: UInt64

@@ -14,7 +14,7 @@ import Queries
 /// The web UI's listen address and access token.
 package struct WebUIAccess: Sendable {
   package let address: Inet.SocketAddress
-  /// Must never be logged.
+  /// The bearer token for data requests. Must never be logged.
   let token: String
 
   /// Generates a random 128-bit token.

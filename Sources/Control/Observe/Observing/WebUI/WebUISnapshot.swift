@@ -13,7 +13,7 @@ struct WebUISnapshot: Encodable {
   struct Container: Encodable {
     let title: String
     let attachment: AttachmentReport
-    /// By the container, so the reverse of its port's counters.
+    /// The bytes that the container sent, and so its port received; nil without a port.
     let sentBytes: UInt64?
     let receivedBytes: UInt64?
   }
@@ -29,7 +29,7 @@ struct WebUISnapshot: Encodable {
   let kernelFrames: UInt64
   let receivedBytes: UInt64
   let drops: [DropReport]
-  /// Includes the members that are not connected.
+  /// The other hosts, including disconnected members; nil without a mesh.
   let peers: [PeerReference]?
   let connections: [ConnectionReport]
   let containers: [Container]
