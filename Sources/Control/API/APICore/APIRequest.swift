@@ -58,7 +58,7 @@ package struct RequestMetadata: Sendable {
   package let fields: [String]
   /// The names of the query or form parameters.
   package let parameters: [String]
-  /// In bytes. A longer body is rejected with status 413.
+  /// The maximum body size in bytes. A longer body is rejected with status 413.
   package let bodyLengthMax: Int
 
   /// Returns the percent-encoded path and query for the request line.

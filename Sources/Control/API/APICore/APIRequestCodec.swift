@@ -6,9 +6,9 @@ package import FoundationEssentials
 package struct RequestParts: Sendable {
   /// One decoded value for each placeholder of the path template.
   package let path: [String]
-  /// Percent-encoded, without the question mark.
+  /// The query string, percent-encoded and without the question mark.
   package let query: String
-  /// Empty if the request has no body.
+  /// The HTTP body; empty if there is none.
   package let body: Data
   package private(set) var contentType: String = "application/json"
 
@@ -51,11 +51,12 @@ package struct RequestParts: Sendable {
 
 /// How the client writes the input of an `APIRequest`, and how the server parses and validates it.
 package struct APIRequestCodec<Input>: Sendable {
+  /// The keys of the JSON body.
   let fields: [String]
+  /// The names of the query or form parameters.
   let parameters: [String]
   package let encode: @Sendable (Input) throws -> RequestParts
-  /// Throws a `RequestValidationError` or an `ErrorReport`, which the server returns with status
-  /// 400.
+  /// Parses a request. A `RequestValidationError` or an `ErrorReport` results in status 400.
   package let decode: @Sendable (RequestParts) throws -> Input
 
   package init(

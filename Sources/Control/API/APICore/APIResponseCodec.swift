@@ -5,7 +5,7 @@ package import FoundationEssentials
 /// An HTTP response, independent of the server library.
 package struct APIResponse: Sendable {
   package let status: Int
-  /// Nil if the response has no body.
+  /// The body's media type; nil if the response has no body.
   package let contentType: String?
   package let body: Data
 

@@ -58,10 +58,8 @@ package enum JSONValue: Codable, Hashable, Sendable {
     }
   }
 
-  /// Empty if the value is not an array.
   package var elements: [JSONValue] { if case .list(let elements) = self { elements } else { [] } }
 
-  /// Nil if the value is not a string.
   package var string: String? { if case .text(let text) = self { text } else { nil } }
 
   package init(from decoder: any Decoder) throws {

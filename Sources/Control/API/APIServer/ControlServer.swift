@@ -21,8 +21,7 @@ package struct ControlServer: Sendable {
 
   package var limitLog = RecentlyLimitedClients()
   package var shutdown = ShutdownDeadline()
-  /// Applies between and within requests, so it also bounds how long a stalled client can delay
-  /// shutdown.
+  /// How long a client may stall between or within requests, and so delay shutdown.
   var idleTimeout = TimeAmount.seconds(10)
 
   /// `onRunning` is called once clients can connect.

@@ -4,8 +4,7 @@
 package struct HTTPBodyParser {
   /// The result of one parsing step.
   package enum Step: Equatable {
-    /// The next `count` bytes, which may not have arrived yet, belong to the body. `content`
-    /// excludes chunk framing.
+    /// The next `count` bytes, received or not, are body bytes. `content` excludes chunk framing.
     case piece(count: Int, content: Range<Int>)
     case incomplete
     case malformed
@@ -13,6 +12,7 @@ package struct HTTPBodyParser {
   }
 
   private enum ParserState {
+    /// Expects a body with this Content-Length.
     case whole(length: Int)
     case chunk, trailer, end
   }
@@ -65,18 +65,18 @@ package struct BufferedHTTPMessage {
   package private(set) var content: [UInt8] = []
   /// The number of input bytes consumed so far.
   package private(set) var length: Int
-  private var frames: HTTPBodyParser
+  private var bodyParser: HTTPBodyParser
 
-  package init(_ head: HTTPMessageHead, length: Int, _ frames: HTTPBodyParser) {
+  package init(_ head: HTTPMessageHead, length: Int, _ bodyParser: HTTPBodyParser) {
     self.head = head
     self.length = length
-    self.frames = frames
+    self.bodyParser = bodyParser
   }
 
   /// Resumes parsing. `bytes` must start with the message's head.
   package mutating func read(_ bytes: [UInt8]) -> Progress {
     while true {
-      var after: HTTPBodyParser = frames
+      var after: HTTPBodyParser = bodyParser
       switch after.next(in: bytes[length...]) {
       case .end: return .complete
       case .incomplete: return .incomplete
@@ -85,7 +85,7 @@ package struct BufferedHTTPMessage {
         guard count <= Self.lengthMax - length else { return .tooLong }
         guard length + count <= bytes.count else { return .incomplete }
         content += bytes[length + part.lowerBound..<length + part.upperBound]
-        (frames, length) = (after, length + count)
+        (bodyParser, length) = (after, length + count)
       }
     }
   }

@@ -9,14 +9,14 @@ package struct HTTPClientResponse: Equatable, Sendable {
 /// A strict incremental parser for the response to an HTTP/1.0 request (RFC 9112). Rejects
 /// ambiguous framing.
 struct HTTPResponseParser {
-  /// In bytes.
+  /// The maximum body size in bytes.
   let bodyLengthMax: Int
   /// The limit in bytes for the status line and headers together.
   static let headLengthMax = 16 * 1024
 
   /// The head until it is complete, then the body.
   private var buffer: [UInt8] = []
-  /// Nil until the head is complete.
+  /// The HTTP status code; nil until the head is complete.
   private(set) var status: UInt?
   /// The Content-Length. Without one, the body ends at EOF.
   private var length: Int?

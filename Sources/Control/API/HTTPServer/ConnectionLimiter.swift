@@ -49,6 +49,7 @@ package final class ConnectionLimiter: Sendable {
   /// An accepted connection's handle into the limiter.
   struct Permit: Sendable {
     fileprivate let limiter: ConnectionLimiter
+    /// The connection's ID, a key of `State.connections`.
     fileprivate let number: UInt64
     /// Whether requests must be rejected because the client's whole quota is busy.
     let isOverQuota: Bool
@@ -66,14 +67,14 @@ package final class ConnectionLimiter: Sendable {
 
   private struct State {
     var connections: [UInt64: Connection] = [:]
-    var counts: [Client: Int] = [:]
+    var countsByClient: [Client: Int] = [:]
     /// A logical clock for LRU ordering, also used for connection IDs.
     var clock: UInt64 = 0
 
     mutating func remove(_ number: UInt64) -> Connection? {
       guard let connection = connections.removeValue(forKey: number) else { return nil }
-      let count: Int = counts[connection.client, default: 0] - 1
-      counts[connection.client] = count > 0 ? count : nil
+      let count: Int = countsByClient[connection.client, default: 0] - 1
+      countsByClient[connection.client] = count > 0 ? count : nil
       return connection
     }
 
@@ -83,12 +84,13 @@ package final class ConnectionLimiter: Sendable {
       let ranks = connections.filter {
         $0.value.isIdle && $0.value.client == client ?? $0.value.client
       }
-      .map { (-counts[$0.value.client, default: 0], $0.value.lastUse, $0.key) }
+      .map { (-countsByClient[$0.value.client, default: 0], $0.value.lastUse, $0.key) }
       return ranks.min(by: <).flatMap { remove($0.2) }
     }
   }
 
   private let state: Mutex<State> = Mutex(State())
+  /// The listen path or address, for messages.
   private let server: String
   private let limitLog: RecentlyLimitedClients
   private let logger: Logger
@@ -108,15 +110,15 @@ package final class ConnectionLimiter: Sendable {
     let client = Client.of(channel)
     let (permit, evicted): (Permit, Connection?) = state.withLock { state in
       var evicted: Connection?
-      if state.counts[client, default: 0] >= Self.quotaMax {
+      if state.countsByClient[client, default: 0] >= Self.quotaMax {
         evicted = state.evict(of: client)
       } else if state.connections.count + 1 >= Self.countMax {
         // Keep the last slot free: eviction happens only when a connection is accepted.
         evicted = state.evict(of: nil)
       }
-      let isOverQuota: Bool = state.counts[client, default: 0] >= Self.quotaMax
+      let isOverQuota: Bool = state.countsByClient[client, default: 0] >= Self.quotaMax
       state.clock += 1
-      state.counts[client, default: 0] += 1
+      state.countsByClient[client, default: 0] += 1
       state.connections[state.clock] = Connection(
         channel: channel, client: client, lastUse: state.clock)
       return (Permit(limiter: self, number: state.clock, isOverQuota: isOverQuota), evicted)

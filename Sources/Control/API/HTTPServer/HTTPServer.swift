@@ -19,7 +19,7 @@ package struct HTTPServer: Sendable {
   /// How long a client may take to send the next part of a request, or to read a response.
   package var idleTimeout: TimeAmount = .seconds(10)
   package var now: @Sendable () -> Date = { Date() }
-  /// Runs on the event loop, and must not block.
+  /// Selects a request's handler. Runs on the event loop, and must not block.
   let route: @Sendable (HTTPRequestHead) -> RequestHandler
 
   package init(
@@ -68,15 +68,15 @@ package struct HTTPServer: Sendable {
 
 /// When stopping servers abort their requests; shared, so that their delays do not add up.
 package final class ShutdownDeadline: Sendable {
-  private let started: Mutex<NIODeadline?> = Mutex(nil)
+  private let startTime: Mutex<NIODeadline?> = Mutex(nil)
   private let gracePeriod: Duration
 
   package init(gracePeriod: Duration = .seconds(12)) { self.gracePeriod = gracePeriod }
 
-  package func start() { started.withLock { $0 = .now() } }
+  package func start() { startTime.withLock { $0 = .now() } }
 
   fileprivate var value: NIODeadline {
-    started.withLock { $0 ?? .now() } + TimeAmount(gracePeriod)
+    startTime.withLock { $0 ?? .now() } + TimeAmount(gracePeriod)
   }
 }
 
@@ -92,7 +92,7 @@ private final class HTTPListener: ChannelDuplexHandler {
 
   private let server: HTTPServer
   private let drained: EventLoopPromise<Void>
-  /// Includes closed connections whose request is still being handled.
+  /// The open connections, and closed ones whose request is still being handled.
   private var connections: [ObjectIdentifier: HTTPConnection] = [:]
   private var openCount: Int = 0
   private var abortTimer: Scheduled<Void>?

@@ -8,11 +8,11 @@ package import NIOHTTP1
 package struct RequestHandler: Sendable {
   /// Added to the response.
   package var headers: HTTPHeaders
-  /// In bytes; nil to respond at once and discard the body.
+  /// The maximum request body size in bytes; nil to respond at once and discard the body.
   var bodyLengthMax: Int?
   /// Whether `respond` is cancelled when the client disconnects or the server stops.
   var isCancellable: Bool
-  /// The body is nil if it was too long or discarded. An error results in status 500.
+  /// Handles the request. The body is nil if too long or discarded. Errors result in status 500.
   package let respond: @Sendable (_ body: Data?) async throws -> APIResponse
 
   package init(

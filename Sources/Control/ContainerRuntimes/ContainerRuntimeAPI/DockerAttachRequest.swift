@@ -7,21 +7,19 @@ import HostAPI
 package struct DockerAttachRequest: StrictRequest {
   /// The container's name, ID or ID prefix.
   package var container: String
-  /// See `AttachRequest.addresses`. For a detach, empty means all.
+  /// Static addresses or subnets. Empty means the default subnet or, for a detach, all addresses.
   package var addresses: [AddressArgument]
   /// DNS names; nil to derive them from Docker's metadata.
   package var names: [String]?
   /// Labels added to the container's Docker labels.
   package var labels: [String: String]?
-  /// The init process of a starting container, which cannot be inspected yet. Requires the full ID
-  /// in `container`.
+  /// The init PID of a starting container, not yet inspectable. Needs the full ID in `container`.
   package var pid: Int32?
-  /// See `AttachRequest.isolated`.
+  /// Whether to restrict the container to its own addresses and subnets; nil for the default.
   package var isolated: Bool?
-  /// See `AttachRequest.multicastRoute`.
+  /// Whether to route multicast through the overlay interface; nil for the default.
   package var multicastRoute: Bool?
-  /// Extra `/etc/hosts` lines. If non-nil, the hostname is also mapped to the overlay addresses at
-  /// each start.
+  /// Extra `/etc/hosts` lines. If non-nil, each start also maps the hostname to its overlay IPs.
   package var hosts: [String]?
 
   package init(

@@ -19,8 +19,7 @@ package struct DockerProxyEndpointOptions: Equatable, Sendable {
   /// The container name at creation time.
   package let name: String
   package let hosts: DockerHostsFile
-  /// Whether Docker joins the endpoint before creating the namespace, and moves the interface later
-  /// (Docker before 28).
+  /// Whether Docker (before 28) joins before the namespace exists, and moves the interface later.
   package let isMoved: Bool
 
   package init(

@@ -10,9 +10,10 @@ package struct PodmanLabelsRequest: StrictRequest {
   /// How long podman itself waits for its database.
   package static let lockSecondsMax: Int = 100
 
+  /// The full container ID.
   package let container: String
   package let netns: String
-  /// Nil to find podman's database through `storage.conf`.
+  /// The path of podman's `db.sql`; nil to find the database through `storage.conf`.
   package let database: String?
 
   package static let fields: [(name: String, accepted: String)] = [

@@ -25,12 +25,14 @@ package actor ContainerWatcher {
   /// A container's state at the last reconciliation.
   struct ContainerState {
     let identifier: String
+    /// The path of the container's network namespace (Docker's `SandboxKey`).
     let sandbox: String?
     let names: Set<Name>
     /// Whether the container overrides the DNS servers in daemon.json.
     let hasOwnServers: Bool
     /// The name in `docker ps`.
     var name: String?
+    /// The number of the signal that `docker stop` sends.
     var stopSignal: String?
     var dockerNames: [DockerContainer.DockerResolvedName] = []
     /// The keys of the labels that come from the image.
@@ -59,7 +61,7 @@ package actor ContainerWatcher {
   private var inspectedAt: [String: ContinuousClock.Instant] = [:]
   /// Per-container locks. An entry means locked and holds the waiters.
   private var lockWaiters: [String: [CheckedContinuation<Void, Never>]] = [:]
-  /// Keyed by endpoint ID.
+  /// The proxy's endpoints that are being attached, by endpoint ID.
   var arrivals: [String: PendingEndpoint] = [:]
   /// The number of consecutive polls in which each container had addresses but no interface.
   var missedPolls: [String: Int] = [:]

@@ -57,7 +57,7 @@ struct DockerContainer: Decodable, Sendable {
     let IPAddress: String?
     let IPPrefixLen: UInt8?
     let NetworkID: String?
-    /// Empty on an internal bridge network.
+    /// The gateway's address; empty on an internal bridge network.
     let Gateway: String?
     let Aliases: [String]?
     /// Each is `CONTAINER:ALIAS`.

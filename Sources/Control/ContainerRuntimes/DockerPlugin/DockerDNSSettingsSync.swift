@@ -13,10 +13,11 @@ actor DockerDNSSettingsSync {
   /// The path of daemon.json.
   private let settings: String
   private let pidFile: String
-  /// Kept while Docker is down, as its containers may still run.
+  /// dockerd's last known arguments, kept while Docker is down, as its containers may still run.
   private var commandLine = DockerdCommandLine([])
   /// The short IDs of containers that reach Weft's resolver only through the host.
   private var resolverClients: Set<String> = []
+  /// Docker's default DNS servers, from dockerd's `--dns` and daemon.json.
   private(set) var servers: [IPv4Address] = []
   /// Where Docker keeps the resolv.conf of its containers, among other data.
   private(set) var dataRoot: String = "/var/lib/docker"

@@ -47,7 +47,7 @@ enum DockerPluginRequest {
   struct Network: Decodable {
     struct IPAMData: Decodable {
       let AddressSpace: String?
-      /// In CIDR notation.
+      /// The gateway's address in CIDR notation.
       let Gateway: String?
       let Pool: String
     }
@@ -185,7 +185,7 @@ enum DockerPluginResponse {
     /// Nil if the interface is already in the container.
     let InterfaceName: InterfaceNames?
     let StaticRoutes: [Route]
-    /// Set only for VLANs. Otherwise external traffic uses Docker's gateway bridge.
+    /// The VLAN's default gateway. If empty, external traffic uses Docker's gateway bridge.
     var Gateway: String = ""
     var DisableGatewayService: Bool = false
   }

@@ -17,6 +17,7 @@ actor NetworkDriver {
   private struct Interface {
     let address: IPv4Prefix
     let mac: MACAddress
+    /// The DNS aliases that the proxy hid from Docker, so that weftd answers them instead.
     let withheldAliases: [String]
     var container: DockerLabelReader.StartingContainer?
   }
@@ -27,8 +28,7 @@ actor NetworkDriver {
   /// The subnets of named networks that Docker has but the store has lost, by network ID.
   private var recovered: [String: IPv4Prefix] = [:]
   private var interfaces: [String: Interface] = [:]
-  /// The most recent deferred join. Deferred joins are chained so that they pick distinct interface
-  /// names.
+  /// The latest deferred join. Deferred joins are chained so that their interface names differ.
   private var lateJoin: Task<Void, Never>?
 
   /// The limit on endpoints and, separately, on networks.

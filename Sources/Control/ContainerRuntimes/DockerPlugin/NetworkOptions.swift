@@ -11,7 +11,7 @@ struct NetworkOptions {
 
   private(set) var hasMulticast: Bool
   private(set) var isIsolated: Bool
-  /// In bytes.
+  /// The container MTU in bytes; nil for the default.
   private(set) var mtu: Int?
   /// The `com.docker.*` options that have no effect, as `key=value`.
   private(set) var ignored: [String] = []

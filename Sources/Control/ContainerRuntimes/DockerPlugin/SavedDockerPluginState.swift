@@ -17,7 +17,7 @@ package struct SavedDockerPluginState: Sendable {
     let isSwarms: Bool
     /// Whether containers are restricted to their own addresses and subnets. Nil in older records.
     var isIsolated: Bool?
-    /// Like `eth1.100`; nil for an overlay network.
+    /// The VLAN interface, like `eth1.100`; nil for an overlay network.
     var vlan: String?
     /// The VLAN's default gateway.
     var gateway: IPv4Address?
@@ -29,16 +29,15 @@ package struct SavedDockerPluginState: Sendable {
 
   /// A container's manual settings from `weft attach` and `weft detach`.
   package struct Container: Codable, Equatable, Sendable {
-    /// The addresses to assign at each start. Empty means manually detached, overriding
-    /// `WEAVE_CIDR`.
+    /// The addresses to assign at each start. Empty after a manual detach, overriding `WEAVE_CIDR`.
     var addresses: [IPv4Prefix]
     /// DNS names; nil to derive them from Docker's metadata.
     var names: [String]?
     /// Labels added to the container's Docker labels.
     var labels: [String: String]?
-    /// See `AttachRequest.isolated`.
+    /// Whether the container is restricted to its own addresses and subnets; nil for the default.
     var isolated: Bool?
-    /// See `AttachRequest.multicastRoute`.
+    /// Whether multicast is routed through the overlay interface; nil for the default.
     var multicastRoute: Bool?
     /// Extra /etc/hosts entries; see `DockerAttachRequest.hosts`.
     var hosts: [String]?

@@ -41,7 +41,7 @@ struct ContainerCreateInterceptor {
 
   let settings: ProxySettings
   private let docker: DockerClient
-  /// A lock file for network creation. Docker before 25 creates duplicates on concurrent requests.
+  /// A lock file for network creation, as concurrent requests make duplicates before Docker 25.
   private let lockPath: String
 
   init(_ settings: ProxySettings, lockPath: String) {

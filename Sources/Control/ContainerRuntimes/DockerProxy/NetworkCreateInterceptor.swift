@@ -11,6 +11,7 @@ import Inet
 /// network's name, so the proxy obtains the subnet for that name.
 struct NetworkCreateInterceptor {
   let driver: String
+  /// Asks weftd for the subnet of a named network.
   let claim: (NetworkRequest) throws(DockerError) -> IPv4Prefix
 
   static func applies(to head: HTTPMessageHead) -> Bool {

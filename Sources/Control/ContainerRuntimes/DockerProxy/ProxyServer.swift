@@ -20,8 +20,8 @@ package struct ProxyServer {
 
   private let socketPath: String
   private let settings: ProxySettings
-  private var sessions: Set<Int32> = []
-  private var refusals: Set<Int32> = []
+  private var sessionPIDs: Set<Int32> = []
+  private var refusalPIDs: Set<Int32> = []
 
   package init(socketPath: String, _ settings: ProxySettings) {
     self.socketPath = socketPath
@@ -47,9 +47,9 @@ package struct ProxyServer {
     while true {
       var pollEntries: [pollfd] = [pollfd(fd: listener.number, events: Int16(POLLIN), revents: 0)]
       RelayEnd.wait(
-        for: &pollEntries, milliseconds: sessions.isEmpty && refusals.isEmpty ? -1 : 2000)
+        for: &pollEntries, milliseconds: sessionPIDs.isEmpty && refusalPIDs.isEmpty ? -1 : 2000)
       while let child = ChildProcesses.collect() {
-        _ = sessions.remove(child) ?? refusals.remove(child)
+        _ = sessionPIDs.remove(child) ?? refusalPIDs.remove(child)
       }
       guard let client = try? listener.accept() else { continue }
       serve(client, closing: [lock, listener])
@@ -66,21 +66,21 @@ package struct ProxyServer {
         let creation = ContainerCreateInterceptor(settings, lockPath: "\(socketPath).network.lock")
         ProxySession(client: client, docker: docker, creation).run()
       }
-      if let child { sessions.insert(child) }
+      if let child { sessionPIDs.insert(child) }
     } catch {
-      guard refusals.count < Self.refusalCountMax else { return }
+      guard refusalPIDs.count < Self.refusalCountMax else { return }
       let child: Int32? = ChildProcesses.start {
         for one in own { one.close() }
         Self.sendError(client, error)
       }
-      if let child { refusals.insert(child) }
+      if let child { refusalPIDs.insert(child) }
     }
   }
 
   /// Connects to Docker with the client's credentials, so that the kernel checks access before any
   /// input is read.
   private func admit(_ client: RelayEnd) throws(DockerError) -> RelayEnd {
-    guard sessions.count < Self.sessionCountMax else {
+    guard sessionPIDs.count < Self.sessionCountMax else {
       throw DockerError(
         503,
         "the proxy has reached its limit of \(Self.sessionCountMax) connections; close some first")

@@ -13,6 +13,7 @@ final class ProxySession {
   private enum StreamState {
     case head
     case body(HTTPBodyParser)
+    /// The message is being buffered in full, so that it can be rewritten.
     case held(BufferedHTTPMessage)
   }
 
@@ -40,6 +41,7 @@ final class ProxySession {
   private var exchange: PendingRequest?
   /// Whether the current response is an interim 1xx (RFC 9110, section 15.2).
   private var isInterim: Bool = false
+  /// Whether HTTP parsing has stopped and bytes are relayed unchanged.
   private var isOpaque: Bool = false
   private var hasClientGone: Bool = false
   private var hasDockerGone: Bool = false

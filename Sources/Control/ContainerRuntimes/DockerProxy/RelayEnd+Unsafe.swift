@@ -9,6 +9,7 @@ import Posix
 /// Sound: system calls receive only strings and arrays that outlive the call, with their own
 /// lengths.
 struct RelayEnd: Equatable {
+  /// The file descriptor.
   let number: Int32
 
   /// Wraps a C shim result, which is a descriptor or a negated `errno`.

@@ -38,6 +38,7 @@ struct PodmanDatabase: Sendable {
     static let paused: Int = 5
     static let stopping: Int = 8
 
+    /// libpod's container status code, such as `State.running`.
     let state: Int
     let pid: Int32?
     let runDir: String?
@@ -49,6 +50,7 @@ struct PodmanDatabase: Sendable {
   struct Reading {
     let declaration: ContainerDeclaration?
     let observation: ReplicaTracker.Observation
+    /// The paths of the database, its write-ahead log and the health log.
     let files: [String]
     /// Whether podman has truncated the health log to rewrite it.
     let isPartial: Bool

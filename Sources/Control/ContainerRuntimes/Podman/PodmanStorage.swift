@@ -9,6 +9,7 @@ internal import Store
 struct PodmanStorage {
   let path: String
   private let lockSecondsMax: Int
+  /// The contents of a BoltDB database; nil for SQLite.
   private let bolt: BoltFile?
 
   /// The files that exist in the places that podman's configuration names.

@@ -23,7 +23,7 @@ package actor PodmanWatcher {
   private let replicas: ReplicaTracker
   /// The running replicas, by container ID. Persisted.
   private var runningReplicas: [String: PodmanLabelsRequest]
-  private var watched: Set<String> = []
+  private var watchedDatabases: Set<String> = []
   /// The containers that no database has, by namespace path.
   private var unread: [String: PodmanLabelsRequest] = [:]
 
@@ -82,7 +82,7 @@ package actor PodmanWatcher {
     // A database that podman has open lacks only build steps.
     let isVisible: Bool = request.database.map(FileManager.default.fileExists(atPath:)) == true
     unread[request.netns] = reading == nil && !isVisible ? request : nil
-    if let database = reading?.files.first, watched.insert(database).inserted {
+    if let database = reading?.files.first, watchedDatabases.insert(database).inserted {
       Task { await watch(database) }
     }
     guard let reading, let declaration = reading.declaration else { return [:] }

@@ -4,8 +4,7 @@ package import Inet
 
 /// The body of `POST /names` and `DELETE /names`, which add and remove DNS records.
 package struct DNSRecordRequest: StrictRequest {
-  /// The name, with or without the domain. Nil means the namespace's name when adding, and any name
-  /// when removing.
+  /// The name, domain optional. Nil means the namespace's name when adding, any when removing.
   package var hostname: String?
   /// A container ID or namespace name. Nil means an external host when adding, and any container
   /// when removing.

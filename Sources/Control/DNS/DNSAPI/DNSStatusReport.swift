@@ -6,12 +6,11 @@ package import Inet
 package struct DNSStatusReport: Codable, Sendable, Equatable {
   /// The container domain, with a trailing dot.
   package var domain: String
-  /// Whether unknown names are known not to exist. False just after start-up, while records may
-  /// still arrive from peers.
+  /// Whether the initial sync with peers has ended, so that unknown names are known not to exist.
   package var isComplete: Bool
   /// The TTL of answers, in seconds.
   package var timeToLive: UInt32
-  /// The link-local `resolverAddress`; nil if weftd cannot serve it.
+  /// The link-local address of the containers' resolver; nil if weftd cannot serve it.
   package var resolver: IPv4Address?
   /// Additional listen addresses.
   package var addresses: [IPv4Address]

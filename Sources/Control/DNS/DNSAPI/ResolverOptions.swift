@@ -5,8 +5,7 @@ package import Inet
 /// How one container's queries for external names are forwarded. Field names are part of the
 /// storage format.
 package struct ResolverOptions: StrictRequest, Hashable {
-  /// Whether the network is internal. Queries are not forwarded for a container with only internal
-  /// networks.
+  /// Whether the network is internal. A container with only such networks gets no forwarding.
   package var isInternal: Bool
   /// The upstream servers in order; empty to use the host's.
   package var servers: [IPv4Address]

@@ -8,6 +8,7 @@ internal import Inet
 /// While the skew lasts, digests differ and each pull renews the entry. No message signals
 /// recovery, so entries expire unless renewed.
 struct ClockSkewTracker {
+  /// Each peer's error, and whether the error has recurred in the current minute.
   private var entries: [PeerName: (problem: String, isRenewed: Bool)] = [:]
 
   var problems: [String] { entries.sorted { $0.key < $1.key }.map(\.value.problem) }

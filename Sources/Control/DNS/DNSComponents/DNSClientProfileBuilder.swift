@@ -25,6 +25,7 @@ struct DNSClientProfileBuilder {
   /// A container's profile, with the inputs that are specific to the container.
   private struct CachedProfile {
     let interfaces: [Interface]
+    /// Whether the container also has addresses on a Docker bridge.
     let isBridged: Bool
     let profile: DNSClientProfile
   }
@@ -42,6 +43,7 @@ struct DNSClientProfileBuilder {
   /// Docker containers' addresses, keyed by netns ID. Queries to host addresses that are not routed
   /// over the overlay arrive from their bridge addresses.
   private var bridgeAddresses: [Int32: [IPv4Address]] = [:]
+  /// Whether the profiles must be rebuilt.
   private var hasChanged: Bool = true
   /// Keyed by netns ID.
   private var profiles: [Int32: CachedProfile] = [:]

@@ -25,8 +25,8 @@ package final class DNSController: Component {
   private var digests = DNSGossipDigests()
   /// Nil until started, and in simulations.
   private var server: NameServer?
-  private var condition = DNSServerStatus()
-  private var exchange: InitialSyncTimer
+  private var serverStatus = DNSServerStatus()
+  private var syncTimer: InitialSyncTimer
   private var namedContainers = NamedContainers()
   /// True until the attachments of the previous daemon have been taken over.
   private var isRestoring: Bool = true
@@ -37,7 +37,7 @@ package final class DNSController: Component {
   private var clients = DNSClientProfiles()
   private var egress: [IPv4Address: DNSEgressPolicy] = [:]
   private var listeners: ResolverAddressBinder
-  private var common: Set<GlobalDNSName> = []
+  private var globalNames: Set<GlobalDNSName> = []
   private var clockSkew = ClockSkewTracker()
   /// The host's own addresses on the overlay.
   private var overlayAddresses: [IPv4Address] = []
@@ -63,11 +63,11 @@ package final class DNSController: Component {
           hostname: $0.hostname, container: $0.container, origin: name, address: $0.address)
       }, hasLostState: !saved.isKnown, random: random)
     let now = dependencies.clock().time
-    exchange = InitialSyncTimer(at: now, hasNeighbours: hasNeighbours)
-    registry.isComplete = exchange.isOver(at: now)
+    syncTimer = InitialSyncTimer(at: now, hasNeighbours: hasNeighbours)
+    registry.isComplete = syncTimer.isOver(at: now)
     for rule in saved.rules.sorted(by: { $0.since < $1.since }) { restore(rule) }
-    common = Set(saved.common.values)
-    for name in common {
+    globalNames = Set(saved.common.values)
+    for name in globalNames {
       try? registry.setCommon(true, name.hostname, at: name.address, wallClock: wallClock)
     }
   }
@@ -98,7 +98,7 @@ package final class DNSController: Component {
   /// Restarts the initial sync timeout, because restoring containers may have used it up.
   package func awaitNeighbours() {
     guard !registry.isComplete else { return }
-    exchange = InitialSyncTimer(at: dependencies.clock().time, hasNeighbours: true)
+    syncTimer = InitialSyncTimer(at: dependencies.clock().time, hasNeighbours: true)
   }
 
   /// Takes ownership of the running DNS server.
@@ -133,7 +133,7 @@ package final class DNSController: Component {
   }
 
   package func recordFailure(_ error: NameServerError) {
-    condition.recordFailure(error.description)
+    serverStatus.recordFailure(error.description)
     dependencies.logger.error("cannot serve DNS", metadata: ["problem": "\(error)"])
   }
 
@@ -147,7 +147,7 @@ package final class DNSController: Component {
 
   package var deadline: MeshInstant? {
     registry.isComplete
-      ? nil : MeshInstant(nanoseconds: UInt64(clamping: exchange.deadline.nanoseconds))
+      ? nil : MeshInstant(nanoseconds: UInt64(clamping: syncTimer.deadline.nanoseconds))
   }
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
@@ -196,7 +196,7 @@ package final class DNSController: Component {
       registry.sweep(wallClock: wallClock)
       clockSkew.age()
       if hasTicked { removeHostNames() }
-    case .due: registry.isComplete = registry.isComplete || exchange.isOver(at: now.time)
+    case .due: registry.isComplete = registry.isComplete || syncTimer.isOver(at: now.time)
     default: return
     }
     settle(&outbox)
@@ -219,7 +219,7 @@ package final class DNSController: Component {
   }
 
   package func serverReported(_ note: NameServerEvent, _ outbox: inout EventOutbox) {
-    condition.record(note, dependencies.logger)
+    serverStatus.record(note, dependencies.logger)
     settle(&outbox)
   }
 
@@ -245,7 +245,7 @@ package final class DNSController: Component {
       return
     }
     if channel == .names { clockSkew.forget(message.neighbour) }
-    if channel == .names { exchange.handle(at: now.time) }
+    if channel == .names { syncTimer.handle(at: now.time) }
   }
 
   /// Gossips, persists and publishes pending local changes.
@@ -253,7 +253,7 @@ package final class DNSController: Component {
     let news = registry.takeUpdates(wallClock: wallClock)
     var gossipPayloads: [NameGossipPayload] = news.gossipPayloads
     for name in news.entries.lazy.filter({ !$0.isLive }).map(GlobalDNSName.init)
-    where common.contains(name) {
+    where globalNames.contains(name) {
       guard !registry.entries(of: name.hostname).contains(where: { GlobalDNSName($0) == name })
       else {
         continue
@@ -275,9 +275,9 @@ package final class DNSController: Component {
   private func setCommon(
     _ isCommon: Bool, _ name: GlobalDNSName, _ outbox: inout EventOutbox
   ) throws(NameRegistryError) {
-    guard common.contains(name) != isCommon else { return }
+    guard globalNames.contains(name) != isCommon else { return }
     try registry.setCommon(isCommon, name.hostname, at: name.address, wallClock: wallClock)
-    if isCommon { common.insert(name) } else { common.remove(name) }
+    if isCommon { globalNames.insert(name) } else { globalNames.remove(name) }
     outbox.save([StoreChange(.commonName, name.key, isCommon ? name : nil)])
   }
 
@@ -348,7 +348,7 @@ package final class DNSController: Component {
       overlayAddresses + (listeners.isOnHost ? [DNSStatusReport.resolverAddress] : [])
     let wanted =
       isEverywhere ? [DNSController.anyAddress] : Set(options.config.addresses).union(more)
-    condition.expect(wanted)
+    serverStatus.expect(wanted)
     server?.listen(at: wanted)
   }
 
@@ -531,18 +531,18 @@ extension DNSController {
       domain: "\(options.zone.domain)", isComplete: registry.isComplete,
       timeToLive: options.zone.timeToLive, port: options.config.port)
     report.resolver = listeners.servedAddress
-    report.addresses = condition.addresses.filter { $0 != DNSStatusReport.resolverAddress }
-    if condition.addresses == [DNSController.anyAddress], !overlayAddresses.isEmpty {
+    report.addresses = serverStatus.addresses.filter { $0 != DNSStatusReport.resolverAddress }
+    if serverStatus.addresses == [DNSController.anyAddress], !overlayAddresses.isEmpty {
       report.addresses = overlayAddresses
     }
-    report.servers = condition.servers.compactMap(\.ipv4)
-    let others = condition.servers.filter { $0.ipv4 == nil }.map(\.description)
+    report.servers = serverStatus.servers.compactMap(\.ipv4)
+    let others = serverStatus.servers.filter { $0.ipv4 == nil }.map(\.description)
     report.ipv6Servers = others.isEmpty ? nil : others
     report.count = registry.liveCount
     report.ownCount = registry.ownCount
     report.queries = server?.counts ?? DNSQueryReport()
     report.problems =
-      listeners.problems + condition.problems + clockSkew.problems
+      listeners.problems + serverStatus.problems + clockSkew.problems
     for share in server?.quotaViolations ?? [] {
       let name = registry.table.name(of: share.client)?.description
       report.problems.append(share.message(name: name))

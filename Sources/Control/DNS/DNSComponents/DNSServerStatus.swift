@@ -9,8 +9,10 @@ internal import NameServer
 /// The DNS server's state and errors, accumulated from its events.
 struct DNSServerStatus {
   private var listenFailure: [IPv4Address: String] = [:]
+  /// The current problem with `resolv.conf`, if any.
   private var resolverFile: String?
   private var upstreamFailure: String?
+  /// The error that kept the server from starting, if any.
   private var start: String?
 
   /// The sorted listening addresses.

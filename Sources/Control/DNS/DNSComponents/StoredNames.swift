@@ -30,7 +30,7 @@ package struct SavedDNSState {
 
 /// A manually added container name that resolves on all networks. The field names are persisted.
 struct GlobalDNSName: Codable, Hashable {
-  /// Lowercased.
+  /// The fully qualified name in lower case.
   let hostname: String
   let address: IPv4Address
 

@@ -9,6 +9,7 @@ package final class DNSSchema: SectionSchema {
     help: "DNS names for containers. Needs `[mesh]`.")
 
   package enum NameDomain: Hashable, Sendable {
+    /// The setting is the empty string.
     case nothing
     case domain(DomainName)
   }

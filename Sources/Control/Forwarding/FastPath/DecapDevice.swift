@@ -27,8 +27,7 @@ struct DecapDevice: Sendable {
   private let exit: InterfaceIndex
   private let programs: TCPrograms
   private var addresses: Set<UnderlayAddress> = []
-  /// The VXLAN device for each UDP port. They are in the host namespace, like the containers'
-  /// veths.
+  /// The VXLAN device of each UDP port, in the host namespace like the containers' veths.
   private var devices: [UInt16: InterfaceIndex] = [:]
 
   private static let pairName: String = "weft-gate"

@@ -55,7 +55,7 @@ package final class FastPath: ForwardingEngine {
   let watched: Mutex<FlowAndCaptureSinks> = Mutex(FlowAndCaptureSinks())
   /// Whether the underlay uses AF_XDP instead of a tc program.
   let isUnderlayOnXDP: Bool
-  /// Nil once the old daemon's filters have been replaced.
+  /// The old daemon's programs; nil once its filters have been replaced.
   let predecessor: Mutex<PreviousPrograms?>
 
   /// Creates the punt path, and throws if the kernel does not support it.

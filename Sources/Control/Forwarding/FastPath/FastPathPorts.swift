@@ -11,6 +11,7 @@ struct FastPathPorts {
     let request: PortRequest
     /// The counter values left by earlier ports with the same index.
     let before: Counts
+    /// Whether the kernel forwards the port's frames, rather than punting all of them.
     var isCarried: Bool = true
     /// Whether Weft created the interface's clsact qdisc.
     var hasOwnHook: Bool = false
@@ -29,6 +30,7 @@ struct FastPathPorts {
   /// The BPF counters of a port index, summed over all CPUs.
   private struct Counts {
     var counters: [PortCounter: UInt64] = [:]
+    /// Frames that the BPF programs lost.
     var missed: UInt64 = 0
 
     init(of port: PortIndex, _ programs: TCPrograms) {
@@ -47,7 +49,7 @@ struct FastPathPorts {
   /// Every port index opened so far.
   private var used: Set<PortIndex> = []
 
-  /// Nil once the old daemon's filters have been replaced.
+  /// The old daemon's maps; nil once its filters have been replaced.
   private var predecessor: InheritedMaps?
   /// Open ports that still run the old daemon's filter, under the same index.
   private(set) var inherited: Set<PortIndex> = []

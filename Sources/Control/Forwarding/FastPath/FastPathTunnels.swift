@@ -14,7 +14,7 @@ struct FastPathTunnels {
   private(set) var problem: String?
 
   private let programs: TCPrograms
-  /// Nil until there is a tunnel, and while `problem` is set.
+  /// The device that strips VXLAN headers; nil until there is a tunnel, and while `problem` is set.
   private var decapDevice: DecapDevice?
   private var tunnels: VXLANOffloadSockets
   private var paths: [Location: FastPathTunnel] = [:]

@@ -19,9 +19,11 @@ package final class InheritedMaps: Sendable {
   let inheritance: InheritedFastPathState
 
   private let lease: BPFMapHandle<UInt32, cprograms_lease>
+  /// Maps an ifindex to its port index.
   private let interfaces: BPFMapHandle<UInt32, UInt32>
   private let ports: BPFMapHandle<UInt32, cprograms_port>
   private let stations: BPFMapHandle<UInt64, cprograms_station>
+  /// The MAC addresses that the programs learned while no daemon was running.
   private let guesses: BPFMapHandle<UInt64, cprograms_guess>
   /// The peer or VTEP at each remote location, keyed by `Location.bits`.
   private let hosts: [UInt32: InheritedFastPathState.MACLocation]

@@ -15,15 +15,22 @@ import Tables
 @safe
 package final class TCPrograms: @unchecked Sendable {
   enum Program: String {
+    /// Runs at the ingress of a container's host-side veth.
     case station = "weft_station"
+    /// Consumes punted frames after the workers have received them.
     case puntSink = "weft_detour"
+    /// Checks encapsulated packets from the underlay.
     case outer = "weft_outer"
+    /// Delivers frames from the decap device's VXLAN interfaces.
     case decapsulated = "weft_opened"
+    /// Restores the outer headers of packets that reached a tunnel socket through the host stack.
     case tunnel = "weft_tunnel"
+    /// Punts the packets from `tunnel` as if they had arrived on a UDP socket.
     case datagram = "weft_datagram"
   }
 
   private let object: OpaquePointer
+  /// The state of the punt queues, shared with the programs.
   let backlogs: AtomicWordsMapping
 
   var interfaces: BPFMapHandle<UInt32, UInt32> { map("interfaces") }

@@ -21,10 +21,11 @@ struct VXLANOffloadSockets {
   var address: UnderlayAddress?
 
   private let engine: any PuntPathEngine
-  /// Keyed by UDP port.
+  /// The VXLAN device of each UDP port.
   private var devices: [UInt16: InterfaceIndex] = [:]
   /// The UDP ports that the engine has released.
   private var releasedPorts: Set<UInt16> = []
+  /// For each UDP port that could not be opened, the error and the seconds until a retry.
   private var refusals: [UInt16: (reason: String, seconds: Int)] = [:]
   /// Errors from returning ports to the engine.
   private var failures: [UInt16: String] = [:]

@@ -31,6 +31,7 @@ package struct ConntrackReport: Codable, Sendable, Equatable {
   package var limit: UInt64
   /// Denied frames, by policy rule name.
   package var refused: [String: UInt64]
+  /// A warning if policy changes are pending or the table cannot be shared.
   package var problem: String?
 
   package init(entries: UInt64, limit: UInt64, refused: [String: UInt64], problem: String?) {

@@ -49,8 +49,7 @@ package struct MACCountReport: Codable, Sendable, Equatable {
   package var moved: UInt64
   /// Addresses that aged out.
   package var aged: UInt64
-  /// Addresses not learned because the table or the peer's quota was full. Frames to them are
-  /// flooded.
+  /// Addresses not learned as the table or peer's quota was full. Frames to them are flooded.
   package var refused: UInt64
 
   package init(

@@ -36,7 +36,7 @@ package struct MemoryBudgetReport: Codable, Sendable, Equatable {
     /// The estimated total for all ports.
     package var bytes: UInt64
     package var bytesPerQueue: UInt64
-    /// The cost of one more port with all its queues.
+    /// The bytes needed for one more port with all its queues.
     package var bytesPerPort: UInt64
     /// The target limit for all ports, in bytes.
     package var limit: UInt64

@@ -45,7 +45,7 @@ package struct PortReport: Codable, Sendable, Equatable {
   package var sentBytes: UInt64
   /// Frames dropped by the kernel, outside the workers.
   package var kernelDrops: KernelDropReport
-  /// Nil unless fault injection is configured.
+  /// The faults injected into received frames; nil unless configured.
   package var faults: FaultInjectionReport?
   /// The attached Kubernetes pod, as `namespace/name`.
   package var pod: String?
@@ -132,6 +132,7 @@ package struct KernelDropReport: Codable, Sendable, Equatable {
 package struct FaultInjectionReport: Codable, Sendable, Equatable {
   /// The random number generator's seed.
   package var seed: UInt64
+  /// The percentage of received frames dropped. The rates below are percentages too.
   package var loss: Double
   package var duplication: Double
   package var reordering: Double

@@ -6,6 +6,7 @@ package import Inet
 package struct DisplayNames {
   /// Container names, by the host end of the veth pair.
   package var byInterface: [String: String] = [:]
+  /// Container names, by overlay address.
   package var byAddress: [IPv4Address: String] = [:]
   package var ipv6Prefix: ContainerIPv6Prefix?
 

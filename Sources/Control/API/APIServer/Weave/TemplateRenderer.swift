@@ -5,14 +5,14 @@ import APICore
 /// Executes a `GoTemplate` with bounded time and memory.
 struct TemplateRenderer {
   private(set) var text: String = ""
-  private let top: OrderedJSON
+  private let root: OrderedJSON
   /// The remaining output budget in bytes. Each evaluation step also costs `stepCost`.
   private var budget: Int = 32 << 20
 
   private static let stepCost: Int = 16
   private static let functions: String = "len, json, index, eq, ne, not, println and printf"
 
-  init(_ report: OrderedJSON) { top = report }
+  init(_ report: OrderedJSON) { root = report }
 
   /// Renders `nodes` with `.` bound to `dot`.
   mutating func write(_ nodes: [GoTemplate.Node], dot: OrderedJSON) throws(ServiceError) {
@@ -59,7 +59,7 @@ struct TemplateRenderer {
         case .constant(let constant): arguments.append(constant)
         case .group(let inner): arguments.append(try value(of: inner, dot: dot))
         case .fields(let names, let isFromTop):
-          arguments.append(try (isFromTop ? top : dot).member(names.map { .text($0) }))
+          arguments.append(try (isFromTop ? root : dot).member(names.map { .text($0) }))
         }
       }
       values = arguments + values

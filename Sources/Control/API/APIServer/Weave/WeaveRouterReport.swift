@@ -15,7 +15,7 @@ struct WeaveRouterReport: Sendable {
   /// A learned MAC address and the peer that hosts it.
   struct MACEntry: Sendable, Equatable {
     var mac: MACAddress
-    /// `.unknown` if the address is behind a static VTEP.
+    /// The peer that hosts the address; `.unknown` behind a static VTEP.
     var peer: PeerName
     var lastSeen: Date
   }

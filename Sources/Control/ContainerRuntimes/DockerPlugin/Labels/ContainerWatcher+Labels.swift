@@ -96,6 +96,7 @@ extension DockerContainer {
     let text: String
     let subnet: IPv4Prefix
     let isComposeService: Bool
+    /// Advice for the user on how to stop Docker from answering the name.
     let remedy: String
   }
 

@@ -14,6 +14,7 @@ import Store
 actor DockerLabelReader {
   /// The container of an endpoint that is joining.
   struct StartingContainer {
+    /// The container ID; nil if unknown or if the endpoint has no container, as in a build step.
     var identifier: String?
     var declaration: ContainerDeclaration?
   }

@@ -12,9 +12,9 @@ package actor ReplicaTracker {
   package struct Observation: Equatable, Sendable {
     let declaration: ContainerDeclaration?
     let namespaces: [String]
-    /// Distinguishes the runs of one container.
+    /// The container's PID, which distinguishes its runs.
     let process: Int32
-    /// Nil without a health check. The replica is then ready once it listens.
+    /// The health check's result; nil without a check, when a replica is ready once it listens.
     let health: ContainerDeclaration.ReplicaState?
 
     package init(

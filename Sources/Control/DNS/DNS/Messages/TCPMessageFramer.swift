@@ -4,16 +4,16 @@
 /// after each `append` to keep the buffer within 64 KiB.
 public struct TCPMessageFramer: Sendable {
   private var bytes: [UInt8] = []
-  private var start = 0
+  private var readOffset = 0
 
   public init() {}
 
   /// The number of buffered bytes.
-  public var waitingCount: Int { bytes.count - start }
+  public var waitingCount: Int { bytes.count - readOffset }
 
   public mutating func append(_ piece: some Sequence<UInt8>) {
-    bytes.removeFirst(start)
-    start = 0
+    bytes.removeFirst(readOffset)
+    readOffset = 0
     bytes.append(contentsOf: piece)
   }
 
@@ -22,11 +22,11 @@ public struct TCPMessageFramer: Sendable {
   /// - Throws: if a message is shorter than a DNS header; the caller must close the connection.
   public mutating func next() throws(DNSError) -> [UInt8]? {
     guard waitingCount >= 2 else { return nil }
-    let length = Int(bytes[start]) << 8 | Int(bytes[start + 1])
+    let length = Int(bytes[readOffset]) << 8 | Int(bytes[readOffset + 1])
     guard length >= 12 else { throw DNSError(.short, offset: length) }
     guard waitingCount >= 2 + length else { return nil }
-    defer { start += 2 + length }
-    return Array(bytes[start + 2..<start + 2 + length])
+    defer { readOffset += 2 + length }
+    return Array(bytes[readOffset + 2..<readOffset + 2 + length])
   }
 
   /// Adds the length prefix. Returns nil if the message exceeds 65,535 bytes.

@@ -26,6 +26,7 @@ struct DNSBalancingRegistry: Sendable {
 
   fileprivate struct HostSettings: Sendable, Equatable {
     var version: Int64 = 0
+    /// Keyed by DNS name.
     var settings: [String: [Setting]] = [:]
   }
 
@@ -34,7 +35,7 @@ struct DNSBalancingRegistry: Sendable {
 
   private let name: PeerName
   private var lists: [PeerName: HostSettings] = [:]
-  private var isUnsent = false
+  private var hasUnsentChanges = false
   /// The effective rules, keyed by lower-case fully qualified name.
   private(set) var rules: [String: Rule] = [:]
 
@@ -56,7 +57,7 @@ struct DNSBalancingRegistry: Sendable {
     let count = list.settings.values.reduce(0) { $0 + $1.count }
     guard count <= DNSBalancingRegistry.settingsMax else { throw .full(count - 1) }
     lists[name] = list
-    isUnsent = true
+    hasUnsentChanges = true
     resolve([hostname])
   }
 
@@ -107,8 +108,8 @@ struct DNSBalancingRegistry: Sendable {
 
   /// Returns this host's encoded settings if they changed since the last call.
   mutating func takeUnsent() -> [[UInt8]] {
-    defer { isUnsent = false }
-    return isUnsent ? [gob([name])] : []
+    defer { hasUnsentChanges = false }
+    return hasUnsentChanges ? [gob([name])] : []
   }
 
   private func gob(_ origins: [PeerName]) -> [UInt8] {
@@ -131,7 +132,7 @@ struct DNSBalancingRegistry: Sendable {
         guard list.version >= former.version, list != former else { continue }
         lists[name, default: HostSettings()].version = GossipedDNSRecord.version(
           after: list.version)
-        isUnsent = true
+        hasUnsentChanges = true
       } else if peers.contains(origin), list.version > former.version {
         lists[origin] = list
         onward.append(gob([origin]))

@@ -11,20 +11,20 @@ public struct InitialSyncTimer: Sendable {
   /// The time without gossip that ends the sync.
   public static let quiet = Duration.milliseconds(500)
 
-  private let end: Duration
+  private let latestDeadline: Duration
   /// When the sync ends unless more gossip arrives.
   public private(set) var deadline: Duration
 
   /// Starts the timer, which expires immediately if there are no neighbours.
   public init(at now: Duration, hasNeighbours: Bool) {
-    end = hasNeighbours ? now + InitialSyncTimer.limit : now
-    deadline = end
+    latestDeadline = hasNeighbours ? now + InitialSyncTimer.limit : now
+    deadline = latestDeadline
   }
 
   /// Records the arrival of DNS gossip, restarting the quiet period.
   public mutating func handle(at now: Duration) {
     guard !isOver(at: now) else { return }
-    deadline = min(end, now + InitialSyncTimer.quiet)
+    deadline = min(latestDeadline, now + InitialSyncTimer.quiet)
   }
 
   /// Whether the sync has ended, so that unknown names can get NXDOMAIN.

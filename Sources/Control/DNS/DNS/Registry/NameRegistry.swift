@@ -19,6 +19,7 @@ public struct NameRegistry: Sendable {
   /// The default entry limit, including tombstones.
   public static let defaultCountMax = 500_000
 
+  /// This host's peer name.
   public let name: PeerName
   /// The current lookup table. Copies are cheap.
   public internal(set) var table: NameTable
@@ -51,16 +52,16 @@ public struct NameRegistry: Sendable {
   var overrides: [String: IPv4Address] = [:]
   /// The reverse of `overrides`.
   var overrideOfAddress: [IPv4Address: String] = [:]
-  /// By hostname and subnet.
+  /// Local records that take precedence only within one subnet, by hostname and subnet.
   var networkOverrides: [String: [IPv4Prefix: NetworkOverride]] = [:]
-  /// By hostname; see `NameAddress.preferredLength`.
+  /// By hostname, the addresses of aliases taken over from Docker, with their prefix lengths.
   var preferredAddresses: [String: [IPv4Address: UInt8]] = [:]
   /// The number of descendants of each domain name.
   var countBelow: [DomainName: Int] = [:]
   /// The keys of changed local entries that have not been broadcast yet.
   private var unannounced: Set<GossipedDNSRecord> = []
   var balancing: DNSBalancingRegistry
-  /// Changes not yet applied to `table`.
+  /// The names whose changes have not been applied to `table` yet.
   var changedNames: Set<String> = []
   var changedAddresses: Set<IPv4Address> = []
 

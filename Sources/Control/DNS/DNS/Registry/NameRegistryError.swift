@@ -12,6 +12,7 @@ public enum NameRegistryError: Error, Equatable, Sendable, CustomStringConvertib
   case hostname(String)
   /// The container ID is invalid.
   case container(String)
+  /// This host has reached its limit, with this many entries.
   case full(Int)
 
   public var description: String {

@@ -27,6 +27,7 @@ struct ClientVisibleAddresses {
 
   private let kind: Kind
   private let client: DNSClientProfile
+  /// Whether to ignore the client's enclosing network, as for a possible Internet name.
   private let isStrict: Bool
   /// Whether this is for an AAAA query, which excludes external machines.
   private(set) var isIPv6: Bool = false

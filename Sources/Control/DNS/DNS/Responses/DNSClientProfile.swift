@@ -42,7 +42,7 @@ public struct DNSClientProfiles: Equatable, Sendable {
   public var overlay: [IPv4Prefix] = []
   /// The profile for all other source addresses.
   public var others = DNSClientProfile(seesAllNetworks: true)
-  /// Only for containers whose external names concern a policy.
+  /// The egress policy of each container whose queries for external names are subject to one.
   public var egress: [IPv4Address: DNSEgressPolicy] = [:]
 
   public init() {}

@@ -27,8 +27,7 @@ public struct DNSResponder: Sendable {
   /// The minimum size of the response buffer in bytes. TCP responses may need up to 65,535.
   public static let memorySizeMin = 1024
 
-  /// The maximum UDP response size, also advertised by EDNS. The default avoids fragmentation on
-  /// most paths (RFC 9715).
+  /// The UDP response limit in bytes, sent in EDNS. The default rarely fragments (RFC 9715).
   public let udpSizeMax: UInt16
   var random: ShuffleGenerator
   private var name = PackedDomainName()

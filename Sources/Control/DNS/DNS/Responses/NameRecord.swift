@@ -50,8 +50,7 @@ struct NameAddress: Hashable, Sendable {
   var weight: UInt16 = NameAddress.defaultWeight
   var isLocal = false
   var scope: Scope = .network
-  /// For an alias taken over from Docker, which answers with local containers only, the prefix
-  /// length of its network; otherwise 0.
+  /// The network's prefix length if this is a local address of an alias taken from Docker; else 0.
   var preferredLength: UInt8 = 0
 
   static let defaultWeight: UInt16 = 1

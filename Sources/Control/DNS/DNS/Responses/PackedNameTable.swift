@@ -41,7 +41,7 @@ struct NameTablePage: Sendable {
 
   private(set) var words = [UInt64](
     repeating: 0, count: NameTablePage.slotCountMin * NameTablePage.slotSize)
-  /// A power of two.
+  /// The number of hash slots, a power of two.
   private var slotCount = NameTablePage.slotCountMin
   /// The number of occupied slots, including tombstones.
   private var usedCount = 0

@@ -13,7 +13,7 @@ struct ResponseBuilder {
   private var length: Int
   /// The size limit for records, leaving space for the OPT record.
   private let limit: Int
-  private let firstAnswer: Int
+  private let firstAnswerOffset: Int
   private(set) var answerCount: UInt16 = 0
   private var authorityCount: UInt16 = 0
   private var flags: DNSFlags = .authoritative
@@ -32,7 +32,7 @@ struct ResponseBuilder {
 
   init(_ question: borrowing ParsedQuery, sizeMax: Int) {
     length = question.questionEnd
-    firstAnswer = length
+    firstAnswerOffset = length
     limit = sizeMax - (question.extensions == nil ? 0 : ResponseBuilder.extensionsLength)
   }
 
@@ -50,7 +50,7 @@ struct ResponseBuilder {
   }
 
   /// Returns the offset of the last four address bytes of the answer at `index`.
-  func addressOffset(_ index: Int) -> Int { firstAnswer + (index + 1) * addressLength - 4 }
+  func addressOffset(_ index: Int) -> Int { firstAnswerOffset + (index + 1) * addressLength - 4 }
 
   /// Appends an A or AAAA record, or sets TC if it does not fit.
   mutating func addAddress(_ address: UInt32, _ memory: inout MutableSpan<UInt8>) {

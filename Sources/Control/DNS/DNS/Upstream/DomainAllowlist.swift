@@ -3,6 +3,7 @@
 /// A set of names, and of domains whose subdomains all belong to the set.
 public struct DomainAllowlist: Hashable, Sendable {
   private var names: Set<DomainName> = []
+  /// The domains of wildcard patterns, whose subdomains all match.
   private var domains: Set<DomainName> = []
 
   /// Takes patterns like `api.example.com` and `*.example.com`, and ignores invalid ones.

@@ -6,24 +6,24 @@
 /// without evictions.
 public struct FairShareQuota<Owner: Hashable & Sendable>: Sendable {
   private var freeCount: Int
-  private var held: [Owner: Int] = [:]
+  private var heldCounts: [Owner: Int] = [:]
 
   public init(count: Int) { freeCount = count }
 
   /// Acquires a slot. Returns false if the owner's quota is exhausted.
   public mutating func take(for owner: Owner) -> Bool {
-    guard held[owner, default: 0] < freeCount else { return false }
-    held[owner, default: 0] += 1
+    guard heldCounts[owner, default: 0] < freeCount else { return false }
+    heldCounts[owner, default: 0] += 1
     freeCount -= 1
     return true
   }
 
   /// Releases one of the owner's slots, if it has any.
   public mutating func release(of owner: Owner) {
-    guard let count = held[owner] else { return }
-    held[owner] = count > 1 ? count - 1 : nil
+    guard let count = heldCounts[owner] else { return }
+    heldCounts[owner] = count > 1 ? count - 1 : nil
     freeCount += 1
   }
 
-  public func isHolding(_ owner: Owner) -> Bool { held[owner] != nil }
+  public func isHolding(_ owner: Owner) -> Bool { heldCounts[owner] != nil }
 }

@@ -17,8 +17,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
     public var countMax = 2000
     /// How long to wait for a server before also trying the next.
     public var timeout = Duration.seconds(1)
-    /// The maximum number of attempts across all servers. With `timeout` this gives 4 s, within the
-    /// usual client timeout of 5 s.
+    /// The attempt limit across all servers: 4 s with `timeout`, below the usual client's 5 s.
     public var attemptsMax = 4
     /// How long a server is tried last after a timeout.
     public var rest = Duration.seconds(30)
@@ -48,6 +47,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
     var attempts: [Attempt] = []
     /// The servers that returned an error.
     var failed: Set<Server> = []
+    /// The last error response, which the client gets if no server succeeds.
     var failure: (bytes: [UInt8], code: ResponseCode)?
   }
 
@@ -68,6 +68,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
   private var random: any RandomNumberGenerator & Sendable
   private var open: [UInt64: PendingQuery] = [:]
   private var quota: FairShareQuota<IPv4Address>
+  /// The key in `open` of the query that each outstanding attempt belongs to.
   private var numbers: [Attempt: UInt64] = [:]
   private var lastNumber: UInt64 = 0
   /// Retry deadlines in ascending order; entries before `next` are done.
@@ -235,6 +236,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
 
 /// Counters for queries forwarded upstream.
 public struct UpstreamCounts: Sendable, Equatable {
+  /// Queries received for forwarding.
   public var asked: UInt64 = 0
   /// Queries that no server answered.
   public var unanswered: UInt64 = 0

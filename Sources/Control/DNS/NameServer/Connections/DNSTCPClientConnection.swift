@@ -17,8 +17,9 @@ final class DNSTCPClientConnection: ChannelInboundHandler {
   private let table: DNSTCPConnectionTable
   private var context: ChannelHandlerContext?
   private var stream = TCPMessageFramer()
+  /// The number of pending upstream queries.
   private var openCount = 0
-  private var unsentCount = 0
+  private var unsentResponses = 0
   private var isReading = false
   private var isAnswering = false
   private var isInputClosed = false
@@ -32,7 +33,7 @@ final class DNSTCPClientConnection: ChannelInboundHandler {
   var isWaiting: Bool { openCount > 0 }
 
   /// Whether any responses are still waiting to be written.
-  var isSlow: Bool { unsentCount > 0 }
+  var isSlow: Bool { unsentResponses > 0 }
 
   // MARK: Channel events
 
@@ -108,7 +109,7 @@ final class DNSTCPClientConnection: ChannelInboundHandler {
       return context.close(promise: nil)
     }
     if isInputClosed {
-      if openCount == 0, unsentCount == 0 { context.close(promise: nil) }
+      if openCount == 0, unsentResponses == 0 { context.close(promise: nil) }
     } else if !isReading, openCount < Self.openMax, context.channel.isWritable {
       isReading = true
       context.read()
@@ -117,10 +118,10 @@ final class DNSTCPClientConnection: ChannelInboundHandler {
 
   private func send(_ answer: ByteBuffer) {
     guard let context else { return }
-    unsentCount += 1
+    unsentResponses += 1
     let promise = context.eventLoop.makePromise(of: Void.self)
     promise.futureResult.assumeIsolated().whenComplete { [self] result in
-      unsentCount -= 1
+      unsentResponses -= 1
       if case .success = result { lastUse = .now() }
       if isInputClosed { proceed() }
     }

@@ -9,6 +9,7 @@ internal import Synchronization
 struct UDPReplyDestination: Sendable {
   let socket: DatagramSocket
   let remote: Inet.SocketAddress
+  /// The address that the query was sent to.
   let local: IPv4Address
 }
 

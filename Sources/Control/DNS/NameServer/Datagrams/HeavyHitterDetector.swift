@@ -16,7 +16,7 @@ struct HeavyHitterDetector {
   private static let sampledMax: Int = 4096
 
   private var samples: [IPv4Address: Int] = [:]
-  private var start: Duration = .zero
+  private var periodStart: Duration = .zero
   /// The heavy hitters of the current and the previous period.
   private(set) var all: Set<IPv4Address> = []
 
@@ -24,16 +24,16 @@ struct HeavyHitterDetector {
   var busiest: IPv4Address? { samples.max { $0.value < $1.value }?.key }
 
   /// Whether the next sample begins another period.
-  func isPeriodOver(at now: Duration) -> Bool { now - start >= Self.period }
+  func isPeriodOver(at now: Duration) -> Bool { now - periodStart >= Self.period }
 
   /// Records a sample and returns whether `all` changed.
   mutating func sample(_ sender: IPv4Address, at now: Duration) -> Bool {
     var hasChanged: Bool = false
     if isPeriodOver(at: now) {
-      let isRecent: Bool = now - start < Self.period * 2
+      let isRecent: Bool = now - periodStart < Self.period * 2
       let still = all.filter { isRecent && samples[$0, default: 0] >= Self.threshold }
       hasChanged = still.count < all.count
-      (all, samples, start) = (still, [:], now)
+      (all, samples, periodStart) = (still, [:], now)
     }
     guard samples.count < Self.sampledMax || samples[sender] != nil else { return hasChanged }
     samples[sender, default: 0] += 1

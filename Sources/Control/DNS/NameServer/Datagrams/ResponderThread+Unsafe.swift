@@ -12,14 +12,14 @@ struct ResponderThread: Sendable {
     init(_ run: @escaping @Sendable () -> Void) { self.run = run }
   }
 
-  private let number: UInt64
+  private let threadID: UInt64
 
   /// Starts the thread. `name` is limited to 15 bytes.
   init(name: String, run: @escaping @Sendable () -> Void) throws(NameServerError) {
     let context = unsafe Unmanaged.passRetained(Body(run)).toOpaque()
-    var number: UInt64 = 0
+    var threadID: UInt64 = 0
     let result = unsafe clinux_start_thread(
-      name, &number,
+      name, &threadID,
       { context in
         guard let context = unsafe context else { return }
         unsafe Unmanaged<Body>.fromOpaque(context).takeRetainedValue().run()
@@ -28,9 +28,9 @@ struct ResponderThread: Sendable {
       unsafe Unmanaged<Body>.fromOpaque(context).release()
       throw .system(call: "pthread_create", errno: -result)
     }
-    self.number = number
+    self.threadID = threadID
   }
 
   /// Waits for the thread to exit. Call only once.
-  func join() { _ = clinux_join_thread(number) }
+  func join() { _ = clinux_join_thread(threadID) }
 }

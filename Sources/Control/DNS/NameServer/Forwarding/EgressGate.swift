@@ -34,7 +34,9 @@ final class EgressGate {
   private let delegate: (any DNSEgressDelegate)?
   private let handle: EventLoopHandle
   private var tables: SharedNameTable.Reader
+  /// The per-client quota of queries that wait for a policy or for the delegate.
   private var waiting = FairShareQuota<IPv4Address>(count: 1024)
+  /// The denied names reported for each client in this period.
   private var samples: [IPv4Address: Set<DomainName>] = [:]
   private var samplePeriodEnd: NIODeadline = .distantPast
 

@@ -39,9 +39,9 @@ final class UpstreamDNSForwarder {
   private var tables: SharedNameTable.Reader
   private var ports: UpstreamSourcePortPool
   private var file: ResolvConfWatcher
-  private var timer: Scheduled<Void>?
-  private var exchanges = FairShareQuota<IPv4Address>(count: UpstreamDNSForwarder.exchangesMax)
-  private var isUnresponsive = false
+  private var retryTimer: Scheduled<Void>?
+  private var tcpQuota = FairShareQuota<IPv4Address>(count: UpstreamDNSForwarder.exchangesMax)
+  private var hasReportedSocketFailure = false
   private var isClosed = false
   /// The upstream servers last reported in an event.
   private var reportedServers: [UpstreamServerAddress]?
@@ -82,7 +82,7 @@ final class UpstreamDNSForwarder {
 
   func close() {
     isClosed = true
-    timer?.cancel()
+    retryTimer?.cancel()
     gate.close()
     ports.close()
     // Dropping the pending queries releases their clients.
@@ -183,14 +183,14 @@ final class UpstreamDNSForwarder {
   /// themselves.
   private func retryQuery(_ asker: PendingQuery, at server: UpstreamAddress) {
     counters.countRetry()
-    guard exchanges.take(for: asker.source) else {
-      if exchanges.isHolding(asker.source) { quotaLog.add(asker.source, .exchanges) }
+    guard tcpQuota.take(for: asker.source) else {
+      if tcpQuota.isHolding(asker.source) { quotaLog.add(asker.source, .exchanges) }
       return deliver(asker.query.failure(.serverFailure), .serverFailure, to: asker)
     }
     UpstreamTCPQuery.sendQuery(
       asker.query, at: server, on: loop, timeout: TimeAmount(options.timeout * 3)
     ).assumeIsolated().whenComplete { [self] result in
-      exchanges.release(of: asker.source)
+      tcpQuota.release(of: asker.source)
       switch result {
       case .success(.answer(let bytes, let code)), .success(.failure(let bytes, let code)):
         deliver(bytes, code, to: asker)
@@ -224,9 +224,9 @@ final class UpstreamDNSForwarder {
   /// Arms the retry timer for pending queries.
   private func finish() {
     // Deadlines are added in ascending order, so one timer suffices.
-    guard timer == nil, !isClosed, let deadline = questions.deadline else { return }
-    timer = loop.assumeIsolated().scheduleTask(deadline: .at(deadline)) { [self] in
-      timer = nil
+    guard retryTimer == nil, !isClosed, let deadline = questions.deadline else { return }
+    retryTimer = loop.assumeIsolated().scheduleTask(deadline: .at(deadline)) { [self] in
+      retryTimer = nil
       perform(questions.timePassed(at: NIODeadline.time))
       finish()
     }
@@ -270,10 +270,10 @@ final class UpstreamDNSForwarder {
     do throws(SystemFailure) {
       guard try ports.renew(at: now) else { return }
       questions.ports = ports.numbers
-      isUnresponsive = false
+      hasReportedSocketFailure = false
     } catch {
-      guard !isUnresponsive else { return }
-      isUnresponsive = true
+      guard !hasReportedSocketFailure else { return }
+      hasReportedSocketFailure = true
       note(.upstreamFailure(reason: "\(error.call) failed: \(Errno(error.number))"))
     }
   }

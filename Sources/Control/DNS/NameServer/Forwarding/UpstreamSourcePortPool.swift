@@ -5,6 +5,7 @@
 struct UpstreamSourcePortPool {
   private struct Port {
     let socket: DatagramSocket
+    /// The monotonic time of opening; for a retired port, its retirement time minus `useTime`.
     let openedAt: Duration
   }
 

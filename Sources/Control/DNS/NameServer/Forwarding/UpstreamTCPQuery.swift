@@ -14,7 +14,7 @@ final class UpstreamTCPQuery: ChannelInboundHandler {
   private let timeout: TimeAmount
   private let promise: EventLoopPromise<ForwardedQuery.Verdict>
   private var stream = TCPMessageFramer()
-  private var end: Scheduled<Void>?
+  private var timeoutTask: Scheduled<Void>?
 
   private init(
     _ query: ForwardedQuery, _ timeout: TimeAmount,
@@ -49,7 +49,7 @@ final class UpstreamTCPQuery: ChannelInboundHandler {
   }
 
   func channelActive(context: ChannelHandlerContext) {
-    end = context.eventLoop.assumeIsolated().scheduleTask(in: timeout) {
+    timeoutTask = context.eventLoop.assumeIsolated().scheduleTask(in: timeout) {
       context.close(promise: nil)
     }
     guard let framed = TCPMessageFramer.framed(query.bytes(identifier: identifier)) else { return }
@@ -76,7 +76,7 @@ final class UpstreamTCPQuery: ChannelInboundHandler {
   }
 
   func channelInactive(context: ChannelHandlerContext) {
-    end?.cancel()
+    timeoutTask?.cancel()
     // No effect if the promise already succeeded.
     promise.fail(ChannelError.eof)
   }

@@ -29,7 +29,7 @@ final class DNSListenerManager {
   private let clients: NIOLoopBound<DNSTCPConnectionTable>
   private let note: @Sendable (NameServerEvent) -> Void
   private var socketsByAddress: [IPv4Address: BoundSockets] = [:]
-  private var lastNumber = 0
+  private var lastGeneration = 0
   /// Listening channels for sockets bound by the caller.
   private var adopted: [any Channel] = []
   /// Sockets from the old daemon that are not in use yet.
@@ -66,8 +66,8 @@ final class DNSListenerManager {
       place.connections?.close(promise: nil)
     }
     for address in addresses.sorted() where socketsByAddress[address] == nil {
-      lastNumber += 1
-      socketsByAddress[address] = BoundSockets(number: lastNumber)
+      lastGeneration += 1
+      socketsByAddress[address] = BoundSockets(number: lastGeneration)
       open(address)
     }
   }

@@ -10,6 +10,7 @@ struct PortOwnerProcess: CustomStringConvertible {
   private static let descriptorsMax = 50_000
 
   let name: String
+  /// The PID in decimal.
   let process: String
 
   var description: String { "\(name) (process \(process))" }

@@ -47,6 +47,7 @@ public enum NameServerEvent: Sendable, Equatable, CustomStringConvertible {
 
 /// An error in starting the DNS server.
 public enum NameServerError: Error, Equatable, Sendable, CustomStringConvertible {
+  /// The configured port is 0.
   case portMissing
   case system(call: String, errno: Int32)
   case other(String)
@@ -66,6 +67,7 @@ public enum NameServerError: Error, Equatable, Sendable, CustomStringConvertible
 /// A failed system call and its errno.
 struct SystemFailure: Error {
   let call: String
+  /// The `errno` value.
   let number: Int32
 
   /// Returns a user-facing explanation of a bind failure, with the remedy.

@@ -8,7 +8,9 @@ internal import Synchronization
 public struct QuotaViolation: Hashable, Sendable {
   /// The resources with per-client quotas. Raw values complete the warning message.
   public enum Resource: String, Sendable {
+    /// Pending upstream queries.
     case questions = "pending upstream queries; further ones fail"
+    /// Upstream queries over TCP.
     case exchanges = "upstream TCP queries; further ones fail"
     case queue = "queued queries; further ones are dropped"
     case connections = "connections; the longest idle ones are closed"
