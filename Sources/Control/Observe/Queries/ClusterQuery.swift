@@ -6,11 +6,13 @@ package import Inet
 
 /// The body of `POST /queries`: an API request and the hosts that are to answer it.
 package struct ClusterQuery: StrictRequest {
+  /// The nicknames or peer names of the hosts to ask; nil for all hosts.
   private let hosts: [String]?
+  /// The HTTP method; nil for GET.
   private let method: String?
   private let path: String
   private let body: JSONValue?
-  /// Each host's cursor in `GET /flows`, by peer name.
+  /// The `after` cursor of `GET /flows` to send to each host, by peer name.
   package var after: [String: UInt64]?
   /// Whether hosts that have been silent since their last timeout fail at once.
   package var skipsSilentHosts: Bool?

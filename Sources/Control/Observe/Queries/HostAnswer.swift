@@ -8,6 +8,7 @@ package import Inet
 package struct HostFailure: Error, Codable, Equatable, Sendable {
   package enum Reason: String, Codable, Sendable {
     case timeout, disconnected, refused, busy, failed
+    /// The host's version of Weft does not support queries.
     case tooOld = "too-old"
     case tooLarge = "too-large"
   }
@@ -41,6 +42,7 @@ package struct HostAnswer<Response: Codable & Sendable>: Codable, Sendable {
   package let name: PeerName
   /// Empty if unknown.
   package let nickname: String
+  /// Whether this is the host that ran the query.
   package let local: Bool
   package var response: Response?
   package var failure: HostFailure?

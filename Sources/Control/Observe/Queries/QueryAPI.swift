@@ -41,7 +41,7 @@ package struct LocationReport: Codable, Equatable, Sendable {
   package let host: PeerName
   /// Whether `host` is the host that answered.
   package let local: Bool
-  /// False for a name that only `host` knows, such as a Docker ID or a network namespace.
+  /// Whether all hosts know the queried name, unlike a Docker ID or a network namespace.
   package let isNameShared: Bool
 
   package init(_ kind: Kind, _ address: IPv4Prefix, host: PeerName, local: Bool, isNameShared: Bool)

@@ -13,9 +13,10 @@ struct QueryClient {
 
   private struct Query {
     let hostCount: Int
+    /// The tick at which the query fails.
     let deadline: Int
     var results: Results = [:]
-    /// The sum of the announced response lengths.
+    /// The sum of the announced response lengths, in bytes.
     var reserved: Int = 0
   }
 
@@ -26,10 +27,11 @@ struct QueryClient {
 
   private struct Transfer {
     let request: RemoteRequest
-    /// Nil until the first chunk arrives.
+    /// The part of the response received so far; nil until the first chunk arrives.
     var response: RemoteResponse?
+    /// The announced length of the whole response body, in bytes.
     var length: Int = 0
-    /// This transfer's share of the window; 0 unless a fetch is outstanding.
+    /// The bytes requested by the outstanding fetch; 0 if there is none.
     var inFlight: Int = 0
     var silentTicks: Int = 0
 
@@ -44,18 +46,20 @@ struct QueryClient {
 
   private var queries: [UInt64: Query] = [:]
   private var transfers: [Key: Transfer] = [:]
-  /// The transfers that wait for room in the window, in round-robin order.
+  /// The transfers that wait for `inFlight` to fall below its limit, in round-robin order.
   private var waiting: [Key] = []
+  /// The bytes requested by all outstanding fetches; at most `QueryLimits.window`.
   private var inFlight: Int = 0
-  /// The peers that are known to support the channel.
+  /// The peers that are known to support queries.
   private var announced: Set<PeerName> = []
   /// The peers that have sent nothing since a request timed out.
   private var silent: [PeerName: HostFailure] = [:]
-  private var greetedAt: [PeerName: Int] = [:]
+  private var greetedAtTick: [PeerName: Int] = [:]
+  /// The current time, in ticks of `QueryLimits.tick` (250 ms).
   private var now: Int = 0
   private var effects: [Effect] = []
 
-  var isIdle: Bool { queries.isEmpty && greetedAt.isEmpty }
+  var isIdle: Bool { queries.isEmpty && greetedAtTick.isEmpty }
 
   mutating func takeEffects() -> [Effect] {
     defer { effects = [] }
@@ -63,14 +67,14 @@ struct QueryClient {
   }
 
   mutating func greet(_ peer: PeerName) {
-    greetedAt[peer] = now
+    greetedAtTick[peer] = now
     effects.append(.send(.hello(wantsReply: true), to: peer))
   }
 
   mutating func forget(_ peer: PeerName) {
     for key in transfers.keys where key.host == peer { end(key, .failure(.disconnected)) }
     announced.remove(peer)
-    (greetedAt[peer], silent[peer]) = (nil, nil)
+    (greetedAtTick[peer], silent[peer]) = (nil, nil)
   }
 
   /// Always leads to exactly one `finished` effect.
@@ -100,7 +104,7 @@ struct QueryClient {
 
   mutating func receive(_ message: QueryMessage, from host: PeerName) {
     announced.insert(host)
-    (greetedAt[host], silent[host]) = (nil, nil)
+    (greetedAtTick[host], silent[host]) = (nil, nil)
     switch message {
     case .hello(wantsReply: true): effects.append(.send(.hello(wantsReply: false), to: host))
     case .pending(let id): transfers[Key(id: id, host: host)]?.silentTicks = 0
@@ -163,10 +167,10 @@ struct QueryClient {
 
   mutating func tick() {
     now += 1
-    for (peer, start) in greetedAt
+    for (peer, start) in greetedAtTick
     where [Self.helloTicks.second, Self.helloTicks.last].contains(now - start) {
       effects.append(.send(.hello(wantsReply: true), to: peer))
-      if now - start == Self.helloTicks.last { greetedAt[peer] = nil }
+      if now - start == Self.helloTicks.last { greetedAtTick[peer] = nil }
     }
     for (key, transfer) in transfers { retry(key, transfer) }
     fillWindow()

@@ -39,7 +39,7 @@ package struct RemoteResponse: Equatable, Sendable {
 
 /// A unicast on the channel `weft-queries`. The client chooses the `id`.
 enum QueryMessage: Equatable, Sendable {
-  /// Announces support for the channel.
+  /// Announces support for queries.
   case hello(wantsReply: Bool)
   case request(id: UInt64, RemoteRequest)
   /// The reply to a repeated request whose response is not ready.
@@ -47,7 +47,7 @@ enum QueryMessage: Equatable, Sendable {
   /// A part of a response whose whole body has `length` bytes.
   case chunk(id: UInt64, offset: Int, length: Int, RemoteResponse)
   case fetch(id: UInt64, offset: Int)
-  /// Releases the response.
+  /// Tells the server to discard the response.
   case close(id: UInt64)
 
   /// Returns nil for a malformed message, and for a kind that a later version has added.

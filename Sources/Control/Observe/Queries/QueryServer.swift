@@ -19,12 +19,14 @@ struct QueryServer {
     case running
     /// Closed by the client. Counts towards the limits until the handler returns.
     case abandoned
+    /// The response is kept for fetching until the tick `expiry`.
     case ready(RemoteResponse, expiry: Int)
   }
 
   static let requestCountMax: (perClient: Int, total: Int) = (16, 64)
 
   private var requests: [Key: State] = [:]
+  /// The current time, in ticks of `QueryLimits.tick` (250 ms).
   private var now: Int = 0
 
   var isIdle: Bool { requests.isEmpty }

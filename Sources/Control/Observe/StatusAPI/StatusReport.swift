@@ -23,20 +23,20 @@ package struct StatusReport: Codable, Sendable, Equatable {
   /// All configured VXLAN endpoints.
   package var endpoints: [VTEPReport]
   package var macs: MACCountReport
-  /// Nil from older daemons.
+  /// The state of the forwarding tables; nil from older daemons.
   package var tables: ForwardingTablesReport?
   /// Connection tracking; nil if no policy or service needs it on this host.
   package var filter: ConntrackReport?
   package var budget: MemoryBudgetReport
   /// Nil if the mesh is disabled.
   package var mesh: MeshSummaryReport?
-  /// Nil until a neighbour has reported the source address of this host's datagrams.
+  /// How peers see this host's mesh port; nil until a neighbour has reported the address.
   package var nat: NATReport?
   /// The IPAM status; nil if the mesh or IPAM is disabled.
   package var allocation: AllocationReport?
   /// The DNS status without records; nil if DNS is disabled.
   package var names: DNSStatusReport?
-  /// Nil if there are no cluster-wide policies or services.
+  /// The counts of cluster-wide policies and services; nil if there are none.
   package var cluster: ClusterReport?
   /// Nil if the configured datapath does not use the kernel fast path.
   package var fastPath: FastPathReport?

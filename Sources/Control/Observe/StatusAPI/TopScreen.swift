@@ -8,13 +8,13 @@ package import MeshAPI
 package struct TopScreen {
   private let before: StatusReport
   private let now: StatusReport
-  private let seconds: Double
+  private let intervalSeconds: Double
 
   /// `seconds` is the time between the reports.
   package init(from before: StatusReport, to now: StatusReport, seconds: Double) {
     self.before = before
     self.now = now
-    self.seconds = max(seconds, 0.001)
+    self.intervalSeconds = max(seconds, 0.001)
   }
 
   /// Returns at most `height` lines, with the busiest or failing entries first.
@@ -92,7 +92,7 @@ package struct TopScreen {
 
   /// Returns a per-second rate. A counter that decreased is treated as reset.
   private func rate(_ count: UInt64, _ earlier: UInt64?) -> Double {
-    Double(count - (earlier.flatMap { $0 <= count ? $0 : nil } ?? 0)) / seconds
+    Double(count - (earlier.flatMap { $0 <= count ? $0 : nil } ?? 0)) / intervalSeconds
   }
 
   /// Formats a number like `12`, `1.2k` or `345.6M`.

@@ -29,7 +29,7 @@ package struct TraceReport: Codable, Sendable, Equatable {
     package var bytes: String
     package var steps: [Step]
     package var end: Outcome
-    /// Set if the frame or one of its copies was dropped.
+    /// Why the frame or one of its flood copies was dropped; nil if none was.
     package var dropReason: String?
 
     package init(

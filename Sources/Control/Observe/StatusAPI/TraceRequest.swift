@@ -58,6 +58,7 @@ extension TraceRequest {
     package let port: String?
     /// A unicast MAC address; nil for all.
     package let mac: MACAddress?
+    /// The trace timeout.
     package let seconds: Int
   }
 

@@ -8,9 +8,9 @@ package indirect enum FailClosedRequest {
   case policiesUnsaved(Bool)
   /// Policies again restrict these fail-closed ports in the given directions.
   case rulesKnown([PortIndex: Set<FilterDirection>])
-  /// The directions of each port that the container's labels restrict, and no policy may.
+  /// The directions of each port that `weft.allow` or `weft.egress` restricts, but no policy.
   case restrictedByLabelsOnly([PortIndex: Set<FilterDirection>])
-  /// Whether unknown policies may be in force. Answered by `ReplicatorRequest.held`.
+  /// Whether this host's policies may be stale or incomplete. Answered by `ReplicatorRequest.held`.
   case policiesInDoubt(Bool)
 }
 
@@ -20,7 +20,7 @@ package struct ContainerIdentity: Codable, Equatable {
   package var labels: [String: String]?
   /// The Kubernetes pod, as `namespace/name`.
   package var pod: String?
-  /// Set by `ReplicatorRequest.declared`, possibly before the labels are known.
+  /// The names and `weft.*` labels from Docker or podman, if any. May be known before `labels`.
   package var declaration: ContainerDeclaration?
 
   package init(labels: [String: String]? = nil, pod: String? = nil) {

@@ -4,8 +4,11 @@ package import APICore
 
 /// The body of `POST /policies/test`, which asks whether policies would allow a connection.
 package struct PolicyTestRequest: StrictRequest {
+  /// The client: an address, a container's name, or a pod as `namespace/name`.
   package var from: String
+  /// The server: like `from`, or a service's name.
   package var to: String
+  /// The destination port and protocol, like `80`, `53/udp` or `icmp`.
   package var port: String
 
   /// Every JSON key and what it accepts.

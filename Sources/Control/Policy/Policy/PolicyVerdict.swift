@@ -4,7 +4,6 @@
 package struct PolicyVerdict: Codable, Equatable, Sendable {
   /// The policy decision at one end of a connection.
   package struct DirectionVerdict: Codable, Equatable, Sendable {
-    /// Whether this end allows the connection.
     package var admits: Bool
     /// The deciding rule; nil if no policy isolates this end.
     package var rule: String?

@@ -37,9 +37,9 @@ package struct Workload: Codable, Hashable, Sendable {
   package var names: [String]
   package var namespace: String
   package var labels: [String: String]
-  /// Empty until the kubelet reports the pod's address.
+  /// The overlay addresses; for a pod, empty until the kubelet reports one.
   package var addresses: [IPv4Address]
-  /// The named ports.
+  /// The container ports that have a name, to which policies can refer.
   package var ports: [Port]
 
   /// `namespace/name`, using the first name.

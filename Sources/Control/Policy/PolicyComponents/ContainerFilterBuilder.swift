@@ -14,7 +14,7 @@ package struct ContainerFilterBuilder {
   typealias Selections = [PortIndex: (member: ContainerRecord, selection: PolicyCompiler.Selection)]
 
   private let view: ClusterView
-  private let namePort: UInt16?
+  private let dnsPort: UInt16?
   private let policies: [NetworkPolicy]
   /// Caches compiled rules and records the policies that did not fit.
   var compiler: PolicyCompiler
@@ -25,13 +25,13 @@ package struct ContainerFilterBuilder {
   package var resolvedNames: [IPv4Address: ResolvedNameCache] = [:]
   /// The rule groups that `filters()` used.
   private(set) var ruleGroups: Set<RuleGroup> = []
-  /// The ports that `filters()` found without an identity, except for those in `view.held`.
+  /// The ports whose labels `filters()` found unknown, except those blocked by `view.held`.
   private(set) var unidentified: Set<PortIndex> = []
 
   /// `namePort` is the hosts' DNS port. If `workloadIndex` is nil, it is built from the view.
   package init(_ view: ClusterView, namePort: UInt16?, workloadIndex: WorkloadIndex? = nil) {
     self.view = view
-    self.namePort = namePort
+    self.dnsPort = namePort
     labelFilters = LabelFilterBuilder(view)
     policies = view.policies + Array(view.kubernetes?.policies ?? ShardedDictionary())
     var workloadTracker = WorkloadTracker()
@@ -78,9 +78,9 @@ package struct ContainerFilterBuilder {
     if view.kubernetes != nil { filter.externalNames = .all }
     // Allow DNS to the host, except in Kubernetes, which has no such exemption and runs DNS in
     // pods.
-    if let namePort, !filter.egress.isEmpty, view.kubernetes == nil {
+    if let dnsPort, !filter.egress.isEmpty, view.kubernetes == nil {
       let ports = [PolicyPortProtocol.udp, .tcp].map {
-        FilterRule.Ports(transport: $0.number, range: namePort...namePort)
+        FilterRule.Ports(transport: $0.number, range: dnsPort...dnsPort)
       }
       let resolver: IPv4Prefix = DNSStatusReport.resolverAddresses
       let servers = (peers + [resolver.network...resolver.broadcast]).sorted {

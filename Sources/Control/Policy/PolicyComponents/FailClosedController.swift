@@ -47,7 +47,7 @@ package final class FailClosedController: Component {
     var hostEnd: String?
     /// Whether Docker manages the container's labels.
     var isDockerEndpoint: Bool = false
-    /// Nil until read from the kernel.
+    /// The policy state recorded in the veth's altnames; nil until read from the kernel.
     var marks: PolicyAltNameMarkers?
     var containerIdentity: ContainerIdentity?
     /// The directions whose rules the store has lost.
@@ -56,16 +56,16 @@ package final class FailClosedController: Component {
     var restrictedAgain: Set<FilterDirection> = []
     /// The directions that `weft.allow` or `weft.egress` restricts, and to which no policy applies.
     var labelOnly: Set<FilterDirection> = []
-    /// Whether obsolete markers may remain.
+    /// Whether the veth has obsolete altnames that are yet to be removed.
     var hasSurplus: Bool = false
-    /// The last error from reading or updating the markers.
+    /// The last error from reading or updating the veth's altnames.
     var failure: String?
   }
 
   private struct PolicySyncState {
     /// Whether a policy change has not been stored.
     var isUnsaved: Bool = false
-    /// Whether unknown policies may be in force.
+    /// Whether this host's policies may be stale or incomplete.
     var isInDoubt: Bool = false
     /// Whether `isInDoubt` is due to a stale store at startup.
     var isOutdated: Bool = false
@@ -80,10 +80,10 @@ package final class FailClosedController: Component {
   private var ports: [MACAddress: PortIndex] = [:]
   /// The persisted restrictions, keyed by MAC address.
   private var stored: [String: [FilterDirection]]
-  /// The identities loaded at startup. Nil once all existing attachments have been restored.
+  /// The identities loaded at startup, by MAC address; nil once all attachments are restored.
   private var inherited: [String: ContainerIdentity]?
   private var policies = PolicySyncState()
-  /// The last value sent in `ReplicatorRequest.held`.
+  /// The blocked directions of each port, as last sent in `ReplicatorRequest.held`.
   private var lastEmitted: [PortIndex: Set<FilterDirection>] = [:]
 
   package init(_ options: ControlPlaneOptions, saved: SavedCluster, _ dependencies: Dependencies) {

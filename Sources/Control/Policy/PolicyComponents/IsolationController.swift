@@ -20,6 +20,7 @@ package final class IsolationController: Component {
   private let prefix: ContainerIPv6Prefix?
   private var containersByPort: [PortIndex: AttachedContainer] = [:]
   private var hostAddresses: [IPv4Prefix] = []
+  /// The subnets of named networks that overlap an older one. Their traffic is dropped.
   private var blocked: Set<IPv4Prefix> = []
   private var lastEmitted = IsolationRules()
   /// Whether a `Message.isolationDue` is queued. Startup restores hundreds of containers at once.

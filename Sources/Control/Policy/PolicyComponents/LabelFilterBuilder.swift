@@ -9,7 +9,7 @@ internal import Routing
 /// Compiles `weft.allow` and `weft.egress` for one cluster view.
 struct LabelFilterBuilder {
   private let view: ClusterView
-  /// Built at the first use.
+  /// The addresses of the containers with each name; nil until first used.
   private var addresses: [ScopedName: [IPv4Address]]?
 
   init(_ view: ClusterView) { self.view = view }

@@ -22,6 +22,7 @@ struct PolicyAltNameMarkers {
   private static let pieceCountMax: Int = 8
 
   let interface: InterfaceIndex
+  /// The altnames of the host-side veth.
   private(set) var names: Set<String>
 
   init(_ interface: InterfaceIndex, names: [String]) {

@@ -20,16 +20,17 @@ package final class PolicyController: Component {
 
   /// The local DNS port, or nil if DNS is disabled.
   private let namePort: UInt16?
-  /// Kept separately, because the view is empty without policies or services.
+  /// The overlay's IPv6 prefix, if any. The view lacks it without policies or services.
   private let prefix: ContainerIPv6Prefix?
   private var view = ClusterView()
   /// Empty while there is no policy.
   private var workloadTracker = WorkloadTracker()
+  /// The directions that only labels restrict, as last sent to `FailClosedController`.
   private var lastLabelOnly: [PortIndex: Set<FilterDirection>] = [:]
   private var lastEmitted: [PortIndex: PortFilter] = [:]
   /// The rule groups of `lastEmitted`.
   private var ruleGroups: Set<RuleGroup> = []
-  /// Valid while the policies and pods stay the same.
+  /// Caches the policies that select each local container, until policies or pods change.
   private var selections: ContainerFilterBuilder.Selections = [:]
   /// When each container was first blocked for having an unknown identity.
   private var unknown: [PortIndex: MeshInstant] = [:]

@@ -21,6 +21,7 @@ package struct PolicyCompiler: Sendable {
   }
 
   private struct CacheKey: Hashable {
+    /// An index into `policies`.
     let policy: Int
     let direction: Direction
   }
@@ -51,8 +52,7 @@ package struct PolicyCompiler: Sendable {
   package var prefix: ContainerIPv6Prefix?
   /// Rule groups from earlier compilations, reused so that unchanged filters compare by identity.
   package var earlier: Set<RuleGroup> = []
-  /// The policies that exceed the limits, as `namespace/name`. Filters compiled earlier may still
-  /// contain their rules.
+  /// The policies over the limits, as `namespace/name`. Earlier filters may still have their rules.
   package var omitted: Set<String> = []
   /// The first address of each workload whose rules were truncated at `RuleLimits.ruleCountMax`.
   package private(set) var overRuleLimit: Set<IPv4Address> = []
@@ -60,9 +60,10 @@ package struct PolicyCompiler: Sendable {
   package private(set) var workloadIndex: WorkloadIndex
 
   private let policies: [NetworkPolicy]
+  /// The indices into `policies` for each namespace, sorted by policy name.
   private let byNamespace: [String: [Int]]
   private var compiled: [CacheKey: CompiledRules] = [:]
-  /// The total entry count of all compiled rules.
+  /// The number of rules, address ranges and port ranges in `compiled`.
   private var entryCount: Int = 0
 
   package init(policies: [NetworkPolicy], workloadIndex: WorkloadIndex) {

@@ -24,7 +24,7 @@ private struct RuleCombiner {
   private static let entryCountMax: Int = 1 << 16
 
   let prefix: ContainerIPv6Prefix?
-  /// Whether a filter restricts DNS queries to its own names, to which the other must add none.
+  /// Whether each filter limits DNS queries to its own domain names, so the other can add none.
   let listsNames: (first: Bool, second: Bool)
 
   func combine(_ first: RuleList, _ second: RuleList) -> RuleList {

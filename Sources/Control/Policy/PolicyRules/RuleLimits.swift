@@ -5,7 +5,7 @@
 package struct RuleLimits: Sendable {
   /// The maximum number of rules per workload and direction.
   package var ruleCountMax: Int = 4096
-  /// The maximum number of entries per policy and direction.
+  /// The maximum number of rules, address ranges and port ranges per policy and direction.
   package var policyEntryCountMax: Int = 1 << 18
   /// The maximum number of entries across all policies that select local workloads.
   package var entryCountMax: Int = 1 << 20

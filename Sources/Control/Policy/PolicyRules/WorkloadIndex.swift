@@ -26,7 +26,7 @@ package struct WorkloadIndex: Sendable {
   private var byLabel: [Label: Set<IPv4Address>] = [:]
   private var byPortName: [String: Set<IPv4Address>] = [:]
   private var cachedRanges: [SelectorQuery: AddressRanges] = [:]
-  /// The cache size: results plus their ranges.
+  /// The size of `cachedRanges`: the number of entries plus the number of their ranges.
   private var keptCount: Int = 0
   private static let keptCountMax: Int = 1 << 20
   /// The batch size from which clearing the cache is faster than updating it.

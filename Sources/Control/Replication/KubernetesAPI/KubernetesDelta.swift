@@ -6,7 +6,7 @@ package import Policy
 ///
 /// Each value replaces the whole object, and nil deletes it. An empty delta is a keepalive.
 package struct KubernetesDelta: Codable, Equatable, Sendable {
-  /// The base revision. Applying the delta increments it.
+  /// The revision of the state that the delta applies to. Applying the delta increments it.
   package var revision: UInt64 = 0
   /// Keyed by `namespace/name`.
   package var pods: [String: Workload?] = [:]

@@ -119,7 +119,7 @@ package struct KubernetesService: Codable, Equatable, Sendable {
 
   /// `namespace/name`.
   package var name: String
-  /// Nil without an IPv6 cluster IP.
+  /// The Service's IPv6 addresses and ports; nil without an IPv6 cluster IP.
   package var ipv6: IPv6Settings?
   /// 0.0.0.0 for an IPv6-only Service, whose `ports` is empty.
   package var clusterIP: IPv4Address

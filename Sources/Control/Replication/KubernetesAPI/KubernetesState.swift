@@ -31,8 +31,7 @@ package struct KubernetesState: Codable, Equatable, Sendable {
   /// The maximum body size in bytes, enough for Kubernetes' limit of 150,000 pods.
   package static let lengthMax: Int = 64 << 20
 
-  /// All scheduled pods except finished and host-network ones. Addresses are unique and may still
-  /// be missing.
+  /// All scheduled pods but finished and host-network ones. Addresses are unique, or still missing.
   package var pods: [Workload] = []
   /// The labels of each namespace.
   package var namespaces: [String: [String: String]] = [:]

@@ -13,7 +13,7 @@ package indirect enum ReplicatorRequest {
   case health(ReplicaHealth)
   /// Replaces what the runtime knows of the container at these ports.
   case declared([PortIndex], ContainerDeclaration?)
-  /// The result of `Effect.allocateService`.
+  /// The virtual IP allocated to the service with this ID by `Effect.allocateService`.
   case serviceAllocated(String, Result<IPv4Prefix, ControlPlaneError>)
   /// The full state from the Kubernetes API server.
   case kubernetes(KubernetesState)

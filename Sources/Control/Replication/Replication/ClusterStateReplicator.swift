@@ -38,12 +38,13 @@ package final class ClusterStateReplicator: Component {
     var overflow: Int = 0
     /// The last invalid-version error, and the seconds left to report it in the status.
     var refusal: (problem: String, seconds: Int) = ("", 0)
-    /// The last value sent in `FailClosedRequest.policiesInDoubt`.
+    /// Whether the policies were last reported to `FailClosedController` as stale or incomplete.
     var wasInDoubt: Bool = false
     /// The monotonic time, in seconds, at which `Tombstones.clock` was 0.
     var clockZero: Int = 0
     /// The last stored value of `Tombstones.clock`.
     var storedClock: Int = 0
+    /// Rate-limits announcements of this host's record.
     var hostRecord = Throttle()
     /// Rate-limits view rebuilds caused by remote changes.
     var view = Throttle()
@@ -51,6 +52,7 @@ package final class ClusterStateReplicator: Component {
 
   private let dependencies: Dependencies
   private let name: PeerName
+  /// `firewall.keep_source`: whether policies see the original client of a forwarded connection.
   private let keepsSource: Bool
   private var documents: ReplicatedRecords
   private var log: ClusterAuditLog
@@ -62,7 +64,7 @@ package final class ClusterStateReplicator: Component {
   private var base = ClusterView()
   /// The last published view.
   private var view = ClusterView()
-  private var records: KubernetesCachePersistence
+  private var kubernetesPersistence: KubernetesCachePersistence
   private var encoder = HostRecordEncoder()
   private var kubernetesSync = KubernetesSyncState()
   private var pendingWork = UpdateSchedule()
@@ -86,7 +88,7 @@ package final class ClusterStateReplicator: Component {
       handedOver: dependencies.engine.kernelTable?.inheritance?.peers ?? [],
       at: dependencies.clock())
     log = ClusterAuditLog(dependencies.logger)
-    records = saved.records
+    kubernetesPersistence = saved.records
     pendingWork.storedClock = documents.removals.clock
     pendingWork.clockZero = Int(dependencies.clock().seconds) - documents.removals.clock
     (base.kubernetes, base.prefix) = (saved.kubernetes, options.ipv6Prefix)
@@ -157,7 +159,7 @@ package final class ClusterStateReplicator: Component {
   ) -> Bool {
     var objects: KubernetesObjectCache = base.kubernetes ?? KubernetesObjectCache()
     change(&objects)
-    let changes: [StoreChange] = records.changes(for: objects)
+    let changes: [StoreChange] = kubernetesPersistence.changes(for: objects)
     if !changes.isEmpty { outbox.save(changes) }
     guard objects != base.kubernetes || base.isOutdated else { return false }
     log.record(

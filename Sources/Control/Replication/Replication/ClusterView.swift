@@ -11,6 +11,7 @@ package import ServiceAPI
 package struct HostRecord: Codable, Equatable {
   /// The host's own overlay addresses.
   package var addresses: [IPv4Address] = []
+  /// The host's containers whose labels or declaration are known.
   package var members: [ContainerRecord] = []
   package var health: ReplicaHealth = [:]
   /// True on a Kubernetes node. Distinguishes Kubernetes pods from podman pods.
@@ -20,7 +21,7 @@ package struct HostRecord: Codable, Equatable {
   package var nodeIPv6Addresses: [IPv6Address]?
   /// The MAC address of the host's weft0, if `firewall.keep_source` is set.
   package var gateway: MACAddress?
-  /// Nil unless a container of the cluster declares a service or policy with labels.
+  /// The host's label-declared services; nil unless some container has service or policy labels.
   var labels: HostLabelRecord?
 }
 
@@ -46,7 +47,7 @@ package struct ClusterView: Equatable {
   /// A local or remote container, with the record of its host.
   package struct ContainerEntry: Equatable {
     package let member: ContainerRecord
-    /// Has neither members nor health, so that one container's change leaves the others equal.
+    /// The host's record without containers and health, so that a change to those leaves it equal.
     package let hostRecord: HostRecord
     package let isLocal: Bool
     package let peer: PeerName
@@ -55,7 +56,7 @@ package struct ClusterView: Equatable {
 
   /// This host's overlay addresses.
   var hostPrefixes: [IPv4Prefix] = []
-  /// Sorted by name.
+  /// The enforced policies from `weft policy apply`, sorted by name.
   package var policies: [NetworkPolicy] = []
   /// Policies that report violations without denying traffic, sorted by name.
   package var reportOnlyPolicies: [NetworkPolicy] = []
@@ -70,12 +71,13 @@ package struct ClusterView: Equatable {
   package var held: [PortIndex: Set<FilterDirection>] = [:]
   /// Whether the policies may be stale and too permissive. If so, they unblock no port in `held`.
   package var isOutdated: Bool = false
+  /// The record that this host announces.
   package var own = HostRecord()
   /// The IPv6 prefix of container addresses, or nil without IPv6.
   package var prefix: ContainerIPv6Prefix?
   /// The DNS domain suffix, such as `.weave.local`.
   package var suffix: String = ""
-  /// The hosts last passed to `indexContainers`.
+  /// All known hosts, as last passed to `indexContainers`.
   package private(set) var hostEntries: [HostEntry] = []
   package private(set) var containerEntries: ShardedDictionary<IPv4Address, ContainerEntry> =
     ShardedDictionary()

@@ -11,7 +11,7 @@ package final class ContainerRecord: Codable, Equatable, Sendable {
   package let addresses: [IPv4Address]
   /// DNS names, lowercased and without the domain.
   package let names: [String]
-  /// Nil until the container's identity is known.
+  /// The labels that policies select by; nil until they are known.
   package let labels: [String: String]?
   /// The Kubernetes pod, as `namespace/name`.
   package let pod: String?

@@ -18,9 +18,9 @@ struct LocalContainers {
   /// Whether all attachments from the previous run have been restored.
   private(set) var isComplete: Bool = false
   private(set) var members: [PortIndex: ContainerRecord] = [:]
-  /// The members whose identity or declaration is known, sorted by MAC address.
+  /// The containers whose labels or declaration are known, sorted by MAC address.
   private(set) var identifiedMembers: [ContainerRecord] = []
-  /// The members that declare a service or a policy.
+  /// The containers whose labels declare a service or a policy.
   private(set) var labelledMembers: [PortIndex: ContainerRecord] = [:]
   /// The DNS domain suffix, which records omit.
   private let suffix: String

@@ -28,7 +28,9 @@ struct MeshMembership {
   private(set) var present: Set<PeerName> = []
   /// The hosts that were removed from the cluster, whose containers no policy matches any more.
   var removed: Set<PeerName> = []
+  /// When each host was first found absent from the mesh.
   private var missed: [PeerName: MeshInstant] = [:]
+  /// Until when all hosts are assumed reachable after startup; nil once that time has passed.
   private var startupGraceEnd: MeshInstant?
   private var paths: [PeerName: PeerPath]
   /// Whether each stored host was serving when the previous daemon ended, until more is known.
@@ -85,15 +87,15 @@ struct MeshMembership {
 
 /// A leading-edge rate limiter: runs the first request at once and coalesces later ones.
 struct Throttle {
-  private var next = MeshInstant(nanoseconds: 0)
+  private var nextAllowedTime = MeshInstant(nanoseconds: 0)
   var isWanted: Bool = false
 
-  var deadline: MeshInstant? { isWanted ? next : nil }
+  var deadline: MeshInstant? { isWanted ? nextAllowedTime : nil }
 
   /// Returns true, and starts the next interval, if a pending request may run now.
   mutating func take(at now: MeshInstant, pause: Duration) -> Bool {
-    guard isWanted, next <= now else { return false }
-    (isWanted, next) = (false, now.advanced(by: pause))
+    guard isWanted, nextAllowedTime <= now else { return false }
+    (isWanted, nextAllowedTime) = (false, now.advanced(by: pause))
     return true
   }
 }

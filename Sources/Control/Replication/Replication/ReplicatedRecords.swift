@@ -143,7 +143,7 @@ struct ReplicatedRecords {
   private(set) var reportOnlyPolicies: [String: NetworkPolicy] = [:]
   private(set) var services = ShardedDictionary<String, BalancedService>()
   private(set) var hostRecords: [PeerName: HostRecord] = [:]
-  /// The hosts whose records have `isDown`.
+  /// The hosts that were not serving when last seen (`ReplicatedRecord.isDown`).
   private(set) var downHosts: Set<PeerName> = []
   /// The hosts whose containers declare services or policies with labels.
   private(set) var labelledHosts: Set<PeerName> = []
@@ -160,7 +160,7 @@ struct ReplicatedRecords {
     .reduce(into: GossipDigest()) { $0.insert(1, into: $1) }
   /// Each host record's contribution to the digest.
   private var hostRecordHashes: [PeerName: (hash: UInt64, bucket: UInt8)] = [:]
-  /// The remaining bytes per `ReplicatedRecord.Kind.account`.
+  /// The remaining quota of each record kind, in bytes. Services count as policies.
   private var room: [ReplicatedRecord.Kind: Int] = [
     .host: hostRecordSizeMax, .policy: ruleSizeMax, .reportOnly: reportOnlySizeMax,
   ]

@@ -12,10 +12,11 @@ package struct SavedCluster {
   package var containerIdentities: [String: ContainerIdentity] = [:]
   /// The directions restricted by policy, keyed by MAC address.
   package var restrictions: [String: [FilterDirection]] = [:]
+  /// The expiry in Unix seconds of each address allowed by DNS name, keyed by `MAC ADDRESS NAME`.
   package var resolvedNames: [String: Int] = [:]
   var kubernetes: KubernetesObjectCache?
   var records = KubernetesCachePersistence()
-  /// The last stored value of `Tombstones.clock`.
+  /// The seconds for which weftd has run with this store (`Tombstones.clock`).
   var clock: Int = 0
   /// The error from reading the store, if any.
   package var failure: String?

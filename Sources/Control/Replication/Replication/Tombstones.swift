@@ -11,6 +11,7 @@ struct Tombstones {
   static let ageMax: Int = 90 * 86_400
 
   private struct Entry {
+    /// The record's approximate size in bytes.
     let size: Int
     /// The deletion time on `clock`.
     let time: Int
@@ -21,8 +22,9 @@ struct Tombstones {
   /// Seconds for which weftd has run with this store.
   var clock: Int = 0
   private var entries: [String: Entry] = [:]
+  /// The total size of `entries` in bytes.
   private var size: Int = 0
-  private var lastNumber: Int = 0
+  private var lastSequenceNumber: Int = 0
   /// The deletion time of the newest tombstone evicted for lack of space.
   private var horizon: Int?
 
@@ -35,8 +37,8 @@ struct Tombstones {
 
   mutating func add(_ key: String, size: Int, at time: Int) {
     remove(key)
-    lastNumber += 1
-    entries[key] = Entry(size: size, time: time, number: lastNumber)
+    lastSequenceNumber += 1
+    entries[key] = Entry(size: size, time: time, number: lastSequenceNumber)
     self.size += size
   }
 

@@ -10,11 +10,10 @@ package import IPAM
 package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   /// The configuration requires AF_XDP, but the underlay does not support it.
   case underlayUnfit(String)
-  /// The request is invalid.
   case request(RequestValidationError)
   case notAttached(String)
   case alreadyAttached(String)
-  /// The address is already in use on the overlay.
+  /// The address is already in use on the overlay. The string is the error message.
   case addressTaken(ARPClaim, String)
   /// IPAM is disabled, for the given reason.
   case noAllocation(String)
@@ -43,7 +42,7 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   /// Another trace is running.
   case tracing
   case noMesh
-  /// The host has no keys.
+  /// The host has no key, because it has not created or joined a cluster.
   case noMembership
   case stopping
 

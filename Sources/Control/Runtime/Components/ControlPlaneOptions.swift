@@ -16,7 +16,7 @@ package struct ControlPlaneOptions: Sendable {
   package var names: DNSOptions?
   /// Whether the control plane was given a packet filter to program.
   package var hasFirewall: Bool = false
-  /// The host's membership at start-up; nil without keys.
+  /// The host's keys and cluster membership at start-up; nil if it uses no keys.
   package var enrolment: Enrolment?
 
   package static let defaultLeaseSeconds: Int = Configuration().attachments.leaseSeconds

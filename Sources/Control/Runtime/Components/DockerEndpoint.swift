@@ -7,6 +7,7 @@ internal import HostNetwork
 ///
 /// The names derive from the endpoint ID, so the interfaces can be found after a restart.
 package struct DockerEndpoint: Hashable, Sendable {
+  /// The first eight hex digits of the endpoint ID.
   private let number: UInt32
   /// Whether the address was allocated by a swarm manager, possibly on another host.
   private let isSwarms: Bool

@@ -17,8 +17,9 @@ package protocol DrainingDaemon: Sendable {
 
 /// The DNS server's UDP socket descriptors, passed during a handover. The receiver must close them.
 package struct DNSSockets: Sendable {
+  /// The descriptors of the sockets in the host's network namespace.
   package var ofHost: [Int32] = []
-  /// The sockets in the resolver interface's network namespace.
+  /// The descriptors of the sockets in the resolver interface's network namespace.
   package var ofResolver: [Int32] = []
   /// The descriptor of the resolver's network namespace, if any.
   package var namespace: Int32?

@@ -14,8 +14,8 @@ package indirect enum Event {
 
   /// The configuration was loaded or reloaded.
   case configured(ControlPlaneOptions)
-  /// Replaces the fault injection rules.
   case faults([FaultInjectionRule])
+  /// A timer tick, once per second.
   case second
   case minute
   /// A component's deadline has been reached.
@@ -26,7 +26,7 @@ package indirect enum Event {
   case containersChanged(Set<ContainerNetlinkEvent>)
   /// Workers have queued MAC learning events or punted frames.
   case workersReported
-  /// The result of `Effect.enforce`.
+  /// The result of installing the firewall rules (`Effect.enforce`).
   case enforced(FirewallSyncResult)
 
   // MARK: From the underlay
@@ -59,7 +59,6 @@ package indirect enum Event {
 
   /// The container at a port, or nil once it is gone. Emitted before its frames can be forwarded.
   case attachedContainer(PortIndex, AttachedContainer?)
-  /// Replaces the port isolation rules.
   case isolation(IsolationRules)
 
   // MARK: Cluster state
@@ -73,9 +72,9 @@ package indirect enum Event {
 
   /// Replaces the policy filters of all ports.
   case filters([PortIndex: PortFilter])
-  /// Replaces the addresses that egress by name allows a port, with the next snapshot.
+  /// Replaces the addresses that a port may reach by DNS name, with the next forwarding snapshot.
   case resolvedAddressesReplaced(PortIndex, ResolvedAddresses)
-  /// Allows a port further addresses at once, without a snapshot.
+  /// Adds addresses that a port may reach by DNS name, at once and without a snapshot.
   case resolvedAddressesAdded(PortIndex, ResolvedAddresses)
 
   // MARK: From IPAM
@@ -85,7 +84,6 @@ package indirect enum Event {
 
   // MARK: Gossip and membership
 
-  /// A gossip message was received.
   case gossipDelivered(GossipMessage)
   /// A peer proved its key, or one end refused the other.
   case authentication(AuthenticationOutcome)
@@ -97,7 +95,7 @@ package indirect enum Event {
   case peersFound([PeerName])
   /// Peers left the topology, and their state should be discarded.
   case peersForgotten([PeerName])
-  /// All names that were members and are not any more. Nothing may wait for these peers.
+  /// All peers that have been removed from the cluster. Nothing may wait for these peers.
   case peersRemoved(Set<PeerName>)
   /// The peers' daemons are down but their containers remain reachable. Followed by `peersFound` or
   /// `peersForgotten`.

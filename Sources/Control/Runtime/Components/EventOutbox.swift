@@ -5,6 +5,7 @@ package import Store
 /// The queue of messages that components have sent and the dispatcher has yet to deliver.
 package struct EventOutbox {
   private var messages: [Message] = []
+  /// The messages held back until the next forwarding snapshot is published.
   private var afterPublishing: [Message] = []
 
   package init() {}

@@ -81,7 +81,7 @@ package struct InheritedFastPathState: Sendable {
     package let network: VirtualNetwork
     /// The maximum inner frame length in bytes.
     package let frameLengthMax: Int
-    /// See `MeshForwardingState.Neighbour`.
+    /// Whether the peer discards the ECN marks of the outer header.
     package let dropsECN: Bool
 
     package init(

@@ -11,8 +11,9 @@ internal import Store
 package struct KeyDirectory: Sendable {
   private let keyFile: PrivateFile
   private let stateFile: PrivateFile
-  /// Written by `weft join`, and deleted once the certificate is signed.
+  /// The token that `weft join` writes. Deleted once the certificate is signed.
   private let joinToken: PrivateFile
+  /// The join token at `mesh.token_file`, if that is set.
   private let configuredToken: PrivateFile?
 
   /// Returns nil if the host does not use keys.

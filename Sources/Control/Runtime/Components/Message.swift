@@ -23,8 +23,7 @@ package indirect enum Message {
   case replicator(ReplicatorRequest)
   case firewall(FirewallRequest)
   case tables(ForwardingRequest)
-  /// For `VLANController`. Such a container is never reported as `Event.attached` or as an
-  /// occupant.
+  /// For `VLANController`: a VLAN container. It causes no `attached` or `attachedContainer` event.
   case onVLAN(PortIndex, VLANMember)
   /// From `IsolationController` to itself, to compute the rules once for all changes in the queue.
   case isolationDue
@@ -36,8 +35,7 @@ package indirect enum Message {
   case rangeOwners(Set<PeerName>)
   /// For `ClusterComponents`: the replicator has built a new view.
   case clusterViewChanged
-  /// For `SourceIPPreserver`: whether a container routes all traffic through the port. Initially
-  /// false.
+  /// For `SourceIPPreserver`: whether all of a container's traffic uses the port; false at first.
   case soleEgress(PortIndex, Bool)
   /// For `LoadBalancerController`: the addresses of this Kubernetes node's interfaces.
   case localAddresses(Set<UnderlayAddress>)
@@ -55,13 +53,13 @@ package indirect enum Effect {
   case grant(UInt64, Result<AddressGrant, ControlPlaneError>)
   /// Installs firewall rules. The result arrives as `Event.enforced`.
   case enforce(FirewallRules)
-  /// Probes a replica. The result goes to `HealthChecker.checkFinished`.
+  /// Probes the replica with this key. The result goes to `HealthChecker.checkFinished`.
   case check(String, HealthProbe)
   /// Serves health check responses. Bind failures go to `NodeHealthController.setTakenPorts`.
   case answerChecks([UInt16: HealthResponse])
   /// Assigns the host an address in a subnet.
   case expose(IPv4Prefix)
-  /// Undoes `expose`.
+  /// Removes the host's address in a subnet, undoing `expose`.
   case hide(IPv4Prefix)
   /// Allocates the address of a service that labels declare.
   case allocateService(String, in: IPv4Prefix)

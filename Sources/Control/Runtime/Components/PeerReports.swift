@@ -86,6 +86,7 @@ extension ConnectionReport.State {
 /// Looks up peers' nicknames and next hops.
 private struct PeerRouteLookup {
   private let nicknames: [PeerName: String]
+  /// The next hop towards each peer.
   private let hops: [PeerName: PeerName]
   private let paths: [PeerName: MeshPathStatus]
 

@@ -28,12 +28,11 @@ package enum StoreRecordKind: String, Sendable {
   case podmanReplica = "podman replica"
   /// `ResolverOptions`, keyed by container MAC address.
   case resolver
-  /// A `GlobalDNSName`.
+  /// A `GlobalDNSName`: a manually added container name that resolves on all networks.
   case commonName = "common name"
-  /// A `ReplicatedRecord`.
+  /// A `ReplicatedRecord`: a policy, a service or a host's announcement.
   case document
-  /// A report-only `ReplicatedRecord`. Separate from `document`, where older versions would fail on
-  /// it.
+  /// A report-only `ReplicatedRecord`. Older versions would fail on it as a `document`.
   case reportOnlyPolicy = "report-only policy"
   /// A `ContainerIdentity`, keyed by container MAC address.
   case labels
@@ -41,7 +40,7 @@ package enum StoreRecordKind: String, Sendable {
   case restriction
   /// The expiry of an address that egress by name has allowed, keyed by `MAC ADDRESS NAME`.
   case resolvedName = "resolved name"
-  /// The head record of `KubernetesCachePersistence`.
+  /// The summary record of the Kubernetes state, which older versions read as the whole state.
   case kubernetes
   /// A `Workload`, keyed by `namespace/name`.
   case pod = "kubernetes pod"
@@ -57,7 +56,7 @@ package enum StoreRecordKind: String, Sendable {
   case reset
   /// The host's peer name and the data that ties it to this machine.
   case identity
-  /// `SavedPeers`.
+  /// `SavedPeers`: neighbours through which to rejoin the mesh if no configured peer answers.
   case discoveredPeers = "discovered peers"
 }
 

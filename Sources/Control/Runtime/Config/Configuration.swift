@@ -53,7 +53,7 @@ package struct Configuration: Sendable {
   package var faults: [FaultInjectionRule] = []
   /// Warnings that do not prevent a start.
   package var remarks: [ConfigurationIssue] = []
-  /// The first line that names each endpoint address.
+  /// The number of the first line in the file that names each VTEP address.
   var vtepLines: [UnderlayAddress: Int] = [:]
   private var sections: [String: SectionStorage] = [:]
 
@@ -168,9 +168,9 @@ extension Configuration {
 
 /// The keys and sections that differ between a running configuration and a reloaded file.
 package struct ConfigurationChanges: Equatable, Sendable {
-  /// Applied by the reload.
+  /// The dotted keys and section names whose changes the reload applied.
   package var taken: [String] = []
-  /// Not applied before a restart.
+  /// The dotted keys and section names whose changes need a restart.
   package var waiting: [String] = []
 
   /// Replaces a list of repeated sections, unless only the order differs.

@@ -14,6 +14,7 @@ package struct KeyDocumentation: Equatable, Sendable {
   package let type: String
   /// The default, as a value or in words; nil for a required key.
   package let fallback: String?
+  /// The valid values, in words.
   package let accepted: String
   package let takesEffect: Effect
   package let meaning: String

@@ -25,7 +25,7 @@ package struct SectionHeader: Sendable {
     case repeated
   }
 
-  /// Empty for the top of the file.
+  /// The section's name in the file; empty for the keys before the first section.
   let name: String
   let kind: Kind
   /// The `featureSwitch` section without which the keys have no effect. A reload that adds or
@@ -46,6 +46,7 @@ package struct SectionHeader: Sendable {
 /// The untyped contents of one section, by key name.
 struct SectionStorage: Sendable {
   var isPresent: Bool = false
+  /// The line of the section's header; nil if the file has none.
   var line: Int?
   /// The keys as written, including invalid ones.
   var nodes: [String: TOMLNode] = [:]

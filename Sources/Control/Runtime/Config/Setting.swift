@@ -6,8 +6,10 @@ import TOML
 package final class Setting<Value: Equatable & Sendable>: AnySetting {
   let name: String
   package let defaultValue: Value
+  /// The default as the reference shows it; nil for a required key.
   let defaultText: String?
   let reload: ReloadPolicy
+  /// Whether the key has an effect even if the feature that its section depends on is off.
   let ignoresFeature: Bool
   let help: String
   private let type: SettingValueSyntax<Value>
@@ -91,6 +93,7 @@ protocol AnySetting: Sendable {
 enum ReloadPolicy: Sendable {
   case never
   case always
+  /// A reload applies the value unless the closure returns true.
   case unless(@Sendable (_ running: Configuration, _ file: Configuration) -> Bool)
 
   var isPossible: Bool { if case .never = self { false } else { true } }

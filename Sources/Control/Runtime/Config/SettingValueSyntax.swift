@@ -214,6 +214,7 @@ extension SettingValueSyntax<DPDKDevice> {
 
 /// An error in a value; `line` is set if the error is in one element of a list.
 struct ValueProblem: Sendable {
+  /// The line of the faulty list element; nil if the error concerns the whole value.
   var line: Int?
   let message: String
 }

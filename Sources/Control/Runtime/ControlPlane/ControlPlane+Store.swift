@@ -15,7 +15,7 @@ struct StoreWriterState {
   var waiters: Set<UInt64> = []
   /// The last logged error.
   fileprivate var failure: StoreError?
-  /// The last value sent in `FailClosedRequest.policiesUnsaved`.
+  /// Whether a policy change is unsaved, as last reported to `FailClosedController`.
   fileprivate var lacksPolicies: Bool = false
   /// Whether changes were discarded because there is no writer.
   fileprivate var hasDropped: Bool = false

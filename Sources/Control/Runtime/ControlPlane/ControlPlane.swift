@@ -43,14 +43,14 @@ package actor ControlPlane {
   /// Whether the daemon is handing over and only keeps its mesh sessions alive.
   private var isRetired: Bool = false
   var isTracing = false
-  /// Whether the host has left its cluster; see `reset(isForced:)`.
+  /// Whether the host has left its cluster with `weft reset`.
   package internal(set) var isReset: Bool = false
   /// Requests waiting for an address allocation.
   var waiting: AllocationWaiters = [:]
   var ports = ConfiguredPortReconciler()
-  /// When each network that podman is still creating counts as removed.
+  /// The deadline for podman to finish creating each network, after which it counts as removed.
   var unstoredPodmanNetworks: [String: MeshInstant] = [:]
-  /// See `holdStart(ofContainerIn:)`.
+  /// Delays Docker containers' starts until their DNS is redirected, at most until `expiry`.
   var startGate: (gate: FileOpenGate, expiry: MeshInstant)?
 
   /// The dispatch sources and listeners that wake the actor.
@@ -66,7 +66,7 @@ package actor ControlPlane {
     let random: any RandomNumberGenerator & Sendable
     let openTransport: TransportFactory
     let time: MeshInstant
-    /// The peer targets saved by the previous run.
+    /// The addresses of the peers to dial, as saved by the previous run.
     let targets: StoredPeerTargets
   }
 

@@ -42,7 +42,7 @@ final class Dispatcher {
   let endpoints: VTEPController
   /// Nil without a mesh in the configuration.
   private(set) var peers: MeshController?
-  /// Nil without keys or a password.
+  /// Manages host keys and cluster membership; nil without keys or a password.
   var members: MembershipController?
   let queries = QueryInbox()
   /// Nil if IPAM is disabled.

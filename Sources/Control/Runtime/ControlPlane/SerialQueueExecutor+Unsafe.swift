@@ -12,7 +12,7 @@ internal import Synchronization
 /// Proof of safety: the queue owns each job and runs it exactly once. The actor retains the
 /// executor, so the actor's unowned reference to it stays valid.
 final class SerialQueueExecutor: SerialExecutor {
-  /// Code on this queue enters the actor with `run`.
+  /// The queue that runs the actor's jobs. Other code on it enters the actor with `run`.
   let queue: DispatchQueue
   private let lock = Mutex(())
   /// The thread that holds `lock`, or 0.

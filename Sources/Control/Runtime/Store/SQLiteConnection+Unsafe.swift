@@ -11,6 +11,7 @@ internal import CSQLite
 @safe
 final class SQLiteConnection {
   private let database: OpaquePointer
+  /// The prepared statements (`sqlite3_stmt`), by SQL text.
   private var statements: [String: OpaquePointer] = unsafe [:]
   private let claim: InProcessFileLock?
 

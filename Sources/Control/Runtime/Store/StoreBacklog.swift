@@ -7,10 +7,13 @@ internal import Inet
 public struct StoreBacklog: Sendable {
   /// The row that a change affects. Changes to different rows commute.
   private enum Row: Hashable {
+    /// A row of the IPAM ring, by key.
     case ring(String)
     case address(IPv4Address)
+    /// The list of peers to dial.
     case targets
     case name(StoredDNSRecord)
+    /// A DNS balancing rule, by hostname and weighted address.
     case rule(String, IPv4Address?)
     case record(RecordKey)
   }

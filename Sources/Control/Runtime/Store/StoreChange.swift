@@ -6,7 +6,7 @@ public import Inet
 public enum StoreChange: Equatable, Sendable {
   /// Stores an encoded row of the IPAM ring; nil deletes it.
   case ring(key: String, [UInt8]?)
-  /// Assigns an address to a holder, replacing any previous one.
+  /// Allocates an IP address to a holder, such as a container ID, replacing any previous holder.
   case held(IPv4Prefix, holder: String)
   /// Deletes an address allocation, if present.
   case released(IPv4Address)
@@ -54,7 +54,7 @@ public struct StoredPeerTargets: Equatable, Sendable {
 public struct StoredState: Equatable, Sendable {
   /// The encoded rows of the IPAM ring, by key.
   public var ring: [String: [UInt8]] = [:]
-  /// The allocations, sorted by address.
+  /// The IP address allocations, sorted by address.
   public var held: [StoredAllocation] = []
   /// The peers to connect to; empty if never saved.
   public var targets = StoredPeerTargets(configured: [], wanted: [])

@@ -15,13 +15,13 @@ public enum StoreError: Error, Equatable, Sendable {
   case brokenLink(String)
   /// The database is missing, but its WAL or journal (the second value) exists.
   case lostFile(String, String)
-  /// The file or its directory is not writable.
+  /// The file or its directory is not writable, for the given reason.
   case readOnly(String, String)
   /// The disk is full.
   case full(String)
   /// The file is not a Weft database.
   case foreign(String)
-  /// The database is corrupt.
+  /// The database is corrupt. The second value says how.
   case damaged(String, String)
   /// The file's schema version is above the highest supported one.
   case newer(String, version: Int, known: Int)
@@ -31,7 +31,7 @@ public enum StoreError: Error, Equatable, Sendable {
   case moved(String)
   /// The contents changed between a read-only open and the first write.
   case exchanged(String)
-  /// An I/O error.
+  /// An I/O error, with the path and the reason.
   case failed(String, String)
   /// A change failed validation.
   case invalid(String)

@@ -11,9 +11,9 @@ public final class StoreWriter: Sendable {
 
   /// The last write error and the changes awaiting a retry.
   public struct BacklogStatus: Sendable {
-    /// Nil if the last write succeeded.
+    /// The error of the last write; nil if it succeeded.
     public fileprivate(set) var failure: StoreError?
-    /// The `areLasting` changes that failed and will be retried.
+    /// The changes that failed to be written and will be retried (saved with `areLasting`).
     public fileprivate(set) var backlog = StoreBacklog()
   }
 
@@ -30,7 +30,7 @@ public final class StoreWriter: Sendable {
     var saves: [PendingSave] = []
     /// The approximate size of `saves` in bytes.
     var size: Int = 0
-    /// The `areLasting` changes that have not been attempted yet.
+    /// The changes not attempted yet that will be retried if they fail (saved with `areLasting`).
     var retriedChanges = StoreBacklog()
     /// Whether the writer is running and will pick up new saves.
     var isWriting: Bool = false
@@ -40,7 +40,7 @@ public final class StoreWriter: Sendable {
 
   private enum FileState {
     case open(StoreDatabase)
-    /// A store that was unwritable at startup, with the contents read then.
+    /// The path of a store that was unwritable at startup, with the contents read then.
     case awaited(String, StoredState)
     case closed
   }
@@ -48,12 +48,12 @@ public final class StoreWriter: Sendable {
   private let waiting: Mutex<WriteQueue> = Mutex(WriteQueue())
   private let fileState: Mutex<FileState>
   private let queue = DispatchQueue(label: "weft.store")
-  private let sizeMax: Int
+  private let queuedBytesMax: Int
 
   /// Takes ownership of a store. `sizeMax` bounds the approximate size of queued saves in bytes.
   public init(_ file: sending StoreDatabase, sizeMax: Int = 64 << 20) {
     fileState = Mutex(.open(file))
-    self.sizeMax = sizeMax
+    self.queuedBytesMax = sizeMax
   }
 
   /// Opens and reads a store, even if its disk is currently read-only or full.
@@ -77,7 +77,7 @@ public final class StoreWriter: Sendable {
   /// if it no longer matches `contents`.
   private init(awaiting path: String, contents: StoredState, failure: StoreError) {
     fileState = Mutex(.awaited(path, contents))
-    sizeMax = 64 << 20
+    queuedBytesMax = 64 << 20
     waiting.withLock { $0.condition.failure = failure }
   }
 
@@ -119,7 +119,7 @@ public final class StoreWriter: Sendable {
     return try waiting.withLock { waiting throws(StoreError) in
       guard !waiting.isClosed else { throw .closed }
       waiting.retriedChanges.add(retriedChanges)
-      guard size <= sizeMax - waiting.size else { throw .overloaded }
+      guard size <= queuedBytesMax - waiting.size else { throw .overloaded }
       waiting.saves.append(save)
       waiting.size += size
       defer { waiting.isWriting = true }

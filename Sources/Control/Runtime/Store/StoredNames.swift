@@ -6,6 +6,7 @@ public import Inet
 public struct StoredDNSRecord: Hashable, Sendable {
   /// The fully qualified name with a trailing dot.
   public let hostname: String
+  /// The ID of the container that owns the record.
   public let container: String
   public let address: IPv4Address
 
@@ -22,7 +23,7 @@ public struct StoredDNSBalancingRule: Hashable, Sendable {
   public let hostname: String
   /// The weighted address, or nil if the rule is the name's policy.
   public let address: IPv4Address?
-  /// A weight or an encoded balancing policy.
+  /// The weight of `address` or, if that is nil, the encoded balancing policy.
   public let value: UInt16
   /// When the rule was set, in Unix seconds.
   public let since: Int64

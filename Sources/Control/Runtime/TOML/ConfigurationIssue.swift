@@ -12,7 +12,7 @@ package struct ConfigurationIssue: Equatable, Sendable {
     case remark
   }
 
-  /// The path as given by the caller.
+  /// The configuration file's path, as given by the caller.
   package let file: String
   /// One-based; nil if the issue has no location.
   package let line: Int?

@@ -13,6 +13,7 @@ struct TOMLParser {
   private let beginning: Int
   var offset: Int
   var line = 1
+  /// The current nesting depth of arrays and inline tables.
   var depth = 0
 
   init(_ text: String) {

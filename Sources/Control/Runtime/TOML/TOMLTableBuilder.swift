@@ -4,11 +4,11 @@
 final class TOMLTableBuilder {
   /// How a table was created, which determines how TOML allows it to be extended.
   enum Origin {
-    /// As the parent in a header like `[a.b]`; its own header may still follow.
+    /// Created as the parent in a header like `[a.b]`; its own header may still follow.
     case implied
-    /// By its own header.
+    /// Created by its own `[header]`.
     case header
-    /// By a dotted key; other dotted keys in the same section may extend it.
+    /// Created by a dotted key; other dotted keys in the same section may extend it.
     case dottedKey
   }
 

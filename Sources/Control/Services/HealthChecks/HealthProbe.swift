@@ -10,14 +10,15 @@ package struct HealthProbe: Sendable {
   static let loop: any EventLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
 
   private let server: Inet.SocketAddress
+  /// The HTTP request path; nil for a TCP connect check.
   private let path: String?
-  private let seconds: Int64
+  private let timeoutSeconds: Int64
 
   /// The probe must connect within `seconds` and, if `path` is set, get a 2xx or 3xx response.
   package init(_ server: Inet.SocketAddress, path: String?, seconds: Int64) {
     self.server = server
     self.path = path
-    self.seconds = seconds
+    self.timeoutSeconds = seconds
   }
 
   /// Starts the probe and calls `then` once with whether it passed.
@@ -26,8 +27,8 @@ package struct HealthProbe: Sendable {
     guard let address = try? NIOCore.SocketAddress(packedIPAddress: octets, port: Int(server.port))
     else { return then(false) }
     let outcome = Self.loop.makePromise(of: Bool.self)
-    let timer = Self.loop.scheduleTask(in: .seconds(seconds)) { outcome.succeed(false) }
-    let connection = ClientBootstrap(group: Self.loop).connectTimeout(.seconds(seconds))
+    let timer = Self.loop.scheduleTask(in: .seconds(timeoutSeconds)) { outcome.succeed(false) }
+    let connection = ClientBootstrap(group: Self.loop).connectTimeout(.seconds(timeoutSeconds))
       .channelInitializer { channel in
         channel.eventLoop.makeCompletedFuture {
           // A TCP check must not fail because the server sends a banner or closes at once.
@@ -61,6 +62,7 @@ private final class HTTPStatusReader: ChannelInboundHandler {
 
   private static let length: Int = "HTTP/1.1 2".utf8.count
 
+  /// Completed with whether the response has a 2xx or 3xx status.
   private let outcome: EventLoopPromise<Bool>
   private var bytes: [UInt8] = []
 

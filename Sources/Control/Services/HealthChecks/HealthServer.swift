@@ -44,14 +44,14 @@ package final class HealthServer: Sendable {
 
   private let answers: Mutex<[UInt16: HealthResponse]> = Mutex([:])
   private let updates: AsyncStream<Update>.Continuation
-  private let addresses: [String]
+  private let bindAddresses: [String]
   private let limiter: ConnectionLimiter
   private let logger: Logger
 
   /// Creates an idle server, which is dual-stack if `hasIPv6` and the kernel has IPv6.
   package init(hasIPv6: Bool, logger: Logger) {
     self.logger = logger
-    addresses = hasIPv6 ? ["::", "0.0.0.0"] : ["0.0.0.0"]
+    bindAddresses = hasIPv6 ? ["::", "0.0.0.0"] : ["0.0.0.0"]
     limiter = ConnectionLimiter(at: "the health check ports", RecentlyLimitedClients(), logger)
     let stream: AsyncStream<Update>
     (stream, updates) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
@@ -86,7 +86,7 @@ package final class HealthServer: Sendable {
       [self] request in
       answers.withLock { $0[port] }?.handler(for: request) ?? .text("closing\n", status: 503)
     }
-    for address in addresses {
+    for address in bindAddresses {
       let (bound, signal) = AsyncStream<Void>.makeStream()
       let listener: Task<Void, Never> = Task {
         try? await server.run(at: .init(ipAddress: address, port: Int(port))) { signal.yield() }

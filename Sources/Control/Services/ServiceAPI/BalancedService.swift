@@ -17,9 +17,9 @@ package struct BalancedService: StrictRequest {
 
   /// Which hosts open the published ports.
   package enum Mode: String, Codable, CaseIterable, Sendable {
-    /// Every host, forwarding to any replica.
+    /// Every host opens the published ports and forwards to any replica.
     case ingress
-    /// Only hosts with replicas, forwarding to their local ones.
+    /// Only hosts with replicas open the published ports, and forward to their local replicas.
     case host
   }
 
@@ -29,13 +29,13 @@ package struct BalancedService: StrictRequest {
   package var address: AddressArgument = .defaultSubnet
   /// Maps service ports to replica ports.
   package var ports: [PortMapping] = []
-  /// If several selectors match a replica, the last one sets its weight.
+  /// Selects the backends. If several selectors match a replica, the last one sets its weight.
   package var replicas: [ReplicaSelector] = []
   package var balance: Algorithm = .roundRobin
   /// Maps host ports to service ports.
   package var publish: [PortMapping] = []
   package var mode: Mode = .ingress
-  /// Nil: every replica counts as healthy.
+  /// The replicas' health check; if nil, every replica counts as healthy.
   package var check: HealthCheck?
   /// The health check interval in seconds.
   package var interval: UInt16 = 2
@@ -149,7 +149,7 @@ package struct ReplicaSelector: RawRepresentable, Codable, Equatable, Sendable {
     case name(String)
     /// All labels must match.
     case labels([String: String])
-    /// An address outside the service's subnet need not belong to a container.
+    /// The replica's address. Outside the service's subnet, it need not belong to a container.
     case address(IPv4Address)
   }
 
@@ -178,7 +178,7 @@ package struct ReplicaSelector: RawRepresentable, Codable, Equatable, Sendable {
 /// A replica health check, written `tcp[:PORT]` or `http[:PORT][/PATH]`.
 package struct HealthCheck: RawRepresentable, Codable, Equatable, Sendable {
   package let rawValue: String
-  /// Nil for the service's first TCP target port.
+  /// The replica port to probe; nil for the service's first TCP target port.
   package let port: UInt16?
   /// The HTTP request path; nil for a TCP connect check.
   package let path: String?

@@ -57,11 +57,9 @@ package struct ClusterReport: Codable, Equatable, Sendable {
     package let policies: Int
     /// The number of Services with a cluster IP.
     package let services: Int
-    /// Whether weft-kube has sent the state since weftd started. If false, it was restored from the
-    /// store.
+    /// Whether weft-kube has sent the state since weftd started; if not, it is from the store.
     package let isListed: Bool
-    /// The time since weft-kube last confirmed its watch; nil if it never has, as with older
-    /// versions.
+    /// The time since weft-kube last confirmed its watch; nil if never, as with older versions.
     package let ageSeconds: UInt64?
 
     package init(pods: Int, policies: Int, services: Int, isListed: Bool, ageSeconds: UInt64?) {

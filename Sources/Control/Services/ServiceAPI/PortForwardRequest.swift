@@ -17,7 +17,7 @@ package struct PortForwardRequest: StrictRequest {
     case udp
   }
 
-  /// For an import, also its DNS name.
+  /// The name of the export or import; for an import, also its DNS name.
   package var name: String
   package var direction: Direction
   package var transport: Transport

@@ -14,8 +14,7 @@ struct WebUIState: Encodable {
   struct Host: Encodable {
     let name: PeerName
     let nickname: String
-    /// The peers with a working link, as indices into `hosts` for compactness: 100 hosts have 9,900
-    /// links.
+    /// The peers with a working link, as indices into `hosts` to keep 100 × 99 links compact.
     let links: [Int]
   }
 

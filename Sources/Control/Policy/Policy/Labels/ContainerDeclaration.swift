@@ -17,20 +17,21 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
   /// Stands in for the labels of a starting container that cannot be looked up.
   package static let unknown = ContainerDeclaration(closedBecause: "labels not yet known")
 
-  /// The names by which labels refer to the container, besides its DNS names.
+  /// The names by which `weft.*` labels can refer to the container, besides its DNS names.
   package private(set) var names: [String] = []
-  /// The DNS names that the image chose, which labels do not refer to.
+  /// The DNS names from the image's own `weft.names`, if any. Policy labels do not match these.
   package private(set) var imageNames: [String]?
+  /// The Docker Compose project, if any.
   package private(set) var project: String?
   /// The container's own `NetworkLabels`, if they are valid.
   package private(set) var labels: [String: String]?
-  /// Why the container is closed in both directions.
+  /// Why the labels are unusable, which blocks the container in both directions; nil if valid.
   package private(set) var error: String?
   /// Up to eight keys that begin with `weft.` and have no effect.
   private var unknownKeys: [String]?
   /// The service that the container is a replica of.
   package private(set) var service: String?
-  /// Nil unless the container is a replica.
+  /// The container's readiness as a replica of `service`; nil if it is not a replica.
   package var state: ReplicaState?
 
   private init(closedBecause error: String) { self.error = error }
@@ -133,7 +134,7 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
     return result
   }
 
-  /// Nil if the container is closed.
+  /// The parsed `labels`; nil if they are unusable, which blocks the container.
   package var parsed: NetworkLabels? { error == nil ? try? NetworkLabels(labels ?? [:]) : nil }
 
   package var title: String { names.first ?? "container" }

@@ -8,7 +8,7 @@ import TOML
 /// start, so a change would block or unblock their traffic in an upgrade.
 enum LabelKeyKind: Equatable {
   case known(NetworkLabels.Key)
-  /// A misspelling of a known key, or a key that seems to restrict. The container is closed.
+  /// A misspelling of a known key, or a key that seems to restrict. The container is blocked.
   case invalid(meant: NetworkLabels.Key?)
   /// Any other key that begins with `weft.`. It has no effect, and is reported.
   case unknown

@@ -9,7 +9,7 @@ package struct LabelRule: Equatable, Sendable {
     case any
     /// The containers with this name in the same network.
     case name(String)
-    /// Also stands for the containers with that name, as their names may have dots.
+    /// An external DNS name or pattern. Also matches containers of that name, which may have dots.
     case domain(DomainPattern)
     case ipv4(IPv4Prefix)
     case ipv6(IPv6Prefix)

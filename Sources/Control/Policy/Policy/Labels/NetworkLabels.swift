@@ -31,6 +31,7 @@ package struct NetworkLabels: Equatable, Sendable {
   /// `PORT[:TARGET][/udp][@HOST]`.
   package struct Port: Hashable, Sendable, CustomStringConvertible {
     package let port: UInt16
+    /// The replica's port in `weft.service`, or the service's port in `weft.publish`.
     package let target: UInt16
     package let transport: PolicyPortProtocol
     /// The nickname or peer name of the publishing host; nil for all hosts.
@@ -66,7 +67,7 @@ package struct NetworkLabels: Equatable, Sendable {
   package private(set) var serviceName: String?
   package private(set) var ports: [Port] = []
   package private(set) var published: [Port] = []
-  /// A direction without an entry is unrestricted.
+  /// The entries of `weft.allow` and `weft.egress`. An absent direction is unrestricted.
   package private(set) var rules: [NetworkPolicy.Direction: [LabelRule]] = [:]
 
   /// Ignores unrelated keys. Throws for an invalid key, which would leave a container unrestricted.

@@ -13,6 +13,7 @@ struct YAMLEventParser: ~Copyable {
 
   private let parser: UnsafeMutablePointer<yaml_parser_t>
   private let input: UnsafeMutablePointer<Input>
+  /// The position in the file at which `input` starts.
   private let origin: YAMLPosition
 
   /// Parses UTF-8 text that starts at position `origin` in its file.

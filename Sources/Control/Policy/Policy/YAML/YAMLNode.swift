@@ -57,6 +57,7 @@ struct YAMLNode {
 struct YAMLError: Error {
   let position: YAMLPosition
   let message: String
+  /// The valid input, in words.
   let accepted: String
 
   init(_ position: YAMLPosition, _ message: String, _ accepted: String) {

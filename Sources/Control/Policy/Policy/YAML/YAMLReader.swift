@@ -35,7 +35,7 @@ struct YAMLReader: ~Copyable {
 
   private(set) var text: NormalisedYAML
   private var events: YAMLEventParser
-  /// A position at or before the last event.
+  /// The position in `text`, at or before the last event.
   private var cursor = NormalisedYAML.Cursor()
   private var size = Size()
   /// The current document's anchors. Only complete values are added, which prevents cycles.

@@ -19,7 +19,9 @@ package final class AllowedAddressIndex: Sendable {
   /// An entry that expires sooner could be removed before its renewal arrives.
   private static let renewalSeconds: Int = 2
 
+  /// When each allowed name and address expires, in Unix seconds, by client address.
   private let expiries = Mutex<[IPv4Address: [ResolvedNameCache.Entry: Int]]>([:])
+  /// How long an address stays allowed after its TTL has ended.
   private let graceSeconds: Int
   private let wallClock: @Sendable () -> Int
 

@@ -35,32 +35,35 @@ package final class DomainEgressController: Component {
     let member: ContainerRecord
     let rules: DomainRules
     var allowed: ResolvedAddresses = [:]
+    /// When the full cache last evicted addresses, in Unix seconds; nil if it never has.
     var evictedAt: Int?
   }
 
   private let dependencies: Dependencies
   private let hasResolver: Bool
-  private let ranges: [IPv4Prefix]
+  private let allocationRanges: [IPv4Prefix]
+  /// How long an address stays allowed after its TTL has ended.
   private let graceSeconds: Int
   private let allowedIndex: AllowedAddressIndex
   private var view = ClusterView()
   private var filters: [PortIndex: PortFilter] = [:]
   private var interfaces: [PortIndex: Interface] = [:]
-  /// All ports of the container that has an address.
+  /// Maps each local container address to all ports of that container.
   private var clients: [IPv4Address: [PortIndex]] = [:]
   private var caches: [MACAddress: ResolvedNameCache]
+  /// The addresses that no DNS response may allow; nil until first computed.
   private var protected: ProtectedAddresses?
   private var isProtectedStale: Bool = true
   private var isConfigured: Bool = false
-  private var needsRules: Bool = false
+  private var needsRuleUpdate: Bool = false
   private var needsSweep: Bool = false
   private var hasUnsaved: Bool = false
-  private var saveCount: Int = 0
+  private var savesThisSecond: Int = 0
 
   package init(_ options: ControlPlaneOptions, saved: SavedCluster, _ dependencies: Dependencies) {
     self.dependencies = dependencies
     hasResolver = options.names != nil
-    ranges = options.names?.zone.ranges ?? []
+    allocationRanges = options.names?.zone.ranges ?? []
     graceSeconds = options.names?.config.egressGraceSeconds ?? 0
     allowedIndex = AllowedAddressIndex(
       graceSeconds: graceSeconds, wallClock: dependencies.wallClock)
@@ -69,33 +72,33 @@ package final class DomainEgressController: Component {
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
-    case .configured: (isConfigured, needsRules) = (true, true)
-    case .filters(let new): (filters, needsRules) = (new, true)
-    case .attached: needsRules = true
+    case .configured: (isConfigured, needsRuleUpdate) = (true, true)
+    case .filters(let new): (filters, needsRuleUpdate) = (new, true)
+    case .attached: needsRuleUpdate = true
     case .hostChanged, .containersChanged: isProtectedStale = true
-    case .second: (needsSweep, saveCount) = (true, hasUnsaved ? Self.savesPerSecond - 1 : 0)
+    case .second: (needsSweep, savesThisSecond) = (true, hasUnsaved ? Self.savesPerSecond - 1 : 0)
     default: break
     }
   }
 
   package func apply(_ view: ClusterView) {
-    (self.view, needsRules, isProtectedStale) = (view, true, true)
+    (self.view, needsRuleUpdate, isProtectedStale) = (view, true, true)
   }
 
   /// Applies the events so far. Call before each snapshot.
   package func reconcile(_ facts: some ContainerNetworkFacts, _ outbox: inout EventOutbox) {
     guard isConfigured else { return }
-    if needsRules { updateRules(facts, &outbox) }
+    if needsRuleUpdate { updateRules(facts, &outbox) }
     if needsSweep, !caches.isEmpty { sweep(facts, &outbox) }
-    (needsRules, needsSweep) = (false, false)
+    (needsRuleUpdate, needsSweep) = (false, false)
   }
 
-  package var isSaveDue: Bool { hasUnsaved && saveCount < Self.savesPerSecond }
+  package var isSaveDue: Bool { hasUnsaved && savesThisSecond < Self.savesPerSecond }
 
   /// Returns the changes that are due for the store, or all changes if `isFinal`.
   package func takeChanges(isFinal: Bool = false) -> [StoreChange] {
     guard isFinal ? hasUnsaved : isSaveDue else { return [] }
-    (hasUnsaved, saveCount) = (false, saveCount + 1)
+    (hasUnsaved, savesThisSecond) = (false, savesThisSecond + 1)
     defer { caches = caches.filter { !$1.expiries.isEmpty } }
     return Array(caches.keys).flatMap { caches[$0]?.takeChanges(of: $0) ?? [] }
   }
@@ -262,7 +265,7 @@ package final class DomainEgressController: Component {
     }
     isProtectedStale = false
     let new = ProtectedAddresses(
-      view, ranges: ranges, local: host.map(\.address) + facts.secondaryAddresses)
+      view, ranges: allocationRanges, local: host.map(\.address) + facts.secondaryAddresses)
     guard new != protected else { return }
     protected = new
     for (port, interface) in interfaces

@@ -7,8 +7,9 @@ internal import Routing
 /// The rules of a filter that allow egress by name.
 struct DomainRules: Equatable {
   private let rules: [FilterRule]
-  /// The names of each rule.
+  /// The domain names of each element of `rules`.
   private let lists: [DomainAllowlist]
+  /// The union of `lists`.
   let names: DomainAllowlist
 
   init(_ egress: RuleList = []) {

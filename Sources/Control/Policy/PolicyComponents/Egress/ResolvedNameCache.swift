@@ -17,8 +17,9 @@ package struct ResolvedNameCache: Equatable, Sendable {
 
   static let capacity: Int = 2048
 
+  /// When each entry expires, in Unix seconds.
   private(set) var expiries: [Entry: Int] = [:]
-  /// No entry expires earlier.
+  /// A lower bound of all `expiries`.
   private(set) var nextExpiry: Int = .max
   /// The entries that were added, extended or removed since they were last stored.
   var unsaved: Set<Entry> = []

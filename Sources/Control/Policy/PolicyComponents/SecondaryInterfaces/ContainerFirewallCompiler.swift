@@ -19,6 +19,7 @@ struct ContainerFirewallCompiler {
   private typealias AddressSet = ContainerFirewall.AddressSet
   private typealias Rule = ContainerFirewall.Rule
 
+  /// The addresses that each port may reach because it resolved an allowed DNS name.
   var resolved: [PortIndex: SecondaryEgressState.AddressSets] = [:]
   private let peers: [Peer]
   private let host: AddressSet

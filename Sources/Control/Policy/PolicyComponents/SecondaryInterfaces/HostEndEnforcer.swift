@@ -10,11 +10,11 @@ struct HostEndEnforcer {
   private static let retrySecondsMax: Int = 16
 
   private let host: any HostNetworking
-  /// Stays open, because closing a connection after a change waits for an RCU grace period.
+  /// The netfilter socket. Stays open: closing it after a change waits for an RCU grace period.
   private var connection: (any HostEndNetfilter)?
   private var wanted: HostEndFirewall?
   private(set) var error: HostNetworkError?
-  /// Whether `add` has failed, so that the next `enforce` must rewrite the tables.
+  /// Whether adding resolved addresses failed, so that the next `enforce` must rewrite the tables.
   private(set) var lacksAddresses: Bool = false
   private var failingSeconds: Int = 0
 

@@ -17,8 +17,8 @@ struct SecondaryEgressState {
   var resolverPort: UInt16 = 53
   /// The ports of containers that were created with Weft's resolver as `--dns`.
   var resolverClients: Set<PortIndex> = []
-  private var redirected: Set<PortIndex> = []
-  /// The remaining seconds of each ended redirect.
+  private var portsWithDNSRedirect: Set<PortIndex> = []
+  /// The seconds for which each port still expects responses after its DNS redirect has ended.
   private var draining: [PortIndex: Int] = [:]
 
   mutating func setResolved(_ new: ResolvedAddresses, at port: PortIndex) {
@@ -30,13 +30,13 @@ struct SecondaryEgressState {
 
   mutating func track(_ filters: [PortIndex: PortFilter]) {
     let wanted = Set(filters.lazy.filter { $1.externalNames != .all }.map(\.key))
-    for port in redirected.subtracting(wanted) { draining[port] = Self.drainSeconds }
-    redirected = wanted
+    for port in portsWithDNSRedirect.subtracting(wanted) { draining[port] = Self.drainSeconds }
+    portsWithDNSRedirect = wanted
   }
 
   mutating func forget(_ port: PortIndex) {
     resolverClients.remove(port)
-    redirected.remove(port)
+    portsWithDNSRedirect.remove(port)
     draining[port] = nil
   }
 
@@ -48,7 +48,7 @@ struct SecondaryEgressState {
 
   func redirect(for ports: [PortIndex], from source: IPv4Address?) -> DNSRedirect? {
     let resolver = SocketAddress(DNSStatusReport.resolverAddress, port: resolverPort)
-    guard !redirected.isDisjoint(with: ports) else {
+    guard !portsWithDNSRedirect.isDisjoint(with: ports) else {
       let isDraining: Bool = ports.contains { draining[$0] != nil }
       return isDraining ? DNSRedirect(.responses, to: resolver, from: source) : nil
     }

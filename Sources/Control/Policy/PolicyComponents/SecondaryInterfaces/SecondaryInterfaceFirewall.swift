@@ -27,7 +27,7 @@ package final class SecondaryInterfaceFirewall: Component {
 
   /// What is known of the ports that Docker publishes for a container.
   private enum Bindings: Equatable {
-    /// `isInherited` means that the previous daemon's rules cover the container.
+    /// Unreported for `seconds`. With `isInherited`, the previous daemon's rules still apply.
     case awaited(seconds: Int, isInherited: Bool)
     case known([RuntimePortBinding])
   }
@@ -38,16 +38,17 @@ package final class SecondaryInterfaceFirewall: Component {
     var vlanInterfaces: [InterfaceIndex] = []
     var internalBridges: [InterfaceIndex] = []
     var hostEnds: [HostEnd] = []
-    /// Whether the namespace has had a secondary interface, or Docker can add one while weftd is
-    /// down.
+    /// Whether it has had a secondary interface, or Docker can add one while weftd is down.
     var isMultihomed: Bool = false
+    /// Whether an interface comes from Weft's Docker network driver.
     var hasDriverEndpoint: Bool = false
     var secondaryAddresses: [UnderlayAddress] = []
-    /// Nil if unknown, as after a restart.
+    /// The rules in the namespace's nftables; nil if unknown, as after a restart.
     var installed: ContainerFirewall?
+    /// The nftables generation ID after Weft's last change, to detect changes by others.
     var generation: UInt64?
     var error: HostNetworkError?
-    /// Set by a failed retry. A single failure is normal while a container exits.
+    /// Whether a retry has failed too. A single failure is normal while a container exits.
     var isFailing: Bool = false
 
     var weftInterfaces: [InterfaceIndex] { interfaces.compactMap(\.peer?.index) + vlanInterfaces }
@@ -66,15 +67,15 @@ package final class SecondaryInterfaceFirewall: Component {
   }
 
   private let dependencies: Dependencies
-  /// By netnsid.
+  /// The network namespaces of attached containers, by netnsid.
   private var namespaces: [Int32: Namespace] = [:]
-  /// The interfaces from which `namespaces` was built.
+  /// The interfaces from which `namespaces` was built, by netnsid.
   private var grouped: [Int32: [PortIndex: ContainerInterface]] = [:]
   private var starting: [PortIndex: StartingContainer] = [:]
   /// The ports whose namespace Docker has yet to create.
   private var awaitedPorts: [PortIndex] = []
   private var startingPorts = StartingPortGuard()
-  /// Only for Docker's containers.
+  /// The ports that Docker publishes for the container at each overlay port.
   private var bindings: [PortIndex: Bindings] = [:]
   private var hostEnds: HostEndEnforcer
   private var containers: [HostEndFirewall.Container] = []
@@ -86,13 +87,15 @@ package final class SecondaryInterfaceFirewall: Component {
   private var filters: [PortIndex: PortFilter] = [:]
   private var isolation = IsolationRules()
   private var hostAddresses: [UnderlayAddress] = []
-  /// The previous daemon's tables stay until the stored policies have been evaluated.
+  /// Whether the stored policies have been evaluated. Until then, the old daemon's tables stay.
   private var isConfigured: Bool = false
+  /// Whether attachments have changed, so that `namespaces` must be rebuilt.
   private var needsGrouping: Bool = false
   private var needsCompiling: Bool = false
-  private var pendingScans: Set<Int32> = []
+  private var netnsidsToScan: Set<Int32> = []
+  /// The netnsids still to be checked in this round for missed addresses and modified tables.
   private var pendingAudits: [Int32] = []
-  private var retries: Set<Int32> = []
+  private var netnsidsToRetry: Set<Int32> = []
 
   package init(_ dependencies: Dependencies) {
     self.dependencies = dependencies
@@ -113,13 +116,13 @@ package final class SecondaryInterfaceFirewall: Component {
         guard let id = link.peerNamespace, let ends = namespaces[id]?.hostEnds,
           ends.contains(where: { $0.index == link.index && $0.name != link.name })
         else { continue }
-        pendingScans.insert(id)
+        netnsidsToScan.insert(id)
       }
     case .containersChanged(let events):
       for event in events {
         switch event {
-        case .changed(_, let id), .rerouted(let id): pendingScans.insert(id)
-        case .overflow: pendingScans.formUnion(namespaces.keys)
+        case .changed(_, let id), .rerouted(let id): netnsidsToScan.insert(id)
+        case .overflow: netnsidsToScan.formUnion(namespaces.keys)
         }
       }
     case .second:
@@ -145,11 +148,11 @@ package final class SecondaryInterfaceFirewall: Component {
     if needsGrouping { group(attachments) }
     if !hasReconciled { removeOrphans(among: hostEnds.inheritedNamespaces()) }
     hasReconciled = true
-    for id in pendingScans { scan(id) }
-    if needsCompiling || !retries.isEmpty { installAll() }
+    for id in netnsidsToScan { scan(id) }
+    if needsCompiling || !netnsidsToRetry.isEmpty { installAll() }
     let unprotected: [PortIndex] = awaitedPorts.filter { filters[$0] != nil }
     startingPorts.update(unprotected) { try? hostEnds.connect() }
-    (needsGrouping, needsCompiling, pendingScans, retries) = (false, false, [], [])
+    (needsGrouping, needsCompiling, netnsidsToScan, netnsidsToRetry) = (false, false, [], [])
   }
 
   /// Removes all tables, when the daemon stops and detaches its containers.
@@ -221,7 +224,7 @@ package final class SecondaryInterfaceFirewall: Component {
       previous?.isMultihomed == true || overlay.contains { $0.report.isDockerEndpoint }
     namespace.hasDriverEndpoint = overlay.contains(where: \.isDockerEndpoint)
     namespaces[id] = namespace
-    pendingScans.insert(id)
+    netnsidsToScan.insert(id)
   }
 
   /// Docker 28 creates the namespace before it joins a network, and starts the process afterwards.
@@ -283,11 +286,11 @@ package final class SecondaryInterfaceFirewall: Component {
 
   /// Schedules retries, and looks for missed addresses and for tables that were modified.
   private func audit() {
-    retries = Set(namespaces.filter { $0.value.error != nil }.keys)
+    netnsidsToRetry = Set(namespaces.filter { $0.value.error != nil }.keys)
     if pendingAudits.isEmpty { pendingAudits = Array(namespaces.filter(\.value.isMultihomed).keys) }
     for _ in 0..<Self.auditsPerSecond {
       guard let id = pendingAudits.popLast(), let namespace = namespaces[id] else { continue }
-      pendingScans.insert(id)
+      netnsidsToScan.insert(id)
       guard namespace.installed?.isEmpty == false,
         let generation = try? connect(to: namespace.references).generation(),
         generation != namespace.generation
@@ -372,7 +375,7 @@ package final class SecondaryInterfaceFirewall: Component {
         if isHarmless { namespace.installed = firewall }
         namespace.error = isHarmless ? nil : error
       }
-      if let error = namespace.error, retries.contains(id), !namespace.isFailing {
+      if let error = namespace.error, netnsidsToRetry.contains(id), !namespace.isFailing {
         namespace.isFailing = true
         warn("cannot update container firewall", namespace.references, error)
       }

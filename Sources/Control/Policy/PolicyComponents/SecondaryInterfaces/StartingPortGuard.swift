@@ -11,12 +11,13 @@ struct StartingPortGuard {
   /// Bounds the effect of a start that hangs on other new containers.
   private static let secondsMax: Int = 60
 
+  /// For each starting container: the bridge ports in use at its `Join`, and the time since.
   private var waiting: [PortIndex: (running: Set<String>, seconds: Int)] = [:]
-  /// The exempt ports of the installed table.
+  /// The bridge ports that the installed nftables table does not block; nil without a table.
   private var installed: Set<String>?
-  /// A crashed daemon may have left a table.
+  /// Whether a table left by a crashed daemon may have to be replaced.
   private var isInherited: Bool = true
-  /// For replacing that table, one each second. Bounded, since a kernel may lack nftables.
+  /// Attempts left to replace such a table, one per second. Bounded: a kernel may lack nftables.
   private var retriesLeft: Int = 60
 
   mutating func tick() {

@@ -17,7 +17,7 @@ struct KubernetesCachePersistence {
 
   /// The objects currently in the store, or nil outside Kubernetes.
   private var written: KubernetesObjectCache?
-  /// Nil until it is written in this run.
+  /// The last written summary record, which has no pods; nil until it is written in this run.
   private var head: KubernetesState?
 
   init() {}

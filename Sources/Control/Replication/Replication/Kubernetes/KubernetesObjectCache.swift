@@ -18,7 +18,7 @@ package struct KubernetesObjectCache: Equatable, Sendable {
     ShardedDictionary()
   /// Whether Weft replaces kube-proxy.
   package private(set) var replacesProxy: Bool = false
-  /// Nil if weft-kube does not report the node.
+  /// This host's Node object; nil if weft-kube does not report it.
   package private(set) var node: KubernetesState.Node?
 
   private var podNames: ShardedDictionary<IPv4Address, String> = ShardedDictionary()

@@ -14,6 +14,7 @@ package struct LabelService: Codable, Equatable {
   package var labels: [String: String] = [:]
   /// When `labels` first appeared, in Unix seconds. The newest labels of a replica win.
   var changedAt: Int = 0
+  /// The Docker Compose project, if any.
   var project: String?
   /// The entries of `weft.publish` of all replicas. Nil while the service has no replica.
   var replicaEntries: [String]?
@@ -61,8 +62,9 @@ package struct LabelService: Codable, Equatable {
 struct HostLabelRecord: Codable, Equatable {
   /// Whether the host needs the other hosts to announce their containers.
   var isActive: Bool = false
-  /// In lower case.
+  /// The host's nickname, in lower case.
   var nickname: String
+  /// Whether the host opens the ports that other hosts' containers request with `weft.publish`.
   var publishesForPeers: Bool
   var services: [LabelService] = []
   /// The subnets in which the host took an address only to publish ports.

@@ -21,6 +21,7 @@ struct LabelServiceRegistry {
   private enum Allocation {
     case pending(earlierError: String?)
     case granted(IPv4Prefix)
+    /// The error message, and the `time` of the next attempt.
     case failed(String, retryAt: Int)
   }
 
@@ -29,6 +30,7 @@ struct LabelServiceRegistry {
     let name: String
     let subnet: IPv4Prefix
     let project: String?
+    /// The distinct values of `weft.service` and `weft.publish` among the replicas.
     var variants: Set<[String: String]> = []
   }
 
@@ -43,8 +45,8 @@ struct LabelServiceRegistry {
   /// The merged announcements of all hosts.
   private var all: [String: LabelService] = [:]
   private var balanced: [BalancedService] = []
-  private var conflicts: [String] = []
-  /// In seconds.
+  private var portConflictMessages: [String] = []
+  /// The seconds since startup, as counted by `tick`.
   private var time: Int = 0
 
   init(_ options: ControlPlaneOptions, saved: HostLabelRecord?) {
@@ -202,7 +204,7 @@ struct LabelServiceRegistry {
     var taken: [(port: PortMapping, owner: String)] = created.flatMap { service in
       service.publish.map { ($0, service.name) }
     }
-    (balanced, conflicts) = ([], [])
+    (balanced, portConflictMessages) = ([], [])
     for (id, one) in all.sorted(by: { ($0.value.changedAt, $0.key) < ($1.value.changedAt, $1.key) })
     {
       guard NetworkLabels.isName(one.name), let labels = try? NetworkLabels(one.labels) else {
@@ -220,7 +222,7 @@ struct LabelServiceRegistry {
         }
         // Replicas in several networks have a service in each, and one of them publishes.
         if all[rival]?.name == one.name, all[rival]?.project == one.project { continue }
-        conflicts.append(
+        portConflictMessages.append(
           "the service \(id) is not published on port \(port.port), which \(rival) has; choose "
             + "another port in weft.publish")
       }
@@ -256,7 +258,7 @@ struct LabelServiceRegistry {
   // MARK: Reports
 
   func problems(in view: ClusterView) -> [String] {
-    var problems: [String] = conflicts
+    var problems: [String] = portConflictMessages
     for (id, allocation) in allocations {
       switch allocation {
       case .failed(let error, _), .pending(let error?):
