@@ -51,18 +51,24 @@ public enum Files {
   }
 
   /// Replaces a file atomically, and returns once the new contents and their name are on disk.
+  /// The umask applies to `mode`.
   public static func replace(_ path: String, by bytes: [UInt8], mode: mode_t) throws(Errno) {
+    let directory: String = path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
+    // Drafts of killed processes may hold secrets.
+    for name in entries(of: directory + ".") where (directory + name).hasPrefix("\(path).new-") {
+      guard let pid = name.split(separator: "-").last.flatMap({ pid_t($0) }) else { continue }
+      if pid == getpid() || (kill(pid, 0) != 0 && errno == ESRCH) { remove(directory + name) }
+    }
     let draft: String = "\(path).new-\(getpid())"
-    remove(draft)
     defer { remove(draft) }
-    let file = try FileDescriptor.opening(draft, O_WRONLY | O_CREAT | O_EXCL)
+    let file = try FileDescriptor.opening(draft, O_WRONLY | O_CREAT | O_EXCL, mode: mode)
     try file.write(bytes)
-    try Errno.check { fchmod(file.rawValue, mode) }
     try Errno.check { fsync(file.rawValue) }
     // Close before renaming: a binary cannot be executed while it is open for writing.
     _ = consume file
     try move(draft, to: path)
-    try sync(path.lastIndex(of: "/").map { String(path[...$0]) } ?? ".")
+    // Some FUSE and network file systems cannot sync a directory.
+    do { try sync(directory + ".") } catch { if error != Errno(EINVAL) { throw error } }
   }
 
   /// Follows symbolic links.

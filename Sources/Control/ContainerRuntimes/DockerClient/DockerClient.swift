@@ -36,7 +36,7 @@ package struct DockerClient: Sendable {
     try? exchange.track("/events?filters=\(FormParameters.encoded(filters))", take)
   }
 
-  /// Returns the response body. Throws for status 300 and above.
+  /// Returns the response body. Throws from status 300 on, except for 304 ("already started").
   package func send(
     _ method: String, _ path: String, _ body: JSONValue? = nil
   ) throws(DockerError) -> [UInt8] {
@@ -50,7 +50,7 @@ package struct DockerClient: Sendable {
     } catch {
       throw DockerError(502, "Docker does not answer \(method) \(path) at \(socketPath): \(error)")
     }
-    guard answer.status >= 300 else { return answer.body }
+    guard answer.status >= 300, answer.status != 304 else { return answer.body }
     let said: JSONValue? = try? JSONCoding.decode(JSONValue.self, from: Data(answer.body))
     throw DockerError(
       Int(answer.status), said?["message"].string ?? "Docker refuses \(method) \(path)")

@@ -266,7 +266,7 @@ package actor ContainerWatcher {
   /// Finds a container's attachment by namespace symlink, since Docker may have chosen the
   /// interface name.
   func attachment(of short: String) async -> AttachmentReport? {
-    await control.attachmentReports().first { $0.netns == links.path(short) }
+    identified(await control.attachmentReports()).first { $0.netns == links.path(short) }
   }
 
   func relink(_ short: String, to namespace: String) async throws {

@@ -25,7 +25,6 @@ struct KeyInstallBarrier {
   private(set) var generation: UInt64?
   /// When the first of the pending keys was published.
   private var publishedAt: MeshInstant?
-  var isCheckDue = false
 
   /// Restarts the wait for a snapshot, because keys were added.
   mutating func begin() { generation = nil }
