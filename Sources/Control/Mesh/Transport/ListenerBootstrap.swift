@@ -9,12 +9,6 @@ internal import NIOPosix
 
 /// Opens the mesh's listening TCP socket.
 struct ListenerBootstrap {
-  struct BoundListener {
-    let listener: any Channel
-    let table: NIOLoopBound<SessionTable>
-    let port: UInt16
-  }
-
   let options: TransportOptions
   let logger: Logger
   let loop: any EventLoop
@@ -23,15 +17,7 @@ struct ListenerBootstrap {
   let receive: @Sendable (MeshInput) -> Void
 
   /// Binds the socket and starts accepting. Port 0 selects an ephemeral port.
-  func open() throws(TransportError) -> BoundListener {
-    let (listener, table) = try listen()
-    let port = listener.localAddress?.inet?.port ?? options.listen.port
-    // Accept only now, so that a failed open emits no events.
-    listener.setOption(.autoRead, value: true).whenFailure { _ in }
-    return BoundListener(listener: listener, table: table, port: port)
-  }
-
-  private func listen() throws(TransportError) -> (any Channel, NIOLoopBound<SessionTable>) {
+  func open() throws(TransportError) -> (any Channel, NIOLoopBound<SessionTable>) {
     do {
       let table = try makeTable()
       func bind(to address: UnderlayAddress) throws -> any Channel {
@@ -39,15 +25,18 @@ struct ListenerBootstrap {
           to: UnderlaySocketAddress(address, port: options.listen.port).nio()
         ).wait()
       }
-      guard options.listen.address.isAny else {
-        return (try bind(to: options.listen.address), table)
+      let listener: any Channel
+      if options.listen.address.isAny {
+        // SwiftNIO's IPv6 sockets are dual-stack; fall back to IPv4 without IPv6.
+        listener = try (try? bind(to: UnderlayAddress(IPv6Address.unspecified))) ?? bind(to: .any)
+      } else {
+        listener = try bind(to: options.listen.address)
       }
-      // SwiftNIO's IPv6 sockets are dual-stack; fall back to IPv4 without IPv6.
-      return (
-        try (try? bind(to: UnderlayAddress(IPv6Address.unspecified))) ?? bind(to: .any), table
-      )
+      // Accept only now, so that a failed open emits no events.
+      listener.setOption(.autoRead, value: true).whenFailure { _ in }
+      return (listener, table)
     } catch let error as IOError {
-      throw TransportError("bind", error.errnoCode, options.listen, kind: "TCP")
+      throw TransportError(binding: options.listen, errno: error.errnoCode)
     } catch {
       throw .other("\(error)")
     }

@@ -20,7 +20,6 @@ package final class NIOMeshTransport: MeshTransport {
   private let table: NIOLoopBound<SessionTable>
   private let counter: TransportCountsStorage
   private let closing: ClosingSessions
-  private let receive: @Sendable (MeshInput) -> Void
   private let isRunning = Mutex(true)
 
   /// Starts listening. `receive` runs on the event loop and must not block. Received bytes count
@@ -34,13 +33,14 @@ package final class NIOMeshTransport: MeshTransport {
     loop = group.next()
     self.counter = counter
     self.closing = closing
-    self.receive = receive
     let opening = ListenerBootstrap(
       options: options, logger: logger, loop: loop, counter: counter, closing: closing,
       receive: receive)
     do throws(TransportError) {
-      let opened = try opening.open()
-      (listener, table, localPort) = (opened.listener, opened.table, opened.port)
+      let (listener, table) = try opening.open()
+      self.listener = listener
+      self.table = table
+      localPort = listener.localAddress?.inet?.port ?? options.listen.port
     } catch {
       try? group.syncShutdownGracefully()
       throw error

@@ -7,8 +7,7 @@ internal import Posix
 
 /// An error in opening the mesh's sockets.
 package enum TransportError: Error, Equatable, Sendable {
-  /// The port is in use. `kind` is the protocol's name, such as `TCP`.
-  case portTaken(Inet.UnderlaySocketAddress, kind: String)
+  case portTaken(Inet.UnderlaySocketAddress)
   case addressMissing(Inet.UnderlaySocketAddress)
   case system(call: String, errno: Int32)
   case other(String)
@@ -17,8 +16,8 @@ package enum TransportError: Error, Equatable, Sendable {
 extension TransportError: CustomStringConvertible {
   package var description: String {
     switch self {
-    case .portTaken(let address, let kind):
-      "\(kind) port \(address.port) of \(address.address) is in use; stop its owner (see ss -anp) "
+    case .portTaken(let address):
+      "TCP port \(address.port) of \(address.address) is in use; stop its owner (see ss -anp) "
         + "or change mesh.port"
     case .addressMissing(let address):
       "\(address.address) is not an address of this host; give one that is, or 0.0.0.0 for all"
@@ -28,13 +27,13 @@ extension TransportError: CustomStringConvertible {
     }
   }
 
-  /// Maps the errno of a failed call on `address` to an error.
-  init(_ call: String, _ number: Int32, _ address: Inet.UnderlaySocketAddress, kind: String) {
+  /// Maps the errno of a failed `bind` to an error.
+  init(binding address: Inet.UnderlaySocketAddress, errno number: Int32) {
     self =
       switch number {
-      case EADDRINUSE: .portTaken(address, kind: kind)
+      case EADDRINUSE: .portTaken(address)
       case EADDRNOTAVAIL: .addressMissing(address)
-      default: .system(call: call, errno: number)
+      default: .system(call: "bind", errno: number)
       }
   }
 }

@@ -9,11 +9,6 @@ package struct PacketTooBigReport: Hashable, Sendable {
   package let destination: UnderlaySocketAddress
   /// The reported next-hop MTU, including the IP header.
   package let pathMTU: Int
-
-  package init(destination: UnderlaySocketAddress, pathMTU: Int) {
-    self.destination = destination
-    self.pathMTU = pathMTU
-  }
 }
 
 extension PacketTooBigReport {

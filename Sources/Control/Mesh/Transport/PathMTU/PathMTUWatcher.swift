@@ -34,13 +34,13 @@ package final class PathMTUWatcher: Sendable {
     now: @escaping @Sendable () -> UInt64 = { DispatchTime.now().uptimeNanoseconds },
     report: @escaping @Sendable (PacketTooBigReport) -> Void
   ) throws(TransportError) {
-    let inbox = ICMPProcessor(ports: ports, now: now, report: report)
+    let inbox = ICMPProcessor(ports: ports)
     let socket = try ICMPSocket()
     let thread = try ReceivingThread(name: "weft-path-mtu") { event in
       while socket.wait(until: event) {
         for _ in 0..<Self.batch {
           guard let packet = socket.receive(limit: Self.lengthMax) else { break }
-          inbox.take(packet)
+          if let complaint = inbox.take(packet, now: now()) { report(complaint) }
         }
       }
     }
@@ -68,52 +68,34 @@ package final class PathMTUWatcher: Sendable {
   private static let lengthMax = 2048
 }
 
-/// Validates ICMP packets and reports path MTU errors, subject to a rate limit.
+/// Validates ICMP packets and extracts path MTU errors, subject to a rate limit.
 private final class ICMPProcessor: Sendable {
-  fileprivate struct State {
+  private struct State {
     var ports: Set<UInt16>
     var bucket = TokenBucket(countMax: 100, pause: .milliseconds(10))
     var counts = PathMTUWatcher.Counts()
   }
 
-  /// Returns monotonic time in nanoseconds.
-  private let now: @Sendable () -> UInt64
-  private let report: @Sendable (PacketTooBigReport) -> Void
   private let state: Mutex<State>
 
-  init(
-    ports: Set<UInt16>, now: @escaping @Sendable () -> UInt64,
-    report: @escaping @Sendable (PacketTooBigReport) -> Void
-  ) {
-    self.now = now
-    self.report = report
-    state = Mutex(State(ports: ports))
-  }
+  init(ports: Set<UInt16>) { state = Mutex(State(ports: ports)) }
 
   var counts: PathMTUWatcher.Counts { state.withLock(\.counts) }
 
   func setPorts(_ ports: Set<UInt16>) { state.withLock { $0.ports = ports } }
 
-  func take(_ packet: [UInt8]) {
-    let now = now()
-    let complaint = state.withLock { state in
-      state.complaint(packet, now: now)
+  func take(_ packet: [UInt8], now: UInt64) -> PacketTooBigReport? {
+    state.withLock { state -> PacketTooBigReport? in
+      guard let complaint = PacketTooBigReport(packet: packet, ports: state.ports) else {
+        state.counts.refused += 1
+        return nil
+      }
+      guard state.bucket.take(now: MeshInstant(nanoseconds: now)) else {
+        state.counts.withheld += 1
+        return nil
+      }
+      state.counts.reported += 1
+      return complaint
     }
-    if let complaint { report(complaint) }
-  }
-}
-
-extension ICMPProcessor.State {
-  mutating func complaint(_ packet: [UInt8], now: UInt64) -> PacketTooBigReport? {
-    guard let complaint = PacketTooBigReport(packet: packet, ports: ports) else {
-      counts.refused += 1
-      return nil
-    }
-    guard bucket.take(now: MeshInstant(nanoseconds: now)) else {
-      counts.withheld += 1
-      return nil
-    }
-    counts.reported += 1
-    return complaint
   }
 }

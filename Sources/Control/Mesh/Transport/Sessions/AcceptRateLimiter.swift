@@ -39,7 +39,7 @@ final class AcceptRateLimiter: ChannelInboundHandler {
     if table.mayAccept, isAdmitted(unwrapInboundIn(data), now: now) {
       context.fireChannelRead(data)
     } else {
-      table.refused()
+      table.counter.count { $0.sessionsRefused += 1 }
       unwrapInboundIn(data).close(promise: nil)
     }
   }

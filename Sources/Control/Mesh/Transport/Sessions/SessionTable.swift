@@ -49,10 +49,6 @@ final class SessionTable {
     if let remote = sessions[session]?.remote { throttle?.recordSuccess(of: remote.address) }
   }
 
-  func refused() {
-    counter.count { $0.sessionsRefused += 1 }
-  }
-
   func makeAccepted() -> SessionHandler {
     totalAcceptedCount += 1
     let session = SessionIdentifier(totalAcceptedCount | 1 << 63)
