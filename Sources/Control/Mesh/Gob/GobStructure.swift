@@ -34,28 +34,23 @@ public struct GobStructure: Sendable {
   }
 
   public func bool(_ name: String) throws(GobError) -> Bool {
-    guard let value = self[name] else { return false }
-    return try value.bool(at: offset)
+    try self[name]?.bool(at: offset) ?? false
   }
 
   public func int(_ name: String) throws(GobError) -> Int64 {
-    guard let value = self[name] else { return 0 }
-    return try value.int(at: offset)
+    try self[name]?.int(at: offset) ?? 0
   }
 
   public func uint(_ name: String) throws(GobError) -> UInt64 {
-    guard let value = self[name] else { return 0 }
-    return try value.uint(at: offset)
+    try self[name]?.uint(at: offset) ?? 0
   }
 
   public func bytes(_ name: String) throws(GobError) -> [UInt8] {
-    guard let value = self[name] else { return [] }
-    return try value.bytes(at: offset)
+    try self[name]?.bytes(at: offset) ?? []
   }
 
   public func string(_ name: String) throws(GobError) -> String {
-    guard let value = self[name] else { return "" }
-    return try value.string(at: offset)
+    try self[name]?.string(at: offset) ?? ""
   }
 
   /// Returns a struct or struct pointer field, or nil if it was not transmitted.
@@ -64,8 +59,7 @@ public struct GobStructure: Sendable {
   }
 
   public func sequence(_ name: String) throws(GobError) -> [GobValue] {
-    guard let value = self[name] else { return [] }
-    return try value.sequence(at: offset)
+    try self[name]?.sequence(at: offset) ?? []
   }
 
   /// Returns a map field, or nil if it was not transmitted, which differs from an empty map.

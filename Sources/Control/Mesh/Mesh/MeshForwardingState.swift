@@ -167,13 +167,4 @@ public struct LinkKeySet: Sendable, Equatable {
   public var openings: [FrameKey]
   /// When the transmit key was installed.
   public var renewedAt: MeshInstant
-
-  public init(
-    suite: CipherSuite, sealing: FrameKey?, openings: [FrameKey], renewedAt: MeshInstant
-  ) {
-    self.suite = suite
-    self.sealing = sealing
-    self.openings = openings
-    self.renewedAt = renewedAt
-  }
 }

@@ -134,9 +134,7 @@ extension MeshStateMachine {
 extension MeshConnection {
   /// Compares in constant time.
   fileprivate func hasOffered(_ hello: [UInt8]) -> Bool {
-    guard !isOutbound, let offered = peering?.fallback?.hello, offered.count == hello.count else {
-      return false
-    }
-    return zip(offered, hello).reduce(UInt8(0)) { $0 | ($1.0 ^ $1.1) } == 0
+    guard !isOutbound, let offered = peering?.fallback?.hello else { return false }
+    return Reauthentication.isSame(offered, hello[...])
   }
 }

@@ -45,12 +45,6 @@ public struct PeerCredential: Sendable, Hashable {
   /// The static X25519 public key. The peer has proved that it holds the private key.
   public var key: [UInt8]
   public var credential: [UInt8]
-
-  public init(name: PeerName, key: [UInt8], credential: [UInt8]) {
-    self.name = name
-    self.key = key
-    self.credential = credential
-  }
 }
 
 public enum JudgingOccasion: Sendable, Equatable {
@@ -118,9 +112,4 @@ public struct PeerProtection: Sendable, Equatable {
 
   public var authentication: Authentication
   public var frames: Frames
-
-  public init(authentication: Authentication, frames: Frames) {
-    self.authentication = authentication
-    self.frames = frames
-  }
 }

@@ -44,7 +44,7 @@ enum HandshakeRejection: String, CaseIterable, Sendable {
 }
 
 /// Why and how a mesh session is being closed.
-struct SessionCloseReason {
+struct SessionCloseReason: Error {
   /// The counter to increment if the handshake had not completed.
   var refusal: HandshakeRejection
   var problem: String

@@ -88,11 +88,8 @@ extension MeshStateMachine {
           "problem": "the peer did not confirm the offered key; offering a new one",
         ])
     case .chosen(let overlay, let former, let reason):
-      if former == nil {
-        establish(session, overlay, reason)
-      } else {
-        recordChoice(session, overlay, former, reason)
-      }
+      guard let former else { return establish(session, overlay, reason) }
+      recordChoice(session, overlay, former, reason)
     case .failed(let problem):
       // Treat the failure of an established overlay as a peer timeout.
       let isSilence = connections[session]?.peering?.isEstablished == true
@@ -122,15 +119,14 @@ extension MeshStateMachine {
 
   /// Logs an overlay change, rate-limited per connection.
   private mutating func recordChoice(
-    _ session: SessionIdentifier, _ overlay: OverlayKind, _ former: OverlayKind?, _ reason: String
+    _ session: SessionIdentifier, _ overlay: OverlayKind, _ former: OverlayKind, _ reason: String
   ) {
     let now = now
     guard let peer = connections[session]?.peering?.features.name,
       let suppressed = connections[session]?.peering?.choiceNotes.admit(now: now)
     else { return }
     var details = [
-      "peer": peer.description, "from": former?.rawValue ?? "nothing", "to": overlay.rawValue,
-      "reason": reason,
+      "peer": peer.description, "from": former.rawValue, "to": overlay.rawValue, "reason": reason,
     ]
     if suppressed > 0 { details["suppressed"] = String(suppressed) }
     effects.append(.note(MeshLogMessage(.info, "overlay changed", details)))

@@ -11,23 +11,23 @@ extension MeshStateMachine {
   /// Validates the peer's handshake features, then admits, holds or closes the session.
   mutating func register(_ map: HandshakeFeatureMap, on session: SessionIdentifier) {
     guard let connection = connections[session], connection.peering == nil else { return }
-    do throws(RegistrationError) {
+    do throws(SessionCloseReason) {
       let features = try check(map, connection)
       if let target = connection.dialed { dialScheduler.answered(target, peer: features.name) }
       isPlanNeeded = true
       if !awaitNameConflict(features, on: session) { admit(features, on: session) }
     } catch {
-      end(session, SessionCloseReason(refusal: error.refusal, problem: error.problem))
+      end(session, error)
     }
   }
 
   /// Registers a session as a connection, or closes it on failure.
   mutating func admit(_ features: HandshakeFeatures, on session: SessionIdentifier) {
     guard let connection = connections[session], connection.peering == nil else { return }
-    do throws(RegistrationError) {
+    do throws(SessionCloseReason) {
       // The judge may have changed while the session was on hold.
       if let problem: String = objection(to: features, connection) {
-        throw RegistrationError(.credential, problem)
+        throw SessionCloseReason(refusal: .credential, problem: problem)
       }
       let peering = try prepare(features, connection)
       try makeRoom(for: peering)
@@ -36,58 +36,48 @@ extension MeshStateMachine {
       offerUpgrade(on: session)
       scheduleRenewal(of: session)
     } catch {
-      end(session, SessionCloseReason(refusal: error.refusal, problem: error.problem))
+      end(session, error)
     }
   }
 
   static let selfProblem: String = "this is ourselves: remove the target"
 
-  /// Why a session cannot become a connection.
-  private struct RegistrationError: Error {
-    var refusal: HandshakeRejection
-    var problem: String
-
-    init(_ refusal: HandshakeRejection, _ problem: String) {
-      self.refusal = refusal
-      self.problem = problem
-    }
-  }
-
   /// Parses the handshake features and checks that the peer is acceptable.
   private func check(
     _ map: HandshakeFeatureMap, _ connection: MeshConnection
-  ) throws(RegistrationError) -> HandshakeFeatures {
+  ) throws(SessionCloseReason) -> HandshakeFeatures {
     let features: HandshakeFeatures
     do throws(HandshakeFeatureError) { features = try HandshakeFeatures(map) } catch {
-      throw RegistrationError(.features, error.description)
+      throw SessionCloseReason(refusal: .features, problem: error.description)
     }
     if let problem: String = objection(to: features, connection) {
-      throw RegistrationError(.credential, problem)
+      throw SessionCloseReason(refusal: .credential, problem: problem)
     }
     if features.name == options.name {
       throw features.uid == options.uid
-        ? RegistrationError(.selfConnection, Self.selfProblem)
-        : RegistrationError(
-          .nameCollision,
-          "the peer has this host's name, \(features.name): \(duplicateNameRemedy)")
+        ? SessionCloseReason(refusal: .selfConnection, problem: Self.selfProblem)
+        : SessionCloseReason(
+          refusal: .nameCollision,
+          problem: "the peer has this host's name, \(features.name): \(duplicateNameRemedy)")
     }
     guard features.name != .unknown, features.uid != 0 else {
-      throw RegistrationError(.features, "its name and UID may not be 0")
+      throw SessionCloseReason(refusal: .features, problem: "its name and UID may not be 0")
     }
     // Accept any peer at a configured address, but only a known one at a discovered address.
     if let target = connection.dialed, dialScheduler.candidates[target]?.isUserMade != true,
       topology.peers[features.name] == nil, !lostInboundPeers.contains(features.name, now: now),
       formerPeers[features.name] == nil
     {
-      throw RegistrationError(
-        .unknownPeer, "the host at that address, \(features.name), is not known to any peer")
+      throw SessionCloseReason(
+        refusal: .unknownPeer,
+        problem: "the host at that address, \(features.name), is not known to any peer")
     }
     return features
   }
 
   private mutating func prepare(
     _ features: HandshakeFeatures, _ connection: MeshConnection
-  ) throws(RegistrationError) -> MeshConnection.PeerState {
+  ) throws(SessionCloseReason) -> MeshConnection.PeerState {
     let uid = connection.connectionID ^ features.connectionID
     let isTrusted = connection.isTrusting && features.isTrusting
     var overlayOptions = OverlaySelector.Options(
@@ -110,7 +100,7 @@ extension MeshStateMachine {
       overlay = try OverlaySelector(
         overlayOptions, ownOverlays: options.overlays, remoteOverlays: features.overlays)
     } catch {
-      throw RegistrationError(.overlay, error.description)
+      throw SessionCloseReason(refusal: .overlay, problem: error.description)
     }
     let hasFallback: Bool =
       options.hasFrameStreams && features.extensions.contains(HandshakeFeatureFlag.stream)
@@ -130,9 +120,10 @@ extension MeshStateMachine {
   /// Negotiates the frame encryption parameters.
   private mutating func terms(
     _ features: HandshakeFeatures, _ connection: MeshConnection
-  ) throws(RegistrationError) -> EncryptionParameters {
+  ) throws(SessionCloseReason) -> EncryptionParameters {
     guard let prefix = freeIdentifierPrefix() else {
-      throw RegistrationError(.limit, "no SPI is left for another encrypted connection")
+      throw SessionCloseReason(
+        refusal: .limit, problem: "no SPI is left for another encrypted connection")
     }
     var terms = EncryptionParameters(seed: randomSeed(), identifierPrefix: prefix)
     terms.canUseESP = options.canUseESP
@@ -141,7 +132,7 @@ extension MeshStateMachine {
       try terms.agree(
         ours: options.suites, theirs: features.suites, isOutbound: connection.isOutbound)
     } catch {
-      throw RegistrationError(.overlay, error.description)
+      throw SessionCloseReason(refusal: .overlay, problem: error.description)
     }
     return terms
   }
@@ -150,12 +141,13 @@ extension MeshStateMachine {
   /// lower UID.
   private mutating func makeRoom(
     for peering: MeshConnection.PeerState
-  ) throws(RegistrationError) {
+  ) throws(SessionCloseReason) {
     let name = peering.features.name
     guard let rival = sessionOfPeer[name], let other = connections[rival]?.peering else {
       let countMax = options.connectionCountMax
       guard countMax <= 0 || sessionOfPeer.count < countMax else {
-        throw RegistrationError(.limit, "the limit of \(countMax) connections is reached")
+        throw SessionCloseReason(
+          refusal: .limit, problem: "the limit of \(countMax) connections is reached")
       }
       return
     }
@@ -165,12 +157,13 @@ extension MeshStateMachine {
       "\(HandshakeFeatureFlag.replaces)\(other.uid)")
     if isStale { fastConvergence.begin(now: now) }
     guard isStale || other.uid >= peering.uid else {
-      throw RegistrationError(.duplicate, duplicate)
+      throw SessionCloseReason(refusal: .duplicate, problem: duplicate)
     }
     let isTie = other.uid == peering.uid
     end(rival, SessionCloseReason(refusal: .duplicate, problem: duplicate, isReplaced: !isTie))
     if isTie {
-      throw RegistrationError(.duplicate, "two connections with \(name) have the same ID")
+      throw SessionCloseReason(
+        refusal: .duplicate, problem: "two connections with \(name) have the same ID")
     }
   }
 

@@ -43,7 +43,7 @@ struct PeerNameConflicts: Sendable {
 
   /// Records a conflict and returns whether it is new.
   mutating func record(_ pair: Pair, now: MeshInstant) -> Bool {
-    forget(before: now)
+    pairs.removeAll { $0.seenAt.duration(to: now) >= Self.memory }
     let known = pairs.firstIndex { $0.pair == pair }
     if let known { pairs.remove(at: known) }
     if pairs.count == Self.countMax { pairs.removeFirst() }
@@ -52,7 +52,7 @@ struct PeerNameConflicts: Sendable {
   }
 
   func contains(_ name: PeerName, now: MeshInstant) -> Bool {
-    pairs.contains { $0.pair.name == name && $0.seenAt.duration(to: now) < Self.memory }
+    current(now: now).contains { $0.name == name }
   }
 
   mutating func forget(where isOver: (Pair) -> Bool) {
@@ -61,9 +61,5 @@ struct PeerNameConflicts: Sendable {
 
   func current(now: MeshInstant) -> [Pair] {
     pairs.filter { $0.seenAt.duration(to: now) < Self.memory }.map(\.pair)
-  }
-
-  private mutating func forget(before now: MeshInstant) {
-    pairs.removeAll { $0.seenAt.duration(to: now) >= Self.memory }
   }
 }

@@ -52,7 +52,7 @@ public struct GossipEnvelope: Sendable, Equatable {
 
 extension GobDecoder {
   /// Decodes the next value, throwing at the end of the stream.
-  fileprivate mutating func required() throws(GobError) -> GobValue {
+  mutating func required() throws(GobError) -> GobValue {
     guard let value = try next() else { throw GobError(.truncated, offset: offset) }
     return value
   }

@@ -15,9 +15,7 @@ public struct HandshakeFeatureMap: Sendable, Equatable {
     var limits = GobLimits()
     limits.valueCount = 4 * HandshakeFeatureMap.countMax
     var decoder = GobDecoder(gob, limits: limits)
-    guard let value = try decoder.next() else {
-      throw GobError(.truncated, offset: decoder.offset)
-    }
+    let value = try decoder.required()
     let offset = decoder.valueOffset
     let pairs = try value.map(at: offset)
     guard pairs.count <= HandshakeFeatureMap.countMax else {

@@ -72,9 +72,7 @@ public struct TopologyUpdate: Sendable, Equatable {
         peers.append(known)
         continue
       }
-      guard let connections = try decoder.next() else {
-        throw GobError(.truncated, offset: decoder.offset)
-      }
+      let connections = try decoder.required()
       try peer?.take(connections.sequence(at: decoder.valueOffset), at: decoder.valueOffset)
       if let peer { peers.append(peer) }
     }

@@ -117,10 +117,7 @@ public struct Reauthentication: Sendable {
   /// Whether the peer still has to confirm our primary password.
   var isProofWanted: Bool { ring.primary != authentication || !ring.accepts(shown) }
 
-  public var nextDeadline: MeshInstant? {
-    guard let retryAt, let failsAt else { return retryAt ?? failsAt }
-    return min(retryAt, failsAt)
-  }
+  public var nextDeadline: MeshInstant? { retryAt.earlier(failsAt) }
 
   public mutating func advance(now: MeshInstant) -> [Effect] {
     if let failsAt, failsAt <= now { return [fail()] }
@@ -174,8 +171,7 @@ public struct Reauthentication: Sendable {
 
   private mutating func nextNonce() -> [UInt8] {
     defer { nonceCount += 1 }
-    let number = (0..<8).map { UInt8(truncatingIfNeeded: nonceCount >> UInt64(56 - 8 * $0)) }
-    return nonces.authenticator(of: number)
+    return nonces.authenticator(of: nonceCount.bigEndianBytes)
   }
 }
 

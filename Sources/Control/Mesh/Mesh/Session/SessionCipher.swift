@@ -19,9 +19,7 @@ struct SessionCipher: Sendable {
     mutating func nextNonce() -> [UInt8] {
       var nonce = [UInt8](repeating: 0, count: SecretBox.nonceLength)
       nonce[0] = mark
-      for index in 0..<8 {
-        nonce[16 + index] = UInt8(truncatingIfNeeded: count >> UInt64(56 - 8 * index))
-      }
+      nonce.replaceSubrange(16..<24, with: count.bigEndianBytes)
       // No session reaches 2⁶⁴ messages.
       count &+= 1
       return nonce

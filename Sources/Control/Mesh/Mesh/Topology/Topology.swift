@@ -69,14 +69,11 @@ public struct Topology: Sendable {
 
   /// Returns the sorted descriptions of `names` (nil for all peers), omitting unknown ones.
   public func update(about names: Set<PeerName>?) -> TopologyUpdate {
-    guard let names else { return TopologyUpdate(peers: peers.keys.sorted().compactMap(peer)) }
-    return TopologyUpdate(peers: names.sorted().compactMap(peer))
+    TopologyUpdate(peers: (names?.sorted() ?? peers.keys.sorted()).compactMap { peers[$0] })
   }
 
   /// Returns the owner of a short ID: the claimant with the lowest name.
   public func owner(of shortID: ShortID) -> PeerName? { owners[shortID] }
-
-  private func peer(_ name: PeerName) -> PeerDescription? { peers[name] }
 
   /// Inserts or replaces a description. The caller must call `owners.refresh` afterwards.
   mutating func replace(_ peer: PeerDescription) {

@@ -28,8 +28,8 @@ struct LinkKeyInstaller {
   private var openedCounts: [FrameKey: UInt64] = [:]
   /// The barrier for a pending key announcement, if any.
   private var wait: KeyInstallBarrier?
-  /// When to poll the barrier next.
-  private var checkAt: MeshInstant?
+  /// When to call `readers(published:oldest:at:)` again. If nil, after the next snapshot.
+  private(set) var deadline: MeshInstant?
   /// Whether a key did not fit in the data plane's key table.
   private(set) var areMissing = false
   /// Whether the underlay's BPF program has the current SPIs.
@@ -40,9 +40,6 @@ struct LinkKeyInstaller {
   /// The data plane slot of each key.
   var numbers: [FrameKey: UInt16] { keySlots.mapValues(\.number) }
 
-  /// When to call `readers(published:oldest:at:)` again. If nil, after the next snapshot.
-  var deadline: MeshInstant? { checkAt }
-
   /// Whether anything is waiting to learn which snapshots workers still read.
   var areReadersWanted: Bool { wait != nil || !retired.isEmpty }
 
@@ -52,11 +49,14 @@ struct LinkKeyInstaller {
     endToEnd: [PeerName: MeshForwardingState.EndToEnd] = [:]
   ) {
     var wanted: [FrameKey: MeshTableState.Link.Name] = [:]
+    var links: Set<MeshTableState.Link.Name> = []
     for neighbour in neighbours {
       for overlay in neighbour.overlays {
+        let link = MeshTableState.Link.Name(peer: neighbour.name, overlay: Overlay(overlay))
+        links.insert(link)
         let security = neighbour.link(by: overlay)?.security
         for key in (security?.openings ?? []) + [security?.sealing].compactMap(\.self) {
-          wanted[key] = MeshTableState.Link.Name(peer: neighbour.name, overlay: Overlay(overlay))
+          wanted[key] = link
         }
       }
     }
@@ -77,12 +77,6 @@ struct LinkKeyInstaller {
         metadata: ["peer": "\(refused)", "problem": "too many encrypted connections"])
     }
     areMissing = refused != nil
-    let links = Set(
-      neighbours.flatMap { neighbour in
-        neighbour.overlays.map {
-          MeshTableState.Link.Name(peer: neighbour.name, overlay: Overlay($0))
-        }
-      })
     pastCounts = pastCounts.filter { links.contains($0.key) }
   }
 
@@ -115,7 +109,7 @@ struct LinkKeyInstaller {
   /// Snapshots from `oldest` to `published` are in use. `published` is nil while changes are
   /// pending.
   mutating func readers(published: UInt64?, oldest: UInt64, at now: MeshInstant) -> Bool {
-    checkAt = nil
+    deadline = nil
     guard let published else { return false }
     forgetRetired(published: published, oldest: oldest)
     guard wait != nil else { return false }
@@ -124,7 +118,7 @@ struct LinkKeyInstaller {
       oldestRead: oldest, areSPIsInstalled: areSPIsInstalled, now: now)
     switch state {
     case .waiting?, nil:
-      checkAt = now.advanced(by: KeyInstallBarrier.pause)
+      deadline = now.advanced(by: KeyInstallBarrier.pause)
       return false
     case .late(let reason)?:
       dependencies.logger.warning("keys announced early", metadata: ["problem": "\(reason)"])
