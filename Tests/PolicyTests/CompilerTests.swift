@@ -45,7 +45,8 @@ import Testing
     let policy = try JSONCoding.decode(NetworkPolicy.self, from: Data(text.utf8))
     var compiler = PolicyCompiler(policies: [policy], workloads: NinePods.pods)
     #expect(compiler.filter(of: NinePods.pods[0]).ingress.map(\.admits) == [false])
-    #expect(throws: RequestValidationError.self) { try policy.check() }
+    let value = try JSONCoding.decode(JSONValue.self, from: JSONCoding.compact(policy))
+    #expect(throws: RequestValidationError.self) { try NetworkPolicy(checking: value) }
   }
 
   @Test func nodeOfALargeClusterGetsShortFilters() throws {

@@ -31,11 +31,11 @@ extension FuzzTarget {
     if let stored = try? JSONCoding.decode(ReplicatedRecord.self, from: Data(bytes)) {
       return try keep([stored])
     }
-    guard let heard = ReplicatedRecord.read(bytes) else { return }
+    guard let heard = ReplicatedRecord.read(withAges: bytes)?.map(\.document) else { return }
     let again = try JSONCoding.decode([ReplicatedRecord].self, from: JSONCoding.compact(heard))
     try hold(again == heard, "documents are stored unchanged")
     try hold(
-      ReplicatedRecord.read(ReplicatedRecord.payload(heard)) == heard,
+      ReplicatedRecord.read(withAges: ReplicatedRecord.payload(heard))?.map(\.document) == heard,
       "documents are passed on unchanged")
     try keep(heard)
   }

@@ -16,12 +16,6 @@ extension NetworkPolicy {
     }
     self = policy
   }
-
-  /// Validates an already decoded policy.
-  package func check() throws(RequestValidationError) {
-    _ = try Self(
-      checking: (try? JSONCoding.decode(JSONValue.self, from: JSONCoding.compact(self))) ?? .null)
-  }
 }
 
 /// A JSON value with its field path, for validation errors.

@@ -97,12 +97,7 @@ package struct ReplicatedRecord: Codable, Equatable {
     return Array((lines + aged.sorted { $0.key < $1.key }.flatMap(\.value)).joined().utf8)
   }
 
-  /// Parses a gossip message, skipping unknown kinds. Returns nil if it is malformed.
-  static func read(_ payload: [UInt8]) -> [ReplicatedRecord]? {
-    read(withAges: payload)?.map(\.document)
-  }
-
-  /// Like `read(_:)`, but also returns tombstone ages.
+  /// Parses a gossip message and its tombstone ages, skipping unknown kinds. Nil if malformed.
   static func read(withAges payload: [UInt8]) -> [(document: ReplicatedRecord, age: Int?)]? {
     var documents: [(document: ReplicatedRecord, age: Int?)] = []
     var (age, rest): (Int?, ArraySlice<UInt8>) = (nil, payload[...])

@@ -20,8 +20,6 @@ struct KubernetesCachePersistence {
   /// The last written summary record, which has no pods; nil until it is written in this run.
   private var head: KubernetesState?
 
-  init() {}
-
   /// Loads the stored Kubernetes objects, if any.
   static func read(
     _ stored: StoredState, from path: String
