@@ -222,11 +222,10 @@ package struct ContainerFilterBuilder {
         (server.address.bits == 0 ? typed.server : nil) ?? prefix.address(of: server.address)
       let source: IPv6Address =
         compiler.ipv6Nodes[from]?.first.map { prefix.address(of: $0) } ?? from
-      let other = PolicyVerdict(
+      answer.verdict = PolicyVerdict(
         egress: .init(by: ends[0].egress, peer: to, in: prefix, transport: transport, port: port),
         ingress: .init(
           by: ends[1].ingress, peer: source, in: prefix, transport: transport, port: port))
-      answer = PolicyTestResult(from: client, to: server, verdict: other)
       (answer.fromIPv6, answer.toIPv6) = (from, to)
     }
     let names = KubernetesNamesByAddress(view)

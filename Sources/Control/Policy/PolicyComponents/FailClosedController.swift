@@ -35,8 +35,6 @@ extension PortFilter {
 package final class FailClosedController: Component {
   /// Limits marker removal, in containers: some kernels wait for an RCU grace period each time.
   private static let removalsPerSecond: Int = 16
-  /// The maximum number of containers listed in the status.
-  private static let namedCountMax: Int = 8
 
   private struct TrackedContainer {
     /// The MAC address, used as the store key.
@@ -347,8 +345,6 @@ extension FailClosedController {
 
   /// Formats container addresses for a message. Returns nil if there are none.
   private static func list(_ some: [TrackedContainer]) -> String? {
-    guard !some.isEmpty else { return nil }
-    let named = some.map(\.address).sorted().prefix(namedCountMax).joined(separator: ", ")
-    return named + (some.count > namedCountMax ? " and \(some.count - namedCountMax) more" : "")
+    some.map(\.address).sorted().abridged
   }
 }

@@ -61,7 +61,9 @@ package struct WorkloadIndex: Sendable {
     labels[name] = new
     guard namespaces[name] != nil else { return }
     namespaces[name] = namespace(name)
-    forget { $0.policyNamespace == nil }
+    for question in cachedRanges.keys.filter({ $0.policyNamespace == nil }) {
+      keptCount -= 1 + (cachedRanges.removeValue(forKey: question)?.count ?? 0)
+    }
   }
 
   private func namespace(_ name: String) -> Workload {
@@ -103,12 +105,6 @@ package struct WorkloadIndex: Sendable {
       edit(&ranges)
       keptCount += ranges.count
       cachedRanges[question] = ranges
-    }
-  }
-
-  private mutating func forget(where isMeant: (SelectorQuery) -> Bool) {
-    for question in cachedRanges.keys.filter(isMeant) {
-      keptCount -= 1 + (cachedRanges.removeValue(forKey: question)?.count ?? 0)
     }
   }
 

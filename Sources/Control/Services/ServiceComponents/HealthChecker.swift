@@ -39,7 +39,8 @@ package final class HealthChecker: Component {
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     guard case .second = event else { return }
     time += 1
-    queueDueChecks()
+    queue = checkedReplicas.filter { $1.next <= time && !open.contains($0) }
+      .sorted { $0.value.next > $1.value.next }.map(\.key)
     startQueuedChecks(&outbox)
   }
 
@@ -96,11 +97,6 @@ package final class HealthChecker: Component {
       queue.append(key)
     }
     return admitted
-  }
-
-  private func queueDueChecks() {
-    queue = checkedReplicas.filter { $1.next <= time && !open.contains($0) }
-      .sorted { $0.value.next > $1.value.next }.map(\.key)
   }
 
   private func record(_ key: String, hasPassed: Bool, _ outbox: inout EventOutbox) {
