@@ -13,20 +13,20 @@ package struct DNSStatusReport: Codable, Sendable, Equatable {
   /// The link-local address of the containers' resolver; nil if weftd cannot serve it.
   package var resolver: IPv4Address?
   /// Additional listen addresses.
-  package var addresses: [IPv4Address]
+  package var addresses: [IPv4Address] = []
   /// The UDP and TCP listen port.
   package var port: UInt16
   /// The upstream IPv4 servers; empty until the first forwarded query.
-  package var servers: [IPv4Address]
+  package var servers: [IPv4Address] = []
   /// The upstream IPv6 servers, like `fe80::1%eth0`; nil if there are none.
   package var ipv6Servers: [String]?
   /// The number of DNS records in the cluster.
-  package var count: Int
+  package var count: Int = 0
   /// The number of DNS records registered on this host.
-  package var ownCount: Int
-  package var queries: DNSQueryReport
+  package var ownCount: Int = 0
+  package var queries = DNSQueryReport()
   /// Current errors with suggested fixes.
-  package var problems: [String]
+  package var problems: [String] = []
   /// The sorted records; nil in the overall status report.
   package var entries: [DNSEntryReport]?
 
@@ -43,12 +43,6 @@ package struct DNSStatusReport: Codable, Sendable, Equatable {
     self.isComplete = isComplete
     self.timeToLive = timeToLive
     self.port = port
-    addresses = []
-    servers = []
-    count = 0
-    ownCount = 0
-    queries = DNSQueryReport()
-    problems = []
   }
 
   /// The upstream IPv4 and IPv6 servers.

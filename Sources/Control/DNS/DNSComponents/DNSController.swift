@@ -395,10 +395,6 @@ package final class DNSController: Component {
     } ?? usual
   }
 
-  package func addresses(of container: String) -> [IPv4Address] {
-    namedContainers.addresses(of: container)
-  }
-
   package func hostnames(of container: String) -> [String] { registry.hostnames(of: container) }
 
   /// Sets the resolver options that the runtime requested for a container interface.
@@ -476,23 +472,23 @@ package final class DNSController: Component {
       container: container, hostname: hostname, address: address, wallClock: wallClock)
   }
 
-  /// Sets a name's balancing policy, unless nil, and the weights of its addresses (default 1).
+  /// Sets a name's balancing policy, unless nil, and the weights of its addresses on all hosts.
   package func balance(
-    _ hostname: String, _ balancing: BalancingPolicy?, _ weights: [IPv4Address: UInt16],
-    _ outbox: inout EventOutbox
+    _ request: DNSBalanceRequest, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
+    let hostname: String = try hostnames([request.hostname])[0]
     defer { settle(&outbox) }
     let since = wallClock
     var changes: [StoreChange] = []
     do throws(NameRegistryError) {
-      if let balancing {
+      if let mode = request.balancing, let balancing = BalancingPolicy(rawValue: mode.rawValue) {
         try registry.setBalancing(balancing, of: hostname, wallClock: since)
         changes.append(
           .rule(
             StoredDNSBalancingRule(
               hostname: hostname, address: nil, value: balancing.number, since: since)))
       }
-      for (address, weight) in weights.sorted(by: { $0.key.bits < $1.key.bits }) {
+      for (address, weight) in request.weights.sorted(by: { $0.key.bits < $1.key.bits }) {
         try registry.setWeight(weight, of: hostname, at: address, wallClock: since)
         changes.append(
           .rule(
@@ -593,7 +589,7 @@ extension DNSController {
     let typed = request.hostname ?? request.container.map(ContainerNamespace.label) ?? ""
     let hostname = try self.hostnames([typed])[0]
     let addresses =
-      request.addresses.isEmpty ? self.addresses(of: container) : request.addresses
+      request.addresses.isEmpty ? namedContainers.addresses(of: container) : request.addresses
     guard !addresses.isEmpty else {
       throw request.container.map { .notAttached($0) }
         ?? .request(
@@ -612,16 +608,6 @@ extension DNSController {
     let container = request.container.map { self.container(called: $0) }
     let addresses = request.addresses.isEmpty ? [nil] : request.addresses.map(Optional.some)
     return addresses.reduce(0) { $0 + self.remove(hostname, $1, of: container, &outbox) }
-  }
-
-  /// Sets a name's load-balancing policy and weights on all hosts.
-  package func balance(
-    _ request: DNSBalanceRequest, _ outbox: inout EventOutbox
-  ) throws(ControlPlaneError) {
-    let hostname = try self.hostnames([request.hostname])[0]
-    try self.balance(
-      hostname, request.balancing.flatMap { BalancingPolicy(rawValue: $0.rawValue) },
-      request.weights, &outbox)
   }
 
   /// Returns the DNS status with all records and, if `withRemoved`, tombstones.

@@ -138,7 +138,9 @@ public struct DNSMessage: Hashable, Sendable {
       }
       let head = try reader.extensionsHead()
       code = ResponseCode(rawValue: UInt16(head.codeBits) << 4)
-      extensions = EDNSRecord(head, options: try reader.options())
+      extensions = EDNSRecord(
+        udpSize: head.udpSize, version: head.version, isDNSSECOK: head.isDNSSECOK,
+        options: try reader.options())
     }
     return records
   }

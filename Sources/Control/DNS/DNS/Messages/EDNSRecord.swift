@@ -37,12 +37,6 @@ public struct EDNSRecord: Hashable, Sendable {
     self.isDNSSECOK = isDNSSECOK
     self.options = options
   }
-
-  init(_ head: FixedFields, options: [Option]) {
-    self.init(
-      udpSize: head.udpSize, version: head.version, isDNSSECOK: head.isDNSSECOK,
-      options: options)
-  }
 }
 
 public enum DNSTransport: String, Sendable, CaseIterable {

@@ -131,22 +131,20 @@ public struct NameRegistry: Sendable {
 
   /// Returns a local container's live names, sorted and in their original case.
   public func hostnames(of container: String) -> [String] {
-    let entries = namesOfContainer[container, default: []].flatMap { name in
-      entriesOfName[name, default: []].filter {
-        $0.isLive && $0.origin == self.name && $0.container == container
-      }
-    }
-    return Set(entries.map(\.hostname)).sorted()
+    Set(liveEntries(ofContainer: container).map(\.hostname)).sorted()
   }
 
   /// Returns a local container's addresses that have a DNS name.
   public func addresses(ofContainer container: String) -> Set<IPv4Address> {
-    Set(
-      namesOfContainer[container, default: []].flatMap { name in
-        entriesOfName[name, default: []].filter {
-          $0.isLive && $0.origin == self.name && $0.container == container
-        }.map(\.address)
-      })
+    Set(liveEntries(ofContainer: container).map(\.address))
+  }
+
+  private func liveEntries(ofContainer container: String) -> [GossipedDNSRecord] {
+    namesOfContainer[container, default: []].flatMap { name in
+      entriesOfName[name, default: []].filter {
+        $0.isLive && $0.origin == self.name && $0.container == container
+      }
+    }
   }
 
   /// The sorted IDs of local containers with entries or tombstones.

@@ -71,9 +71,7 @@ public struct NameTable: Sendable {
   public func addresses(of name: DomainName) -> [IPv4Address]? {
     guard let record = names.find(PackedDomainName(name)) else { return nil }
     guard record.kind == .addresses else { return [] }
-    return (record.first..<record.first + record.count).map {
-      IPv4Address(bits: UInt32(truncatingIfNeeded: record.words[$0]))
-    }
+    return (0..<record.count).map { IPv4Address(bits: record.address($0)) }
   }
 
   public func name(of address: IPv4Address) -> DomainName? {

@@ -27,32 +27,10 @@ public struct UpstreamServerAddress: Hashable, Sendable, CustomStringConvertible
       return
     }
     let parts = text.split(separator: "%", maxSplits: 1, omittingEmptySubsequences: false)
-    let halves = parts[0].split(separator: "::", omittingEmptySubsequences: false)
-    guard 1...2 ~= halves.count, parts.last?.isEmpty == false,
-      let head = Self.groups(halves[0], isLast: halves.count == 1),
-      let tail = halves.count == 2 ? Self.groups(halves[1], isLast: true) : [],
-      halves.count == 2 ? head.count + tail.count < 8 : head.count == 8
-    else { return nil }
-    let groups = head + [UInt16](repeating: 0, count: 8 - head.count - tail.count) + tail
-    self.init(
-      bits: groups.reduce(0) { $0 << 16 | UInt128($1) },
-      zone: parts.count == 2 ? String(parts[1]) : nil)
-  }
-
-  /// Parses colon-separated hex groups. The address may end in dotted decimal.
-  private static func groups(_ text: Substring, isLast: Bool) -> [UInt16]? {
-    let words = text.split(separator: ":", omittingEmptySubsequences: text.isEmpty)
-    var groups: [UInt16] = []
-    for (index, word) in words.enumerated() {
-      if word.count <= 4, word.allSatisfy(\.isHexDigit), let group = UInt16(word, radix: 16) {
-        groups.append(group)
-      } else if isLast, index == words.count - 1, let address = IPv4Address(String(word)) {
-        groups += [UInt16(address.bits >> 16), UInt16(truncatingIfNeeded: address.bits)]
-      } else {
-        return nil
-      }
+    guard parts.last?.isEmpty == false, let address = IPv6Address(String(parts[0])) else {
+      return nil
     }
-    return groups
+    self.init(bits: address.number, zone: parts.count == 2 ? String(parts[1]) : nil)
   }
 
   private static func isLinkLocal(_ bits: UInt128) -> Bool { bits >> 118 == 0xFE80 >> 6 }
@@ -70,16 +48,6 @@ public struct UpstreamServerAddress: Hashable, Sendable, CustomStringConvertible
   /// Dotted decimal for IPv4, RFC 5952 format for IPv6.
   public var description: String {
     if let ipv4 { return ipv4.description }
-    let groups = (0..<8).map {
-      String(UInt16(truncatingIfNeeded: bits >> (112 - 16 * $0)), radix: 16)
-    }
-    let runs = (0..<8).map { groups[$0...].prefix { $0 == "0" } }
-    var text = groups.joined(separator: ":")
-    if let zeros = runs.first(where: { $0.count == runs.map(\.count).max() }), zeros.count > 1 {
-      text =
-        groups[..<zeros.startIndex].joined(separator: ":") + "::"
-        + groups[zeros.endIndex...].joined(separator: ":")
-    }
-    return text + (zone.map { "%\($0)" } ?? "")
+    return IPv6Address(number: bits).description + (zone.map { "%\($0)" } ?? "")
   }
 }
