@@ -184,8 +184,8 @@ import Testing
   }
 
   @Test func secondInterfaceHasAddressesOfItsOwn() throws {
-    #expect(AddressLeases.holder(netns: path, interface: "ethwe") == path)
-    #expect(AddressLeases.holder(netns: path, interface: "eth1") == "\(path) eth1")
+    #expect(AddressOwnerReport.attachment(netns: path, interface: "ethwe") == path)
+    #expect(AddressOwnerReport.attachment(netns: path, interface: "eth1") == "\(path) eth1")
   }
 
   @Test func requestThatIsGivenUpLeavesNothing() throws {

@@ -323,9 +323,9 @@ extension Dispatcher {
     let port = namespace.flatMap { containers.all.port(in: $0, interface: request.interface) }
     if let report = port.flatMap(containers.report(of:)) {
       return addresses?.holder(of: report)
-        ?? AddressLeases.holder(netns: report.netns, interface: report.interface)
+        ?? AddressOwnerReport.attachment(netns: report.netns, interface: report.interface)
     }
-    return AddressLeases.holder(
+    return AddressOwnerReport.attachment(
       netns: path, interface: request.interface ?? AttachSpecification.defaultInterfaceName)
   }
 

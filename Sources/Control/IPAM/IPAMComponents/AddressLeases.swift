@@ -56,18 +56,13 @@ package struct AddressLeases {
     if isGone(holder, from: address) { pendingReleases[address] = nil }
   }
 
-  /// Returns the IPAM owner ID of a container interface.
-  package static func holder(netns: String, interface: String) -> String {
-    AddressOwnerReport.attachment(netns: netns, interface: interface)
-  }
-
   /// Returns an attachment's IPAM owner ID, which survives an interface rename.
   ///
   /// Docker endpoints use the MAC address, because Docker allocates before the container exists.
   package func holder(of report: AttachmentReport) -> String {
     if DockerEndpoint.isBehind(report) { return AddressOwnerReport.docker(report.mac) }
     return present[report.hostInterface]?.holder
-      ?? Self.holder(netns: report.netns, interface: report.interface)
+      ?? AddressOwnerReport.attachment(netns: report.netns, interface: report.interface)
   }
 
   /// The active leases, sorted by host interface name.

@@ -130,7 +130,10 @@ package final class IPAMController: Component {
 
   /// Takes the result of an awaited `Effect.save`. `problem` is nil on success.
   package func saveFinished(problem: String?, at now: MeshInstant, _ outbox: inout EventOutbox) {
-    recordSaved(problem, at: now, &outbox)
+    if let problem, problem != pendingWrites.problem {
+      dependencies.logger.error("cannot save addresses", metadata: ["problem": "\(problem)"])
+    }
+    pendingWrites.recordSaved(problem, at: now)
     claimServiceAddresses(at: now, &outbox)
   }
 
@@ -195,15 +198,6 @@ package final class IPAMController: Component {
       for deed in pendingWrites.takeDeferredEffects() { execute(deed, at: now, &outbox) }
     } while pendingWrites.hasReadyEffects
     if let changes = pendingWrites.takeChanges() { outbox.perform(.save(changes, isAwaited: true)) }
-  }
-
-  private func recordSaved(
-    _ problem: String?, at now: MeshInstant, _ outbox: inout EventOutbox
-  ) {
-    if let problem, problem != pendingWrites.problem {
-      dependencies.logger.error("cannot save addresses", metadata: ["problem": "\(problem)"])
-    }
-    pendingWrites.recordSaved(problem, at: now)
   }
 
   private func execute(
@@ -393,10 +387,14 @@ package final class IPAMController: Component {
 
   /// Transfers this host's ranges and stops allocating. Returns the receiving peer, if any.
   ///
-  /// Throws if any address is still held.
-  func leave(
+  /// Releases service addresses, which the inheriting peers claim. Throws if any other address is
+  /// still held.
+  package func handOver(
     at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> PeerName? {
+    for one in holders where one.holder.hasPrefix(AddressOwnerReport.service("")) {
+      _ = release(nil, of: one.holder, at: now, &outbox)
+    }
     for (address, holder) in leases.dismissAll() { release(address, of: holder, at: now) }
     if let held = allocator.held.first {
       throw .alreadyAttached(
@@ -436,14 +434,6 @@ extension IPAMController {
 
   /// Whether a store write is in progress.
   package var isSaving: Bool { pendingWrites.isWriting }
-
-  /// Returns any active address owner other than `holder` and services.
-  func firstHolder(besides holder: String) -> String? {
-    allocator.held.first {
-      $0.holder != holder && !leases.isGone($0.holder, from: $0.prefix.address)
-        && !$0.holder.hasPrefix(AddressOwnerReport.service(""))
-    }?.holder
-  }
 
   /// Returns an attachment's IPAM owner ID.
   package func holder(of report: AttachmentReport) -> String { leases.holder(of: report) }
@@ -514,21 +504,15 @@ extension IPAMController {
 
   /// Throws if any address is held by an owner other than the host or a service.
   package func checkOnlyHostHolds() throws(ControlPlaneError) {
-    if let other = firstHolder(besides: AddressOwnerReport.host) {
+    let held = allocator.held.first {
+      $0.holder != AddressOwnerReport.host && !leases.isGone($0.holder, from: $0.prefix.address)
+        && !$0.holder.hasPrefix(AddressOwnerReport.service(""))
+    }
+    if let other: String = held?.holder {
       throw .alreadyAttached(
         "\(other) still holds addresses on this host; detach it, or release them with DELETE "
           + "/ip/ID; `weft reset --force` does both")
     }
-  }
-
-  /// Releases service addresses, which the inheriting peers claim, and leaves the ring.
-  package func handOver(
-    at now: MeshInstant, _ outbox: inout EventOutbox
-  ) throws(ControlPlaneError) -> PeerName? {
-    for one in holders where one.holder.hasPrefix(AddressOwnerReport.service("")) {
-      _ = release(nil, of: one.holder, at: now, &outbox)
-    }
-    return try leave(at: now, &outbox)
   }
 }
 

@@ -17,7 +17,6 @@ struct PeerWithIncompatibleRing: Sendable, Equatable {
   let allocationRange: AddressRange
   /// The peers among which that ring was first divided.
   let seeds: [PeerName]
-  let since: Duration
   /// Whether more reachable peers use that ring than ours, which suspends local allocation.
   let isStronger: Bool
 }
@@ -113,9 +112,7 @@ extension AddressAllocator {
         ? ours < others
         : !ring.seeds.map(\.bits).lexicographicallyPrecedes(theirs.seeds.map(\.bits)))
     incompatiblePeers[source] = PeerWithIncompatibleRing(
-      allocationRange: theirs.allocationRange, seeds: theirs.seeds,
-      since: incompatiblePeers[source]?.since ?? now,
-      isStronger: isStronger)
+      allocationRange: theirs.allocationRange, seeds: theirs.seeds, isStronger: isStronger)
   }
 
   /// Replaces our ring with `next`, keeping ownership of locally allocated addresses.

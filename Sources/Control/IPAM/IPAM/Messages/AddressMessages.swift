@@ -46,7 +46,7 @@ extension AddressRange {
   }
 
   init(gob: [UInt8]) throws(AddressError) {
-    let structure = try GobReader.structure(gob, "a range")
+    let structure = try GobReader.structure(gob)
     let (start, end) = try GobReader.reading { () throws(GobError) in
       (try structure.uint("Start"), try structure.uint("End"))
     }
@@ -60,7 +60,7 @@ extension AddressRange {
 /// Gob decoding helpers that convert `GobError` to `AddressError`.
 enum GobReader {
   /// Decodes the first value of a stream as a struct.
-  static func structure(_ gob: [UInt8], _ what: String) throws(AddressError) -> GobStructure {
+  static func structure(_ gob: [UInt8]) throws(AddressError) -> GobStructure {
     try reading { () throws(GobError) in
       var decoder = GobDecoder(gob)
       guard let value = try decoder.next() else { throw GobError(.truncated, offset: 0) }

@@ -6,7 +6,7 @@ internal import Inet
 extension IPAMGossipState {
   /// Decodes a peer's state, enforcing `IPAMMessageLimits`.
   init(gob: [UInt8]) throws(AddressError) {
-    let state = try GobReader.structure(gob, "a state")
+    let state = try GobReader.structure(gob)
     let parts = try GobReader.reading { () throws(GobError) in
       (
         time: try state.int("Now"), nicknames: try state.map("Nicknames") ?? [],

@@ -43,12 +43,7 @@ struct AddressRing: Sendable, Equatable {
   /// Returns the index of the entry that contains an address, if any.
   func index(covering address: UInt32) -> Int? {
     guard !isEmpty, allocationRange.contains(address) else { return nil }
-    var (low, high) = (0, entries.count)
-    while high - low > 1 {
-      let middle = (low + high) / 2
-      if entries[middle].token <= address { low = middle } else { high = middle }
-    }
-    return low
+    return max(0, entries.partitionPoint { $0.token <= address } - 1)
   }
 
   func owner(of address: UInt32) -> PeerName? { index(covering: address).map { entries[$0].peer } }

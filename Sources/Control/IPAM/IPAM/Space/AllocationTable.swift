@@ -44,12 +44,8 @@ struct AllocationTable: Sendable {
       return count(-1, in: known.prefix)
     }
     if allocationRange.contains(address) { activeCount += 1 }
-    let index = byHolder[held.holder]?.firstIndex { $0 > address }
-    if let index {
-      byHolder[held.holder]?.insert(address, at: index)
-    } else {
-      byHolder[held.holder, default: []].append(address)
-    }
+    let index: Int = byHolder[held.holder]?.partitionPoint { $0 < address } ?? 0
+    byHolder[held.holder, default: []].insert(address, at: index)
   }
 
   mutating func remove(_ address: UInt32) {
