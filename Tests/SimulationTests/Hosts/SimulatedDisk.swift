@@ -55,7 +55,7 @@ struct SimulatedDisk {
       case .named(let name): names.insert(name)
       case .unnamed(let name): names.remove(name)
       case .record(let key, let json): state.records[key] = json
-      case .rule, .noRule: break
+      case .rule: break
       }
     }
     return true

@@ -44,11 +44,7 @@ enum FileSystem {
     }
     // A process in another PID namespace is reported as 0.
     guard result == 0, lock.l_type != Int16(F_UNLCK), lock.l_pid > 0 else { return nil }
-    return name(ofProcess: lock.l_pid)
-  }
-
-  /// Formats a process as in `weftd, process 1234`.
-  static func name(ofProcess process: Int32) -> String {
+    let process: Int32 = lock.l_pid
     let name = (Files.text("/proc/\(process)/comm", limit: 64) ?? "").prefix { $0 != "\n" }
     return name.isEmpty ? "process \(process)" : "\(name), process \(process)"
   }

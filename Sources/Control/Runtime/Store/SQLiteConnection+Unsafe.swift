@@ -80,15 +80,7 @@ final class SQLiteConnection {
 
   /// Executes a statement with bound parameters.
   func run(_ sql: String, _ values: SQLiteValue...) throws(SQLiteFailure) {
-    try perform(sql, values) { _ in }
-  }
-
-  /// Calls `body` for each result row. `body` must not run the same query.
-  func rows(
-    of sql: String, with values: [SQLiteValue] = [],
-    _ body: ([SQLiteValue]) throws(SQLiteFailure) -> Void
-  ) throws(SQLiteFailure) {
-    try perform(sql, values, body)
+    try rows(of: sql, with: values) { _ in }
   }
 
   /// Runs `body` in a transaction that is durable on return and rolled back on error.
@@ -104,8 +96,10 @@ final class SQLiteConnection {
     }
   }
 
-  private func perform(
-    _ sql: String, _ values: [SQLiteValue], _ body: ([SQLiteValue]) throws(SQLiteFailure) -> Void
+  /// Calls `body` for each result row. `body` must not run the same query.
+  func rows(
+    of sql: String, with values: [SQLiteValue] = [],
+    _ body: ([SQLiteValue]) throws(SQLiteFailure) -> Void
   ) throws(SQLiteFailure) {
     let statement = unsafe try prepared(sql)
     defer {

@@ -25,15 +25,6 @@ struct SQLiteFailure: Error, Equatable {
     SQLiteFailure(code: SQLITE_CORRUPT, systemError: 0, message: what)
   }
 
-  private init(code: Int32, systemError: Int32, message: String) {
-    self.code = code
-    self.systemError = systemError
-    self.message = message
-  }
-
-  /// Whether another connection has the file locked.
-  var isBusy: Bool { [SQLITE_BUSY, SQLITE_LOCKED].contains(code & 0xFF) }
-
   /// Converts the failure to a `StoreError` for the store at `path`.
   func storeError(_ path: String) -> StoreError {
     switch code & 0xFF {

@@ -66,7 +66,6 @@ public struct StoreBacklog: Sendable {
     case .named(let name): (.name(name), false)
     case .unnamed(let name): (.name(name), true)
     case .rule(let rule): (.rule(rule.hostname, rule.address), false)
-    case .noRule(let hostname, let address): (.rule(hostname, address), true)
     case .record(let key, let json): (.record(key), json == nil)
     }
   }

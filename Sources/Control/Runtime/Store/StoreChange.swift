@@ -18,8 +18,6 @@ public enum StoreChange: Equatable, Sendable {
   case unnamed(StoredDNSRecord)
   /// Sets a DNS name's balancing policy or an address's weight.
   case rule(StoredDNSBalancingRule)
-  /// Deletes a DNS balancing rule.
-  case noRule(hostname: String, address: IPv4Address?)
   /// Stores a JSON record; nil deletes it.
   case record(RecordKey, json: String?)
 }
@@ -114,7 +112,6 @@ extension StoreChange {
       try Self.check(name.hostname, "a container's name")
       try Self.check(name.container, "a container's identifier")
     case .rule(let rule): try Self.check(rule.hostname, "a name")
-    case .noRule(let hostname, _): try Self.check(hostname, "a name")
     case .record(let key, let json):
       try Self.check(key.kind, "the kind of a record")
       try Self.check(key.name, "the name of a \(key.kind)")
@@ -142,7 +139,6 @@ extension StoreChange {
     case .named(let name), .unnamed(let name):
       64 + name.hostname.utf8.count + name.container.utf8.count
     case .rule(let rule): 64 + rule.hostname.utf8.count
-    case .noRule(let hostname, _): 64 + hostname.utf8.count
     case .record(let key, let json): 64 + key.name.utf8.count + (json?.utf8.count ?? 0)
     }
   }

@@ -41,18 +41,6 @@ extension SQLiteConnection {
           "INSERT INTO target (position, is_configured, target) VALUES (?, ?, ?)",
           .integer(Int64(index + 1)), .integer(Int64(row.1)), .text(row.0))
       }
-    case .named, .unnamed, .rule, .noRule: try applyToNames(change)
-    case .record(let key, let json?):
-      try run(
-        "INSERT OR REPLACE INTO record (kind, name, json) VALUES (?, ?, ?)", .text(key.kind),
-        .text(key.name), .text(json))
-    case .record(let key, nil):
-      try run("DELETE FROM record WHERE kind = ? AND name = ?", .text(key.kind), .text(key.name))
-    }
-  }
-
-  private func applyToNames(_ change: StoreChange) throws(SQLiteFailure) {
-    switch change {
     case .named(let name):
       try run(
         "INSERT OR REPLACE INTO container_name (hostname, container, address) VALUES (?, ?, ?)",
@@ -62,22 +50,19 @@ extension SQLiteConnection {
         "DELETE FROM container_name WHERE hostname = ? AND container = ? AND address = ?",
         .text(name.hostname), .text(name.container), .integer(Int64(name.address.bits)))
     case .rule(let rule):
+      let address: Int64 = rule.address.map { Int64($0.bits) } ?? -1
       try run(
         "INSERT OR REPLACE INTO balancing_rule (hostname, address, value, since)"
           + " VALUES (?, ?, ?, ?)",
-        .text(rule.hostname), .integer(Self.number(of: rule.address)),
+        .text(rule.hostname), .integer(address),
         .integer(Int64(rule.value)), .integer(rule.since))
-    case .noRule(let hostname, let address):
+    case .record(let key, let json?):
       try run(
-        "DELETE FROM balancing_rule WHERE hostname = ? AND address = ?", .text(hostname),
-        .integer(Self.number(of: address)))
-    default: break
+        "INSERT OR REPLACE INTO record (kind, name, json) VALUES (?, ?, ?)", .text(key.kind),
+        .text(key.name), .text(json))
+    case .record(let key, nil):
+      try run("DELETE FROM record WHERE kind = ? AND name = ?", .text(key.kind), .text(key.name))
     }
-  }
-
-  /// Encodes an optional address, with -1 for nil.
-  private static func number(of address: IPv4Address?) -> Int64 {
-    address.map { Int64($0.bits) } ?? -1
   }
 
   /// Reads all tables.
