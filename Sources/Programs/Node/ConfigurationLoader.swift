@@ -83,9 +83,11 @@ extension MachineFacts {
   }
 }
 
-extension Configuration.Underlay {
-  /// The interface's queue count; nil if the interface is missing or the mode excludes AF_XDP.
-  func queueCount(on machine: SystemInfo) -> Int? {
-    self.mode == .socket || self.mode.isTapped ? nil : self.interface.flatMap(machine.queueCount)
+extension Configuration {
+  /// The configured worker cores, or the default for this host and the underlay's AF_XDP queues.
+  func workerCores(on machine: SystemInfo) -> [Int] {
+    let excludesXDP: Bool = self.underlay.mode == .socket || self.underlay.mode.isTapped
+    let queueCount: Int? = excludesXDP ? nil : self.underlay.interface.flatMap(machine.queueCount)
+    return self.workers.cores ?? Daemon.defaultCores(of: machine.cores, queueCount: queueCount)
   }
 }

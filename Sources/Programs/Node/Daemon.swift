@@ -31,9 +31,6 @@ package struct Daemon: Sendable {
     case needed
   }
 
-  /// The version `--version` prints.
-  package static var version: String { Version.text }
-
   private let configuration: Configuration
   private let file: ConfigurationLoader
   /// The workers' cores.
@@ -60,10 +57,7 @@ package struct Daemon: Sendable {
     self.logger = logger
     self.threshold = threshold
     routes = machine.routes
-    let underlay = configuration.underlay
-    let queueCount = underlay.queueCount(on: machine)
-    let cores =
-      configuration.workers.cores ?? Daemon.defaultCores(of: machine.cores, queueCount: queueCount)
+    let cores = configuration.workerCores(on: machine)
     self.cores = cores
     nonWorkerCores = machine.cores.filter { !cores.contains($0) }
   }

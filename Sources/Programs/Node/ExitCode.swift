@@ -2,8 +2,6 @@
 
 /// weftd's exit codes, following sysexits.h where applicable.
 package enum ExitCode: Int32, Sendable {
-  /// A clean shutdown or a successful check.
-  case stopped = 0
   /// An internal error.
   case failed = 1
   case usage = 64

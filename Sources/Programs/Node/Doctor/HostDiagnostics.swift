@@ -47,10 +47,7 @@ package struct HostDiagnostics {
   private mutating func run(_ file: ConfigurationLoader, daemonCores: [Int]? = nil) throws {
     let configuration: Configuration = try read(file)
     let underlay: Configuration.Underlay = configuration.underlay
-    let queues: Int? = underlay.queueCount(on: machine)
-    let cores: [Int] =
-      daemonCores ?? configuration.workers.cores
-      ?? Daemon.defaultCores(of: machine.cores, queueCount: queues)
+    let cores: [Int] = daemonCores ?? configuration.workerCores(on: machine)
     let facts = HostFacts(configuration, workerCount: cores.count, wallClock: time(nil))
     // The defaults that replace an unparsable file say nothing about its interface.
     let isParsed: Bool = (try? Configuration.load(path: file.path)) != nil
@@ -177,11 +174,7 @@ package struct HostDiagnostics {
 
   /// Checks this process's limits and capabilities. A systemd unit may have different ones.
   private mutating func checkLimits(workers: Int, bytes: Int) {
-    func value(_ file: String, _ words: String...) -> String {
-      KernelFeatureProbes.lines(of: file).first { $0.starts(with: words) }?.dropFirst(words.count)
-        .first
-        ?? ""
-    }
+    let system = SystemFiles()
     let before: Int = found.count
     let files: Int = SystemInfo.raiseOpenFileLimit()
     if let text = Daemon.openFileLimitError(
@@ -189,7 +182,8 @@ package struct HostDiagnostics {
     {
       add(.limits, .problem, text)
     }
-    let held: UInt64 = UInt64(value("/proc/self/status", "CapEff:"), radix: 16) ?? .max
+    let held: UInt64 =
+      UInt64(system.value(in: "/proc/self/status", after: "CapEff:") ?? "", radix: 16) ?? .max
     let missing: [String] = Self.capabilities.filter { held >> $0.value & 1 == 0 }.map(\.key)
     if !missing.isEmpty {
       add(.limits, .problem, "no \(missing.joined(separator: ", "))", "grant that to weftd")
@@ -204,13 +198,15 @@ package struct HostDiagnostics {
     }
     let need: String = "frame buffers need \(bytes >> 20) MiB"
     if held >> Self.lockingCapability & 1 == 0,
-      let locked = Int(value("/proc/self/limits", "Max", "locked", "memory")), locked < bytes
+      let limit = system.value(in: "/proc/self/limits", after: "Max", "locked", "memory"),
+      let locked = Int(limit), locked < bytes
     {
       add(
         .limits, .problem, "\(need), and \(locked >> 20) MiB may be locked",
         "grant CAP_IPC_LOCK, or raise the limit (LimitMEMLOCK=, ulimit -l)")
     }
-    if let free = Int(value("/proc/meminfo", "MemAvailable:")), free < bytes >> 10 {
+    let available: String? = system.value(in: "/proc/meminfo", after: "MemAvailable:")
+    if let free = Int(available ?? ""), free < bytes >> 10 {
       add(.limits, .problem, "\(need), and \(free >> 10) MiB are free", "lower workers.frames")
     }
     if found.count == before { add(.limits, .ok, "\(files) open files; \(need)") }

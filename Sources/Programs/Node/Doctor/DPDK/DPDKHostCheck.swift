@@ -93,12 +93,10 @@ extension DPDKHostCheck {
   /// Checks on behalf of a weftd started from this process.
   package init(_ configuration: Configuration, on machine: SystemInfo, isServed: Bool) {
     let files = SystemFiles()
-    let queues: Int? = configuration.underlay.queueCount(on: machine)
     self.init(
       configuration: configuration, files: files,
       cores: Set(machine.cores + files.isolatedCores).sorted(),
-      workerCores: configuration.workers.cores
-        ?? Daemon.defaultCores(of: machine.cores, queueCount: queues),
+      workerCores: configuration.workerCores(on: machine),
       addresses: machine.addresses, libraryPath: Engine.dpdkLibraryPath, isServed: isServed)
   }
 
