@@ -1,11 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import IPAMAPI
 import Inet
 import StatusAPI
 
 extension APIClient {
+  /// Like `call`, but throws a `PluginError`.
+  func ask<Input, Output>(
+    _ request: APIRequest<Input, Output>, _ input: Input
+  ) throws(PluginError) -> Output {
+    do { return try call(request, input) } catch { throw PluginError(error) }
+  }
+
   /// Implements `STATUS`: throws unless a container can be added now.
   func checkService(withAddresses: Bool) throws(PluginError) {
     let allocation: AllocationReport?

@@ -310,7 +310,7 @@ struct CNIInvocation {
     let typed = arguments["IP"]?.split(separator: ",").map(String.init)
     let wanted = configuration.runtimeConfig?.ips ?? configuration.args?.cni?.ips ?? typed ?? []
     guard !wanted.isEmpty else { return [] }
-    let usual = try asking { () throws(APIClientError) in try client.call(API.defaultSubnet) }
+    let usual = try client.ask(API.defaultSubnet, ())
     let length = Int(try subnet()?.length ?? usual.length)
     let prefixes: [IPv4Prefix] = try wanted.map { (text) throws(PluginError) in
       if let prefix = IPv4Prefix(text) { return prefix }

@@ -64,9 +64,7 @@ struct NetworkPlugin {
       }
       (request.memif, request.bandwidth) = (memif, invocation.bandwidth)
       mayBeAttached = true
-      let report = try asking { () throws(APIClientError) in
-        try client.call(API.attach, request)
-      }
+      let report = try client.ask(API.attach, request)
       cacheEntry.mac = report.mac
       try cache.write(cacheEntry, for: attachmentID)
       try applyLabels(to: report)
@@ -150,7 +148,7 @@ struct NetworkPlugin {
   private func addressing() throws(PluginError) -> IPConfiguration {
     let hasDefaultRoute = try invocation.hasDefaultRoute(
       among: invocation.configuration.ipam?.routes)
-    let (client, subnet) = (client, try invocation.subnet())
+    let subnet = try invocation.subnet()
     var ipConfiguration = IPConfiguration(addresses: subnet.map { [.subnet($0)] } ?? [])
     let wanted = try invocation.wantedAddresses(client)
     if !wanted.isEmpty { ipConfiguration.addresses = wanted.map { .address($0) } }
@@ -159,10 +157,8 @@ struct NetworkPlugin {
     if ipConfiguration.gateway == nil {
       // The gateway must be in the container's subnet for replies to be routed back.
       let own = wanted.first.map { IPv4Prefix($0.network, clamping: $0.length) } ?? subnet
-      ipConfiguration.gateway = try asking { () throws(APIClientError) in
-        try client.call(API.expose, ExposeHostRequest.forOwnUse(own.map { [.subnet($0)] } ?? []))
-          .addresses.first?.address
-      }
+      let request = ExposeHostRequest.forOwnUse(own.map { [.subnet($0)] } ?? [])
+      ipConfiguration.gateway = try client.ask(API.expose, request).addresses.first?.address
       ipConfiguration.isOurs = true
     }
     return ipConfiguration
@@ -238,11 +234,10 @@ struct NetworkPlugin {
     of attachmentID: CNIAttachmentID, _ cacheEntry: AttachmentCache.Entry?
   ) throws(PluginError) -> AttachmentReport? {
     guard let cacheEntry else { return nil }
-    return try asking { () throws(APIClientError) in try client.call(API.listAttachments) }
-      .first {
-        $0.netns == cacheEntry.netns && $0.interface == attachmentID.ifname
-          && $0.mac == cacheEntry.mac ?? $0.mac
-      }
+    return try client.ask(API.listAttachments, ()).first {
+      $0.netns == cacheEntry.netns && $0.interface == attachmentID.ifname
+        && $0.mac == cacheEntry.mac ?? $0.mac
+    }
   }
 
   /// Detaches the container. Idempotent, because runtimes repeat `DEL`.

@@ -65,10 +65,3 @@ struct PluginError: Error, Decodable {
     return String(decoding: (try? JSONCoding.compact(answer)) ?? Data(), as: UTF8.self)
   }
 }
-
-/// Runs an API call, converting its error to a `PluginError`.
-func asking<Value>(
-  _ body: () throws(APIClientError) -> Value
-) throws(PluginError) -> Value {
-  do { return try body() } catch { throw PluginError(error) }
-}

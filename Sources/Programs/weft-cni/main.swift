@@ -15,7 +15,7 @@ if CommandLine.arguments.dropFirst() == ["--version"] {
   print("weft-cni \(Version.text)")
   exit(0)
 }
-let environment = CNIEnvironmentVariables.read()
+let environment = ProcessInfo.processInfo.environment
 if environment["CNI_COMMAND"] == "VERSION" {
   // VERSION is the most frequent call, so answer without reading standard input.
   print(SupportedVersions.answer)
