@@ -31,11 +31,10 @@ struct DaemonSocketOptions: ParsableArguments {
 
   func call<Output>(_ request: APIRequest<Void, Output>) throws -> Output { try call(request, ()) }
 
-  var client: APIClient {
-    let environment = ProcessInfo.processInfo.environment["WEFT_SOCKET"] ?? ""
-    let usual = environment.isEmpty ? APIClient.defaultSocketPath : environment
-    return APIClient(socketPath: socket ?? usual)
-  }
+  /// The path from `--socket` or WEFT_SOCKET, if any.
+  var chosenPath: String? { socket ?? LaunchOptions.variable("WEFT_SOCKET") }
+
+  var client: APIClient { APIClient(socketPath: chosenPath ?? APIClient.defaultSocketPath) }
 }
 
 /// The `--socket` and `--json` options.

@@ -22,14 +22,11 @@ struct DNSArgsCommand: ParsableCommand {
   @OptionGroup var daemon: DaemonSocketOptions
 
   func run() throws {
-    let names = try daemon.withClient { client throws(APIClientError) -> DNSStatusReport? in
-      do throws(APIClientError) { return try client.call(API.names) } catch {
-        guard case .refused(404, _) = error else { throw error }
-        StandardError.write("weft: \(error)")
-        return nil
-      }
+    let names: DNSStatusReport
+    do { names = try daemon.client.call(API.names) } catch {
+      guard case .refused(404, _) = error else { throw ErrorReporter.exit(error) }
+      return StandardError.write("weft: \(error)")
     }
-    guard let names else { return }
     guard names.hasContainerNameserver else { throw ErrorReporter.exit(withoutServer: names) }
     print(TextReport.resolverArguments(names), terminator: "")
   }

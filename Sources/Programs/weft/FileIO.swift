@@ -44,13 +44,15 @@ enum FileIO {
 
   /// Writes a new file that only its owner may read, or standard output for "-".
   static func create(_ path: String, with bytes: [UInt8]) throws {
-    try attempt("write", path) { () throws(Errno) in
+    do throws(Errno) {
       guard path != "-" else { return try FileDescriptor.duplicating(STDOUT_FILENO).write(bytes) }
       let file = try FileDescriptor.opening(path, O_WRONLY | O_CREAT | O_EXCL)
       do throws(Errno) { try file.write(bytes) } catch {
         Files.remove(path)
         throw error
       }
+    } catch {
+      throw failure("write", path, error)
     }
   }
 
@@ -62,16 +64,17 @@ enum FileIO {
   }
 
   static func replace(_ path: String, by bytes: [UInt8], mode: mode_t) throws {
-    try attempt("write", path) { () throws(Errno) in try Files.replace(path, by: bytes, mode: mode)
+    do { try Files.replace(path, by: bytes, mode: mode) } catch {
+      throw failure("write", path, error)
     }
   }
 
   static func move(_ path: String, to target: String) throws {
-    try attempt("rename", path) { () throws(Errno) in try Files.move(path, to: target) }
+    do { try Files.move(path, to: target) } catch { throw failure("rename", path, error) }
   }
 
   static func makeDirectory(_ path: String, mode: mode_t) throws {
-    try attempt("make", path) { () throws(Errno) in try Files.makeDirectory(path, mode: mode) }
+    do { try Files.makeDirectory(path, mode: mode) } catch { throw failure("make", path, error) }
   }
 
   /// Returns the first of `path.~1~`, `path.~2~` and so on that does not exist.
@@ -102,12 +105,6 @@ enum FileIO {
     do { try FileDescriptor.locking(path, isWaiting: true).leak() } catch {
       throw failure("lock", path, error)
     }
-  }
-
-  private static func attempt(
-    _ verb: String, _ path: String, _ body: () throws(Errno) -> Void
-  ) throws {
-    do { try body() } catch { throw failure(verb, path, error) }
   }
 
   static func failure(_ verb: String, _ path: String, _ error: Errno = Errno()) -> LaunchFailure {

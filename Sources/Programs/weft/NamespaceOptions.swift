@@ -40,21 +40,13 @@ struct NamespaceOptions: ParsableArguments {
 
 /// Argument parsers whose errors describe the accepted syntax.
 enum ArgumentParsers {
-  /// Parses a CIDR address with an optional `ip:` prefix.
-  static func prefix(_ text: String) throws -> IPv4Prefix {
-    if case .address(let prefix) = AddressArgument(text) { return prefix }
-    throw validationError(text, accepted: "give one like 10.32.0.1/12")
-  }
-
-  /// Parses an already assigned address, for which the prefix length is optional.
-  static func held(_ text: String) throws -> IPv4Prefix {
-    let address = text.hasPrefix("ip:") ? String(text.dropFirst(3)) : text
-    return try IPv4Address(address).map { IPv4Prefix($0, clamping: 32) } ?? prefix(text)
-  }
-
-  /// Parses an already assigned address or a `net:` subnet.
+  /// Parses a `net:` subnet or an already assigned address, whose prefix length is optional.
   static func heldOrSubnet(_ text: String) throws -> AddressArgument {
-    text.hasPrefix("net:") ? try address(text) : .address(try held(text))
+    if text.hasPrefix("net:") { return try address(text) }
+    let bare: String = text.hasPrefix("ip:") ? String(text.dropFirst(3)) : text
+    if let held = IPv4Address(bare) { return .address(IPv4Prefix(held, clamping: 32)) }
+    if case .address(let prefix) = AddressArgument(text) { return .address(prefix) }
+    throw validationError(text, accepted: "give one like 10.32.0.1/12")
   }
 
   /// Parses a static address or a subnet to allocate from.

@@ -21,10 +21,7 @@ struct ConnectCommand: ParsableCommand {
         weft connect 192.0.2.2 192.0.2.3:6784
         weft connect --replace host-c
 
-      EXIT CODES
-        0     success
-        1     weftd rejected the request (no mesh, for example) or failed
-      \(ExitCodeHelp.commonLines)
+      \(ExitCodeHelp.meshSection)
       """)
 
   @Flag(help: "Replace the current targets instead of adding to them.")
@@ -63,10 +60,7 @@ struct ForgetCommand: ParsableCommand {
         weft forget host-b
         weft forget 192.0.2.2 192.0.2.3:6784
 
-      EXIT CODES
-        0     success
-        1     weftd rejected the request (no mesh, for example) or failed
-      \(ExitCodeHelp.commonLines)
+      \(ExitCodeHelp.meshSection)
       """)
 
   @Argument(help: ArgumentHelp("Peers, as listed by 'weft status targets'.", valueName: "peer"))

@@ -54,8 +54,7 @@ struct PolicyCommand: ParsableCommand {
           policies += more
         }
       } catch {
-        StandardError.write("weft: \(error)")
-        throw ExitCode.failure
+        throw LaunchFailure("\(error)")
       }
       try connection.show(
         reportOnly ? API.applyReportOnlyPolicies : API.applyPolicies, policies,

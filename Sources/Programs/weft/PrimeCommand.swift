@@ -17,10 +17,7 @@ struct PrimeCommand: ParsableCommand {
         weft prime
         weft prime && weft attach --netns c1
 
-      EXIT CODES
-        0     success
-        1     weftd rejected the request (no mesh, for example) or failed
-      \(ExitCodeHelp.commonLines)
+      \(ExitCodeHelp.meshSection)
       """)
 
   @OptionGroup var daemon: DaemonSocketOptions

@@ -42,9 +42,8 @@ struct ResetCommand: ParsableCommand {
     let status = try connection.daemon.call(API.status)
     let count = status.allocation?.shares.first?.count ?? 0
     if !force, count > 0, (status.mesh?.peers ?? 1) < 2 {
-      StandardError.write(
-        "weft: no other host is there to take over \(count) IPs: connect one, or give --force")
-      throw ExitCode.failure
+      throw LaunchFailure(
+        "no other host is there to take over \(count) IPs: connect one, or give --force")
     }
     try connection.show(
       API.leave, force,

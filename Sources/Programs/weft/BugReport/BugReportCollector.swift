@@ -43,9 +43,7 @@ struct BugReportCollector {
   init(config: String?, socket: String?) {
     self.config = config
     file = GeneratedConfigFile(text: FileIO.text(config ?? GeneratedConfigFile.path))
-    client = APIClient(
-      socketPath: socket ?? LaunchOptions.variable("WEFT_SOCKET") ?? file.socketPath,
-      timeout: .seconds(10))
+    client = APIClient(socketPath: socket ?? file.socketPath, timeout: .seconds(10))
   }
 
   func files() -> [File] {

@@ -49,26 +49,24 @@ struct BugReportCommand: ParsableCommand {
   }
 
   func run() throws {
-    try LaunchFailure.reportingErrors {
-      guard geteuid() == 0 else {
-        throw LaunchFailure("a bug report requires root: use sudo", code: .permission)
-      }
-      let now = Date()
-      let host: String = FileIO.text("/proc/sys/kernel/hostname").filter {
-        DockerName.isName("\($0)")
-      }
-      let time: String = now.ISO8601Format().filter { (sign: Character) in !":-".contains(sign) }
-      let name: String = "weft-bugreport-\(host.prefix(32))-\(time)"
-      var archive = TarArchive(modified: Int(now.timeIntervalSince1970))
-      for file in BugReportCollector(config: config, socket: daemon.socket).files() {
-        archive.add("\(name)/\(file.name)", Array(file.text.utf8))
-      }
-      let path: String = output ?? "\(name).tar.gz"
-      try FileIO.create(path, with: archive.gzipped)
-      guard path != "-" else { return }
-      print(path)
-      StandardOutput.flush()
-      StandardError.write("The archive has names and addresses, but no passwords, keys or tokens.")
+    guard geteuid() == 0 else {
+      throw LaunchFailure("a bug report requires root: use sudo", code: .permission)
     }
+    let now = Date()
+    let host: String = FileIO.text("/proc/sys/kernel/hostname").filter {
+      DockerName.isName("\($0)")
+    }
+    let time: String = now.ISO8601Format().filter { (sign: Character) in !":-".contains(sign) }
+    let name: String = "weft-bugreport-\(host.prefix(32))-\(time)"
+    var archive = TarArchive(modified: Int(now.timeIntervalSince1970))
+    for file in BugReportCollector(config: config, socket: daemon.chosenPath).files() {
+      archive.add("\(name)/\(file.name)", Array(file.text.utf8))
+    }
+    let path: String = output ?? "\(name).tar.gz"
+    try FileIO.create(path, with: archive.gzipped)
+    guard path != "-" else { return }
+    print(path)
+    StandardOutput.flush()
+    StandardError.write("The archive has names and addresses, but no passwords, keys or tokens.")
   }
 }

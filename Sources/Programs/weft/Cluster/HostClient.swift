@@ -15,8 +15,6 @@ struct HostClient {
   /// Decides whether to repeat a request that the host has left unanswered for some time.
   var keepsTrying: (_ silence: Duration) -> Bool = { _ in false }
 
-  func isServed() -> Bool { daemon.isServed() }
-
   func call<Input, Output: Codable & Sendable>(
     _ request: APIRequest<Input, Output>, _ input: Input
   ) throws(APIClientError) -> Output {

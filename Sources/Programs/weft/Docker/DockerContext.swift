@@ -9,19 +9,17 @@ enum DockerContext {
   /// Creates or updates the context, and makes it the current one.
   static func select() throws {
     guard DockerProxyShellCommands.isProxyRunning() else { throw ExitCode(69) }
-    try LaunchFailure.reportingErrors {
-      guard let docker = ChildProgram("docker") else {
-        throw LaunchFailure("there is no docker command in PATH: install Docker's client")
-      }
-      let exists: Bool = try docker.run(["context", "inspect", name]).isSuccess
-      let definition: [String] = [
-        exists ? "update" : "create", name, "--description", "Docker through Weft's proxy",
-        "--docker", "host=\(DockerProxyLauncher.address)",
-      ]
-      for words in [definition, ["use", name]] {
-        let (isSuccess, output) = try docker.run(["context"] + words)
-        guard isSuccess else { throw LaunchFailure("docker context \(words[0]) failed: \(output)") }
-      }
+    guard let docker = ChildProgram("docker") else {
+      throw LaunchFailure("there is no docker command in PATH: install Docker's client")
+    }
+    let exists: Bool = try docker.run(["context", "inspect", name]).isSuccess
+    let definition: [String] = [
+      exists ? "update" : "create", name, "--description", "Docker through Weft's proxy",
+      "--docker", "host=\(DockerProxyLauncher.address)",
+    ]
+    for words in [definition, ["use", name]] {
+      let (isSuccess, output) = try docker.run(["context"] + words)
+      guard isSuccess else { throw LaunchFailure("docker context \(words[0]) failed: \(output)") }
     }
     print("docker now uses the context \(name). To undo: docker context use default")
     if let host = LaunchOptions.variable("DOCKER_HOST"), host != DockerProxyLauncher.address {

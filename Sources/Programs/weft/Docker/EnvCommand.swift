@@ -78,8 +78,7 @@ struct EnvCommand: ParsableCommand {
       if !Self.isInstalled(in: before) { try write(before, to: backup) }
       try write(after, to: settings)
     } catch let error as RequestValidationError {
-      StandardError.write("weft: \(error)")
-      throw ExitCode.failure
+      throw LaunchFailure("\(error)")
     }
     print("\(settings) is changed; restart Docker: systemctl restart docker")
     guard change == .install else { return }
@@ -117,8 +116,7 @@ struct EnvCommand: ParsableCommand {
     return after
   }
 
-  /// Prints the reasons and throws if the new settings would stop Docker or its containers from
-  /// starting.
+  /// Throws if the new settings would stop Docker or its containers from starting.
   private func check(_ after: JSONValue, beside status: StatusReport) throws {
     let commands = DockerConfigConflictCheck.commandsOfThisHost()
     var found = DockerConfigConflictCheck(settings: settings, after: after, commands: commands)
@@ -138,9 +136,7 @@ struct EnvCommand: ParsableCommand {
       )
     }
     guard !found.isEmpty else { return }
-    StandardError.write(
-      "weft: \(settings) was not changed:" + found.map { "\n  \($0)" }.joined())
-    throw ExitCode.failure
+    throw LaunchFailure("\(settings) was not changed:" + found.map { "\n  \($0)" }.joined())
   }
 
   /// Returns the settings without Weft. The runtime name stays as an alias of the real runtime,

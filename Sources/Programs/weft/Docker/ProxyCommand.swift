@@ -38,24 +38,22 @@ struct ProxyCommand: ParsableCommand {
   var remount: Bool = false
 
   func run() throws {
-    try LaunchFailure.reportingErrors {
-      guard let file = try GeneratedConfigFile.read(config) else {
-        throw LaunchFailure(
-          "there is no \(config): run \(InstalledHost.current.startCommand), or give --config")
+    guard let file = try GeneratedConfigFile.read(config) else {
+      throw LaunchFailure(
+        "there is no \(config): run \(InstalledHost.current.startCommand), or give --config")
+    }
+    guard let settings = file.proxySettings else {
+      return print("the proxy is disabled in \(config)")
+    }
+    if remount {
+      guard DaemonLauncher.wait(seconds: 20, until: { DockerProxyLauncher.isRunning }) else {
+        return
       }
-      guard let settings = file.proxySettings else {
-        return print("the proxy is disabled in \(config)")
-      }
-      if remount {
-        guard DaemonLauncher.wait(seconds: 20, until: { DockerProxyLauncher.isRunning }) else {
-          return
-        }
-        return DockerProxyLauncher.remountSocket()
-      }
-      var server = ProxyServer(socketPath: listen, settings)
-      do throws(RequestValidationError) { try server.run() } catch {
-        throw LaunchFailure("\(error)")
-      }
+      return DockerProxyLauncher.remountSocket()
+    }
+    var server = ProxyServer(socketPath: listen, settings)
+    do throws(RequestValidationError) { try server.run() } catch {
+      throw LaunchFailure("\(error)")
     }
   }
 }

@@ -12,14 +12,14 @@ import TOML
 
 /// Explains the container arguments of a command that name no container, or several.
 enum ContainerHints {
-  /// Runs a command, and prints the hints if it fails.
+  /// Runs a command, and prints the failure and the hints if it fails.
   static func run(_ command: inout any ParsableCommand) throws {
     // A filter that matches nothing is no failure, and a container may have gone since its flows.
     if let flows = command as? FlowsCommand {
       show(flows.conditions.name + flows.conditions.from + flows.conditions.to, flows.daemon)
     }
     do {
-      try command.run()
+      try LaunchFailure.reportingErrors { try command.run() }
     } catch let code as ExitCode where 1...2 ~= code.rawValue {
       show(for: command)
       throw code

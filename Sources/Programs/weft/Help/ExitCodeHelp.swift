@@ -9,6 +9,10 @@ enum ExitCodeHelp {
       77    permission denied on weftd's socket
     """
 
+  /// The section of the commands that need a mesh.
+  static let meshSection: String = section(
+    failure: "weftd rejected the request (no mesh, for example) or failed")
+
   /// The whole section, with the meanings of the codes 0 and 1.
   static func section(
     success: String = "success", failure: String = "weftd rejected the request or failed"

@@ -62,17 +62,14 @@ struct DoctorCommand: ParsableCommand {
           completing(try client.call(API.checkHost), by: client)
         })
     }
-    try LaunchFailure.reportingErrors {
-      guard geteuid() == 0 else {
-        throw LaunchFailure("checking the host requires root: use sudo", code: .permission)
-      }
-      let file: GeneratedConfigFile? = try GeneratedConfigFile.read(
-        config ?? GeneratedConfigFile.path)
-      let client = APIClient(
-        socketPath: daemon.socket ?? LaunchOptions.variable("WEFT_SOCKET")
-          ?? (file ?? GeneratedConfigFile([])).socketPath)
-      try show(completing(ofHost(file), by: HostClient(daemon: client)))
+    guard geteuid() == 0 else {
+      throw LaunchFailure("checking the host requires root: use sudo", code: .permission)
     }
+    let file: GeneratedConfigFile? = try GeneratedConfigFile.read(
+      config ?? GeneratedConfigFile.path)
+    let client = APIClient(
+      socketPath: daemon.chosenPath ?? file?.socketPath ?? APIClient.defaultSocketPath)
+    try show(completing(ofHost(file), by: HostClient(daemon: client)))
   }
 
   private func show(_ found: [HostCheckResult]) throws {
@@ -130,7 +127,7 @@ struct DoctorCommand: ParsableCommand {
   }
 
   private func ofDaemon(_ client: HostClient) -> [HostCheckResult] {
-    guard client.isServed() else {
+    guard client.daemon.isServed() else {
       let text: String = "weftd is not running, so the paths to peers are not measured"
       let advice: String = "run \(InstalledHost.current.startCommand)"
       return [HostCheckResult(.daemon, .note, text, advice: advice)]

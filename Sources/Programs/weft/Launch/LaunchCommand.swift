@@ -91,10 +91,6 @@ struct LaunchCommand: ParsableCommand {
 
   func run() throws {
     ChildProgram.hideOwnArgument(of: "--password")
-    try LaunchFailure.reportingErrors(launch)
-  }
-
-  private func launch() throws {
     var options = options
     var peers = try ObsoleteFlags.peers(among: words, options: &options)
     guard !resume || peers.isEmpty else {

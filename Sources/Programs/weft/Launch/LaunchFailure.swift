@@ -2,7 +2,7 @@
 
 import ArgumentParser
 
-/// A launch or stop error with its exit code.
+/// A command's error with its exit code. `ContainerHints.run` prints it for all commands.
 struct LaunchFailure: Error {
   /// Exit codes from `sysexits.h`.
   enum Code: Int32 {

@@ -37,31 +37,29 @@ struct StopCommand: ParsableCommand {
   var toWeave: Bool = false
 
   func run() throws {
-    try LaunchFailure.reportingErrors {
-      try DaemonLauncher.takeTurn()
-      guard !toWeave || WeaveMigration.hasBegun else {
-        throw LaunchFailure("this host was not migrated from Weave Net: omit --to-weave")
-      }
-      let file = try GeneratedConfigFile.read() ?? GeneratedConfigFile([])
-      let own: String = file.socketPath
-      let path = daemon.socket ?? LaunchOptions.variable("WEFT_SOCKET") ?? own
-      let service = DaemonLauncher(socketPath: path, isLaunched: path == own)
-      if path == own {
-        try DockerProxyLauncher.stop()
-        disconnectContainersIfReset(file)
-      }
-      let didRun = try service.stop()
-      if !didRun { _ = try? DaemonTasks.endLease.run(.init()) }
-      try service.setStartAtBoot(false)
-      guard !toWeave else { return try giveBack() }
-      print(
-        didRun
-          ? "Weft has stopped; \(InstalledHost.current.startCommand) starts it again."
-          : "Weft is not running; nothing is forwarded any more.")
-      if path == own, LaunchOptions.variable("DOCKER_HOST") == DockerProxyLauncher.address {
-        StandardError.write(
-          "weft: to use docker in this shell meanwhile: eval $(weft env --restore)")
-      }
+    try DaemonLauncher.takeTurn()
+    guard !toWeave || WeaveMigration.hasBegun else {
+      throw LaunchFailure("this host was not migrated from Weave Net: omit --to-weave")
+    }
+    let file = try GeneratedConfigFile.read() ?? GeneratedConfigFile([])
+    let own: String = file.socketPath
+    let path = daemon.chosenPath ?? own
+    let service = DaemonLauncher(socketPath: path, isLaunched: path == own)
+    if path == own {
+      try DockerProxyLauncher.stop()
+      disconnectContainersIfReset(file)
+    }
+    let didRun = try service.stop()
+    if !didRun { _ = try? DaemonTasks.endLease.run(.init()) }
+    try service.setStartAtBoot(false)
+    guard !toWeave else { return try giveBack() }
+    print(
+      didRun
+        ? "Weft has stopped; \(InstalledHost.current.startCommand) starts it again."
+        : "Weft is not running; nothing is forwarded any more.")
+    if path == own, LaunchOptions.variable("DOCKER_HOST") == DockerProxyLauncher.address {
+      StandardError.write(
+        "weft: to use docker in this shell meanwhile: eval $(weft env --restore)")
     }
   }
 

@@ -6,10 +6,10 @@ import HostAPI
 import MeshAPI
 
 extension KeyTask {
-  /// Runs a command that handles secrets, with core dumps disabled, and reports its failure.
+  /// Runs a command that handles secrets, with core dumps disabled.
   static func command(_ body: () throws -> Void) throws {
     _ = clinux_forbid_dumps()
-    try LaunchFailure.reportingErrors(body)
+    try body()
   }
 
   /// Reads a token or key file; `-` is standard input.

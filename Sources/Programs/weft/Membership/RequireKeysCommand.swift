@@ -28,9 +28,7 @@ struct RequireKeysCommand: ParsableCommand {
   @Flag(help: "Continue although peers without a key will be disconnected.")
   var force: Bool = false
 
-  func run() throws { try LaunchFailure.reportingErrors(require) }
-
-  private func require() throws {
+  func run() throws {
     let host = try HostSetup()
     let hosts: [HostReport]
     do { hosts = try host.service.client.call(API.listHosts) } catch {

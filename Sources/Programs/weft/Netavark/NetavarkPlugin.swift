@@ -14,28 +14,19 @@ import Posix
 
 /// The netavark plugin commands, which exchange JSON over standard input and output.
 enum NetavarkPlugin {
-  private enum Call {
-    case info, create
-    case setUp(netns: String)
-    case tearDown(netns: String)
-
-    init?(_ words: [String]) {
-      switch (words.first, words.count) {
-      case ("info", 1): self = .info
-      case ("create", 1): self = .create
-      // Without a namespace argument, this is Weave Net's `setup` command.
-      case ("setup", 2) where !words[1].hasPrefix("-"): self = .setUp(netns: words[1])
-      case ("teardown", 2): self = .tearDown(netns: words[1])
-      default: return nil
-      }
-    }
-  }
-
   /// Runs the command and exits if the arguments are a netavark call; otherwise returns.
   static func answer(_ words: [String]) {
-    guard let call = Call(words) else { return }
     do {
-      if let answer = try run(call) { write(answer) }
+      switch (words.first, words.count) {
+      case ("info", 1):
+        write(.object(["version": .text(Version.text), "api_version": .text("1.0.0")]))
+      case ("create", 1): write(try NetavarkNetwork.create(input()))
+      // Without a namespace argument, this is Weave Net's `setup` command.
+      case ("setup", 2) where !words[1].hasPrefix("-"):
+        write(try NetavarkEndpoint(input(), in: words[1]).setUp())
+      case ("teardown", 2): try NetavarkEndpoint.tearDown(input(), in: words[1])
+      default: return
+      }
       exit(0)
     } catch {
       var text: String = "\(error)"
@@ -44,18 +35,6 @@ enum NetavarkPlugin {
       }
       write(.object(["error": .text(TerminalSanitiser.line(text))]))
       exit(1)
-    }
-  }
-
-  private static func run(_ call: Call) throws -> JSONValue? {
-    switch call {
-    case .info:
-      return .object(["version": .text(Version.text), "api_version": .text("1.0.0")])
-    case .create: return try NetavarkNetwork.create(input())
-    case .setUp(let netns): return try NetavarkEndpoint(input(), in: netns).setUp()
-    case .tearDown(let netns):
-      try NetavarkEndpoint.tearDown(input(), in: netns)
-      return nil
     }
   }
 

@@ -171,10 +171,7 @@ struct CaptureCommand: ParsableCommand {
     } catch {
       throw ErrorReporter.exit(error)
     }
-    if let problem = output.problem {
-      StandardError.write("weft: \(problem)")
-      throw ExitCode.failure
-    }
+    if let problem = output.problem { throw LaunchFailure(problem) }
     let advice: String = report.lost == 0 ? "" : "; add a filter, or truncate frames with -s"
     StandardError.write("weft: \(report.frames) frames captured, \(report.lost) lost\(advice)")
   }

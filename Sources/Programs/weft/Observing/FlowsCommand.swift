@@ -142,11 +142,9 @@ struct FlowsCommand: ParsableCommand {
     var (last, text): (FlowQueryResponse, FlowFormatter) = (start, FlowFormatter(isSummary: false))
     var left: Int = count ?? .max
     while left > 0 {
-      let page: FlowQueryResponse = try daemon.withClient { client throws(APIClientError) in
-        _ = try client.call(API.startRecording)
-        return try client.call(
-          API.listFlows, FormParameters(parameters + [("after", String(last.next))]))
-      }
+      _ = try daemon.call(API.startRecording)
+      let page: FlowQueryResponse = try daemon.call(
+        API.listFlows, FormParameters(parameters + [("after", String(last.next))]))
       Self.warn(missing: page.missed + page.lost - min(page.lost, last.lost))
       try show(Array(page.flows.prefix(left)), &text)
       (last, left) = (page, left - page.flows.count)

@@ -61,24 +61,20 @@ struct SuggestPolicyCommand: ParsableCommand {
       }
       for flow in found.summary { suggestion.add(flow) }
     } else if files.isEmpty {
-      let page: FlowQueryResponse = try daemon.withClient { client throws(APIClientError) in
-        _ = try client.call(API.startRecording)
-        return try client.call(API.summarizeFlows, query)
-      }
+      _ = try daemon.call(API.startRecording)
+      let page: FlowQueryResponse = try daemon.call(API.summarizeFlows, query)
       FlowsCommand.warn(missing: page.lost + page.missed)
       for flow in page.flows { suggestion.add(flow) }
     }
     do throws(RequestValidationError) {
       for file in files { try read(file, into: &suggestion) }
     } catch {
-      StandardError.write("weft: \(error)")
-      throw ExitCode.failure
+      throw LaunchFailure("\(error)")
     }
     guard !suggestion.isEmpty else {
-      StandardError.write(
-        "weft: no connection of a container has been seen"
+      throw LaunchFailure(
+        "no connection of a container has been seen"
           + (files.isEmpty ? "; flows are being recorded, so try again after some traffic" : ""))
-      throw ExitCode.failure
     }
     print(
       "# Allows \(suggestion.connectionCount) observed connections; \(suggestion.failedCount) "
