@@ -36,7 +36,7 @@ extension Dispatcher {
     problems += allocationReport()?.problems ?? []
     problems += networks?.problems ?? []
     problems += names?.report.problems ?? []
-    problems += firewallProblems
+    problems += firewall?.problems ?? []
     var report = StatusReport(
       version: Version.text, hostName: options.hostName,
       uptimeSeconds: UInt64(start.duration(to: now).components.seconds),
@@ -186,8 +186,6 @@ extension Dispatcher {
     }
     return names.endpoints[location.endpoint].map { "on host \($0.address)" } ?? "on another host"
   }
-
-  private var firewallProblems: [String] { firewall?.problems ?? [] }
 
   private var addressProblems: [String] {
     containers.addressConflicts.map { address, holder, mac in

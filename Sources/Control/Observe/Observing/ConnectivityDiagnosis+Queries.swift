@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
-import Components
+package import Components
 package import ControlPlane
 package import Flows
 package import Policy
@@ -10,20 +10,17 @@ extension ConnectivityDiagnosis {
   /// Diagnoses a connection, and starts flow recording so that a later diagnosis can see traffic.
   package init(
     _ question: PolicyTestRequest, control: ControlPlane, recorder: FlowRecorder
-  ) async throws(FlowOrCaptureError) {
+  ) async throws(ControlPlaneError) {
     let (transport, port): (UInt8, UInt16)
-    do { (transport, port) = try question.numbers() } catch { throw .control(.request(error)) }
+    do { (transport, port) = try question.numbers() } catch { throw .request(error) }
     let wasRecording: Bool = await recorder.emptyPage.recordingSeconds != nil
     _ = try? await recorder.sendQuery(forSeconds: FlowRecorder.onDemandSeconds)
-    var tracer: ConnectionTracer
-    do {
-      tracer = try await ConnectionTracer(
-        control: control, recorder: recorder, transport: transport)
-    } catch { throw .control(error) }
+    var tracer = try await ConnectionTracer(
+      control: control, recorder: recorder, transport: transport)
     do throws(ControlPlaneError) {
       try await tracer.trace(from: question.from, to: question.to, port: port)
     } catch {
-      guard case .request(let mistake) = error else { throw .control(error) }
+      guard case .request(let mistake) = error else { throw error }
       self = tracer.diagnosis
       if !hasProblem { record(unanswerable: mistake.message, connections: tracer.connections) }
       return

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Config
 import ControlPlane
 package import Flows
@@ -106,7 +107,7 @@ package actor FlowRecorder {
     while isChanging, (try? await Task.sleep(for: .milliseconds(10))) != nil {}
   }
 
-  private func begin() async throws(FlowOrCaptureError) {
+  private func begin() async throws(ServiceError) {
     await awaitChange()
     guard recording == nil, !isChanging else { return }
     isChanging = true
@@ -124,7 +125,7 @@ package actor FlowRecorder {
     } catch {
       try? await monitorSettings.change { $0.flows = nil }
       failure = "flows cannot be recorded: \(error)"
-      throw .failed(failure ?? "")
+      throw ServiceError(.failed, failure ?? "")
     }
   }
 
@@ -198,7 +199,7 @@ package actor FlowRecorder {
   /// Keeps recording on for at least `seconds` from now.
   package func sendQuery(
     forSeconds seconds: UInt64
-  ) async throws(FlowOrCaptureError) -> FlowQueryResponse {
+  ) async throws(ServiceError) -> FlowQueryResponse {
     askedUntil = max(askedUntil, clock.now() + seconds * MonitorTimestampClock.second)
     try await begin()
     return emptyPage

@@ -52,7 +52,7 @@ extension ObservedService {
             "the web UI is disabled; add a [ui] section to weftd's configuration, usually "
               + "/etc/weft/weft.toml, and run `weft stop` and `weft launch`")
         }
-        return access.report
+        return ["url": access.url]
       },
       .on(API.startCapture) {
         try await $0.capturer.begin($0.context.resolvingDockerNames(in: $1))
@@ -61,16 +61,5 @@ extension ObservedService {
       .on(API.stopCapture) { try await $0.capturer.stop($1) },
       .on(API.capturedFrames) { Data(try await $0.capturer.fetch($1.id, at: $1.offset)) },
     ]
-  }
-}
-
-extension FlowOrCaptureError: ServiceErrorConvertible {
-  package var serviceError: ServiceError {
-    switch self {
-    case .control(let error): error.serviceError
-    case .conflict(let message): ServiceError(.conflict, message)
-    case .notFound(let message): ServiceError(.notFound, message)
-    case .failed(let message): ServiceError(.failed, message)
-    }
   }
 }

@@ -11,7 +11,7 @@
 //
 // None of this runs on the control plane's queue, which only supplies `FlowDisplayNames` snapshots.
 
-package import Components
+import Components
 package import ControlPlane
 import Synchronization
 import Watching
@@ -39,16 +39,6 @@ extension ControlPlane {
   fileprivate func track(_ source: MonitorSettingsMerger) throws(ControlPlaneError) {
     try watch(source.wanted.withLock { $0 })
   }
-}
-
-/// A flow recording or packet capture failure.
-package enum FlowOrCaptureError: Error, Sendable {
-  case control(ControlPlaneError)
-  /// Another capture is running.
-  case conflict(String)
-  case notFound(String)
-  /// The flow table or capture buffers could not be set up.
-  case failed(String)
 }
 
 /// The monotonic and wall clocks used for timestamps, in nanoseconds.

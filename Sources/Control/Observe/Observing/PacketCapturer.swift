@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APICore
+package import APICore
 import Components
 import Config
 import ControlPlane
@@ -59,15 +59,16 @@ package actor PacketCapturer {
   }
 
   /// Starts a capture. The request must have passed `check()`.
-  package func begin(_ request: CaptureRequest) async throws(FlowOrCaptureError) -> CaptureReport {
+  package func begin(_ request: CaptureRequest) async throws(ServiceError) -> CaptureReport {
     let flowLabels: FlowDisplayNames = await monitorSettings.control.completeFlowLabels()
     let now: UInt64 = clock.now()
     if let session, !session.report.ended, now < session.fetchedAt + Self.timeout.contested {
-      throw .conflict("another capture is under way; stop it, or capture all ports in one")
+      throw ServiceError(
+        .conflict, "another capture is under way; stop it, or capture all ports in one")
     }
     let locations: [Location]
     do { locations = try request.locations(by: flowLabels) } catch {
-      throw .control(.request(error))
+      throw error.serviceError
     }
     let snapLength: Int = request.snapLength ?? CaptureRequest.snapLengthMax
     let buffers: CaptureBuffers
@@ -77,7 +78,7 @@ package actor PacketCapturer {
         program: request.program, snapLength: snapLength, workerCount: watchers.workerCount,
         isForKernel: watchers.hasKernel, ringLength: Self.ringLength)
     } catch {
-      throw .failed("\(error)")
+      throw ServiceError(.failed, "\(error)")
     }
     buffers.choose(locations)
     let own: [Location] =
@@ -93,7 +94,7 @@ package actor PacketCapturer {
       try await monitorSettings.change { $0.capture = buffers }
     } catch {
       await abandon(report.id)
-      throw .control(error)
+      throw error.serviceError
     }
     let places: String = (request.ports + request.peers).joined(separator: ",")
     logger.notice("capturing frames", metadata: ["at": "\(places.isEmpty ? "all ports" : places)"])
@@ -129,16 +130,16 @@ package actor PacketCapturer {
     try? await monitorSettings.change { if $0.capture === buffers { $0.capture = nil } }
   }
 
-  package func report(of id: String) throws(FlowOrCaptureError) -> CaptureReport {
+  package func report(of id: String) throws(ServiceError) -> CaptureReport {
     guard let report = session?.report, report.id == id else {
-      throw .notFound(
-        "there is no such capture: it was not fetched in time, or weftd has restarted")
+      throw ServiceError(
+        .notFound, "there is no such capture: it was not fetched in time, or weftd has restarted")
     }
     return report
   }
 
   /// Stops capturing. Buffered frames can still be fetched.
-  package func stop(_ id: String) async throws(FlowOrCaptureError) -> CaptureReport {
+  package func stop(_ id: String) async throws(ServiceError) -> CaptureReport {
     _ = try report(of: id)
     if session?.isStopped == false {
       await release(session?.buffers)
@@ -150,14 +151,15 @@ package actor PacketCapturer {
 
   /// Returns the next complete pcapng blocks, or nothing after waiting 0.2 s. `offset` is the
   /// number of bytes that the client has received.
-  package func fetch(_ id: String, at offset: UInt64?) async throws(FlowOrCaptureError) -> [UInt8] {
+  package func fetch(_ id: String, at offset: UInt64?) async throws(ServiceError) -> [UInt8] {
     for _ in 0..<20 {
       let hasEnded: Bool = try report(of: id).ended
       session?.fetchedAt = clock.now()
       if session?.hasEnough == true { _ = try await stop(id) }
       if let offset, let session, offset != session.fetchedLength {
         guard offset == session.fetchedLength - UInt64(session.lastResponse.count) else {
-          throw .conflict("the capture is at offset \(session.fetchedLength), not \(offset)")
+          throw ServiceError(
+            .conflict, "the capture is at offset \(session.fetchedLength), not \(offset)")
         }
         return session.lastResponse
       }

@@ -8,7 +8,7 @@ import Posix
 
 /// A rotating flow log with one JSON record per line. It is reopened for each write, so external
 /// tools may move it.
-package struct RotatingFlowLogFile: Equatable, Sendable {
+struct RotatingFlowLogFile: Equatable, Sendable {
   /// A log line that marks a gap in the records.
   private struct LostRecords: Encodable {
     let time: String
@@ -18,17 +18,11 @@ package struct RotatingFlowLogFile: Equatable, Sendable {
   /// The queue for blocking disk I/O.
   private static let queue = DispatchQueue(label: "weft.flows", qos: .utility)
 
-  private let path: String
-  private let lengthMax: Int
+  let path: String
+  /// The size in bytes at which the file is rotated to `path.1`.
+  let lengthMax: Int
   /// The number of rotated files to keep.
-  private let keptCount: Int
-
-  /// The file is rotated to `path.1` at `lengthMax` bytes, keeping `keptCount` old files.
-  package init(path: String, lengthMax: Int, keptCount: Int) {
-    self.path = path
-    self.lengthMax = lengthMax
-    self.keptCount = keptCount
-  }
+  let keptCount: Int
 
   /// Appends records, preceded by a gap marker if `lost` is non-zero. Returns an error message on
   /// failure.

@@ -85,11 +85,12 @@ private struct TruncatedFrame {
   }
 
   private func ipv6(at start: Int) -> String {
-    guard start + 40 <= known, bytes[start] >> 4 == 6 else { return ", malformed or truncated" }
+    guard start + 40 <= known, bytes[start] >> 4 == 6,
+      let source = IPv6Address(bytes: bytes[(start + 8)..<(start + 24)]),
+      let destination = IPv6Address(bytes: bytes[(start + 24)..<(start + 40)])
+    else { return ", malformed or truncated" }
     // Exclude Ethernet padding.
     let end = min(known, start + 40 + Int(bytes.span.loadUInt16(at: start + 4)))
-    let source = TruncatedFrame.ipv6Text(bytes[(start + 8)..<(start + 24)])
-    let destination = TruncatedFrame.ipv6Text(bytes[(start + 24)..<(start + 40)])
     return " \(source) > \(destination) " + ipv6Payload(bytes[start + 6], at: start + 40, end: end)
   }
 
@@ -125,23 +126,5 @@ private struct TruncatedFrame {
     case 58: "ICMPv6"
     default: "protocol \(number)"
     }
-  }
-
-  /// Formats an IPv6 address according to RFC 5952.
-  private static func ipv6Text(_ octets: ArraySlice<UInt8>) -> String {
-    let words = stride(from: octets.startIndex, to: octets.endIndex, by: 2).map {
-      UInt16(octets[$0]) << 8 | UInt16(octets[$0 + 1])
-    }
-    var longest = 0..<0
-    var run = 0..<0
-    for (index, word) in words.enumerated() {
-      run = word == 0 ? (run.isEmpty ? index : run.lowerBound)..<(index + 1) : 0..<0
-      if run.count > longest.count { longest = run }
-    }
-    func text(_ range: Range<Int>) -> String {
-      words[range].map { String($0, radix: 16) }.joined(separator: ":")
-    }
-    guard longest.count > 1 else { return text(0..<words.count) }
-    return text(0..<longest.lowerBound) + "::" + text(longest.upperBound..<words.count)
   }
 }

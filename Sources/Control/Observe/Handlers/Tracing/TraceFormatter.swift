@@ -38,21 +38,18 @@ struct TraceDisplayNames: Sendable {
   func text(_ port: PortIndex) -> String {
     guard let named = ports[port] else { return "port \(port.number)" }
     if let pod = named.pod { return "\(named.interface) (\(pod))" }
-    return TraceDisplayNames.text(named.interface, named.kind, named.netns)
+    let interface: String = named.interface
+    return switch named.kind {
+    case .host: "\(interface) (host)"
+    case .underlay, .uplink: interface
+    case .container:
+      named.netns.map { "\(interface) (\(ContainerNamespace.label($0)))" } ?? interface
+    }
   }
 
   /// Returns an uplink's VLAN ID, or nil for other ports.
   func vlan(at port: PortIndex) -> UInt16? {
     ports[port].flatMap { $0.kind == .uplink ? VLAN($0.interface)?.number : nil }
-  }
-
-  /// Formats a port as its interface name, followed by its owner in parentheses.
-  static func text(_ interface: String, _ kind: PortReport.Kind, _ netns: String?) -> String {
-    switch kind {
-    case .host: "\(interface) (host)"
-    case .underlay, .uplink: interface
-    case .container: netns.map { "\(interface) (\(ContainerNamespace.label($0)))" } ?? interface
-    }
   }
 
   /// Formats a location as `endpoint 192.0.2.2, VNI 42` or `port weft-1a2b (c1)`.
@@ -164,9 +161,7 @@ struct TraceFormatter {
     let end: Int = EthernetHeader.length + 20
     guard inner.count >= end, inner.span.loadUInt16(at: 12) == EtherType.ipv4.rawValue
     else { return nil }
-    let both: [IPv4Address] = [end - 8, end - 4].map { start in
-      IPv4Address(bits: inner[start..<start + 4].reduce(0) { $0 << 8 | UInt32($1) })
-    }
+    let both: [IPv4Address] = [end - 8, end - 4].map { inner.span.loadIPv4Address(at: $0) }
     guard both.contains(where: { names.kubernetes.title(of: $0) != nil }) else { return nil }
     return both.map { names.kubernetes.title(of: $0) ?? "\($0)" }.joined(separator: " > ")
   }

@@ -48,8 +48,3 @@ extension ControlService {
     }
   }
 }
-
-extension WebUIAccess {
-  /// The response of `GET /ui`.
-  package var report: [String: String] { ["url": url] }
-}
