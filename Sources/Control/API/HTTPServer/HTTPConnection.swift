@@ -160,7 +160,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     if let type = response.contentType { head.headers.add(name: "Content-Type", value: type) }
     head.headers.add(name: "Content-Length", value: "\(response.body.count)")
     head.headers.add(contentsOf: headers)
-    head.headers.add(name: "Date", value: HTTPDate.cachedText(of: server.now()))
+    head.headers.add(name: "Date", value: HTTPDate.cachedText(of: Date()))
     if !keepsAlive { head.headers.add(name: "Connection", value: "close") }
     channel.write(OutboundIn.head(head), promise: nil)
     if request?.method != .HEAD, !response.body.isEmpty {

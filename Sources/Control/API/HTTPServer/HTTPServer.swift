@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import FoundationEssentials
 package import Logging
 package import NIOCore
 package import NIOHTTP1
@@ -18,7 +17,6 @@ package struct HTTPServer: Sendable {
   let logger: Logger
   /// How long a client may take to send the next part of a request, or to read a response.
   package var idleTimeout: TimeAmount = .seconds(10)
-  package var now: @Sendable () -> Date = { Date() }
   /// Selects a request's handler. Runs on the event loop, and must not block.
   let route: @Sendable (HTTPRequestHead) -> RequestHandler
 

@@ -19,7 +19,9 @@ package enum ContainerNamespace: Hashable, Sendable {
   ) throws(RequestValidationError) {
     switch (netns, pid) {
     case (let path?, nil):
-      try Self.check(path: path, accepted: Request.accepted("netns"))
+      guard path.utf8.first == UInt8(ascii: "/"), path.utf8.count <= Self.pathLengthMax,
+        !path.utf8.contains(0)
+      else { throw Request.invalid("netns", "the namespace is not an absolute path") }
       self = .path(path)
     case (nil, let pid?):
       guard pid > 0 else {
@@ -32,15 +34,6 @@ package enum ContainerNamespace: Hashable, Sendable {
     case (_?, _?):
       throw RequestValidationError(
         "the request names both netns and pid", field: "pid", accepted: "either netns or pid")
-    }
-  }
-
-  private static func check(path: String, accepted: String) throws(RequestValidationError) {
-    guard path.utf8.first == UInt8(ascii: "/"), path.utf8.count <= pathLengthMax,
-      path.utf8.allSatisfy({ $0 != 0 })
-    else {
-      throw RequestValidationError(
-        "the namespace is not an absolute path", field: "netns", accepted: accepted)
     }
   }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import DNSAPI
+import ForwardingAPI
 import FoundationEssentials
 import IPAMAPI
 import Inet
@@ -41,7 +42,7 @@ extension WeaveRouterReport {
             ("PacketsIfDropped", .counter(frames.kernelDropped)),
             ("PacketsReceived", .counter(frames.received)),
           ])
-        ), ("MACs", .listOrNull(stations.map(station))),
+        ), ("MACs", .listOrNull(macs.map(station))),
       ])
   }
 
@@ -113,11 +114,13 @@ extension WeaveRouterReport {
     return Bool(text).map { .boolean($0) } ?? .text(text)
   }
 
-  private func station(_ station: MACEntry) -> OrderedJSON {
-    .object([
-      ("Mac", .text("\(station.mac)")), ("Name", .text("\(station.peer)")),
-      ("NickName", .text(nickname(of: station.peer))),
-      ("LastSeen", .text(station.lastSeen.formatted(.iso8601))),
+  private func station(_ entry: MACReport) -> OrderedJSON {
+    let owner: PeerName = host(of: entry)
+    let lastSeen: Date = now - TimeInterval(entry.ageSeconds)
+    return .object([
+      ("Mac", .text("\(entry.mac)")), ("Name", .text("\(owner)")),
+      ("NickName", .text(nickname(of: owner))),
+      ("LastSeen", .text(lastSeen.formatted(.iso8601))),
     ])
   }
 

@@ -12,20 +12,12 @@ import StatusAPI
 /// Mesh and data plane state in the form of Weave Net's router report. Source of both the JSON and
 /// the text output.
 struct WeaveRouterReport: Sendable {
-  /// A learned MAC address and the peer that hosts it.
-  struct MACEntry: Sendable, Equatable {
-    var mac: MACAddress
-    /// The peer that hosts the address; `.unknown` behind a static VTEP.
-    var peer: PeerName
-    var lastSeen: Date
-  }
-
   let mesh: MeshReport
   /// Describes the underlay, like `eth0 (via AF_XDP)`.
   let interface: String
   /// Frames received and dropped by the workers, and frames dropped by the kernel.
   let frames: (received: UInt64, dropped: UInt64, kernelDropped: UInt64)
-  let stations: [MACEntry]
+  let macs: [MACReport]
   /// Nil if IPAM is disabled.
   let allocation: AllocationReport?
   /// Nil if DNS is disabled.
@@ -41,6 +33,7 @@ struct WeaveRouterReport: Sendable {
     now: Date
   ) {
     self.mesh = mesh
+    self.macs = macs
     self.now = now
     allocation = status.allocation
     self.names = names ?? status.names
@@ -58,12 +51,6 @@ struct WeaveRouterReport: Sendable {
       status.ports.reduce(0) { $0 &+ $1.kernelDrops.total }
     )
     nicknames = Dictionary(mesh.peers.map { ($0.name, $0.nickname) }) { first, _ in first }
-    let own = mesh.peers.first?.name ?? .unknown
-    stations = macs.map { entry in
-      MACEntry(
-        mac: entry.mac, peer: entry.isOurs ? own : entry.peer ?? .unknown,
-        lastSeen: now - TimeInterval(entry.ageSeconds))
-    }
   }
 
   var name: PeerName { mesh.peers.first?.name ?? .unknown }
@@ -73,6 +60,13 @@ struct WeaveRouterReport: Sendable {
   /// Empty for an unknown peer.
   func nickname(of peer: PeerName) -> String {
     nicknames[peer] ?? ""
+  }
+
+  /// The peer that hosts a MAC address; `.unknown` behind a static VTEP.
+  func host(of entry: MACReport) -> PeerName {
+    if entry.location.hasPrefix("port ") { return name }
+    guard entry.location.hasPrefix("peer ") else { return .unknown }
+    return PeerName(String(entry.location.dropFirst(5))) ?? .unknown
   }
 
   /// Formats a peer as `name(nickname)`.
@@ -111,15 +105,5 @@ struct WeaveRouterReport: Sendable {
     let seconds = TimeInterval(parts.seconds) + TimeInterval(parts.attoseconds) / 1e18
     let text = (now + seconds).formatted(.iso8601)
     return text.replacing("T", with: " ").replacing("Z", with: " +0000 UTC")
-  }
-}
-
-extension MACReport {
-  /// Whether the MAC address is on a local port.
-  fileprivate var isOurs: Bool { location.hasPrefix("port ") }
-
-  /// The remote peer that hosts the MAC address, if any.
-  fileprivate var peer: PeerName? {
-    location.hasPrefix("peer ") ? PeerName(String(location.dropFirst(5))) : nil
   }
 }
