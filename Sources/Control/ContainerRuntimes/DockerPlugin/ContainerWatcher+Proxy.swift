@@ -35,7 +35,7 @@ extension ContainerWatcher {
   func prepare(
     endpoint request: DockerPluginRequest.Endpoint
   ) async throws -> DockerPluginResponse.Endpoint? {
-    let options: [String: JSONValue] = request.options ?? [:]
+    let options: [String: JSONValue] = request.Options ?? [:]
     guard let endpoint = DockerProxyEndpointOptions(options: options.compactMapValues(\.string))
     else {
       return nil
@@ -55,7 +55,7 @@ extension ContainerWatcher {
       let address: IPv4Prefix = try await obtain(wish, for: links.path(short))
       if !arrival.addresses.contains(address) { arrival.addresses.append(address) }
     }
-    arrivals[request.endpointID] = arrival
+    arrivals[request.EndpointID] = arrival
     // Report an address only if Docker must configure it; Docker's DNS would serve it to all its
     // containers.
     guard endpoint.isMoved, let first = arrival.addresses.first else {
@@ -83,8 +83,8 @@ extension ContainerWatcher {
   /// Handles `Join` by creating the interface and DNS records. Returns nil if the endpoint was not
   /// created by the proxy.
   func join(_ request: DockerPluginRequest.Endpoint) async throws -> DockerPluginResponse.Join? {
-    guard let arrival = arrivals.removeValue(forKey: request.endpointID),
-      let sandbox = request.sandboxKey
+    guard let arrival = arrivals.removeValue(forKey: request.EndpointID),
+      let sandbox = request.SandboxKey
     else { return nil }
     let short: String = Self.short(arrival.endpoint.container)
     return try await withLock(of: short) {
@@ -100,7 +100,7 @@ extension ContainerWatcher {
         if await attachment(of: short) != nil, NamespaceSymlinks.exists(links.path(short)) {
           return answer
         }
-        let made = try await plug(arrival, as: request.endpointID, into: sandbox, now: exists)
+        let made = try await plug(arrival, as: request.EndpointID, into: sandbox, now: exists)
         if !exists {
           answer = DockerPluginResponse.Join(
             InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix),
@@ -115,7 +115,7 @@ extension ContainerWatcher {
   }
 
   /// Handles `DeleteEndpoint`, which may arrive without a `Join`.
-  func drop(endpoint request: DockerPluginRequest.Endpoint) { arrivals[request.endpointID] = nil }
+  func drop(endpoint request: DockerPluginRequest.Endpoint) { arrivals[request.EndpointID] = nil }
 
   private func plug(
     _ arrival: PendingEndpoint, as endpoint: String, into sandbox: String, now: Bool

@@ -281,11 +281,10 @@ package actor ContainerWatcher {
   private func name(_ container: DockerContainer) async throws {
     let (short, sandbox) = (container.shortIdentifier, container.NetworkSettings.SandboxKey)
     try await applyLabels(of: container)
+    let namespaces: [String] = [sandbox, links.path(short)].compactMap(\.self)
     await control.record(
-      container.resolverOptions(among: await networks.internals),
-      inNamespaces: [sandbox, links.path(short)].compactMap(\.self))
-    await control.setBindings(
-      container.bindings, inNamespaces: [sandbox, links.path(short)].compactMap(\.self))
+      container.resolverOptions(among: await networks.internals), inNamespaces: namespaces)
+    await control.setBindings(container.bindings, inNamespaces: namespaces)
     var names: Set<Name> = []
     if let domain = await control.nameService()?.domain {
       for (namespace, chosen) in [(sandbox, nil), (links.path(short), records[short]?.names)] {
@@ -319,14 +318,12 @@ package actor ContainerWatcher {
       }
     }
     for endpoint in (container.NetworkSettings.Networks ?? [:]).values {
-      guard let address = IPv4Prefix("\(endpoint.IPAddress ?? "")/\(endpoint.IPPrefixLen ?? 0)")
-      else { continue }
+      guard let address = endpoint.prefix else { continue }
       await control.register(withheld: endpoint.withheldAliases, of: container.Id, at: address)
     }
     var labels = (container.Config.Labels ?? [:]).merging(records[short]?.labels ?? [:]) { $1 }
     labels[DockerProxyEndpointOptions.label] = nil
-    await control.setIdentity(
-      [sandbox, links.path(short)].compactMap(\.self), labels: Labels.usable(labels))
+    await control.setIdentity(namespaces, labels: Labels.usable(labels))
     let imageKeys: Set<String> = await self.labels.imageKeys(of: container)
     known[short]?.imageKeys = imageKeys
   }

@@ -65,6 +65,7 @@ struct DockerContainer: Decodable, Sendable {
     let IPAMConfig: RequestedAddress?
     let DriverOpts: [String: String]?
 
+    var prefix: IPv4Prefix? { IPv4Prefix("\(IPAddress ?? "")/\(IPPrefixLen ?? 0)") }
     var withheldAliases: [String] { ServiceAliases.withheld(in: DriverOpts ?? [:]) }
   }
 

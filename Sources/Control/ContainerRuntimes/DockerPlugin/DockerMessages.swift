@@ -6,25 +6,17 @@ import APICore
 enum DockerPluginRequest {
   /// The body of `IpamDriver.RequestPool`.
   struct Pool: Decodable {
-    let addressSpace: String?
-    let pool: String?
-    let subPool: String?
-    let isIPv6: Bool?
+    let AddressSpace: String?
+    let Pool: String?
+    let SubPool: String?
+    let V6: Bool?
     /// The values of `--ipam-opt`.
-    let options: [String: String]?
-
-    private enum CodingKeys: String, CodingKey {
-      case addressSpace = "AddressSpace"
-      case pool = "Pool"
-      case subPool = "SubPool"
-      case isIPv6 = "V6"
-      case options = "Options"
-    }
+    let Options: [String: String]?
   }
 
   /// The body of `IpamDriver.RequestAddress` and `ReleaseAddress`.
   struct Address: Decodable {
-    struct Options: Decodable {
+    struct AddressOptions: Decodable {
       let mac: String?
 
       private enum CodingKeys: String, CodingKey {
@@ -32,15 +24,9 @@ enum DockerPluginRequest {
       }
     }
 
-    let poolID: String
-    let address: String?
-    let options: Options?
-
-    private enum CodingKeys: String, CodingKey {
-      case poolID = "PoolID"
-      case address = "Address"
-      case options = "Options"
-    }
+    let PoolID: String
+    let Address: String?
+    let Options: AddressOptions?
   }
 
   /// The body of `NetworkDriver.CreateNetwork` and `DeleteNetwork`.
@@ -76,30 +62,17 @@ enum DockerPluginRequest {
 
   /// The body of `NetworkDriver.CreateEndpoint`, `Join`, `Leave` and `DeleteEndpoint`.
   struct Endpoint: Decodable {
-    struct Interface: Decodable {
-      let address: String?
-      let mac: String?
-
-      private enum CodingKeys: String, CodingKey {
-        case address = "Address"
-        case mac = "MacAddress"
-      }
+    struct InterfaceAddresses: Decodable {
+      let Address: String?
+      let MacAddress: String?
     }
 
-    let networkID: String?
-    let endpointID: String
-    let sandboxKey: String?
-    let interface: Interface?
+    let NetworkID: String?
+    let EndpointID: String
+    let SandboxKey: String?
+    let Interface: InterfaceAddresses?
     /// Docker's built-in options and the values of `--driver-opt`.
-    let options: [String: JSONValue]?
-
-    private enum CodingKeys: String, CodingKey {
-      case networkID = "NetworkID"
-      case endpointID = "EndpointID"
-      case sandboxKey = "SandboxKey"
-      case interface = "Interface"
-      case options = "Options"
-    }
+    let Options: [String: JSONValue]?
   }
 }
 

@@ -30,7 +30,7 @@ package struct DockerPluginDispatcher: Sendable {
     self.logger = logger
     networks = NetworkDriver(control, networks: records.networks, logger: logger)
     fixed = StaticIPReservations(control)
-    addresses = IPAMDriver(control, fixed, random: random)
+    addresses = IPAMDriver(control: control, fixed: fixed, random: random)
   }
 
   /// Returns the JSON response to a request, which also carries any error.
@@ -96,7 +96,7 @@ package struct DockerPluginDispatcher: Sendable {
       joining: request)
     await networks.identify(request, as: container)
     let response: DockerPluginResponse.Join = try await networks.join(request, in: scope)
-    await watcher?.holdStart(of: container?.identifier, in: request.sandboxKey)
+    await watcher?.holdStart(of: container?.identifier, in: request.SandboxKey)
     return response
   }
 }

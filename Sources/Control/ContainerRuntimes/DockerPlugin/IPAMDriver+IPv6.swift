@@ -21,12 +21,12 @@ extension IPAMDriver {
   /// Defaults to the whole cluster prefix, because the request does not identify its IPv4 subnet.
   func ipv6Pool(_ request: DockerPluginRequest.Pool) async throws -> DockerPluginResponse.Pool {
     let prefix: ContainerIPv6Prefix = try await prefix()
-    guard request.addressSpace != DockerPluginResponse.AddressSpaces.global else {
+    guard request.AddressSpace != DockerPluginResponse.AddressSpaces.global else {
       throw ServiceError(
         .invalidRequest, "omit --ipv6 for a swarm network: its containers get IPv6 anyway")
     }
     var pool: String = "\(prefix)"
-    if let typed: String = request.pool, !typed.isEmpty {
+    if let typed: String = request.Pool, !typed.isEmpty {
       guard let network = IPv6Prefix(typed), prefix.embedded(in: network) != nil else {
         throw ServiceError(
           .invalidRequest,
@@ -44,8 +44,8 @@ extension IPAMDriver {
     _ request: DockerPluginRequest.Address, among networks: [IPv4Prefix]
   ) async throws -> DockerPluginResponse.Address {
     let prefix: ContainerIPv6Prefix = try await prefix()
-    let typed: IPv6Address? = request.address.flatMap { IPv6Address($0) }
-    guard let mac: MACAddress = request.options?.mac.flatMap({ MACAddress($0) }) else {
+    let typed: IPv6Address? = request.Address.flatMap { IPv6Address($0) }
+    guard let mac: MACAddress = request.Options?.mac.flatMap({ MACAddress($0) }) else {
       // A request without a MAC address is for the unused gateway or an auxiliary address.
       return DockerPluginResponse.Address(Address: "\(typed ?? prefix.base)/96")
     }

@@ -9,16 +9,7 @@ import Inet
 struct IPAMDriver: Sendable {
   let control: ControlPlane
   let fixed: StaticIPReservations
-  private let random: @Sendable () -> UInt64
-
-  init(
-    _ control: ControlPlane, _ fixed: StaticIPReservations,
-    random: @escaping @Sendable () -> UInt64
-  ) {
-    self.control = control
-    self.fixed = fixed
-    self.random = random
-  }
+  let random: @Sendable () -> UInt64
 
   /// Handles `RequestPool`. Rejects a subnet that overlaps one of `networks` without being equal to
   /// it.
@@ -26,15 +17,15 @@ struct IPAMDriver: Sendable {
     _ request: DockerPluginRequest.Pool, in scope: DockerPluginDispatcher.Scope,
     beside networks: [IPv4Prefix]
   ) async throws -> DockerPluginResponse.Pool {
-    if request.isIPv6 == true { return try await ipv6Pool(request) }
+    if request.V6 == true { return try await ipv6Pool(request) }
     guard let allocation = await control.allocationReport(), allocation.phase != .off else {
       throw ServiceError(
         .notFound, "weftd cannot allocate addresses; see `weft status ipam`")
     }
-    let isManager = request.addressSpace == DockerPluginResponse.AddressSpaces.global
-    let named = try Self.subnet(request.pool)
+    let isManager = request.AddressSpace == DockerPluginResponse.AddressSpaces.global
+    let named = try Self.subnet(request.Pool)
     var subnet: IPv4Prefix = named ?? allocation.defaultSubnet
-    if scope == .local, let name = request.options?[NetworkRequest.option] {
+    if scope == .local, let name = request.Options?[NetworkRequest.option] {
       subnet = try await control.claimNetwork(NetworkRequest(name: name, subnet: named))
     }
     guard allocation.range.covers(subnet) else {
@@ -42,7 +33,7 @@ struct IPAMDriver: Sendable {
         .invalidRequest,
         "\(subnet) is not within \(allocation.range), Weft's allocation range")
     }
-    let range = try Self.subnet(request.subPool) ?? subnet
+    let range = try Self.subnet(request.SubPool) ?? subnet
     guard subnet.covers(range) else {
       throw ServiceError(.invalidRequest, "\(range) is not within \(subnet)")
     }
@@ -74,10 +65,10 @@ struct IPAMDriver: Sendable {
   func address(
     _ request: DockerPluginRequest.Address, among networks: [IPv4Prefix]
   ) async throws -> DockerPluginResponse.Address {
-    if request.poolID == Self.ipv6Pool { return try await ipv6Address(request, among: networks) }
-    let pool = try AddressPool(identifier: request.poolID)
-    let holder = request.options?.mac.flatMap { MACAddress($0) }.map(AddressOwnerReport.docker)
-    guard let text = request.address, !text.isEmpty else {
+    if request.PoolID == Self.ipv6Pool { return try await ipv6Address(request, among: networks) }
+    let pool = try AddressPool(identifier: request.PoolID)
+    let holder = request.Options?.mac.flatMap { MACAddress($0) }.map(AddressOwnerReport.docker)
+    guard let text = request.Address, !text.isEmpty else {
       guard let holder = pool.requester == .manager ? keeper(pool) : holder else {
         throw ServiceError(.invalidRequest, "the address request has no owner")
       }
@@ -112,9 +103,9 @@ struct IPAMDriver: Sendable {
 
   /// Handles `ReleaseAddress`. Docker may release the same address twice.
   func release(_ request: DockerPluginRequest.Address) async throws {
-    guard request.poolID != Self.ipv6Pool else { return }
-    let pool = try AddressPool(identifier: request.poolID)
-    guard pool.requester != .node, let address = request.address.flatMap({ IPv4Address($0) })
+    guard request.PoolID != Self.ipv6Pool else { return }
+    let pool = try AddressPool(identifier: request.PoolID)
+    guard pool.requester != .node, let address = request.Address.flatMap({ IPv4Address($0) })
     else { return }
     let holder = await control.holderReports().first {
       $0.addresses.contains { $0.address == address }

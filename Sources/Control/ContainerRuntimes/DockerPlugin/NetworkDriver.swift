@@ -205,7 +205,7 @@ actor NetworkDriver {
   func create(
     endpoint request: DockerPluginRequest.Endpoint
   ) throws -> DockerPluginResponse.Endpoint {
-    guard let text = request.interface?.address, let address = IPv4Prefix(text) else {
+    guard let text = request.Interface?.Address, let address = IPv4Prefix(text) else {
       throw ServiceError(
         .invalidRequest,
         """
@@ -217,13 +217,13 @@ actor NetworkDriver {
       throw ServiceError(
         .unavailable, "the limit of \(Self.countMax) endpoints is reached; stop a container first")
     }
-    let given = request.interface?.mac.flatMap { MACAddress($0) }
+    let given = request.Interface?.MacAddress.flatMap { MACAddress($0) }
     // Docker's scheme: 02:42 followed by the IPv4 address.
     let mac = given ?? MACAddress(bits: 0x0242_0000_0000 | UInt64(address.address.bits))
-    interfaces[request.endpointID] = Interface(
+    interfaces[request.EndpointID] = Interface(
       address: address, mac: mac,
       withheldAliases: ServiceAliases.withheld(
-        in: request.options?.compactMapValues(\.string) ?? [:]))
+        in: request.Options?.compactMapValues(\.string) ?? [:]))
     return DockerPluginResponse.Endpoint(
       Interface: given == nil ? .init(MacAddress: "\(mac)") : nil)
   }
@@ -232,19 +232,19 @@ actor NetworkDriver {
   func identify(
     _ request: DockerPluginRequest.Endpoint, as container: DockerLabelReader.StartingContainer?
   ) {
-    interfaces[request.endpointID]?.container = container
+    interfaces[request.EndpointID]?.container = container
   }
 
   func join(
     _ request: DockerPluginRequest.Endpoint, in scope: DockerPluginDispatcher.Scope
   ) async throws -> DockerPluginResponse.Join {
-    guard let interface = interfaces[request.endpointID] else {
+    guard let interface = interfaces[request.EndpointID] else {
       throw ServiceError(
         .notFound,
         "weftd was restarted and does not know this endpoint: restart the container")
     }
     // A network without a record, for example after the store was replaced, gets default options.
-    let network = request.networkID.flatMap { networks[$0] }
+    let network = request.NetworkID.flatMap { networks[$0] }
     if let network, network.vlan != nil { return try await join(request, interface, on: network) }
     // Unless it uses Docker's IPAM: then it is a VLAN, whose subnet may overlap our range.
     if network == nil, scope != .global, await !hasOurAddress(interface) {
@@ -253,7 +253,7 @@ actor NetworkDriver {
     var routes = try await routes(of: network)
     let all: [AttachmentReport] = await control.attachmentReports().filter { $0.vlan == nil }
     let others: [AttachmentReport] = all.filter {
-      $0.mac != interface.mac && NamespaceSymlinks.areSame($0.netns, request.sandboxKey ?? "")
+      $0.mac != interface.mac && NamespaceSymlinks.areSame($0.netns, request.SandboxKey ?? "")
     }
     // A route duplicated from another network would make the container fail to start.
     for other in others {
@@ -264,7 +264,7 @@ actor NetworkDriver {
       routes.removeAll(where: taken.contains)
     }
     var wanted = AttachRequest(
-      netns: request.sandboxKey, addresses: [.address(interface.address)], mac: interface.mac,
+      netns: request.SandboxKey, addresses: [.address(interface.address)], mac: interface.mac,
       isolated: network?.isIsolated ?? true)
     wanted.resolver = ResolverOptions(isInternal: network?.isInternal ?? false)
     if network?.isSwarms != true {
@@ -276,8 +276,8 @@ actor NetworkDriver {
       return .init(InterfaceName: nil, StaticRoutes: [])
     }
     let made = try await control.join(
-      request.endpointID, wanted, isSwarms: network?.isSwarms ?? false, mtu: network?.mtu)
-    try await control.declare(interface.container?.declaration, in: request.sandboxKey)
+      request.EndpointID, wanted, isSwarms: network?.isSwarms ?? false, mtu: network?.mtu)
+    try await control.declare(interface.container?.declaration, in: request.SandboxKey)
     if let container = interface.container?.identifier {
       await control.register(
         withheld: interface.withheldAliases, of: container, at: interface.address)
@@ -304,15 +304,15 @@ actor NetworkDriver {
       $0.hostInterface == hostEnd && Self.isAwaitingDockerMove($0)
     }) {
       // Docker deletes the endpoint if the start fails.
-      guard interfaces[request.endpointID] != nil else { return }
+      guard interfaces[request.EndpointID] != nil else { return }
       try? await Task.sleep(for: .milliseconds(2))
     }
     lateJoin = Task { [earlier = lateJoin] in
       await earlier?.value
-      guard interfaces[request.endpointID] != nil else { return }
+      guard interfaces[request.EndpointID] != nil else { return }
       do { _ = try await join(request, in: scope) } catch {
         logger.warning(
-          "endpoint", metadata: ["endpoint": "\(request.endpointID)", "problem": "\(error)"])
+          "endpoint", metadata: ["endpoint": "\(request.EndpointID)", "problem": "\(error)"])
       }
     }
   }
@@ -359,9 +359,9 @@ actor NetworkDriver {
     on network: SavedDockerPluginState.Network
   ) async throws -> DockerPluginResponse.Join {
     var wanted = AttachRequest(
-      netns: request.sandboxKey, addresses: [.address(interface.address)], mac: interface.mac)
+      netns: request.SandboxKey, addresses: [.address(interface.address)], mac: interface.mac)
     wanted.parent = network.vlan
-    let made = try await control.join(request.endpointID, wanted, isSwarms: false, mtu: nil)
+    let made = try await control.join(request.EndpointID, wanted, isSwarms: false, mtu: nil)
     return DockerPluginResponse.Join(
       InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix), StaticRoutes: [],
       Gateway: network.gateway?.description ?? "", DisableGatewayService: true)
@@ -391,8 +391,8 @@ actor NetworkDriver {
   }
 
   func delete(endpoint request: DockerPluginRequest.Endpoint) async throws {
-    interfaces[request.endpointID] = nil
-    try await control.leave(request.endpointID)
+    interfaces[request.EndpointID] = nil
+    try await control.leave(request.EndpointID)
   }
 }
 

@@ -133,10 +133,8 @@ final class ProxySession {
         request = .held(message)
         return false
       case .malformed: becomeOpaque()
-      case .complete where NetworkCreateInterceptor.applies(to: message.head):
-        createNetwork(message)
-      case .complete where ReplicaInterceptor.connectsNetwork(message.head): connect(message)
-      case .complete: create(message)
+      case .complete:
+        do { try forward(request: message) } catch { end(with: error) }
       case .tooLong: end(with: DockerError(413, "a creation request is limited to 16 MiB"))
       }
     }
@@ -170,35 +168,21 @@ final class ProxySession {
     return true
   }
 
-  private func connect(_ message: BufferedHTTPMessage) {
-    exchange = PendingRequest(method: message.head.method)
-    guard let body = ReplicaInterceptor(creation.settings).rewrite(connect: message) else {
-      return requests.pass(message.length)
+  private func forward(request message: BufferedHTTPMessage) throws(DockerError) {
+    var pending = PendingRequest(method: message.head.method)
+    var body: [UInt8]?
+    if NetworkCreateInterceptor.applies(to: message.head) {
+      body = try NetworkCreateInterceptor(creation.settings).rewrite(message.content)
+    } else if ReplicaInterceptor.connectsNetwork(message.head) {
+      body = ReplicaInterceptor(creation.settings).rewrite(connect: message)
+    } else if let change = try creation.change(message) {
+      body = change.body
+      pending.isJoining = change.isJoining
+      pending.warnings = change.warnings
     }
+    exchange = pending
+    guard let body else { return requests.pass(message.length) }
     requests.replace(message.length, by: message.head.message(with: body))
-  }
-
-  private func create(_ message: BufferedHTTPMessage) {
-    do {
-      let change: ContainerCreateInterceptor.RewrittenRequest? = try creation.change(message)
-      exchange = PendingRequest(method: message.head.method, isJoining: change?.isJoining == true)
-      guard let change else { return requests.pass(message.length) }
-      exchange?.warnings = change.warnings
-      requests.replace(message.length, by: message.head.message(with: change.body))
-    } catch {
-      end(with: error)
-    }
-  }
-
-  private func createNetwork(_ message: BufferedHTTPMessage) {
-    do {
-      let body: [UInt8]? = try NetworkCreateInterceptor(creation.settings).rewrite(message.content)
-      exchange = PendingRequest(method: message.head.method)
-      guard let body else { return requests.pass(message.length) }
-      requests.replace(message.length, by: message.head.message(with: body))
-    } catch {
-      end(with: error)
-    }
   }
 
   // MARK: Responses

@@ -103,8 +103,7 @@ extension DockerContainer {
   var dockerNames: [DockerResolvedName] {
     let composed: String? = Config.Labels?[ContainerDeclaration.composeServiceLabel]
     return (NetworkSettings.Networks ?? [:]).values.flatMap { endpoint -> [DockerResolvedName] in
-      guard let address = IPv4Prefix("\(endpoint.IPAddress ?? "")/\(endpoint.IPPrefixLen ?? 0)")
-      else { return [] }
+      guard let address = endpoint.prefix else { return [] }
       var remedies: [String: String] = [:]
       for alias in endpoint.Aliases ?? [] {
         remedies[alias] = "recreate those containers after `eval $(weft env)`"

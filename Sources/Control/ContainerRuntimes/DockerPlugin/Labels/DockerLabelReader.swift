@@ -81,10 +81,10 @@ actor DockerLabelReader {
 
   /// If Docker does not answer, the endpoint may belong to any restricted container.
   func container(joining request: DockerPluginRequest.Endpoint) async -> StartingContainer {
-    let path: String = "/networks/\(FormParameters.encoded(request.networkID ?? ""))"
+    let path: String = "/networks/\(FormParameters.encoded(request.NetworkID ?? ""))"
     let network: Network? = try? await engine.fetch(path, timeout: timeout)
     guard
-      let name = network?.Containers?.values.first(where: { $0.EndpointID == request.endpointID })?
+      let name = network?.Containers?.values.first(where: { $0.EndpointID == request.EndpointID })?
         .Name,
       DockerName.isName(name), let listed = await list(#"{"name":["^/?\#(name)$"]}"#)
     else { return StartingContainer(declaration: hasPolicies ? .unknown : nil) }
