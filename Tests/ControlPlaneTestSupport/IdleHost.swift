@@ -96,9 +96,7 @@ extension IdleHost {
   package func change(
     _ interface: inout ContainerInterface, _ change: ContainerInterfaceChange
   ) throws(HostNetworkError) {}
-  package func announce(
-    _ interface: ContainerInterface, _ addresses: [IPv4Prefix]?
-  ) throws(HostNetworkError) {}
+  package func announce(_ interface: ContainerInterface) throws(HostNetworkError) {}
   package func delete(_ interface: ContainerInterface) throws(HostNetworkError) {}
   package func listen(
     at name: String, in namespace: String?

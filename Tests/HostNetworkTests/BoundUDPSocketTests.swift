@@ -63,7 +63,7 @@ extension KernelTests {
   @Suite struct UDPReceiverKernelTests {
     @Test func kernelsOwnVXLANDeviceIsListedWhileItIsUp() throws {
       try withHosts { host, _ in
-        let vxlan = BoundUDPSocket(address: IPv4Address(bits: 0), port: 4789)
+        let vxlan = SocketAddress(IPv4Address(bits: 0), port: 4789)
         let before = try host.run { () throws(HostNetworkError) in try BoundUDPSocket.all() }
         #expect(before == [])
         try host.ip("link add vxlan0 type vxlan id 42 dstport 4789 remote 10.77.0.2 dev h0")

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Forwarding
 import HostNetwork
 import Testing
 
@@ -14,11 +15,9 @@ extension KernelTests {
         let after = try host.run { () throws(HostNetworkError) in
           let offloads = try EthtoolOffloads()
           try offloads.disableOffloads(of: "h0")
-          return [
-            try offloads.isTransmitChecksumOn("h0"), try offloads.isTCPSegmentationOn("h0"),
-          ]
+          return try offloads.isTransmitChecksumOn("h0")
         }
-        #expect(after == [false, false])
+        #expect(!after)
         let judged = try host.execute("ethtool -k h0")
         for offload in [
           "tx-checksumming", "tx-checksum-sctp", "tcp-segmentation-offload", "tx-tcp-segmentation",
@@ -54,7 +53,7 @@ extension KernelTests {
           )
         }
         #expect(driver == "veth")
-        #expect(channels?.receiveQueueCount == 3 && channels?.transmitQueueCount == 3)
+        #expect(channels?.receive == 3 && channels?.transmit == 3)
         #expect(loopback == nil)
       }
     }

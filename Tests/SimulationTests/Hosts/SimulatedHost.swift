@@ -135,9 +135,7 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
         addresses: pair.record.addresses))
   }
 
-  func announce(
-    _ interface: ContainerInterface, _ addresses: [IPv4Prefix]?
-  ) throws(HostNetworkError) {
+  func announce(_ interface: ContainerInterface) throws(HostNetworkError) {
     if let container = container(behind: interface.hostEndIndex.rawValue) { announce(container) }
   }
 

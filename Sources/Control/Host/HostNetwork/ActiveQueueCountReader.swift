@@ -40,8 +40,8 @@ package final class ActiveQueueCountReader: Sendable {
     }
     let channels = try offloads.channels(link.name)
     return QueueCounts(
-      receive: max(1, channels?.receiveQueueCount ?? link.receiveQueueCount),
-      transmit: max(1, channels?.transmitQueueCount ?? link.transmitQueueCount))
+      receive: max(1, channels?.receive ?? link.receiveQueueCount),
+      transmit: max(1, channels?.transmit ?? link.transmitQueueCount))
   }
 
   private func countsInOwnFiles(of link: Link) -> QueueCounts? {

@@ -1,32 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Glibc
-package import Inet
+internal import Inet
 
-/// An unconnected IPv4 UDP socket listed in `/proc/net/udp`.
+/// Reads the bind addresses of unconnected IPv4 UDP sockets from `/proc/net/udp`.
 ///
 /// The list includes kernel sockets, such as those of active VXLAN devices. It omits dual-stack
 /// IPv6 sockets, which the kernel does not identify.
-package struct BoundUDPSocket: Hashable, Sendable {
-  /// The bind address; 0.0.0.0 for all.
-  package let address: IPv4Address
-  package let port: UInt16
-
-  package init(address: IPv4Address, port: UInt16) {
-    self.address = address
-    self.port = port
-  }
-
+enum BoundUDPSocket {
   /// The read limit in bytes, enough for a few hundred thousand sockets.
   private static let listingLengthMax = 32 << 20
 
   /// Lists the sockets in the calling thread's network namespace.
-  static func all() throws(HostNetworkError) -> [BoundUDPSocket] {
+  static func all() throws(HostNetworkError) -> [SocketAddress] {
     receivers(in: try kernelText(at: "/proc/thread-self/net/udp", limit: listingLengthMax))
   }
 
   /// Parses the unconnected sockets in `/proc/net/udp` text, skipping malformed lines.
-  static func receivers(in listing: String) -> [BoundUDPSocket] {
+  static func receivers(in listing: String) -> [SocketAddress] {
     listing.split(separator: "\n").compactMap { line in
       let fields = line.split(separator: " ", maxSplits: 3)
       guard fields.count > 2, let local = end(fields[1]), let remote = end(fields[2]),
@@ -39,12 +30,12 @@ package struct BoundUDPSocket: Hashable, Sendable {
 
   /// Parses an address and port such as `0100007F:12B5`. The address is a network-order value
   /// printed as a native integer.
-  private static func end(_ text: Substring) -> BoundUDPSocket? {
+  private static func end(_ text: Substring) -> SocketAddress? {
     let halves = text.split(separator: ":", omittingEmptySubsequences: false)
     guard halves.count == 2, halves[0].utf8.count == 8, halves[1].utf8.count == 4,
       halves.joined().utf8.allSatisfy({ Character(Unicode.Scalar($0)).isHexDigit }),
       let bits = UInt32(halves[0], radix: 16), let port = UInt16(halves[1], radix: 16)
     else { return nil }
-    return BoundUDPSocket(address: IPv4Address(bits: UInt32(bigEndian: bits)), port: port)
+    return SocketAddress(IPv4Address(bits: UInt32(bigEndian: bits)), port: port)
   }
 }

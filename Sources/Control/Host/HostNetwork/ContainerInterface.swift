@@ -142,14 +142,11 @@ package struct ContainerInterface: Hashable, Sendable {
     try remember { $0.addresses.removeAll(where: addresses.contains) }
   }
 
-  /// Sends gratuitous ARP, and its IPv6 equivalent, for the given addresses or all of the
-  /// container's.
-  package func announce(
-    _ prefixes: [IPv4Prefix]? = nil, alsoIn ipv6: ContainerIPv6Prefix? = nil
-  ) throws(HostNetworkError) {
+  /// Sends gratuitous ARP, and its IPv6 equivalent, for the container's addresses.
+  package func announce(alsoIn ipv6: ContainerIPv6Prefix? = nil) throws(HostNetworkError) {
     // On a shared-memory port only the client can send.
     guard record.isVeth else { return }
-    let prefixes = prefixes ?? record.addresses
+    let prefixes = record.addresses
     let mac = record.mac
     try inside { (_, link) throws(HostNetworkError) in
       for prefix in prefixes {

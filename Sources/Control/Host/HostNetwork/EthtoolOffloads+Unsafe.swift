@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CLinux
+package import Forwarding
 internal import Glibc
 internal import Posix
 
@@ -25,14 +26,10 @@ package struct EthtoolOffloads: ~Copyable {
   package borrowing func isTransmitChecksumOn(
     _ interface: String
   ) throws(HostNetworkError) -> Bool {
-    try value(CLINUX_ETHTOOL_GTXCSUM, interface) != 0
-  }
-
-  /// Whether TSO is enabled.
-  package borrowing func isTCPSegmentationOn(
-    _ interface: String
-  ) throws(HostNetworkError) -> Bool {
-    try value(CLINUX_ETHTOOL_GTSO, interface) != 0
+    let command = UInt32(CLINUX_ETHTOOL_GTXCSUM)
+    var value: UInt32 = 0
+    try call(at: interface) { unsafe clinux_ethtool_get($0, interface, command, &value) }
+    return value != 0
   }
 
   /// Disables checksum, segmentation and VLAN offloads, and verifies the result.
@@ -104,27 +101,19 @@ package struct EthtoolOffloads: ~Copyable {
     return name
   }
 
-  /// Returns the active channel counts, or nil if the driver does not report them.
+  /// Returns the active queue counts (`ethtool -l`), or nil if the driver does not report them.
   package borrowing func channels(
     _ interface: String
-  ) throws(HostNetworkError) -> ChannelCounts? {
+  ) throws(HostNetworkError) -> QueueCounts? {
     var counts = clinux_channels()
     do {
       try call(at: interface) { unsafe clinux_ethtool_channels($0, interface, &counts) }
     } catch .system(let error) where error.errno == EOPNOTSUPP {
       return nil
     }
-    return ChannelCounts(
-      receive: Int(counts.receive), transmit: Int(counts.transmit),
-      combined: Int(counts.combined))
-  }
-
-  private borrowing func value(
-    _ command: Int, _ interface: String
-  ) throws(HostNetworkError) -> UInt32 {
-    var value: UInt32 = 0
-    try call(at: interface) { unsafe clinux_ethtool_get($0, interface, UInt32(command), &value) }
-    return value
+    return QueueCounts(
+      receive: Int(counts.receive) + Int(counts.combined),
+      transmit: Int(counts.transmit) + Int(counts.combined))
   }
 
   /// Returns the kernel's feature names, indexed by bit number.
@@ -139,14 +128,4 @@ package struct EthtoolOffloads: ~Copyable {
       return String(decoding: name.map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
   }
-}
-
-/// An interface's channel counts, as shown by `ethtool -l`.
-package struct ChannelCounts: Equatable, Sendable {
-  package let receive: Int
-  package let transmit: Int
-  package let combined: Int
-
-  package var receiveQueueCount: Int { receive + combined }
-  package var transmitQueueCount: Int { transmit + combined }
 }

@@ -96,10 +96,8 @@ package protocol HostNetworking: Sendable {
   func change(
     _ interface: inout ContainerInterface, _ change: ContainerInterfaceChange
   ) throws(HostNetworkError)
-  /// Sends gratuitous ARP for the given addresses, or all of the container's if nil.
-  func announce(
-    _ interface: ContainerInterface, _ addresses: [IPv4Prefix]?
-  ) throws(HostNetworkError)
+  /// Sends gratuitous ARP for the container's addresses.
+  func announce(_ interface: ContainerInterface) throws(HostNetworkError)
   /// Returns a container's established TCP and UDP connections.
   func runningConnections(
     of interface: ContainerInterface
@@ -392,10 +390,8 @@ package final class KernelHost: HostNetworking {
     }
   }
 
-  package func announce(
-    _ interface: ContainerInterface, _ addresses: [IPv4Prefix]?
-  ) throws(HostNetworkError) {
-    try interface.announce(addresses, alsoIn: interface.record.vlan == nil ? ipv6 : nil)
+  package func announce(_ interface: ContainerInterface) throws(HostNetworkError) {
+    try interface.announce(alsoIn: interface.record.vlan == nil ? ipv6 : nil)
   }
 
   package func runningConnections(

@@ -7,7 +7,7 @@ package import Inet
 /// A network interface as reported by rtnetlink.
 package struct Link: Equatable, Sendable {
   package let index: InterfaceIndex
-  package let name: String
+  package internal(set) var name: String
   /// The interface's altnames.
   package var otherNames: [String] = []
   /// The free-form description (IFLA_IFALIAS).
@@ -16,7 +16,7 @@ package struct Link: Equatable, Sendable {
   package var mac: MACAddress?
   package var mtu: Int = 0
   /// The administrative state (IFF_UP).
-  package let isUp: Bool
+  package internal(set) var isUp: Bool
   /// The carrier state (IFF_LOWER_UP).
   package let hasCarrier: Bool
   package let isLoopback: Bool

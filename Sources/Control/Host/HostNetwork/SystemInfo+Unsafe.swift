@@ -21,7 +21,7 @@ package struct SystemInfo: Sendable {
   /// Route destinations, except the default route and routes through `weft0`.
   package let routes: [IPv4Prefix]
   /// The host's unconnected UDP sockets; empty if they cannot be listed.
-  package let udpReceivers: [BoundUDPSocket]
+  package let udpReceivers: [SocketAddress]
   private let receiveQueueCounts: [String: Int]
 
   package init() throws(HostNetworkError) {

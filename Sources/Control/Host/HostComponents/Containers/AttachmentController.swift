@@ -32,14 +32,8 @@ package final class AttachmentController: Component {
   private var conflicts = AddressConflicts()
   /// Errors from deleting the veth pairs of detached containers.
   private var refusals: [PortIndex: HostNetworkError] = [:]
-  private var losses = ExternalRemovalCounts()
+  private var losses: (attachments: UInt64, addresses: UInt64) = (0, 0)
   private var connectionScanner = ExistingConnectionScanner()
-
-  /// Attachments and addresses removed externally since startup.
-  private struct ExternalRemovalCounts {
-    var attachments: UInt64 = 0
-    var addresses: UInt64 = 0
-  }
 
   package init(
     _ options: ControlPlaneOptions, random: any RandomNumberGenerator & Sendable,
@@ -247,7 +241,7 @@ package final class AttachmentController: Component {
     dependencies.logger.info("attached", metadata: attachment.metadata)
     attachment.emit(&outbox)
     // Best effort: the namespace path may be inaccessible, and neighbours can still use ARP.
-    try? dependencies.host.announce(attachment.interface, nil)
+    try? dependencies.host.announce(attachment.interface)
     // `adopt` may just have added addresses.
     var presence = presence
     presence.addresses = attachment.interface.record.addresses
@@ -261,8 +255,7 @@ package final class AttachmentController: Component {
   ) {
     var attachment = attachment
     let lostBefore = attachment.lostCount
-    let findings = InterfaceDrift(
-      attachment.interface.record, InterfaceDrift.VethState(presence))
+    let findings = InterfaceDrift(attachment.interface.record, presence)
     attachment.interface.recordHostEnd(presence.hostEnd.name)
     let unrecorded = attachment.record(findings, dependencies)
     losses.addresses += UInt64(attachment.lostCount - lostBefore)
@@ -421,7 +414,7 @@ package final class AttachmentController: Component {
   /// Sends gratuitous ARP for a container's addresses.
   package func announce(_ port: PortIndex) throws(ControlPlaneError) {
     guard let attachment = attachments[port] else { return }
-    do { try dependencies.host.announce(attachment.interface, nil) } catch { throw .host(error) }
+    do { try dependencies.host.announce(attachment.interface) } catch { throw .host(error) }
     dependencies.logger.info("attached", metadata: attachment.metadata)
   }
 
@@ -506,9 +499,7 @@ extension AttachmentController {
   }
 
   /// Attachments and addresses removed externally since startup.
-  package var lossCounts: (attachments: UInt64, addresses: UInt64) {
-    (losses.attachments, losses.addresses)
-  }
+  package var lossCounts: (attachments: UInt64, addresses: UInt64) { losses }
 
   /// Returns the port of the named host-side veth.
   package func port(behind hostEnd: String) -> PortIndex? {

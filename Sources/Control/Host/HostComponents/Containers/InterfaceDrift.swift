@@ -17,41 +17,18 @@ struct InterfaceDrift: Equatable {
   /// The lowest container MTU honoured. Smaller values would force excessive segmentation.
   static let mtuMin = 576
 
-  /// The kernel's state of both veth ends.
-  struct VethState: Equatable {
-    var hostEnd: String
-    var isHostEndUp: Bool
-    var hostEndMTU: Int
-    var containerEnd: String
-    var isContainerEndUp: Bool
-    var containerEndMTU: Int
-    var addresses: [IPv4Prefix]
-  }
-
-  init(_ record: AttachmentRecord, _ ends: VethState) {
-    mtu = min(ends.hostEndMTU, max(ends.containerEndMTU, InterfaceDrift.mtuMin))
-    if record.hasNamespace, ends.containerEnd != record.containerInterface {
-      newName = ends.containerEnd
+  init(_ record: AttachmentRecord, _ ends: ContainerLinkState.LinkDetails) {
+    mtu = min(ends.hostEnd.mtu, max(ends.containerEnd.mtu, InterfaceDrift.mtuMin))
+    if record.hasNamespace, ends.containerEnd.name != record.containerInterface {
+      newName = ends.containerEnd.name
     }
     // A memif or DPDK port's veth pair stays down, and its addresses are only informational.
     guard record.isVeth else { return }
     lostAddresses = record.addresses.filter { !ends.addresses.contains($0) }
-    if !ends.isHostEndUp {
-      problem = "\(ends.hostEnd) is down; set it up: ip link set dev \(ends.hostEnd) up"
-    } else if !ends.isContainerEndUp {
-      problem = "\(ends.containerEnd) is down in the container; set it up there"
+    if !ends.hostEnd.isUp {
+      problem = "\(ends.hostEnd.name) is down; set it up: ip link set dev \(ends.hostEnd.name) up"
+    } else if !ends.containerEnd.isUp {
+      problem = "\(ends.containerEnd.name) is down in the container; set it up there"
     }
-  }
-}
-
-extension InterfaceDrift.VethState {
-  init(_ presence: ContainerLinkState.LinkDetails) {
-    hostEnd = presence.hostEnd.name
-    isHostEndUp = presence.hostEnd.isUp
-    hostEndMTU = presence.hostEnd.mtu
-    containerEnd = presence.containerEnd.name
-    isContainerEndUp = presence.containerEnd.isUp
-    containerEndMTU = presence.containerEnd.mtu
-    addresses = presence.addresses
   }
 }
