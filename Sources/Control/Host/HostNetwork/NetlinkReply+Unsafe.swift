@@ -119,9 +119,7 @@ package struct NetlinkAttribute: Sendable {
   }
 
   /// The payload up to the first NUL, with invalid UTF-8 replaced.
-  package var text: String {
-    String(decoding: payload.prefix { $0 != 0 }, as: UTF8.self)
-  }
+  package var text: String { payload.text(at: 0) }
 }
 
 /// Returns a subrange by relative offset, or nil if it is out of bounds.

@@ -40,8 +40,9 @@ package struct LinkChanges: Equatable, Sendable {
 }
 
 extension NetlinkSocket {
-  package mutating func links() throws(HostNetworkError) -> [Link] {
-    let message = NetlinkRequestBuilder(type: RTM_GETLINK, header: ifinfomsg())
+  package mutating func links(namespace: Int32? = nil) throws(HostNetworkError) -> [Link] {
+    var message = NetlinkRequestBuilder(type: RTM_GETLINK, header: ifinfomsg())
+    if let namespace { message.append(IFLA_TARGET_NETNSID, UInt32(bitPattern: namespace)) }
     return try dump(message, call: "RTM_GETLINK") { (reply) throws(HostNetworkError) in
       Int(reply.type) == RTM_NEWLINK ? try Link(reply) : nil
     }

@@ -11,8 +11,8 @@ internal import Posix
 /// incomplete and is deleted by `RecoveredAttachments.removeUnfinished`.
 package struct PreparedInterface: ~Copyable {
   package let hostEnd: Link
-  private let record: AttachmentRecord
-  private let namespace: NetworkNamespace
+  let record: AttachmentRecord
+  let namespace: NetworkNamespace
   private let specification: AttachSpecification
 
   /// Creates the veth pair, and leaves nothing behind on failure.
@@ -44,15 +44,6 @@ package struct PreparedInterface: ~Copyable {
     self.record = record
     self.namespace = namespace
     self.specification = specification
-  }
-
-  var containerInterface: String { record.containerInterface }
-
-  /// Runs `body` inside of the container's namespace and waits.
-  borrowing func visit<Value: Sendable>(
-    _ body: @escaping @Sendable () throws(HostNetworkError) -> Value
-  ) throws(HostNetworkError) -> Value {
-    try namespace.run(body)
   }
 
   /// Throws if another interface, except loopback, has one of the addresses, which would break

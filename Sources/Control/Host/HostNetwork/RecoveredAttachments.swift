@@ -5,7 +5,6 @@ package struct RecoveredAttachments: Equatable, Sendable {
   /// An interface whose alias is not a valid attachment record.
   package struct Ignored: Equatable, Sendable {
     package let interface: String
-    package let alias: String
     package let reason: AttachmentRecord.DecodingError
   }
 
@@ -37,7 +36,7 @@ package struct RecoveredAttachments: Equatable, Sendable {
         guard link.kind == "veth" else { throw .damaged(reason: "not a veth") }
         attachments.append(ContainerInterface(hostEnd: link, record: record))
       } catch {
-        ignored.append(Ignored(interface: link.name, alias: alias, reason: error))
+        ignored.append(Ignored(interface: link.name, reason: error))
       }
     }
     self.attachments = attachments

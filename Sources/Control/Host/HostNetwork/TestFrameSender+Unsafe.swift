@@ -95,8 +95,8 @@ package final class TestFrameSender: TestFrameSending {
 extension PreparedInterface {
   /// Returns a sender on the container end, for use before `finish()`.
   package borrowing func testFrameSender() throws(HostNetworkError) -> TestFrameSender {
-    let (hostEnd, name) = (hostEnd, containerInterface)
-    return try visit { () throws(HostNetworkError) in
+    let (hostEnd, name) = (hostEnd, record.containerInterface)
+    return try namespace.run { () throws(HostNetworkError) in
       var netlink = try NetlinkSocket()
       let end = try netlink.existingLink(named: name)
       return try TestFrameSender(from: end, to: hostEnd, raising: true)

@@ -32,8 +32,6 @@ extension NFTBatch {
       // The kernel compares bytes, so the number is converted to network order.
       emit("byteorder", [1: Self.first, 2: Self.first, 3: 1, 4: 4, 5: 4])
       compare(.less, limit.networkBytes())
-    case .update(let set, let field, let seconds):
-      compile(.updateTuple(set: set, [field], seconds: seconds))
     case .updateTuple(let set, let fields, let seconds):
       let milliseconds: UInt64 = UInt64(UInt32(clamping: seconds)) * 1000
       load(fields)

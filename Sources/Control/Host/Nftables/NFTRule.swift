@@ -37,8 +37,7 @@ package enum NFTStatement: Equatable, Sendable {
   case wasDNATed, wasNotDNATed
   /// Matches if a counter, a random number or a hash is less than the limit.
   case below(NFTField, UInt32)
-  /// Adds the field's value to a dynamic set or restarts its timeout. No match if the set is full.
-  case update(set: String, NFTField, seconds: Int)
+  /// Adds the fields' values to a dynamic set or restarts their timeout. No match if it is full.
   case updateTuple(set: String, [NFTField], seconds: Int)
   /// Rewrites an address and the checksums, without conntrack.
   case setSource(NFTValue)

@@ -30,7 +30,7 @@ package final class UnderlayController: Component {
     settings = UnderlaySettings(options)
     reportedPorts = settings.udpPorts(besides: [])
     interface = UnderlayInterface(settings, ports: reportedPorts, dependencies)
-    sockets = UDPSockets(at: settings.socketAddress, dependencies)
+    sockets = UDPSockets(at: settings.listenAddress, dependencies)
     underlayPaths = NextHopCache(dependencies)
     faults = PortFaultInjection(options.config.faults, dependencies)
   }
@@ -99,8 +99,8 @@ package final class UnderlayController: Component {
     switch request {
     case .reach(let hosts, let destination): want(hosts, for: destination, &outbox)
     case .encryptedPackets(let identifiers):
-      interface.setEncryptedPackets(identifiers)
-      outbox.send(.peers(.encryptedPacketsKnown(interface.areAssociationsInstalled)))
+      interface.encryptedPackets = identifiers
+      emitEncryptedPackets(&outbox)
     case .meshPorts(let ports):
       if ports != meshPorts { outbox.send(.firewall(.meshPorts(ports))) }
       meshPorts = ports
@@ -240,7 +240,7 @@ extension UnderlayController {
     UnderlayProperties(
       overlayMTU: interface.overlayMTU, outerMTU: interface.outerMTU,
       onlyFamily: interface.onlyFamily,
-      addresses: settings.socketAddress.isAny ? interface.ownAddresses : [settings.socketAddress],
+      addresses: settings.listenAddress.isAny ? interface.ownAddresses : [settings.listenAddress],
       interface: interface.link?.name)
   }
 

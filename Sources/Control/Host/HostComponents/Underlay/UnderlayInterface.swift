@@ -35,7 +35,7 @@ struct UnderlayInterface {
   /// Why tunnel packets are received through kernel sockets although the port is open, if they are.
   private var receptionBlocker: String?
   /// The inbound security associations.
-  private var encryptedPackets: Set<InboundSAIdentifier> = []
+  var encryptedPackets: Set<InboundSAIdentifier> = []
   /// Whether the port's BPF program has the current security associations.
   private(set) var areAssociationsInstalled = true
   /// The tap that represents a memif or DPDK underlay to the kernel.
@@ -352,18 +352,12 @@ struct UnderlayInterface {
 
   /// The only address family in which hosts can be dialled, or nil for both.
   var onlyFamily: AddressFamily? {
-    settings.socketAddress.isAny ? mtu.onlyFamily : settings.socketAddress.family
+    settings.listenAddress.isAny ? mtu.onlyFamily : settings.listenAddress.family
   }
 
   /// The addresses and ports at which the BPF program intercepts tunnel packets.
   private var overlayAddresses: [UnderlaySocketAddress] {
     receptionBlocker == nil ? settings.overlayAddresses(addresses.prefixes, ports: ports) : []
-  }
-
-  /// Replaces the inbound security associations.
-  mutating func setEncryptedPackets(_ associations: Set<InboundSAIdentifier>) {
-    encryptedPackets = associations
-    emitEncryptedPackets()
   }
 
   private mutating func readAddresses(of found: Link) {

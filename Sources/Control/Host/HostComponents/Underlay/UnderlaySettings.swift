@@ -23,7 +23,8 @@ struct UnderlaySettings {
   let namesAuxiliaryAddress: Bool
   let vxlanPort: UInt16
   private let meshPort: UInt16?
-  private let listenAddress: UnderlayAddress
+  /// The sockets' bind address; 0.0.0.0 for all.
+  let listenAddress: UnderlayAddress
   /// The destination UDP ports of static VTEPs.
   private var endpointPorts: Set<UInt16>
 
@@ -47,9 +48,6 @@ struct UnderlaySettings {
     namesIPv6 = options.namesIPv6
     endpointPorts = Set(options.config.vteps.map(\.port))
   }
-
-  /// The sockets' bind address; 0.0.0.0 for all.
-  var socketAddress: UnderlayAddress { listenAddress }
 
   /// Returns the local UDP ports for tunnel packets, followed by `others`. VXLAN is sent from the
   /// first.

@@ -75,12 +75,9 @@ struct ConntrackFlow {
       for part in flow.identity {
         deletion.append(part.type == 1 ? 0x8001 : part.type, bytes: Array(part.payload))
       }
-      do {
-        try netlink.request(deletion, call: call, subject: "the flow from \(flow.client)")
-      } catch {
-        // The entry may have expired since the dump.
-        guard case .system(let failure) = error, failure.errno == ENOENT else { throw error }
-      }
+      // The entry may have expired since the dump.
+      try netlink.request(
+        deletion, call: call, subject: "the flow from \(flow.client)", tolerating: [ENOENT])
     }
   }
 }

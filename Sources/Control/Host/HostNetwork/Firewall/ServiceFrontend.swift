@@ -205,7 +205,7 @@ extension ServiceFrontend {
       rest -= Int(weight)
       plain.append(start.then(share, dnat))
       guard let affinity, let set = affinitySet(of: target) else { continue }
-      let update: NFTStatement = .update(set: set, .source, seconds: affinity.seconds)
+      let update: NFTStatement = .updateTuple(set: set, [.source], seconds: affinity.seconds)
       kept.append(start.then(.lookup([.source], in: set), update, dnat))
       chosen.append(start.then(share, update, dnat))
     }

@@ -18,7 +18,6 @@ package struct DNSRedirect: Equatable, Sendable {
 
   static let dockerServer = IPv4Address(bits: 0x7F00_000B)
   private static let docker: NFTValue = .address(dockerServer)
-  private static let localhost: NFTValue = .address(IPv4Address(bits: 0x7F00_0001))
 
   package var scope: Scope
   let resolver: SocketAddress
@@ -48,7 +47,7 @@ package struct DNSRedirect: Equatable, Sendable {
     let responses: [NFTRule] = Self.dns(.sourcePort).map {
       $0.then(
         .match(.source, Self.docker), .match(.destination, .address(source)),
-        .setDestination(Self.localhost))
+        .setDestination(.localhost))
     }
     if rewritesPackets {
       chains.append(NFTChain("dns_responses", .filter(.input, priority: 200), rules: responses))

@@ -34,11 +34,7 @@ extension NetlinkSocket {
   mutating func secondaryLinks(
     inNamespace id: Int32, excluding weft: [InterfaceIndex]
   ) throws(HostNetworkError) -> SecondaryLinks {
-    var request = NetlinkRequestBuilder(type: RTM_GETLINK, header: ifinfomsg())
-    request.append(IFLA_TARGET_NETNSID, UInt32(bitPattern: id))
-    let links: [Link] = try dump(request, call: "RTM_GETLINK") { (reply) throws(HostNetworkError) in
-      Int(reply.type) == RTM_NEWLINK ? try Link(reply) : nil
-    }
+    let links: [Link] = try self.links(namespace: id)
     let bridges: [InterfaceIndex] = Self.internalBridges(among: links, weft: weft)
     let exempt: Set<InterfaceIndex> = Set(weft + bridges)
     // Tunnel modules put a device such as tunl0 into every namespace, where it stays down.
