@@ -55,7 +55,7 @@ package struct ClusterView: Equatable {
   }
 
   /// This host's overlay addresses.
-  var hostPrefixes: [IPv4Prefix] = []
+  package var hostPrefixes: [IPv4Prefix] = []
   /// The enforced policies from `weft policy apply`, sorted by name.
   package var policies: [NetworkPolicy] = []
   /// Policies that report violations without denying traffic, sorted by name.

@@ -184,7 +184,7 @@ extension LoadBalancerController {
   /// The subnets in which services need an address of this host.
   package var requiredSubnets: Set<IPv4Prefix> {
     var hidden: ClusterView = catalog.view
-    hidden.own.addresses = []
+    hidden.hostPrefixes = []
     return Set(reports.compactMap { BalancedServicePlan($0, in: hidden, gateway: nil).unexposed })
   }
 

@@ -38,7 +38,7 @@ struct ServiceCatalog {
       for term in indexContainers() { changed.formUnion(servicesByTerm[term] ?? []) }
       changed.formUnion(trackHealth())
     }
-    if (new.own.addresses, new.own.gateway) != (old.own.addresses, old.own.gateway) {
+    if (new.hostPrefixes, new.own.gateway) != (old.hostPrefixes, old.own.gateway) {
       changed.formUnion(reports.keys)
     }
     for name in changed { reports[name] = new.services[name].map { report(of: $0) } }
