@@ -26,7 +26,6 @@
 #include <unistd.h>
 
 _Static_assert(CLINUX_ETHTOOL_GTXCSUM == ETHTOOL_GTXCSUM, "ethtool numbers");
-_Static_assert(CLINUX_ETHTOOL_GTSO == ETHTOOL_GTSO, "ethtool numbers");
 _Static_assert(CLINUX_ETHTOOL_SGSO == ETHTOOL_SGSO, "ethtool numbers");
 _Static_assert(CLINUX_FEATURE_NAME_LENGTH == ETH_GSTRING_LEN, "length of ethtool's names");
 _Static_assert(CLINUX_O_PATH == O_PATH, "open flags");

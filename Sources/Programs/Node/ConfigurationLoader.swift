@@ -70,7 +70,7 @@ extension MachineFacts {
     self.init(
       cores: Set(machine.cores), interfaces: machine.links.map(\.name),
       addresses: machine.addresses,
-      udpReceivers: machine.udpReceivers.map { SocketAddress($0.address, port: $0.port) })
+      udpReceivers: machine.udpReceivers)
     let masters = Dictionary(machine.links.map { ($0.index, $0) }) { first, _ in first }
     routes = machine.routes
     underlayAddresses = machine.underlayAddresses

@@ -156,7 +156,7 @@ struct NetworkPlugin {
     ipConfiguration.gateway = try invocation.gateway()
     if ipConfiguration.gateway == nil {
       // The gateway must be in the container's subnet for replies to be routed back.
-      let own = wanted.first.map { IPv4Prefix($0.network, clamping: $0.length) } ?? subnet
+      let own = wanted.first.map(\.subnet) ?? subnet
       let request = ExposeHostRequest.forOwnUse(own.map { [.subnet($0)] } ?? [])
       ipConfiguration.gateway = try client.ask(API.expose, request).addresses.first?.address
       ipConfiguration.isOurs = true

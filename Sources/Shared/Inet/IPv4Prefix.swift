@@ -25,6 +25,9 @@ public struct IPv4Prefix: Hashable, Sendable, BitwiseCopyable {
   /// The address with its host bits cleared.
   public var network: IPv4Address { IPv4Address(bits: address.bits & mask) }
 
+  /// The prefix with the host bits of its address cleared.
+  public var subnet: IPv4Prefix { IPv4Prefix(network, clamping: length) }
+
   public var broadcast: IPv4Address { IPv4Address(bits: address.bits | ~mask) }
 
   public func contains(_ other: IPv4Address) -> Bool { other.bits & mask == network.bits }

@@ -36,7 +36,6 @@ enum {
 /// Ethtool commands; one word of payload each.
 enum {
   CLINUX_ETHTOOL_GTXCSUM = 0x16,
-  CLINUX_ETHTOOL_GTSO = 0x1e,
   CLINUX_ETHTOOL_SGSO = 0x24,
 };
 

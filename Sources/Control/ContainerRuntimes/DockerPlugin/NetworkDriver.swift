@@ -332,8 +332,7 @@ actor NetworkDriver {
     else {
       return nil
     }
-    let subnet = IPv4Prefix(
-      interface.address.network, clamping: interface.address.length)
+    let subnet = interface.address.subnet
     guard !linked.flatMap(\.addresses).contains(where: { $0.covers(subnet) && subnet.covers($0) })
     else {
       throw ServiceError(

@@ -125,7 +125,7 @@ package final class ForwardingController: Component {
       // The claimant's location may only just have been seen.
       learn(at: now)
       // A claim from the holder's own port only means that it changed its MAC address.
-      if location(of: claim.mac, at: now) != Location(holder) {
+      if location(of: claim.mac) != Location(holder) {
         outbox.send(.containers(.addressConflict(claim)))
       }
     case .readersWanted:
@@ -351,9 +351,7 @@ extension ForwardingController {
     model.stations(nowSeconds: now.seconds)
   }
 
-  package func location(of station: MACAddress, at now: MeshInstant) -> Location? {
-    model.location(of: station)
-  }
+  package func location(of station: MACAddress) -> Location? { model.location(of: station) }
 
   package func report(of workers: [WorkerStatus], at now: MeshInstant) -> ForwardingTablesReport {
     var report = ForwardingTablesReport()

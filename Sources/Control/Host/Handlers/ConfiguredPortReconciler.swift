@@ -37,7 +37,7 @@ struct ConfiguredPortReconciler {
     /// Whether an attachment record matches this section.
     func fits(_ record: AttachmentRecord) -> Bool {
       let found: [IPv4Prefix] = record.addresses.filter { !valid.addresses.contains($0) }
-      let subnets: Set<IPv4Prefix> = Set(found.map { IPv4Prefix($0.network, clamping: $0.length) })
+      let subnets: Set<IPv4Prefix> = Set(found.map(\.subnet))
       // Allocated addresses imply isolation by default. VLAN ports are never isolated.
       let isIsolated: Bool? = valid.vlan == nil ? valid.isIsolated ?? (mayWait ? true : nil) : nil
       return record.memif == valid.memif && record.isDPDK == (valid.dpdk != nil)

@@ -24,6 +24,14 @@ package enum NetworkEvent: Equatable, Sendable {
   case ipv6Changed(addressOf: InterfaceIndex?, addsReachability: Bool)
   /// Events were lost: everything must be read again.
   case overflow
+
+  /// Whether an interface's addresses may have changed.
+  package var changesAddresses: Bool {
+    switch self {
+    case .addressChanged, .ipv6Changed(.some, _), .overflow: true
+    default: false
+    }
+  }
 }
 
 /// Monitors the links, neighbours, addresses and routes of a network namespace.

@@ -75,7 +75,7 @@ extension ControlPlane {
     _ = try? await release(nil, of: holder)
     guard let allocation = allocationReport() else { return }
     let last = IPv4Prefix(allocation.range.broadcast, clamping: allocation.range.length + 1)
-    let upperHalf = IPv4Prefix(last.network, clamping: last.length)
+    let upperHalf = last.subnet
     guard !allocation.defaultSubnet.covers(upperHalf) else { return }
     _ = try? await allocate(upperHalf, for: holder)
     _ = try? await release(nil, of: holder)

@@ -169,7 +169,7 @@ extension Dispatcher {
   /// Describes the location of a MAC address for use in messages.
   func place(of mac: MACAddress) -> String {
     if let own = containers.place(of: mac) { return "which is \(own)" }
-    guard let location = tables.location(of: mac, at: dependencies.clock()) else {
+    guard let location = tables.location(of: mac) else {
       return "somewhere on the overlay"
     }
     return place(at: location)

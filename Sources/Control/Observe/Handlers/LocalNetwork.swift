@@ -104,7 +104,7 @@ package struct LocalNetwork: Sendable {
   /// Returns the server's subnet, if the host has an address there that is no gateway.
   package func unroutedSubnet(of server: IPv4Address) -> IPv4Prefix? {
     guard let own = rules.exposure(to: server), !own.isGateway else { return nil }
-    return IPv4Prefix(own.prefix.network, clamping: own.prefix.length)
+    return own.prefix.subnet
   }
 
   /// Whether the policies of a replica see the external clients that this host forwards.

@@ -59,7 +59,7 @@ package final class IsolationController: Component {
     return IsolationRules.PermittedSourceAddresses(
       mac: container.identity.mac,
       addresses: container.identity.addresses.map {
-        blocked.contains(IPv4Prefix($0.network, clamping: $0.length)) ? unusable : $0
+        blocked.contains($0.subnet) ? unusable : $0
       })
   }
 
@@ -92,7 +92,7 @@ package final class IsolationController: Component {
   /// Returns the configured subnets and those of `addresses`, omitting nested ones.
   private func subnets(_ addresses: [IPv4Prefix]) -> [IPv4Prefix] {
     let all = addresses + options.subnets + [range].compactMap(\.self)
-    let known = Set(all.map { IPv4Prefix($0.network, clamping: $0.length) })
+    let known = Set(all.map(\.subnet))
       .sorted { ($0.address.bits, $0.length) < ($1.address.bits, $1.length) }
     var widest: [IPv4Prefix] = []
     for subnet in known where widest.last?.contains(subnet.address) != true {

@@ -130,7 +130,7 @@ struct BalancedServicePlan {
     let publishes = !service.publish.isEmpty && (service.mode == .ingress || !local.isEmpty)
     let checks = service.check != nil && !local.isEmpty
     if publishes || checks || hasOutsider, !view.isExposed(to: service) {
-      unexposed = IPv4Prefix(prefix.network, clamping: prefix.length)
+      unexposed = prefix.subnet
     }
   }
 }

@@ -149,7 +149,7 @@ struct ServiceCatalog {
   /// Returns the subnet of a container's address, if known.
   func subnet(of address: IPv4Address) -> IPv4Prefix? {
     indexed[address]?.member.prefixes.first { $0.address == address }
-      .map { IPv4Prefix($0.network, clamping: $0.length) }
+      .map(\.subnet)
   }
 
   private func state(

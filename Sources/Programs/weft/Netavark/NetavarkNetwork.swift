@@ -142,7 +142,7 @@ struct NetavarkNetwork {
     }
     let listed: [JSONValue] = network["subnets"].elements.filter { $0.ipv6Subnet == nil }
     let own: [IPv6Prefix] = listed.compactMap { IPv4Prefix($0["subnet"].string ?? "") }.map {
-      prefix.prefix(of: IPv4Prefix($0.network, clamping: $0.length))
+      prefix.prefix(of: $0.subnet)
     }
     for other in typed where !own.contains(other) {
       throw RequestValidationError(
@@ -228,7 +228,7 @@ extension NetavarkNetwork.Subnet {
     guard let typed: IPv4Prefix = try subnet["subnet"].read("--subnet", like: example) else {
       throw RequestValidationError("a subnet is empty", accepted: example)
     }
-    prefix = IPv4Prefix(typed.network, clamping: typed.length)
+    prefix = typed.subnet
     let (lease, ranged) = (subnet["lease_range"], "a part of \(prefix) in the same notation")
     let first: IPv4Address =
       try lease["start_ip"].read("--ip-range", like: ranged) ?? prefix.network
@@ -238,7 +238,7 @@ extension NetavarkNetwork.Subnet {
     guard prefix.contains(first), prefix.contains(last), first.bits - part.network.bits <= 1,
       part.broadcast.bits - last.bits <= 1, part.length <= 30 || lease == .null
     else { throw RequestValidationError("--ip-range is \(first)-\(last)", accepted: ranged) }
-    range = part.length == prefix.length ? nil : IPv4Prefix(part.network, clamping: part.length)
+    range = part.length == prefix.length ? nil : part.subnet
   }
 }
 

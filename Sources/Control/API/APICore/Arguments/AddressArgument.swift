@@ -21,7 +21,7 @@ package enum AddressArgument: Hashable, Sendable {
 
   /// Whether an assigned address matches this argument.
   package func means(_ held: IPv4Prefix, defaultSubnet: IPv4Prefix?) -> Bool {
-    let own = IPv4Prefix(held.network, clamping: held.length)
+    let own = held.subnet
     return switch self {
     case .address(let prefix): prefix.address == held.address
     case .subnet(let subnet): subnet == own

@@ -116,7 +116,7 @@ extension DockerContainer {
       remedies[shortIdentifier] = nil
       return remedies.map {
         DockerResolvedName(
-          text: $0.lowercased(), subnet: IPv4Prefix(address.network, clamping: address.length),
+          text: $0.lowercased(), subnet: address.subnet,
           isComposeService: $0 == composed, remedy: $1)
       }
     }

@@ -317,9 +317,7 @@ extension FirewallController {
 
   /// The subnets into which other machines may route.
   package var gatewaySubnets: [IPv4Prefix] {
-    exposed.filter { wanted.gateways?.contains($0.address) == true }.map {
-      IPv4Prefix($0.network, clamping: $0.length)
-    }
+    exposed.filter { wanted.gateways?.contains($0.address) == true }.map(\.subnet)
   }
 
   package var currentRules: FirewallRules { rules }

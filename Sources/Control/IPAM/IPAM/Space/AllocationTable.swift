@@ -60,7 +60,7 @@ struct AllocationTable: Sendable {
   private mutating func count(_ change: Int, in prefix: IPv4Prefix) {
     // A /31 or /32 does not count as a subnet.
     guard prefix.length <= 30 else { return }
-    let subnet = IPv4Prefix(prefix.network, clamping: prefix.length)
+    let subnet = prefix.subnet
     let count: Int = countBySubnet[subnet, default: 0] + change
     countBySubnet[subnet] = count == 0 ? nil : count
   }

@@ -47,6 +47,6 @@ struct LocalSubnetUsage {
   }
 
   private static func subnet(of address: IPv4Prefix) -> IPv4Prefix {
-    IPv4Prefix(address.network, clamping: address.length)
+    address.subnet
   }
 }

@@ -20,7 +20,7 @@ struct ProtectedAddresses: Equatable {
     let members: [ContainerRecord] =
       view.hostEntries.flatMap(\.hostRecord.members) + view.ports.values
     let overlay: [IPv4Prefix] = members.flatMap(\.prefixes) + view.services.compactMap(\.prefix)
-    subnets.formUnion((ranges + overlay).map { IPv4Prefix($0.network, clamping: $0.length) })
+    subnets.formUnion((ranges + overlay).map(\.subnet))
     let others: [IPv4Address] =
       view.hostEntries.flatMap(\.hostRecord.addresses)
       + members.filter { $0.lengths == nil }.flatMap(\.addresses)

@@ -66,7 +66,7 @@ struct ContainerFirewallCompiler {
     }
     if isolated.count == ports.count {
       firewall.blockedSources = addresses(
-        outside: isolated.flatMap(\.addresses).map { IPv4Prefix($0.network, clamping: $0.length) })
+        outside: isolated.flatMap(\.addresses).map(\.subnet))
     }
     return firewall
   }

@@ -503,12 +503,3 @@ extension SecondaryInterfaceFirewall {
     namespaces.first { $1.isMultihomed && $1.ports.contains(port) }
   }
 }
-
-extension NetworkEvent {
-  fileprivate var changesAddresses: Bool {
-    switch self {
-    case .addressChanged, .ipv6Changed(.some, _), .overflow: true
-    default: false
-    }
-  }
-}

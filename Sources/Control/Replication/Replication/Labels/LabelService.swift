@@ -19,7 +19,7 @@ package struct LabelService: Codable, Equatable {
   /// The entries of `weft.publish` of all replicas. Nil while the service has no replica.
   var replicaEntries: [String]?
 
-  package var subnet: IPv4Prefix { address.subnetOfAddress }
+  package var subnet: IPv4Prefix { address.subnet }
   var id: String { Self.id(name, in: subnet) }
 
   /// The ports that any replica publishes and the service has, beginning with those of `labels`.
@@ -71,19 +71,14 @@ struct HostLabelRecord: Codable, Equatable {
   var exposedSubnets: [IPv4Prefix] = []
 }
 
-extension IPv4Prefix {
-  /// A network is identified by this value.
-  var subnetOfAddress: IPv4Prefix { IPv4Prefix(network, clamping: length) }
-}
-
 extension ContainerRecord {
-  package var subnets: [IPv4Prefix] { prefixes.map(\.subnetOfAddress) }
+  package var subnets: [IPv4Prefix] { prefixes.map(\.subnet) }
 
   /// Returns the ID of the `LabelService` that the container is a replica of at an address.
   package func labelService(at address: IPv4Address) -> String? {
     guard let name = declaration?.service,
       let prefix = prefixes.first(where: { $0.address == address })
     else { return nil }
-    return LabelService.id(name, in: prefix.subnetOfAddress)
+    return LabelService.id(name, in: prefix.subnet)
   }
 }

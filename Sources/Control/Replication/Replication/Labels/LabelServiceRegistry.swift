@@ -241,14 +241,14 @@ struct LabelServiceRegistry {
     _ outbox: inout EventOutbox
   ) {
     var needed: Set<IPv4Prefix> = Set(
-      balanced.filter { !$0.publish.isEmpty }.compactMap { $0.prefix?.subnetOfAddress })
+      balanced.filter { !$0.publish.isEmpty }.compactMap { $0.prefix?.subnet })
     record.exposedSubnets += needed.subtracting(record.exposedSubnets).filter {
       !prefixes.reaches($0)
     }
     guard !needed.isSuperset(of: record.exposedSubnets) else { return }
     // Containers may have taken the address as their gateway.
     needed.formUnion(host.members.flatMap(\.subnets))
-    needed.formUnion(created.compactMap { $0.prefix?.subnetOfAddress })
+    needed.formUnion(created.compactMap { $0.prefix?.subnet })
     for subnet in record.exposedSubnets where !needed.contains(subnet) {
       outbox.perform(.hide(subnet))
     }

@@ -22,7 +22,7 @@ extension ClusterView {
       for prefix in member.prefixes
       where containerEntries[prefix.address]?.member.mac == member.mac {
         for text in names {
-          index[ScopedName(text: text, subnet: prefix.subnetOfAddress), default: []].append(
+          index[ScopedName(text: text, subnet: prefix.subnet), default: []].append(
             prefix.address)
         }
       }

@@ -20,7 +20,7 @@ package final class NodeAddressMonitor: Component {
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
     case .hostChanged(let events)
-    where lastEmitted != nil && events.contains(where: Self.isConcern): break
+    where lastEmitted != nil && events.contains(where: \.changesAddresses): break
     case .minute where lastEmitted != nil: break
     default: return
     }
@@ -37,14 +37,6 @@ package final class NodeAddressMonitor: Component {
     guard let found = try? read(), found != lastEmitted else { return }
     lastEmitted = found
     outbox.send(.localAddresses(found))
-  }
-
-  private static func isConcern(_ event: NetworkEvent) -> Bool {
-    switch event {
-    case .addressChanged, .overflow: true
-    case .ipv6Changed(let interface, _): interface != nil
-    default: false
-    }
   }
 
   /// Returns the addresses of all interfaces except the IPVS one.
