@@ -19,6 +19,7 @@ package struct ControlServer: Sendable {
   private let logger: Logger
   private let onRunning: @Sendable () async -> Void
 
+  /// The clients that recently exceeded their connection quota.
   package var limitLog = RecentlyLimitedClients()
   package var shutdown = ShutdownDeadline()
   /// How long a client may stall between or within requests, and so delay shutdown.

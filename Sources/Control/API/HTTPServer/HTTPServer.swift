@@ -92,7 +92,7 @@ private final class HTTPListener: ChannelDuplexHandler {
   private let drained: EventLoopPromise<Void>
   /// The open connections, and closed ones whose request is still being handled.
   private var connections: [ObjectIdentifier: HTTPConnection] = [:]
-  private var openCount: Int = 0
+  private var openSocketCount: Int = 0
   private var abortTimer: Scheduled<Void>?
 
   init(server: HTTPServer, drained: EventLoopPromise<Void>) {
@@ -101,16 +101,16 @@ private final class HTTPListener: ChannelDuplexHandler {
   }
 
   func read(context: ChannelHandlerContext) {
-    if openCount < ConnectionLimiter.countMax { context.read() }
+    if openSocketCount < ConnectionLimiter.countMax { context.read() }
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
     let (listener, channel): (any Channel, any Channel) = (context.channel, unwrapInboundIn(data))
     let connection = HTTPConnection(channel, server: server)
     connections[ObjectIdentifier(connection)] = connection
-    openCount += 1
+    openSocketCount += 1
     channel.closeFuture.assumeIsolated().whenComplete { [self] _ in
-      openCount -= 1
+      openSocketCount -= 1
       if listener.isActive { listener.read() }
       connection.whenHandlerReturns { [self] in
         connections[ObjectIdentifier(connection)] = nil

@@ -45,13 +45,15 @@ package actor ContainerWatcher {
   private let driverName: String
   let resolver: DockerDNSSettingsSync
   let fixed: StaticIPReservations
-  private let stopped: StoppedContainerRecovery
+  private let recovery: StoppedContainerRecovery
   let links: NamespaceSymlinks
   let labels: DockerLabelReader
   let replicas: ReplicaTracker
   private let logger: Logger
   // Keyed by short container ID.
+  /// The persisted attachment settings of each container, by short ID.
   private(set) var records: [String: SavedDockerPluginState.Container]
+  /// The state of each container when last inspected, by short ID.
   var known: [String: ContainerState] = [:]
   /// The last error of each container whose reconciliation must be retried.
   private var failures: [String: String] = [:]
@@ -85,7 +87,7 @@ package actor ContainerWatcher {
     fixed = driver.fixed
     labels = DockerLabelReader(control, engine, saved: records.labels)
     replicas = ReplicaTracker(control)
-    stopped = StoppedContainerRecovery(engine, driver, called: name, logger: logger)
+    recovery = StoppedContainerRecovery(engine, driver, called: name, logger: logger)
     links = NamespaceSymlinks(directory: "\(directory)/\(DockerName.linkDirectory)")
   }
 
@@ -118,7 +120,7 @@ package actor ContainerWatcher {
     while (try? await Task.sleep(for: .seconds(5))) != nil {
       for identifier in failures.keys { await reconcile(at: identifier) }
       await resolver.readSettings()
-      if await fixed.isInUse { await stopped.reconcile() }
+      if await fixed.isInUse { await recovery.reconcile() }
       await releaseEnded()
       await swarm.reconcile(control, engine)
     }
@@ -145,8 +147,8 @@ package actor ContainerWatcher {
     if let listed = try? await engine.networks() {
       await networks.recoverNames(from: listed, driver: driverName)
     }
-    await stopped.reconcile()
-    Task { [stopped] in await stopped.startFailed() }
+    await recovery.reconcile()
+    Task { [recovery] in await recovery.startFailed() }
     let holding = await control.holderReports().compactMap {
       DockerName.container(linkedBy: $0.holder)
     }
@@ -188,7 +190,7 @@ package actor ContainerWatcher {
       }
       failures[short] = nil
       // The event may have been for a removed network.
-      if container == nil { await stopped.reconcile() }
+      if container == nil { await recovery.reconcile() }
     } catch {
       let problem: String = ServiceError(error).message
       guard failures.updateValue(problem, forKey: short) != problem else { return }

@@ -19,7 +19,7 @@ package struct DockerPluginDispatcher: Sendable {
   let fixed: StaticIPReservations
   /// Attaches the proxy's containers. Set after initialisation because it depends on the driver.
   package var watcher: ContainerWatcher?
-  private let addresses: IPAMDriver
+  private let ipamDriver: IPAMDriver
   private let logger: Logger
 
   /// Restores the networks stored in `records`.
@@ -30,7 +30,7 @@ package struct DockerPluginDispatcher: Sendable {
     self.logger = logger
     networks = NetworkDriver(control, networks: records.networks, logger: logger)
     fixed = StaticIPReservations(control)
-    addresses = IPAMDriver(control: control, fixed: fixed, random: random)
+    ipamDriver = IPAMDriver(control: control, fixed: fixed, random: random)
   }
 
   /// Returns the JSON response to a request, which also carries any error.
@@ -80,10 +80,10 @@ package struct DockerPluginDispatcher: Sendable {
     case "IpamDriver.GetCapabilities": return DockerPluginResponse.AddressCapabilities()
     case "IpamDriver.GetDefaultAddressSpaces": return DockerPluginResponse.AddressSpaces()
     case "IpamDriver.RequestPool":
-      return try await addresses.pool(read(), in: scope, beside: networks.subnets)
+      return try await ipamDriver.pool(read(), in: scope, beside: networks.subnets)
     case "IpamDriver.RequestAddress":
-      return try await addresses.address(read(), among: networks.subnets)
-    case "IpamDriver.ReleaseAddress": try await addresses.release(read())
+      return try await ipamDriver.address(read(), among: networks.subnets)
+    case "IpamDriver.ReleaseAddress": try await ipamDriver.release(read())
     default: throw ServiceError(.notFound, "this version of Weft does not support \(path)")
     }
     return DockerPluginResponse.Empty()

@@ -27,7 +27,7 @@ actor NetworkDriver {
   private var networks: [String: SavedDockerPluginState.Network]
   /// The subnets of named networks that Docker has but the store has lost, by network ID.
   private var recovered: [String: IPv4Prefix] = [:]
-  private var interfaces: [String: Interface] = [:]
+  private var interfacesByEndpoint: [String: Interface] = [:]
   /// The latest deferred join. Deferred joins are chained so that their interface names differ.
   private var lateJoin: Task<Void, Never>?
 
@@ -213,14 +213,14 @@ actor NetworkDriver {
         run `eval $(weft env)` and omit --network
         """)
     }
-    guard interfaces.count < Self.countMax else {
+    guard interfacesByEndpoint.count < Self.countMax else {
       throw ServiceError(
         .unavailable, "the limit of \(Self.countMax) endpoints is reached; stop a container first")
     }
     let given = request.Interface?.MacAddress.flatMap { MACAddress($0) }
     // Docker's scheme: 02:42 followed by the IPv4 address.
     let mac = given ?? MACAddress(bits: 0x0242_0000_0000 | UInt64(address.address.bits))
-    interfaces[request.EndpointID] = Interface(
+    interfacesByEndpoint[request.EndpointID] = Interface(
       address: address, mac: mac,
       withheldAliases: ServiceAliases.withheld(
         in: request.Options?.compactMapValues(\.string) ?? [:]))
@@ -232,13 +232,13 @@ actor NetworkDriver {
   func identify(
     _ request: DockerPluginRequest.Endpoint, as container: DockerLabelReader.StartingContainer?
   ) {
-    interfaces[request.EndpointID]?.container = container
+    interfacesByEndpoint[request.EndpointID]?.container = container
   }
 
   func join(
     _ request: DockerPluginRequest.Endpoint, in scope: DockerPluginDispatcher.Scope
   ) async throws -> DockerPluginResponse.Join {
-    guard let interface = interfaces[request.EndpointID] else {
+    guard let interface = interfacesByEndpoint[request.EndpointID] else {
       throw ServiceError(
         .notFound,
         "weftd was restarted and does not know this endpoint: restart the container")
@@ -304,12 +304,12 @@ actor NetworkDriver {
       $0.hostInterface == hostEnd && Self.isAwaitingDockerMove($0)
     }) {
       // Docker deletes the endpoint if the start fails.
-      guard interfaces[request.EndpointID] != nil else { return }
+      guard interfacesByEndpoint[request.EndpointID] != nil else { return }
       try? await Task.sleep(for: .milliseconds(2))
     }
     lateJoin = Task { [earlier = lateJoin] in
       await earlier?.value
-      guard interfaces[request.EndpointID] != nil else { return }
+      guard interfacesByEndpoint[request.EndpointID] != nil else { return }
       do { _ = try await join(request, in: scope) } catch {
         logger.warning(
           "endpoint", metadata: ["endpoint": "\(request.EndpointID)", "problem": "\(error)"])
@@ -390,7 +390,7 @@ actor NetworkDriver {
   }
 
   func delete(endpoint request: DockerPluginRequest.Endpoint) async throws {
-    interfaces[request.EndpointID] = nil
+    interfacesByEndpoint[request.EndpointID] = nil
     try await control.leave(request.EndpointID)
   }
 }

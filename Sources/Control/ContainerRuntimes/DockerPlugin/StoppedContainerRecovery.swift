@@ -12,7 +12,7 @@ import Logging
 actor StoppedContainerRecovery {
   private let engine: DockerClient
   private let networks: NetworkDriver
-  private let fixed: StaticIPReservations
+  private let staticIPs: StaticIPReservations
   private let proxyNetwork: ProxyNetwork
   private let driverName: String
   private let logger: Logger
@@ -28,7 +28,7 @@ actor StoppedContainerRecovery {
     self.logger = logger
     driverName = name
     networks = driver.networks
-    fixed = driver.fixed
+    staticIPs = driver.fixed
     proxyNetwork = ProxyNetwork(DockerClient(socketPath: engine.socketPath), driver: name)
   }
 
@@ -40,7 +40,7 @@ actor StoppedContainerRecovery {
     defer { isChecking = false }
     while isCheckDue {
       isCheckDue = false
-      let generation: Int = await fixed.generation
+      let generation: Int = await staticIPs.generation
       guard let all = try? await engine.endpoints() else { continue }
       await holdAddresses(of: all.values.flatMap(\.values), listedAt: generation)
       await reconnect(all.compactMapValues { $0[DockerProxyEndpointOptions.network] })
@@ -78,7 +78,7 @@ actor StoppedContainerRecovery {
         starting.insert(address)
       }
     }
-    if await !fixed.hold(wanted, starting: starting, listedAt: listedAt) { isCheckDue = true }
+    if await !staticIPs.hold(wanted, starting: starting, listedAt: listedAt) { isCheckDue = true }
   }
 
   private func reconnect(_ endpoints: [String: DockerContainer.Endpoint]) async {

@@ -21,6 +21,7 @@ package struct ProxyServer {
   private let socketPath: String
   private let settings: ProxySettings
   private var sessionPIDs: Set<Int32> = []
+  /// The child processes that only send an error response to a refused client.
   private var refusalPIDs: Set<Int32> = []
 
   package init(socketPath: String, _ settings: ProxySettings) {

@@ -36,8 +36,9 @@ final class ProxySession {
   private let creation: ContainerCreateInterceptor
   private let requests: StreamRelay
   private let responses: StreamRelay
-  private var request: StreamState = .head
+  private var requestState: StreamState = .head
   private var responseState: StreamState = .head
+  /// The request that awaits Docker's response; nil between requests.
   private var exchange: PendingRequest?
   /// Whether the current response is an interim 1xx (RFC 9110, section 15.2).
   private var isInterim: Bool = false
@@ -118,19 +119,19 @@ final class ProxySession {
   /// Processes one step of client input. Returns false if no progress is possible.
   private func readRequest() -> Bool {
     guard requests.isAtRest, !requests.isOver else { return false }
-    switch request {
+    switch requestState {
     case .head:
       requests.isPaused = exchange != nil
       return exchange == nil && readRequestHead()
     case .body(let frames):
       guard let next = pass(frames, by: requests) else { return false }
-      request = next
+      requestState = next
     case .held(var message):
       // Drop the second reference to avoid copying the buffer on each append.
-      request = .head
+      requestState = .head
       switch message.read(requests.inbox) {
       case .incomplete:
-        request = .held(message)
+        requestState = .held(message)
         return false
       case .malformed: becomeOpaque()
       case .complete:
@@ -154,13 +155,13 @@ final class ProxySession {
     if ContainerCreateRequest.isOne(head) || NetworkCreateInterceptor.applies(to: head)
       || ReplicaInterceptor.connectsNetwork(head)
     {
-      request = .held(BufferedHTTPMessage(head, length: length, frames))
+      requestState = .held(BufferedHTTPMessage(head, length: length, frames))
       if head.values(of: "expect").map({ $0.lowercased() }) == ["100-continue"] {
         responses.replace(0, by: Array("HTTP/1.1 100 Continue\r\n\r\n".utf8))
       }
     } else {
       ReplicaInterceptor(creation.settings).drain(before: head)
-      (request, exchange) = (.body(frames), PendingRequest(method: head.method))
+      (requestState, exchange) = (.body(frames), PendingRequest(method: head.method))
       exchange?.isInspecting =
         creation.settings.rewritesInspect && InspectRewriter.applies(to: head)
       requests.pass(length)

@@ -7,6 +7,7 @@ internal import Store
 
 /// The JSON records in one database file of podman: SQLite or, before podman 4.8, BoltDB.
 struct PodmanStorage {
+  /// The path of podman's database file.
   let path: String
   private let lockSecondsMax: Int
   /// The contents of a BoltDB database; nil for SQLite.

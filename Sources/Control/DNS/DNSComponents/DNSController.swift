@@ -35,7 +35,7 @@ package final class DNSController: Component {
   private var resolverClients: DNSClientProfileBuilder
   /// The last profiles from `resolverClients`.
   private var clients = DNSClientProfiles()
-  private var egress: [IPv4Address: DNSEgressPolicy] = [:]
+  private var egressPolicies: [IPv4Address: DNSEgressPolicy] = [:]
   private var listeners: ResolverAddressBinder
   private var globalNames: Set<GlobalDNSName> = []
   private var clockSkew = ClockSkewTracker()
@@ -126,7 +126,7 @@ package final class DNSController: Component {
     clients = changed ?? clients
     var table: NameTable = registry.table
     table.clients = clients
-    table.clients.egress = egress
+    table.clients.egress = egressPolicies
     server.publish(table)
     // Add routes after publishing, or a new client could be answered with the wrong profile.
     if changed != nil { listeners.serve(resolverClients.addresses) }
@@ -209,8 +209,8 @@ package final class DNSController: Component {
       registry.setOverride(name, in: subnet, to: address, replicas: replicas)
       publish()
     case .egressPolicies(let policies):
-      guard policies != egress else { return }
-      egress = policies
+      guard policies != egressPolicies else { return }
+      egressPolicies = policies
       publish()
     case .namesWanted(let names):
       let known = names.map { ($0, addresses(ofName: $0).sorted { $0.bits < $1.bits }) }

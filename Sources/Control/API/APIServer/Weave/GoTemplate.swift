@@ -31,12 +31,12 @@ struct GoTemplate {
   /// The maximum nesting depth of blocks and parentheses.
   private static let depthMax: Int = 16
 
-  private var rest: Substring
+  private var unparsed: Substring
   private var nodes: [Node] = []
 
   /// Parses a template. Throws `invalidRequest` on a syntax error.
   init(_ text: String) throws(ServiceError) {
-    rest = text[...]
+    unparsed = text[...]
     guard text.utf8.count <= Self.lengthMax else {
       throw Self.validationError("it is longer than \(Self.lengthMax) bytes")
     }
@@ -61,9 +61,9 @@ struct GoTemplate {
   private mutating func readNodes(depth: Int) throws(ServiceError) -> (nodes: [Node], end: String?)
   {
     var nodes: [Node] = []
-    while let opening = rest.firstRange(of: "{{") {
-      var text = rest[..<opening.lowerBound]
-      rest = rest[opening.upperBound...]
+    while let opening = unparsed.firstRange(of: "{{") {
+      var text = unparsed[..<opening.lowerBound]
+      unparsed = unparsed[opening.upperBound...]
       if skip("- ") { while text.last?.isWhitespace == true { text.removeLast() } }
       nodes.append(.text(String(text)))
       var pipeline = try readPipeline(until: "}}", depth: depth)
@@ -85,7 +85,7 @@ struct GoTemplate {
       guard other.end == "end" else { throw Self.validationError("{{\(word)}} has no {{end}}") }
       nodes.append(.block(keyword: word, pipeline, body: body.nodes, otherwise: other.nodes))
     }
-    return (nodes + [.text(String(rest))], nil)
+    return (nodes + [.text(String(unparsed))], nil)
   }
 
   private mutating func readPipeline(until end: String, depth: Int) throws(ServiceError) -> Pipeline
@@ -95,9 +95,9 @@ struct GoTemplate {
     }
     var (pipeline, command): (Pipeline, [Term]) = ([], [])
     while true {
-      rest = rest.drop(while: \.isWhitespace)
+      unparsed = unparsed.drop(while: \.isWhitespace)
       if end == "}}", skip("-}}") {
-        rest = rest.drop(while: \.isWhitespace)
+        unparsed = unparsed.drop(while: \.isWhitespace)
         return pipeline + [command]
       }
       if skip(end) { return pipeline + [command] }
@@ -113,8 +113,8 @@ struct GoTemplate {
   }
 
   private mutating func readWord(before end: String) throws(ServiceError) -> Term {
-    let word = rest.prefix { $0.isLetter || $0.isNumber || "._$".contains($0) }
-    rest = rest[word.endIndex...]
+    let word = unparsed.prefix { $0.isLetter || $0.isNumber || "._$".contains($0) }
+    unparsed = unparsed[word.endIndex...]
     guard let first = word.first else { throw Self.validationError("\(end) is missing") }
     if let number = Int(word) { return .constant(.integer(number)) }
     if let flag = Bool(String(word)) { return .constant(.boolean(flag)) }
@@ -128,17 +128,17 @@ struct GoTemplate {
 
   private mutating func readText() throws(ServiceError) -> Term {
     var text = ""
-    while let character = rest.popFirst() {
+    while let character = unparsed.popFirst() {
       if character == "\"" { return .constant(.text(text)) }
-      let escaped = character == "\\" ? rest.popFirst() : nil
+      let escaped = character == "\\" ? unparsed.popFirst() : nil
       text.append(escaped.map { ["n": "\n", "t": "\t"][$0] ?? $0 } ?? character)
     }
     throw Self.validationError("unterminated string")
   }
 
   private mutating func skip(_ text: String) -> Bool {
-    guard rest.starts(with: text) else { return false }
-    rest = rest.dropFirst(text.count)
+    guard unparsed.starts(with: text) else { return false }
+    unparsed = unparsed.dropFirst(text.count)
     return true
   }
 }

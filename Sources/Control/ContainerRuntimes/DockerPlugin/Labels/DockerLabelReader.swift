@@ -45,7 +45,7 @@ actor DockerLabelReader {
   private let engine: DockerClient
   /// The containers with `NetworkLabels`, including stopped ones, by short ID. Persisted.
   private var labelled: [String: ContainerDeclaration]
-  private var imageLabels: [String: [String: String]] = [:]
+  private var labelsByImageID: [String: [String: String]] = [:]
   private var isEngineUp: Bool = false
 
   init(
@@ -132,13 +132,13 @@ actor DockerLabelReader {
 
   /// Returns nil if the image has been removed.
   private func labels(ofImage identifier: String) async throws -> [String: String]? {
-    if let known = imageLabels[identifier] { return known }
+    if let known = labelsByImageID[identifier] { return known }
     guard !identifier.isEmpty,
       let image: Image = try await engine.fetch("/images/\(identifier)/json")
     else { return nil }
-    if imageLabels.count >= Self.cachedImageCountMax { imageLabels = [:] }
-    imageLabels[identifier] = image.Config?.Labels ?? [:]
-    return imageLabels[identifier]
+    if labelsByImageID.count >= Self.cachedImageCountMax { labelsByImageID = [:] }
+    labelsByImageID[identifier] = image.Config?.Labels ?? [:]
+    return labelsByImageID[identifier]
   }
 
   private func remember(_ declaration: ContainerDeclaration?, of short: String) async {

@@ -11,6 +11,7 @@ package actor ReplicaTracker {
   /// What a runtime reports of a running container.
   package struct Observation: Equatable, Sendable {
     let declaration: ContainerDeclaration?
+    /// The paths that may lead to the container's network namespace.
     let namespaces: [String]
     /// The container's PID, which distinguishes its runs.
     let process: Int32
@@ -29,6 +30,7 @@ package actor ReplicaTracker {
   private struct Replica {
     var observation: Observation
     var hasListened: Bool = false
+    /// Whether polling for a listening socket has been started.
     var isPolled: Bool = false
     var isStopping: Bool = false
   }

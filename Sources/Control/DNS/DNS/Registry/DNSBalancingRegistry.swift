@@ -33,13 +33,13 @@ struct DNSBalancingRegistry: Sendable {
   /// The maximum number of settings per host.
   static let settingsMax = 10_000
 
-  private let name: PeerName
+  private let localPeer: PeerName
   private var lists: [PeerName: HostSettings] = [:]
   private var hasUnsentChanges = false
   /// The effective rules, keyed by lower-case fully qualified name.
   private(set) var rules: [String: Rule] = [:]
 
-  init(name: PeerName) { self.name = name }
+  init(name: PeerName) { localPeer = name }
 
   /// Sets a name's balancing policy or an address's weight. A nil `value` removes the setting.
   mutating func set(
@@ -49,14 +49,14 @@ struct DNSBalancingRegistry: Sendable {
     let latest = lists.values.compactMap { $0.settings[hostname]?.map(\.since).max() }.max()
     let since = max(
       since, min(latest ?? 0, GossipedDNSRecord.versionLimit) + (latest == nil ? 0 : 1))
-    var list = lists[name, default: HostSettings()]
+    var list = lists[localPeer, default: HostSettings()]
     var settings = list.settings[hostname, default: []].filter { $0.address != address }
     if let value { settings.append(Setting(address: address, value: value, since: since)) }
     list.settings[hostname] = settings.isEmpty ? nil : settings
     list.version = GossipedDNSRecord.version(after: list.version)
     let count = list.settings.values.reduce(0) { $0 + $1.count }
     guard count <= DNSBalancingRegistry.settingsMax else { throw .full(count - 1) }
-    lists[name] = list
+    lists[localPeer] = list
     hasUnsentChanges = true
     resolve([hostname])
   }
@@ -109,7 +109,7 @@ struct DNSBalancingRegistry: Sendable {
   /// Returns this host's encoded settings if they changed since the last call.
   mutating func takeUnsent() -> [[UInt8]] {
     defer { hasUnsentChanges = false }
-    return hasUnsentChanges ? [gob([name])] : []
+    return hasUnsentChanges ? [gob([localPeer])] : []
   }
 
   private func gob(_ origins: [PeerName]) -> [UInt8] {
@@ -127,10 +127,10 @@ struct DNSBalancingRegistry: Sendable {
     var names: [String] = []
     for (origin, list) in try DNSBalancingRegistry.lists(payload) {
       let former = lists[origin, default: HostSettings()]
-      if origin == name {
+      if origin == localPeer {
         // Our own list from before a restart, unless it is an echo of the current one.
         guard list.version >= former.version, list != former else { continue }
-        lists[name, default: HostSettings()].version = GossipedDNSRecord.version(
+        lists[localPeer, default: HostSettings()].version = GossipedDNSRecord.version(
           after: list.version)
         hasUnsentChanges = true
       } else if peers.contains(origin), list.version > former.version {

@@ -11,6 +11,7 @@ public struct InitialSyncTimer: Sendable {
   /// The time without gossip that ends the sync.
   public static let quiet = Duration.milliseconds(500)
 
+  /// The monotonic time at which the sync ends even if gossip is still arriving.
   private let latestDeadline: Duration
   /// When the sync ends unless more gossip arrives.
   public private(set) var deadline: Duration

@@ -34,6 +34,7 @@ public struct NameRegistry: Sendable {
   /// Incremented whenever an entry is added, changed or removed.
   public internal(set) var changeCount: UInt64 = 0
 
+  /// The limit on `count` for gossiped entries, and on `ownCount` for local ones.
   let countMax: Int
   /// The known peers. Only their entries are merged.
   private var peers: Set<PeerName> = []

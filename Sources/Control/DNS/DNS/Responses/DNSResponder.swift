@@ -30,7 +30,7 @@ public struct DNSResponder: Sendable {
   /// The UDP response limit in bytes, sent in EDNS. The default rarely fragments (RFC 9715).
   public let udpSizeMax: UInt16
   var random: ShuffleGenerator
-  private var name = PackedDomainName()
+  private var queryName = PackedDomainName()
   private let podmanDomain = DomainName(
     wire: [3] + Array("dns".utf8) + [6] + Array("podman".utf8) + [0])
   /// Round-robin counters, indexed by part of the name's hash.
@@ -52,18 +52,18 @@ public struct DNSResponder: Sendable {
     }
     let question: ParsedQuery
     do throws(DNSError) {
-      question = try ParsedQuery(query, name: &name)
+      question = try ParsedQuery(query, name: &queryName)
     } catch {
       guard let code = error.answer else { return .silence(error) }
       return ResponseBuilder.reject(query, code, into: &memory)
     }
     let client: DNSClientProfile = table.clients[source]
-    let isPodmans: Bool = !client.networks.isEmpty && name.remove(podmanDomain)
+    let isPodmans: Bool = !client.networks.isEmpty && queryName.remove(podmanDomain)
     var form: ClientVisibleAddresses.QueryNameForm = isPodmans ? .dotted : .full
     if question.labelCount == (isPodmans ? 3 : 1) { form = .short }
-    if form != .full { name.append(table.zone.domain) }
+    if form != .full { queryName.append(table.zone.domain) }
     let embedded: IPv4Address? = table.zone.embeddedAddress(of: question, query)
-    if let embedded { name = PackedDomainName(DomainName(reverse: embedded)) }
+    if let embedded { queryName = PackedDomainName(DomainName(reverse: embedded)) }
     var draft = ResponseBuilder(
       question, sizeMax: min(question.sizeMax(transport, udpSizeMax: Int(udpSizeMax)), memory.count)
     )
@@ -106,13 +106,13 @@ public struct DNSResponder: Sendable {
     for client: DNSClientProfile
   ) -> (PackedRecord, ClientVisibleAddresses)? {
     var form: ClientVisibleAddresses.QueryNameForm = asked
-    var record: PackedRecord? = table.find(name)
+    var record: PackedRecord? = table.find(queryName)
     // Aliases shadow only address queries; MX, TXT and others still go upstream.
     if record == nil, form == .full, !client.networks.isEmpty,
       type == .a || type == .aaaa || type == .any,
-      name.append(table.zone.domain)
+      queryName.append(table.zone.domain)
     {
-      (form, record) = (.bare, table.find(name))
+      (form, record) = (.bare, table.find(queryName))
     }
     guard let record, let selection = ClientVisibleAddresses(of: record, askedAs: form, by: client)
     else { return nil }

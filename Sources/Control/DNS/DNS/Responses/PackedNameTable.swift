@@ -39,6 +39,7 @@ struct NameTablePage: Sendable {
   /// The tombstone header of a removed record.
   private static let removed: UInt64 = 0xFF00
 
+  /// The hash slots, `slotSize` words each, followed by the overflow area.
   private(set) var words = [UInt64](
     repeating: 0, count: NameTablePage.slotCountMin * NameTablePage.slotSize)
   /// The number of hash slots, a power of two.
@@ -138,28 +139,29 @@ struct NameTablePage: Sendable {
 
 /// A view of a DNS record inside a `NameTablePage`.
 struct PackedRecord {
+  /// The storage of the whole page that holds the record.
   let words: [UInt64]
-  private let head: UInt64
+  private let slotHeader: UInt64
   /// The index in `words` of the record's first value.
   let first: Int
   let hash: UInt64
 
   init(words: [UInt64], slot: Int) {
     self.words = words
-    head = words[slot]
+    slotHeader = words[slot]
     hash = words[slot + 1]
-    let nameCount = Int(head & 0xFF)
+    let nameCount = Int(slotHeader & 0xFF)
     if nameCount > NameTablePage.nameSizeMax {
       first = Int(words[slot + 7]) + nameCount
     } else {
-      first = head >> 32 > 1 ? Int(words[slot + 7]) : slot + 7
+      first = slotHeader >> 32 > 1 ? Int(words[slot + 7]) : slot + 7
     }
   }
 
-  var kind: NameRecord.Kind? { NameRecord.Kind(rawValue: head >> 8 & 0xFF) }
-  var balancing: UInt64 { head >> 16 & 0xFF }
+  var kind: NameRecord.Kind? { NameRecord.Kind(rawValue: slotHeader >> 8 & 0xFF) }
+  var balancing: UInt64 { slotHeader >> 16 & 0xFF }
   /// The length of the PTR target in bytes.
-  var targetLength: Int { Int(head >> 24 & 0xFF) }
+  var targetLength: Int { Int(slotHeader >> 24 & 0xFF) }
   /// The number of value words.
-  var count: Int { Int(head >> 32) }
+  var count: Int { Int(slotHeader >> 32) }
 }

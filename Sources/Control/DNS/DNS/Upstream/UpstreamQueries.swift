@@ -54,6 +54,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
   /// One transmission of a query, identified by the fields that a response must match.
   private struct Attempt: Hashable {
     let server: Server
+    /// The local UDP source port.
     let port: UInt16
     let identifier: UInt16
   }
@@ -70,9 +71,10 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
   private var quota: FairShareQuota<IPv4Address>
   /// The key in `open` of the query that each outstanding attempt belongs to.
   private var numbers: [Attempt: UInt64] = [:]
-  private var lastNumber: UInt64 = 0
+  private var lastQueryNumber: UInt64 = 0
   /// Retry deadlines in ascending order; entries before `next` are done.
   private var schedule: [(deadline: Duration, number: UInt64)] = []
+  /// The index of the first entry of `schedule` that has not been handled.
   private var next = 0
   /// For each server that timed out, when it regains its normal priority.
   private var demotedUntil: [Server: Duration] = [:]
@@ -109,11 +111,11 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
       return (canAsk && quota.isHolding(source) ? [.quotaExceeded(source)] : [])
         + [.answer(answer, to: client, .serverFailure, by: nil, after: .zero)]
     }
-    lastNumber += 1
-    open[lastNumber] = PendingQuery(
+    lastQueryNumber += 1
+    open[lastQueryNumber] = PendingQuery(
       query: query, client: client, source: source, servers: ownServers.isEmpty ? nil : ownServers,
       start: now, deadline: now)
-    return send(lastNumber, now)
+    return send(lastQueryNumber, now)
   }
 
   /// Handles a datagram received on one of the source ports.

@@ -21,6 +21,7 @@ final class DNSTCPClientConnection: ChannelInboundHandler {
   private var openCount = 0
   private var unsentResponses = 0
   private var isReading = false
+  /// Whether buffered queries are being answered, to prevent re-entry.
   private var isAnswering = false
   private var isInputClosed = false
   private(set) var source = IPv4Address(bits: 0)

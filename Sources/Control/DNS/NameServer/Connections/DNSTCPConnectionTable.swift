@@ -103,20 +103,20 @@ final class DNSTCPConnectionTable {
 private struct TCPResponder {
   private var tables: SharedNameTable.Reader
   private var responder = DNSResponder(seed: .random(in: 0 ... .max))
-  private var memory = [UInt8](repeating: 0, count: 65_535)
+  private var responseBuffer = [UInt8](repeating: 0, count: 65_535)
 
   init(_ tables: SharedNameTable) { self.tables = SharedNameTable.Reader(tables) }
 
   mutating func answer(_ query: [UInt8], for source: IPv4Address) -> QueryOutcome {
     tables.refresh()
-    return TCPResponder.write(query, source, tables.table, &responder, &memory)
+    return TCPResponder.write(query, source, tables.table, &responder, &responseBuffer)
   }
 
   private static func write(
     _ query: [UInt8], _ source: IPv4Address, _ table: NameTable, _ responder: inout DNSResponder,
-    _ memory: inout [UInt8]
+    _ responseBuffer: inout [UInt8]
   ) -> QueryOutcome {
-    var space = memory.mutableSpan
+    var space = responseBuffer.mutableSpan
     return responder.answer(query.span, over: .tcp, from: table, for: source, into: &space)
   }
 
@@ -125,7 +125,7 @@ private struct TCPResponder {
     var buffer = ByteBuffer()
     buffer.reserveCapacity(length + 2)
     buffer.writeInteger(UInt16(truncatingIfNeeded: length))
-    buffer.writeBytes(memory[..<length])
+    buffer.writeBytes(responseBuffer[..<length])
     return buffer
   }
 }

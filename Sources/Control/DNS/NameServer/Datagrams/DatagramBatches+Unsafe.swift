@@ -17,14 +17,14 @@ struct ReceivedDatagrams: ~Copyable {
   /// The buffer size per datagram, above our advertised EDNS size of 1232 bytes.
   private static var lengthMax: Int { 1536 }
 
-  private let memory: UnsafeMutableRawPointer
+  private let payloads: UnsafeMutableRawPointer
   private let heads: UnsafeMutablePointer<clinux_received_datagrams>
   private(set) var count = 0
 
   init() {
-    unsafe memory = .allocate(
+    unsafe payloads = .allocate(
       byteCount: ReceivedDatagrams.countMax * ReceivedDatagrams.lengthMax, alignment: 64)
-    unsafe memory.initializeMemory(
+    unsafe payloads.initializeMemory(
       as: UInt8.self, repeating: 0,
       count: ReceivedDatagrams.countMax * ReceivedDatagrams.lengthMax)
     unsafe heads = .allocate(capacity: ReceivedDatagrams.countMax)
@@ -33,14 +33,14 @@ struct ReceivedDatagrams: ~Copyable {
   }
 
   deinit {
-    unsafe memory.deallocate()
+    unsafe payloads.deallocate()
     unsafe heads.deallocate()
   }
 
   /// Receives the next batch, replacing the previous one.
   mutating func receive(from socket: DatagramSocket) {
     let result = unsafe clinux_receive_datagrams(
-      socket.descriptor, memory, ReceivedDatagrams.lengthMax, heads,
+      socket.descriptor, payloads, ReceivedDatagrams.lengthMax, heads,
       UInt32(ReceivedDatagrams.countMax))
     count = min(max(0, Int(result)), ReceivedDatagrams.countMax)
   }
@@ -64,7 +64,7 @@ struct ReceivedDatagrams: ~Copyable {
   @_lifetime(borrow self)
   func bytes(_ index: Int) -> Span<UInt8> {
     let length = min(Int(head(index).length), ReceivedDatagrams.lengthMax)
-    let start = unsafe (memory + index * ReceivedDatagrams.lengthMax)
+    let start = unsafe (payloads + index * ReceivedDatagrams.lengthMax)
       .assumingMemoryBound(to: UInt8.self)
     let span = unsafe Span<UInt8>(_unsafeStart: start, count: length)
     return unsafe _overrideLifetime(span, borrowing: self)
@@ -78,15 +78,15 @@ struct OutgoingDatagrams: ~Copyable {
   /// The buffer size per datagram, in bytes.
   private static var lengthMax: Int { 1280 }
 
-  private let memory: UnsafeMutableRawPointer
+  private let payloads: UnsafeMutableRawPointer
   private let heads: UnsafeMutablePointer<clinux_sent_datagrams>
   private let pieces: UnsafeMutablePointer<iovec>
   private var count = 0
 
   init() {
-    unsafe memory = .allocate(
+    unsafe payloads = .allocate(
       byteCount: OutgoingDatagrams.countMax * OutgoingDatagrams.lengthMax, alignment: 64)
-    unsafe memory.initializeMemory(
+    unsafe payloads.initializeMemory(
       as: UInt8.self, repeating: 0,
       count: OutgoingDatagrams.countMax * OutgoingDatagrams.lengthMax)
     unsafe heads = .allocate(capacity: OutgoingDatagrams.countMax)
@@ -96,14 +96,14 @@ struct OutgoingDatagrams: ~Copyable {
   }
 
   deinit {
-    unsafe memory.deallocate()
+    unsafe payloads.deallocate()
     unsafe heads.deallocate()
     unsafe pieces.deallocate()
   }
 
   private var next: UnsafeMutableRawPointer {
     precondition(count < OutgoingDatagrams.countMax, "as many answers as there were queries")
-    return unsafe memory + count * OutgoingDatagrams.lengthMax
+    return unsafe payloads + count * OutgoingDatagrams.lengthMax
   }
 
   /// Returns the buffer for the next datagram.

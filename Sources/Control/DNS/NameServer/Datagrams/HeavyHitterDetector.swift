@@ -15,6 +15,7 @@ struct HeavyHitterDetector {
   /// The maximum number of senders tracked per period.
   private static let sampledMax: Int = 4096
 
+  /// The number of sampled queries from each client in the current period.
   private var samples: [IPv4Address: Int] = [:]
   private var periodStart: Duration = .zero
   /// The heavy hitters of the current and the previous period.

@@ -13,7 +13,7 @@ struct ResolvConfWatcher {
   private static let lengthMax = 64 << 10
 
   private let path: String
-  private var state: FileStatus?
+  private var lastReadStatus: FileStatus?
   private var isMissing = false
   private var lastCheck: Duration?
   /// The last configuration read successfully, if any.
@@ -33,14 +33,14 @@ struct ResolvConfWatcher {
     lastCheck = now
     let current = try? Files.status(of: path)
     // A recently written file may change again without a new timestamp.
-    if let current, current == state,
+    if let current, current == lastReadStatus,
       max(current.modifiedAt, current.changedAt) < .seconds(time(nil) - 1)
     {
       return .nothing
     }
     guard let current, let bytes = try? Files.read(path, limit: Self.lengthMax) else {
       defer { isMissing = true }
-      state = nil
+      lastReadStatus = nil
       return isMissing
         ? .nothing
         : .missing(
@@ -48,7 +48,7 @@ struct ResolvConfWatcher {
             + "another file")
     }
     let previous = isMissing ? nil : configuration
-    (state, isMissing) = (current, false)
+    (lastReadStatus, isMissing) = (current, false)
     configuration = ParsedResolvConf(bytes)
     return configuration == previous ? .nothing : .change
   }

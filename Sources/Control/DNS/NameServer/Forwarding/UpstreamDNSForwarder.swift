@@ -32,7 +32,7 @@ final class UpstreamDNSForwarder {
   private let options: NameServer.Options
   private let loop: any EventLoop
   private let counters: QueryCounters
-  private let note: @Sendable (NameServerEvent) -> Void
+  private let onEvent: @Sendable (NameServerEvent) -> Void
   private let quotaLog: QuotaViolationLog
   private let gate: EgressGate
   private var questions: UpstreamQueries<PendingQuery, UpstreamAddress>
@@ -60,7 +60,7 @@ final class UpstreamDNSForwarder {
   init(
     _ options: NameServer.Options, _ loop: any EventLoop, _ sockets: PolledUDPSocketSet,
     _ tables: SharedNameTable, _ counters: QueryCounters, _ quotaLog: QuotaViolationLog,
-    _ gate: EgressGate, _ note: @escaping @Sendable (NameServerEvent) -> Void
+    _ gate: EgressGate, _ onEvent: @escaping @Sendable (NameServerEvent) -> Void
   ) {
     self.tables = SharedNameTable.Reader(tables)
     self.options = options
@@ -68,7 +68,7 @@ final class UpstreamDNSForwarder {
     self.counters = counters
     self.quotaLog = quotaLog
     self.gate = gate
-    self.note = note
+    self.onEvent = onEvent
     var limits = UpstreamQueries<PendingQuery, UpstreamAddress>.Options()
     limits.timeout = options.timeout
     limits.countMax = options.openQueriesMax
@@ -239,7 +239,7 @@ final class UpstreamDNSForwarder {
     case .nothing:
       // An interface may appear later or be recreated with a new index.
       if let lastInterfaceLookup, now - lastInterfaceLookup > options.timeout { chooseServers() }
-    case .missing(let problem): note(.resolverFile(problem))
+    case .missing(let problem): onEvent(.resolverFile(problem))
     case .change:
       // Report even an unchanged list, to clear earlier warnings about the file.
       reportedServers = nil
@@ -256,12 +256,12 @@ final class UpstreamDNSForwarder {
     lastInterfaceLookup = named.contains(where: \.isLinkLocal) ? NIODeadline.time : nil
     if servers != reportedServers {
       reportedServers = servers
-      note(.servers(servers))
+      onEvent(.servers(servers))
       for (name, address) in found where address == nil {
-        note(.resolverFile("\(options.resolverFile): this host has no interface for \(name)"))
+        onEvent(.resolverFile("\(options.resolverFile): this host has no interface for \(name)"))
       }
       for problem in configuration.problems {
-        note(.resolverFile("\(options.resolverFile): \(problem)"))
+        onEvent(.resolverFile("\(options.resolverFile): \(problem)"))
       }
     }
   }
@@ -274,7 +274,7 @@ final class UpstreamDNSForwarder {
     } catch {
       guard !hasReportedSocketFailure else { return }
       hasReportedSocketFailure = true
-      note(.upstreamFailure(reason: "\(error.call) failed: \(Errno(error.number))"))
+      onEvent(.upstreamFailure(reason: "\(error.call) failed: \(Errno(error.number))"))
     }
   }
 }

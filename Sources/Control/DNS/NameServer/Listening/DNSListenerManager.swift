@@ -14,6 +14,7 @@ final class DNSListenerManager {
     /// A generation number that identifies stale callbacks for the same address.
     let number: Int
     var datagrams: [DatagramSocket] = []
+    /// The TCP listener; nil while not bound.
     var connections: (any Channel)?
     /// The number of consecutive failures.
     var failures = 0
@@ -27,7 +28,7 @@ final class DNSListenerManager {
   private let loop: any EventLoop
   private let sockets: PolledUDPSocketSet
   private let clients: NIOLoopBound<DNSTCPConnectionTable>
-  private let note: @Sendable (NameServerEvent) -> Void
+  private let onEvent: @Sendable (NameServerEvent) -> Void
   private var socketsByAddress: [IPv4Address: BoundSockets] = [:]
   private var lastGeneration = 0
   /// Listening channels for sockets bound by the caller.
@@ -37,13 +38,13 @@ final class DNSListenerManager {
 
   init(
     _ options: NameServer.Options, _ loop: any EventLoop, _ sockets: PolledUDPSocketSet,
-    _ clients: DNSTCPConnectionTable, _ note: @escaping @Sendable (NameServerEvent) -> Void
+    _ clients: DNSTCPConnectionTable, _ onEvent: @escaping @Sendable (NameServerEvent) -> Void
   ) {
     self.options = options
     self.loop = loop
     self.sockets = sockets
     self.clients = NIOLoopBound(clients, eventLoop: loop)
-    self.note = note
+    self.onEvent = onEvent
     inherited = DatagramSocket.inherited(options.inheritedSockets)
     guard !inherited.isEmpty else { return }
     // Some addresses are known only once Docker has answered.
@@ -124,7 +125,7 @@ final class DNSListenerManager {
     case .success(let channel):
       socketsByAddress[local.address]?.connections = channel
       socketsByAddress[local.address]?.failures = 0
-      note(.listening(local))
+      onEvent(.listening(local))
       channel.closeFuture.assumeIsolated().whenComplete { [self] _ in
         // Reopen unless we closed it deliberately.
         guard socketsByAddress[local.address]?.number == number else { return }
@@ -145,7 +146,7 @@ final class DNSListenerManager {
     place.failures += 1
     socketsByAddress[local.address] = place
     if place.failures == 2 {
-      note(.listenFailure(local, reason: failure.reason(at: local, for: transport)))
+      onEvent(.listenFailure(local, reason: failure.reason(at: local, for: transport)))
     }
     let pause =
       place.failures == 1 ? DNSListenerManager.initialDelay : TimeAmount(options.retryInterval)
