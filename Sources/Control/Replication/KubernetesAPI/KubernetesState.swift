@@ -41,6 +41,7 @@ package struct KubernetesState: Codable, Equatable, Sendable {
   package var services: [KubernetesService] = []
   /// Whether Weft replaces kube-proxy for node ports, external IPs and host connections.
   package var replacesProxy: Bool = false
+  /// This host's Node object; nil if weft-kube does not report it.
   package var node: Node?
   /// The base revision for the next `KubernetesDelta`; nil if the sender uses no deltas.
   package var revision: UInt64?

@@ -51,6 +51,7 @@ package final class ClusterStateReplicator: Component {
   }
 
   private let dependencies: Dependencies
+  /// This host's peer name.
   private let name: PeerName
   /// `firewall.keep_source`: whether policies see the original client of a forwarded connection.
   private let keepsSource: Bool

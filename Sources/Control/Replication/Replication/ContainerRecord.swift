@@ -17,6 +17,7 @@ package final class ContainerRecord: Codable, Equatable, Sendable {
   package let pod: String?
   /// The prefix lengths of `addresses`. Nil if the host runs an older version.
   package let lengths: [UInt8]?
+  /// What Docker or podman reports about the container; nil if neither has reported it.
   package let declaration: ContainerDeclaration?
 
   init(

@@ -5,6 +5,7 @@ internal import Routing
 
 /// Encodes this host's record, reusing the JSON of the containers that have not changed.
 struct HostRecordEncoder {
+  /// The containers of the last encoded record.
   private var members: [ContainerRecord] = []
   /// The JSON of each element of `members`.
   private var encoded: [String] = []

@@ -10,13 +10,14 @@ internal import Store
 
 /// This host's containers, with their names and labels.
 struct LocalContainers {
-  private var identities: [PortIndex: IsolationRules.PermittedSourceAddresses] = [:]
+  private var permittedSources: [PortIndex: IsolationRules.PermittedSourceAddresses] = [:]
   private var containerIdentities: [PortIndex: ContainerIdentity] = [:]
   /// The persisted identities, keyed by MAC address.
   private var stored: [String: ContainerIdentity]
   private var names: [IPv4Address: Set<StoredDNSRecord>] = [:]
   /// Whether all attachments from the previous run have been restored.
   private(set) var isComplete: Bool = false
+  /// The record of each container, by data plane port.
   private(set) var members: [PortIndex: ContainerRecord] = [:]
   /// The containers whose labels or declaration are known, sorted by MAC address.
   private(set) var identifiedMembers: [ContainerRecord] = []
@@ -39,10 +40,10 @@ struct LocalContainers {
     _ identity: IsolationRules.PermittedSourceAddresses?, at port: PortIndex, isGuarded: Bool,
     _ outbox: inout EventOutbox
   ) -> Bool {
-    guard identities[port] != identity else { return false }
+    guard permittedSources[port] != identity else { return false }
     defer { updateMember(at: port) }
     if identity == nil { set(nil, at: port, &outbox) }
-    identities[port] = identity
+    permittedSources[port] = identity
     guard let identity, containerIdentities[port] == nil else { return true }
     containerIdentities[port] =
       isComplete ? ContainerIdentity() : stored["\(identity.mac)"] ?? .plain
@@ -86,7 +87,7 @@ struct LocalContainers {
   mutating func set(
     _ containerIdentity: ContainerIdentity?, at port: PortIndex, _ outbox: inout EventOutbox
   ) {
-    guard let identity = identities[port] else { return }
+    guard let identity = permittedSources[port] else { return }
     containerIdentities[port] = containerIdentity
     updateMember(at: port)
     store(containerIdentity == .plain ? nil : containerIdentity, as: "\(identity.mac)", &outbox)
@@ -96,7 +97,7 @@ struct LocalContainers {
   mutating func complete(_ outbox: inout EventOutbox) {
     isComplete = true
     guard !stored.isEmpty else { return }
-    let present = Set(identities.values.map { "\($0.mac)" })
+    let present = Set(permittedSources.values.map { "\($0.mac)" })
     for key in stored.keys where !present.contains(key) { store(nil, as: key, &outbox) }
   }
 
@@ -108,7 +109,7 @@ struct LocalContainers {
     _ outbox: inout EventOutbox
   ) {
     for port in ports where containerIdentity(at: port).labels == nil {
-      guard let address = identities[port]?.addresses.first?.address,
+      guard let address = permittedSources[port]?.addresses.first?.address,
         let pod = objects.pod(at: address)
       else { continue }
       set(ContainerIdentity(labels: [:], pod: pod.fullName), at: port, &outbox)
@@ -149,7 +150,7 @@ struct LocalContainers {
   }
 
   private func member(at port: PortIndex) -> ContainerRecord? {
-    guard let identity = identities[port] else { return nil }
+    guard let identity = permittedSources[port] else { return nil }
     let addresses: [IPv4Address] = identity.addresses.map(\.address)
     let hostnames: [String] = addresses.flatMap { names[$0] ?? [] }.map(\.hostname)
     return ContainerRecord(

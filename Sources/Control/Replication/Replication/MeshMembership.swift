@@ -25,6 +25,7 @@ struct MeshMembership {
   /// The grace period after startup during which all hosts are assumed reachable.
   private static let trust: Duration = .seconds(10)
 
+  /// The peers currently in the mesh topology.
   private(set) var present: Set<PeerName> = []
   /// The hosts that were removed from the cluster, whose containers no policy matches any more.
   var removed: Set<PeerName> = []
@@ -88,6 +89,7 @@ struct MeshMembership {
 /// A leading-edge rate limiter: runs the first request at once and coalesces later ones.
 struct Throttle {
   private var nextAllowedTime = MeshInstant(nanoseconds: 0)
+  /// Whether the throttled action is waiting to run.
   var isWanted: Bool = false
 
   var deadline: MeshInstant? { isWanted ? nextAllowedTime : nil }

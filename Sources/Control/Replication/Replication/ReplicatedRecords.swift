@@ -133,6 +133,7 @@ struct ReplicatedRecords {
   /// message, this fits a neighbour's send queue.
   static let sentHostRecordSizeMax: Int = 6 << 20
 
+  /// Every record, including tombstones, by `ReplicatedRecord.key`.
   private(set) var all: [String: ReplicatedRecord] = [:]
   private(set) var policies: [String: NetworkPolicy] = [:]
   private(set) var reportOnlyPolicies: [String: NetworkPolicy] = [:]

@@ -15,6 +15,7 @@ package struct SavedCluster {
   /// The expiry in Unix seconds of each address allowed by DNS name, keyed by `MAC ADDRESS NAME`.
   package var resolvedNames: [String: Int] = [:]
   var kubernetes: KubernetesObjectCache?
+  /// Tracks which Kubernetes objects are in the store.
   var records = KubernetesCachePersistence()
   /// The seconds for which weftd has run with this store (`Tombstones.clock`).
   var clock: Int = 0

@@ -11,7 +11,9 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   /// The configuration requires AF_XDP, but the underlay does not support it.
   case underlayUnfit(String)
   case request(RequestValidationError)
+  /// The container or interface that the string describes is not attached.
   case notAttached(String)
+  /// The request conflicts with an attachment, address or network. The string is the message.
   case alreadyAttached(String)
   /// The address is already in use on the overlay. The string is the error message.
   case addressTaken(ARPClaim, String)

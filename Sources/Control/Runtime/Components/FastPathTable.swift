@@ -97,6 +97,7 @@ package struct InheritedFastPathState: Sendable {
   package enum MACLocation: Sendable {
     case port(PortIndex)
     case peer(PeerName)
+    /// Behind the static VTEP with this address and VNI.
     case endpoint(UnderlayAddress, VirtualNetwork)
   }
 

@@ -9,8 +9,8 @@ internal import Store
 /// The files in `mesh.keys_directory`. They are outside the store, so that membership and removals
 /// survive the loss of the store.
 package struct KeyDirectory: Sendable {
-  private let keyFile: PrivateFile
-  private let stateFile: PrivateFile
+  private let hostKeyFile: PrivateFile
+  private let enrolmentFile: PrivateFile
   /// The token that `weft join` writes. Deleted once the certificate is signed.
   private let joinToken: PrivateFile
   /// The join token at `mesh.token_file`, if that is set.
@@ -19,13 +19,13 @@ package struct KeyDirectory: Sendable {
   /// Returns nil if the host does not use keys.
   package init?(_ mesh: Configuration.Mesh?) {
     guard let mesh, let path = mesh.keysPath else { return nil }
-    keyFile = PrivateFile("\(path)/\(KeyFiles.hostKey)")
-    stateFile = PrivateFile("\(path)/\(KeyFiles.membership)")
+    hostKeyFile = PrivateFile("\(path)/\(KeyFiles.hostKey)")
+    enrolmentFile = PrivateFile("\(path)/\(KeyFiles.membership)")
     joinToken = PrivateFile("\(path)/\(KeyFiles.token)")
     configuredToken = mesh.tokenFile.map(PrivateFile.init)
   }
 
-  package var paths: [String] { [stateFile.writablePath, keyFile.writablePath] }
+  package var paths: [String] { [enrolmentFile.writablePath, hostKeyFile.writablePath] }
 
   private enum Contents {
     case enrolment(Enrolment)
@@ -39,7 +39,7 @@ package struct KeyDirectory: Sendable {
     case .enrolment(let enrolment):
       guard configuredName ?? enrolment.host.name == enrolment.host.name else {
         throw MembershipError(
-          "mesh.name differs from the certificate in \(stateFile.path), which is for "
+          "mesh.name differs from the certificate in \(enrolmentFile.path), which is for "
             + "\(enrolment.host.title): restore the name or, on a cloned machine, run "
             + "'weft join --force' with a new token")
       }
@@ -55,9 +55,9 @@ package struct KeyDirectory: Sendable {
     switch try read() {
     case .enrolment(let stored): enrolment = stored
     case .token(let token):
-      let file: [UInt8] = try parse(keyFile) { $0 } ?? HostKeys.generate(random: &random)
+      let file: [UInt8] = try parse(hostKeyFile) { $0 } ?? HostKeys.generate(random: &random)
       let keys = try HostKeys(file: file)
-      try write(file, to: keyFile)
+      try write(file, to: hostKeyFile)
       enrolment = Enrolment(token: token, name: name, nickname: nickname, keys: keys)
       try save(enrolment)
     }
@@ -66,7 +66,7 @@ package struct KeyDirectory: Sendable {
   }
 
   package func save(_ enrolment: Enrolment) throws(MembershipError) {
-    try write(enrolment.file, to: stateFile)
+    try write(enrolment.file, to: enrolmentFile)
   }
 
   /// Returns a status message if `mesh.token_file` has a token of another cluster.
@@ -91,15 +91,15 @@ package struct KeyDirectory: Sendable {
     }
     if let stored { return .enrolment(stored) }
     throw MembershipError(
-      "\((configuredToken ?? stateFile).path) does not exist, and this host has not joined a "
+      "\((configuredToken ?? enrolmentFile).path) does not exist, and this host has not joined a "
         + "cluster: run 'weft init' or 'weft join', or put a token into mesh.token_file")
   }
 
   private func storedEnrolment() throws(MembershipError) -> Enrolment? {
     let advice: String = "; restore the directory, or run 'weft join --force' with a new token"
-    let keys: HostKeys? = try parse(keyFile, advice: advice, HostKeys.init(file:))
-    return try parse(stateFile, advice: advice) { bytes throws(MembershipError) in
-      guard let keys else { throw MembershipError("\(keyFile.path) is missing") }
+    let keys: HostKeys? = try parse(hostKeyFile, advice: advice, HostKeys.init(file:))
+    return try parse(enrolmentFile, advice: advice) { bytes throws(MembershipError) in
+      guard let keys else { throw MembershipError("\(hostKeyFile.path) is missing") }
       return try Enrolment(file: bytes, keys: keys)
     }
   }

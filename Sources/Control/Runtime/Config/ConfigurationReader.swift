@@ -9,12 +9,12 @@ import TOML
 struct ConfigurationReader {
   var issues: ConfigurationIssueCollector
   private let file: String
-  private let root: [String: TOMLNode]
+  private let rootTable: [String: TOMLNode]
 
   init(file: String, root: [String: TOMLNode]) {
     issues = ConfigurationIssueCollector(file: file)
     self.file = file
-    self.root = root
+    self.rootTable = root
   }
 
   mutating func read() -> Configuration {
@@ -66,8 +66,8 @@ struct ConfigurationReader {
 
   /// Reads a `[name]` section; empty if it is absent.
   private mutating func section(_ name: String) -> SectionStorage {
-    if name.isEmpty { return SectionStorage(nodes: root) }
-    guard let node = root[name] else { return SectionStorage() }
+    if name.isEmpty { return SectionStorage(nodes: rootTable) }
+    guard let node = rootTable[name] else { return SectionStorage() }
     switch node.content {
     case .table(let members):
       let section = SectionStorage(isPresent: true, line: node.line, nodes: members)
@@ -86,7 +86,7 @@ struct ConfigurationReader {
 
   /// Reads all `[[name]]` sections.
   private mutating func sections(_ name: String) -> [SectionStorage] {
-    guard let node = root[name] else { return [] }
+    guard let node = rootTable[name] else { return [] }
     let accepted = "[[\(name)]] sections"
     switch node.content {
     case .array(let elements):

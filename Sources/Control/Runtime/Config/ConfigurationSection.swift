@@ -50,6 +50,7 @@ struct SectionStorage: Sendable {
   var line: Int?
   /// The keys as written, including invalid ones.
   var nodes: [String: TOMLNode] = [:]
+  /// The parsed value of each key, by key name.
   var values: [String: any Sendable] = [:]
   /// The secrets that were loaded for a key. A reload treats them as part of the key's value.
   var secrets: [String: [Password]] = [:]

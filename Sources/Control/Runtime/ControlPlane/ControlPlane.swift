@@ -42,6 +42,7 @@ package actor ControlPlane {
   private(set) var isStopping = false
   /// Whether the daemon is handing over and only keeps its mesh sessions alive.
   private var isRetired: Bool = false
+  /// Whether a packet trace is running. Only one may run at a time.
   var isTracing = false
   /// Whether the host has left its cluster with `weft reset`.
   package internal(set) var isReset: Bool = false
@@ -65,6 +66,7 @@ package actor ControlPlane {
   private struct StartupParameters {
     let random: any RandomNumberGenerator & Sendable
     let openTransport: TransportFactory
+    /// When the control plane started.
     let time: MeshInstant
     /// The addresses of the peers to dial, as saved by the previous run.
     let targets: StoredPeerTargets

@@ -13,6 +13,7 @@ final class SQLiteConnection {
   private let database: OpaquePointer
   /// The prepared statements (`sqlite3_stmt`), by SQL text.
   private var statements: [String: OpaquePointer] = unsafe [:]
+  /// Keeps this process from opening the file twice; nil if opened without that lock.
   private let claim: InProcessFileLock?
 
   /// The maximum row size in bytes: a record plus its key.

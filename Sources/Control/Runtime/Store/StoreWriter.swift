@@ -20,6 +20,7 @@ public final class StoreWriter: Sendable {
   private struct PendingSave {
     /// The changes that are discarded if the write fails.
     let changes: [StoreChange]
+    /// Called once the changes are durable or have failed.
     let then: Completion
 
     /// The approximate memory footprint in bytes.

@@ -58,7 +58,7 @@ package struct ConfigurationIssueCollector {
 
   let file: String
   package private(set) var found: [ConfigurationIssue] = []
-  private var omitted = 0
+  private var omittedCount = 0
 
   package init(file: String) {
     self.file = file
@@ -70,7 +70,7 @@ package struct ConfigurationIssueCollector {
     weight: ConfigurationIssue.Severity = .mistake
   ) {
     guard found.count < Self.countMax else {
-      omitted += 1
+      omittedCount += 1
       return
     }
     found.append(
@@ -84,11 +84,11 @@ package struct ConfigurationIssueCollector {
   package func errors(waits: Bool = false) -> ConfigurationErrors? {
     var sorted = sorted.filter { $0.weight == .mistake || $0.weight == .absence && !waits }
     guard !sorted.isEmpty else { return nil }
-    if omitted > 0 {
+    if omittedCount > 0 {
       sorted.append(
         ConfigurationIssue(
           file: file, line: nil, column: nil, key: "",
-          message: "\(omitted) more problems are not shown", accepted: ""))
+          message: "\(omittedCount) more problems are not shown", accepted: ""))
     }
     return ConfigurationErrors(issues: sorted)
   }

@@ -64,14 +64,14 @@ private final class HTTPStatusReader: ChannelInboundHandler {
 
   /// Completed with whether the response has a 2xx or 3xx status.
   private let outcome: EventLoopPromise<Bool>
-  private var bytes: [UInt8] = []
+  private var statusLine: [UInt8] = []
 
   init(_ outcome: EventLoopPromise<Bool>) { self.outcome = outcome }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-    bytes += unwrapInboundIn(data).readableBytesView.prefix(Self.length - bytes.count)
-    guard bytes.count == Self.length, let digit = bytes.last else { return }
-    outcome.succeed(bytes.starts(with: "HTTP/1.".utf8) && "23".utf8.contains(digit))
+    statusLine += unwrapInboundIn(data).readableBytesView.prefix(Self.length - statusLine.count)
+    guard statusLine.count == Self.length, let digit = statusLine.last else { return }
+    outcome.succeed(statusLine.starts(with: "HTTP/1.".utf8) && "23".utf8.contains(digit))
   }
 
   func channelInactive(context: ChannelHandlerContext) { outcome.succeed(false) }

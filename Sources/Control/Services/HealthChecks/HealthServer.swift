@@ -43,7 +43,7 @@ package final class HealthServer: Sendable {
   private typealias Update = (ports: Set<UInt16>, then: @Sendable ([UInt16]) -> Void)
 
   private let answers: Mutex<[UInt16: HealthResponse]> = Mutex([:])
-  private let updates: AsyncStream<Update>.Continuation
+  private let portUpdates: AsyncStream<Update>.Continuation
   private let bindAddresses: [String]
   private let limiter: ConnectionLimiter
   private let logger: Logger
@@ -54,7 +54,7 @@ package final class HealthServer: Sendable {
     bindAddresses = hasIPv6 ? ["::", "0.0.0.0"] : ["0.0.0.0"]
     limiter = ConnectionLimiter(at: "the health check ports", RecentlyLimitedClients(), logger)
     let stream: AsyncStream<Update>
-    (stream, updates) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+    (stream, portUpdates) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     Task { await apply(stream) }
   }
 
@@ -64,7 +64,7 @@ package final class HealthServer: Sendable {
     _ wanted: [UInt16: HealthResponse], then: @escaping @Sendable ([UInt16]) -> Void
   ) {
     answers.withLock { $0 = wanted }
-    updates.yield((Set(wanted.keys), then))
+    portUpdates.yield((Set(wanted.keys), then))
   }
 
   private func apply(_ stream: AsyncStream<Update>) async {

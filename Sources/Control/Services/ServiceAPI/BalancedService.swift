@@ -34,6 +34,7 @@ package struct BalancedService: StrictRequest {
   package var balance: Algorithm = .roundRobin
   /// Maps host ports to service ports.
   package var publish: [PortMapping] = []
+  /// Which hosts open the ports in `publish`.
   package var mode: Mode = .ingress
   /// The replicas' health check; if nil, every replica counts as healthy.
   package var check: HealthCheck?
@@ -153,6 +154,7 @@ package struct ReplicaSelector: RawRepresentable, Codable, Equatable, Sendable {
     case address(IPv4Address)
   }
 
+  /// The selector as the user wrote it.
   package let rawValue: String
   package let mark: Criterion
   /// The relative weight of each matching replica; 0 stops new connections.

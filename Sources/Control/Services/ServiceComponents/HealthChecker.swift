@@ -15,9 +15,11 @@ package final class HealthChecker: Component {
 
   private struct CheckedReplica {
     let service: BalancedService
+    /// The replica's address and port to probe.
     let server: SocketAddress
     /// The time of the next probe, in seconds of `HealthChecker.time`.
     var next: Int
+    /// Consecutive failed probes.
     var failureCount: Int
   }
 

@@ -16,7 +16,7 @@ internal import Routing
 package final class SourceIPPreserver: Component {
   /// The last cluster view. Nil unless the feature is enabled and the replicator is active.
   private var view: ClusterView?
-  private var subnets: [PortIndex: [IPv4Prefix]] = [:]
+  private var containerAddresses: [PortIndex: [IPv4Prefix]] = [:]
   /// The ports that carry all of their container's traffic.
   private var routed: Set<PortIndex> = []
   private var paths = GatewayReturnPaths()
@@ -28,7 +28,7 @@ package final class SourceIPPreserver: Component {
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     // The view update that follows this event recomputes the paths.
     guard case .attachedContainer(let port, let attachedContainer) = event else { return }
-    subnets[port] = attachedContainer?.identity.addresses
+    containerAddresses[port] = attachedContainer?.identity.addresses
     if attachedContainer == nil { routed.remove(port) }
   }
 
@@ -75,7 +75,7 @@ package final class SourceIPPreserver: Component {
         paths.gateways[mac] = hostEntry.hostRecord.addresses
       }
     }
-    for (port, prefixes) in subnets {
+    for (port, prefixes) in containerAddresses {
       for one in prefixes {
         paths.servers[one.address] =
           routed.contains(port) ? IPv4Prefix(one.address, clamping: 0) : one

@@ -7,6 +7,7 @@ package import Policy
 /// persisted.
 package struct LabelService: Codable, Equatable {
   package let name: String
+  /// The virtual IP, with its subnet's prefix length.
   package var address: IPv4Prefix
   /// When the address was allocated, in Unix seconds. The oldest address wins.
   var allocatedAt: Int

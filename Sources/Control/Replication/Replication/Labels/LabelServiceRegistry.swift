@@ -29,12 +29,13 @@ struct LabelServiceRegistry {
   private struct DeclaredService {
     let name: String
     let subnet: IPv4Prefix
+    /// The Docker Compose project, if any.
     let project: String?
     /// The distinct values of `weft.service` and `weft.publish` among the replicas.
     var variants: Set<[String: String]> = []
   }
 
-  private let peer: PeerName
+  private let localPeer: PeerName
   private var record: HostLabelRecord
   /// This host's announcements. All dictionaries are keyed by `LabelService.id`.
   private var own: [String: LabelService]
@@ -44,13 +45,13 @@ struct LabelServiceRegistry {
   private var vacantSince: [String: Int] = [:]
   /// The merged announcements of all hosts.
   private var all: [String: LabelService] = [:]
-  private var balanced: [BalancedService] = []
+  private var balancedServices: [BalancedService] = []
   private var portConflictMessages: [String] = []
   /// The seconds since startup, as counted by `tick`.
   private var time: Int = 0
 
   init(_ options: ControlPlaneOptions, saved: HostLabelRecord?) {
-    peer = options.mesh?.name ?? .unknown
+    localPeer = options.mesh?.name ?? .unknown
     record = HostLabelRecord(
       nickname: options.config.mesh.nickname.lowercased(),
       publishesForPeers: options.config.firewall.publishesForPeers,
@@ -130,7 +131,7 @@ struct LabelServiceRegistry {
   }
 
   func addServices(to view: inout ClusterView) {
-    for service in balanced {
+    for service in balancedServices {
       view.services[service.name] = service
       view.labelServices[service.name] = all[service.name]
     }
@@ -204,7 +205,7 @@ struct LabelServiceRegistry {
     var taken: [(port: PortMapping, owner: String)] = created.flatMap { service in
       service.publish.map { ($0, service.name) }
     }
-    (balanced, portConflictMessages) = ([], [])
+    (balancedServices, portConflictMessages) = ([], [])
     for (id, one) in all.sorted(by: { ($0.value.changedAt, $0.key) < ($1.value.changedAt, $1.key) })
     {
       guard NetworkLabels.isName(one.name), let labels = try? NetworkLabels(one.labels) else {
@@ -226,12 +227,12 @@ struct LabelServiceRegistry {
           "the service \(id) is not published on port \(port.port), which \(rival) has; choose "
             + "another port in weft.publish")
       }
-      balanced.append(service)
+      balancedServices.append(service)
     }
   }
 
   private func publishes(_ entry: NetworkLabels.Port, of id: String) -> Bool {
-    [nil, record.nickname, "\(peer)"].contains(entry.host)
+    [nil, record.nickname, "\(localPeer)"].contains(entry.host)
       && (record.publishesForPeers || own[id]?.published.contains(entry) == true)
   }
 
@@ -241,7 +242,7 @@ struct LabelServiceRegistry {
     _ outbox: inout EventOutbox
   ) {
     var needed: Set<IPv4Prefix> = Set(
-      balanced.filter { !$0.publish.isEmpty }.compactMap { $0.prefix?.subnet })
+      balancedServices.filter { !$0.publish.isEmpty }.compactMap { $0.prefix?.subnet })
     record.exposedSubnets += needed.subtracting(record.exposedSubnets).filter {
       !prefixes.reaches($0)
     }

@@ -5,6 +5,7 @@ import Policy
 
 /// A name in a label, which means containers of one network.
 package struct ScopedName: Hashable {
+  /// A container's name, which is looked up only within `subnet`.
   let text: String
   let subnet: IPv4Prefix
 

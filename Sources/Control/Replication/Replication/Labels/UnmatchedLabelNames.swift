@@ -13,21 +13,22 @@ struct UnmatchedLabelNames {
   private struct Reference: Hashable {
     let container: String
     let key: NetworkLabels.Key
+    /// The container name that the policy label refers to.
     let name: String
     let subnets: [IPv4Prefix]
   }
 
   private var matched: Set<Reference> = []
   private var secondsUnmatched: [Reference: Int] = [:]
-  private var isStale: Bool = true
+  private var hasViewChanged: Bool = true
 
-  mutating func viewChanged() { isStale = true }
+  mutating func viewChanged() { hasViewChanged = true }
 
   /// Call each second.
   mutating func tick(_ view: ClusterView) {
     secondsUnmatched = secondsUnmatched.mapValues { $0 + 1 }
-    guard isStale else { return }
-    isStale = false
+    guard hasViewChanged else { return }
+    hasViewChanged = false
     let all: Set<Reference> = Set(view.own.members.flatMap { Self.references(of: $0, in: view) })
     matched.formIntersection(all)
     if matched.count < all.count {

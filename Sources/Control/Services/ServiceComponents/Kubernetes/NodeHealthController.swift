@@ -16,6 +16,7 @@ package final class NodeHealthController: Component {
 
   /// A Service with `healthCheckNodePort`, and its ready endpoints on this node.
   private struct Check: Equatable {
+    /// The Service, as `namespace/name`.
     let name: String
     /// The number of ready endpoints on this node.
     let count: Int

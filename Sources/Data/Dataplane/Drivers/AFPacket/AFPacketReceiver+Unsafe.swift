@@ -28,6 +28,7 @@ struct AFPacketReceiver: ~Copyable {
   private let isUnderlay: Bool
   /// Publishes read progress to the tc programs that redirect frames here; nil without them.
   private let backlogs: PuntBacklogs?
+  /// The receive buffers: `stride` bytes for each element of `messages`.
   private let buffers: UnsafeMutablePointer<UInt8>
   private let messages: UnsafeMutablePointer<clinux_received_segment>
   private var messageCount: Int = 0
@@ -41,6 +42,7 @@ struct AFPacketReceiver: ~Copyable {
   private var sentMark: UInt32 = 0
   /// Whether the last read returned a GSO packet.
   private var wasLarge: Bool = false
+  /// Polls since data was last read; the socket is read less often as this grows.
   private var emptyReads: UInt32 = 0
 
   init(descriptor: CInt, isUnderlay: Bool, backlogs: PuntBacklogs? = nil) {

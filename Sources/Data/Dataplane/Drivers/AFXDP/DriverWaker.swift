@@ -8,7 +8,7 @@ internal import XDP
 ///
 /// Runs in every iteration, because a driver may set a flag just after a ring was refilled.
 struct DriverWaker: BitwiseCopyable, Sendable {
-  private let descriptor: CInt
+  private let socketFD: CInt
   private let flags: WakeupFlags
   private let isBusyPolling: Bool
   /// The fill ring's producer index at the last RX wakeup.
@@ -23,7 +23,7 @@ struct DriverWaker: BitwiseCopyable, Sendable {
   /// Returns nil for a copy-mode socket.
   init?(_ socket: XDPSocket, isBusyPolling: Bool) {
     guard let flags = socket.wakeupFlags else { return nil }
-    descriptor = socket.descriptor
+    socketFD = socket.descriptor
     self.flags = flags
     self.isBusyPolling = isBusyPolling
   }
@@ -38,7 +38,7 @@ struct DriverWaker: BitwiseCopyable, Sendable {
     // testing for a non-empty ring would wake an idle queue forever.
     if isBusyPolling || (flags.isWantedForFill && flags.fillCursor != filledSeen) {
       filledSeen = flags.fillCursor
-      cxdp_wakeup_receiving(descriptor)
+      cxdp_wakeup_receiving(socketFD)
     }
     let unsent: UInt32 = rings.transmit.outstandingCount()
     guard unsent > 0, flags.isWantedForTransmit else { return 0 }
@@ -52,7 +52,7 @@ struct DriverWaker: BitwiseCopyable, Sendable {
     waited = 0
     // With busy polling, `sendto` runs only the driver's RX context. virtio_net, and igb with few
     // queues, transmit in a different one.
-    if isBusyPolling { cxdp_wakeup_by_poll(descriptor) } else { _ = cxdp_wakeup(descriptor) }
+    if isBusyPolling { cxdp_wakeup_by_poll(socketFD) } else { _ = cxdp_wakeup(socketFD) }
     return 1
   }
 

@@ -8,8 +8,8 @@ struct ZeroCopyInterface: Sendable {
   /// Status text on whether busy polling is active. Nil if the workers sleep and need interrupts.
   private(set) var remark: String?
   private var directory: InterfaceSysfs?
-  private var deferral: IRQDeferral?
-  private var missedCountAtOpen: UInt64 = 0
+  private var irqDeferral: IRQDeferral?
+  private var rxMissedAtOpen: UInt64 = 0
 
   private static let missedName: String = "statistics/rx_missed_errors"
 
@@ -18,24 +18,24 @@ struct ZeroCopyInterface: Sendable {
     do throws(XDPError) {
       let directory = try InterfaceSysfs(interface: interface)
       self.directory = directory
-      missedCountAtOpen = (try? directory.number(Self.missedName)) ?? 0
+      rxMissedAtOpen = (try? directory.number(Self.missedName)) ?? 0
       guard idle == .spin else { return }
-      deferral = try IRQDeferral(directory)
+      irqDeferral = try IRQDeferral(directory)
       remark = "busy polling"
     } catch {
       if idle == .spin { remark = IRQDeferral.advice(after: error) }
     }
   }
 
-  var isBusyPolled: Bool { deferral != nil }
+  var isBusyPolled: Bool { irqDeferral != nil }
 
   /// Frames that the NIC dropped for lack of buffers since the port opened. No socket counts them.
   var missedCount: UInt64 {
     let now: UInt64 = (try? directory?.number(Self.missedName)) ?? 0
     // Some drivers reset the counter along with the NIC.
-    return now < missedCountAtOpen ? now : now - missedCountAtOpen
+    return now < rxMissedAtOpen ? now : now - rxMissedAtOpen
   }
 
   /// Restores the original interrupt settings.
-  func close() { deferral?.end() }
+  func close() { irqDeferral?.end() }
 }

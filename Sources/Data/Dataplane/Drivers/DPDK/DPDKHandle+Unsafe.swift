@@ -27,6 +27,7 @@ final class DPDKHandle: @unchecked Sendable {
   let summary: String
   private let library: weft_dpdk
   private let lock: Lock<Void> = Lock(())
+  /// The C library's handle of the open device; nil once closed.
   private var port: OpaquePointer?
 
   /// Opens the device, loading the library and initialising DPDK on first use.

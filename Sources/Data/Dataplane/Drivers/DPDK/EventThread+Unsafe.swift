@@ -10,6 +10,7 @@ internal import Glibc
 @safe
 final class EventThread: Sendable {
   private final class Loop: Sendable {
+    /// The descriptors to poll: `watched` triggers `body`, and `stop` ends the thread.
     let events: (watched: CInt, stop: CInt)
     /// The longest wait between runs of `body`.
     let milliseconds: CInt
@@ -32,7 +33,7 @@ final class EventThread: Sendable {
     }
   }
 
-  private let stopEvent: CInt
+  private let stopEventFD: CInt
   /// The `pthread_t`.
   private let thread: UInt64
 
@@ -41,10 +42,10 @@ final class EventThread: Sendable {
     _ name: String, for port: String, upon event: CInt, orAfter milliseconds: CInt,
     _ body: @escaping @Sendable () -> Void
   ) throws(EngineFailure) {
-    let stopEvent: CInt = clinux_event()
-    guard stopEvent >= 0 else { throw .event(number: -stopEvent) }
+    let stopEventFD: CInt = clinux_event()
+    guard stopEventFD >= 0 else { throw .event(number: -stopEventFD) }
     var thread: UInt64 = 0
-    let loop = unsafe Unmanaged.passRetained(Loop((event, stopEvent), milliseconds, body))
+    let loop = unsafe Unmanaged.passRetained(Loop((event, stopEventFD), milliseconds, body))
     let result = unsafe clinux_start_thread(
       name, &thread,
       { context in
@@ -53,17 +54,17 @@ final class EventThread: Sendable {
       }, loop.toOpaque())
     guard result == 0 else {
       unsafe loop.release()
-      close(stopEvent)
+      close(stopEventFD)
       throw .thread(for: port, number: -result)
     }
-    self.stopEvent = stopEvent
+    self.stopEventFD = stopEventFD
     self.thread = thread
   }
 
   /// Stops and joins the thread. Call only once.
   func stop() {
-    signal(stopEvent)
+    signal(stopEventFD)
     clinux_join_thread(thread)
-    close(stopEvent)
+    close(stopEventFD)
   }
 }

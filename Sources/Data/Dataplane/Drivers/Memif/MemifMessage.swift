@@ -19,6 +19,7 @@ enum MemifMessage: Equatable {
   struct Ring: Equatable {
     var isFromClient: Bool
     var index: Int
+    /// The index of the shared memory region that contains the ring.
     var region: Int
     /// The byte offset within the region.
     var offset: Int

@@ -19,7 +19,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
   private var receiveRing: MemifRing?
   private var transmitRing: MemifRing?
   private let regions: MemifRegions
-  private let disconnectEvent: CInt
+  private let disconnectEventFD: CInt
   /// The client's buffer for each batch index.
   private var buffers: [64 of UnsafeMutableRawPointer?] = unsafe .init(repeating: nil)
   /// Whether frames were put on the TX ring since the last flush.
@@ -32,14 +32,14 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     receiveRing = memory.fromClient.dropFirst(number).first
     transmitRing = memory.toClient.dropFirst(number).first
     regions = memory.regions
-    disconnectEvent = memory.disconnectEvent
+    disconnectEventFD = memory.disconnectEvent
   }
 
   /// Stops using the rings and signals the control thread to disconnect the client.
   @inline(never)
   private mutating func giveUp() {
     (receiveRing, transmitRing) = (nil, nil)
-    signal(disconnectEvent)
+    signal(disconnectEventFD)
   }
 
   /// Roughly the number of bytes prefetched when a descriptor is read.

@@ -31,6 +31,7 @@ struct MemifRing: BitwiseCopyable {
     @inline(__always) var length: UInt32 { UInt32(truncatingIfNeeded: word >> 32) }
   }
 
+  /// The start of the ring's header in shared memory. The descriptors follow the header.
   private let base: UnsafeMutableRawPointer
   private let indexMask: UInt16
   /// The index of the next descriptor to process.

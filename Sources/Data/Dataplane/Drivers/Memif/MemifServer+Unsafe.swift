@@ -16,6 +16,7 @@ internal import Glibc
 @safe
 final class MemifServer: Sendable {
   private struct Client {
+    /// The file descriptor of the client's control socket.
     let connection: CInt
     var session: MemifSession
   }

@@ -16,6 +16,7 @@ public final class MemoryPort {
   var descriptor: CInt?
   private var kernel: KernelSideXDPRings
   private let rings: SimulatedXDPRings
+  /// The frame buffer memory of the worker that polls the port.
   private let frames: MappedMemory
   private var memory: QueueMemory<AFXDPQueue>?
   private var scratch: [UInt8] = []

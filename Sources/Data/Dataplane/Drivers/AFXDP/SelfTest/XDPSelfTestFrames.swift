@@ -7,6 +7,7 @@ internal import Inet
 /// The payload is the test's cookie, a sequence number and a pattern derived from the cookie.
 struct XDPSelfTestFrames {
   let length: Int
+  /// The Ethernet header and cookie that start every frame.
   private let header: [UInt8]
   private let payloadPattern: [UInt8]
   /// The next sequence number.
