@@ -26,7 +26,7 @@ struct DecapDevice: Sendable {
   /// The veth in the private namespace.
   private let exit: InterfaceIndex
   private let programs: TCPrograms
-  private var addresses: Set<UnderlayAddress> = []
+  private var localAddresses: Set<UnderlayAddress> = []
   /// The VXLAN device of each UDP port, in the host namespace like the containers' veths.
   private var devices: [UInt16: InterfaceIndex] = [:]
 
@@ -63,7 +63,7 @@ struct DecapDevice: Sendable {
   mutating func receive(
     at wanted: Set<UnderlayAddress>, _ ports: Set<UInt16>
   ) throws(HostNetworkError) {
-    for address in wanted.subtracting(addresses) {
+    for address in wanted.subtracting(localAddresses) {
       try privateNamespace.namespace.run { () throws(HostNetworkError) in
         var netlink = try NetlinkSocket()
         let inner = try netlink.existingLink(named: Self.pairName)
@@ -71,7 +71,7 @@ struct DecapDevice: Sendable {
         try netlink.addUnderlayAddress(UnderlayPrefix(address, clamping: 128), to: inner.index)
         if address.isIPv6 { try netlink.routeAllIPv6(through: inner.index) }
       }
-      addresses.insert(address)
+      localAddresses.insert(address)
     }
     for port in ports where devices[port] == nil {
       devices[port] = try makeDevice(port, in: NetworkNamespace.own())

@@ -16,8 +16,9 @@ struct FastPathTunnels {
   private let programs: TCPrograms
   /// The device that strips VXLAN headers; nil until there is a tunnel, and while `problem` is set.
   private var decapDevice: DecapDevice?
-  private var tunnels: VXLANOffloadSockets
+  private var offloadSockets: VXLANOffloadSockets
   private var paths: [Location: FastPathTunnel] = [:]
+  /// The local addresses and UDP ports that receive tunnel packets.
   private var addresses: [UnderlaySocketAddress] = []
   private var associations: Set<InboundSAIdentifier> = []
   /// Seconds until creating the decap device is retried.
@@ -33,7 +34,7 @@ struct FastPathTunnels {
 
   init(_ programs: TCPrograms, _ engine: any PuntPathEngine) {
     self.programs = programs
-    tunnels = VXLANOffloadSockets(engine)
+    offloadSockets = VXLANOffloadSockets(engine)
   }
 
   /// The sorted remote addresses of the tunnels.
@@ -46,7 +47,7 @@ struct FastPathTunnels {
   mutating func setAddresses(_ wanted: [UnderlaySocketAddress]) {
     let gone = Set(addresses).subtracting(wanted)
     addresses = wanted
-    if wanted.isEmpty { tunnels.closeAll(behind: decapDevice) }
+    if wanted.isEmpty { offloadSockets.closeAll(behind: decapDevice) }
     configure()
     for one in gone { programs.addresses[Self.key(one)] = nil }
     for one in wanted { programs.addresses[Self.key(one)] = 1 }
@@ -126,11 +127,11 @@ struct FastPathTunnels {
   /// Removes the decap device, so that all received tunnel packets go to the workers.
   mutating func end() {
     for path in paths.values { setSource(nil, of: path) }
-    tunnels.closeAll(behind: decapDevice)
+    offloadSockets.closeAll(behind: decapDevice)
     decapDevice = nil
     DecapDevice.removeDevices()
     // Any tunnel device that could not be deleted is gone now.
-    tunnels.closeAll(behind: nil)
+    offloadSockets.closeAll(behind: nil)
   }
 
   /// Releases the decap device and tunnel sockets for a handover. Forwarding continues without
@@ -138,7 +139,7 @@ struct FastPathTunnels {
   mutating func retire() {
     isRetired = true
     enter(paths)
-    tunnels.abandon(behind: decapDevice)
+    offloadSockets.abandon(behind: decapDevice)
     decapDevice = nil
     DecapDevice.removeDevices()
   }
@@ -219,27 +220,27 @@ struct FastPathTunnels {
 
 extension FastPathTunnels {
   /// Why a tunnel socket could not be opened, if any failed.
-  var tunnelSocketError: String? { tunnels.problem }
+  var tunnelSocketError: String? { offloadSockets.problem }
 
   /// A status message for each UDP port that a tunnel socket has left without a receiver.
-  var tunnelProblems: [String] { tunnels.problems }
+  var tunnelProblems: [String] { offloadSockets.problems }
 
   /// Opens a tunnel socket on each receive port, or closes all. Must be called every second.
   mutating func repairTunnels(areWanted: Bool) {
     guard areWanted, isReceiving, let decapDevice else {
-      return tunnels.closeAll(behind: decapDevice)
+      return offloadSockets.closeAll(behind: decapDevice)
     }
-    tunnels.open(at: Set(paths.values.map(\.arrivingPort)), behind: decapDevice)
+    offloadSockets.open(at: Set(paths.values.map(\.arrivingPort)), behind: decapDevice)
   }
 
   /// Records the bind address of the engine's sockets, or nil if they are closing.
   mutating func setSocketAddress(_ address: UnderlayAddress?) {
-    tunnels.closeAll(behind: decapDevice)
-    tunnels.address = address
+    offloadSockets.closeAll(behind: decapDevice)
+    offloadSockets.address = address
   }
 
-  mutating func closeTunnel(at port: UInt16) { tunnels.close(port, behind: decapDevice) }
+  mutating func closeTunnel(at port: UInt16) { offloadSockets.close(port, behind: decapDevice) }
 
   /// Frees the tunnel sockets' UDP ports before the engine stops.
-  mutating func abandonTunnels() { tunnels.abandon(behind: decapDevice) }
+  mutating func abandonTunnels() { offloadSockets.abandon(behind: decapDevice) }
 }

@@ -18,16 +18,18 @@ package final class InheritedMaps: Sendable {
   /// The old daemon's port indices and neighbours.
   let inheritance: InheritedFastPathState
 
+  /// The time at which the programs stop forwarding, and their other global settings.
   private let lease: BPFMapHandle<UInt32, cprograms_lease>
   /// Maps an ifindex to its port index.
   private let interfaces: BPFMapHandle<UInt32, UInt32>
   private let ports: BPFMapHandle<UInt32, cprograms_port>
+  /// The MAC table.
   private let stations: BPFMapHandle<UInt64, cprograms_station>
   /// The MAC addresses that the programs learned while no daemon was running.
   private let guesses: BPFMapHandle<UInt64, cprograms_guess>
   /// The peer or VTEP at each remote location, keyed by `Location.bits`.
   private let hosts: [UInt32: InheritedFastPathState.MACLocation]
-  private let descriptors: [Int32]
+  private let mapDescriptors: [Int32]
 
   /// Returns nil if there are no maps or, unless `alsoExpired`, if their lease has expired.
   ///
@@ -54,7 +56,7 @@ package final class InheritedMaps: Sendable {
       return nil
     }
     (self.lease, self.interfaces, self.ports) = (lease, interfaces, ports)
-    (self.stations, self.guesses, descriptors) = (stations, guesses, opened)
+    (self.stations, self.guesses, mapDescriptors) = (stations, guesses, opened)
     var found = InheritedFastPathState(
       ports: interfaces.entries.mapValues { PortIndex(UInt16(clamping: $0)) })
     var hosts: [UInt32: InheritedFastPathState.MACLocation] = [:]
@@ -79,7 +81,7 @@ package final class InheritedMaps: Sendable {
     (inheritance, self.hosts) = (found, hosts)
   }
 
-  deinit { for descriptor in descriptors { Glibc.close(descriptor) } }
+  deinit { for descriptor in mapDescriptors { Glibc.close(descriptor) } }
 
   private static func neighbour(behind path: cprograms_path) -> InheritedFastPathState.Neighbour {
     let bytes: [UInt8] = path.bytes

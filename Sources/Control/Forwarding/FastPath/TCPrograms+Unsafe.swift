@@ -29,7 +29,7 @@ package final class TCPrograms: @unchecked Sendable {
     case datagram = "weft_datagram"
   }
 
-  private let object: OpaquePointer
+  private let bpfObject: OpaquePointer
   /// The state of the punt queues, shared with the programs.
   let backlogs: AtomicWordsMapping
 
@@ -55,7 +55,7 @@ package final class TCPrograms: @unchecked Sendable {
   var captureRing: BPFMapHandle<UInt32, UInt32> { map("capture_ring") }
   var captureLosses: BPFMapHandle<UInt32, UInt64> { map("capture_losses") }
   /// The descriptor of the capture parameter map, written by `CaptureBuffers`.
-  var captureTerms: Int32 { unsafe bpf_object__find_map_fd_by_name(object, "capture_terms") }
+  var captureTerms: Int32 { unsafe bpf_object__find_map_fd_by_name(bpfObject, "capture_terms") }
 
   fileprivate static let silence: Void = ctraffic_silence()
 
@@ -89,13 +89,13 @@ package final class TCPrograms: @unchecked Sendable {
       unsafe bpf_object__close(opened)
       throw .system(SystemError(call: error.call, errno: error.number, subject: "a BPF map"))
     }
-    unsafe object = loaded
+    unsafe bpfObject = loaded
   }
 
-  deinit { unsafe bpf_object__close(object) }
+  deinit { unsafe bpf_object__close(bpfObject) }
 
   func map<Key, Value>(_ name: String) -> BPFMapHandle<Key, Value> {
-    let found = unsafe bpf_object__find_map_by_name(object, name)
+    let found = unsafe bpf_object__find_map_by_name(bpfObject, name)
     precondition(
       unsafe found != nil && bpf_map__key_size(found) == MemoryLayout<Key>.size
         && bpf_map__value_size(found) == MemoryLayout<Value>.size, "a map as bpf/ declares it")
@@ -122,7 +122,7 @@ package final class TCPrograms: @unchecked Sendable {
 
   /// Returns a program's descriptor, valid for the lifetime of `self`.
   func descriptor(of program: Program) -> Int32 {
-    unsafe bpf_program__fd(bpf_object__find_program_by_name(object, program.rawValue))
+    unsafe bpf_program__fd(bpf_object__find_program_by_name(bpfObject, program.rawValue))
   }
 
   /// Attaches a program at tc ingress, where it outlives this process. Returns whether a clsact

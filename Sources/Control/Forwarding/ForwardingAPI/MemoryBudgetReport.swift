@@ -97,6 +97,7 @@ package struct MemoryBudgetReport: Codable, Sendable, Equatable {
 
   package var frames: Frames
   package var kernel: Kernel
+  /// The data plane's maximum user-space memory, in bytes.
   package var process: Process
 
   package init(frames: Frames, kernel: Kernel, process: Process) {

@@ -11,8 +11,8 @@ struct FastPathTableWriter {
   var vxlanPort: UInt16 = 0
 
   private let table: any FastPathTable
-  private var toEndpoints: [Location: FastPathTunnel] = [:]
-  private var toPeers: [Location: FastPathTunnel] = [:]
+  private var vtepTunnels: [Location: FastPathTunnel] = [:]
+  private var peerTunnels: [Location: FastPathTunnel] = [:]
   /// The tunnels currently installed.
   private var written: [Location: FastPathTunnel] = [:]
   /// Whether the desired tunnels may differ from `written`.
@@ -29,11 +29,11 @@ struct FastPathTableWriter {
   mutating func track(
     _ routes: [StaticVTEPRoute], at indices: [StaticVTEPRoute.Name: EndpointIndex]
   ) {
-    toEndpoints = [:]
+    vtepTunnels = [:]
     arePathsPending = true
     for route in routes {
       guard let index = indices[route.name] else { continue }
-      toEndpoints[Location(index)] = FastPathTunnel(
+      vtepTunnels[Location(index)] = FastPathTunnel(
         route.path, arriving: route.name.network, at: vxlanPort)
     }
   }
@@ -43,7 +43,7 @@ struct FastPathTableWriter {
   /// Relayed peers are left to the workers. So are peers that send without GSO: the workers
   /// coalesce their frames, which results in far fewer ACKs.
   mutating func track(_ meshState: MeshTableState, at indices: [PeerName: EndpointIndex]) {
-    toPeers = [:]
+    peerTunnels = [:]
     arePathsPending = true
     guard let own = meshState.shortID else { return }
     let owners = Dictionary(grouping: meshState.peers, by: \.shortID)
@@ -54,10 +54,10 @@ struct FastPathTableWriter {
       else { continue }
       path.network = VirtualNetwork(from: own, to: number)
       let isAtOtherPort = meshState.otherPorts.contains(path.destinationPort)
-      toPeers[Location(peer: index)] = FastPathTunnel(
+      peerTunnels[Location(peer: index)] = FastPathTunnel(
         path, arriving: VirtualNetwork(from: number, to: own),
         at: isAtOtherPort ? path.destinationPort : meshState.vxlanPort)
-      if peer.outlivesDaemon { toPeers[Location(peer: index)]?.peer = peer.name }
+      if peer.outlivesDaemon { peerTunnels[Location(peer: index)]?.peer = peer.name }
     }
   }
 
@@ -78,7 +78,7 @@ struct FastPathTableWriter {
   /// Whether a tunnel to the location is installed.
   func leads(to location: Location) -> Bool { written[location] != nil }
 
-  private var wanted: [Location: FastPathTunnel] { toEndpoints.merging(toPeers) { $1 } }
+  private var wanted: [Location: FastPathTunnel] { vtepTunnels.merging(peerTunnels) { $1 } }
 
   /// Removes changed entries from the kernel. Call before publishing a snapshot.
   mutating func withdraw(_ stations: [(mac: MACAddress, location: Location?)]) {

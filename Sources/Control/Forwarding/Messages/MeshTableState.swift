@@ -73,6 +73,7 @@ package struct MeshTableState {
     }
   }
 
+  /// The local peer's name.
   package var name: PeerName
   package var shortID: ShortID?
   /// The local UDP port for VXLAN from peers.

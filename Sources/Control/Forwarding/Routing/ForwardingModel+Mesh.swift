@@ -11,7 +11,9 @@ extension ForwardingModel {
     /// The mesh's VXLAN port; 0 without a mesh.
     var port: UInt16 = 0
     var sleevePort: UInt16 = 0
+    /// The local peer's name.
     var name = PeerName.unknown
+    /// Additional UDP ports for VXLAN.
     var otherPorts: [UInt16] = []
     /// The peers that receive locally originated floods.
     var flood: Set<EndpointIndex> = []

@@ -56,6 +56,7 @@ public struct ForwardingModel: ~Copyable {
   let memory: SnapshotMemory
   var writer: SnapshotWriter
   var macTable: MACTable
+  /// The snapshot pages needed to add to the MAC table.
   var stationPages = PageUsageEstimate()
   /// Whether the pending snapshot differs from the published one.
   var isChanged = false
@@ -64,6 +65,7 @@ public struct ForwardingModel: ~Copyable {
   private var ports: [PortIndex: Bool] = [:]
   /// Indexed by `EndpointIndex`, including removed endpoints.
   var endpoints: [TunnelEndpointEntry] = []
+  /// The snapshot pages needed to add to the table that maps tunnel senders to endpoints.
   var sourcePages = PageUsageEstimate()
   /// Whether the snapshot's flood lists are dirty.
   var isFloodPending = false

@@ -37,6 +37,7 @@ public struct IsolationRules: Equatable, Sendable {
 /// `IsolationRules` in snapshot form.
 final class CompiledIsolationRules {
   private(set) var guards: [PortIsolation] = []
+  /// The subnets, prefixes and EtherTypes that `guards` and `terms` refer to by index range.
   private(set) var patterns: [BitPattern] = []
   private(set) var terms = IsolationParameters()
 

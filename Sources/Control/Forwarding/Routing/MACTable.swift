@@ -26,7 +26,7 @@ struct MACTable {
   private var countsByLocation: [Location: Int] = [:]
 
   let capacity: Int
-  private var freeNumbers: [UInt32] = []
+  private var freeEntryNumbers: [UInt32] = []
   /// The lowest entry number never allocated.
   private var untouchedNumber: UInt32 = 0
 
@@ -55,14 +55,14 @@ struct MACTable {
   /// Allocates an entry number, reusing the address's leftover one. Returns nil if none is free.
   mutating func takeNumber(for mac: MACAddress) -> UInt32? {
     if let number = removedEntries.removeValue(forKey: mac) { return number }
-    if let number = freeNumbers.popLast() { return number }
+    if let number = freeEntryNumbers.popLast() { return number }
     guard untouchedNumber < UInt32(capacity) else { return nil }
     defer { untouchedNumber += 1 }
     return untouchedNumber
   }
 
   /// Frees an entry number that the snapshot no longer uses.
-  mutating func release(_ number: UInt32) { freeNumbers.append(number) }
+  mutating func release(_ number: UInt32) { freeEntryNumbers.append(number) }
 
   /// Records a removed address that is still in the snapshot.
   mutating func leaveOver(_ mac: MACAddress, number: UInt32) { removedEntries[mac] = number }

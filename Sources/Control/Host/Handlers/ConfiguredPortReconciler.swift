@@ -73,6 +73,7 @@ struct ConfiguredPortReconciler {
   private var wanted: [Port] = []
   /// The sections as last applied.
   private var done: [Key: Port] = [:]
+  /// The last error from attaching each port.
   private var failures: [Key: String] = [:]
   /// The number of reconciliation rounds that each failed port still skips.
   private var backoffs: [Key: Int] = [:]

@@ -19,7 +19,7 @@ package final class ActiveQueueCountReader: Sendable {
   /// The process's own network namespace; nil if it cannot be opened.
   private let namespace: NetworkNamespace?
   private let offloads: EthtoolOffloads
-  private let own = Mutex(SysfsMount())
+  private let sysfs = Mutex(SysfsMount())
 
   /// The private sysfs instance, mounted on demand.
   private struct SysfsMount: ~Copyable {
@@ -45,12 +45,12 @@ package final class ActiveQueueCountReader: Sendable {
   }
 
   private func countsInOwnFiles(of link: Link) -> QueueCounts? {
-    own.withLock { own in
-      if !own.wasTried {
-        own.wasTried = true
-        own.root = mount()
+    sysfs.withLock { sysfs in
+      if !sysfs.wasTried {
+        sysfs.wasTried = true
+        sysfs.root = mount()
       }
-      guard let root = own.root?.rawValue else { return nil }
+      guard let root = sysfs.root?.rawValue else { return nil }
       return Self.counts(of: link, below: "/proc/self/fd/\(root)")
     }
   }

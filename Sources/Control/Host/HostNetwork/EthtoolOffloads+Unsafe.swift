@@ -12,11 +12,11 @@ internal import Posix
 ///
 /// Names and structures are passed to the kernel only for the duration of a call.
 package struct EthtoolOffloads: ~Copyable {
-  private let descriptor: FileDescriptor
+  private let ioctlSocket: FileDescriptor
 
   /// Opens an ethtool socket in the calling thread's network namespace.
   package init() throws(HostNetworkError) {
-    descriptor = FileDescriptor(
+    ioctlSocket = FileDescriptor(
       owning: try systemCall("socket", subject: "ethtool") {
         socket(AF_INET, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
       })
@@ -64,7 +64,7 @@ package struct EthtoolOffloads: ~Copyable {
     at interface: String, _ shim: (Int32) -> Int32
   ) throws(HostNetworkError) -> Int32 {
     try checkInterfaceName(interface)
-    let number: Int32 = descriptor.rawValue
+    let number: Int32 = ioctlSocket.rawValue
     return try shimCall("ethtool", subject: interface) { shim(number) }
   }
 

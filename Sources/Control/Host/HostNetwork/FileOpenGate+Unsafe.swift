@@ -15,6 +15,7 @@ package final class FileOpenGate {
     init(owning number: Int32) { descriptor = FileDescriptor(owning: number) }
   }
 
+  /// The fanotify group.
   private let group: Group
   private let source: any DispatchSourceRead
 

@@ -28,14 +28,14 @@ final class QueryCounters: Sendable {
   /// The index of the latency sum, which is in microseconds.
   private static let latencySum = 240
 
-  private let cells: [256 of Atomic<UInt64>] = InlineArray { _ in Atomic(0) }
+  private let counters: [256 of Atomic<UInt64>] = InlineArray { _ in Atomic(0) }
 
   /// Increments a counter. Only the writer thread may call this.
   private func add(_ count: UInt64, to cell: Int) {
-    cells[cell].store(cells[cell].load(ordering: .relaxed) &+ count, ordering: .relaxed)
+    counters[cell].store(counters[cell].load(ordering: .relaxed) &+ count, ordering: .relaxed)
   }
 
-  private func value(_ cell: Int) -> UInt64 { cells[cell].load(ordering: .relaxed) }
+  private func value(_ cell: Int) -> UInt64 { counters[cell].load(ordering: .relaxed) }
 
   func count(_ type: RecordType, _ code: ResponseCode, over transport: DNSTransport) {
     let kind = QueryCounters.index(of: type) * 8 + QueryCounters.index(of: code)
@@ -57,7 +57,7 @@ final class QueryCounters: Sendable {
 
   func set(_ counts: UpstreamCounts) {
     for (index, paths) in Self.forwardingPaths.enumerated() {
-      cells[Self.firstForwarding + index].store(counts[keyPath: paths.0], ordering: .relaxed)
+      counters[Self.firstForwarding + index].store(counts[keyPath: paths.0], ordering: .relaxed)
     }
   }
 

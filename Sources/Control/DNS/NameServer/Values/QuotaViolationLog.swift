@@ -33,28 +33,28 @@ final class QuotaViolationLog: Sendable {
   /// The capacity, which keeps spoofed sources from flooding the status and the log.
   private static let countMax: Int = 16
 
-  private let times: Mutex<[QuotaViolation: Duration]> = Mutex([:])
-  private let note: @Sendable (NameServerEvent) -> Void
+  private let lastSeen: Mutex<[QuotaViolation: Duration]> = Mutex([:])
+  private let logEvent: @Sendable (NameServerEvent) -> Void
 
-  init(_ note: @escaping @Sendable (NameServerEvent) -> Void) { self.note = note }
+  init(_ note: @escaping @Sendable (NameServerEvent) -> Void) { logEvent = note }
 
   /// Records a violation and emits an event if it is new.
   func add(_ client: IPv4Address, _ resource: QuotaViolation.Resource) {
     let (share, now) = (QuotaViolation(client: client, resource: resource), NIODeadline.time)
-    let isNew: Bool = times.withLock { times in
-      if times[share].map({ now - $0 >= Self.memory }) ?? true {
-        times = times.filter { now - $0.value < Self.memory }
-        guard times.count < Self.countMax else { return false }
+    let isNew: Bool = lastSeen.withLock { lastSeen in
+      if lastSeen[share].map({ now - $0 >= Self.memory }) ?? true {
+        lastSeen = lastSeen.filter { now - $0.value < Self.memory }
+        guard lastSeen.count < Self.countMax else { return false }
       }
-      return times.updateValue(now, forKey: share) == nil
+      return lastSeen.updateValue(now, forKey: share) == nil
     }
-    if isNew { note(.usedUp(share)) }
+    if isNew { logEvent(.usedUp(share)) }
   }
 
   /// The violations of the last minute, sorted by address.
   var current: [QuotaViolation] {
     let now: Duration = NIODeadline.time
-    return times.withLock { $0.filter { now - $0.value < Self.memory }.map(\.key) }
+    return lastSeen.withLock { $0.filter { now - $0.value < Self.memory }.map(\.key) }
       .sorted { ($0.client.bits, $0.resource.rawValue) < ($1.client.bits, $1.resource.rawValue) }
   }
 }

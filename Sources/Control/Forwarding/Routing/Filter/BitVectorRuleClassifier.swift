@@ -6,6 +6,7 @@ import Inet
 struct BitVectorRuleClassifier {
   /// A sweep-line event at the start (+1) or end (−1) of a range.
   private struct RangeBoundary<Position> {
+    /// The address or port at which the boundary lies.
     let position: Position
     /// The index of the range list that the boundary belongs to.
     let list: Int32

@@ -49,7 +49,7 @@ public final class FilterController {
   /// Whether any changes await compilation.
   private(set) var isPending: Bool = false
 
-  private let seed: UInt64
+  private let conntrackHashSeed: UInt64
   var image = FilterTableBuilder()
   /// The conntrack table's memory; nil until first needed.
   private var memory: AtomicWordsMapping?
@@ -60,7 +60,7 @@ public final class FilterController {
   /// Existing connections to insert when the rules are next compiled.
   private var running: [PortIndex: [ExistingConnection]] = [:]
 
-  init(seed: UInt64) { self.seed = seed }
+  init(seed: UInt64) { conntrackHashSeed = seed }
 
   /// Whether there is a filter, a frontend or a return path.
   public var isActive: Bool {
@@ -187,7 +187,7 @@ public final class FilterController {
     fallbackTable = nil
     guard let memory else { return nil }
     let table = ConntrackTable(memory.words)
-    if table.seed == 0 { table.seed = seed | 1 }
+    if table.seed == 0 { table.seed = conntrackHashSeed | 1 }
     for rule in 1...FilterTableBuilder.sharedNumber { _ = table.takeDenials(by: rule) }
     return memory
   }

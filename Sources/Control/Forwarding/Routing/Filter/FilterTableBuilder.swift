@@ -8,6 +8,7 @@ internal import Inet
 struct FilterTableBuilder {
   /// The sections of an image, concatenated only when copied to shared memory.
   private struct FilterImageSections {
+    /// The image header and per-port records, which `pieces` follow.
     var head: [UInt64]
     var pieces: [[UInt64]] = []
     /// The total length of `head` and `pieces` in words.

@@ -27,11 +27,11 @@ struct FrontendTableBuilder {
   private var wordRanges: [UInt64: Range<Int>] = [:]
   /// Reference counts of the replica and ARP keys, which have no record.
   private var uses: [UInt64: Int32] = [:]
-  private var tables: [MaglevTable: Range<Int>] = [:]
+  private var maglevRanges: [MaglevTable: Range<Int>] = [:]
   /// The number of frontends that use each Maglev table.
   private var tableUses: [MaglevTable: Int] = [:]
   private var tableWordCount: Int = 0
-  private var unusedCount: Int = 0
+  private var unusedWordCount: Int = 0
 
   /// The offsets of the frontends' round-robin counters.
   var roundRobinOffsets: [Int] { Array(counters.values) }
@@ -68,21 +68,21 @@ struct FrontendTableBuilder {
     for frontend in new { add(frontend, room: room, reusing: nil) }
     // When room is short, Maglev tables are budgeted in frontend order.
     if !withoutTable.isEmpty, (gone + new).contains(where: \.hashes) { return false }
-    return counters.count == wanted.count && unusedCount * 2 <= words.count
+    return counters.count == wanted.count && unusedWordCount * 2 <= words.count
   }
 
   private mutating func add(_ frontend: Frontend, room: Int, reusing old: FrontendTableBuilder?) {
     let compiled = frontend.compiled
     var own: [UInt64] = compiled.words
     if let table = compiled.table {
-      if tables[table] == nil, tableWordCount + table.wordCount <= room {
-        tables[table] = append(old?.words(of: table) ?? table.words)
+      if maglevRanges[table] == nil, tableWordCount + table.wordCount <= room {
+        maglevRanges[table] = append(old?.words(of: table) ?? table.words)
         tableWordCount += table.wordCount
       }
-      if tableUses[table] == 0 { unusedCount -= tables[table]?.count ?? 0 }
+      if tableUses[table] == 0 { unusedWordCount -= maglevRanges[table]?.count ?? 0 }
       tableUses[table, default: 0] += 1
-      own[frontend.tableWord] = pair(table.width, tables[table]?.lowerBound ?? 0)
-      if tables[table] == nil { withoutTable.append(frontend.address) }
+      own[frontend.tableWord] = pair(table.width, maglevRanges[table]?.lowerBound ?? 0)
+      if maglevRanges[table] == nil { withoutTable.append(frontend.address) }
     }
     set(own, for: frontend.key)
     counters[frontend.key] = wordRanges[frontend.key].map { $0.lowerBound + 2 }
@@ -95,7 +95,7 @@ struct FrontendTableBuilder {
   private mutating func remove(_ frontend: Frontend) {
     if frontend.hashes, let table: MaglevTable = frontend.compiled.table {
       tableUses[table]? -= 1
-      if tableUses[table] == 0 { unusedCount += tables[table]?.count ?? 0 }
+      if tableUses[table] == 0 { unusedWordCount += maglevRanges[table]?.count ?? 0 }
     }
     counters[frontend.key] = nil
     set(nil, for: frontend.key)
@@ -106,7 +106,7 @@ struct FrontendTableBuilder {
   }
 
   private func words(of table: MaglevTable) -> [UInt64]? {
-    tables[table].map { Array(words[$0.lowerBound - start..<$0.upperBound - start]) }
+    maglevRanges[table].map { Array(words[$0.lowerBound - start..<$0.upperBound - start]) }
   }
 
   private mutating func append(_ more: [UInt64]) -> Range<Int> {
@@ -115,7 +115,7 @@ struct FrontendTableBuilder {
   }
 
   private mutating func set(_ own: [UInt64]?, for key: UInt64) {
-    unusedCount += wordRanges[key]?.count ?? 0
+    unusedWordCount += wordRanges[key]?.count ?? 0
     wordRanges[key] = own.map { append($0) }
     renewSlot(of: key)
   }

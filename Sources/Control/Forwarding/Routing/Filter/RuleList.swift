@@ -9,7 +9,7 @@ public final class RuleGroup: Hashable, Sendable {
   /// The size for limits: rules plus address and port ranges, counting identical lists once. An
   /// entry compiles to at most 48 bytes.
   public let entryCount: Int
-  private let digest: Int
+  private let rulesHash: Int
 
   private init(_ rules: [FilterRule]) {
     self.rules = rules
@@ -22,7 +22,7 @@ public final class RuleGroup: Hashable, Sendable {
     hasher.combine(rules.map(\.name))
     hasher.combine(peers)
     hasher.combine(ports)
-    digest = hasher.finalize()
+    rulesHash = hasher.finalize()
   }
 
   /// Splits rules into groups of at most `ruleCountMax`.
@@ -33,10 +33,10 @@ public final class RuleGroup: Hashable, Sendable {
   }
 
   public static func == (left: RuleGroup, right: RuleGroup) -> Bool {
-    left === right || (left.digest == right.digest && left.rules == right.rules)
+    left === right || (left.rulesHash == right.rulesHash && left.rules == right.rules)
   }
 
-  public func hash(into hasher: inout Hasher) { hasher.combine(digest) }
+  public func hash(into hasher: inout Hasher) { hasher.combine(rulesHash) }
 }
 
 /// The rules of one direction of a port, in order.

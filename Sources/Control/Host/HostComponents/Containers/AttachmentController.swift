@@ -32,6 +32,7 @@ package final class AttachmentController: Component {
   private var conflicts = AddressConflicts()
   /// Errors from deleting the veth pairs of detached containers.
   private var refusals: [PortIndex: HostNetworkError] = [:]
+  /// The numbers of attachments and addresses removed externally.
   private var losses: (attachments: UInt64, addresses: UInt64) = (0, 0)
   private var connectionScanner = ExistingConnectionScanner()
 

@@ -10,14 +10,14 @@ internal import Wire
 /// Creates container interfaces, opening each data plane port before traffic can flow.
 package struct InterfaceFactory {
   private let dependencies: Dependencies
-  private let isEncrypted: Bool
+  private let isMeshEncrypted: Bool
   private var random: any RandomNumberGenerator & Sendable
 
   init(
     random: any RandomNumberGenerator & Sendable, isEncrypted: Bool, _ dependencies: Dependencies
   ) {
     self.random = random
-    self.isEncrypted = isEncrypted
+    isMeshEncrypted = isEncrypted
     self.dependencies = dependencies
   }
 
@@ -65,7 +65,7 @@ package struct InterfaceFactory {
     specification.isIsolated = request.isIsolated
     specification.hasMulticastRoute = request.hasMulticastRoute
     specification.keepsOffloads = !usesXDP
-    if isEncrypted, request.vlan == nil {
+    if isMeshEncrypted, request.vlan == nil {
       specification.gsoSegmentCountMax = Self.segmentsPerMessage(mtu: mtu)
     }
     specification.isConfigured = request.isConfigured

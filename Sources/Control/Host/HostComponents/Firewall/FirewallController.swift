@@ -16,6 +16,7 @@ package import Store
 package struct SavedFirewall {
   static let gatewaysName: String = "addresses"
 
+  /// Port forwards, by name.
   var services: [String: PortForwardRequest] = [:]
   /// Whether to masquerade, by host overlay address; true if absent.
   var masquerades: [String: Bool] = [:]
@@ -46,7 +47,7 @@ package final class FirewallController: Component {
   private let nameServer: FirewallRules.DNSListener?
   /// Whether forwarded connections keep the client's address (`keep_source`).
   private let keepsSource: Bool
-  private let prefix: ContainerIPv6Prefix?
+  private let ipv6Prefix: ContainerIPv6Prefix?
   private var configuredHostRules: HostRules
   /// Additional UDP ports used by peers.
   private var meshPorts: [UInt16] = []
@@ -69,14 +70,14 @@ package final class FirewallController: Component {
   private var lastEmitted: FirewallRules? = FirewallRules()
   /// The number of syncs in progress.
   private var openCount: Int = 0
-  private var secondsToCheck: Int = FirewallController.checkSeconds
+  private var secondsToResync: Int = FirewallController.checkSeconds
   private var findings = FirewallSyncResult()
 
   package init(saved: SavedFirewall, _ options: ControlPlaneOptions, _ dependencies: Dependencies) {
     nameServer = options.names.map {
       FirewallRules.DNSListener(port: $0.config.port, addresses: Set($0.config.addresses))
     }
-    (keepsSource, prefix) = (options.config.firewall.keepsSource, options.ipv6Prefix)
+    (keepsSource, ipv6Prefix) = (options.config.firewall.keepsSource, options.ipv6Prefix)
     logger = dependencies.logger
     wanted = saved
     published = PublishedPorts(saved: saved.published)
@@ -112,8 +113,8 @@ package final class FirewallController: Component {
       return
     case .second:
       requestTargets(&outbox)
-      secondsToCheck -= 1
-      if secondsToCheck <= 0, openCount == 0, hasRules { reconcile(&outbox) }
+      secondsToResync -= 1
+      if secondsToResync <= 0, openCount == 0, hasRules { reconcile(&outbox) }
       return
     case .enforced(let found):
       record(found)
@@ -147,7 +148,7 @@ package final class FirewallController: Component {
     let rules = rules
     lastEmitted = rules
     openCount += 1
-    secondsToCheck = Self.checkSeconds
+    secondsToResync = Self.checkSeconds
     outbox.perform(.enforce(rules))
   }
 
@@ -191,7 +192,7 @@ package final class FirewallController: Component {
         $0, masquerades: wanted.masquerades["\($0.address)"] ?? true,
         isGateway: wanted.gateways?.contains($0.address) == true)
     }
-    (rules.unrouted, rules.prefix) = (isolated, prefix)
+    (rules.unrouted, rules.prefix) = (isolated, ipv6Prefix)
     // Destination NAT would admit routed clients where the host is no gateway.
     rules.hostFrontends = hostFrontends.removing { [rules] frontend in
       let exposure = frontend.key.address.flatMap(rules.exposure(to:))
@@ -358,7 +359,7 @@ extension FirewallController {
         + "subnet; run `weft expose net:SUBNET`"
     }
     return [failure].compactMap(\.self) + findings.blockers + unreached
-      + (lastEmitted == nil ? [] : published.problems(from: exposed, hasIPv6: prefix != nil))
+      + (lastEmitted == nil ? [] : published.problems(from: exposed, hasIPv6: ipv6Prefix != nil))
   }
 }
 

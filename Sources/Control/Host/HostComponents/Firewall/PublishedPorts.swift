@@ -42,6 +42,7 @@ package struct PublishedPorts {
 
   /// The published ports of each container interface, by MAC address.
   private var records: [String: Record]
+  /// Each container's MAC address, which is its key in `records`, and its first IP address.
   private var containersByPort: [PortIndex: (key: String, address: IPv4Address?)] = [:]
 
   init(saved: [String: Record]) { records = saved }

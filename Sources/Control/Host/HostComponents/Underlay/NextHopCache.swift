@@ -8,7 +8,7 @@ internal import Logging
 /// Resolves and caches the underlay path to each requested host, using the kernel's routes.
 struct NextHopCache {
   private let dependencies: Dependencies
-  private var wanted: [NextHopClient: Set<UnderlayAddress>] = [:]
+  private var requestedHosts: [NextHopClient: Set<UnderlayAddress>] = [:]
   /// The next hop of each destination, whose neighbour entry the kernel keeps resolved.
   private var neighbours: [UnderlayAddress: UnderlayAddress] = [:]
   /// The current path to each requested host.
@@ -29,8 +29,8 @@ struct NextHopCache {
     _ addresses: Set<UnderlayAddress>, for destination: NextHopClient, over link: Link?,
     refusal: String
   ) -> Bool {
-    wanted[destination] = addresses
-    let all = wanted.values.reduce(into: Set<UnderlayAddress>()) { $0.formUnion($1) }
+    requestedHosts[destination] = addresses
+    let all = requestedHosts.values.reduce(into: Set<UnderlayAddress>()) { $0.formUnion($1) }
     let before = known.count
     known = known.filter { all.contains($0.key) }
     neighbours = neighbours.filter { all.contains($0.key) }
@@ -86,7 +86,7 @@ struct NextHopCache {
     do {
       var route = try dependencies.host.socketRoute(to: address)
       // The mesh probes its path MTUs, but static VTEPs have no probing.
-      if wanted[.endpoint]?.contains(address) == true {
+      if requestedHosts[.endpoint]?.contains(address) == true {
         route = route.map { ipsec.narrowing($0, to: address) }
       }
       return (route.map { .kernel($0, because: reason) } ?? .none(because: reason), neighbour)

@@ -20,6 +20,7 @@ struct ReopenBackoff {
   private var openedAt: UInt64?
   /// Interruptions in a row that came soon after the port was opened.
   private var soonCount = 0
+  /// The number of times that an interface change closed the port.
   private(set) var interruptionCount: UInt64 = 0
   /// Whether the last attempt failed.
   private(set) var isRetry = false

@@ -13,14 +13,14 @@ struct UDPSockets {
   }
 
   private let dependencies: Dependencies
-  private let address: UnderlayAddress
+  private let bindAddress: UnderlayAddress
   /// The last logged error for each UDP port.
   private var failures: [UInt16: String] = [:]
   /// The UDP ports whose sockets are open.
   private(set) var ports: [UInt16] = []
 
   init(at address: UnderlayAddress, _ dependencies: Dependencies) {
-    self.address = address
+    bindAddress = address
     self.dependencies = dependencies
   }
 
@@ -29,7 +29,7 @@ struct UDPSockets {
     guard !wanted.isEmpty else { return nil }
     do {
       try dependencies.engine.openSockets(
-        UDPUnderlayPortRequest(port: .sockets, address: address, udpPorts: wanted))
+        UDPUnderlayPortRequest(port: .sockets, address: bindAddress, udpPorts: wanted))
     } catch {
       throw .engine(error)
     }

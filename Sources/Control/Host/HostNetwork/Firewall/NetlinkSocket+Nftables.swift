@@ -17,6 +17,7 @@ struct NftablesQuery {
   let kind: Kind
   /// The table to dump; nil for all.
   var table: NFTTable?
+  /// The name of the set whose elements to dump.
   var set: String?
   /// The dump fails if its replies have more bytes.
   var lengthMax: Int = .max
