@@ -107,6 +107,7 @@ extension ServiceCommand {
 
   /// Local, cluster-wide and Kubernetes services, encoded as one JSON array.
   struct Listing: Encodable {
+    /// This host's exported and imported services.
     private let own: [PortForwardReport]
     private var balanced: [BalancedServiceReport] = []
     private var kubernetes: [KubernetesServiceReport] = []

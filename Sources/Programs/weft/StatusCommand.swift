@@ -16,6 +16,7 @@ struct StatusCommand: ParsableCommand {
     case macs
     case peers
     case connections
+    /// The peers from the configuration and from `weft connect`.
     case targets
     case ipam
     case dns

@@ -24,7 +24,9 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
 
   /// The peer's `PeerName.bits`, or 0 for a static VTEP.
   public var name: UInt64 = 0
+  /// The longest inner frame that needs no underlay fragmentation.
   @usableFromInline var storedFrameLengthMax: UInt16 = 0
+  /// The longest sleeve UDP payload that needs no fragmentation.
   @usableFromInline var storedDatagramLengthMax: UInt16 = 0
   /// For peers: the longest frame that fits the path after end-to-end encryption.
   public var endToEndLengthMax: UInt16 = 0

@@ -16,6 +16,7 @@ public struct EngineFailure: Error, Equatable, CustomStringConvertible {
 
 /// The state and counters of an open port.
 public struct PortStatus: Sendable, Equatable {
+  /// The port's packet I/O mechanism, such as native XDP or memif.
   public var mode: PortMode
   /// A human-readable explanation of the mode.
   public var reason: String

@@ -6,6 +6,7 @@ public import Wire
 /// The outer headers and key of a sleeve probe to an address other than its link's.
 public struct ProbePath: BitwiseCopyable, Sendable, Equatable {
   public let template: VXLANTemplate
+  /// The outer addresses, if the template is IPv6.
   public let ipv6: OuterIPv6Addresses
   /// The `FrameKeys` index of the transmit key, or `EndpointRecord.noKey` if unencrypted.
   public let sealing: UInt16

@@ -17,6 +17,7 @@ public struct PuntBacklogs: BitwiseCopyable, Sendable {
   private static var sentMarkCount: Int { 8192 }
   private static var blockLength: Int { (portCount + 1) * stride + sentMarkCount }
 
+  /// All workers' per-port positions in the punt queue, shared with the tc programs.
   private let words: SharedAtomicWords
   /// The index in `words` of this worker's block.
   private let start: Int

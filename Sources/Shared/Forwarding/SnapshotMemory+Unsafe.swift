@@ -15,7 +15,7 @@ public import Tables
 @safe
 public final class SnapshotMemory: @unchecked Sendable {
   public let pages: MappedMemory
-  private let marks: MappedMemory
+  private let ageingMarks: MappedMemory
   /// The number of MAC table entries that have an ageing mark.
   public let entryCountMax: Int
   /// External memory that snapshots refer to, each with the first generation that no longer does.
@@ -28,7 +28,7 @@ public final class SnapshotMemory: @unchecked Sendable {
   /// Maps `pageCount` pages and `entryCountMax` ageing marks. Pages are committed on first use.
   public init(pageCount: Int, entryCountMax: Int) throws(MemoryError) {
     pages = try MappedMemory(length: pageCount * MappedMemory.pageLength, name: "weft-snapshot")
-    marks = try MappedMemory(length: entryCountMax, name: "weft-seen")
+    ageingMarks = try MappedMemory(length: entryCountMax, name: "weft-seen")
     self.entryCountMax = entryCountMax
   }
 
@@ -42,7 +42,7 @@ public final class SnapshotMemory: @unchecked Sendable {
   }
 
   var seenMarks: UnsafeMutablePointer<UInt8> {
-    unsafe marks.base.assumingMemoryBound(to: UInt8.self)
+    unsafe ageingMarks.base.assumingMemoryBound(to: UInt8.self)
   }
 
   /// Returns whether a MAC table entry was seen since the last call, and clears its mark.

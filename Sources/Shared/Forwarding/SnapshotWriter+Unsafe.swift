@@ -29,10 +29,13 @@ public struct SnapshotWriter: ~Copyable {
   /// Mesh state, boxed because the compiler sometimes copies the whole writer.
   private final class Mesh {
     var peers = PagedArrayWriter<PeerEntry>()
+    /// The concatenated per-peer lists of endpoint indices to relay floods to.
     var relays = PagedArrayWriter<UInt16>()
+    /// The mesh's VXLAN UDP port, or 0 without a mesh.
     var port: UInt16 = 0
     var shortID = PeerEntry.nobody
     var sleevePort: UInt16 = 0
+    /// This host's `PeerName.bits`.
     var name: UInt64 = 0
     /// Up to four additional mesh VXLAN ports, packed as 16 bits each.
     var otherPorts: UInt64 = 0

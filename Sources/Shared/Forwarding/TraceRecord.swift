@@ -92,6 +92,7 @@ public struct TraceRecord: BitwiseCopyable, Sendable {
   public var port = PortIndex(0)
   /// The egress port. Not set for flooded frames.
   public var exit = PortIndex(0)
+  /// Whether the frame arrived on an underlay port.
   public var isUnderlay = false
   public var learnResult = LearnResult.notAsked
   public var finding = LookupResult.notAsked

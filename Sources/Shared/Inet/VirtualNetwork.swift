@@ -2,6 +2,7 @@
 
 /// A VXLAN network identifier, 24 bits (RFC 7348, section 5).
 public struct VirtualNetwork: Hashable, Sendable, BitwiseCopyable {
+  /// The 24-bit VNI.
   public let bits: UInt32
 
   /// Takes the low 24 bits of `bits`.

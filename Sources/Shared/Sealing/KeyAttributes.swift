@@ -2,6 +2,7 @@
 
 /// A key's non-secret properties, packed into one word. Zero means no key.
 struct KeyAttributes: BitwiseCopyable, Equatable {
+  /// Bit 0: in use; 1: transmit key; 2: ESP; 4 and 5: cipher suite; 32 and up: key ID.
   let bits: UInt64
 
   static let none = KeyAttributes(bits: 0)

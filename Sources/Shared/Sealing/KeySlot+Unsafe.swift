@@ -68,6 +68,7 @@ struct KeySlot: BitwiseCopyable {
     case nextNumber, sealed, opened, notAuthentic, replayed, newest
   }
 
+  /// The memory that holds the key, its salt and its counters.
   private let record: UnsafeMutableRawPointer
   /// The replay windows of lane 0 and of fragmentable datagrams.
   private let windows: UnsafeMutableRawPointer

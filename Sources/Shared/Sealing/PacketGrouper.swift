@@ -37,6 +37,7 @@ struct PacketGrouper {
 
   /// Rows with the same mark.
   struct Group: BitwiseCopyable {
+    /// The value that the rows share, such as their key index.
     let mark: UInt32
     /// The initial number of rows. `next()` does not change it.
     fileprivate(set) var count = 0

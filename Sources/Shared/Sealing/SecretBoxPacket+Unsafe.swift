@@ -18,7 +18,7 @@ internal import CSodium
 @unsafe
 struct SecretBoxPacket {
   private let bytes: UnsafeMutablePointer<UInt8>
-  private let textCount: Int
+  private let payloadLength: Int
   private let key: UnsafePointer<UInt8>
   /// Scratch memory for the keystream.
   private let run: UnsafeMutablePointer<UInt8>
@@ -29,7 +29,7 @@ struct SecretBoxPacket {
     _ scratch: CipherScratchMemory
   ) {
     unsafe bytes = address.assumingMemoryBound(to: UInt8.self)
-    unsafe textCount = count - EncryptedPacketLayout.sleeveOverhead
+    unsafe payloadLength = count - EncryptedPacketLayout.sleeveOverhead
     unsafe self.key = key
     unsafe run = scratch.run
   }
@@ -54,7 +54,7 @@ struct SecretBoxPacket {
   /// The number of payload bytes covered by the first keystream run.
   @inline(__always)
   private var headCount: Int {
-    unsafe min(textCount, CipherScratchMemory.runLength - SecretBoxPacket.macKeyLength)
+    unsafe min(payloadLength, CipherScratchMemory.runLength - SecretBoxPacket.macKeyLength)
   }
 
   /// Encrypts the payload and writes the tag. The sequence field must be set.
@@ -63,14 +63,14 @@ struct SecretBoxPacket {
     unsafe cryptTail()
     unsafe loadHead()
     unsafe storeHead()
-    unsafe _ = crypto_onetimeauth(tag, text, UInt64(textCount), run)
+    unsafe _ = crypto_onetimeauth(tag, text, UInt64(payloadLength), run)
   }
 
   /// Verifies the tag without modifying the payload.
   @inline(__always)
   func isAuthentic() -> Bool {
     unsafe loadHead()
-    return unsafe crypto_onetimeauth_verify(tag, text, UInt64(textCount), run) == 0
+    return unsafe crypto_onetimeauth_verify(tag, text, UInt64(payloadLength), run) == 0
   }
 
   /// Decrypts the payload. Must directly follow `isAuthentic`.
@@ -105,7 +105,7 @@ struct SecretBoxPacket {
   @inline(__always)
   private func cryptTail() {
     let runLength = unsafe CipherScratchMemory.runLength
-    let tailCount = unsafe textCount - headCount
+    let tailCount = unsafe payloadLength - headCount
     guard tailCount > 0 else { return }
     let tail = unsafe text + headCount
     let wholeCount = tailCount & ~(runLength - 1)

@@ -23,15 +23,15 @@ struct SharedReplayWindow: BitwiseCopyable {
   /// The first sequence number whose round would overflow a word. Senders stop there too.
   static let numberLimit: UInt64 = (1 << 48 - 1) << 14
 
-  private let words: UnsafeMutablePointer<UInt64>
-  /// The base-2 logarithm of the number of words.
+  private let bitmaps: UnsafeMutablePointer<UInt64>
+  /// The base-2 logarithm of the number of words in `bitmaps`.
   private let order: UInt64
 
   @unsafe
   @inline(__always)
   init(at memory: UnsafeMutableRawPointer, isShort: Bool) {
     order = isShort ? 8 : 10
-    unsafe words = memory.assumingMemoryBound(to: UInt64.self)
+    unsafe bitmaps = memory.assumingMemoryBound(to: UInt64.self)
   }
 
   /// Records a sequence number. Returns true to exactly one caller if it is new and not too old.
@@ -39,7 +39,7 @@ struct SharedReplayWindow: BitwiseCopyable {
   func accept(_ number: UInt64) -> Bool {
     let round: UInt64 = (number >> 4) &>> order &+ 1
     guard round < 1 << 48 else { return false }
-    let word = unsafe words + Int(truncatingIfNeeded: (number >> 4) & (1 &<< order &- 1))
+    let word = unsafe bitmaps + Int(truncatingIfNeeded: (number >> 4) & (1 &<< order &- 1))
     let bit: UInt64 = 1 << (number & 15)
     var current = unsafe cintrinsics_load_relaxed_64(word)
     while true {

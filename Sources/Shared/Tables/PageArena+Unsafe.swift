@@ -34,6 +34,7 @@ public struct PageArena: ~Copyable {
   /// The index of the first page that has never been allocated.
   private var untouched: Int = 1
   private var allocationGenerations: [UInt64]
+  /// Pages that readers may still use, each with the first generation that does not.
   private var retired: [(generation: UInt64, page: PageIndex)] = []
 
   public init(memory: MappedMemory) {

@@ -12,6 +12,7 @@ public import CIntrinsics
 /// word.
 @safe
 public struct CounterBlock: @unchecked Sendable {
+  /// A seqlock sequence number, followed by the counters.
   @usableFromInline let words: UnsafeMutablePointer<UInt64>
   public let count: Int
 

@@ -8,6 +8,7 @@ public struct TokenBucket: Sendable {
   @usableFromInline let interval: UInt64
   /// The time to fill an empty bucket.
   @usableFromInline let fillTime: UInt64
+  /// When the bucket will be full again, on the caller's clock.
   @usableFromInline var fullAt: UInt64 = 0
 
   /// Allows a burst of `countMax` and refills one token every `interval`; both are at least 1.

@@ -23,6 +23,7 @@ public final class CaptureControl: Sendable {
     }
   }
 
+  /// Where the worker reads its flow monitoring and capture settings.
   public let slot: Slot
   private let retainedSinks: Mutex<[FlowAndCaptureSinks]> = Mutex([])
 
@@ -51,9 +52,11 @@ public final class CaptureControl: Sendable {
 
 /// One worker's unowned pointers into a `FlowAndCaptureSinks`.
 public struct MonitorHandles: BitwiseCopyable, Sendable {
-  /// The addresses of the flow table and of the capture's `terms` and `ring`; 0 while disabled.
+  /// The address of the flow table; 0 while disabled.
   fileprivate var table: UInt = 0
+  /// The address of the `cwatch_terms`, which select the frames to capture; 0 while disabled.
   fileprivate var terms: UInt = 0
+  /// The address of the worker's capture ring; 0 while disabled.
   fileprivate var ring: UInt = 0
 
   public init() {}
@@ -104,6 +107,7 @@ public struct MonitorHandles: BitwiseCopyable, Sendable {
 
 /// A reserved but unpublished capture record, or an empty placeholder.
 public struct PendingCaptureRecord: BitwiseCopyable, Sendable {
+  /// The address of the reserved `cwatch_record`, or 0 if empty.
   fileprivate var address: UInt = 0
 
   public init() {}

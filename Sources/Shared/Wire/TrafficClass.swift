@@ -18,6 +18,7 @@ public struct TrafficClass: BitwiseCopyable, Sendable {
     public var bits: UInt8 { rawValue }
   }
 
+  /// DSCP in the upper six bits, ECN in the lower two.
   public let bits: UInt8
   /// The frame offset of the IP header.
   public let offset: Int

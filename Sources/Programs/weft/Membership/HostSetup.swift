@@ -17,6 +17,7 @@ struct HostSetup {
   let status: StatusReport?
   /// Whether containers or peers may depend on the current settings.
   let isInUse: Bool
+  /// The configuration to restore on failure, even the package's; nil if there was no file.
   private let original: GeneratedConfigFile?
 
   /// Takes the launch lock, and stops a daemon that has been reset.

@@ -30,6 +30,7 @@ struct NetavarkNetwork {
   let hasDefaultRoute: Bool
   /// The default gateway; nil for the container's host.
   let gateway: IPv4Address?
+  /// Whether containers are restricted to their own addresses and subnets.
   let isIsolated: Bool
   let hasMulticastRoute: Bool
   let labels: [String: String]

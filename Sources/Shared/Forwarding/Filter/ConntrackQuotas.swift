@@ -53,6 +53,7 @@ public struct ConntrackQuotas: BitwiseCopyable, Sendable {
   /// The number of charges that a worker moves to or from a shared count at once.
   private static var batch: UInt64 { 32 }
 
+  /// The conntrack table's memory, which also holds each account's connection count.
   let words: SharedAtomicWords
   let shard: ConntrackShard
 

@@ -27,6 +27,7 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
   @inlinable static var reachMax: Int { 31 }
   @inlinable static var keyMask: UInt64 { ~0xFF_FFFF }
 
+  /// The connection slots, followed by the seed, denial records, quotas and shards.
   @usableFromInline let words: SharedAtomicWords
   var shard: ConntrackShard = .controlPlane
 

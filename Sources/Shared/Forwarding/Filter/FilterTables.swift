@@ -70,6 +70,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   /// return through that host.
   @inlinable public static var returnCodepoint: UInt8 { 59 }
 
+  /// The compiled policies and frontends, starting with the `HeaderOffset` words.
   @usableFromInline let words: SharedAtomicWords
   /// The connection table, which is shared across snapshots.
   public internal(set) var connections: ConntrackTable

@@ -15,6 +15,7 @@ public struct ResolvedAddressTable: BitwiseCopyable, Sendable {
   public static var wordCount: Int { slotCount * 3 }
   private static var slotCount: Int { capacity * 2 }
 
+  /// The memory of the `FilterTables`, which holds the slots and their service lists.
   private let words: SharedAtomicWords
   /// The index in `words` of the table's first slot.
   private let start: Int

@@ -34,6 +34,7 @@ public struct NoiseHandshake: Sendable {
   private let ephemeralKey: KeyPair
   private var remoteEphemeralKey: [UInt8] = []
   private var chainingKey: SecretBytes
+  /// Encrypts handshake fields; nil until the first Diffie-Hellman result is mixed in.
   private var cipher: NoiseCipher?
   /// The number of completed messages; nil during a message and after an error.
   private var messageCount: Int? = 0
