@@ -33,6 +33,7 @@ struct NetfilterHeader: NetlinkFamilyHeader {
   /// `AF_INET`, which is `NFPROTO_IPV4`.
   var family: UInt8 = 2
   var version: UInt8 = 0
+  /// The `res_id` field, whose meaning depends on the subsystem; always 0 here.
   var resource: UInt16 = 0
 }
 

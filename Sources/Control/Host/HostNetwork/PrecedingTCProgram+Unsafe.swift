@@ -9,6 +9,7 @@ extension tcmsg: NetlinkFamilyHeader {}
 /// Sound: the C shims write only into local arrays whose lengths they are given.
 package struct PrecedingTCProgram: Equatable, Sendable {
   private let title: String
+  /// How the operator can make Weft's program run first.
   private let advice: String
   private let interface: String
 

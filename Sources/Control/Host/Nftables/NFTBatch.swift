@@ -296,6 +296,7 @@ package struct NFTBatch {
 struct NFTDataType {
   enum ByteOrder: UInt32 { case mixed, host, network }
 
+  /// The number of the data type in nft(8), such as 7 for `ipv4_addr`.
   var id: UInt32
   /// The size of a value in bytes.
   var length: Int

@@ -89,6 +89,7 @@ package enum NFTConnectionState: UInt32, Sendable {
 package enum NFTNATOperand: Equatable, Sendable {
   case value(NFTValue)
   case field(NFTField)
+  /// Looks up the field's value in an anonymous map of these elements.
   case map(NFTField, [NFTElement])
 }
 

@@ -88,6 +88,7 @@ package struct NFTElement: Equatable, Sendable {
   let key: [NFTValue]
   /// What the key maps to; nil unless the set's kind is `.map`.
   let value: NFTValue?
+  /// The key's verdict; nil unless the set is a verdict map.
   let verdict: NFTVerdict?
 
   package init(_ key: [NFTValue], value: NFTValue? = nil, verdict: NFTVerdict? = nil) {

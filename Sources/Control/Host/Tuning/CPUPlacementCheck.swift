@@ -9,6 +9,7 @@ package struct CPUPlacementCheck {
   /// The numbers of all available CPU cores.
   let cores: [Int]
   let files: SystemFiles
+  /// The host check under which the results are reported.
   let check: HostCheckResult.Check
   /// Formats the advice for switching to the given cores.
   var choose: ([Int]) -> String = { "set workers.cores = \($0)" }

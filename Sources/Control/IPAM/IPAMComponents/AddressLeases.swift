@@ -22,6 +22,7 @@ package struct AddressLeases {
   /// An address whose owner is gone, with the time at which it is released.
   private struct PendingRelease {
     let holder: String
+    /// When the address is to be released.
     var end: MeshInstant
   }
 

@@ -24,7 +24,7 @@ struct AllocatorWriteBarrier {
   /// Effects that wait for `changes` or for the transaction in progress.
   private var deferredEffects: [DeferredEffect] = []
   private var inFlight: Transaction?
-  private var retryAt: MeshInstant?
+  private var writeRetryAt: MeshInstant?
   /// Effects that are ready to run.
   private var free: [DeferredEffect] = []
   /// The error of the last write, if it failed.
@@ -57,7 +57,7 @@ struct AllocatorWriteBarrier {
   /// Starts the next transaction. Returns nil during a write or a retry delay, or if nothing is
   /// queued.
   mutating func takeChanges() -> [StoreChange]? {
-    guard inFlight == nil, retryAt == nil, !changes.isEmpty else { return nil }
+    guard inFlight == nil, writeRetryAt == nil, !changes.isEmpty else { return nil }
     inFlight = Transaction(changes: changes, deferredEffects: deferredEffects)
     (changes, deferredEffects) = ([], [])
     return inFlight?.changes
@@ -71,7 +71,7 @@ struct AllocatorWriteBarrier {
     guard problem == nil else {
       changes = transaction.changes + changes
       deferredEffects = transaction.deferredEffects + deferredEffects
-      retryAt = now.advanced(by: AllocatorWriteBarrier.pause)
+      writeRetryAt = now.advanced(by: AllocatorWriteBarrier.pause)
       return
     }
     free += transaction.deferredEffects
@@ -83,7 +83,7 @@ struct AllocatorWriteBarrier {
 
   /// Ends the retry delay once it has elapsed.
   mutating func tryAgain(at now: MeshInstant) {
-    if let end = retryAt, end <= now { retryAt = nil }
+    if let end = writeRetryAt, end <= now { writeRetryAt = nil }
   }
 
   /// Withdraws a response that has not been delivered, and returns the address that it granted.

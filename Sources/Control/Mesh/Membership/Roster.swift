@@ -18,15 +18,18 @@ package struct Roster: Sendable {
 
   /// The cluster's first root key, which identifies the cluster.
   package let cluster: PublicKey
+  /// The current root key, which is the cluster's certificate authority.
   package private(set) var root: PublicKey
   /// The records that replaced the root key, oldest first.
   private(set) var successions: [SignedRecord] = []
   /// Whether a replaced root has signed a second successor, which this roster does not follow.
   package private(set) var hasSeenFork: Bool = false
+  /// The records under the current root key.
   private var current = RecordSet()
   /// Removals and successions that an earlier root key signed. `merge` tries these again, because
   /// the current root may declare that key's removals valid.
   private var formerRemovals: [SignedRecord] = []
+  /// The members, each with the records that prove its membership.
   private var proofs: [HostIdentity: Proof] = [:]
   private var membersByName: [PeerName: [HostIdentity]] = [:]
   /// The members that may not use their peer name, because another member has a better claim.

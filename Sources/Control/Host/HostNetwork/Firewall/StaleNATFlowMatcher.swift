@@ -32,6 +32,7 @@ struct StaleNATFlowMatcher {
   let before: Translations?
   /// Frontends that were installed since the last sweep, and whose targets are unknown.
   let formerFrontends: Set<SocketAddress>
+  /// The NAT rules now installed.
   let now: Translations
   /// The addresses of the host.
   let local: Set<IPv4Address>

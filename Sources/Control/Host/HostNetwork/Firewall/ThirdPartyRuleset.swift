@@ -58,12 +58,15 @@ package struct ThirdPartyRuleset: Sendable {
 /// Simulates one packet's traversal of a table's chains.
 private struct ChainTraversal {
   enum Verdict: Equatable {
+    /// `byPort` is true if a rule on the way matched the port, or the traversal hit its limits.
     case accepted(byPort: Bool)
+    /// Dropped or rejected by a rule in the named chain.
     case refused(in: String)
   }
 
   let table: ThirdPartyRuleset.Table
   let packet: SimulatedPacket
+  /// False once a rule that cannot be fully evaluated may have accepted the packet.
   var isCertain: Bool = true
   var stepsLeft: Int = 100_000
 

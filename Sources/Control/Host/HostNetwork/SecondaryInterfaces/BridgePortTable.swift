@@ -36,10 +36,13 @@ struct BridgePortTable {
   private static let sourceCheck: String = "check_source"
 
   private(set) var builder = PolicyTableBuilder()
-  /// This and the next three map each restricted port to its chain, for one dispatch point each.
+  /// Each restricted port's chain for the packets that its container sends.
   private var senders: [[NFTValue]: String] = [:]
+  /// Each restricted port's chain for the packets that its container receives.
   private var receivers: [[NFTValue]: String] = [:]
+  /// The chains, by input port, for packets forwarded between bridge ports.
   private var bridgedSenders: [[NFTValue]: String] = [:]
+  /// The chains, by output port, for packets forwarded between bridge ports.
   private var bridgedReceivers: [[NFTValue]: String] = [:]
   /// The name of the nftables set of bridge ports whose containers own the blocked addresses.
   private var blockedPortSets: [ContainerFirewall.AddressSet: String] = [:]

@@ -40,6 +40,7 @@ package struct HostEndFirewall: Equatable, Sendable {
   package struct Container: Equatable, Sendable {
     package var hostEnds: [HostEnd] = []
     package var overlayAddresses: [UnderlayAddress] = []
+    /// The addresses of the container's interfaces other than Weft's.
     package var secondaryAddresses: [UnderlayAddress] = []
     package var bindings: [RuntimePortBinding] = []
     package var firewall = ContainerFirewall()

@@ -10,11 +10,11 @@ final class KernelContainerNetfilter: ContainerNetfilter, Sendable {
   private static let table = NFTTable(.inet, "weft_container")
 
   private let socket: Mutex<NetlinkSocket>
-  private let routes: Mutex<NetlinkSocket>
+  private let routeSocket: Mutex<NetlinkSocket>
 
   init() throws(HostNetworkError) {
     socket = Mutex(try NetlinkSocket(family: .netfilter))
-    routes = Mutex(try NetlinkSocket())
+    routeSocket = Mutex(try NetlinkSocket())
   }
 
   func generation() throws(HostNetworkError) -> UInt64? {
@@ -52,8 +52,8 @@ final class KernelContainerNetfilter: ContainerNetfilter, Sendable {
       throw error
     }
     guard firewall.dns?.scope == .allServers else { return }
-    try routes.withLock { (routes) throws(HostNetworkError) in
-      try routes.setLocalRoute(
+    try routeSocket.withLock { (routeSocket) throws(HostNetworkError) in
+      try routeSocket.setLocalRoute(
         to: IPv4Prefix(DNSRedirect.dockerServer, clamping: 32), on: InterfaceIndex(rawValue: 1),
         from: source, exists: true)
     }

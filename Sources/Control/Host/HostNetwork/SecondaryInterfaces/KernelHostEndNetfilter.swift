@@ -11,7 +11,7 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
   private static let commentLengthMax: Int = 128
 
   private var socket: NetlinkSocket
-  private var ruleCounts: [NFTTable: Int] = [:]
+  private var installedRuleCounts: [NFTTable: Int] = [:]
   /// The nftables generation at which the tables were last found intact, if any.
   private var verifiedGeneration: UInt64?
   private var resolvedSets: Set<String> = []
@@ -43,7 +43,7 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
   func isIntact() throws(HostNetworkError) -> Bool {
     let generation: UInt64? = try socket.nftablesGeneration()
     guard generation != verifiedGeneration else { return true }
-    for (table, count) in ruleCounts {
+    for (table, count) in installedRuleCounts {
       guard try names(of: .rule, in: table).count == count else { return false }
     }
     verifiedGeneration = generation
@@ -80,7 +80,7 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
     if table == BridgePortTable.table { resolvedSets = builder.resolvedSets }
     let exists: Bool = try !names(of: .table, in: table).isEmpty
     guard !builder.chains.isEmpty else {
-      ruleCounts[table] = nil
+      installedRuleCounts[table] = nil
       return try socket.commit(exists ? [.deleteTable] : [], to: table)
     }
     var commands: [NFTCommand] = []
@@ -95,7 +95,7 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
       commands += Set(chains).subtracting(builder.chains.map(\.name)).map { .deleteChain($0) }
     }
     try socket.commit(commands + builder.commands + moreRules, to: table)
-    ruleCounts[table] = builder.chains.reduce(moreRules.count) { $0 + $1.rules.count }
+    installedRuleCounts[table] = builder.chains.reduce(moreRules.count) { $0 + $1.rules.count }
   }
 
   /// For a rule, returns the name of its chain.

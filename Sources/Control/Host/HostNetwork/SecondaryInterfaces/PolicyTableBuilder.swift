@@ -16,6 +16,7 @@ struct PolicyTableBuilder {
   private(set) var dynamicSets: Set<String> = []
   /// The names of the sets that hold addresses from DNS responses.
   private(set) var resolvedSets: Set<String> = []
+  /// The commands that create and fill the table's sets and maps.
   private var sets: [NFTCommand] = []
   private var setNames: [NFTFamily: [IntervalSet: String]] = [:]
 

@@ -9,18 +9,18 @@ internal import Synchronization
 /// Sets compare by identity, so a firewall stays equal to the installed one while its sets grow.
 package final class ResolvedAddressSet: Equatable, Sendable {
   let name: String
-  private let storage: Mutex<Set<UnderlayAddress>>
+  private let members: Mutex<Set<UnderlayAddress>>
 
   /// `name` must be unique on the host.
   package init(name: String, _ addresses: Set<UnderlayAddress>) {
     self.name = name
-    storage = Mutex(addresses)
+    members = Mutex(addresses)
   }
 
-  var addresses: Set<UnderlayAddress> { storage.withLock { $0 } }
+  var addresses: Set<UnderlayAddress> { members.withLock { $0 } }
 
   /// Affects only tables that are installed later.
-  package func insert(_ new: Set<UnderlayAddress>) { storage.withLock { $0.formUnion(new) } }
+  package func insert(_ new: Set<UnderlayAddress>) { members.withLock { $0.formUnion(new) } }
 
   package static func == (left: ResolvedAddressSet, right: ResolvedAddressSet) -> Bool {
     left === right

@@ -12,6 +12,7 @@ public struct AddressAllocator: Sendable {
   let nickname: String
   let allocationRange: AddressRange
   var random: any RandomNumberGenerator & Sendable
+  /// The monotonic time of the latest call.
   var now: Duration
   /// The Unix time in seconds at which `now` was 0; nil until known.
   var epoch: Int?

@@ -7,6 +7,7 @@ struct OwnershipConflict: Sendable, Equatable {
   var ranges: [AddressRange]
   /// The highest version among the peer's ring entries.
   var version: UInt32
+  /// When the conflict was first seen, in the allocator's monotonic time.
   let since: Duration
   /// When the peer last repeated its claim, in the allocator's monotonic time.
   var renewed: Duration

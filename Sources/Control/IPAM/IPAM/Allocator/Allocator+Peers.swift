@@ -9,6 +9,7 @@ struct KnownPeer: Sendable, Equatable {
   var isHere = false
   /// Whether the peer has ever been reachable, or was restored from the saved state.
   var wasHere = false
+  /// When the peer became unreachable, in the allocator's monotonic time; nil if reachable.
   var goneSince: Duration?
 }
 

@@ -14,6 +14,7 @@ struct AddressRequest: Sendable {
   /// The ID of the container or other owner.
   let holder: String
   let wanted: RequestedAddress
+  /// When the request was submitted, in the allocator's monotonic time.
   let since: Duration
   var reason = AllocationWaitReason.ring(known: 0, quorum: 0)
   /// How many times the owner of the claimed address was unreachable.

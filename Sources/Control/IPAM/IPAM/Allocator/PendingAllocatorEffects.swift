@@ -18,6 +18,7 @@ public enum AllocatorEffect: Sendable, Hashable {
 /// The allocator's output, buffered until `takeEffects`.
 struct PendingAllocatorEffects: Sendable {
   enum Message: Hashable {
+    /// Sends our full IPAM state to the peer.
     case state(PeerName)
     case request(PeerName, AddressRange)
     case refusal(PeerName, AddressRange)

@@ -5,6 +5,7 @@ public import Inet
 /// A change to the allocator's persistent state. Consecutive changes form one transaction.
 public enum AllocatorStateChange: Hashable, Sendable, Codable {
   case ring(PersistedRingChange)
+  /// An address was allocated to a container or other owner.
   case held(IPv4Prefix, holder: String)
   case released(IPv4Address)
 }

@@ -13,6 +13,7 @@ struct LocalSubnetUsage {
   var podman: [String: IPv4Prefix] = [:]
   private var containers: [PortIndex: [IPv4Prefix]] = [:]
   private var hostIPs: [IPv4Prefix] = []
+  /// The addresses of cluster-wide services, keyed by name.
   private var services: [String: IPv4Prefix] = [:]
 
   mutating func handle(_ event: Event) {

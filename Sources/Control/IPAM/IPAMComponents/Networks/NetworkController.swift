@@ -41,6 +41,7 @@ package final class NetworkController: Component {
 
   private let chooser: SubnetChooser
   private let logger: Logger
+  /// Returns the Unix time in seconds.
   private let wallClock: () -> Int
   private var own: HostNetworkClaims
   private var others: [PeerName: HostNetworkClaims] = [:]
@@ -49,7 +50,7 @@ package final class NetworkController: Component {
   private var rangeOwners: Set<PeerName>?
   private var table = NetworkTable()
   private var usage = LocalSubnetUsage()
-  private var attempts: [String: Attempt] = [:]
+  private var claimAttempts: [String: Attempt] = [:]
   /// The subnets claimed here that nothing uses yet, each with the expiry of the claim.
   private var awaited: [IPv4Prefix: MeshInstant] = [:]
   /// The subnets that the last host has released since `takeObsoleteHostAddresses`.
@@ -161,10 +162,10 @@ package final class NetworkController: Component {
         send(answer, to: .peer(gossip.source), &outbox)
       }
       guard let query = message.answered, reachable.contains(gossip.source),
-        let name = attempts.first(where: { $1.proposal?.query == query })?.key,
-        attempts[name]?.proposal?.answered.insert(gossip.source).inserted == true
+        let name = claimAttempts.first(where: { $1.proposal?.query == query })?.key,
+        claimAttempts[name]?.proposal?.answered.insert(gossip.source).inserted == true
       else { return }
-      if let occupied = message.occupied { attempts[name]?.occupied.insert(occupied) }
+      if let occupied = message.occupied { claimAttempts[name]?.occupied.insert(occupied) }
     }
   }
 
@@ -219,7 +220,7 @@ package final class NetworkController: Component {
     if let held = own.claims.first(where: { $0.name == name && $0.created != nil }) {
       return try claim(name, at: held.subnet, at: now, &outbox)
     }
-    var attempt: Attempt = attempts[name] ?? Attempt()
+    var attempt: Attempt = claimAttempts[name] ?? Attempt()
     let wanted = NetworkClaim(name: name, subnet: try subnet(for: name, attempt, in: space))
     let rivals: Set<PeerName> = reachable.filter { peer in
       others[peer]?.claims.contains { $0.created == nil && $0.conflicts(with: wanted) } == true
@@ -246,7 +247,7 @@ package final class NetworkController: Component {
         send(NetworkMessage(records: ownRecords, query: query), to: .peer(peer), &outbox)
       }
     }
-    attempts[name] = attempt
+    claimAttempts[name] = attempt
     return nil
   }
 
@@ -297,7 +298,7 @@ package final class NetworkController: Component {
       try add(claim, &outbox)
       logger.info("network claimed", metadata: ["name": "\(name)", "subnet": "\(subnet)"])
     }
-    attempts[name] = nil
+    claimAttempts[name] = nil
     if !usage.subnets.contains(subnet) { awaited[subnet] = now.advanced(by: Self.creationTimeout) }
     return subnet
   }
@@ -314,7 +315,7 @@ package final class NetworkController: Component {
 
   /// Withdraws the proposal for a name, if any.
   package func abandon(_ name: String, _ outbox: inout EventOutbox) {
-    attempts[name] = nil
+    claimAttempts[name] = nil
     let kept: [NetworkClaim] = own.claims.filter { $0.name != name || $0.created != nil }
     if kept != own.claims { publish(kept, &outbox) }
   }
@@ -346,7 +347,7 @@ package final class NetworkController: Component {
     awaited = awaited.filter { now < $1 && !used.contains($0) }
     let kept: [NetworkClaim] = own.claims.filter {
       $0.created == nil
-        ? attempts[$0.name] != nil : used.contains($0.subnet) || awaited[$0.subnet] != nil
+        ? claimAttempts[$0.name] != nil : used.contains($0.subnet) || awaited[$0.subnet] != nil
     }
     guard kept.count < own.claims.count else { return }
     for claim in own.claims where !kept.contains(claim) {

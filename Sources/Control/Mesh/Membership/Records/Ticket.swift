@@ -27,6 +27,7 @@ package struct Ticket: Hashable, Sendable {
     case closed
   }
 
+  /// Verifies the certificates that joining hosts sign with the token's private key.
   package let key: PublicKey
   package let terms: Terms
 

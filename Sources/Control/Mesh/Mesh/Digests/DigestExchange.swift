@@ -16,6 +16,7 @@ struct DigestExchange: Sendable {
 
   private struct Pull: Sendable {
     let neighbour: PeerName
+    /// When the pull times out.
     let until: MeshInstant
     /// Whether the pull has delivered any new items.
     var hasUpdates: Bool = false
@@ -36,6 +37,7 @@ struct DigestExchange: Sendable {
   /// The number of consecutive pull timeouts.
   private var lateCount: Int = 0
   private var isDigestNeeded: Bool = false
+  /// Whether the channel's owner has been asked for the local digest and has yet to supply it.
   private var isDigestRequested: Bool = false
 
   init(_ channel: GossipChannel) { self.channel = channel }

@@ -5,6 +5,7 @@ import Inet
 /// Identifies one version of a peer's description.
 struct PeerDescriptionVersion: Sendable, Equatable {
   let name: PeerName
+  /// The peer's incarnation: a random number chosen at daemon start.
   let uid: UInt64
   let version: UInt64
 

@@ -16,25 +16,26 @@ struct PendingPeerFetches: Sendable {
   private struct Entry: Sendable {
     /// The neighbour that was asked, or nil during a hold-down.
     let asked: PeerName?
+    /// When the request times out or the hold-down ends.
     let until: MeshInstant
     /// The newest version advertised during the request or hold-down, to fetch afterwards.
     var next: Offer?
   }
 
-  private var entries: [PeerName: Entry] = [:]
+  private var fetches: [PeerName: Entry] = [:]
   /// The earliest request timeout or hold-down expiry.
   private(set) var deadline: MeshInstant?
 
   /// Records an advertisement and returns whether to fetch it now. `canWait` defers the fetch.
   mutating func record(_ offer: Offer, canWait: Bool, now: MeshInstant) -> Bool {
     let name: PeerName = offer.version.name
-    if let entry = entries[name], entry.asked != nil || offer.neighbour != name {
-      if offer.version.version >= entry.next?.version.version ?? 0 { entries[name]?.next = offer }
+    if let entry = fetches[name], entry.asked != nil || offer.neighbour != name {
+      if offer.version.version >= entry.next?.version.version ?? 0 { fetches[name]?.next = offer }
       return false
     }
-    guard entries.count < TopologyUpdate.peerCountMax else { return false }
+    guard fetches.count < TopologyUpdate.peerCountMax else { return false }
     let until: MeshInstant = now.advanced(by: MeshTiming.answer)
-    entries[name] =
+    fetches[name] =
       canWait
       ? Entry(asked: nil, until: until, next: offer) : Entry(asked: offer.neighbour, until: until)
     deadline = deadline.earlier(until)
@@ -43,21 +44,21 @@ struct PendingPeerFetches: Sendable {
 
   /// Completes a fetch and starts a hold-down of 10 ms per connection of the described peer.
   mutating func answered(_ peer: PeerDescription, by neighbour: PeerName, now: MeshInstant) {
-    guard let entry = entries[peer.name], entry.asked == neighbour else { return }
+    guard let entry = fetches[peer.name], entry.asked == neighbour else { return }
     let until: MeshInstant = now.advanced(
       by: min(.milliseconds(1 + 10 * peer.connections.count), MeshTiming.answer))
-    entries[peer.name] = Entry(asked: nil, until: until, next: entry.next)
+    fetches[peer.name] = Entry(asked: nil, until: until, next: entry.next)
     deadline = deadline.earlier(until)
   }
 
   /// Removes expired entries and requests to the `gone` neighbour. Returns their deferred offers,
   /// sorted by name.
   mutating func giveUp(now: MeshInstant, gone: PeerName? = nil) -> [Offer] {
-    let over: [PeerName: Entry] = entries.filter {
+    let over: [PeerName: Entry] = fetches.filter {
       $0.value.until <= now || gone != nil && $0.value.asked == gone
     }
-    for name in over.keys { entries[name] = nil }
-    deadline = entries.values.map(\.until).min()
+    for name in over.keys { fetches[name] = nil }
+    deadline = fetches.values.map(\.until).min()
     return over.values.compactMap(\.next).sorted { $0.version.name < $1.version.name }
   }
 }

@@ -22,8 +22,10 @@ struct DirectPeers: Sendable {
 
 /// The keys and the path of one such peer.
 struct DirectPeer: Sendable {
+  /// The peer's incarnation: a random number chosen at daemon start.
   let uid: UInt64
   var nickname: String
+  /// The end-to-end encrypted sessions with the peer.
   var sessions = RelayedPeer(timeoutMax: .seconds(120))
   var finder: PathFinder
   /// Whether gossip reaches the peer.

@@ -8,7 +8,9 @@ struct PathFinder: Sendable {
   /// The state that the finders of all peers share.
   struct Host: Sendable {
     var candidates = PathCandidates()
+    /// The host-wide budget for port searches through NATs with unpredictable mappings.
     var searches = PortSearch()
+    /// The local UDP ports that NAT traversal may open; empty if it may open none.
     var traversalPorts: Range<UInt16> = 0..<0
     /// The traversal ports in use, counted for each peer.
     var openPortCount: Int = 0
@@ -27,6 +29,7 @@ struct PathFinder: Sendable {
   /// The peer's latest offer.
   private(set) var remote = PathOffer()
 
+  /// The hole-punching round in progress, if any.
   private var round: PunchRound?
   private var roundNumber: UInt32 = 0
   private var failedRounds: Int = 0
