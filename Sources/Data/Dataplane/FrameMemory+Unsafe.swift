@@ -31,6 +31,7 @@ public struct FrameMemory: ~Copyable {
   private let owner: UnsafeMutablePointer<UInt16>
   /// For each chunk, the next chunk of its frame. Undefined for a frame's last chunk.
   private let successors: UnsafeMutablePointer<UInt32>
+  /// The L4 ports of recent first fragments, so that later fragments get the same flow hash.
   private let fragmentPorts: UnsafeMutablePointer<FragmentPorts>
   public private(set) var freeCount: Int
 

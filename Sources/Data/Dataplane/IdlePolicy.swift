@@ -10,6 +10,7 @@ internal import Forwarding
 /// predict no further frame. A spin after each would cost an idle host in proportion to its peers.
 struct IdlePolicy {
   enum Action: Equatable {
+    /// Start the next iteration at once.
     case again
     /// Execute this many CPU pause instructions before the next iteration.
     case pause(Int)
@@ -19,6 +20,7 @@ struct IdlePolicy {
   private let mode: IdleMode
   private var emptyPolls = 0
   private var emptyPollsLimit: Int = IdlePolicy.emptyPollsMax
+  /// The worker's running total of data frames at the last busy iteration.
   private var dataFrameCount: UInt64 = 0
   /// The timestamp counter when a full spin was last granted for periodic work.
   private var housekeepingTicks: UInt64 = 0

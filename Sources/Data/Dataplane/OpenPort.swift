@@ -12,6 +12,7 @@ final class OpenPort: Sendable {
   struct Queue: Sendable {
     let number: UInt32
     let worker: Int
+    /// The queue's index in the worker's `PortTable`.
     let slot: UInt16
     let owner: any QueueOwner
   }
@@ -23,6 +24,7 @@ final class OpenPort: Sendable {
     /// The counters of removed queues, indexed by `PortCounter`.
     var counted: [UInt64] = PortCounter.allCases.map { _ in 0 }
     var faults: FaultInjectionRates?
+    /// How to select the XDP mode if the configuration leaves it open; `.driver` after first use.
     var modeSource: XDPModeSelection
     /// Whether the port is closed, after which its index may belong to another port.
     var isStopped: Bool = false

@@ -7,6 +7,7 @@ public import Forwarding
 /// Packed into one word so that each test is a single comparison. A forward verdict equals the bits
 /// of its `Location`; the others use bits that no location has.
 public struct Verdict: BitwiseCopyable, Sendable, Equatable {
+  /// The destination's `Location` for a forward verdict; otherwise bits that no location uses.
   let bits: UInt32
 
   @inline(__always)

@@ -5,6 +5,7 @@ internal import Telemetry
 
 /// Starts and stops queues on the engine's workers, tolerating unresponsive workers.
 final class WorkerPool: Sendable {
+  /// The workers, by index.
   let hosts: [WorkerHandle]
   /// Queues that an unresponsive worker may still be using.
   let abandoned: Lock<[OpenPort.Queue]> = Lock([])

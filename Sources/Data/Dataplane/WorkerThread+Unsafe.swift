@@ -20,6 +20,7 @@ final class WorkerThread: @unchecked Sendable {
   private final class Box {
     var worker: Worker
     var policy: IdlePolicy
+    /// The eventfd that wakes the worker.
     let commandEvent: CInt
     /// Descriptors to sleep on; the first is `commandEvent`.
     var waiting: UnsafeMutableBufferPointer<pollfd>

@@ -9,10 +9,10 @@ internal import CXDP
 /// `XDPSocket.socketHalf()`, while those rings are valid.
 @safe
 public struct WakeupFlags: BitwiseCopyable, @unchecked Sendable {
-  /// The flags words of the fill and TX rings.
+  /// The fill ring's flags, in which the kernel sets `XDP_RING_NEED_WAKEUP`.
   let fill: UnsafeMutablePointer<UInt32>
+  /// The TX ring's flags.
   let transmit: UnsafeMutablePointer<UInt32>
-  /// The producer indices of the fill and TX rings.
   let fillProducer: UnsafeMutablePointer<UInt32>
   let transmitProducer: UnsafeMutablePointer<UInt32>
 

@@ -36,6 +36,7 @@ public final class XDPSocket: @unchecked Sendable {
   public var isMultiBuffer: Bool { umem.isMultiBuffer }
   /// Retained so that it outlives the socket.
   private let umem: UMEM
+  /// libxdp's socket handle; nil once closed.
   private var handle: OpaquePointer?
   private let rings: UnsafeMutablePointer<cxdp_rings>
 

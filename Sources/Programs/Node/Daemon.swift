@@ -372,7 +372,7 @@ private final class DaemonLockHolder {
   private let predecessor: PreviousDaemon?
   /// The API socket path.
   private let socket: String
-  private var claim: DaemonLock?
+  private var lock: DaemonLock?
   private var isHeld: Bool = false
   /// The old daemon, if it keeps forwarding during the handover.
   var retired: (any DrainingDaemon)?
@@ -386,7 +386,7 @@ private final class DaemonLockHolder {
   var isAwaited: Bool { predecessor != nil && !isHeld }
 
   /// Releases the lock for a new daemon.
-  func release() { claim = nil }
+  func release() { lock = nil }
 
   /// Takes over from the old daemon, if any, and acquires the lock. Idempotent.
   func take(canOverlap: Bool) throws(DaemonError) {
@@ -400,7 +400,7 @@ private final class DaemonLockHolder {
         "another weftd serves this host's network; stop it first, or start this one in a network"
           + " namespace of its own")
     }
-    claim = consume taken
+    lock = consume taken
     isHeld = true
   }
 }

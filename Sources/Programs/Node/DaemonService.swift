@@ -38,6 +38,7 @@ struct DaemonService: ObservedService {
   let pageAccess: WebUIAccess?
   /// The results of the periodic host checks.
   let hostProblems: HostProblemMonitor?
+  /// Runs the host checks that API clients request.
   let doctor: HostCheckRunner?
   /// The container watcher and the path of daemon.json; nil if Docker integration is disabled.
   let docker: (watcher: ContainerWatcher, settings: String)?

@@ -120,6 +120,7 @@ private struct DrainingDaemonClient: DrainingDaemon {
   private static let responseSecondsMax: Int32 = 10
 
   let connection: DescriptorPassingSocket
+  /// The peer that each location denotes in the old daemon's BPF maps.
   let peers: [Location: PeerName]
 
   func endSessions() {

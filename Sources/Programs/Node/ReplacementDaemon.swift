@@ -11,7 +11,7 @@ internal import Synchronization
 final class HandoverListener: Sendable {
   private let path: String
   private let listener: DescriptorPassingSocket
-  private let found: Mutex<ReplacementDaemon?> = Mutex(nil)
+  private let replacement: Mutex<ReplacementDaemon?> = Mutex(nil)
 
   /// `socket` is the API socket's path.
   init(beside socket: String) throws(HostNetworkError) {
@@ -33,7 +33,7 @@ final class HandoverListener: Sendable {
       else {
         continue
       }
-      return found.withLock {
+      return replacement.withLock {
         $0 = ReplacementDaemon(connection: connection, allowsOverlap: word == .retire)
       }
     }
@@ -43,7 +43,7 @@ final class HandoverListener: Sendable {
   func end() -> ReplacementDaemon? {
     listener.shutDown()
     try? FileManager.default.removeItem(atPath: path)
-    return found.withLock { $0.take() }
+    return replacement.withLock { $0.take() }
   }
 }
 

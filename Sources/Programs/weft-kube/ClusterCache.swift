@@ -18,7 +18,7 @@ struct ClusterCache {
   }
 
   private let node: String
-  private let replacesProxy: Bool
+  private let replacesKubeProxy: Bool
   private var nodeWatch: ResourceWatcher<ClusterNode>
   private var namespaces: ResourceWatcher<NamespaceObject>
   private var policies: ResourceWatcher<NetworkPolicy>
@@ -32,7 +32,7 @@ struct ClusterCache {
   private var pending = DirtyKeys()
 
   init(_ server: KubernetesClient, _ settings: Settings) throws(KubeError) {
-    (node, replacesProxy) = (try settings.nodeName(), try settings.replacesProxy())
+    (node, replacesKubeProxy) = (try settings.nodeName(), try settings.replacesProxy())
     (namespaces, policies, pods) = (
       ResourceWatcher(server), ResourceWatcher(server), ResourceWatcher(server)
     )
@@ -91,7 +91,7 @@ struct ClusterCache {
   func state() -> KubernetesState? {
     guard isListed else { return nil }
     var state = KubernetesState()
-    (state.replacesProxy, state.node) = (replacesProxy, nodes?[node]?.facts)
+    (state.replacesProxy, state.node) = (replacesKubeProxy, nodes?[node]?.facts)
     state.namespaces = namespaces.objects?.mapValues { $0.metadata.labels ?? [:] } ?? [:]
     state.policies = policies.objects?.sorted { $0.key < $1.key }.map(\.value) ?? []
     state.pods = pods.objects?.keys.sorted().compactMap(workload) ?? []

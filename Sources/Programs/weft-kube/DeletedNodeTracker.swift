@@ -8,7 +8,8 @@ import IPAMAPI
 /// tell each weftd to stop waiting for the peer.
 struct DeletedNodeTracker {
   private let cluster: NodePeerMapping
-  private let own: PeerReference
+  private let localPeer: PeerReference
+  /// How long a deleted node must be unreachable before its addresses are reclaimed.
   private let grace: Duration
   /// The peers of the nodes that existed at the last check.
   private var members: Set<PeerReference> = []
@@ -18,7 +19,7 @@ struct DeletedNodeTracker {
   init(of cluster: NodePeerMapping, seenFrom node: String, grace: Duration) {
     self.cluster = cluster
     self.grace = grace
-    own = cluster.peer(of: node)
+    localPeer = cluster.peer(of: node)
   }
 
   /// Compares the nodes with the IPAM ring's owners and returns the peers to take over now.
@@ -33,8 +34,8 @@ struct DeletedNodeTracker {
     let reachable = shares.filter(\.isReachable).map(\.owner)
     for peer in reachable { postpone(peer, at: now) }
     // A deleted node must not take over addresses.
-    guard members.contains(own) else { return [] }
-    let isFirst = reachable.filter(members.contains).map(\.name).min() == own.name
+    guard members.contains(localPeer) else { return [] }
+    let isFirst = reachable.filter(members.contains).map(\.name).min() == localPeer.name
     let wait = isFirst ? grace : grace * 2
     return missing.filter { now - $0.value >= wait }.keys.sorted { $0.name < $1.name }
   }

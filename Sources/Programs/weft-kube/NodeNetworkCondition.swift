@@ -32,6 +32,7 @@ struct NodeNetworkCondition {
   private static let speakerCount: Int = 3
 
   private let cluster: NodePeerMapping
+  /// The name of this node.
   private let node: String
   /// When weftd was last up, or first checked. Not the first failure, which a hang delays.
   private var lastUp: ContinuousClock.Instant?

@@ -32,7 +32,7 @@ struct NodeReconciler {
   private let options: Options
   private let cluster: NodePeerMapping
   private let server: KubernetesClient
-  private let client: APIClient
+  private let daemon: APIClient
   private var departures: DeletedNodeTracker
   private var condition: NodeNetworkCondition
   /// The end of the API server's `Retry-After` period.
@@ -53,7 +53,7 @@ struct NodeReconciler {
     self.options = options
     self.cluster = cluster
     self.server = server
-    self.client = client
+    daemon = client
     departures = DeletedNodeTracker(of: cluster, seenFrom: options.node, grace: options.grace)
     condition = NodeNetworkCondition(of: cluster, seenFrom: options.node)
   }
@@ -96,7 +96,7 @@ struct NodeReconciler {
   private mutating func reconcile(
     at now: ContinuousClock.Instant
   ) throws -> [AllocationReport.PeerTotal] {
-    let status = try APIClient(socketPath: client.socketPath, timeout: .seconds(10)).call(
+    let status = try APIClient(socketPath: daemon.socketPath, timeout: .seconds(10)).call(
       API.status)
     if status.uptimeSeconds < uptime ?? .max {
       isExposed = false
@@ -108,8 +108,8 @@ struct NodeReconciler {
 
   private func dial() throws {
     let targets = NodePeerMapping.targets(of: options.node, among: nodes, and: options.otherPeers)
-    guard try client.call(API.listTargets).sorted() != targets else { return }
-    try client.call(API.connect, ConnectRequest(targets: targets, isReplacing: true))
+    guard try daemon.call(API.listTargets).sorted() != targets else { return }
+    try daemon.call(API.connect, ConnectRequest(targets: targets, isReplacing: true))
     Log.info("peers to dial: \(targets.isEmpty ? "none" : targets.joined(separator: " "))")
   }
 
@@ -122,7 +122,7 @@ struct NodeReconciler {
       let present = try server.nodes(named: NodePeerMapping.nodeName(of: peer)).keys
       guard !present.map(cluster.peer).contains(peer) else { continue }
       // weftd rejects the takeover if the peer is reachable.
-      let count = try client.call(API.takeOver, peer.name.description).count
+      let count = try daemon.call(API.takeOver, peer.name.description).count
       departures.settle(peer)
       Log.info("node \(peer.nickname) is gone: \(count) addresses taken over")
     }
@@ -132,7 +132,7 @@ struct NodeReconciler {
   /// own.
   private mutating func expose() throws {
     guard !isExposed else { return }
-    let addresses = try client.call(API.expose, ExposeHostRequest(addresses: [])).addresses
+    let addresses = try daemon.call(API.expose, ExposeHostRequest(addresses: [])).addresses
     isExposed = true
     Log.info("this node has \(addresses.map(\.description).joined(separator: " "))")
   }

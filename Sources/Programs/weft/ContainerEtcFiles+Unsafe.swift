@@ -11,6 +11,7 @@ import Posix
 /// Sound: system calls receive only strings and arrays that outlive the call, and each descriptor
 /// is closed once.
 struct ContainerEtcFiles {
+  /// `/proc/PID/root`, or the host's `/etc` for a named namespace.
   private let root: String
   /// The path components from the directory `root` to the container's `/etc`.
   private let folders: [String]

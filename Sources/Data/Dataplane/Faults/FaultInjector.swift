@@ -27,7 +27,7 @@ struct FaultInjector: BitwiseCopyable {
   private var waiting = [16 of DelayedFrame](
     repeating: DelayedFrame(frame: Frame(address: 0, length: 0), arrivals: 0))
   private(set) var heldCount = 0
-  private var quietPolls = 0
+  private var emptyPollCount = 0
 
   /// The maximum reordering distance in frames.
   static var reorderDistanceMax: UInt32 { 8 }
@@ -54,8 +54,8 @@ struct FaultInjector: BitwiseCopyable {
     arrivedCount = batch.count
     next = 0
     batch.count = 0
-    quietPolls = arrivedCount == 0 ? quietPolls &+ 1 : 0
-    guard quietPolls >= FaultInjector.idleIterationsMax || settings.isNone else { return }
+    emptyPollCount = arrivedCount == 0 ? emptyPollCount &+ 1 : 0
+    guard emptyPollCount >= FaultInjector.idleIterationsMax || settings.isNone else { return }
     for index in 0..<heldCount { waiting[index].arrivals = 0 }
   }
 

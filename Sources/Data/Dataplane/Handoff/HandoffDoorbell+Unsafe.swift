@@ -13,6 +13,7 @@ internal import CIntrinsics
 struct HandoffDoorbell: BitwiseCopyable {
   private static var sleeping: UInt64 { 1 << 63 }
 
+  /// A bit for each incoming ring with new frames. The top bit is set while the worker sleeps.
   let word: UnsafeMutablePointer<UInt64>
 
   var isRung: Bool { unsafe cintrinsics_load_relaxed_64(word) != 0 }

@@ -15,7 +15,7 @@ struct HandoffSender: ~Copyable {
   private let doorbell: HandoffDoorbell
   /// This ring's index at the receiver.
   private let place: Int
-  private let wakeEvent: CInt
+  private let wakeEventFD: CInt
   private var appendedEntryCount: UInt32 = 0
   private var publishedEntryCount: UInt32 = 0
 
@@ -28,7 +28,7 @@ struct HandoffSender: ~Copyable {
     unsafe self.chunks = chunks
     self.doorbell = doorbell
     self.place = place
-    self.wakeEvent = wakeEvent
+    wakeEventFD = wakeEvent
   }
 
   /// Copies a frame into the ring. Returns false if it does not fit entirely.
@@ -54,7 +54,7 @@ struct HandoffSender: ~Copyable {
     guard appendedEntryCount != publishedEntryCount else { return }
     publishedEntryCount = appendedEntryCount
     ring.publish()
-    if doorbell.ring(place) { signal(wakeEvent) }
+    if doorbell.ring(place) { signal(wakeEventFD) }
   }
 }
 

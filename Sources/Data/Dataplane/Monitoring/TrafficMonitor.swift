@@ -21,6 +21,7 @@ struct TrafficMonitor: ~Copyable {
   private(set) var isOn: Bool = false
   private(set) var isCapturing: Bool = false
 
+  /// The ingress port of the current batch.
   private var port = PortIndex(0)
   /// The segment and byte counts if the batch is a GSO packet.
   private var segments: TransmitCounts?
@@ -33,8 +34,8 @@ struct TrafficMonitor: ~Copyable {
   private var sightings: [64 of cwatch_sighting] = .init(repeating: cwatch_sighting())
   /// A bitmap of the rows with a pending capture record.
   private(set) var capturedRows: UInt64 = 0
-  private var arrivals: [64 of PendingCaptureRecord] = .init(repeating: PendingCaptureRecord())
-  private var departures: [64 of PendingCaptureRecord] = .init(repeating: PendingCaptureRecord())
+  private var ingressRecords = [64 of PendingCaptureRecord](repeating: PendingCaptureRecord())
+  private var egressRecords = [64 of PendingCaptureRecord](repeating: PendingCaptureRecord())
 
   init(captureControl: CaptureControl) { slot = captureControl.slot }
 
@@ -55,7 +56,7 @@ struct TrafficMonitor: ~Copyable {
     guard isCapturing else { return }
     for row in batch.rows {
       received[row] = batch.frames[row]
-      (arrivals[row], departures[row]) = (PendingCaptureRecord(), PendingCaptureRecord())
+      (ingressRecords[row], egressRecords[row]) = (PendingCaptureRecord(), PendingCaptureRecord())
     }
   }
 
@@ -75,12 +76,12 @@ struct TrafficMonitor: ~Copyable {
         sightings[row].bytes = UInt32(truncatingIfNeeded: segments?.bytes ?? UInt64(frame.length))
       }
       guard isCapturing else { continue }
-      arrivals[row] =
+      ingressRecords[row] =
         verdict.isAlive
         ? capture(frame, at: Location(bits: batch.origins[row]), isLeaving: false, memory)
         : capture(
           received[row], at: Location(port), isLeaving: false, memory, upTo: Self.unopenedLength)
-      if !arrivals[row].isEmpty { capturedRows |= 1 << UInt64(row) }
+      if !ingressRecords[row].isEmpty { capturedRows |= 1 << UInt64(row) }
     }
   }
 
@@ -108,8 +109,8 @@ struct TrafficMonitor: ~Copyable {
       guard isCapturing else { continue }
       if verdict.isFlood { captureFlood(frame, verdict, from: origin, memory, snapshot) }
       guard let receiver else { continue }
-      departures[row] = capture(frame, at: receiver, isLeaving: true, memory)
-      if !departures[row].isEmpty { capturedRows |= 1 << UInt64(row) }
+      egressRecords[row] = capture(frame, at: receiver, isLeaving: true, memory)
+      if !egressRecords[row].isEmpty { capturedRows |= 1 << UInt64(row) }
     }
   }
 
@@ -148,8 +149,8 @@ struct TrafficMonitor: ~Copyable {
 
   private mutating func record(_ drop: DropCause, of row: Int) {
     guard capturedRows & (1 << UInt64(row)) != 0 else { return }
-    arrivals[row].record(drop)
-    departures[row].record(drop)
+    ingressRecords[row].record(drop)
+    egressRecords[row].record(drop)
     capturedRows &= ~(1 << UInt64(row))
   }
 

@@ -159,6 +159,7 @@ private struct SleeveSegmenter {
   let packet: Frame
   let offload: GSOMetadata
   let borrowed: BorrowedPayload
+  /// The peer that originated the packet.
   let source: PeerName
   /// The final peer. Nil if that is the next hop itself and it accepts partial checksums.
   let destination: PeerName?

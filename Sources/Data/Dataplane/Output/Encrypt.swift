@@ -13,7 +13,7 @@ internal import Wire
 struct EncryptStage: ~Copyable {
   let keys: FrameKeys
   private let worker: Int
-  private var sealing = CryptoBatch()
+  private var cryptoBatch = CryptoBatch()
   /// The queued packets; only `frames` and `verdicts` are used.
   private var packets = Batch()
   /// One bit for each queued packet that needs a UDP checksum over IPv6 after encryption.
@@ -37,7 +37,7 @@ struct EncryptStage: ~Copyable {
     var sealed = CryptoBatch.Packet(
       offset: packet.address &+ outer, length: packet.length &- outer, key: key)
     (sealed.isFragmentable, sealed.lane) = (isFragmentable, lane)
-    sealing.append(sealed)
+    cryptoBatch.append(sealed)
     let row = packets.count
     packets.frames[row] = packet
     packets.verdicts[row] = .forward(Location(port))
@@ -60,14 +60,14 @@ struct EncryptStage: ~Copyable {
       }
       row &+= max(sentCount, 1)
     }
-    sealing.removeAll()
+    cryptoBatch.removeAll()
     packets.count = 0
   }
 
   private mutating func seal(in memory: inout FrameMemory) {
     var bytes = memory.allBytes
-    keys.seal(&sealing, in: &bytes)
-    for row in packets.rows where sealing.outcome(of: row) != .done {
+    keys.seal(&cryptoBatch, in: &bytes)
+    for row in packets.rows where cryptoBatch.outcome(of: row) != .done {
       packets.verdicts[row] = .drop(.keyMissing)
     }
     while checksumRows != 0 {

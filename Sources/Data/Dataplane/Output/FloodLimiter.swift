@@ -19,9 +19,10 @@ struct FloodLimiter {
   private static var senderDebtMax: UInt32 { 256 &* framesPerCopy }
   private static var originDebtMax: UInt32 { 4 &* senderDebtMax }
 
-  /// The places of a sender and of its origin in `backlogs`.
   struct Account {
+    /// The index in `backlogs` for the source MAC address.
     fileprivate let sender: Int
+    /// The index in `backlogs` for the ingress port or peer.
     fileprivate let origin: Int
   }
 

@@ -22,6 +22,7 @@ struct FloodLoopDetector {
   /// Covers the transport checksum, which stands for the payload.
   private static var hashedLengthMax: Int { 96 }
 
+  /// The recently relayed floods, indexed by frame hash.
   let entries: SharedAtomicWords
 
   /// Hashes a frame together with the peer at which the frame entered the mesh.

@@ -307,6 +307,7 @@ private struct ESPLinkCache: BitwiseCopyable {
   /// The SPI, or `.max` if the cache is empty.
   private let identifier: UInt64
   private let keys: ReceiveKeyIndices
+  /// The underlay address of the link's remote end.
   private let address: UnderlayAddress
   /// Whether the link's next hop is known, in which case packets must come from `address`.
   private let isResolved: Bool

@@ -43,9 +43,9 @@ public enum LearnStage {
 /// retried.
 public struct LearnEventSender: ~Copyable {
   private var ring: ProducerRing<MACLearnEvent>
-  /// The events sent during the snapshot numbered `generation`, indexed by hash.
+  /// The events sent during the snapshot numbered `snapshotGeneration`, indexed by hash.
   private var sentEvents = [128 of UInt64](repeating: 0)
-  private var generation: UInt64 = 0
+  private var snapshotGeneration: UInt64 = 0
 
   /// Events appended since the last `publish()`.
   private var sentCount: UInt64 = 0
@@ -57,8 +57,8 @@ public struct LearnEventSender: ~Copyable {
 
   @inline(__always)
   mutating func send(_ learnEvent: MACLearnEvent, in generation: UInt64) {
-    if generation != self.generation {
-      self.generation = generation
+    if generation != snapshotGeneration {
+      snapshotGeneration = generation
       sentEvents = .init(repeating: 0)
     }
     let saying = (learnEvent.mac | 1 << 63) ^ UInt64(learnEvent.location.bits) << 32

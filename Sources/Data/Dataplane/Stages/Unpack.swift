@@ -23,8 +23,9 @@ struct SleeveUnpackStage: ~Copyable {
   private var datagrams = [64 of DecryptedDatagram](repeating: DecryptedDatagram())
   /// The index of the datagram being unpacked.
   private var place: Int = 0
-  /// The byte offset of that datagram's next record; `recordCount` records precede it.
+  /// The byte offset of the next record in the current datagram.
   private var offset: Int = 0
+  /// The number of records already unpacked from the current datagram.
   private var recordCount: Int = 0
   /// The heartbeats and probes among the preceding records.
   private var specialCount: Int = 0

@@ -25,8 +25,8 @@ public final class TraceControl: @unchecked Sendable {
   /// Holds a maximum-size trace, so records are lost only if an earlier trace was not drained.
   static var capacity: UInt32 { 1024 }
 
-  private let order: UnsafeMutablePointer<Request>
-  private let counterWords: UnsafeMutablePointer<UInt64>
+  private let request: UnsafeMutablePointer<Request>
+  private let lostRecordCount: UnsafeMutablePointer<UInt64>
   private let records: RingMemory<TraceRecord>
   private let consumer: Mutex<ConsumerRing<TraceRecord>>
 
@@ -35,34 +35,34 @@ public final class TraceControl: @unchecked Sendable {
     let ring = try RingMemory<TraceRecord>(capacity: TraceControl.capacity, name: "weft-trace")
     records = ring
     consumer = Mutex(ring.consumerHalf())
-    unsafe order = .allocate(capacity: 1)
-    unsafe order.initialize(to: Request())
+    unsafe request = .allocate(capacity: 1)
+    unsafe request.initialize(to: Request())
     let words = CounterBlock.wordCount(for: 1)
-    unsafe counterWords = .allocate(capacity: words)
-    unsafe counterWords.initialize(repeating: 0, count: words)
+    unsafe lostRecordCount = .allocate(capacity: words)
+    unsafe lostRecordCount.initialize(repeating: 0, count: words)
   }
 
   deinit {
-    unsafe order.deallocate()
-    unsafe counterWords.deallocate()
+    unsafe request.deallocate()
+    unsafe lostRecordCount.deallocate()
   }
 
   // MARK: The worker's side
 
   /// Counts records lost to a full ring.
-  var lost: CounterBlock { unsafe CounterBlock(words: counterWords, count: 1) }
+  var lost: CounterBlock { unsafe CounterBlock(words: lostRecordCount, count: 1) }
 
   /// Returns the producer end of the record ring. Call only once.
   func recordEnd() -> ProducerRing<TraceRecord> { records.producerHalf() }
 
   @inline(__always)
-  var ordered: Request { unsafe order.pointee }
+  var ordered: Request { unsafe request.pointee }
 
   // MARK: The engine's side
 
   /// Sets the filter and frame count for the next `startTrace`. No trace may be running.
   public func order(_ filter: TraceFilter, count: UInt32) {
-    unsafe order.pointee = Request(filter: filter, count: count)
+    unsafe request.pointee = Request(filter: filter, count: count)
   }
 
   /// Drains the records, oldest first.

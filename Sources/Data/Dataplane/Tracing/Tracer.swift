@@ -251,6 +251,7 @@ struct Tracer: ~Copyable {
 
 /// A snapshot of a worker's sent and drop counters, compared before and after disposing of a frame.
 struct TraceCounters {
+  /// The number of frames sent, excluding those that the worker generated.
   let sent: Int
   /// Indexed by `DropReason`. A test checks that all reasons fit.
   let drops: [48 of UInt64]

@@ -24,6 +24,7 @@ package struct HostDiagnostics {
   private static let lockingCapability: Int = 14
 
   private let machine: SystemInfo
+  /// The results of the checks run so far.
   private var found: [HostCheckResult] = []
 
   /// Checks the host against the configuration file at `path`.

@@ -18,7 +18,7 @@ struct ClusterFlowFollower {
   private let query: FormParameters
   /// Each host's latest response, for its cursor and loss count.
   private var positions: [PeerName: FlowQueryResponse] = [:]
-  private var missing: Set<PeerName> = []
+  private var unresponsive: Set<PeerName> = []
   private var recordingRenewedAt: ContinuousClock.Instant = .now
   private var merger = FlowMerger()
 
@@ -38,7 +38,7 @@ struct ClusterFlowFollower {
   mutating func next() throws -> [FlowMerger.Update] {
     usleep(Self.pauseMicroseconds)
     if .now > recordingRenewedAt + Self.renewalInterval { try renew() }
-    let active: [PeerName: FlowQueryResponse] = positions.filter { !missing.contains($0.key) }
+    let active: [PeerName: FlowQueryResponse] = positions.filter { !unresponsive.contains($0.key) }
     var poll = try ClusterQuery(API.listFlows, query, hosts: active.keys.map { "\($0)" })
     poll.after = Dictionary(uniqueKeysWithValues: active.map { ("\($0.key)", $0.value.next) })
     let answer: ClusterAnswer<FlowQueryResponse> = try daemon.ask(poll)
@@ -71,11 +71,11 @@ struct ClusterFlowFollower {
 
   /// Reports the hosts that have stopped or resumed answering.
   private mutating func track(_ answer: ClusterAnswer<FlowQueryResponse>) {
-    ClusterAnswer(answer.hosts.filter { !missing.contains($0.name) }).warnOfMissingHosts()
+    ClusterAnswer(answer.hosts.filter { !unresponsive.contains($0.name) }).warnOfMissingHosts()
     for host in answer.hosts {
       if host.failure != nil {
-        missing.insert(host.name)
-      } else if missing.remove(host.name) != nil {
+        unresponsive.insert(host.name)
+      } else if unresponsive.remove(host.name) != nil {
         StandardError.write("weft: \(host.title) answers again")
       }
     }

@@ -8,6 +8,7 @@ import Queries
 /// The recorded flows of several hosts, with each connection once.
 struct ClusterFlows {
   private let answer: ClusterAnswer<FlowQueryResponse>
+  /// Whether every queried host answered.
   let isComplete: Bool
 
   /// Starts recording, fetches the flows and names the missing hosts. `hosts` is nil for all hosts.

@@ -10,10 +10,10 @@ struct UDPQueue: ~Copyable, WorkerQueue {
   var sockets = UDPSockets()
   private var inbox: UDPReceiveBuffer
   private var outbox: UDPTransmitter
-  private var waiting = PendingTransmitFrames()
+  private var unsentFrames = PendingTransmitFrames()
   /// The queue's slot in the worker's `PortTable`.
   private var slot: UInt16 = 0
-  /// Frames appended to `waiting` in this iteration.
+  /// Frames appended to `unsentFrames` in this iteration.
   private var newCount: Int = 0
 
   init(inbox: consuming UDPReceiveBuffer, outbox: consuming UDPTransmitter) {
@@ -31,13 +31,13 @@ struct UDPQueue: ~Copyable, WorkerQueue {
   mutating func transmit(
     _ run: TransmitRun, of batch: inout Batch, memory: inout FrameMemory
   ) -> TransmitCounts {
-    let transfer = waiting.append(run, of: &batch)
+    let transfer = unsentFrames.append(run, of: &batch)
     newCount &+= transfer.count
     return transfer
   }
 
   mutating func transmit(_ frame: Frame, memory: inout FrameMemory) -> DropReason? {
-    if let reason = waiting.append(frame) { return reason }
+    if let reason = unsentFrames.append(frame) { return reason }
     newCount &+= 1
     return nil
   }
@@ -45,12 +45,12 @@ struct UDPQueue: ~Copyable, WorkerQueue {
   @inline(never)
   mutating func flush(memory: inout FrameMemory) -> FlushResult {
     // Record ownership, because unsent frames may still be queued when the queue is closed.
-    for place in (waiting.count &- newCount)..<waiting.count {
-      var piece = memory.firstBuffer(of: waiting[place])
+    for place in (unsentFrames.count &- newCount)..<unsentFrames.count {
+      var piece = memory.firstBuffer(of: unsentFrames[place])
       repeat { memory.setOwner(of: piece.address, slot) } while memory.advance(&piece)
     }
     newCount = 0
-    let calls = outbox.transmit(from: &waiting, through: &sockets, memory: &memory)
+    let calls = outbox.transmit(from: &unsentFrames, through: &sockets, memory: &memory)
     let hasPendingWork = outbox.hasPendingWork || inbox.isStarved
     return FlushResult(calls: calls, hasPendingWork: hasPendingWork, isUnfinished: hasPendingWork)
   }
