@@ -19,7 +19,9 @@ package struct FlowMerger {
     var records: [(host: PeerName, flow: FlowReport)] = []
     /// The merged record that was last returned; nil before the first.
     var reported: FlowReport?
+    /// The number of `takeUpdates` calls before the first record arrived.
     var firstRound: Int
+    /// The number of `takeUpdates` calls before the latest record arrived.
     var lastRound: Int = 0
 
     var hasEnded: Bool { records.allSatisfy { $0.flow.ended == true } }
@@ -148,13 +150,13 @@ extension FlowMerger {
 /// The fields that identify a connection on both of its hosts.
 private struct FlowTuple: Hashable {
   let transport: String
-  let ends: [SocketAddress]
+  let clientAndServer: [SocketAddress]
   /// The client's and the server's IPv6 address; nil elements for IPv4.
   let ipv6: [IPv6Address?]
 
   init(_ flow: FlowReport) {
     (transport, ipv6) = (flow.transport, [flow.client.ipv6, flow.server.ipv6])
-    ends = [
+    clientAndServer = [
       SocketAddress(flow.client.address, port: flow.clientPort ?? 0),
       SocketAddress(flow.server.address, port: flow.serverPort ?? 0),
     ]

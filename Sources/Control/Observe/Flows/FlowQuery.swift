@@ -11,6 +11,7 @@ package struct FlowQuery: Equatable, Sendable {
   /// Matches an endpoint by name, name prefix, address or subnet.
   private struct EndpointFilter: Equatable {
     let text: String
+    /// The filter's text as an address or subnet; nil if the text is a name.
     let subnet: IPv4Prefix?
 
     init(_ text: String) {
@@ -65,6 +66,7 @@ package struct FlowQuery: Equatable, Sendable {
   private var eitherEndFilters: [EndpointFilter] = []
   private var clients: [EndpointFilter] = []
   private var servers: [EndpointFilter] = []
+  /// Required endpoint labels, each `key` or `key=value`.
   private var labels: [String] = []
   private var ports: [Port] = []
   private var verdicts: [FlowReport.Verdict] = []

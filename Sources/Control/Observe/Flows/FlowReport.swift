@@ -161,6 +161,7 @@ package struct FlowReport: Codable, Equatable, Sendable {
 /// Flow recording totals since the daemon started.
 package struct FlowCounts: Equatable, Sendable {
   package var isRecording: Bool = false
+  /// The number of flow records produced since the daemon started.
   package var records: UInt64 = 0
   /// TCP connections and non-TCP frames not recorded because the flow table was full.
   package var lostInTable: UInt64 = 0

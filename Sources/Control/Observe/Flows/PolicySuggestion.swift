@@ -54,6 +54,7 @@ package struct PolicySuggestion {
   /// The preferred label keys for selectors.
   private let keys: [String]
   private let directions: [NetworkPolicy.Direction]
+  /// The ports to allow, by the policy's subject, then direction, then peer.
   private var rules: [Group: [NetworkPolicy.Direction: [Group: Ports]]] = [:]
   /// Groups with connections that predate the recording, so that their direction is a guess.
   private var guessed: Set<Group> = []

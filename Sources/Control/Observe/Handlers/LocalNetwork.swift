@@ -32,6 +32,7 @@ package struct LocalNetwork: Sendable {
   package let hosts: [PeerReference]
   fileprivate let attachments: [(report: AttachmentReport, stack: NetworkStack?)]
   fileprivate let rules: FirewallRules
+  /// The local containers that also have a non-Weft interface.
   fileprivate let multihomed: [HostEndFirewall.Container]
 
   /// Returns all interfaces of the local container that has an address.

@@ -9,6 +9,7 @@ extension ConnectionPath {
   /// A route of this host to another network, such as a VPN, that shares addresses with a
   /// container's subnet.
   struct RouteOverlap {
+    /// The container's subnet, which overlaps the destination of the host's `route`.
     let subnet: IPv4Prefix
     let route: IPv4Prefix
     let interface: String

@@ -23,6 +23,7 @@ struct ConnectionPath {
     let title: String
 
     var isLocal: Bool { isThisHost || !interfaces.isEmpty }
+    /// Whether the end is local, or a container, pod or host that the cluster knows.
     var isKnown: Bool { isLocal || party.kind != .other }
     var isContainer: Bool { !subnets.isEmpty }
     /// Identifies a local end's IP stack to `LocalNetwork`.

@@ -7,6 +7,7 @@ import Inet
 /// When full, it evicts an eighth of its capacity: the oldest records of the largest owners.
 struct FairShareLog<Owner: Hashable, Record> {
   private let countMax: Int
+  /// The sequence number at which the log started.
   private let first: UInt64
   private var entries: [(number: UInt64, owner: Owner, record: Record)] = []
   private var recordCountByOwner: [Owner: Int] = [:]

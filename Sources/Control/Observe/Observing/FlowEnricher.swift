@@ -42,6 +42,7 @@ struct FlowEnricher {
   private var owners: [IPv4Address: FlowReport.Endpoint] = [:]
   /// Evaluates the enforced policies. Built lazily, because that is slow in a large cluster.
   private var inForce: FlowPolicyEvaluator?
+  /// Evaluates the policies as if the report-only ones were enforced; nil until first needed.
   private var reportOnly: FlowPolicyEvaluator?
 
   init(_ flowLabels: FlowDisplayNames) { self.flowLabels = flowLabels }

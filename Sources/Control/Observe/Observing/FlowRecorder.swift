@@ -23,6 +23,7 @@ package actor FlowRecorder {
 
   private let monitorSettings: MonitorSettingsMerger
   private let clock: MonitorTimestampClock
+  /// Returns the hash seed for a new flow table.
   private let seed: @Sendable () -> UInt64
   private let logger: Logger
   private var options: Configuration.Flows
@@ -38,7 +39,7 @@ package actor FlowRecorder {
   private var isWriting: Bool = false
   /// Flows lost by the tables of earlier recordings, and records lost by the flow file.
   private var losses: (tables: UInt64, file: UInt64) = (0, 0)
-  private var failure: String?
+  private var startFailure: String?
   private var fileFailure: String?
   /// When each report-only rule was last logged, in monotonic nanoseconds, for rate limiting.
   private var logged: [String: UInt64] = [:]
@@ -57,7 +58,7 @@ package actor FlowRecorder {
   }
 
   /// Current errors, for `weft status`.
-  package var problems: [String] { [failure, fileFailure].compactMap(\.self) }
+  package var problems: [String] { [startFailure, fileFailure].compactMap(\.self) }
 
   package var counts: FlowCounts {
     var counts = FlowCounts()
@@ -91,7 +92,7 @@ package actor FlowRecorder {
       try? await begin()
       await sweep()
     } else {
-      failure = nil
+      startFailure = nil
       await end()
     }
   }
@@ -120,12 +121,12 @@ package actor FlowRecorder {
       let flowLabels: FlowDisplayNames = await monitorSettings.control.completeFlowLabels()
       recording = Recording(
         table: table, startedAt: startedAt, journal: RecentFlowBuffer(flowLabels, from: nextNumber))
-      (written, failure) = ((nextNumber, 0), nil)
+      (written, startFailure) = ((nextNumber, 0), nil)
       logger.info("recording flows")
     } catch {
       try? await monitorSettings.change { $0.flows = nil }
-      failure = "flows cannot be recorded: \(error)"
-      throw ServiceError(.failed, failure ?? "")
+      startFailure = "flows cannot be recorded: \(error)"
+      throw ServiceError(.failed, startFailure ?? "")
     }
   }
 

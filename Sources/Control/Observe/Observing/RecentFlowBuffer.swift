@@ -67,7 +67,7 @@ private struct FlowTotals {
   private(set) var started: UInt64 = 0
   private var sent = FlowReport.TrafficCounts()
   private var received = FlowReport.TrafficCounts()
-  private var droppedCount: UInt64 = 0
+  private var droppedFrameCount: UInt64 = 0
   private var isByKernel: Bool = false
   private var isByWorker: Bool = false
 
@@ -78,13 +78,13 @@ private struct FlowTotals {
     sent.bytes &+= flow.client.bytes
     received.frames &+= flow.server.frames
     received.bytes &+= flow.server.bytes
-    droppedCount &+= flow.droppedCount
+    droppedFrameCount &+= flow.droppedCount
     isByKernel = isByKernel || flow.isByKernel
     isByWorker = isByWorker || flow.isByWorker
   }
 
   func fill(_ report: inout FlowReport) {
-    (report.sent, report.received, report.droppedFrames) = (sent, received, droppedCount)
+    (report.sent, report.received, report.droppedFrames) = (sent, received, droppedFrameCount)
     report.carriedBy = (isByKernel ? ["kernel"] : []) + (isByWorker ? ["worker"] : [])
   }
 }
@@ -113,6 +113,7 @@ struct FlowSummary {
   static let quotaMax: Int = 2048
 
   private var rows: [Key: (latest: FlowRecord, tally: FlowTotals)] = [:]
+  /// The number of rows of each client.
   private var rowCounts: [IPv4Address: Int] = [:]
   /// The number of connections that were evicted or over quota.
   private(set) var missedCount: UInt64 = 0

@@ -54,6 +54,7 @@ struct QueryClient {
   private var announced: Set<PeerName> = []
   /// The peers that have sent nothing since a request timed out.
   private var silent: [PeerName: HostFailure] = [:]
+  /// When the first `hello` was sent to each peer that has yet to answer.
   private var greetedAtTick: [PeerName: Int] = [:]
   /// The current time, in ticks of `QueryLimits.tick` (250 ms).
   private var now: Int = 0

@@ -46,6 +46,7 @@ enum QueryMessage: Equatable, Sendable {
   case pending(id: UInt64)
   /// A part of a response whose whole body has `length` bytes.
   case chunk(id: UInt64, offset: Int, length: Int, RemoteResponse)
+  /// Asks for the chunk of the response body that starts at byte `offset`.
   case fetch(id: UInt64, offset: Int)
   /// Tells the server to discard the response.
   case close(id: UInt64)

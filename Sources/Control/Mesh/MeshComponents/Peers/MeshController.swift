@@ -27,7 +27,7 @@ package final class MeshController: Component {
   private var remembered: RememberedPeers?
   private var keys: LinkKeyInstaller
   private var restarting: RestartingNeighbours
-  private var gateways = CrashGateways()
+  private var crashGateways = CrashGateways()
   /// Peers that the state machine does not know, but that were reported as restarting.
   private var absent: Set<PeerName> = []
   /// How each neighbour's underlay address is reached.
@@ -36,6 +36,7 @@ package final class MeshController: Component {
   /// When sleeve traffic was last counted.
   private var countedAt = MeshInstant(nanoseconds: 0)
   private var copiesDSCP: Bool
+  /// Whether a batch of inputs is being handled, which defers emitting the mesh state.
   private var isInBatch: Bool = false
   private var isMeshStateDeferred: Bool = false
   /// Whether the keys may have changed since the forwarding tables were last published.
@@ -409,7 +410,7 @@ package final class MeshController: Component {
   /// Reports departed peers as forgotten, or as restarting if they are expected back.
   private func emitForgotten(_ peers: [PeerName], _ outbox: inout EventOutbox) {
     func isExpected(_ peer: PeerName) -> Bool {
-      restarting.isExpected(peer) || gateways.routes[peer] != nil
+      restarting.isExpected(peer) || crashGateways.routes[peer] != nil
         || machine.forwarding.directLinks[peer] != nil
     }
     let (kept, gone) = (peers.filter(isExpected), peers.filter { !isExpected($0) })
@@ -487,24 +488,24 @@ package final class MeshController: Component {
     guard let announcement = CrashGateways.Announcement(payload: message.payload) else {
       return outbox.send(.peers(.refuse(message, problem: "not a list of crashed hosts")))
     }
-    gateways.record(announcement, from: neighbour)
+    crashGateways.record(announcement, from: neighbour)
     syncForwarding(&outbox)
   }
 
   /// Updates the routes through gateways, and tells the replicator which peers have a path.
   private func syncPeerPaths(_ outbox: inout EventOutbox) {
     let known: MeshForwardingState = machine.forwarding
-    let previous: Set<PeerName> = Set(gateways.routes.keys)
+    let previous: Set<PeerName> = Set(crashGateways.routes.keys)
     // With host keys, relayed frames are encrypted end to end, which no kernel can do.
     let neighbours: [MeshForwardingState.Neighbour] = machine.hasIdentity ? [] : known.neighbours
-    let announcements = gateways.track(
+    let announcements = crashGateways.track(
       restarting.added(to: known), neighbours: neighbours, own: options.name ?? .unknown,
       crashed: restarting.crashed)
     for (neighbour, one) in announcements {
       outbox.send(.peers(.sendGossip(CrashGateways.channel, one.payload, to: .peer(neighbour))))
     }
     var paths: [PeerName: PeerPath] = restarting.paths
-    for name in gateways.routes.keys {
+    for name in crashGateways.routes.keys {
       paths[name] = .retained
       if !previous.contains(name), !machine.knows(name) { absent.insert(name) }
     }
@@ -520,7 +521,7 @@ package final class MeshController: Component {
 
   /// The state machine's routes and neighbours, plus direct links and paths to restarting hosts.
   private var forwarding: MeshForwardingState {
-    gateways.added(to: restarting.added(to: machine.forwarding)).mergingDirectLinks { one in
+    crashGateways.added(to: restarting.added(to: machine.forwarding)).mergingDirectLinks { one in
       one.sleeve?.remote.flatMap { underlayPaths[$0.address] }?.isOpen == true
     }
   }
@@ -588,7 +589,7 @@ package final class MeshController: Component {
     guard !isInBatch, let name = options.name else { return }
     var meshState: MeshTableState = paths.meshState(
       of: forwarding, name: name, otherPorts: otherPorts)
-    meshState.actAsGateway(to: Set(gateways.clients.keys))
+    meshState.actAsGateway(to: Set(crashGateways.clients.keys))
     meshState.keepStations(behind: restarting.awaitedPeers)
     if machine.hasIdentity { paths.addEndToEnd(to: &meshState) { machine.endToEnd(with: $0) } }
     paths.addDirectLinks(of: machine.forwarding, to: &meshState)
@@ -708,7 +709,7 @@ extension MeshController {
       line.isEncrypted = false
       report.connections.append(line)
     }
-    for (name, route) in gateways.routes.sorted(by: { $0.key < $1.key }) {
+    for (name, route) in crashGateways.routes.sorted(by: { $0.key < $1.key }) {
       var line = MeshReport.Connection(address: "", isOutbound: true, state: .restarting)
       (line.peer, line.overlay, line.isEncrypted) = (name, OverlayKind.fastdp.rawValue, false)
       line.overlayReason = "its kernel fast path is reached through \(title(of: route.gateway))"

@@ -35,6 +35,7 @@ struct PeerHostnameCache {
     var answeredAt: MeshInstant?
     /// Whether a lookup is queued or running.
     var isAsked = false
+    /// Whether to dial the addresses as soon as the next lookup returns.
     var isRetryWanted = false
     var dials: [PendingDial] = []
   }

@@ -43,6 +43,7 @@ struct RememberedPeers {
   }
 
   private var entries: [PeerName: Entry] = [:]
+  /// The configured peers to dial, each `host` or `host:port`, sorted.
   private var targets: [String] = []
   private var neighbours: [PeerName: UnderlaySocketAddress] = [:]
   /// Connected neighbours not to remember: current or former dial targets, and forgotten peers.

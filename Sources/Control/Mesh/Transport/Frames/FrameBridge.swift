@@ -15,6 +15,7 @@ final class FrameBridge: ChannelInboundHandler {
   typealias OutboundOut = AddressedEnvelope<ByteBuffer>
 
   enum Event {
+    /// The local UDP socket is ready at this address, which the workers use as the peer's.
     case opened(UnderlaySocketAddress)
     case failed(String)
   }
@@ -23,6 +24,7 @@ final class FrameBridge: ChannelInboundHandler {
   private static let silentIntervalCountMax: Int64 = 3
 
   private let stream: any Channel
+  /// This host's own UDP mesh address, to which frames from the stream are delivered.
   private let meshAddress: UnderlaySocketAddress
   private let counter: TransportCountsStorage
   /// The callback for events; nil once closed.
@@ -32,6 +34,7 @@ final class FrameBridge: ChannelInboundHandler {
   private var tuning = FrameStreamTuning()
   private var socket: ChannelHandlerContext?
   private var isWriting: Bool = false
+  /// Keepalive intervals since anything was received.
   private var silentIntervalCount: Int64 = 0
   private var timer: Scheduled<Void>?
 

@@ -16,7 +16,7 @@ struct FrameStreamDecoder {
 
   /// The bytes that precede the first record; empty once received.
   private var hello: [UInt8]
-  private var skippedLength: Int = 0
+  private var lengthBeforeHello: Int = 0
   private var input = ByteBuffer()
 
   /// Records begin after `hello`.
@@ -29,9 +29,9 @@ struct FrameStreamDecoder {
     input.discardReadBytes()
     input.writeImmutableBuffer(bytes)
     while !hasBegun, let next = input.getBytes(at: input.readerIndex, length: hello.count) {
-      guard skippedLength <= Self.skippedLengthMax else { return false }
+      guard lengthBeforeHello <= Self.skippedLengthMax else { return false }
       input.moveReaderIndex(forwardBy: next == hello ? hello.count : 1)
-      skippedLength += 1
+      lengthBeforeHello += 1
       if next == hello { hello = [] }
     }
     return true
@@ -54,14 +54,14 @@ struct FrameStreamQueue {
   static let delayMax: TimeAmount = .milliseconds(100)
 
   private var output = ByteBuffer()
-  private var oldestAt: NIODeadline = .distantPast
+  private var oldestQueuedAt: NIODeadline = .distantPast
 
   var length: Int { output.readableBytes }
 
   /// Returns false if the record is dropped.
   mutating func append(_ record: FrameStreamRecord, now: NIODeadline) -> Bool {
-    if length == 0 { oldestAt = now }
-    guard output.readableBytes < Self.lengthMax, now - oldestAt <= Self.delayMax,
+    if length == 0 { oldestQueuedAt = now }
+    guard output.readableBytes < Self.lengthMax, now - oldestQueuedAt <= Self.delayMax,
       let length = UInt16(exactly: record.bytes.readableBytes)
     else { return false }
     output.writeInteger(UInt32(length) << 16 | UInt32(record.segmentLength))

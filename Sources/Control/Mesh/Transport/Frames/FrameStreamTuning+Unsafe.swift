@@ -17,7 +17,7 @@ struct FrameStreamTuning {
   private static let fixedBufferLength: Int = 2 << 20
 
   private var bytesSentInInterval: Int = 0
-  private var wasBusy: Bool = false
+  private var wasLastIntervalBusy: Bool = false
 
   /// Lets the buffers grow with the path, or else enlarges them, and limits unsent data.
   static func configure(_ stream: any Channel) {
@@ -36,8 +36,8 @@ struct FrameStreamTuning {
   /// Returns whether a busy stream has just become idle.
   mutating func endInterval() -> Bool {
     let isBusy: Bool = bytesSentInInterval >= Self.busyLength
-    defer { (bytesSentInInterval, wasBusy) = (0, isBusy) }
-    return wasBusy && !isBusy
+    defer { (bytesSentInInterval, wasLastIntervalBusy) = (0, isBusy) }
+    return wasLastIntervalBusy && !isBusy
   }
 
   /// Returns BBR to its startup phase, by selecting another algorithm for a moment.

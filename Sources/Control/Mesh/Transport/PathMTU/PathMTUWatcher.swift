@@ -72,7 +72,7 @@ package final class PathMTUWatcher: Sendable {
 private final class ICMPProcessor: Sendable {
   private struct State {
     var ports: Set<UInt16>
-    var bucket = TokenBucket(countMax: 100, pause: .milliseconds(10))
+    var reportRateLimit = TokenBucket(countMax: 100, pause: .milliseconds(10))
     var counts = PathMTUWatcher.Counts()
   }
 
@@ -90,7 +90,7 @@ private final class ICMPProcessor: Sendable {
         state.counts.refused += 1
         return nil
       }
-      guard state.bucket.take(now: MeshInstant(nanoseconds: now)) else {
+      guard state.reportRateLimit.take(now: MeshInstant(nanoseconds: now)) else {
         state.counts.withheld += 1
         return nil
       }

@@ -21,7 +21,7 @@ final class AcceptRateLimiter: ChannelInboundHandler {
   /// The accept rate limit that replaces `bucket` while handshakes are limited by source address.
   private var fastBucket = TokenBucket(countMax: 256, pause: .microseconds(200))
   private var timeUntilNextAccept = Duration.zero
-  private var isFailing = false
+  private var isAcceptFailing = false
   private var resumeTimer: Scheduled<Void>?
 
   init(table: SessionTable, logger: Logger) {
@@ -32,7 +32,7 @@ final class AcceptRateLimiter: ChannelInboundHandler {
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-    isFailing = false
+    isAcceptFailing = false
     let now = MeshInstant(nanoseconds: NIODeadline.now().uptimeNanoseconds)
     _ = table.throttle != nil ? fastBucket.take(now: now) : bucket.take(now: now)
     timeUntilNextAccept = (table.throttle != nil ? fastBucket : bucket).wait(now: now)
@@ -60,8 +60,8 @@ final class AcceptRateLimiter: ChannelInboundHandler {
 
   func errorCaught(context: ChannelHandlerContext, error: any Error) {
     table.counter.count { $0.acceptsFailed += 1 }
-    if !isFailing {
-      isFailing = true
+    if !isAcceptFailing {
+      isAcceptFailing = true
       logger.warning(
         "cannot accept a peer connection; retrying", metadata: ["reason": "\(error)"])
     }

@@ -14,12 +14,14 @@ struct HandshakeThrottle: Sendable {
   private static let period: Duration = .seconds(30)
   private static let unfinishedCountMax: Int = 2
 
-  /// The number of unfinished handshakes of each source, in this period and the previous one.
+  /// The number of unfinished handshakes of each source, in this period.
   private var current: [UnderlayAddress: Int] = [:]
+  /// The number of unfinished handshakes of each source, in the previous period.
   private var previous: [UnderlayAddress: Int] = [:]
   private var periodEnd = MeshInstant(nanoseconds: 0)
   /// The handshake rate shared by sources with several unfinished handshakes.
   private var suspectBudget = TokenBucket(countMax: 64, pause: .milliseconds(50))
+  /// The handshake rate shared by all other sources.
   private var generalBudget = TokenBucket(countMax: 1024, pause: .milliseconds(2))
 
   var sourceCount: Int { current.count + previous.count }

@@ -7,6 +7,7 @@ internal import StatusAPI
 struct TraceRecording {
   /// The number of frames to record.
   private let count: Int
+  /// The workers' clock, whose rate is unknown, at the start of the trace.
   private let startTicks: UInt64
   /// The cumulative count of lost records when the trace started.
   private let lostBefore: UInt64

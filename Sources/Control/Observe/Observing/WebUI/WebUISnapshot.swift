@@ -26,7 +26,9 @@ struct WebUISnapshot: Encodable {
   let uptimeSeconds: UInt64
   let problems: [String]
   let frames: FrameAccountingReport
+  /// The number of frames forwarded by the kernel fast path.
   let kernelFrames: UInt64
+  /// The bytes received on all ports together.
   let receivedBytes: UInt64
   let drops: [DropReport]
   /// The other hosts, including disconnected members; nil without a mesh.

@@ -12,6 +12,7 @@ enum LabelKeyKind: Equatable {
   case invalid(meant: NetworkLabels.Key?)
   /// Any other key that begins with `weft.`. It has no effect, and is reported.
   case unknown
+  /// A key that is unrelated to Weft.
   case ordinary
 
   /// The keys that Weft sets or reads for other purposes.

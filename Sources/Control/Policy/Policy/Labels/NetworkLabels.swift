@@ -65,6 +65,7 @@ package struct NetworkLabels: Equatable, Sendable {
 
   /// The name before `=` in `weft.service`.
   package private(set) var serviceName: String?
+  /// The service ports declared in `weft.service`.
   package private(set) var ports: [Port] = []
   package private(set) var published: [Port] = []
   /// The entries of `weft.allow` and `weft.egress`. An absent direction is unrestricted.

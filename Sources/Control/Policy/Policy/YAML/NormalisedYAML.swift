@@ -14,6 +14,7 @@ struct NormalisedYAML {
   private(set) var tabbedLines: Set<Int> = []
   /// The columns at which `loosenColons` inserted spaces, by line.
   private var insertions: [Int: [Int]] = [:]
+  /// Whether any `%`, `@` or backtick was replaced by a private-use character.
   private var hasPlaceholders: Bool = false
 
   /// Accepts UTF-8, or UTF-16 with a byte order mark (as from PowerShell), with any line endings.
@@ -127,6 +128,7 @@ struct NormalisedYAML {
   /// A line and column with its offset in `bytes`.
   struct Cursor {
     var position = YAMLPosition(line: 1, column: 1)
+    /// The byte offset in `bytes`.
     var index: Int = 0
   }
 

@@ -23,6 +23,7 @@ package final class AllowedAddressIndex: Sendable {
   private let expiries = Mutex<[IPv4Address: [ResolvedNameCache.Entry: Int]]>([:])
   /// How long an address stays allowed after its TTL has ended.
   private let graceSeconds: Int
+  /// Returns Unix time in seconds.
   private let wallClock: @Sendable () -> Int
 
   init(graceSeconds: Int, wallClock: @escaping @Sendable () -> Int) {

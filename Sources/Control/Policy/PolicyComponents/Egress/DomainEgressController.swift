@@ -40,6 +40,7 @@ package final class DomainEgressController: Component {
   }
 
   private let dependencies: Dependencies
+  /// Whether Weft's DNS server is enabled.
   private let hasResolver: Bool
   private let allocationRanges: [IPv4Prefix]
   /// How long an address stays allowed after its TTL has ended.
@@ -54,8 +55,10 @@ package final class DomainEgressController: Component {
   /// The addresses that no DNS response may allow; nil until first computed.
   private var protected: ProtectedAddresses?
   private var isProtectedStale: Bool = true
+  /// Whether the `configured` event has arrived. No rules are updated before then.
   private var isConfigured: Bool = false
   private var needsRuleUpdate: Bool = false
+  /// Whether the once-a-second removal of expired addresses and unused caches is due.
   private var needsSweep: Bool = false
   private var hasUnsaved: Bool = false
   private var savesThisSecond: Int = 0

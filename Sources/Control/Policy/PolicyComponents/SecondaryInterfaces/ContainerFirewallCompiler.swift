@@ -26,6 +26,7 @@ struct ContainerFirewallCompiler {
   private let filters: [PortIndex: PortFilter]
   private let isolation: IsolationRules
   private var ruleCache: [RuleGroup: [Rule]] = [:]
+  /// The addresses of the local containers outside each list of subnets.
   private var blockedCache: [[IPv4Prefix]: AddressSet] = [:]
 
   init(

@@ -13,6 +13,7 @@ struct SecondaryEgressState {
   /// How long responses to redirected queries are expected after a redirect has ended.
   private static let drainSeconds: Int = 3
 
+  /// The addresses that each container may reach by DNS name, grouped by allowed transport ports.
   private(set) var sets: [PortIndex: AddressSets] = [:]
   var resolverPort: UInt16 = 53
   /// The ports of containers that were created with Weft's resolver as `--dns`.

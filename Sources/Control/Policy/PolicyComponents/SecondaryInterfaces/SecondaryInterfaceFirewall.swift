@@ -36,6 +36,7 @@ package final class SecondaryInterfaceFirewall: Component {
     var ports: [PortIndex] = []
     var interfaces: [ContainerInterface] = []
     var vlanInterfaces: [InterfaceIndex] = []
+    /// Bridges to nested containers or virtual machines.
     var internalBridges: [InterfaceIndex] = []
     var hostEnds: [HostEnd] = []
     /// Whether it has had a secondary interface, or Docker can add one while weftd is down.
