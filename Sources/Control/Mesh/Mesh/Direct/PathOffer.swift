@@ -12,6 +12,7 @@ public enum NATMapping: UInt8, Sendable {
   case endpointIndependent
   /// Peers at only one address have reported a translated port.
   case undetermined
+  /// Peers at different addresses see different translated ports (a symmetric NAT).
   case endpointDependent
 }
 
@@ -44,6 +45,7 @@ struct PathOffer: Sendable, Equatable {
   private static let headerLength: Int = 13
 
   var candidates = PathCandidates()
+  /// The number of the hole-punching round; a higher number starts a new round at the peer.
   var round: UInt32 = 0
   var completedSteps: UInt8 = 0
   var role: PunchRound.Role = .plain

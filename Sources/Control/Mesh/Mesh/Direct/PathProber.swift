@@ -20,7 +20,7 @@ struct PathProber: Sendable {
   private var queuedProbes: [OverlayProbe] = []
   private var pendingPings: [(sequence: UInt32, route: PathRoute, sentAt: MeshInstant)] = []
   private var sequence: UInt32 = 0
-  private var replyBudget = TokenBucket(countMax: 64, pause: .milliseconds(20))
+  private var replyAndICMPRateLimit = TokenBucket(countMax: 64, pause: .milliseconds(20))
   /// The packets encrypted for the peer at the last `recordSent`, plus the probes then queued.
   private var expectedCount: UInt64 = 0
   /// The probes sent since the last `recordSent`, which must not count as traffic.
@@ -92,12 +92,12 @@ struct PathProber: Sendable {
   }
 
   mutating func tooLong(pathMTU: Int, now: MeshInstant) {
-    guard replyBudget.take(now: now) else { return }
+    guard replyAndICMPRateLimit.take(now: now) else { return }
     probeLength(path?.updateSearch { $0.tooLong(pathMTU: pathMTU, now: now) })
   }
 
   mutating func receiveLengthProbe(_ frame: OverlayControlFrame, now: MeshInstant) {
-    guard frame.source.isCandidate, replyBudget.take(now: now) else { return }
+    guard frame.source.isCandidate, replyAndICMPRateLimit.take(now: now) else { return }
     let mtu = UInt16(clamping: frame.frameLength - EthernetHeader.length)
     send(PathProbe(kind: .lengthVerified, value: mtu), on: route(to: frame.source))
   }
@@ -121,7 +121,7 @@ struct PathProber: Sendable {
   }
 
   private mutating func answer(_ probe: PathProbe, on route: PathRoute, now: MeshInstant) {
-    guard route.remote.isCandidate, replyBudget.take(now: now) else { return }
+    guard route.remote.isCandidate, replyAndICMPRateLimit.take(now: now) else { return }
     send(PathProbe(kind: .pong, value: route.remote.port, sequence: probe.sequence), on: route)
     // A source address can be forged, so only the answer to our own ping moves the path.
     if !hasPath || (path?.isLocal == false && localCandidates.contains(route.remote)) {

@@ -13,7 +13,7 @@ struct PortSearch: Sendable {
   /// The limit on local ports in use, each of which needs a socket for every worker.
   static func openPortCountMax(hasTraffic: Bool) -> Int { hasTraffic ? 24 : 12 }
 
-  private var busyPeerBudget = TokenBucket(countMax: 12, pause: .seconds(60))
+  private var busyPeerSearchBudget = TokenBucket(countMax: 12, pause: .seconds(60))
   /// The search budget for idle peers; small, as a carrier NAT may limit mappings (RFC 6888 REQ-4).
   private var idle = TokenBucket(countMax: 2, pause: .seconds(300))
 
@@ -24,7 +24,7 @@ struct PortSearch: Sendable {
     guard searcher.outside != nil, listener.outside != nil, searcher.mapping != .untranslated,
       searcher.canSearch, listener.mapping != .endpointDependent
     else { return false }
-    return (hasTraffic && busyPeerBudget.take(now: now)) || idle.take(now: now)
+    return (hasTraffic && busyPeerSearchBudget.take(now: now)) || idle.take(now: now)
   }
 
   static func searcherRoutes(

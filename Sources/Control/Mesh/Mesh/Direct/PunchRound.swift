@@ -44,7 +44,7 @@ struct PunchRound: Sendable {
   /// The routes to probe; nil until the peer has joined the round.
   private(set) var routes: [PathRoute]?
 
-  private var remoteSteps: UInt8 = 0
+  private var peerCompletedSteps: UInt8 = 0
   /// The probes sent in the current step; nil while waiting for the peer.
   private var sentCount: Int?
   private var offerRepeatCount: Int = 0
@@ -58,13 +58,13 @@ struct PunchRound: Sendable {
   private var stepCount: Int { Self.timesToLive.count + (role == .plain ? 2 : 3) }
 
   private var mayBeginStep: Bool {
-    routes != nil && remoteSteps >= min(completedSteps, UInt8(Self.timesToLive.count))
+    routes != nil && peerCompletedSteps >= min(completedSteps, UInt8(Self.timesToLive.count))
   }
 
   mutating func setRoutes(_ routes: [PathRoute]) { self.routes = routes }
 
   mutating func recordRemoteSteps(_ count: UInt8, now: MeshInstant) {
-    remoteSteps = max(remoteSteps, count)
+    peerCompletedSteps = max(peerCompletedSteps, count)
     if sentCount == nil, deadline != nil, mayBeginStep { (sentCount, deadline) = (0, now) }
   }
 
@@ -100,6 +100,6 @@ struct PunchRound: Sendable {
     if completedSteps <= Self.timesToLive.count { isOfferDue = true }
     sentCount = nil
     deadline = completedSteps < stepCount ? now.advanced(by: Self.repeatPause) : nil
-    recordRemoteSteps(remoteSteps, now: now)
+    recordRemoteSteps(peerCompletedSteps, now: now)
   }
 }

@@ -26,9 +26,11 @@ struct TCPFallback: Sendable {
   var detector: UDPOutageDetector
   /// Whether the peer has reported that UDP is failing.
   var isDownAtPeer: Bool = false
+  /// Limits the extra UDP heartbeats that the peer can request.
   var heartbeatBudget = TokenBucket(countMax: 4, pause: .milliseconds(200))
   /// The bytes that open the stream last offered; the accepting end forgets them at first use.
   var hello: [UInt8]?
+  /// The TCP connection that carries frames; nil if there is none.
   var stream: SessionIdentifier?
   /// The local UDP address that leads into the stream; nil until the stream is open.
   private(set) var bridge: UnderlaySocketAddress?

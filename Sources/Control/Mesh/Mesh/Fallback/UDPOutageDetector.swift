@@ -15,10 +15,11 @@ struct UDPOutageDetector: Sendable {
   /// Whether to halve the query interval until UDP has worked once.
   private let isHurried: Bool
   private(set) var isDown: Bool = false
+  /// When to ask the peer for a heartbeat; nil once the queries are used up.
   private(set) var deadline: MeshInstant?
   /// When the last heartbeat arrived on a working overlay; nil if UDP has never worked.
   private var receivedAt: MeshInstant?
-  private var queryCount: Int = 0
+  private var unansweredQueryCount: Int = 0
   private var wasQueryDelayed: Bool = false
 
   init(firstQueryAt: MeshInstant, isHurried: Bool) {
@@ -30,20 +31,20 @@ struct UDPOutageDetector: Sendable {
   /// first query waits for `grace`.
   mutating func update(receivedAt latest: MeshInstant?, grace: Duration, now: MeshInstant) -> Bool {
     if let latest, receivedAt.map({ $0 < latest }) ?? true {
-      (receivedAt, queryCount, isDown, wasQueryDelayed) = (latest, 0, false, false)
+      (receivedAt, unansweredQueryCount, isDown, wasQueryDelayed) = (latest, 0, false, false)
       deadline = latest.advanced(by: Self.lateAfter)
     }
     guard deadline.isDue(now) else { return false }
-    if grace > .zero, queryCount == 0, !wasQueryDelayed {
+    if grace > .zero, unansweredQueryCount == 0, !wasQueryDelayed {
       deadline = now.advanced(by: receivedAt == nil ? grace : min(grace, Self.graceMax))
       wasQueryDelayed = true
       return false
     }
-    isDown = queryCount >= Self.queryCountMax
+    isDown = unansweredQueryCount >= Self.queryCountMax
     let countMax: Int = Self.queryCountMax + (receivedAt == nil ? 0 : Self.recoveryQueryCount)
     let interval: Duration = Self.queryInterval / (isHurried && receivedAt == nil ? 2 : 1)
-    deadline = queryCount < countMax ? now.advanced(by: interval) : nil
-    queryCount += 1
+    deadline = unansweredQueryCount < countMax ? now.advanced(by: interval) : nil
+    unansweredQueryCount += 1
     return deadline != nil
   }
 }

@@ -9,6 +9,7 @@ struct GossipDeduplicationCache: Sendable {
   // Hashes suffice: `Hasher` is seeded per process, so peers cannot craft collisions.
   private var hashes: Set<Int> = []
   private var order: [(hash: Int, seenAt: MeshInstant)] = []
+  /// The index in `order` of the oldest entry that is still cached.
   private var oldest = 0
 
   var count: Int { hashes.count }

@@ -36,6 +36,7 @@ struct SessionUpgrade: Sendable {
 
 /// Accepts only the peer that a session has already authenticated.
 private struct SamePeerJudge: PeerJudge {
+  /// The name and key that the peer proved earlier in the session.
   let known: PeerCredential
 
   func refusal(of peer: PeerCredential, on occasion: JudgingOccasion) -> PeerRefusal? {

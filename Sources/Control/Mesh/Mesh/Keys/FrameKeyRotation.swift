@@ -54,6 +54,7 @@ struct FrameKeyRotation: Sendable {
   /// When the pending offer times out; nil if it is confirmed or is the first offer.
   private var refusedAt: MeshInstant?
   private var usedPeerNonces: [[UInt8]] = []
+  /// Limits the rate at which key offers from the peer are accepted.
   private var offerBudget = TokenBucket(countMax: 8, pause: .milliseconds(400))
 
   private(set) var security: LinkKeySet

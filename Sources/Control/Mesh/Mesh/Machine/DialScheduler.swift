@@ -308,7 +308,9 @@ struct DialScheduler: Sendable {
   private struct ScheduledDial: Comparable {
     let address: UnderlaySocketAddress
     let at: MeshInstant
+    /// Whether the dial bypasses pacing: the address is configured, or its peer may be restarting.
     let isUrgent: Bool
+    /// Whether the address is numerically lower than ours, so that it is dialled later.
     let isBelowLocal: Bool
 
     static func < (left: ScheduledDial, right: ScheduledDial) -> Bool {

@@ -12,11 +12,11 @@ struct FastConvergenceWindow: Sendable {
   private static let pauseMin: Duration = .milliseconds(10)
 
   private var openedAt: MeshInstant?
-  private var windowBudget = TokenBucket(countMax: 12, pause: .seconds(30))
+  private var windowOpeningRateLimit = TokenBucket(countMax: 12, pause: .seconds(30))
 
   /// Opens a new window, subject to the rate limit.
   mutating func begin(now: MeshInstant) {
-    if windowBudget.take(now: now) { openedAt = now }
+    if windowOpeningRateLimit.take(now: now) { openedAt = now }
   }
 
   mutating func end() { openedAt = nil }
@@ -30,6 +30,7 @@ struct FastConvergenceWindow: Sendable {
 
 /// A neighbour's recent disconnection. The topology may still list that peer for a moment.
 struct PeerDisconnect: Sendable {
+  /// The random ID that the peer's daemon chose at its start.
   let uid: UInt64
   let address: UnderlayAddress
   let time: MeshInstant

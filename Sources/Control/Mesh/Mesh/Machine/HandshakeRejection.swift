@@ -4,11 +4,15 @@
 /// that remote hosts cannot grow it.
 enum HandshakeRejection: String, CaseIterable, Sendable {
   case notWeave = "not_weave"
+  /// The two ends have no protocol version in common.
   case version
+  /// Only one end has a password.
   case password
+  /// A host key or certificate is missing or was refused.
   case credential
   case notAuthentic = "not_authentic"
   case tooLong = "too_long"
+  /// The peer's handshake features are invalid.
   case features
   case closed
   case slow
@@ -20,8 +24,11 @@ enum HandshakeRejection: String, CaseIterable, Sendable {
   /// Another running host has the same name as one end of the connection.
   case namesake
   case unknownPeer = "unknown_peer"
+  /// The two ends have no usable encapsulation in common.
   case overlay
+  /// The connection limit is reached, or no SPI is left.
   case limit
+  /// Another connection to the same peer exists.
   case duplicate
   /// The TCP connect failed.
   case dial

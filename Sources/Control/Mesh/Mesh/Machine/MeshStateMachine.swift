@@ -147,7 +147,9 @@ public struct MeshStateMachine: Sendable {
   var pendingHandshakes = PendingHandshakes()
   /// The sessions on hold for a duplicate peer name check.
   var contests: [SessionIdentifier] = []
+  /// The state of end-to-end encryption with peers that are reached through relays.
   var relayed = RelayedPeers()
+  /// The paths that NAT traversal opens to peers.
   var direct = DirectPeers()
   var nameConflicts = PeerNameConflicts()
   var silentLinks = LateHeartbeatReports()

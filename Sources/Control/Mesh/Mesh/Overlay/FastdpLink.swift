@@ -30,7 +30,7 @@ struct FastdpLink: Sendable {
   private var keyRotation: FrameKeyRotation?
   private var isStarted = false
   private var heartbeatSizes = HeartbeatSizeSelector()
-  private var roamingBudget = TokenBucket(countMax: 1, pause: .seconds(1))
+  private var addressChangeRateLimit = TokenBucket(countMax: 1, pause: .seconds(1))
 
   /// This overlay's index in control messages.
   let index: UInt8
@@ -125,7 +125,7 @@ struct FastdpLink: Sendable {
     if special.source.address != remote.address,
       special.source.address.family == remote.address.family
     {
-      if roamingBudget.take(now: now) {
+      if addressChangeRateLimit.take(now: now) {
         remote.address = special.source.address
       } else {
         counts.unfollowedAddresses += 1

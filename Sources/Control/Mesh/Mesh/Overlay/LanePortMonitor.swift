@@ -13,7 +13,7 @@ struct LanePortMonitor: Sendable {
 
   /// Whether the peer receives our probes from the UDP source ports of all lanes.
   var arePortsOpen: Bool = false
-  private var nextLane: UInt8 = 0
+  private var nextLaneToProbe: UInt8 = 0
   private var receivedHeartbeatCount: Int = 0
   /// The `receivedHeartbeatCount` at each lane's last probe from the peer.
   private var arrivals: [UInt8: Int] = [:]
@@ -21,8 +21,8 @@ struct LanePortMonitor: Sendable {
 
   /// Returns the next lane to probe.
   mutating func takeLane() -> UInt8 {
-    defer { nextLane = (nextLane + 1) % Self.laneCount }
-    return nextLane
+    defer { nextLaneToProbe = (nextLaneToProbe + 1) % Self.laneCount }
+    return nextLaneToProbe
   }
 
   /// Returns whether to tell the peer that its ports are open.

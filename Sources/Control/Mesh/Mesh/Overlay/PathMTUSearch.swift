@@ -43,14 +43,14 @@ struct PathMTUSearch: Sendable {
   private var mtuMax: Int
   /// The lower bound of the binary search: the largest inner MTU taken to work.
   private var highestGood = 0
-  private var lowestBad = 0
+  private var lowestFailedMTU = 0
   /// Likely sizes to probe before the binary search.
   private var likelySizes: [Int] = []
   /// Whether `highestGood` was tested rather than assumed.
   private var isProven = false
   /// Whether no probe has been acknowledged yet, so that `mtu` is a guess.
   private var isGuessing: Bool = true
-  private var tryCount = 0
+  private var candidateProbeCount = 0
   /// When the next periodic search is due; nil during a search.
   private var nextSearch: MeshInstant?
   /// The number of unacknowledged revalidation probes.
@@ -82,7 +82,7 @@ struct PathMTUSearch: Sendable {
   mutating func begin(now: MeshInstant) -> Int? {
     let known = mtu
     highestGood = min(Self.assumed, mtuMax)
-    lowestBad = mtuMax + 1
+    lowestFailedMTU = mtuMax + 1
     isProven = false
     // On an unchanged path the known size still works and one byte more fails.
     likelySizes = known < mtuMax ? [mtuMax, known, known + 1] : [mtuMax]
@@ -122,13 +122,13 @@ struct PathMTUSearch: Sendable {
     if isProven, candidate == nil { return doubt(because: length, now: now) }
     if isProven, length == highestGood {
       // The report concerns the candidate and confirms the verified size as the maximum.
-      lowestBad = length + 1
+      lowestFailedMTU = length + 1
       return testNext(now: now)
     }
     let doubted = mtu
     mtu = min(mtu, length)
     narrow(to: length, from: doubted)
-    likelySizes = [length, lowestBad - 1, length + 1]
+    likelySizes = [length, lowestFailedMTU - 1, length + 1]
     return testNext(now: now)
   }
 
@@ -143,7 +143,7 @@ struct PathMTUSearch: Sendable {
   /// Resets the search bounds after an ICMP report.
   private mutating func narrow(to length: Int, from doubted: Int) {
     highestGood = min(Self.assumed, length)
-    lowestBad = max(doubted, length) + 1
+    lowestFailedMTU = max(doubted, length) + 1
     isProven = false
   }
 
@@ -173,20 +173,20 @@ struct PathMTUSearch: Sendable {
   mutating func advance(now: MeshInstant, isAnswering: Bool = false) -> Int? {
     guard nextDeadline.isDue(now) else { return nil }
     guard let candidate else { return check(now: now) }
-    if let claim, claim.doubted == candidate, tryCount >= Self.doubtCountMax {
+    if let claim, claim.doubted == candidate, candidateProbeCount >= Self.doubtCountMax {
       mtu = min(mtu, claim.length)
     }
-    if isGuessing, isAnswering, mtu > highestGood, tryCount >= Self.doubtCountMax {
+    if isGuessing, isAnswering, mtu > highestGood, candidateProbeCount >= Self.doubtCountMax {
       mtu = highestGood
       return testNext(now: now)
     }
-    guard tryCount >= Self.tryCountMax else { return test(candidate, now: now) }
-    lowestBad = candidate
+    guard candidateProbeCount >= Self.tryCountMax else { return test(candidate, now: now) }
+    lowestFailedMTU = candidate
     if candidate <= highestGood {
       guard highestGood > floor else { return giveUp(now: now) }
       highestGood = floor
     }
-    if mtu >= lowestBad { mtu = highestGood }
+    if mtu >= lowestFailedMTU { mtu = highestGood }
     return testNext(now: now)
   }
 
@@ -195,12 +195,12 @@ struct PathMTUSearch: Sendable {
   private mutating func testNext(now: MeshInstant) -> Int? {
     while !likelySizes.isEmpty {
       let length = likelySizes.removeFirst()
-      if length > highestGood || (length == highestGood && !isProven), length < lowestBad {
+      if length > highestGood || (length == highestGood && !isProven), length < lowestFailedMTU {
         return begin(testing: length, now: now)
       }
     }
-    if highestGood + 1 < lowestBad {
-      return begin(testing: (highestGood + lowestBad) / 2, now: now)
+    if highestGood + 1 < lowestFailedMTU {
+      return begin(testing: (highestGood + lowestFailedMTU) / 2, now: now)
     }
     return finish(now: now)
   }
@@ -253,18 +253,18 @@ struct PathMTUSearch: Sendable {
     if length == Self.reserved {
       length -= 1
       guard length > highestGood || !isProven else {
-        lowestBad = Self.reserved
+        lowestFailedMTU = Self.reserved
         return testNext(now: now)
       }
     }
     candidate = length
-    tryCount = 0
+    candidateProbeCount = 0
     return test(length, now: now)
   }
 
   private mutating func test(_ length: Int, now: MeshInstant) -> Int {
-    nextDeadline = now.advanced(by: Self.initialDelay * (1 << tryCount))
-    tryCount += 1
+    nextDeadline = now.advanced(by: Self.initialDelay * (1 << candidateProbeCount))
+    candidateProbeCount += 1
     return length
   }
 }

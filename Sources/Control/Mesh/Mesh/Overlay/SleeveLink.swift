@@ -21,9 +21,10 @@ struct SleeveLink: Sendable {
   private var sharedSecurity: LinkKeySet?
   private var isStarted = false
   private var isProbing: Bool = false
+  /// Limits how often the link follows a change of the peer's source address.
   private var roamingBudget = TokenBucket(countMax: 1, pause: .seconds(1))
-  private var replyBudget = TokenBucket(countMax: 50, pause: .milliseconds(20))
-  private var mtuHintBudget = TokenBucket(countMax: 10, pause: .milliseconds(100))
+  private var probeReplyRateLimit = TokenBucket(countMax: 50, pause: .milliseconds(20))
+  private var icmpReportRateLimit = TokenBucket(countMax: 10, pause: .milliseconds(100))
 
   /// This overlay's index in control messages.
   let index: UInt8
@@ -183,7 +184,7 @@ struct SleeveLink: Sendable {
 
   /// Handles an ICMP path MTU report, subject to a rate limit.
   mutating func tooLong(pathMTU: Int, now: MeshInstant) -> [OverlayEffect] {
-    guard heartbeatMonitor.isWorking, mtuHintBudget.take(now: now) else { return [] }
+    guard heartbeatMonitor.isWorking, icmpReportRateLimit.take(now: now) else { return [] }
     return lengthTest(search.tooLong(pathMTU: pathMTU, now: now))
   }
 
@@ -315,7 +316,7 @@ struct SleeveLink: Sendable {
   private mutating func answer(
     _ subTag: UInt8, _ data: [UInt8] = [], now: MeshInstant
   ) -> [OverlayEffect] {
-    guard replyBudget.take(now: now) else {
+    guard probeReplyRateLimit.take(now: now) else {
       counts.unansweredTests += 1
       return []
     }

@@ -42,6 +42,7 @@ public struct Reauthentication: Sendable {
   struct Proof: Sendable {
     let generation: UInt8
     let password: Password
+    /// The session key derived from `password`, pending the peer's acceptance.
     let candidate: SessionKey
   }
 
@@ -62,6 +63,7 @@ public struct Reauthentication: Sendable {
   let own: PeerName
   let remote: PeerName
   let isOutbound: Bool
+  /// The password proof that awaits the peer's answer, if any.
   var pending: Proof?
   var retryAt: MeshInstant?
   /// When the connection closes because its password was removed; nil while that is accepted.

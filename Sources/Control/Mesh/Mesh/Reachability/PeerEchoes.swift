@@ -8,6 +8,7 @@ struct PeerEchoes: Sendable {
   enum Kind: UInt8 { case request, reply }
 
   struct Peer: Sendable {
+    /// The random ID that the peer's daemon chose at its start.
     let uid: UInt64
     var nextHop: PeerName?
     var requestedAt = MeshInstant(nanoseconds: 0)
@@ -31,6 +32,7 @@ struct PeerEchoes: Sendable {
   var peers: [PeerName: Peer] = [:]
   /// When to send the next echo requests; nil if none are scheduled.
   var dueAt: MeshInstant?
+  /// When the next periodic round-trip measurement is due.
   private var refreshAt = MeshInstant(nanoseconds: 0)
 
   /// Returns the minimum of the latest samples, which leaves out scheduling delays.

@@ -52,6 +52,7 @@ struct RelayedPeer: Sendable {
   /// How long receive keys outlast their use, for frames in flight and routes that still differ.
   static let overlap: Duration = .seconds(10)
 
+  /// The handshake in progress, if any.
   var attempt: Attempt?
   /// Limits the handshakes that the peer, or a relay in its name, can begin.
   var responses = TokenBucket(countMax: 8, pause: .milliseconds(250))
@@ -64,13 +65,14 @@ struct RelayedPeer: Sendable {
 
   /// A new session, which replaces `current` once the peer confirms its receive key.
   private var next: RelayedSession?
-  private var currentExpiry: MeshInstant?
+  private var sessionExpiry: MeshInstant?
   /// The replaced receive key, kept for frames in flight.
   private var previous: (key: FrameKey, until: MeshInstant)?
   private var handshakeTimeout: Duration = timeoutMin
   /// The last receive key ID, 1 to 127. Starts apart from a neighbour link's IDs, as that link
   /// inherits a direct link's receive key.
   private var keyIdentifier: UInt8 = 63
+  /// The upper bound of the handshake timeout's backoff.
   private let timeoutMax: Duration
 
   init(timeoutMax: Duration = .seconds(8)) { self.timeoutMax = timeoutMax }
@@ -85,7 +87,7 @@ struct RelayedPeer: Sendable {
   /// When to call `advance` next. Does not include `handshakeAt`.
   var deadline: MeshInstant? {
     expiresAt.earlier(previous?.until).earlier(next?.repeatAt).earlier(current?.repeatAt)
-      .earlier(currentExpiry)
+      .earlier(sessionExpiry)
   }
 
   /// Returns an ID that none of the receive keys has.
@@ -111,12 +113,12 @@ struct RelayedPeer: Sendable {
 
   mutating func discardSessions(now: MeshInstant) {
     (attempt, current, next, previous) = (nil, nil, nil, nil)
-    (currentExpiry, handshakeAt) = (nil, now)
+    (sessionExpiry, handshakeAt) = (nil, now)
   }
 
   /// Keeps the current session for at least another minute.
   mutating func postponeExpiry(now: MeshInstant) {
-    currentExpiry = currentExpiry.map { max($0, now.advanced(by: .seconds(60))) }
+    sessionExpiry = sessionExpiry.map { max($0, now.advanced(by: .seconds(60))) }
   }
 
   /// Returns nil without a session.
@@ -141,13 +143,13 @@ struct RelayedPeer: Sendable {
     }
     previous = current.map { ($0.opening, now.advanced(by: Self.overlap)) }
     current = next.take()
-    currentExpiry = now.advanced(by: max(lifetime * 3, .seconds(60)))
+    sessionExpiry = now.advanced(by: max(lifetime * 3, .seconds(60)))
     (handshakeAt, handshakeTimeout) = (now.advanced(by: lifetime), Self.timeoutMin)
   }
 
   /// Expires old keys and returns the status messages to send.
   mutating func advance(frameLengthMax: UInt16, now: MeshInstant) -> [RelayedMessage] {
-    if currentExpiry.isDue(now) { (current, currentExpiry) = (nil, nil) }
+    if sessionExpiry.isDue(now) { (current, sessionExpiry) = (nil, nil) }
     if (previous?.until).isDue(now) { previous = nil }
     if (next?.createdAt.advanced(by: Self.overlap)).isDue(now) {
       // The peer may have switched to the unconfirmed session, so both ends need a new one.

@@ -17,7 +17,9 @@ struct RelayedSession: Sendable {
   /// The initiator's random ID of the handshake.
   let identifier: UInt64
   let peer: PeerCredential
+  /// The transmit key.
   let sealing: FrameKey
+  /// The receive key.
   let opening: FrameKey
   let createdAt: MeshInstant
   /// Whether the data plane has the receive key, `opening`.
@@ -28,13 +30,16 @@ struct RelayedSession: Sendable {
   private(set) var repeatAt: MeshInstant?
 
   private let own: PeerName
+  /// The handshake's session key, which authenticates status and data messages.
   private let key: SessionKey
   private var frameLengthMax: UInt16?
   /// The version of our status, incremented when `frameLengthMax` changes.
   private var version: UInt32 = 0
-  private var remoteVersion: UInt32 = 0
-  private var isReplyWanted: Bool = false
+  private var peerStatusVersion: UInt32 = 0
+  private var isStatusReplyDue: Bool = false
+  /// The sequence number of the last authenticated data message (note) sent.
   private var noteNumber: UInt32 = 0
+  /// The highest sequence number of the peer's data messages, for replay protection.
   private var remoteNoteNumber: UInt32 = 0
 
   /// What each end attaches to its verdict: the ID of its receive key, and its cipher suites.
@@ -72,10 +77,10 @@ struct RelayedSession: Sendable {
   mutating func takeStatus(frameLengthMax limit: UInt16, now: MeshInstant) -> [UInt8]? {
     guard isInstalled else { return nil }
     if limit != frameLengthMax { (frameLengthMax, version, repeatAt) = (limit, version &+ 1, now) }
-    guard repeatAt.isDue(now) || isReplyWanted else { return nil }
-    isReplyWanted = false
+    guard repeatAt.isDue(now) || isStatusReplyDue else { return nil }
+    isStatusReplyDue = false
     if repeatAt != nil { repeatAt = now.advanced(by: Self.repeatInterval) }
-    var status: [UInt8] = version.bigEndianBytes + remoteVersion.bigEndianBytes
+    var status: [UInt8] = version.bigEndianBytes + peerStatusVersion.bigEndianBytes
     status += [repeatAt == nil ? 0 : 1] + limit.bigEndianBytes
     return status + authenticator(of: status, from: own)
   }
@@ -88,12 +93,12 @@ struct RelayedSession: Sendable {
       return false
     }
     let announced = UInt32(bigEndianBytes: status[0..<4])
-    if announced > remoteVersion {
-      remoteVersion = announced
+    if announced > peerStatusVersion {
+      peerStatusVersion = announced
       remoteFrameLengthMax = max(Self.frameLengthMin, UInt16(bigEndianBytes: status[9...]))
     }
     if UInt32(bigEndianBytes: status[4..<8]) == version { repeatAt = nil }
-    if status[8] != 0 { isReplyWanted = true }
+    if status[8] != 0 { isStatusReplyDue = true }
     return true
   }
 

@@ -12,6 +12,7 @@ struct SessionFramer: Sendable {
   /// The next protocol element expected from the peer.
   private enum Phase: Sendable {
     case header
+    /// Awaiting the byte that says whether the peer encrypts.
     case flag
     case publicKey
     case handshake(PeerHandshake)
@@ -39,7 +40,7 @@ struct SessionFramer: Sendable {
   var identity: MeshIdentity?
 
   private let ownName: PeerName
-  private let versions: ClosedRange<UInt8>
+  private let protocolVersions: ClosedRange<UInt8>
   /// The peer's counterpart of `start`, as far as received.
   private var remoteStart: [UInt8] = []
   private var usesNoise: Bool = false
@@ -53,10 +54,12 @@ struct SessionFramer: Sendable {
   private var features: [UInt8]
   private var phase = Phase.header
   private var buffer = SessionReceiveBuffer()
+  /// The encryption state of a password session; nil if unencrypted or once Noise takes over.
   private var cipher: SessionCipher?
   /// The Noise keys, each of which takes precedence over `cipher`.
   private var sending: NoiseCipher?
   private var receiving: NoiseCipher?
+  /// The session key from the latest Noise handshake; nil without one.
   private var exportedKey: SessionKey?
   /// The keys of a handshake inside the session, until both directions use them.
   private var next: NoiseSession?
@@ -80,10 +83,10 @@ struct SessionFramer: Sendable {
     (identity, ownName) = (options.identity, options.name)
     let isKeyRequired: Bool = passwords == nil && identity?.acceptsOpenPeers == false
     let highest: UInt8 = identity == nil ? Self.weaveVersion : Self.noiseVersion
-    versions = (isKeyRequired ? Self.noiseVersion : Self.weaveVersion)...highest
+    protocolVersions = (isKeyRequired ? Self.noiseVersion : Self.weaveVersion)...highest
     // Drop an unused key pair: its guarded memory takes four mappings.
     keyPair = passwords == nil && identity == nil ? nil : options.keyPair
-    let header = SessionFramer.magic + [versions.lowerBound, versions.upperBound]
+    let header = SessionFramer.magic + [protocolVersions.lowerBound, protocolVersions.upperBound]
     start = passwords == nil ? header + [0] : header + [1] + options.keyPair.publicKey
   }
 
@@ -182,8 +185,8 @@ struct SessionFramer: Sendable {
     guard let header = buffer.take(SessionFramer.headerLength) else { return false }
     remoteStart = Array(header)
     let (lowest, highest): (UInt8, UInt8) = (remoteStart[5], remoteStart[6])
-    let version: UInt8 = min(highest, versions.upperBound)
-    guard version >= max(lowest, versions.lowerBound) else {
+    let version: UInt8 = min(highest, protocolVersions.upperBound)
+    guard version >= max(lowest, protocolVersions.lowerBound) else {
       if lowest == Self.noiseVersion, highest == lowest { throw .keyMismatch(isOurs: false) }
       if highest == Self.weaveVersion, lowest <= highest { throw .keyMismatch(isOurs: true) }
       throw .version(minimum: lowest, maximum: highest)
@@ -309,13 +312,13 @@ struct SessionFramer: Sendable {
 /// linear overall.
 struct SessionReceiveBuffer: Sendable {
   private var bytes: [UInt8] = []
-  private var offset = 0
+  private var readOffset = 0
 
-  var count: Int { bytes.count - offset }
+  var count: Int { bytes.count - readOffset }
 
   var capacity: Int { bytes.capacity }
 
-  subscript(index: Int) -> UInt8 { bytes[offset + index] }
+  subscript(index: Int) -> UInt8 { bytes[readOffset + index] }
 
   mutating func append(_ more: [UInt8]) {
     if bytes.isEmpty {
@@ -328,14 +331,14 @@ struct SessionReceiveBuffer: Sendable {
   /// Consumes `length` bytes, or returns nil if fewer are buffered.
   mutating func take(_ length: Int) -> ArraySlice<UInt8>? {
     guard length <= count else { return nil }
-    defer { offset += length }
-    return bytes[offset..<offset + length]
+    defer { readOffset += length }
+    return bytes[readOffset..<readOffset + length]
   }
 
   /// Frees the consumed bytes. Call once after each read.
   mutating func compact() {
-    guard offset > 0 else { return }
-    bytes = Array(bytes[offset...])
-    offset = 0
+    guard readOffset > 0 else { return }
+    bytes = Array(bytes[readOffset...])
+    readOffset = 0
   }
 }

@@ -37,7 +37,9 @@ package struct KeyTask: Codable, Sendable {
     /// The cluster's ID.
     package var cluster: String = ""
     package var settings: [String: String] = [:]
+    /// The cluster's root key in text form; empty unless one was created, checked or replaced.
     package var rootKey: String = ""
+    /// The token with which a host joins the cluster; empty if the operation yields none.
     package var token: String = ""
     package var invitationID: String = ""
     package var invitation = Invitation()

@@ -31,6 +31,7 @@ struct CrashGateways {
   private(set) var routes: [PeerName: (gateway: PeerName, shortID: ShortID)] = [:]
   /// The clients of each crashed host for which this host is the gateway.
   private(set) var clients: [PeerName: [PeerName]] = [:]
+  /// The last announcements sent to and received from each neighbour.
   private var exchanges: [PeerName: Exchange] = [:]
 
   /// Records a neighbour's announcement. Call `track` afterwards.
