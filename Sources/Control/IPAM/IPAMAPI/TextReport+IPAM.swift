@@ -9,9 +9,10 @@ extension TextReport {
       ("REMARK", .left),
     ])
     for (index, share) in allocation.shares.enumerated() {
+      let fraction = Double(share.count) / Double(max(1, allocation.rangeCount))
       table.append([
         share.owner.title, "\(share.owner.name)", "\(share.count)",
-        "\(share.count * 100 / max(1, allocation.rangeCount)) %",
+        "\((min(1, fraction) * 1000).rounded() / 10) %",
         index == 0
           ? "this host, \(allocation.activeCount) in use" : share.isReachable ? "" : "unreachable",
       ])

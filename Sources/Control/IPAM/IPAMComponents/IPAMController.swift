@@ -76,6 +76,8 @@ package final class IPAMController: Component {
     allocator.deadline.map { MeshInstant(nanoseconds: UInt64(clamping: $0.nanoseconds)) }
   }
 
+  package func nickname(of peer: PeerName) -> String { allocator.nickname(of: peer) }
+
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
     case .gossipDelivered(let message) where message.channel == Self.channel:

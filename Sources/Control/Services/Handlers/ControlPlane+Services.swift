@@ -21,11 +21,17 @@ extension ControlPlane {
       var report: BalancedServiceReport = report
       for (index, replica) in report.replicas.enumerated() {
         report.replicas[index].host = view.containerEntries[replica.address].flatMap {
-          $0.isLocal ? dispatcher.options.mesh?.nickname : dispatcher.reference(to: $0.peer).title
+          $0.isLocal ? dispatcher.options.mesh?.nickname : hostName(of: $0.peer)
         }
       }
       return report
     }
+  }
+
+  private func hostName(of peer: PeerName) -> String {
+    var host: PeerReference = dispatcher.reference(to: peer)
+    if host.nickname.isEmpty { host.nickname = dispatcher.addresses?.nickname(of: peer) ?? "" }
+    return host.title
   }
 
   package func balancedService(_ name: String) throws(ControlPlaneError) -> BalancedServiceReport {

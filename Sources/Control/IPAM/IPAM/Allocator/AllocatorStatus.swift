@@ -110,7 +110,8 @@ extension AddressAllocator {
     return election == nil ? .priming : .electing
   }
 
-  private func nickname(of peer: PeerName) -> String {
+  /// Empty if unknown. Unlike the mesh, the allocator remembers the nicknames of absent peers.
+  public func nickname(of peer: PeerName) -> String {
     peer == name ? nickname : peers[peer]?.nickname ?? ""
   }
 
