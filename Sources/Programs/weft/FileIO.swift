@@ -17,7 +17,7 @@ enum FileIO {
     }
   }
 
-  /// Reads a file that the user has named, or standard input for `-`. Stops after `limit + 1` bytes.
+  /// Reads a file named by the user, or standard input for `-`. Stops after `limit + 1` bytes.
   static func input(_ path: String, limit: Int) throws(RequestValidationError) -> [UInt8] {
     do throws(Errno) {
       let file: FileDescriptor = try path == "-" ? .duplicating(STDIN_FILENO) : .opening(path)

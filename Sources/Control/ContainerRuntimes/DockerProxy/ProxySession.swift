@@ -82,7 +82,8 @@ final class ProxySession {
         client, reads: isReadingClient && requests.wantsToRead, writes: responses.wantsToWrite,
         hasGone: hasClientGone),
       pollEntry(
-        docker, reads: responses.wantsToRead, writes: requests.wantsToWrite, hasGone: hasDockerGone),
+        docker, reads: responses.wantsToRead, writes: requests.wantsToWrite,
+        hasGone: hasDockerGone),
     ]
     RelayEnd.wait(for: &pollEntries)
     if pollEntries[0].revents & Int16(POLLHUP) != 0 { hasClientGone = true }

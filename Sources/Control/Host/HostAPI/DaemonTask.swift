@@ -2,8 +2,8 @@
 
 package import MeshAPI
 
-/// Work that `weft` hands to a short-lived `weftd --task NAME`, because `weft` links neither netlink,
-/// SQLite nor a cryptographic library. Input and output are JSON on the standard streams.
+/// Work that `weft` hands to a short-lived `weftd --task NAME`, because `weft` links neither
+/// netlink, SQLite nor a cryptographic library. Input and output are JSON on the standard streams.
 ///
 /// Both programs come from one build, so tasks may change between versions.
 package struct DaemonTask<Input: Codable, Output: Codable>: Sendable {

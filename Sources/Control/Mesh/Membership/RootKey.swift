@@ -14,11 +14,12 @@ package struct RootKey: Sendable {
 
   /// The contents of the key file.
   package var text: String {
-    """
-    # The root key of Weft cluster \(fingerprint(of: cluster)). Keep this file secret.
-    \(Armour.rootKey.encode([UInt8](fields: [key.exportSeed(), successionChain.bytes, settings.bytes])))
+    let fields: [[UInt8]] = [key.exportSeed(), successionChain.bytes, settings.bytes]
+    return """
+      # The root key of Weft cluster \(fingerprint(of: cluster)). Keep this file secret.
+      \(Armour.rootKey.encode([UInt8](fields: fields)))
 
-    """
+      """
   }
 }
 

@@ -22,6 +22,7 @@ struct QueryClient {
 
   private struct Key: Hashable {
     let id: UInt64
+    /// The host that was asked.
     let host: PeerName
   }
 

@@ -31,6 +31,7 @@ struct Conntrack: BitwiseCopyable {
 
   let tables: FilterTables
   let port: PortIndex
+  /// Whether the container at `port` sends or receives the packet being tracked.
   let direction: FlowDirection
 
   /// The number of source ports that NAT tries before giving up.

@@ -73,6 +73,7 @@ private final class ICMPProcessor: Sendable {
   private struct State {
     var ports: Set<UInt16>
     var reportRateLimit = TokenBucket(countMax: 100, pause: .milliseconds(10))
+    /// Statistics of the ICMP errors received.
     var counts = PathMTUWatcher.Counts()
   }
 

@@ -15,6 +15,7 @@ internal import Wire
 /// `Batch.capacity` elements, which bounds the buffers of a frame and the frames of a run.
 @safe
 struct DPDKQueue: ~Copyable, WorkerQueue {
+  /// The queue's handle in `libweft-dpdk.so`.
   private let queue: OpaquePointer
   private let isUnderlay: Bool
   private let takesGSO: Bool

@@ -18,6 +18,7 @@ public final class MemoryPort {
   private let rings: SimulatedXDPRings
   /// The frame buffer memory of the worker that polls the port.
   private let frames: MappedMemory
+  /// The queue that the worker polls; nil until the port is opened.
   private var memory: QueueMemory<AFXDPQueue>?
   private var scratch: [UInt8] = []
 
