@@ -1,8 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import DockerClient
-import HTTPServer
-
 /// Each module's layer and plane, and the resulting import rules.
 enum LayerRules {
   enum Side {
