@@ -87,7 +87,9 @@ struct PathMTUSearch: Sendable {
     // On an unchanged path the known size still works and one byte more fails.
     likelySizes = known < mtuMax ? [mtuMax, known, known + 1] : [mtuMax]
     // After failed revalidation, probe the current size first to abandon it quickly.
-    if checkCount >= Self.checkCountMax, known < mtuMax { likelySizes = [known, mtuMax, known + 1] }
+    if checkCount >= Self.checkCountMax, known < mtuMax {
+      likelySizes = [known, mtuMax, known + 1]
+    }
     checkCount = 0
     nextSearch = nil
     claim = nil
