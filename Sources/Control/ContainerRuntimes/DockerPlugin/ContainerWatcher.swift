@@ -141,7 +141,7 @@ package actor ContainerWatcher {
       do { try await networks.forget(network) } catch {
         logger.warning(
           "network",
-          metadata: ["network": "\(network)", "problem": "\(ServiceError(error).message)"])
+          metadata: ["network": "\(network)", "problem": "\(ServiceError.text(of: error))"])
       }
     }
     if let listed = try? await engine.networks() {
@@ -192,7 +192,7 @@ package actor ContainerWatcher {
       // The event may have been for a removed network.
       if container == nil { await recovery.reconcile() }
     } catch {
-      let problem: String = ServiceError(error).message
+      let problem: String = ServiceError.text(of: error)
       guard failures.updateValue(problem, forKey: short) != problem else { return }
       logger.warning(
         "container", metadata: ["container": "\(short)", "problem": "\(problem)"])

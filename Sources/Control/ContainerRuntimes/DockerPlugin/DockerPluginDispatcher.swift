@@ -49,7 +49,7 @@ package struct DockerPluginDispatcher: Sendable {
 
   /// Returns the error message, which Docker shows verbatim.
   private static func reason(_ error: any Error) -> String {
-    error is DecodingError ? "the request cannot be read" : ServiceError(error).message
+    error is DecodingError ? "the request cannot be read" : ServiceError.text(of: error)
   }
 
   private func answer(
@@ -98,5 +98,13 @@ package struct DockerPluginDispatcher: Sendable {
     let response: DockerPluginResponse.Join = try await networks.join(request, in: scope)
     await watcher?.holdStart(of: container?.identifier, in: request.SandboxKey)
     return response
+  }
+}
+
+extension ServiceError {
+  /// The message of `error`. For an invalid option it includes the accepted values, because Docker
+  /// passes on a single line of text.
+  static func text(of error: any Error) -> String {
+    error is RequestValidationError ? "\(error)" : ServiceError(error).message
   }
 }

@@ -63,7 +63,7 @@ actor StoppedContainerRecovery {
       } catch {
         logger.warning(
           "container",
-          metadata: metadata.merging(["problem": "\(ServiceError(error).message)"]) { $1 })
+          metadata: metadata.merging(["problem": "\(ServiceError.text(of: error))"]) { $1 })
       }
     }
   }
