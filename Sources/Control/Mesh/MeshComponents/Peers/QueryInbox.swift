@@ -21,30 +21,32 @@ package final class QueryInbox: Component {
 
   /// The items awaiting the consumer. Senders repeat the messages that an overflow drops.
   private let queue = AsyncStream.makeStream(of: Item.self, bufferingPolicy: .bufferingOldest(1024))
-  package private(set) var connectedPeers: Set<PeerName> = []
-  package private(set) var restartingPeers: Set<PeerName> = []
+  private var connected: Set<PeerName> = []
+  private var restarting: Set<PeerName> = []
 
   package init() {}
 
   package var items: AsyncStream<Item> { queue.stream }
+  package var connectedPeers: Set<PeerName> { connected }
+  package var restartingPeers: Set<PeerName> { restarting }
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
     case .gossipDelivered(let message) where message.channel == GossipChannel.queries:
-      guard message.way == .unicast, connectedPeers.contains(message.source),
+      guard message.way == .unicast, connected.contains(message.source),
         message.payload.count <= Self.payloadLengthMax
       else { return }
       queue.continuation.yield(.message(message.payload, from: message.source))
     case .peersFound(let peers):
-      connectedPeers.formUnion(peers)
-      restartingPeers.subtract(peers)
+      connected.formUnion(peers)
+      restarting.subtract(peers)
       queue.continuation.yield(.peersFound(peers))
     case .peersRestarting(let peers):
-      connectedPeers.subtract(peers)
-      restartingPeers.formUnion(peers)
+      connected.subtract(peers)
+      restarting.formUnion(peers)
     case .peersForgotten(let peers):
-      connectedPeers.subtract(peers)
-      restartingPeers.subtract(peers)
+      connected.subtract(peers)
+      restarting.subtract(peers)
       queue.continuation.yield(.peersLost(peers))
     default: break
     }

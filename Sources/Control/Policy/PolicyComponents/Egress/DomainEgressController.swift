@@ -45,7 +45,7 @@ package final class DomainEgressController: Component {
   private let allocationRanges: [IPv4Prefix]
   /// How long an address stays allowed after its TTL has ended.
   private let graceSeconds: Int
-  package let index: AllowedAddressIndex
+  private let allowedIndex: AllowedAddressIndex
   private var view = ClusterView()
   private var filters: [PortIndex: PortFilter] = [:]
   private var interfaces: [PortIndex: Interface] = [:]
@@ -68,7 +68,8 @@ package final class DomainEgressController: Component {
     hasResolver = options.names != nil
     allocationRanges = options.names?.zone.ranges ?? []
     graceSeconds = options.names?.config.egressGraceSeconds ?? 0
-    index = AllowedAddressIndex(graceSeconds: graceSeconds, wallClock: dependencies.wallClock)
+    allowedIndex = AllowedAddressIndex(
+      graceSeconds: graceSeconds, wallClock: dependencies.wallClock)
     caches = ResolvedNameCache.restore(saved.resolvedNames)
   }
 
@@ -139,7 +140,7 @@ package final class DomainEgressController: Component {
         }
       }
     }
-    index.removeClients { Set(clients[$0] ?? []) != Set(previous[$0] ?? []) }
+    allowedIndex.removeClients { Set(clients[$0] ?? []) != Set(previous[$0] ?? []) }
     let policies = clients.compactMapValues { policy(of: $0, observed: observed) }
     outbox.send(.names(.egressPolicies(policies)))
   }
@@ -157,7 +158,7 @@ package final class DomainEgressController: Component {
 
   private func updateAddresses(at port: PortIndex, _ outbox: inout EventOutbox) {
     guard let interface = interfaces[port] else { return }
-    index.removeClients { clients[$0]?.contains(port) == true }
+    allowedIndex.removeClients { clients[$0]?.contains(port) == true }
     let cache: ResolvedNameCache = caches[interface.member.mac] ?? ResolvedNameCache()
     let allowed: ResolvedAddresses = interface.rules.addresses(in: cache)
     guard allowed != interface.allowed else { return }
@@ -166,6 +167,8 @@ package final class DomainEgressController: Component {
   }
 
   // MARK: Responses
+
+  package var index: AllowedAddressIndex { allowedIndex }
 
   /// Whether a response would allow nothing new.
   package func isKnown(_ resolved: ResolvedName, to client: IPv4Address) -> Bool {
@@ -190,7 +193,7 @@ package final class DomainEgressController: Component {
     let entries: [ResolvedNameCache.Entry] = resolved.entries.filter {
       protected?.contains($0.address) == false
     }
-    let expiry: Int = index.expiry(of: resolved)
+    let expiry: Int = allowedIndex.expiry(of: resolved)
     for port in clients[client] ?? [] {
       guard let mac = interfaces[port]?.member.mac else { continue }
       makeRoom(for: entries.count { caches[mac]?.expiries[$0] == nil }, at: port, facts, &outbox)
@@ -214,7 +217,7 @@ package final class DomainEgressController: Component {
     for entry in resolved.entries {
       let expiries: [Int] = macs.compactMap { caches[$0]?.expiries[entry] }
       guard expiries.count == macs.count, let earliest = expiries.min() else { continue }
-      index.set(entry, expiry: earliest, for: client)
+      allowedIndex.set(entry, expiry: earliest, for: client)
     }
   }
 

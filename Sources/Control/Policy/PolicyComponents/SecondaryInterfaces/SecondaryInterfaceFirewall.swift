@@ -79,8 +79,7 @@ package final class SecondaryInterfaceFirewall: Component {
   /// The ports that Docker publishes for the container at each overlay port.
   private var bindings: [PortIndex: Bindings] = [:]
   private var hostEnds: HostEndEnforcer
-  /// The containers that have a secondary interface, as of the last `reconcile`.
-  package private(set) var multihomedContainers: [HostEndFirewall.Container] = []
+  private var containers: [HostEndFirewall.Container] = []
   private var egress = SecondaryEgressState()
   /// Connections that add resolved addresses, by netnsid. Each keeps its namespace alive, and so
   /// closes after an idle second unless Docker will report the container's exit.
@@ -163,6 +162,9 @@ package final class SecondaryInterfaceFirewall: Component {
     startingPorts.update([]) { try? hostEnds.connect() }
     hostEnds.enforce(HostEndFirewall())
   }
+
+  /// The containers that have a secondary interface, as of the last `reconcile`.
+  package var multihomedContainers: [HostEndFirewall.Container] { containers }
 
   package var problems: [String] {
     guard let error = hostEnds.error else { return containerProblems }
@@ -304,7 +306,7 @@ package final class SecondaryInterfaceFirewall: Component {
   private func installAll() {
     let multihomed: [Int32: Namespace] = namespaces.filter(\.value.isMultihomed)
     guard !multihomed.isEmpty || !starting.isEmpty else {
-      multihomedContainers = []
+      containers = []
       return hostEnds.enforce(HostEndFirewall())
     }
     if let prefixes = try? dependencies.host.underlayAddresses(of: nil) {
@@ -341,7 +343,7 @@ package final class SecondaryInterfaceFirewall: Component {
       host.containers.append(container)
       if !container.firewall.isEmpty { host.filteredNamespaces += namespace.references }
     }
-    multihomedContainers = host.containers
+    containers = host.containers
     hostEnds.enforce(host)
     install(firewalls)
     for (port, container) in starting {
