@@ -30,7 +30,7 @@ public struct SnapshotRoot: BitwiseCopyable, Sendable {
   /// The union of all peers' rules.
   public var endToEndRules: EndToEndRules
   private var reserved: UInt8
-  /// This host's `PeerName.bits`.
+  /// This host's 48-bit peer name, as an integer.
   public var name: UInt64
   /// Up to four additional mesh VXLAN ports, packed as 16 bits each.
   public var otherMeshPorts: UInt64

@@ -35,7 +35,7 @@ public struct SnapshotWriter: ~Copyable {
     var port: UInt16 = 0
     var shortID = PeerEntry.nobody
     var sleevePort: UInt16 = 0
-    /// This host's `PeerName.bits`.
+    /// This host's 48-bit peer name, as an integer.
     var name: UInt64 = 0
     /// Up to four additional mesh VXLAN ports, packed as 16 bits each.
     var otherPorts: UInt64 = 0

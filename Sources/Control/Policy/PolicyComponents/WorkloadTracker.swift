@@ -13,7 +13,7 @@ struct WorkloadTracker {
   /// The addresses that hosts report for each pod, keyed by `namespace/name`.
   private var addressesByPod: [String: [IPv4Address]] = [:]
 
-  /// Reindexes the addresses affected by changes since the last view.
+  /// Updates the index for the container addresses that changed since the previous `ClusterView`.
   mutating func track(_ new: ClusterView) {
     // These settings affect every workload, so start over.
     if new.suffix != view.suffix || (new.kubernetes == nil) != (view.kubernetes == nil) {

@@ -9,7 +9,7 @@ enum ExitCodeHelp {
       77    permission denied on weftd's socket
     """
 
-  /// The section of the commands that need a mesh.
+  /// The EXIT CODES section in the help of commands that fail without a mesh.
   static let meshSection: String = section(
     failure: "weftd rejected the request (no mesh, for example) or failed")
 

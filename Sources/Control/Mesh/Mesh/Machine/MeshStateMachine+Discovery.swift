@@ -108,7 +108,7 @@ extension MeshStateMachine {
   /// A deduplication key, so that an address advertised by hundreds of peers is parsed once.
   private struct AdvertisedAddress: Hashable {
     let peer: PeerName
-    /// Whether the advertising peer dialled the connection, so that the port is a listening port.
+    /// Whether the reporting peer dialled this address. If so, the port accepts connections.
     let isOutbound: Bool
     /// The advertised `ip:port`, without the ephemeral port if the connection is inbound.
     let address: String
