@@ -172,7 +172,11 @@ class Host:
             f" /busybox nslookup -type=a {name}. || true" for name in DOMAIN_NAMES))
 
     def create_named_network(self):
-        """Does what podman's driver does, and returns the subnet that the cluster has chosen."""
+        """Does what podman and its driver do, and returns the subnet that the cluster has chosen.
+
+        Without podman's file, weftd would take the network for removed, and release it.
+        """
+        self.run("mkdir -p /etc/containers/networks; echo {} >/etc/containers/networks/shop.json")
         self.named_subnet = json.loads(self.run(
             "curl -fsS --unix-socket /run/weft/weft.sock weft/networks -d @-",
             json.dumps({"name": "shop", "podman": "shop"})))
