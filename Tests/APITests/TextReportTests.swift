@@ -35,9 +35,9 @@ import Testing
       and what is sent
 
       Workers
-        INDEX  CORE  IDLE      STATE        LOAD  BREATHS  IDLE BREATHS     FREE FRAMES
-            0     1  adaptive  sleeping   12.5 %   123456          1000  16000 of 16384
-            1     2  spin      running   100.0 %        7             0      0 of 16384
+        INDEX  CORE  IDLE      STATE        LOAD  BREATHS  IDLE BREATHS     FREE FRAMES  CORE USE
+            0     1  adaptive  sleeping   12.5 %   123456          1000  16000 of 16384  shared
+            1     2  spin      running   100.0 %        7             0      0 of 16384  own
 
       Ports
         INDEX  INTERFACE  KIND      QUEUES  RECEIVED    BYTES  SENT    BYTES  KERNEL DROPS  MODE

@@ -15,7 +15,9 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/un.h>
+#include <time.h>
 #include <unistd.h>
 
 static int result_or_error(int result) { return result < 0 ? -errno : result; }
@@ -129,6 +131,34 @@ int clinux_start_pinned_thread(unsigned core, const char* name, uint64_t* thread
 
 int clinux_join_thread(uint64_t thread) { return -pthread_join((pthread_t)thread, NULL); }
 
+void clinux_request_prompt_wakeups(void) {
+  prctl(PR_SET_TIMERSLACK, 1000);
+  // The first version of `struct sched_attr`, which glibc declares only since 2.41.
+  struct {
+    uint32_t size, policy;
+    uint64_t flags;
+    int32_t nice;
+    uint32_t priority;
+    uint64_t runtime, deadline, period;
+  } attributes = {0};
+  if (syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) != 0 ||
+      attributes.policy != SCHED_OTHER)
+    return;
+  attributes.runtime = 100000;
+  syscall(SYS_sched_setattr, 0, &attributes, 0);
+}
+
+void clinux_sleep(uint64_t nanoseconds) {
+  nanosleep(&(struct timespec){.tv_nsec = (long)nanoseconds}, NULL);
+}
+
+uint64_t clinux_yield(void) {
+  struct rusage usage = {0};
+  sched_yield();
+  getrusage(RUSAGE_THREAD, &usage);
+  return (uint64_t)usage.ru_nivcsw;
+}
+
 int clinux_event(void) { return result_or_error(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)); }
 
 void clinux_event_signal(int descriptor) {
@@ -155,11 +185,11 @@ int clinux_poller_remove(int poller, int descriptor) {
   return result_or_error(epoll_ctl(poller, EPOLL_CTL_DEL, descriptor, NULL));
 }
 
-int clinux_poller_ready(int poller, uint32_t* numbers, int capacity) {
+int clinux_poller_ready(int poller, uint32_t* numbers, int capacity, int milliseconds) {
   struct epoll_event events[64];
   if (capacity > 64)
     capacity = 64;
-  int count = epoll_wait(poller, events, capacity, 0);
+  int count = epoll_wait(poller, events, capacity, milliseconds);
   for (int index = 0; index < count; index++)
     numbers[index] = events[index].data.u32;
   return result_or_error(count);

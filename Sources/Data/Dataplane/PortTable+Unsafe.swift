@@ -44,10 +44,16 @@ public final class PortTable: @unchecked Sendable {
   private(set) var watchedCount = 0
   /// The number of slots with `needsPolling`. The worker sleeps only if this is 0.
   private(set) var alwaysPolledCount = 0
+  /// The number of memif and DPDK slots, for which the worker polls even on a shared core.
+  private(set) var bypassCount = 0
   /// The CPU timestamp counter at the last check for idle slots.
   private var settledTicks: UInt64 = 0
-  /// The epoll descriptor for idle slots. If negative, all slots are polled.
-  let poller: CInt
+  /// The epoll descriptor. An idle slot's tag is its number, a punt socket's is `capacity` plus its
+  /// lane, and the command event's is `none`.
+  private let poller: CInt
+  private var commandEvent: CInt = -1
+  /// The descriptors for `poll`: those of the polled slots, then `poller`.
+  private let waiting: UnsafeMutablePointer<pollfd>
   /// Receives the slots that epoll reports as readable.
   private let ready: UnsafeMutablePointer<UInt32>
   /// The sockets on which tc programs deliver frames. The engine writes this before the
@@ -67,6 +73,7 @@ public final class PortTable: @unchecked Sendable {
     unsafe pending = .allocate(capacity: PortTable.capacity)
     unsafe served = .allocate(capacity: PortTable.capacity)
     unsafe ready = .allocate(capacity: PortTable.readyCountMax)
+    unsafe waiting = .allocate(capacity: PortTable.capacity + 1)
     unsafe transmit = .allocate(capacity: Int(UInt16.max) + 1)
     unsafe injectors = PortTable.makeInjectors()
     unsafe faultSettings = .allocate(capacity: PortTable.capacity)
@@ -80,6 +87,7 @@ public final class PortTable: @unchecked Sendable {
     unsafe pending.deallocate()
     unsafe served.deallocate()
     unsafe ready.deallocate()
+    unsafe waiting.deallocate()
     unsafe transmit.deallocate()
     unsafe free(injectors)
     unsafe faultSettings.deallocate()
@@ -120,6 +128,7 @@ public final class PortTable: @unchecked Sendable {
     unsafe queue.pointee.driver.notice(.started(slot: slot), memory: &memory)
     if unsafe queue.pointee.capabilities.receives { poll(slot) }
     if unsafe queue.pointee.capabilities.needsPolling { alwaysPolledCount += 1 }
+    if unsafe queue.pointee.driver.bypassesKernel { bypassCount += 1 }
     if case .tap = unsafe queue.pointee.hostRole { tapSlot = slot }
     markPending(slot)
     let port = Int(unsafe queue.pointee.port.number)
@@ -137,6 +146,7 @@ public final class PortTable: @unchecked Sendable {
     if slot == tapSlot { tapSlot = PortTable.none }
     let queue = unsafe queues + Int(slot)
     if unsafe queue.pointee.capabilities.needsPolling { alwaysPolledCount -= 1 }
+    if unsafe queue.pointee.driver.bypassesKernel { bypassCount -= 1 }
     if unsafe queue.pointee.isPolled {
       leavePolled((0..<polledCount).first { unsafe polled[$0] == slot } ?? 0)
     } else {
@@ -172,17 +182,64 @@ public final class PortTable: @unchecked Sendable {
     watchedCount -= 1
   }
 
+  /// Lets this eventfd end `wait`. Returns 0 or -errno. Call before the worker starts.
+  func watch(commandEvent: CInt) -> CInt {
+    self.commandEvent = commandEvent
+    return clinux_poller_add(poller, commandEvent, UInt32(PortTable.none))
+  }
+
+  /// Lets a punt socket end `wait`. Returns 0 or -errno.
+  func watch(puntSocket: CInt, lane: Int) -> CInt {
+    clinux_poller_add(poller, puntSocket, UInt32(PortTable.capacity + lane))
+  }
+
   /// Resumes polling the slots that epoll reports as readable.
   func pollReady(memory: inout FrameMemory) {
-    guard watchedCount > 0 else { return }
-    let count = unsafe clinux_poller_ready(poller, ready, CInt(PortTable.readyCountMax))
+    if watchedCount > 0 { takeReady(milliseconds: 0, isWaiting: false, memory: &memory) }
+  }
+
+  /// Blocks until a queue, a punt socket or the command event is readable, or the time has passed.
+  /// The next iteration then reads only those sockets.
+  func wait(milliseconds: CInt, memory: inout FrameMemory) {
+    var count: Int = 0
+    for place in 0..<polledCount {
+      guard let descriptor = unsafe queues[Int(polled[place])].capabilities.descriptor else {
+        continue
+      }
+      unsafe waiting[count] = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+      count &+= 1
+    }
+    // One system call instead of two, while all frames arrive through the punt path.
+    guard count > 0 else { return takeReady(milliseconds: milliseconds, memory: &memory) }
+    unsafe waiting[count] = pollfd(fd: poller, events: Int16(POLLIN), revents: 0)
+    guard unsafe Glibc.poll(waiting, nfds_t(count &+ 1), milliseconds) > 0 else { return }
+    var index: Int = 0
+    for place in 0..<polledCount
+    where unsafe queues[Int(polled[place])].capabilities.descriptor != nil {
+      if unsafe waiting[index].revents != 0 {
+        notify(polledSlot(place), of: .readable, memory: &memory)
+      }
+      index &+= 1
+    }
+    if unsafe waiting[count].revents != 0 { takeReady(milliseconds: 0, memory: &memory) }
+  }
+
+  private func takeReady(milliseconds: CInt, isWaiting: Bool = true, memory: inout FrameMemory) {
+    let count: CInt = unsafe clinux_poller_ready(
+      poller, ready, CInt(PortTable.readyCountMax), milliseconds)
     for index in 0..<max(Int(count), 0) {
       let slot = UInt16(truncatingIfNeeded: unsafe ready[index])
-      // Punt sockets are registered only to wake the worker, which always polls them.
-      guard slot != PortTable.none else { continue }
-      unwatch(slot)
-      poll(slot)
-      notify(slot, of: .polled, memory: &memory)
+      if slot == PortTable.none {
+        // Only after a wait, because an iteration must follow before the next.
+        if isWaiting { clinux_event_clear(commandEvent) }
+      } else if slot >= PortTable.capacity {
+        puntPath?.wake(Int(slot) &- PortTable.capacity)
+      } else {
+        unwatch(slot)
+        poll(slot)
+        notify(slot, of: .polled, memory: &memory)
+        notify(slot, of: .readable, memory: &memory)
+      }
     }
   }
 
@@ -191,13 +248,16 @@ public final class PortTable: @unchecked Sendable {
   }
 
   /// Moves slots that were idle for `settleTicks` to epoll, keeping `polledCountMin` polled.
-  func settle(at ticks: UInt64, memory: inout FrameMemory) {
+  func settle(
+    at ticks: UInt64, keeping polledCountMin: Int = PortTable.polledCountMin,
+    memory: inout FrameMemory
+  ) {
     guard ticks &- settledTicks >= PortTable.settleTicks else { return }
     settledTicks = ticks
     var place = polledCount - 1
     while place >= 0 {
       let wasQuiet = unsafe queues[Int(polled[place])].settle()
-      if wasQuiet && polledCount > PortTable.polledCountMin { watch(place, memory: &memory) }
+      if wasQuiet && polledCount > polledCountMin { watch(place, memory: &memory) }
       place -= 1
     }
   }
@@ -351,21 +411,6 @@ extension PortTable {
       place &-= 1
     }
     return result
-  }
-
-  /// Builds the `poll` set for sleeping: `first`, the epoll descriptor and all polled queues.
-  /// Returns its size.
-  func fill(_ waiting: UnsafeMutableBufferPointer<pollfd>, first: CInt) -> Int {
-    unsafe waiting[0] = pollfd(fd: first, events: Int16(POLLIN), revents: 0)
-    unsafe waiting[1] = pollfd(fd: poller, events: Int16(POLLIN), revents: 0)
-    var count = 2
-    for place in 0..<polledCount {
-      let slot = Int(polledSlot(place))
-      guard let descriptor = unsafe queues[slot].capabilities.descriptor else { continue }
-      unsafe waiting[count] = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-      count += 1
-    }
-    return count
   }
 }
 

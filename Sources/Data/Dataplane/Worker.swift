@@ -31,9 +31,19 @@ public struct Worker: ~Copyable {
   var heldCount = 0
   /// A wrapping counter that schedules periodic work.
   private(set) var iterationNumber: UInt32 = 0
+  /// The last iteration before a sleep.
+  private var wakeupIteration: UInt32 = 0
   /// The last iteration that received a burst of bulk traffic.
   var streamIteration: UInt32 = 1 << 31
   private(set) var isStopping = false
+  /// Whether other threads want the worker's core.
+  var sharesCore: Bool = false {
+    didSet { io.counters.set(sharesCore ? 1 : 0, at: WorkerCounter.sharesCore.rawValue) }
+  }
+  /// What the last iteration has read from the punt path.
+  private(set) var arrivals = WakeupModerator.Arrivals()
+  /// Whether the last iteration may have left work, such as frames behind a full batch.
+  private(set) var mayHaveWork: Bool = false
   /// Receives the frames of AF_PACKET ports. Nil until the punt path is opened.
   private var puntPath: PuntReader?
   private var commands: ConsumerRing<WorkerCommand>
@@ -103,12 +113,15 @@ public struct Worker: ~Copyable {
     }
     // Before receiving, so that later frames do not overtake the queued frames.
     if output.unresolved.count > 0 { output.sendResolved(&io, snapshot: snapshot) }
-    if iterationNumber & Self.pollReadyMask == 0 { pollReady() }
+    if (iterationNumber &- wakeupIteration) & Self.pollReadyMask == 0 {
+      io.ports.pollReady(memory: &io.memory)
+    }
     for place in 0..<io.ports.polledCount {
       let slot: UInt16 = io.ports.polledSlot(place)
       io.ports.receive(slot, into: &batch, memory: &io.memory)
       drawn &+= serve(slot, snapshot: snapshot)
     }
+    mayHaveWork = drawn >= Batch.capacity
     if let puntPath { drawn &+= serve(puntPath, isBusy: drawn > 0, snapshot: snapshot) }
     if io.handoff.hasFrames { drawn &+= io.takeOver() }
     let hasPendingWork = flushQueues()
@@ -122,7 +135,9 @@ public struct Worker: ~Copyable {
       io.counters.set(UInt64(io.memory.freeCount), at: WorkerCounter.framesFree.rawValue)
     }
     // Pending TX work and held frames must keep the worker awake.
-    return hasPendingWork || heldCount > 0 ? max(drawn, 1) : drawn
+    guard hasPendingWork || heldCount > 0 else { return drawn }
+    mayHaveWork = true
+    return max(drawn, 1)
   }
 
   /// The frame budget per punt socket and iteration, for fairness to other ports.
@@ -133,6 +148,7 @@ public struct Worker: ~Copyable {
   private mutating func serve(_ path: PuntReader, isBusy: Bool, snapshot: ForwardingSnapshot) -> Int
   {
     var drawn = 0
+    arrivals = WakeupModerator.Arrivals()
     for lane in 0..<PuntReader.laneCount {
       path.refill(lane, isWorkerBusy: isBusy)
       let limit = drawn &+ Self.laneFramesMax
@@ -145,10 +161,12 @@ public struct Worker: ~Copyable {
         let bytes = path.draw(
           lane, into: &batch, memory: &io.memory, losses: io.ports.losses(of: slot))
         io.ports.recordReceived(TransmitCounts(count: batch.count, bytes: bytes), at: slot)
+        arrivals.add(packetCount: batch.count, bytes: bytes, lane: lane)
         // Without GRO, a stream arrives as single datagrams.
         if bytes >= 1 << 14, !batch.isGSO { streamIteration = iterationNumber }
         drawn &+= max(serve(slot, snapshot: snapshot), 1)
       }
+      if !path.isDrained(lane) { mayHaveWork = true }
     }
     return drawn
   }
@@ -162,30 +180,26 @@ public struct Worker: ~Copyable {
     return count
   }
 
-  /// Resumes polling idle ports that have become readable.
-  @inline(__always)
-  mutating func pollReady() { io.ports.pollReady(memory: &io.memory) }
-
-  /// Makes the next iteration read the punt sockets, which are skipped at times while idle.
-  func wakePuntPath() { puntPath?.wake() }
-
   /// Enables wakeups from ports and other workers. Returns false if a frame is already pending.
   mutating func enterSleep() -> Bool {
     io.ports.setSleeping(true, memory: &io.memory)
+    puntPath?.park()
+    checksums.wasIdle = true
     let maySleep = io.handoff.enterSleep()
     // A sender without a memory barrier, such as DPDK's memif, may miss the request before its
     // frame becomes visible.
-    for _ in 0..<IdlePolicy.pausesMax { cintrinsics_pause() }
+    if io.ports.bypassCount > 0 { for _ in 0..<IdlePolicy.pausesMax { cintrinsics_pause() } }
     return maySleep && io.ports.isQuiet
   }
 
   /// Undoes `enterSleep`.
   mutating func wakeUp() {
+    wakeupIteration = iterationNumber
     io.handoff.wakeUp()
     io.ports.setSleeping(false, memory: &io.memory)
   }
 
-  /// Idle ports are checked with epoll every 8 iterations.
+  /// Idle ports are checked with epoll every 8 iterations after a sleep.
   private static var pollReadyMask: UInt32 { 7 }
   /// The clock is read every 256 iterations.
   private static var settleMask: UInt32 { 255 }
@@ -196,7 +210,10 @@ public struct Worker: ~Copyable {
 
   @inline(never)
   private mutating func settle() {
-    io.ports.settle(at: cintrinsics_ticks(), memory: &io.memory)
+    // A worker that sleeps after each frame pays for every polled queue in each sleep.
+    io.ports.settle(
+      at: cintrinsics_ticks(), keeping: sharesCore ? 0 : PortTable.polledCountMin,
+      memory: &io.memory)
     if iterationNumber & Self.fillMask == 0 { io.ports.age(memory: &io.memory) }
   }
 

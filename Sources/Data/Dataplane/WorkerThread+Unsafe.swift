@@ -3,7 +3,6 @@
 internal import CIntrinsics
 internal import CLinux
 internal import Forwarding
-internal import Glibc
 internal import Telemetry
 
 /// A worker on a thread of its own, pinned to its core.
@@ -16,30 +15,27 @@ final class WorkerThread: @unchecked Sendable {
   /// The `pthread_t`.
   private(set) var thread: UInt64 = 0
 
-  @safe
   private final class Box {
     var worker: Worker
     var policy: IdlePolicy
-    /// The eventfd that wakes the worker.
-    let commandEvent: CInt
-    /// Descriptors to sleep on; the first is `commandEvent`.
-    var waiting: UnsafeMutableBufferPointer<pollfd>
+    var contention = CoreContention()
+    var moderator = WakeupModerator()
+    let isAdaptive: Bool
 
-    init(worker: consuming Worker, mode: IdleMode, commandEvent: CInt) {
+    init(worker: consuming Worker, mode: IdleMode) {
       self.worker = worker
       policy = IdlePolicy(mode: mode)
-      self.commandEvent = commandEvent
-      unsafe waiting = .allocate(capacity: PortTable.capacity + 2)
+      isAdaptive = mode == .adaptive
     }
-
-    deinit { unsafe waiting.deallocate() }
   }
 
   /// Starts the thread. Throws if it cannot be created or pinned.
   init(
     worker: consuming Worker, core: UInt32, mode: IdleMode, commandEvent: CInt
   ) throws(EngineFailure) {
-    box = Box(worker: worker, mode: mode, commandEvent: commandEvent)
+    let failure: CInt = worker.io.ports.watch(commandEvent: commandEvent)
+    guard failure == 0 else { throw .thread(core: Int(core), number: -failure) }
+    box = Box(worker: worker, mode: mode)
     let context = unsafe Unmanaged.passRetained(box).toOpaque()
     let result = unsafe clinux_start_pinned_thread(
       core, "weft-worker-\(core)", &thread,
@@ -56,9 +52,10 @@ final class WorkerThread: @unchecked Sendable {
 
   func join() { clinux_join_thread(thread) }
 
-  /// The main loop: runs iterations and applies the `IdlePolicy` between them.
+  /// The main loop: runs iterations, and polls or sleeps between them.
   private static func run(_ box: Box) {
     box.worker.io.memory.prefault()
+    clinux_request_prompt_wakeups()
     var started = cintrinsics_ticks()
     while !box.worker.isStopping {
       let drawn = box.worker.runIteration()
@@ -67,41 +64,70 @@ final class WorkerThread: @unchecked Sendable {
         box.worker.io.counters.add(ended &- started, to: WorkerCounter.busyTicks.rawValue)
       }
       box.worker.output.floodLimiter.track(frameCount: drawn, at: ended)
-      started = ended
-      let action: IdlePolicy.Action = box.policy.step(
-        after: drawn, dataFrameCount: box.worker.dataFrameCount, isStream: box.worker.carriesStream)
-      switch action {
-      case .again: break
-      case .pause(let count): for _ in 0..<count { cintrinsics_pause() }
-      case .sleep where box.worker.io.ports.alwaysPolledCount > 0: break
-      case .sleep:
-        sleep(box)
-        started = cintrinsics_ticks()
-        box.policy.recordWakeup(at: started)
-        box.worker.output.floodLimiter.track(frameCount: 0, at: started)
+      if box.contention.allowsPolling(at: ended) {
+        started = continueOnOwnCore(box, after: drawn, at: ended)
+      } else {
+        box.moderator.record(box.worker.arrivals, from: started, to: ended)
+        started = continueOnSharedCore(box, at: ended)
       }
     }
     box.worker.reader.goOffline()
   }
 
-  /// Sleeps until frames or a command arrive, for at most one second.
+  /// Applies the `IdlePolicy`. Returns the timestamp counter at the start of the next iteration.
+  @inline(__always)
+  private static func continueOnOwnCore(_ box: Box, after drawn: Int, at ticks: UInt64) -> UInt64 {
+    let action: IdlePolicy.Action = box.policy.step(
+      after: drawn, dataFrameCount: box.worker.dataFrameCount, isStream: box.worker.carriesStream)
+    switch action {
+    case .again: break
+    case .pause where box.isAdaptive && box.contention.isProbeDue(at: ticks): return probe(box)
+    case .pause(let count): for _ in 0..<count { cintrinsics_pause() }
+    case .sleep where box.worker.io.ports.alwaysPolledCount > 0: break
+    case .sleep:
+      let woken: UInt64 = sleep(box, ignoringFramesFor: 0)
+      box.policy.recordWakeup(at: woken)
+      return woken
+    }
+    return ticks
+  }
+
+  /// Sleeps unless work is left. Returns the timestamp counter at the start of the next iteration.
+  private static func continueOnSharedCore(_ box: Box, at ticks: UInt64) -> UInt64 {
+    if box.worker.mayHaveWork || box.worker.io.ports.alwaysPolledCount > 0 { return ticks }
+    let delay: UInt64 = box.moderator.takeDelay(at: ticks)
+    return sleep(box, ignoringFramesFor: box.worker.carriesStream ? 0 : delay)
+  }
+
+  /// Offers the core to other threads, to learn whether any wants it. Returns the timestamp counter
+  /// afterwards.
+  private static func probe(_ box: Box) -> UInt64 {
+    // With memif or DPDK the worker keeps its core, and so counts no switches.
+    let switches: UInt64 = box.worker.io.ports.bypassCount > 0 ? 0 : clinux_yield()
+    let ticks: UInt64 = cintrinsics_ticks()
+    box.contention.record(switches: switches, at: ticks)
+    box.worker.sharesCore = box.contention.isShared
+    return ticks
+  }
+
+  /// Sleeps until frames or a command arrive, for at most one second. Returns the timestamp counter
+  /// afterwards.
   ///
   /// The snapshot reader goes offline so that old pages can be reclaimed.
-  private static func sleep(_ box: Box) {
-    let count = unsafe box.worker.io.ports.fill(box.waiting, first: box.commandEvent)
+  private static func sleep(_ box: Box, ignoringFramesFor nanoseconds: UInt64) -> UInt64 {
     box.worker.io.counters.add(1, to: WorkerCounter.sleeps.rawValue)
     box.worker.reader.goOffline()
-    let maySleep = box.worker.enterSleep()
-    // A new snapshot wakes no worker, but may resolve queued frames.
-    let milliseconds: CInt = box.worker.output.unresolved.count > 0 ? 2 : 1000
-    let ready = maySleep ? unsafe poll(box.waiting.baseAddress, nfds_t(count), milliseconds) : 0
+    if nanoseconds > 0 { clinux_sleep(nanoseconds) }
+    if box.worker.enterSleep() {
+      // A new snapshot wakes no worker, but may resolve queued frames.
+      let milliseconds: CInt = box.worker.output.unresolved.count > 0 ? 2 : 1000
+      box.worker.io.ports.wait(milliseconds: milliseconds, memory: &box.worker.io.memory)
+    }
     box.worker.wakeUp()
     box.worker.reader.goOnline()
-    if ready > 0, unsafe box.waiting[1].revents != 0 {
-      box.worker.pollReady()
-      box.worker.wakePuntPath()
-    }
-    if ready > 0, unsafe box.waiting[0].revents != 0 { clinux_event_clear(box.commandEvent) }
+    let ticks: UInt64 = cintrinsics_ticks()
+    box.worker.output.floodLimiter.track(frameCount: 0, at: ticks)
+    return ticks
   }
 }
 

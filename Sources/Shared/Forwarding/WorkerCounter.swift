@@ -40,6 +40,8 @@ public enum WorkerCounter: Int, CaseIterable, Sendable {
   case wakeups
   /// Bytes of frames in transit between two other peers.
   case relayedBytes
+  /// 1 while other threads want the worker's core, otherwise 0.
+  case sharesCore
 
   public static var blockCount: Int { allCases.count + DropReason.allCases.count }
 
@@ -48,7 +50,7 @@ public enum WorkerCounter: Int, CaseIterable, Sendable {
     dropBase &+ Int(reason.rawValue)
   }
 
-  @usableFromInline static let dropBase = 18
+  @usableFromInline static let dropBase = 19
 }
 
 /// The counters of one port queue.

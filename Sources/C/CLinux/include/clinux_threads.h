@@ -35,6 +35,18 @@ int clinux_start_pinned_thread(unsigned core, const char* name, uint64_t* thread
 
 int clinux_join_thread(uint64_t thread);
 
+/// Gives the calling thread precise timers and the shortest time slice, 0.1 ms. The thread's share
+/// of its core stays the same, but the thread preempts others when it wakes. The slice needs Linux
+/// 6.12 and the policy SCHED_OTHER.
+void clinux_request_prompt_wakeups(void);
+
+/// Sleeps for less than a second, or until a signal arrives.
+void clinux_sleep(uint64_t nanoseconds);
+
+/// Offers the core to other threads. Returns the calling thread's total of involuntary context
+/// switches, which includes an accepted offer.
+uint64_t clinux_yield(void);
+
 /// Creates a non-blocking, close-on-exec eventfd. Returns its descriptor or -errno.
 int clinux_event(void);
 
@@ -53,9 +65,9 @@ int clinux_poller_add(int poller, int descriptor, uint32_t number);
 /// Returns 0 or -errno.
 int clinux_poller_remove(int poller, int descriptor);
 
-/// Writes the tags of up to `capacity` (at most 64) readable descriptors without blocking. Returns
-/// their count or -errno.
-int clinux_poller_ready(int poller, uint32_t* numbers, int capacity);
+/// Writes the tags of up to `capacity` (at most 64) readable descriptors, after waiting at most
+/// `milliseconds` for one. Returns their count or -errno.
+int clinux_poller_ready(int poller, uint32_t* numbers, int capacity, int milliseconds);
 
 /// Locks `name` in this network namespace by binding an abstract Unix socket. Returns the
 /// descriptor that holds the lock, or -errno (-EADDRINUSE if already held).

@@ -41,13 +41,14 @@ extension TextReport {
   package static func workers(_ workers: [WorkerReport]) -> TextTable {
     var table = TextTable(columns: [
       ("INDEX", .right), ("CORE", .right), ("IDLE", .left), ("STATE", .left), ("LOAD", .right),
-      ("BREATHS", .right), ("IDLE BREATHS", .right), ("FREE FRAMES", .right),
+      ("BREATHS", .right), ("IDLE BREATHS", .right), ("FREE FRAMES", .right), ("CORE USE", .left),
     ])
     for worker in workers {
       table.append([
         "\(worker.index)", "\(worker.core)", worker.idle.rawValue, worker.state.rawValue,
         "\(worker.loadPercent) %", "\(worker.breaths)", "\(worker.idleBreaths)",
         "\(worker.framesFree) of \(worker.framesTotal)",
+        worker.sharesCore.map { $0 ? "shared" : "own" } ?? "-",
       ])
     }
     return table

@@ -4,7 +4,7 @@
 package struct WorkerReport: Codable, Sendable, Equatable {
   /// What a worker does when there are no frames.
   package enum WorkerIdleStrategy: String, Codable, Sendable {
-    /// Busy-polls briefly, then sleeps.
+    /// Busy-polls briefly, then sleeps. Sleeps at once on a shared core.
     case adaptive
     /// Always busy-polls.
     case spin
@@ -22,6 +22,8 @@ package struct WorkerReport: Codable, Sendable, Equatable {
   package var core: UInt32
   package var idle: WorkerIdleStrategy
   package var state: State
+  /// Whether the worker has found that other threads want its core. Nil from versions before 0.5.
+  package var sharesCore: Bool?
   /// The number of loop iterations since start-up.
   package var breaths: UInt64
   /// The number of loop iterations that found no frame.
@@ -35,15 +37,15 @@ package struct WorkerReport: Codable, Sendable, Equatable {
   package var frames: FrameAccountingReport
 
   package init(
-    index: UInt32, core: UInt32, idle: WorkerIdleStrategy, state: State, breaths: UInt64,
-    idleBreaths: UInt64,
-    loadPercent: Double, framesFree: UInt64, framesTotal: UInt64,
-    frames: FrameAccountingReport = FrameAccountingReport()
+    index: UInt32, core: UInt32, idle: WorkerIdleStrategy, state: State, sharesCore: Bool? = nil,
+    breaths: UInt64, idleBreaths: UInt64, loadPercent: Double, framesFree: UInt64,
+    framesTotal: UInt64, frames: FrameAccountingReport = FrameAccountingReport()
   ) {
     self.index = index
     self.core = core
     self.idle = idle
     self.state = state
+    self.sharesCore = sharesCore
     self.breaths = breaths
     self.idleBreaths = idleBreaths
     self.loadPercent = percentage(loadPercent)
@@ -54,6 +56,7 @@ package struct WorkerReport: Codable, Sendable, Equatable {
 
   private enum CodingKeys: String, CodingKey {
     case index, core, idle, state, breaths, frames
+    case sharesCore = "shares_core"
     case idleBreaths = "idle_breaths"
     case loadPercent = "load_percent"
     case framesFree = "frames_free"

@@ -36,9 +36,9 @@ extension WorkerReport {
     self.init(
       index: UInt32(index), core: UInt32(worker.core),
       idle: worker.isSpinning ? .spin : .adaptive,
-      state: worker.isSleeping ? .sleeping : .running, breaths: value(.breaths),
-      idleBreaths: value(.idleBreaths), loadPercent: loadPercent, framesFree: value(.framesFree),
-      framesTotal: UInt64(worker.frameCount),
+      state: worker.isSleeping ? .sleeping : .running, sharesCore: value(.sharesCore) != 0,
+      breaths: value(.breaths), idleBreaths: value(.idleBreaths), loadPercent: loadPercent,
+      framesFree: value(.framesFree), framesTotal: UInt64(worker.frameCount),
       frames: FrameAccountingReport(FrameAccounting(values: worker.counters)))
   }
 }

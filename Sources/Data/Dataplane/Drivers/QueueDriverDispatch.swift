@@ -126,6 +126,14 @@ enum QueueDriverDispatch: BitwiseCopyable, Sendable {
     }
   }
 
+  /// Whether frames pass without the kernel, so that a wakeup costs more than many frames.
+  var bypassesKernel: Bool {
+    switch self {
+    case .memif, .dpdk: true
+    case .afXDP, .afPacket, .udp, .tap: false
+    }
+  }
+
   var isQuiet: Bool {
     switch self {
     case .afXDP(let handle): handle.queue.isQuiet

@@ -50,6 +50,8 @@ enum QueueEvent: BitwiseCopyable {
   case watched
   /// The worker resumes polling the queue in every iteration.
   case polled
+  /// The queue's descriptor is readable.
+  case readable
 }
 
 /// Consecutive single-buffer frames of a batch, starting at `first`, with the same egress port.

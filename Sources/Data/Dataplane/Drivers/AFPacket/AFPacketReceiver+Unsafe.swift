@@ -42,6 +42,8 @@ struct AFPacketReceiver: ~Copyable {
   private var sentMark: UInt32 = 0
   /// Whether the last read returned a GSO packet.
   private var wasLarge: Bool = false
+  /// Whether the last read returned as many messages as it asked for.
+  private var wasFull: Bool = false
   /// Polls since data was last read; the socket is read less often as this grows.
   private var emptyReads: UInt32 = 0
 
@@ -65,10 +67,7 @@ struct AFPacketReceiver: ~Copyable {
   /// An idle socket is polled even less often while the worker is busy, because a system call costs
   /// as much as ten frames. Call once per iteration, so that consumed frames have been sent.
   mutating func refill(isWorkerBusy: Bool = false) {
-    while sentCount < message {
-      recordSent(before: unsafe messages[sentCount].mark)
-      sentCount &+= 1
-    }
+    recordConsumedAsSent()
     guard message == messageCount else { return }
     emptyReads &+= 1
     guard emptyReads <= Self.emptyReadsMax || emptyReads & (isWorkerBusy ? 31 : 3) == 0 else {
@@ -77,9 +76,17 @@ struct AFPacketReceiver: ~Copyable {
     let wanted = wasLarge || emptyReads > 1 ? Self.largeCountMax : Self.messageCountMax
     let count = unsafe clinux_receive_segments(
       descriptor, buffers, Self.stride, messages, UInt32(truncatingIfNeeded: wanted))
+    wasFull = count >= wanted
     guard count > 0 else { return recordSent(before: 0) }
     (message, messageCount, wasLarge, emptyReads) = (0, min(Int(count), wanted), false, 0)
     sentCount = 0
+  }
+
+  private mutating func recordConsumedAsSent() {
+    while sentCount < message {
+      recordSent(before: unsafe messages[sentCount].mark)
+      sentCount &+= 1
+    }
   }
 
   /// Publishes a mark only once it changes, because all segments of a kernel-segmented packet share
@@ -91,10 +98,21 @@ struct AFPacketReceiver: ~Copyable {
     sentMark = mark
   }
 
+  /// Prepares for a sleep: the socket is read only rarely until `wake`. Call between iterations.
+  mutating func park() {
+    guard isDrained else { return }
+    recordConsumedAsSent()
+    recordSent(before: 0)
+    emptyReads = Self.emptyReadsMax
+  }
+
   /// Forces the next `refill` to read the socket.
   mutating func wake() { emptyReads = 0 }
 
   var isEmpty: Bool { message == messageCount }
+
+  /// Whether the last read has emptied the socket, and its messages are consumed.
+  var isDrained: Bool { isEmpty && !wasFull }
 
   /// The ingress port of the next buffered frame, if any.
   var nextPort: PortIndex? {

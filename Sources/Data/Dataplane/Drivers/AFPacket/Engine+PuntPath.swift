@@ -46,8 +46,8 @@ extension Engine {
         host.channels.ports.puntPath = sockets.reader
         try host.command(WorkerCommand(.startPuntPath))
       }
-      results += sockets.descriptors.map {
-        clinux_poller_add(host.channels.ports.poller, $0, UInt32(PortTable.none))
+      results += sockets.descriptors.enumerated().map { lane, descriptor in
+        host.channels.ports.watch(puntSocket: descriptor, lane: lane)
       }
     }
     if let failure = results.first(where: { $0 < 0 }) { throw PacketSockets.failure(-failure) }

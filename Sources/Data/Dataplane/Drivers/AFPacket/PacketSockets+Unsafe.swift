@@ -106,9 +106,13 @@ struct PuntReader: BitwiseCopyable {
     unsafe inboxes[lane].refill(isWorkerBusy: isWorkerBusy)
   }
 
-  func wake() {
-    for lane in 0..<Self.laneCount { unsafe inboxes[lane].wake() }
+  func park() {
+    for lane in 0..<Self.laneCount { unsafe inboxes[lane].park() }
   }
+
+  func wake(_ lane: Int) { unsafe inboxes[lane].wake() }
+
+  func isDrained(_ lane: Int) -> Bool { unsafe inboxes[lane].isDrained }
 
   func nextPort(_ lane: Int) -> PortIndex? { unsafe inboxes[lane].nextPort }
 
@@ -185,7 +189,8 @@ struct AFPacketQueue: ~Copyable, WorkerQueue {
   }
 
   mutating func notice(_ event: QueueEvent, memory: inout FrameMemory) {
-    if case .polled = event { unsafe inbox?.pointee.wake() }
+    if case .watched = event { unsafe inbox?.pointee.park() }
+    if case .readable = event { unsafe inbox?.pointee.wake() }
   }
 
   var isQuiet: Bool { unsafe inbox?.pointee.isEmpty ?? true }

@@ -220,7 +220,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     switch event {
     case .started(let slot): start(in: slot, memory: &memory)
     case .aged: lowerFillTarget()
-    case .watched, .polled: break
+    case .watched, .polled, .readable: break
     }
   }
 

@@ -274,7 +274,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
       cmemif_clear(ring.event)
       ring.wantsInterrupts = true
       cintrinsics_fence_full()
-    case .aged: break
+    case .aged, .readable: break
     }
   }
 

@@ -123,6 +123,6 @@ struct TapQueue: ~Copyable, WorkerQueue {
   }
 
   mutating func notice(_ event: QueueEvent, memory: inout FrameMemory) {
-    if case .polled = event { emptyReads = 0 }
+    if case .readable = event { emptyReads = 0 }
   }
 }

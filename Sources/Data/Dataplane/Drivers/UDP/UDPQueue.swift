@@ -56,8 +56,12 @@ struct UDPQueue: ~Copyable, WorkerQueue {
   }
 
   mutating func notice(_ event: QueueEvent, memory: inout FrameMemory) {
-    if case .started(let slot) = event { self.slot = slot }
-    if case .polled = event { inbox.wake() }
+    switch event {
+    case .started(let slot): self.slot = slot
+    case .watched: inbox.park()
+    case .readable: inbox.wake()
+    case .aged, .polled: break
+    }
   }
 
   var isQuiet: Bool { inbox.isEmpty }

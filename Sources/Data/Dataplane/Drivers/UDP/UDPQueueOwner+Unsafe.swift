@@ -135,7 +135,7 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
   /// Whether a socket has an event that would wake a sleeping worker.
   package var wouldWake: Bool {
     var number: UInt32 = 0
-    return unsafe clinux_poller_ready(epollFD, &number, 1) > 0
+    return unsafe clinux_poller_ready(epollFD, &number, 1, 0) > 0
   }
 
   /// Datagrams dropped on receive, rejected on send, or dropped by a full interface queue.

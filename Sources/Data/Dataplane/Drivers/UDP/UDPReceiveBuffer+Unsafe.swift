@@ -59,11 +59,11 @@ struct UDPReceiveBuffer: ~Copyable {
 
   var isEmpty: Bool { message == messageCount }
 
-  /// Forces the next `receive` to read the sockets. Idle sockets stay throttled afterwards, because
-  /// most wakeups are for other ports.
-  mutating func wake() {
-    if emptyReads >= Self.emptyReadsMax { emptyReads = Self.emptyReadsMax | Self.sparsenessMask }
-  }
+  /// Reads the sockets only rarely until `wake`, because most wakeups are for other ports.
+  mutating func park() { emptyReads = Self.emptyReadsMax }
+
+  /// Forces the next `receive` to read the sockets.
+  mutating func wake() { emptyReads = 0 }
 
   /// Implements `WorkerQueue.receive`, reading the sockets when the buffers are empty.
   mutating func receive(

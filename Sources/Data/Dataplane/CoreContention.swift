@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Tells from a polling worker's involuntary context switches whether other threads want its core.
+///
+/// A worker that sleeps at once is rarely preempted, and so cannot see that its core has become
+/// free. The verdict therefore expires, and fewer switches renew it than first led to it.
+struct CoreContention {
+  /// Whether other threads were found to want the core.
+  private(set) var isShared: Bool = false
+  /// The timestamp counter at the last call of `record`.
+  private var probeTicks: UInt64 = 0
+  /// The timestamp counter at the start of the window, and the switch count that makes the core
+  /// shared within the window. Nil while the verdict holds, and before the first probe.
+  private var window: (start: UInt64, limit: UInt64)?
+
+  /// About 0.2 ms.
+  static var probeIntervalTicks: UInt64 { 1 << 19 }
+  /// About 0.1 s.
+  static var windowTicks: UInt64 { 1 << 28 }
+  /// About one second. On a busy host, each renewal delays frames by a few time slices.
+  static var verdictTicks: UInt64 { 1 << 31 }
+  /// Switches in one window. Kernel threads and timers cause fewer.
+  static var switchesToShare: UInt64 { 8 }
+  static var switchesToRenew: UInt64 { 2 }
+
+  /// Whether the core is the worker's own, or the verdict is due for renewal.
+  func allowsPolling(at ticks: UInt64) -> Bool {
+    !isShared || window != nil || ticks &- probeTicks >= Self.verdictTicks
+  }
+
+  /// Whether an idle, polling worker should offer its core to other threads and call `record`.
+  func isProbeDue(at ticks: UInt64) -> Bool { ticks &- probeTicks >= Self.probeIntervalTicks }
+
+  /// Records the thread's total of involuntary context switches.
+  mutating func record(switches: UInt64, at ticks: UInt64) {
+    probeTicks = ticks
+    guard let current = window else {
+      window = (ticks, switches &+ (isShared ? Self.switchesToRenew : Self.switchesToShare))
+      return
+    }
+    if ticks &- current.start >= Self.windowTicks {
+      (isShared, window) = (false, (ticks, switches &+ Self.switchesToShare))
+    } else if switches >= current.limit {
+      (isShared, window) = (true, nil)
+    }
+  }
+}

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Delays the wakeups of a worker that shares its core, as a NIC moderates its interrupts.
+///
+/// A wakeup for each request costs as much as forwarding the request. A delay lets requests share a
+/// wakeup and a datagram, but leaves the core idle unless many are in flight. A burst of small
+/// packets, with none in the opposite direction between them, shows that many are.
+struct WakeupModerator {
+  /// The small packets that one iteration has read from the punt path.
+  struct Arrivals {
+    var count: Int = 0
+    /// One bit for each punt socket that had any packet.
+    var lanes: UInt8 = 0
+
+    /// Adds one batch. Large packets belong to few messages, and so are not counted.
+    mutating func add(packetCount: Int, bytes: UInt64, lane: Int) {
+      lanes |= 1 &<< UInt8(truncatingIfNeeded: lane)
+      if bytes < UInt64(truncatingIfNeeded: packetCount) &* 1024 { count &+= packetCount }
+    }
+  }
+
+  /// The current burst.
+  private var burst = Arrivals()
+  /// The time spent forwarding the burst, in timestamp counter ticks.
+  private var burstTicks: UInt64 = 0
+  /// The timestamp counter after the last iteration with arrivals.
+  private var arrivalTicks: UInt64 = 0
+  /// The timestamp counter at which delays end.
+  private var expiryTicks: UInt64 = 0
+  private var delayNanoseconds: UInt64 = 0
+  /// Whether packets have arrived since the last call of `takeDelay`.
+  private var hasArrivals: Bool = false
+
+  /// The packets of a burst that starts the delays.
+  static var burstCount: Int { 16 }
+  /// The longest pause within a burst: about 0.2 ms.
+  static var gapTicksMax: UInt64 { 1 << 19 }
+  /// How long the delays last after a burst: about 6 ms.
+  static var holdTicks: UInt64 { 1 << 24 }
+  static var delayNanosecondsMax: UInt64 { 200_000 }
+
+  /// Records an iteration and the timestamp counter at its start and end.
+  mutating func record(_ arrivals: Arrivals, from started: UInt64, to ended: UInt64) {
+    guard arrivals.lanes != 0 else { return }
+    if (burst.lanes | arrivals.lanes).nonzeroBitCount > 1
+      || started &- arrivalTicks > Self.gapTicksMax
+    {
+      (burst.count, burstTicks) = (0, 0)
+    }
+    burst = Arrivals(count: burst.count &+ arrivals.count, lanes: arrivals.lanes)
+    burstTicks &+= ended &- started
+    (arrivalTicks, hasArrivals) = (ended, true)
+    guard burst.count >= Self.burstCount else { return }
+    // As long as about 25 packets take to forward, so that a faster CPU has shorter delays.
+    let ticksPerPacket: UInt64 = burstTicks / UInt64(burst.count)
+    delayNanoseconds = min(ticksPerPacket &* 10, Self.delayNanosecondsMax)
+    (burst.count, burstTicks, expiryTicks) = (0, 0, ended &+ Self.holdTicks)
+  }
+
+  /// Returns the nanoseconds for which the next sleep ignores new frames.
+  mutating func takeDelay(at ticks: UInt64) -> UInt64 {
+    defer { hasArrivals = false }
+    return hasArrivals && ticks < expiryTicks ? delayNanoseconds : 0
+  }
+}

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Testing
+
+@testable import Dataplane
+
+struct CoreContentionTests {
+  private var contention = CoreContention()
+  private var (switches, now): (UInt64, UInt64) = (1000, 1 << 40)
+
+  private mutating func probe(after ticks: UInt64, switches count: UInt64) {
+    (now, switches) = (now + ticks, switches + count)
+    contention.record(switches: switches, at: now)
+  }
+
+  private mutating func share() {
+    for _ in 0...CoreContention.switchesToShare { probe(after: 1 << 20, switches: 1) }
+  }
+
+  @Test mutating func rarePreemptionsLeaveTheCoreToTheWorker() {
+    for _ in 0..<100 {
+      probe(after: CoreContention.windowTicks / 4, switches: 1)
+      #expect(!contention.isShared && contention.allowsPolling(at: now))
+    }
+  }
+
+  @Test mutating func frequentPreemptionsStopPollingUntilTheVerdictExpires() {
+    share()
+    #expect(contention.isShared)
+    #expect(!contention.allowsPolling(at: now + CoreContention.verdictTicks - 1))
+    #expect(contention.allowsPolling(at: now + CoreContention.verdictTicks))
+  }
+
+  @Test mutating func fewPreemptionsRenewTheVerdict() {
+    share()
+    probe(after: CoreContention.verdictTicks, switches: 500)
+    #expect(contention.allowsPolling(at: now), "switches while it slept do not count")
+    probe(after: 1 << 20, switches: CoreContention.switchesToRenew)
+    #expect(contention.isShared && !contention.allowsPolling(at: now))
+  }
+
+  @Test mutating func aQuietWindowReturnsTheCore() {
+    share()
+    probe(after: CoreContention.verdictTicks, switches: 0)
+    probe(after: CoreContention.windowTicks, switches: 0)
+    #expect(!contention.isShared)
+  }
+}
+
+struct WakeupModeratorTests {
+  private var moderator = WakeupModerator()
+  private var now: UInt64 = 1 << 40
+
+  /// Returns the delay of the sleep after one iteration.
+  private mutating func delay(
+    lane: Int, count: Int = 1, length: Int = 100, after gap: UInt64 = 10_000, cost: UInt64 = 5000
+  ) -> UInt64 {
+    var arrivals = WakeupModerator.Arrivals()
+    arrivals.add(packetCount: count, bytes: UInt64(count * length), lane: lane)
+    let started = now + gap
+    now = started + cost * UInt64(count)
+    moderator.record(arrivals, from: started, to: now)
+    return moderator.takeDelay(at: now)
+  }
+
+  @Test(arguments: [1, 4, WakeupModerator.burstCount - 1])
+  mutating func fewClientsAreNeverDelayed(clients: Int) {
+    let delays = (0..<200).map { delay(lane: $0 / clients % 2) }
+    #expect(delays.allSatisfy { $0 == 0 })
+  }
+
+  @Test mutating func sparseOrLargePacketsAreNeverDelayed() {
+    let sparse = (0..<50).map { _ in delay(lane: 0, after: WakeupModerator.gapTicksMax + 1) }
+    let large = (0..<50).map { _ in delay(lane: 0, count: 8, length: 1400) }
+    #expect((sparse + large).allSatisfy { $0 == 0 })
+  }
+
+  @Test mutating func aBurstDelaysWakeupsForAWhile() {
+    let burst = (0..<WakeupModerator.burstCount).map { _ in delay(lane: 1) }
+    #expect(burst.dropLast().allSatisfy { $0 == 0 } && burst.last == 50_000)
+    let withoutArrivals = moderator.takeDelay(at: now)
+    let (soon, later) = (delay(lane: 0), delay(lane: 1, after: WakeupModerator.holdTicks))
+    #expect([withoutArrivals, soon, later] == [0, 50_000, 0])
+  }
+
+  @Test mutating func theDelayHasALimit() {
+    let slow = delay(lane: 0, count: 32, cost: 1 << 20)
+    #expect(slow == WakeupModerator.delayNanosecondsMax)
+  }
+}
