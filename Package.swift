@@ -89,9 +89,9 @@ let optimisedForSpeed: Set<String> = [
 
 /// Modules that run at start, once for a command, or wait for the kernel.
 let notOptimised: Set<String> = [
-  "Config", "ContainerRuntimeAPI", "DNSAPI", "DockerPlugin", "Flows", "ForwardingAPI", "HostAPI",
-  "IPAMAPI", "Laboratory", "MeshAPI", "Node", "Podman", "ServiceAPI", "StatusAPI", "TOML", "Tuning",
-  "pktbench",
+  "APIClient", "APIServer", "Config", "ContainerRuntimeAPI", "DNSAPI", "DockerClient",
+  "DockerPlugin", "Flows", "ForwardingAPI", "HealthChecks", "HostAPI", "IPAMAPI", "Laboratory",
+  "MeshAPI", "Node", "Podman", "Queries", "ServiceAPI", "StatusAPI", "TOML", "Tuning", "pktbench",
   "weft", "weft-cni", "weftd",
 ]
 
