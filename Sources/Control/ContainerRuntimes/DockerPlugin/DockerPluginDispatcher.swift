@@ -39,17 +39,14 @@ package struct DockerPluginDispatcher: Sendable {
     do {
       return try JSONCoding.compact(try await answer(to: path, body, in: scope))
     } catch {
-      let reason = Self.reason(error)
+      // Docker shows the message verbatim.
+      let reason: String =
+        error is DecodingError ? "the request cannot be read" : ServiceError.text(of: error)
       logger.warning("refused", metadata: ["request": "\(path)", "reason": "\(reason)"])
       // Docker reads IPAM and network driver errors from different fields.
       let refusal = [path.hasPrefix("IpamDriver.") ? "Error" : "Err": reason]
       return (try? JSONCoding.compact(refusal)) ?? Data()
     }
-  }
-
-  /// Returns the error message, which Docker shows verbatim.
-  private static func reason(_ error: any Error) -> String {
-    error is DecodingError ? "the request cannot be read" : ServiceError.text(of: error)
   }
 
   private func answer(
@@ -62,7 +59,9 @@ package struct DockerPluginDispatcher: Sendable {
       return DockerPluginResponse.NetworkCapabilities(Scope: scope.rawValue)
     case "NetworkDriver.AllocateNetwork": return try await networks.allocate(read())
     case "NetworkDriver.CreateNetwork": try await networks.create(read(), in: scope)
-    case "NetworkDriver.DeleteNetwork": try await networks.delete(network: read())
+    case "NetworkDriver.DeleteNetwork":
+      let request: DockerPluginRequest.Network = try read()
+      try await networks.forget(request.NetworkID)
     case "NetworkDriver.CreateEndpoint":
       if let answer = try await watcher?.prepare(endpoint: read()) { return answer }
       return try await networks.create(endpoint: read())

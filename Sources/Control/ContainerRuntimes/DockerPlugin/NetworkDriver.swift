@@ -180,10 +180,6 @@ actor NetworkDriver {
     await reportSubnets()
   }
 
-  func delete(network request: DockerPluginRequest.Network) async throws {
-    try await forget(request.NetworkID)
-  }
-
   var identifiers: [String] { Array(networks.keys) }
 
   /// Deletes a network's record and releases its reserved addresses.

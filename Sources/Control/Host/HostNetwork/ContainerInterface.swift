@@ -84,11 +84,6 @@ package struct ContainerInterface: Hashable, Sendable {
     package let index: InterfaceIndex
     /// The peer's netns ID, or nil if it is in this namespace.
     package let namespace: Int32?
-
-    package init(index: InterfaceIndex, namespace: Int32?) {
-      self.index = index
-      self.namespace = namespace
-    }
   }
 
   init(hostEnd: Link, record: AttachmentRecord) {

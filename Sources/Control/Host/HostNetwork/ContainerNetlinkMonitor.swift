@@ -49,7 +49,11 @@ package struct ContainerNetlinkMonitor: ~Copyable, Sendable {
           }
           guard let event = try NetworkEvent(reply) else { continue }
           if let index = event.interface { events.insert(.changed(index, namespace: namespace)) }
-          if event.isRerouting { events.insert(.rerouted(namespace: namespace)) }
+          if case .routeChanged(let route, _) = event,
+            route.destination.contains(.defaultRouteProbe)
+          {
+            events.insert(.rerouted(namespace: namespace))
+          }
         }
       } catch .repliesLost, .malformedReply {
         events.insert(.overflow)
@@ -60,15 +64,6 @@ package struct ContainerNetlinkMonitor: ~Copyable, Sendable {
 }
 
 extension NetworkEvent {
-  /// Whether the event may change `DefaultRouteRole`.
-  fileprivate var isRerouting: Bool {
-    switch self {
-    case .routeChanged(let route, _): route.destination.contains(.defaultRouteProbe)
-    case .addressChanged: true
-    case .linkChanged, .linkRemoved, .neighbourChanged, .ipv6Changed, .overflow: false
-    }
-  }
-
   /// The interface of a link or address event.
   fileprivate var interface: InterfaceIndex? {
     switch self {

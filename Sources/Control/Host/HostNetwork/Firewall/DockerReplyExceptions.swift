@@ -60,10 +60,8 @@ struct DockerReplyExceptions {
 
   /// Returns the commands that put the exceptions before Docker's rules; empty if up to date.
   private func commands(for ruleset: ThirdPartyRuleset) -> [NFTCommand] {
-    guard let chains = chains(in: ruleset, isLegacy: false), chains[Self.baseChain] != nil else {
-      return []
-    }
-    let present: [ChainRule] = chains[Self.baseChain] ?? []
+    guard let chains = chains(in: ruleset, isLegacy: false), let present = chains[Self.baseChain]
+    else { return [] }
     let jumps: [ChainRule] = present.filter { $0.action == .jump(Self.ownChain) }
     let isReached: Bool = present.prefix { !isDockersDrop($0) }.contains(where: jumps.contains)
     // The comments identify the rules, because IPv6 matches are not parsed.
