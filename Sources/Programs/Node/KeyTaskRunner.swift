@@ -11,14 +11,12 @@ struct KeyTaskRunner {
   private var random = SystemRandomNumberGenerator()
 
   static func run(_ task: KeyTask) -> KeyTask.Result {
-    var runner = KeyTaskRunner(task)
+    var runner = KeyTaskRunner(task: task)
     do { try runner.execute() } catch {
       (runner.result.error, runner.result.isTruncated) = (error.description, error.isTruncated)
     }
     return runner.result
   }
-
-  private init(_ task: KeyTask) { self.task = task }
 
   private mutating func execute() throws(MembershipError) {
     switch task.operation {

@@ -15,7 +15,7 @@ extension ConnectionPath {
     let interface: String
 
     func sentence(effect: String) -> String {
-      "the subnet \(ConnectionPath.text(subnet)) overlaps this host's route to \(route) through "
+      "the subnet \(subnet.subnet) overlaps this host's route to \(route) through "
         + "\(interface), so \(effect); remove the route, or give the containers another range "
         + "(ipam.range on all hosts)"
     }

@@ -104,7 +104,7 @@ struct ConnectionPath {
       return (
         .problem, "\(own.title) has no route to \(other.address) on the overlay; see `ip route`"
       )
-    default: return (.ok, "\(title) is in the subnet of \(own.title), \(Self.text(shared))")
+    default: return (.ok, "\(title) is in the subnet of \(own.title), \(shared.subnet)")
     }
   }
 
@@ -115,7 +115,7 @@ struct ConnectionPath {
       title == "\(other.address)" ? title : "\(title) has \(other.address), which"
     let fact: String =
       "\(subject) is outside the subnet of \(own.title),"
-      + " \(own.subnets.map(Self.text).joined(separator: " and "))"
+      + " \(own.subnets.map(\.subnet.description).joined(separator: " and "))"
     let gateway: IPv4Address? = own.interfaces.compactMap(\.gateway).first
     let isSeparated: Bool =
       isOnOverlay(other) && !other.isThisHost
@@ -153,7 +153,7 @@ struct ConnectionPath {
       }), !other.address.isIPv6 {
         return (.problem, overlap.sentence(effect: "this host sends to \(title) by that route"))
       }
-      let subnet: String = other.subnets.first.map { " net:\(Self.text($0))" } ?? ""
+      let subnet: String = other.subnets.first.map { " net:\($0.subnet)" } ?? ""
       return (
         .problem, "this host has no address in the subnet of \(title); run `weft expose\(subnet)`"
       )
@@ -167,8 +167,6 @@ struct ConnectionPath {
     end.address == labels.address(end.party.address, isIPv6: end.address.isIPv6)
       && (end.party.kind != .other || labels.service(at: end.party.address) != nil)
   }
-
-  static func text(_ subnet: IPv4Prefix) -> String { "\(subnet.network)/\(subnet.length)" }
 
   // MARK: Hosts and sockets
 

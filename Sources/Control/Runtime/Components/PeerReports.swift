@@ -127,15 +127,14 @@ private struct PeerRouteLookup {
 extension MeshPeerReport {
   /// Returns all peers, the local one first.
   package static func all(in mesh: MeshReport) -> [MeshPeerReport] {
-    let nicknames = Dictionary(mesh.peers.map { ($0.name, $0.nickname) }) { first, _ in first }
+    let routes = PeerRouteLookup(mesh)
     return mesh.peers.map { peer in
       MeshPeerReport(
         name: peer.name, nickname: peer.nickname, uid: peer.uid, shortID: peer.shortID?.number,
         version: peer.version,
         connections: peer.connections.map { connection in
           Connection(
-            peer: PeerReference(
-              name: connection.peer, nickname: nicknames[connection.peer] ?? ""),
+            peer: routes.reference(to: connection.peer),
             address: connection.address, outbound: connection.isOutbound,
             established: connection.isEstablished)
         })

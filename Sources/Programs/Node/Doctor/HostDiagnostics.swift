@@ -43,8 +43,6 @@ package struct HostDiagnostics {
     return examination.found
   }
 
-  private init(machine: SystemInfo) { self.machine = machine }
-
   private mutating func run(_ file: ConfigurationLoader, daemonCores: [Int]? = nil) throws {
     let configuration: Configuration = try read(file)
     let underlay: Configuration.Underlay = configuration.underlay

@@ -32,14 +32,10 @@ enum UnderlayDetection {
 
   private static func ofDefaultRouteOfIPv6() -> String? {
     // Field 2 is the prefix length, and field 6 the metric as eight hex digits.
-    var best: (metric: Substring, name: Substring)?
-    for line: Substring in FileIO.text("/proc/net/ipv6_route").split(separator: "\n") {
-      let fields: [Substring] = line.split(separator: " ")
-      guard fields.count > 9, fields[1] == "00", fields[9] != "lo" else { continue }
-      if let best, best.metric <= fields[5] { continue }
-      best = (fields[5], fields[9])
-    }
-    return best.map { String($0.name) }
+    let lines: [Substring] = FileIO.text("/proc/net/ipv6_route").split(separator: "\n")
+    let routes: [[Substring]] = lines.map { $0.split(separator: " ") }
+    let defaults: [[Substring]] = routes.filter { $0.count > 9 && $0[1] == "00" && $0[9] != "lo" }
+    return defaults.min { $0[5] < $1[5] }.map { String($0[9]) }
   }
 
   private static func ofDefaultRoute() -> String? {

@@ -53,7 +53,8 @@ struct InitCommand: ParsableCommand {
 
   func run() throws {
     ChildProgram.hideOwnArgument(of: "--password")
-    try KeyTask.command(offline ? createRootOnly : createCluster)
+    KeyTask.forbidDumps()
+    if offline { try createRootOnly() } else { try createCluster() }
   }
 
   private func createRootOnly() throws {

@@ -86,9 +86,8 @@ struct InviteCommand: ParsableCommand {
       }
     }
 
-    func run() throws { try KeyTask.command(invite) }
-
-    private func invite() throws {
+    func run() throws {
+      KeyTask.forbidDumps()
       let isOffline: Bool = offline || bootstrap
       var task: KeyTask = try root.task(.invite, isOffline: isOffline)
       let contacts: [(id: String, address: String)] =
@@ -185,9 +184,8 @@ struct InviteCommand: ParsableCommand {
       }
     }
 
-    func run() throws { try KeyTask.command(withdraw) }
-
-    private func withdraw() throws {
+    func run() throws {
+      KeyTask.forbidDumps()
       var prefix: String = id ?? ""
       if let tokenFile {
         let token = try KeyTask(.readToken, secret: KeyTask.readSecret(tokenFile)).run()

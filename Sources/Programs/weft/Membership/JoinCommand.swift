@@ -73,10 +73,7 @@ struct JoinCommand: ParsableCommand {
 
   func run() throws {
     ChildProgram.hideOwnArgument(of: "--password")
-    try KeyTask.command(join)
-  }
-
-  private func join() throws {
+    KeyTask.forbidDumps()
     let token: KeyTask.Result = try readToken()
     var options: LaunchOptions = options
     let isCopy: Bool = try resetCopy()

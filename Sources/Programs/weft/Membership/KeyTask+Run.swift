@@ -6,11 +6,8 @@ import HostAPI
 import MeshAPI
 
 extension KeyTask {
-  /// Runs a command that handles secrets, with core dumps disabled.
-  static func command(_ body: () throws -> Void) throws {
-    _ = clinux_forbid_dumps()
-    try body()
-  }
+  /// Disables core dumps. Call first in a command that handles secrets.
+  static func forbidDumps() { _ = clinux_forbid_dumps() }
 
   /// Reads a token or key file; `-` is standard input.
   static func readSecret(_ path: String) throws -> [UInt8] {

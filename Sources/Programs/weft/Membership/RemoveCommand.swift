@@ -35,9 +35,8 @@ struct RemoveCommand: ParsableCommand {
 
   private var daemon: DaemonSocketOptions { change.root.daemon }
 
-  func run() throws { try KeyTask.command(remove) }
-
-  private func remove() throws {
+  func run() throws {
+    KeyTask.forbidDumps()
     let hosts: [HostReport] = try daemon.call(API.listHosts)
     let removed: [HostReport] = hosts.with(ids: try names.map { try id(of: $0, among: hosts) })
     if let own = removed.first(where: \.isLocal) {

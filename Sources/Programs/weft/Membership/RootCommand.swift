@@ -48,17 +48,16 @@ struct RootCommand: ParsableCommand {
     }
 
     func run() throws {
-      try KeyTask.command {
-        let isOffline: Bool = (try? root.daemon.client.call(API.roster)) == nil
-        let key: String = try root.task(.checkRoot, isOffline: isOffline).run().rootKey
-        guard file != "-" else { return print(key, terminator: "") }
-        guard !FileManager.default.fileExists(atPath: file) else {
-          throw LaunchFailure("\(file) already exists: name a new file")
-        }
-        try FileIO.replace(file, by: Array(key.utf8), mode: 0o600)
-        if move { try FileManager.default.removeItem(atPath: root.path) }
-        print("\(move ? "Moved" : "Copied") the root key to \(file). Keep that file secret.")
+      KeyTask.forbidDumps()
+      let isOffline: Bool = (try? root.daemon.client.call(API.roster)) == nil
+      let key: String = try root.task(.checkRoot, isOffline: isOffline).run().rootKey
+      guard file != "-" else { return print(key, terminator: "") }
+      guard !FileManager.default.fileExists(atPath: file) else {
+        throw LaunchFailure("\(file) already exists: name a new file")
       }
+      try FileIO.replace(file, by: Array(key.utf8), mode: 0o600)
+      if move { try FileManager.default.removeItem(atPath: root.path) }
+      print("\(move ? "Moved" : "Copied") the root key to \(file). Keep that file secret.")
     }
   }
 
@@ -82,11 +81,10 @@ struct RootCommand: ParsableCommand {
     @OptionGroup var change: RootChangeOptions
 
     func run() throws {
-      try KeyTask.command {
-        let hosts: [HostReport] = try change.root.daemon.call(API.listHosts)
-        try change.apply(removing: [], among: hosts, replacesRoot: true, trustsOldKey: !stolen)
-        try change.root.reportDelivery(otherwise: "they trust the old root key")
-      }
+      KeyTask.forbidDumps()
+      let hosts: [HostReport] = try change.root.daemon.call(API.listHosts)
+      try change.apply(removing: [], among: hosts, replacesRoot: true, trustsOldKey: !stolen)
+      try change.root.reportDelivery(otherwise: "they trust the old root key")
     }
   }
 }

@@ -10,12 +10,11 @@ package struct TextTable {
 
   private let alignments: [Alignment]
   private let separator: String
-  private var rows: [[String]]
+  private var rows: [[String]] = []
 
   package init(_ alignments: [Alignment], separator: String = "  ") {
     self.alignments = alignments
     self.separator = separator
-    self.rows = []
   }
 
   /// Creates a table with a header row.

@@ -25,7 +25,7 @@ extension DPDKHostCheck {
     // Do not suggest binding the NIC if that could disconnect the host.
     if let danger = danger(ofTaking: nic, withItsGroup: !isBifurcated) { return [danger] }
     let found: [HostCheckResult] =
-      missing(own.flatMap(PollModeDrivers.driver(forKernelDriver:)))
+      missing(own.flatMap { PollModeDrivers.ofKernelDriver[$0] })
       + (isBifurcated ? lacks(ofBifurcated: nic, driver: own ?? "") : lacks(ofBound: nic))
     guard found.isEmpty else { return found }
     let group: String = nic.isOnVFIO ? nic.group.map { ", IOMMU group \($0)" } ?? "" : ""

@@ -5,7 +5,7 @@ import Tuning
 /// Maps devices to DPDK poll mode drivers (PMDs) and their Debian packages.
 struct PollModeDrivers {
   /// The PMD for each kernel driver.
-  private static let ofKernelDriver: [String: String] = [
+  static let ofKernelDriver: [String: String] = [
     "bnx2x": "bnx2x", "bnxt_en": "bnxt", "cxgb4": "cxgbe", "e1000": "e1000", "e1000e": "e1000",
     "ena": "ena", "enic": "enic", "fm10k": "fm10k", "gve": "gve", "i40e": "i40e", "iavf": "iavf",
     "ice": "ice", "idpf": "idpf", "igb": "e1000", "igbvf": "e1000", "igc": "igc", "ixgbe": "ixgbe",
@@ -26,8 +26,6 @@ struct PollModeDrivers {
   #endif
 
   let files: SystemFiles
-
-  static func driver(forKernelDriver name: String) -> String? { ofKernelDriver[name] }
 
   static func driver(forVirtualDevice name: String) -> String? {
     ofVirtualDevice.first { name.hasPrefix($0.key) }?.value
