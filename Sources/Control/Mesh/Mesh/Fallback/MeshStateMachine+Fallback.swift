@@ -30,7 +30,7 @@ extension MeshStateMachine {
     let use: FrameStreamUse = fallback.use
     guard use != connections[session]?.peering?.overlay.stream else { return }
     direct.isStale = true
-    withOverlay(of: session) { $0.setStream(use) }
+    withOverlay(of: session) { overlay, _ in overlay.setStream(use) }
   }
 
   mutating func receive(

@@ -184,8 +184,7 @@ extension MeshStateMachine {
       counts.renewals += 1
       scheduleRenewal(of: session)
     }
-    let now: MeshInstant = now
-    withOverlay(of: session) { $0.rebase(keys.exportedKey, generation: generation, now: now) }
+    withOverlay(of: session) { $0.rebase(keys.exportedKey, generation: generation, now: $1) }
     guard isUpgrade else { return }
     isForwardingStale = true
     ownerEffects.append(.authentication(.accepted(peer)))

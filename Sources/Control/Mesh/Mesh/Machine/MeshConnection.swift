@@ -41,11 +41,12 @@ struct MeshConnection: Sendable {
 
     /// Mutates the overlay selector in place. `isNew` is true if the data plane needs an update.
     mutating func updateOverlay(
-      at probeIntervals: ProbeIntervals, _ work: (inout OverlaySelector) -> [OverlayEffect]
+      at probeIntervals: ProbeIntervals, now: MeshInstant,
+      _ work: (inout OverlaySelector, MeshInstant) -> [OverlayEffect]
     ) -> (effects: [OverlayEffect], isNew: Bool) {
       overlay.setProbeIntervals(probeIntervals)
       let before = (overlay.fastdpLink, overlay.sleeveLink, overlay.chosen)
-      let effects = work(&overlay)
+      let effects = work(&overlay, now)
       return (effects, before != (overlay.fastdpLink, overlay.sleeveLink, overlay.chosen))
     }
   }

@@ -23,8 +23,7 @@ extension MeshStateMachine {
   /// Rekeys because a neighbour's receive key is close to its usage limit.
   mutating func keyUsed(_ peer: PeerName, _ overlay: OverlayKind) {
     guard let session = sessionOfPeer[peer] else { return }
-    let now = now
-    withOverlay(of: session) { $0.keyUsed(overlay, now: now) }
+    withOverlay(of: session) { $0.keyUsed(overlay, now: $1) }
   }
 
   /// Applies new passwords to future sessions and, where supported, to existing connections.
@@ -43,8 +42,7 @@ extension MeshStateMachine {
       let passwords = options.passwords
     else { return }
     if connection.peering?.reauthentication != nil {
-      let now = now
-      withReauthentication(of: session) { $0.setRing(passwords, now: now) }
+      withReauthentication(of: session) { $0.setRing(passwords, now: $1) }
     } else if connection.codec.authentication.map(passwords.accepts) != true
       || connection.codec.peerPassword.map(passwords.accepts) != true
     {
@@ -62,7 +60,6 @@ extension MeshStateMachine {
 
   /// Dispatches an overlay control message to an upgrade, to reauthentication or to an overlay.
   mutating func receiveControl(_ payload: [UInt8], on session: SessionIdentifier) {
-    let now = now
     switch payload.dropFirst().first {
     case AddressReflection.querySubTag: return reflect(on: session, isRequested: true)
     case AddressReflection.reportSubTag: return receiveReflection(payload.dropFirst(2), on: session)
@@ -75,19 +72,14 @@ extension MeshStateMachine {
     }
     guard payload.count >= 2, Reauthentication.prove...Reauthentication.unknown ~= payload[1],
       connections[session]?.peering?.reauthentication != nil
-    else { return withOverlay(of: session) { $0.receiveControl(payload, now: now) } }
+    else { return withOverlay(of: session) { $0.receiveControl(payload, now: $1) } }
     var isUnderstood = true
-    withReauthentication(of: session) { reauthentication in
+    withReauthentication(of: session) { reauthentication, now in
       let effects = reauthentication.receive(payload[1], Array(payload.dropFirst(2)), now: now)
       isUnderstood = effects != nil
       return effects ?? []
     }
     if !isUnderstood { counts.overlays.badControls += 1 }
-  }
-
-  mutating func advanceReauthentication(_ session: SessionIdentifier) {
-    let now = now
-    withReauthentication(of: session) { $0.advance(now: now) }
   }
 
   // MARK: Key exchange
@@ -120,11 +112,12 @@ extension MeshStateMachine {
 
   // MARK: Effects
 
-  private mutating func withReauthentication(
-    of session: SessionIdentifier, _ work: (inout Reauthentication) -> [Reauthentication.Effect]
+  mutating func withReauthentication(
+    of session: SessionIdentifier,
+    _ work: (inout Reauthentication, MeshInstant) -> [Reauthentication.Effect]
   ) {
     guard var reauthentication = connections[session]?.peering?.reauthentication else { return }
-    let effects = work(&reauthentication)
+    let effects = work(&reauthentication, now)
     connections[session]?.peering?.reauthentication = reauthentication
     for effect in effects {
       switch effect {
@@ -132,8 +125,7 @@ extension MeshStateMachine {
         // Overlay index 0 always exists.
         send(.overlayControl, [0, subTag] + data, on: session)
       case .rekeyed(let key, let generation):
-        let now = now
-        withOverlay(of: session) { $0.rebase(key, generation: generation, now: now) }
+        withOverlay(of: session) { $0.rebase(key, generation: generation, now: $1) }
       case .failed(let problem):
         end(session, SessionCloseReason(refusal: .password, problem: problem))
       }

@@ -13,16 +13,15 @@ extension MeshStateMachine {
     if let trusted = connections[session]?.trustedAddress, trusted != special.source.address {
       return counts.overlays.foreignSpecials += 1
     }
-    let now = now
     connections[session]?.seen(special, now: now)
-    withOverlay(of: session) { $0.receive(special, now: now) }
+    withOverlay(of: session) { $0.receive(special, now: $1) }
   }
 
   /// Counts traffic like a heartbeat, because an overloaded host loses heartbeats as well.
   mutating func recordSleeveTraffic(from peers: [PeerName], since time: MeshInstant) {
     for session in peers.compactMap({ sessionOfPeer[$0] }) {
-      withOverlay(of: session) {
-        $0.recordSleeveTraffic(since: time)
+      withOverlay(of: session) { overlay, _ in
+        overlay.recordSleeveTraffic(since: time)
         return []
       }
     }
@@ -31,18 +30,16 @@ extension MeshStateMachine {
   /// Applies an ICMP path MTU report to all connections to that address.
   mutating func tooLong(_ destination: UnderlaySocketAddress, pathMTU: Int) {
     directPathsTooLong(to: destination.address, pathMTU: pathMTU)
-    let now = now
     for session in sessions(where: { $0.isReached(at: destination.address) }) {
-      withOverlay(of: session) { $0.tooLong(pathMTU: pathMTU, now: now) }
+      withOverlay(of: session) { $0.tooLong(pathMTU: pathMTU, now: $1) }
     }
   }
 
   mutating func underlayChanged(_ mtu: Int) {
     guard mtu > 0, mtu != options.underlayMTU else { return }
     options.underlayMTU = mtu
-    let now = now
     for session in sessions(where: { $0.peering != nil }) {
-      withOverlay(of: session) { $0.underlayChanged(mtu, now: now) }
+      withOverlay(of: session) { $0.underlayChanged(mtu, now: $1) }
     }
   }
 
@@ -51,8 +48,8 @@ extension MeshStateMachine {
     let mtu = min(max(mtu, 68), 65_000)
     options.overlayMTU = mtu
     for session in sessions(where: { $0.peering != nil }) {
-      withOverlay(of: session) {
-        $0.overlayChanged(mtu)
+      withOverlay(of: session) { overlay, _ in
+        overlay.overlayChanged(mtu)
         return []
       }
     }
@@ -62,12 +59,11 @@ extension MeshStateMachine {
 
   /// Runs `work` on a session's overlay selector and executes the resulting effects.
   mutating func withOverlay(
-    of session: SessionIdentifier, _ work: (inout OverlaySelector) -> [OverlayEffect]
+    of session: SessionIdentifier, _ work: (inout OverlaySelector, MeshInstant) -> [OverlayEffect]
   ) {
-    let probeIntervals: ProbeIntervals = probeIntervals
-    guard let wanted = connections[session]?.peering?.updateOverlay(at: probeIntervals, work) else {
-      return
-    }
+    let intervals: ProbeIntervals = probeIntervals
+    guard let wanted = connections[session]?.peering?.updateOverlay(at: intervals, now: now, work)
+    else { return }
     if wanted.isNew { staleLinks.insert(session) }
     for effect in wanted.effects { execute(effect, on: session) }
     maintainFallback(of: session)

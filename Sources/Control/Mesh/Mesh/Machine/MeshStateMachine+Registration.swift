@@ -209,8 +209,7 @@ extension MeshStateMachine {
       ])
     if let earlier, earlier.uid != known?.uid { remind(of: earlier) }
     sendEverything(to: features.name, mayLack: isNew)
-    let now = now
-    withOverlay(of: session) { $0.confirm(now: now) }
+    withOverlay(of: session) { $0.confirm(now: $1) }
     // Our passwords may have changed since the session began.
     if connection.passwords != options.passwords { syncPasswords(session) }
   }

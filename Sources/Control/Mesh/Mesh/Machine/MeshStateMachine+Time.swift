@@ -74,12 +74,11 @@ extension MeshStateMachine {
       send(.heartbeat, peering.isQuiet ? [seconds] : [], on: session)
     }
     if peering.overlay.nextDeadline.isDue(now) {
-      let now = now
-      withOverlay(of: session) { $0.advance(now: now) }
+      withOverlay(of: session) { $0.advance(now: $1) }
     }
     if peering.fallback?.nextDeadline.isDue(now) == true { maintainFallback(of: session) }
     if peering.reauthentication?.nextDeadline.isDue(now) == true {
-      advanceReauthentication(session)
+      withReauthentication(of: session) { $0.advance(now: $1) }
     }
     if connection.reflection.queryAt.isDue(now) { queryReflection(on: session) }
   }
