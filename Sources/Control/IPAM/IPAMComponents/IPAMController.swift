@@ -251,9 +251,10 @@ package final class IPAMController: Component {
   ) {
     let known = allocator.addresses(of: holder)
     for prefix in prefixes {
-      let order = PendingAllocation(
+      let number: UInt64 = nextNumber()
+      orders[number] = PendingAllocation(
         holder: holder, before: known, isPresent: true, claimed: prefix.address)
-      allocator.claim(prefix, for: holder, request: number(order), at: now.time)
+      allocator.claim(prefix, for: holder, request: number, at: now.time)
     }
   }
 
@@ -288,12 +289,6 @@ package final class IPAMController: Component {
   package func nextNumber() -> UInt64 {
     lastRequestID += 1
     return lastRequestID
-  }
-
-  private func number(_ order: PendingAllocation) -> UInt64 {
-    let number = nextNumber()
-    orders[number] = order
-    return number
   }
 
   /// Starts allocating or claiming an address. The result is an `Effect.grant` with ID `number`.
@@ -370,12 +365,10 @@ package final class IPAMController: Component {
     release(prefix.address, of: holder, at: now)
     if let lease = leases.lease(with: prefix.address) {
       claim(lease.addresses, of: lease.holder, at: now)
-      return settle(at: now, &outbox)
+    } else {
+      let stranger = leases.setAside(prefix.address, usedBy: station, at: now)
+      claim([prefix], of: stranger, at: now)
     }
-    let stranger = leases.setAside(prefix.address, usedBy: station, at: now)
-    let order = PendingAllocation(
-      holder: stranger, before: [], isPresent: true, claimed: prefix.address)
-    allocator.claim(prefix, for: stranger, request: number(order), at: now.time)
     settle(at: now, &outbox)
   }
 

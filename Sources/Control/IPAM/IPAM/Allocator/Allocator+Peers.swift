@@ -29,7 +29,7 @@ extension AddressAllocator {
 
   /// Formats a peer as `name(nickname)`.
   func title(of peer: PeerName) -> String {
-    let nickname = peer == name ? self.nickname : peers[peer]?.nickname ?? ""
+    let nickname: String = self.nickname(of: peer)
     return nickname.isEmpty ? "\(peer)" : "\(peer)(\(nickname))"
   }
 

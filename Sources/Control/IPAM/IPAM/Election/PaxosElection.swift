@@ -40,8 +40,6 @@ public struct PaxosVote: Hashable, Sendable, Codable {
   public var value: [PeerName] = []
   /// The proposal that first had this value.
   public var origin = PaxosProposal.none
-
-  init() {}
 }
 
 /// Single-decree Paxos over gossip, which chooses the peers of the initial address ring.

@@ -6,25 +6,18 @@ internal import Inet
 extension IPAMGossipState {
   /// Encodes the state as Weave Net does, with `name` as the sender.
   func gob(from name: PeerName) -> [UInt8] {
-    var fields: [GobStructure.Field] = [
-      .init(name: "Now", value: .int(Int64(time))),
-      .init(
-        name: "Nicknames",
-        value: .map(
-          nicknames.sorted { $0.key < $1.key }.map {
-            GobMapEntry(.uint($0.key.bits), .string($0.value))
-          })),
-    ]
+    let names: [GobMapEntry] = nicknames.sorted { $0.key < $1.key }.map {
+      GobMapEntry(.uint($0.key.bits), .string($0.value))
+    }
+    var state = GobStructure(["Now": .int(Int64(time)), "Nicknames": .map(names)])
     if let ring {
-      fields.append(.init(name: "Ring", value: Self.encoded(ring, from: name)))
+      state.fields.append(.init(name: "Ring", value: Self.encoded(ring, from: name)))
     } else if let votes {
       let entries = votes.sorted { $0.key < $1.key }.map {
         GobMapEntry(Self.encoded($0.key), Self.encoded($0.value))
       }
-      fields.append(.init(name: "Paxos", value: .map(entries)))
+      state.fields.append(.init(name: "Paxos", value: .map(entries)))
     }
-    var state = GobStructure([:])
-    state.fields = fields
     var encoder = GobEncoder()
     encoder.encode(.structure(state), as: Self.stateType)
     return encoder.bytes
