@@ -112,8 +112,7 @@ struct DNSReader: ~Escapable {
     try forEachOption { places.append(($0, $1)) }
     var options: [EDNSRecord.Option] = []
     for (code, range) in places {
-      var data: [UInt8] = []
-      for index in range { data.append(bytes[index]) }
+      let data: [UInt8] = range.map { bytes[$0] }
       options.append(EDNSRecord.Option(code: code, data: data))
     }
     return options

@@ -104,18 +104,18 @@ struct DNSBalancingRegistry: Sendable {
       ]))
 
   /// The full state, as one gossip payload per host.
-  var state: [[UInt8]] { lists.keys.sorted().map { gob([$0]) } }
+  var state: [[UInt8]] { lists.keys.sorted().map { gob($0) } }
 
   /// Returns this host's encoded settings if they changed since the last call.
   mutating func takeUnsent() -> [[UInt8]] {
     defer { hasUnsentChanges = false }
-    return hasUnsentChanges ? [gob([localPeer])] : []
+    return hasUnsentChanges ? [gob(localPeer)] : []
   }
 
-  private func gob(_ origins: [PeerName]) -> [UInt8] {
+  private func gob(_ origin: PeerName) -> [UInt8] {
     var encoder = GobEncoder()
-    let values = origins.map { lists[$0, default: HostSettings()].gobValue(origin: $0) }
-    encoder.encode(.sequence(values), as: DNSBalancingRegistry.type)
+    let list: GobValue = lists[origin, default: HostSettings()].gobValue(origin: origin)
+    encoder.encode(.sequence([list]), as: DNSBalancingRegistry.type)
     return encoder.bytes
   }
 
@@ -135,7 +135,7 @@ struct DNSBalancingRegistry: Sendable {
         hasUnsentChanges = true
       } else if peers.contains(origin), list.version > former.version {
         lists[origin] = list
-        onward.append(gob([origin]))
+        onward.append(gob(origin))
         names += Array(former.settings.keys) + Array(list.settings.keys)
       }
     }
