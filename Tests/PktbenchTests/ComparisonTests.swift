@@ -114,7 +114,7 @@ private func verdict(
   @Test func everyStepOfTheStandardSetHasAPlanWithAndWithoutItsCompetitors() throws {
     let set = StandardSuite(pairs: 5, seconds: 0.5)
     #expect(try set.plans(without: []).contains { $0.against.contains("ovs-dpdk") })
-    let bare = try set.plans(without: ["vpp", "ovs-dpdk", "testpmd", "wireguard-go"])
+    let bare = try set.plans(without: ["vpp", "ovs-dpdk", "testpmd", "wireguard-go", "nebula"])
     #expect(bare.flatMap(\.against).allSatisfy { $0.hasPrefix("kernel") })
     #expect(try StandardSuite(pairs: 1, seconds: 0.001, isFull: true).plans(without: []).count > 20)
     #expect(set.secondsLeft(at: 3, after: 600) > set.secondsLeft(at: 3, after: 60))

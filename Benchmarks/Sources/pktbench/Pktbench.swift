@@ -13,6 +13,7 @@
 // - Live/ holds the scenarios that use the kernel, on testbeds from Laboratory/.
 // - SharedMemory/ measures complete daemons with memif and vhost-user ports.
 // - Daemon/ measures services, DNS, address allocation and restarts.
+// - Applications/ measures Redis and nginx on a cluster with default settings.
 // - Search/ finds lossless rates.
 // - Tester/ sends, counts and reflects traffic on real machines.
 // - Replay/ runs capture files through the switch.

@@ -69,6 +69,6 @@ enum Scenarios {
     CipherScenario.self, EncapScenario.self, DecapScenario.self, BridgeScenario.self,
     StreamScenario.self, SleeveScenario.self, EncryptedScenario.self, LatencyScenario.self,
     LossScenario.self, IdleScenario.self, IdlePortsScenario.self, FilterOverheadScenario.self,
-    DNSScenario.self, IPAMScenario.self, RestartGapScenario.self,
+    DNSScenario.self, IPAMScenario.self, RestartGapScenario.self, ApplicationScenario.self,
   ]
 }

@@ -16,11 +16,15 @@ struct StandardSuite {
     var brevity: Double = 1
     /// The approximate setup time in seconds.
     var setUp: Double = 5
-    /// A required program or competitor. The step is skipped if it is missing.
-    var tool: String?
+    /// Programs or competitors. The step is skipped if all of them are missing.
+    var tools: [String] = []
   }
 
   static let defaultSteps: [Step] = [
+    Step(
+      title: "Redis and nginx", scenario: ApplicationScenario.self,
+      requested: .init(against: ["kernel-vxlan", "wireguard-go", "nebula"]), samples: 28,
+      tools: ["redis-server", "nginx"]),
     stream("TCP over a wire", .init(isWire: true), against: ["kernel-vxlan"], samples: 4),
     stream(
       "TCP on each path", .init(paths: [.overlay, .local, .outward, .inward, .host]),
@@ -53,6 +57,9 @@ struct StandardSuite {
 
   /// The additional steps of `--full`, for the tables in `docs/reference/performance.md`.
   static let furtherSteps: [Step] = [
+    Step(
+      title: "Redis and nginx, with a policy or a service", scenario: ApplicationScenario.self,
+      requested: .init(against: ["plain"]), samples: 21, tools: ["redis-server", "nginx"]),
     stream("TCP, four streams", .init(counts: [4]), against: ["kernel-vxlan"], samples: 4),
     memif(
       "VXLAN into memif", DecapScenario.self, against: ["vpp", "ovs-dpdk", "testpmd"], samples: 11),
@@ -75,7 +82,7 @@ struct StandardSuite {
     Step(
       title: "vhost-user into VXLAN", scenario: EncapScenario.self,
       requested: .init(against: ["ovs-dpdk"], sharedMemory: .init(ports: .dpdk)), samples: 10,
-      tool: "ovs-dpdk"),
+      tools: ["ovs-dpdk"]),
     Step(
       title: "AF_XDP, beside others", scenario: EncapScenario.self,
       requested: .init(sizes: [64], against: ["kernel-vxlan", "testpmd"]), samples: 6),
@@ -92,11 +99,11 @@ struct StandardSuite {
       samples: 4, brevity: 0.3),
     Step(
       title: "policies and services", scenario: FilterOverheadScenario.self, requested: .init(),
-      samples: 16, tool: "iptables"),
+      samples: 16, tools: ["iptables"]),
     Step(
       title: "names", scenario: DNSScenario.self,
-      requested: .init(entries: [100_000], against: ["unbound", "few"]), samples: 7, tool: "dnsperf"
-    ),
+      requested: .init(entries: [100_000], against: ["unbound", "few"]), samples: 7,
+      tools: ["dnsperf"]),
     Step(
       title: "addresses", scenario: IPAMScenario.self, requested: .init(), samples: 12,
       brevity: 0.3),
@@ -144,7 +151,9 @@ struct StandardSuite {
       },
       "vpp": { _ = try VPPHost.prefix() },
       "testpmd": { try TestpmdSwitch.check() }, "wireguard-go": { _ = try WireGuardGo.find() },
+      "nebula": { try RoutedTunnelHost.check("nebula") },
     ]
+    for load in ApplicationLoad.allCases { looks[load.server] = { try load.check() } }
     for name in isFull ? ["dnsperf", "iptables", "unbound"] : [] {
       looks[name] = { try ExternalTool.require(name) }
     }
@@ -173,7 +182,8 @@ struct StandardSuite {
     let (start, plans): (UInt64, [ScenarioPlan]) =
       (Stopwatch.now, try plans(without: Set(absent.keys)))
     let inner = ScenarioRun(interruption: run.interruption, cleanUps: run.cleanUps)
-    for (number, step) in steps.enumerated() where step.tool.flatMap({ absent[$0] }) == nil {
+    for (number, step) in steps.enumerated()
+    where step.tools.isEmpty || step.tools.contains(where: { absent[$0] == nil }) {
       let left: Double = secondsLeft(at: number, after: Double(Stopwatch.now - start) / 1e9)
       run.report(
         "step \(number + 1) of \(plans.count): \(step.title);"

@@ -19,7 +19,8 @@ final class EndToEndTestbed {
     case weftd([LabDaemon.Options])
     /// A bridge, with a VXLAN device between two hosts, and with nftables for NAT.
     case kernel
-    case wireGuard
+    /// wireguard-go or Nebula, pinned to one core for each host if `cores` is given.
+    case routed(String, cores: [Int]? = nil)
   }
 
   /// The first host's address on the container network.
@@ -67,7 +68,7 @@ final class EndToEndTestbed {
     switch kind {
     case .weftd(let options): try startDaemons(options)
     case .kernel: try makeBridges()
-    case .wireGuard: try startWireGuard()
+    case .routed(let name, let cores): try startTunnel(name, cores: cores)
     }
     for side in hosts.sides where setting.ipv6?.isInside == true {
       try Self.add(
@@ -149,7 +150,8 @@ final class EndToEndTestbed {
     for (number, side) in attached.enumerated() {
       if hostCount > 1 { try daemons[number].awaitPeer() }
       try daemons[number % hostCount].attach(
-        side.container, as: side.address, isIsolated: setting.isIsolated)
+        side.container, as: side.address, isIsolated: setting.isIsolated,
+        label: options[number % hostCount].label)
     }
     guard hasGateway else { return }
     try daemons[0].command(["expose", "\(Self.gateway)/12"])
@@ -203,17 +205,19 @@ final class EndToEndTestbed {
     try side.host.output(of: ["nft", table])
   }
 
-  private func startWireGuard() throws {
+  private func startTunnel(_ name: String, cores: [Int]?) throws {
     for (side, other) in zip(hosts.sides, hosts.sides.reversed()) {
       try plug(side, into: side.host, as: "port0", mtu: RoutedTunnelHost.mtu(over: side.tunnel))
       try side.container.run("ip neighbour add \(other.address) lladdr \(other.mac) dev eth0")
     }
     let directory: URL = ScenarioRun.newDirectory()
     run.atEnd { try? FileManager.default.removeItem(at: directory) }
-    routed = try RoutedTunnelHost.pair("wireguard-go", on: hosts, directory: directory)
+    routed = try RoutedTunnelHost.pair(name, on: hosts, directory: directory, cores: cores)
+    run.atEnd { [routed] in for host in routed { host.end() } }
+    let device: String = name == "nebula" ? "nebula0" : "wg0"
     for side in hosts.sides {
       for _ in 0..<200 {
-        if try side.host.output(of: ["ip", "route"]).contains("wg0") { break }
+        if try side.host.output(of: ["ip", "route"]).contains(device) { break }
         try run.wait(seconds: 0.05)
       }
     }

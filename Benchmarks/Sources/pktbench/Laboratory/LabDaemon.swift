@@ -21,6 +21,10 @@ final class LabDaemon: Sendable {
     var datapath: String?
     var underlayMode: String?
     var isEncrypted: Bool = false
+    /// The result of `makeCluster`, for a host with keys.
+    var tokenFile: String?
+    /// The `KEY=VALUE` label of the host's containers.
+    var label: String?
     var isOverIPv6: Bool = false
     /// Extra TOML appended to the configuration.
     var sections: String = ""
@@ -33,6 +37,20 @@ final class LabDaemon: Sendable {
   private let client: String
   private let directory: URL
   private let run: ScenarioRun
+
+  /// Creates a cluster's root key, and returns the path of a token with which both hosts join.
+  static func makeCluster(in directory: String) throws -> String {
+    let tunnel: Tunnel = .ofBench
+    let script: String = """
+      umask 077
+      "$0" init --offline --root-key "$1/root.key"
+      "$0" invite --bootstrap --root-key "$1/root.key" \
+        --address \(tunnel.local) --address \(tunnel.remote) >"$1/token"
+      """
+    let client: String = try DaemonPair.path(of: "weft")
+    try LabNamespace("cluster").output(of: ["sh", "-ec", script, client, directory])
+    return directory + "/token"
+  }
 
   /// Starts a daemon with one worker on the host with index `number`.
   convenience init(
@@ -49,6 +67,9 @@ final class LabDaemon: Sendable {
       attributes: [.posixPermissions: 0o600])
     let remote: String =
       options.isOverIPv6 ? Tunnel.ipv6(side.tunnel.remote) : "\(side.tunnel.remote)"
+    let keys: String? = options.tokenFile.map {
+      "token_file = '\($0)'\nkeys_directory = '\(directory.path)/keys'\nnickname = 'host\(number)'"
+    }
     let file: URL = directory.appending(path: "weft.toml")
     let text: String = """
       \(options.datapath.map { "datapath = '\($0)'" } ?? "")
@@ -63,6 +84,7 @@ final class LabDaemon: Sendable {
       name = "02:00:00:00:00:0\(number + 1)"
       \(number == 0 ? "" : "peers = ['\(remote)']")
       \(options.isEncrypted ? "password_file = '\(password)'" : "")
+      \(keys ?? "")
       \(options.sections)
 
       """
@@ -126,8 +148,12 @@ final class LabDaemon: Sendable {
   }
 
   /// Attaches a container as `weft attach` does.
-  func attach(_ container: LabNamespace, as address: IPv4Address, isIsolated: Bool = false) throws {
-    let options: [String] = isIsolated ? ["--isolation"] : []
+  func attach(
+    _ container: LabNamespace, as address: IPv4Address, isIsolated: Bool = false,
+    label: String? = nil
+  ) throws {
+    var options: [String] = isIsolated ? ["--isolation"] : []
+    if let label { options += ["--label", label] }
     try command(["attach", "--netns", container.path, "\(address)/12"] + options)
   }
 

@@ -130,15 +130,16 @@ final class LabProcess: Sendable {
   }
 }
 
-/// Checks for third-party programs whose package has the same name.
+/// Checks for third-party programs.
 enum ExternalTool {
-  /// Throws unless the program is in `PATH`.
-  static func require(_ name: String) throws(ScenarioError) {
+  /// Throws unless the program is in `PATH`. `package` defaults to the program's name.
+  static func require(_ name: String, package: String? = nil) throws(ScenarioError) {
     let folders: [Substring] = (ProcessInfo.processInfo.environment["PATH"] ?? "")
       .split(separator: ":")
     guard folders.contains(where: { FileManager.default.isExecutableFile(atPath: "\($0)/\(name)") })
     else {
-      throw ScenarioError(.unavailable, "\(name) is not in PATH; install the package \(name)")
+      throw ScenarioError(
+        .unavailable, "\(name) is not in PATH; install the package \(package ?? name)")
     }
   }
 }

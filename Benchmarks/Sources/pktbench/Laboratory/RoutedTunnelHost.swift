@@ -6,7 +6,7 @@ import Workloads
 /// One end of a wireguard-go or Nebula tunnel, which routes the containers' packets.
 ///
 /// The host takes on the remote container's MAC address in order to receive its traffic.
-final class RoutedTunnelHost {
+final class RoutedTunnelHost: Sendable {
   private let process: LabProcess
 
   /// The tunnel MTU. Neither program supports packets over 9000 bytes.
@@ -26,14 +26,15 @@ final class RoutedTunnelHost {
     }
   }
 
-  /// Starts a tunnel endpoint on each host.
+  /// Starts a tunnel endpoint on each host, pinned to that host's entry in `cores` if given.
   static func pair(
-    _ name: String, on hosts: TwoHostTopology, directory: URL
+    _ name: String, on hosts: TwoHostTopology, directory: URL, cores: [Int]? = nil
   ) throws -> [RoutedTunnelHost] {
     try check(name)
     try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
     return try hosts.sides.enumerated().map { number, side in
-      try RoutedTunnelHost(name, number, side, other: hosts.sides[1 - number], directory)
+      try RoutedTunnelHost(
+        name, number, side, other: hosts.sides[1 - number], directory, core: cores?[number])
     }
   }
 
@@ -45,7 +46,7 @@ final class RoutedTunnelHost {
 
   private init(
     _ name: String, _ number: Int, _ side: TwoHostTopology.Side, other: TwoHostTopology.Side,
-    _ directory: URL
+    _ directory: URL, core: Int?
   ) throws {
     let program = name == "nebula" ? RoutedTunnelHost.nebula : RoutedTunnelHost.wireGuard
     var values = [
@@ -57,8 +58,10 @@ final class RoutedTunnelHost {
       let found = try WireGuardGo.find()
       values += ["program=\(found.program)", "wg=\(found.tool)"]
     }
+    let pinning: [String] = core.map { ["taskset", "-c", "\($0)"] } ?? []
+    let script: String = RoutedTunnelHost.preparation + program
     process = try LabProcess(
-      name, ["env"] + values + ["sh", "-ec", RoutedTunnelHost.preparation + program], in: side.host)
+      name, pinning + ["env"] + values + ["sh", "-ec", script], in: side.host)
   }
 
   func end() { process.end() }

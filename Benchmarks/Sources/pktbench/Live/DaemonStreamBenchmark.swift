@@ -56,7 +56,7 @@ struct DaemonStreamBenchmark {
       case .engine: daemons(ours, [.engine])
       case .otherBuild: daemons(try Self.otherProgram(), setting.datapaths)
       case .kernelVXLAN, .kernelBridge: .kernel
-      case .wireGuard: .wireGuard
+      case .wireGuard: .routed("wireguard-go")
       }
     return try EndToEndTestbed(competitor?.rawValue ?? "weft", kind, testCase, in: run)
   }

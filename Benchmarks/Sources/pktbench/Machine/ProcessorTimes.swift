@@ -38,12 +38,15 @@ struct ProcessorTimes: Equatable, Sendable {
     stolenSeconds = stolen
   }
 
-  /// Reads the current times, if available.
-  static func now() -> ProcessorTimes? {
+  /// Reads the current times of all cores or of one, if available.
+  static func now(core: Int? = nil) -> ProcessorTimes? {
     guard let bytes = FileManager.default.contents(atPath: "/proc/stat") else { return nil }
-    return ProcessorTimes(
-      stat: String(decoding: bytes, as: UTF8.self),
-      ticksPerSecond: Double(sysconf(Int32(_SC_CLK_TCK))))
+    var stat = String(decoding: bytes, as: UTF8.self)
+    if let core {
+      guard let title = stat.firstRange(of: "\ncpu\(core) ") else { return nil }
+      stat = "cpu " + stat[title.upperBound...]
+    }
+    return ProcessorTimes(stat: stat, ticksPerSecond: Double(sysconf(Int32(_SC_CLK_TCK))))
   }
 
   /// Returns the difference from an earlier reading, clamped at zero.

@@ -42,7 +42,7 @@ extension BenchmarkResult {
     "kernel-vxlan": "kernel VXLAN", "kernel-vxlan-rps": "kernel VXLAN with RPS",
     "kernel-bridge": "kernel bridge", "ovs-dpdk": "OVS-DPDK", "vpp": "VPP",
     "plain": "Weft without", "few": "Weft with 1,000", "sqlite": "a bare durable write",
-    "iptables": "DNAT on Weft", "c-probe": "plain C",
+    "iptables": "DNAT on Weft", "c-probe": "plain C", "nebula": "Nebula",
   ]
 
   /// Whether the competitor is an alternative to Weft rather than a synthetic baseline.
@@ -62,7 +62,18 @@ extension BenchmarkResult {
     return alone.subject + size
   }
 
+  /// Whether this is the latency or CPU time that accompanies an application's rate.
+  var isApplicationDetail: Bool { name.hasPrefix("apps.") && isSmallerBetter }
+
   private var partTitle: String? {
+    let words: [String] = name.split(separator: ".").map { String($0) }
+    if words.count > 1, words[0] == "apps", let load = ApplicationLoad(rawValue: words[1]) {
+      let phrases: [String: String] = [
+        "busy": "busy host", "policy": "under a policy", "service": "through a service",
+        "cpu": "CPU time per request",
+      ]
+      return ([load.title] + words[2...].map { phrases[$0] ?? $0 }).joined(separator: ", ")
+    }
     if let match = name.wholeMatch(of: /(seal|open)-(.+)/) {
       return "\(match.1 == "seal" ? "Encrypting" : "Decrypting") by \(match.2)"
     }
@@ -77,7 +88,8 @@ extension BenchmarkResult {
   var competitor: String {
     guard let against else { return "" }
     if name == "connections.service", against == "kernel-vxlan" { return "DNAT on kernel VXLAN" }
-    let isInClear: Bool = name.contains("encrypted") && against.hasPrefix("kernel")
+    let isEncrypted: Bool = name.contains("encrypted") || name.hasPrefix("apps.")
+    let isInClear: Bool = isEncrypted && against.hasPrefix("kernel")
     return (Self.competitors[against] ?? against) + (isInClear ? ", in clear" : "")
   }
 

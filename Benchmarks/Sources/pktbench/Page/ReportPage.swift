@@ -38,7 +38,9 @@ struct ReportPage {
 
   /// The headline comparisons: the first result of each series, excluding latency under load.
   private var compared: [BenchmarkResult] {
-    let all: [BenchmarkResult] = report.plotted.filter { $0.ratio != nil && $0.latencyPoint == nil }
+    let all: [BenchmarkResult] = report.plotted.filter {
+      $0.ratio != nil && $0.latencyPoint == nil && !$0.isApplicationDetail
+    }
     let real: [BenchmarkResult] = all.filter(\.hasRealCompetitor)
     return (real.isEmpty ? all : real).grouped { "\($0.name) \($0.competitor)" }.map { $0[0] }
   }
