@@ -60,6 +60,21 @@ extension LiveScenarioTests {
     #expect(try filled(page) == page)
   }
 
+  @Test func theWorstRatioOfAGroupComesFirst() throws {
+    var report = report
+    for (name, ratio) in [("apps.nginx", 3.0), ("apps.redis-1.busy", 1), ("apps.redis-50", 2)] {
+      var one = BenchmarkResult(name: name, size: nil, ours: 1, unit: "requests/s", lost: 0)
+      one.against = "kernel-vxlan"
+      one.ratio = .init(median: ratio, min: ratio, max: ratio, pairs: 1)
+      report.measures.append(one)
+    }
+    let page = try MarkdownTableUpdater(path: "page.md")
+      .filled("<!-- pktbench: (?<worst>apps)|decap -->\n<!-- /pktbench -->", from: report)
+    let titles = page.split(separator: "\n").dropFirst(3).dropLast()
+      .map { $0.split(separator: "|")[0] }
+    #expect(titles == [" Redis, one client, busy host ", " VXLAN into AF_XDP, 64 B "])
+  }
+
   @Test(arguments: [
     "no marker", "<!-- pktbench: encap -->\ntext", "<!-- pktbench: ( -->\n<!-- /pktbench -->",
     "<!-- pktbench: a -->\nprose\n<!-- pktbench: b -->\n<!-- /pktbench -->",

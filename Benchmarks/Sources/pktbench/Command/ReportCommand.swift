@@ -25,7 +25,8 @@ struct ReportCommand: ParsableCommand {
       """
       Update the tables in these Markdown files. Lines between <!-- pktbench: PATTERN --> and <!-- \
       /pktbench --> are replaced by the measurements whose names start with that regular \
-      expression.
+      expression. Of those that match a group (?<worst>...), only the lowest ratio against each \
+      competitor is shown, at the top.
       """, valueName: "file"))
   var markdown: [String] = []
 

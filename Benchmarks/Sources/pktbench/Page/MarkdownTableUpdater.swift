@@ -7,7 +7,8 @@ import Workloads
 ///
 /// The lines between `<!-- pktbench: PATTERN -->` and `<!-- /pktbench -->` are replaced by a table
 /// of the results whose `subject` starts with that regular expression. The pattern `machine`
-/// inserts the machine description.
+/// inserts the machine description. Results that match a group `(?<worst>…)` come first, and only
+/// the one with the lowest ratio against each competitor is shown.
 struct MarkdownTableUpdater {
   private static let closing: Substring = "<!-- /pktbench -->"
 
@@ -39,7 +40,7 @@ struct MarkdownTableUpdater {
       guard let expression = try? Regex(String(pattern)) else {
         throw ScenarioError(.file, "\(place): \(pattern) is no regular expression")
       }
-      let chosen: [BenchmarkResult] = report.plotted.filter { $0.subject.starts(with: expression) }
+      let chosen: [BenchmarkResult] = Self.rows(of: report, matching: expression)
       lines += [""] + (pattern == "machine" ? Self.machine(report) : Self.table(chosen)) + [""]
       (rest, isChanged) = (rest[end...], true)
     }
@@ -47,6 +48,20 @@ struct MarkdownTableUpdater {
       throw ScenarioError(.file, "--markdown: \(path) has no line <!-- pktbench: PATTERN -->")
     }
     return lines.joined(separator: "\n")
+  }
+
+  private static func rows(
+    of report: BenchmarkReport, matching expression: Regex<AnyRegexOutput>
+  ) -> [BenchmarkResult] {
+    var (candidates, others): ([BenchmarkResult], [BenchmarkResult]) = ([], [])
+    for one in report.plotted {
+      guard let match = one.subject.prefixMatch(of: expression) else { continue }
+      if match.output["worst"]?.range == nil { others.append(one) } else { candidates.append(one) }
+    }
+    let worst: [BenchmarkResult] = candidates.grouped(by: \.competitor).compactMap { group in
+      group.min { ($0.ratio?.median ?? 1) < ($1.ratio?.median ?? 1) }
+    }
+    return worst + others
   }
 
   private static func machine(_ report: BenchmarkReport) -> [String] {
