@@ -7,7 +7,7 @@
 struct CoreContention {
   /// Whether other threads were found to want the core.
   private(set) var isShared: Bool = false
-  /// The timestamp counter at the last call of `record`.
+  /// The timestamp counter at the last probe.
   private var probeTicks: UInt64 = 0
   /// The timestamp counter at the start of the window, and the switch count that makes the core
   /// shared within the window. Nil while the verdict holds, and before the first probe.
@@ -30,6 +30,9 @@ struct CoreContention {
 
   /// Whether an idle, polling worker should offer its core to other threads and call `record`.
   func isProbeDue(at ticks: UInt64) -> Bool { ticks &- probeTicks >= Self.probeIntervalTicks }
+
+  /// Takes the place of `record` for a worker that polls whoever else wants its core.
+  mutating func keepCore(at ticks: UInt64) { (isShared, probeTicks, window) = (false, ticks, nil) }
 
   /// Records the thread's total of involuntary context switches.
   mutating func record(switches: UInt64, at ticks: UInt64) {

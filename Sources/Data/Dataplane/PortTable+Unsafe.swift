@@ -248,16 +248,17 @@ public final class PortTable: @unchecked Sendable {
   }
 
   /// Moves slots that were idle for `settleTicks` to epoll, keeping `polledCountMin` polled.
-  func settle(
-    at ticks: UInt64, keeping polledCountMin: Int = PortTable.polledCountMin,
-    memory: inout FrameMemory
-  ) {
+  ///
+  /// On a shared core, idle UDP sockets always move, so that `wait` needs only one system call.
+  func settle(at ticks: UInt64, sharesCore: Bool = false, memory: inout FrameMemory) {
     guard ticks &- settledTicks >= PortTable.settleTicks else { return }
     settledTicks = ticks
     var place = polledCount - 1
     while place >= 0 {
       let wasQuiet = unsafe queues[Int(polled[place])].settle()
-      if wasQuiet && polledCount > polledCountMin { watch(place, memory: &memory) }
+      var mayMove: Bool = polledCount > PortTable.polledCountMin
+      if sharesCore, case .udp = driver(of: polledSlot(place)) { mayMove = true }
+      if wasQuiet && mayMove { watch(place, memory: &memory) }
       place -= 1
     }
   }

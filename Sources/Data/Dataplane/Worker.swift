@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CIntrinsics
+internal import CLinux
 internal import Forwarding
 internal import Sealing
 internal import Tables
@@ -121,9 +122,12 @@ public struct Worker: ~Copyable {
       io.ports.receive(slot, into: &batch, memory: &io.memory)
       drawn &+= serve(slot, snapshot: snapshot)
     }
-    mayHaveWork = drawn >= Batch.capacity
+    mayHaveWork = drawn >= Self.fullReadMin
     if let puntPath { drawn &+= serve(puntPath, isBusy: drawn > 0, snapshot: snapshot) }
-    if io.handoff.hasFrames { drawn &+= io.takeOver() }
+    if io.handoff.hasFrames {
+      drawn &+= io.takeOver()
+      if io.handoff.hasFrames { mayHaveWork = true }
+    }
     let hasPendingWork = flushQueues()
     if iterationNumber & Self.settleMask == 0 { settle() }
     reportLearnEvents()
@@ -140,6 +144,8 @@ public struct Worker: ~Copyable {
     return max(drawn, 1)
   }
 
+  /// The fewest frames that fill a driver's read: those of a UDP socket.
+  private static var fullReadMin: Int { Int(CLINUX_RECEIVED_MAX) }
   /// The frame budget per punt socket and iteration, for fairness to other ports.
   private static var laneFramesMax: Int { 4 &* Batch.capacity }
 
@@ -210,10 +216,7 @@ public struct Worker: ~Copyable {
 
   @inline(never)
   private mutating func settle() {
-    // A worker that sleeps after each frame pays for every polled queue in each sleep.
-    io.ports.settle(
-      at: cintrinsics_ticks(), keeping: sharesCore ? 0 : PortTable.polledCountMin,
-      memory: &io.memory)
+    io.ports.settle(at: cintrinsics_ticks(), sharesCore: sharesCore, memory: &io.memory)
     if iterationNumber & Self.fillMask == 0 { io.ports.age(memory: &io.memory) }
   }
 

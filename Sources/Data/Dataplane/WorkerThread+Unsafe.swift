@@ -102,12 +102,13 @@ final class WorkerThread: @unchecked Sendable {
   /// Offers the core to other threads, to learn whether any wants it. Returns the timestamp counter
   /// afterwards.
   private static func probe(_ box: Box) -> UInt64 {
-    // With memif or DPDK the worker keeps its core, and so counts no switches.
-    let switches: UInt64 = box.worker.io.ports.bypassCount > 0 ? 0 : clinux_yield()
-    let ticks: UInt64 = cintrinsics_ticks()
-    box.contention.record(switches: switches, at: ticks)
+    if box.worker.io.ports.bypassCount > 0 {
+      box.contention.keepCore(at: cintrinsics_ticks())
+    } else {
+      box.contention.record(switches: clinux_yield(), at: cintrinsics_ticks())
+    }
     box.worker.sharesCore = box.contention.isShared
-    return ticks
+    return cintrinsics_ticks()
   }
 
   /// Sleeps until frames or a command arrive, for at most one second. Returns the timestamp counter
@@ -118,11 +119,11 @@ final class WorkerThread: @unchecked Sendable {
     box.worker.io.counters.add(1, to: WorkerCounter.sleeps.rawValue)
     box.worker.reader.goOffline()
     if nanoseconds > 0 { clinux_sleep(nanoseconds) }
-    if box.worker.enterSleep() {
-      // A new snapshot wakes no worker, but may resolve queued frames.
-      let milliseconds: CInt = box.worker.output.unresolved.count > 0 ? 2 : 1000
-      box.worker.io.ports.wait(milliseconds: milliseconds, memory: &box.worker.io.memory)
-    }
+    // A new snapshot wakes no worker, but may resolve queued frames.
+    let limit: CInt = box.worker.output.unresolved.count > 0 ? 2 : 1000
+    // A worker that must stay awake still has to learn which sockets are readable.
+    let milliseconds: CInt = box.worker.enterSleep() ? limit : 0
+    box.worker.io.ports.wait(milliseconds: milliseconds, memory: &box.worker.io.memory)
     box.worker.wakeUp()
     box.worker.reader.goOnline()
     let ticks: UInt64 = cintrinsics_ticks()

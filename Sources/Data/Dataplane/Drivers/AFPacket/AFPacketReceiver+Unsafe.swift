@@ -20,6 +20,8 @@ struct AFPacketReceiver: ~Copyable {
   private static var largeCountMax: Int { 4 }
   /// Fits the largest packet. Not a multiple of the page size, to avoid cache set conflicts.
   private static var stride: Int { (1 << 16) &+ 192 }
+  /// The shortest frame that is taken for a segment with others behind it: TCP's default MSS.
+  private static var segmentLengthMin: UInt32 { 536 }
   /// Consecutive empty reads after which the socket is polled only every fourth iteration.
   private static var emptyReadsMax: UInt32 { 16 }
 
@@ -42,8 +44,8 @@ struct AFPacketReceiver: ~Copyable {
   private var sentMark: UInt32 = 0
   /// Whether the last read returned a GSO packet.
   private var wasLarge: Bool = false
-  /// Whether the last read returned as many messages as it asked for.
-  private var wasFull: Bool = false
+  /// Whether the last read was full, or may have ended among the segments of one packet.
+  private var mayHaveMore: Bool = false
   /// Polls since data was last read; the socket is read less often as this grows.
   private var emptyReads: UInt32 = 0
 
@@ -76,10 +78,14 @@ struct AFPacketReceiver: ~Copyable {
     let wanted = wasLarge || emptyReads > 1 ? Self.largeCountMax : Self.messageCountMax
     let count = unsafe clinux_receive_segments(
       descriptor, buffers, Self.stride, messages, UInt32(truncatingIfNeeded: wanted))
-    wasFull = count >= wanted
+    mayHaveMore = false
     guard count > 0 else { return recordSent(before: 0) }
     (message, messageCount, wasLarge, emptyReads) = (0, min(Int(count), wanted), false, 0)
     sentCount = 0
+    let last: clinux_received_segment = unsafe messages[messageCount &- 1]
+    mayHaveMore =
+      messageCount == wanted
+      || (last.offloads.kind == 0 && last.mark >> 12 != 0 && last.length >= Self.segmentLengthMin)
   }
 
   private mutating func recordConsumedAsSent() {
@@ -112,7 +118,7 @@ struct AFPacketReceiver: ~Copyable {
   var isEmpty: Bool { message == messageCount }
 
   /// Whether the last read has emptied the socket, and its messages are consumed.
-  var isDrained: Bool { isEmpty && !wasFull }
+  var isDrained: Bool { isEmpty && !mayHaveMore }
 
   /// The ingress port of the next buffered frame, if any.
   var nextPort: PortIndex? {
