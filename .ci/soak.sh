@@ -23,7 +23,7 @@ slow_parts=(
   'clients:nat:renewal:session,renewal:direct,renewal:relayed'
 )
 release_parts=(
-  "${mixed_parts[@]}" "${slow_parts[@]}" sanitize fuzz hostile
+  "${mixed_parts[@]}" "${slow_parts[@]}" sanitize fuzz hostile test:pktbench
   vm:{default,nics,kernel:bullseye,firewall:bullseye} speed:launch:speed speed:accidents:floods
 )
 
@@ -33,7 +33,7 @@ night_parts=(
   clients:{newer-dockers,podman,growth,chaos,combinations,page}
   clients:kubernetes{,-scale,-services,-dual-stack,-keys}
   vm:{default,nics,pair,vhost,weave} vm:{kernel,firewall}:{bullseye,trixie}
-  test:{integration,unit,mesh,hosts,names,growth} sanitize fuzz hostile bench
+  test:{integration,pktbench,unit,mesh,hosts,names,growth} sanitize fuzz hostile bench
 )
 
 # `outdated` means passed on another tree.
