@@ -53,10 +53,10 @@ struct WakeupModeratorTests {
 
   /// Returns the delay of the sleep after one iteration.
   private mutating func delay(
-    lane: Int, count: Int = 1, length: Int = 100, after gap: UInt64 = 10_000, cost: UInt64 = 5000
+    port: Int, count: Int = 1, length: Int = 100, after gap: UInt64 = 10_000, cost: UInt64 = 5000
   ) -> UInt64 {
     var arrivals = WakeupModerator.Arrivals()
-    arrivals.add(packetCount: count, bytes: UInt64(count * length), lane: lane)
+    arrivals.add(packetCount: count, bytes: UInt64(count * length), from: UInt16(port))
     let started = now + gap
     now = started + cost * UInt64(count)
     moderator.record(arrivals, from: started, to: now)
@@ -65,26 +65,34 @@ struct WakeupModeratorTests {
 
   @Test(arguments: [1, 4, WakeupModerator.burstCount - 1])
   mutating func fewClientsAreNeverDelayed(clients: Int) {
-    let delays = (0..<200).map { delay(lane: $0 / clients % 2) }
+    let delays = (0..<200).map { delay(port: $0 / clients % 2) }
     #expect(delays.allSatisfy { $0 == 0 })
   }
 
-  @Test mutating func sparseOrLargePacketsAreNeverDelayed() {
-    let sparse = (0..<50).map { _ in delay(lane: 0, after: WakeupModerator.gapTicksMax + 1) }
-    let large = (0..<50).map { _ in delay(lane: 0, count: 8, length: 1400) }
+  @Test mutating func packetsOneRoundTripApartOrLargeAreNeverDelayed() {
+    let sparse = (0..<50).map { _ in delay(port: 0, after: 30_000) }
+    let large = (0..<50).map { _ in delay(port: 0, count: 8, length: 1400) }
     #expect((sparse + large).allSatisfy { $0 == 0 })
   }
 
+  @Test mutating func aReplyThroughAnotherQueueEndsABurst() {
+    for _ in 0..<50 {
+      let request = delay(port: 0)
+      moderator.record(WakeupModerator.Arrivals(source: .mixed), from: now, to: now)
+      #expect(request == 0)
+    }
+  }
+
   @Test mutating func aBurstDelaysWakeupsForAWhile() {
-    let burst = (0..<WakeupModerator.burstCount).map { _ in delay(lane: 1) }
+    let burst = (0..<WakeupModerator.burstCount).map { _ in delay(port: 1) }
     #expect(burst.dropLast().allSatisfy { $0 == 0 } && burst.last == 50_000)
     let withoutArrivals = moderator.takeDelay(at: now)
-    let (soon, later) = (delay(lane: 0), delay(lane: 1, after: WakeupModerator.holdTicks))
+    let (soon, later) = (delay(port: 0), delay(port: 1, after: WakeupModerator.holdTicks))
     #expect([withoutArrivals, soon, later] == [0, 50_000, 0])
   }
 
   @Test mutating func theDelayHasALimit() {
-    let slow = delay(lane: 0, count: 32, cost: 1 << 20)
+    let slow = delay(port: 0, count: 32, cost: 1 << 20)
     #expect(slow == WakeupModerator.delayNanosecondsMax)
   }
 }

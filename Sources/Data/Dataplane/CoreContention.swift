@@ -31,7 +31,7 @@ struct CoreContention {
   /// Whether an idle, polling worker should offer its core to other threads and call `record`.
   func isProbeDue(at ticks: UInt64) -> Bool { ticks &- probeTicks >= Self.probeIntervalTicks }
 
-  /// Takes the place of `record` for a worker that polls whoever else wants its core.
+  /// Takes the place of `record` for a worker that must poll even on a shared core.
   mutating func keepCore(at ticks: UInt64) { (isShared, probeTicks, window) = (false, ticks, nil) }
 
   /// Records the thread's total of involuntary context switches.

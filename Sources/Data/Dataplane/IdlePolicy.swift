@@ -2,7 +2,7 @@
 
 internal import Forwarding
 
-/// Decides after each iteration whether the worker continues, pauses or sleeps.
+/// Decides after each iteration whether a worker on its own core continues, pauses or sleeps.
 ///
 /// An idle worker first spins with growing pauses, because the next frame often arrives within
 /// microseconds, and then sleeps. It sleeps sooner during a stream: bulk transfers

@@ -4,17 +4,24 @@
 ///
 /// A wakeup for each request costs as much as forwarding the request. A delay lets requests share a
 /// wakeup and a datagram, but leaves the core idle unless many are in flight. A burst of small
-/// packets, with none in the opposite direction between them, shows that many are.
+/// packets from one port, with no reply between them, shows that many are.
 struct WakeupModerator {
-  /// The small packets that one iteration has read from the punt path.
+  /// The packets that one iteration has received.
   struct Arrivals {
+    enum Source: Equatable {
+      case nothing
+      case port(slot: UInt16)
+      /// Several ports, or a queue other than the punt path.
+      case mixed
+    }
+
+    /// The number of small packets from the punt path.
     var count: Int = 0
-    /// One bit for each punt socket that had any packet.
-    var lanes: UInt8 = 0
+    var source: Source = .nothing
 
     /// Adds one batch. Large packets belong to few messages, and so are not counted.
-    mutating func add(packetCount: Int, bytes: UInt64, lane: Int) {
-      lanes |= 1 &<< UInt8(truncatingIfNeeded: lane)
+    mutating func add(packetCount: Int, bytes: UInt64, from slot: UInt16) {
+      source = source == .nothing || source == .port(slot: slot) ? .port(slot: slot) : .mixed
       if bytes < UInt64(truncatingIfNeeded: packetCount) &* 1024 { count &+= packetCount }
     }
   }
@@ -41,13 +48,14 @@ struct WakeupModerator {
 
   /// Records an iteration and the timestamp counter at its start and end.
   mutating func record(_ arrivals: Arrivals, from started: UInt64, to ended: UInt64) {
-    guard arrivals.lanes != 0 else { return }
-    if (burst.lanes | arrivals.lanes).nonzeroBitCount > 1
-      || started &- arrivalTicks > Self.gapTicksMax
+    guard arrivals.source != .nothing else { return }
+    // Another worker or the kernel may forward the replies, but a round trip leaves a longer gap.
+    let gapMax: UInt64 = min((ended &- started) &* 4, Self.gapTicksMax)
+    if arrivals.source != burst.source || burst.source == .mixed || started &- arrivalTicks > gapMax
     {
       (burst.count, burstTicks) = (0, 0)
     }
-    burst = Arrivals(count: burst.count &+ arrivals.count, lanes: arrivals.lanes)
+    burst = Arrivals(count: burst.count &+ arrivals.count, source: arrivals.source)
     burstTicks &+= ended &- started
     (arrivalTicks, hasArrivals) = (ended, true)
     guard burst.count >= Self.burstCount else { return }

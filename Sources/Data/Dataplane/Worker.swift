@@ -154,7 +154,7 @@ public struct Worker: ~Copyable {
   private mutating func serve(_ path: PuntReader, isBusy: Bool, snapshot: ForwardingSnapshot) -> Int
   {
     var drawn = 0
-    arrivals = WakeupModerator.Arrivals()
+    arrivals = WakeupModerator.Arrivals(source: isBusy ? .mixed : .nothing)
     for lane in 0..<PuntReader.laneCount {
       path.refill(lane, isWorkerBusy: isBusy)
       let limit = drawn &+ Self.laneFramesMax
@@ -167,7 +167,7 @@ public struct Worker: ~Copyable {
         let bytes = path.draw(
           lane, into: &batch, memory: &io.memory, losses: io.ports.losses(of: slot))
         io.ports.recordReceived(TransmitCounts(count: batch.count, bytes: bytes), at: slot)
-        arrivals.add(packetCount: batch.count, bytes: bytes, lane: lane)
+        arrivals.add(packetCount: batch.count, bytes: bytes, from: slot)
         // Without GRO, a stream arrives as single datagrams.
         if bytes >= 1 << 14, !batch.isGSO { streamIteration = iterationNumber }
         drawn &+= max(serve(slot, snapshot: snapshot), 1)
