@@ -57,8 +57,9 @@ final class WorkerThread: @unchecked Sendable {
     box.worker.io.memory.prefault()
     clinux_request_prompt_wakeups()
     var started = cintrinsics_ticks()
-    while !box.worker.isStopping {
+    while true {
       let drawn = box.worker.runIteration()
+      if box.worker.isStopping { break }
       let ended = cintrinsics_ticks()
       if drawn > 0 {
         box.worker.io.counters.add(ended &- started, to: WorkerCounter.busyTicks.rawValue)
