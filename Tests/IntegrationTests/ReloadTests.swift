@@ -81,6 +81,8 @@ extension RealHosts {
     @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
     func portThatIsServedIsRefusedToOthers(datapath: String) throws {
       try Testbed.run(containers: 1, datapath: datapath) { bed in
+        // The port is free for a moment while it passes from the workers to the tunnel socket.
+        if datapath == "automatic" { try bed.a.waitForSocket(at: 4789, isTunnel: true) }
         try bed.a.namespace.ip(
           "link add vxlan0 type vxlan id 43 dstport 4789 remote \(bed.a.place.peer) dev eth0")
         #expect(throws: (any Error).self) { try bed.a.namespace.ip("link set vxlan0 up") }
