@@ -5,7 +5,7 @@
 /// A worker that sleeps at once is rarely preempted, and so cannot see that its core has become
 /// free. The verdict therefore expires, and fewer switches renew it than first led to it.
 struct CoreContention {
-  /// Whether other threads were found to want the core.
+  /// Whether the scheduler has recently preempted the worker often, to run other threads.
   private(set) var isShared: Bool = false
   /// The timestamp counter at the last probe.
   private var probeTicks: UInt64 = 0
@@ -13,14 +13,17 @@ struct CoreContention {
   /// shared within the window. Nil while the verdict holds, and before the first probe.
   private var window: (start: UInt64, limit: UInt64)?
 
-  /// About 0.2 ms.
+  /// The least time between two calls of `sched_yield`: about 0.2 ms.
   static var probeIntervalTicks: UInt64 { 1 << 19 }
-  /// About 0.1 s.
+  /// The period over which context switches are counted: about 0.1 s.
   static var windowTicks: UInt64 { 1 << 28 }
-  /// About one second. On a busy host, each renewal delays frames by a few time slices.
+  /// How long a core counts as shared before the worker tests it again: about one second. On a
+  /// busy host, each test delays frames by a few time slices.
   static var verdictTicks: UInt64 { 1 << 31 }
-  /// Switches in one window. Kernel threads and timers cause fewer.
+  /// The involuntary context switches within `windowTicks` that mark the core as shared. The
+  /// threshold is meant to exceed what kernel threads cause on an otherwise idle core.
   static var switchesToShare: UInt64 { 8 }
+  /// The lower threshold for a core that was shared at the last test.
   static var switchesToRenew: UInt64 { 2 }
 
   /// Whether the core is the worker's own, or the verdict is due for renewal.

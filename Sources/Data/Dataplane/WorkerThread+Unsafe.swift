@@ -100,8 +100,8 @@ final class WorkerThread: @unchecked Sendable {
     return sleep(box, ignoringFramesFor: box.worker.carriesStream ? 0 : delay)
   }
 
-  /// Offers the core to other threads, to learn whether any wants it. Returns the timestamp counter
-  /// afterwards.
+  /// Calls `sched_yield`, which causes a context switch if another thread waits for this core.
+  /// Returns the CPU's timestamp counter at the start of the next iteration.
   private static func probe(_ box: Box) -> UInt64 {
     if box.worker.io.ports.bypassCount > 0 {
       box.contention.keepCore(at: cintrinsics_ticks())
@@ -112,8 +112,8 @@ final class WorkerThread: @unchecked Sendable {
     return cintrinsics_ticks()
   }
 
-  /// Sleeps until frames or a command arrive, for at most one second. Returns the timestamp counter
-  /// afterwards.
+  /// Sleeps until frames or a command arrive, for at most one second.
+  /// Returns the CPU's timestamp counter at the wakeup.
   ///
   /// The snapshot reader goes offline so that old pages can be reclaimed.
   private static func sleep(_ box: Box, ignoringFramesFor nanoseconds: UInt64) -> UInt64 {

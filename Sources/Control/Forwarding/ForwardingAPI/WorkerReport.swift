@@ -13,7 +13,7 @@ package struct WorkerReport: Codable, Sendable, Equatable {
   package enum State: String, Codable, Sendable {
     /// Polling for frames.
     case running
-    /// Blocked in `poll()`.
+    /// Blocked until a frame or a command arrives.
     case sleeping
   }
 

@@ -44,7 +44,8 @@ struct AFPacketReceiver: ~Copyable {
   private var sentMark: UInt32 = 0
   /// Whether the last read returned a GSO packet.
   private var wasLarge: Bool = false
-  /// Whether the last read was full, or may have ended among the segments of one packet.
+  /// Whether the socket may hold more messages: the last `recvmmsg` filled all its buffers, or
+  /// the kernel may still be queueing the other segments of a GSO packet.
   private var mayHaveMore: Bool = false
   /// Polls since data was last read; the socket is read less often as this grows.
   private var emptyReads: UInt32 = 0
