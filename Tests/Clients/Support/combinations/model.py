@@ -271,9 +271,23 @@ class Model:
         return [one for one in self.containers.values()
                 if (one.app, one.subnet) == (service.app, service.subnet)]
 
+    def nested_replicas(self, service):
+        """Containers of a subnet inside the service's own are selected if no others match."""
+        if any(one.host != self.failed_host for one in self.replicas(service)):
+            return []
+        return [one for one in self.containers.values()
+                if one.app == service.app and one.subnet != service.subnet
+                and ip_network(one.subnet).subnet_of(ip_network(service.subnet))]
+
     def balanced(self, client, service, replicas, family, port):
         """A connection must succeed if every replica that may be chosen admits and answers it."""
         lost = [one for one in replicas if one.host == self.failed_host]
+        if nested := self.nested_replicas(service):
+            # Isolation keeps other containers out, and a replica may have no route for its reply.
+            reached = [one for one in nested if not client.app or not one.is_isolated]
+            reached += lost if self.failed_host_is_connected else []
+            return Expectation(frozenset(one.name for one in reached if one in lost
+                                         or self.admits(client, one, family, port)), False)
         usable = [one for one in replicas
                   if one not in lost and (one.is_listening or not service.is_checked)]
         working = [one for one in usable
