@@ -19,7 +19,7 @@ import Testing
   private static let secret = [UInt8](1...12)
 
   /// Both directions share one key here, so that the switch can decrypt its own envelopes.
-  private func bench(
+  func bench(
     _ way: NeighbourWay, hasKey: Bool = true, limit: Int = 1400
   ) throws -> SecureBench {
     var security = SecurityOptions()
@@ -44,7 +44,7 @@ import Testing
   }
 
   /// Returns what the relay forwards to peer 3, after decrypting with the relay's keys.
-  private func forwarded(_ sent: [PortIndex: [[UInt8]]], _ bench: SecureBench) throws -> [[UInt8]] {
+  func forwarded(_ sent: [PortIndex: [[UInt8]]], _ bench: SecureBench) throws -> [[UInt8]] {
     let all = try bench.deliveries(sent[MemorySwitch.underlay] ?? [])[2] ?? []
     return all.filter { $0.destination == 3 }.map(\.frame)
   }

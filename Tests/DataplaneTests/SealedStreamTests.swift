@@ -11,10 +11,10 @@ import Testing
 
 /// Tests encryption of GSO packets and decryption of GRO-coalesced sleeve datagrams.
 struct SealedStreamTests {
-  private let data = (0..<30_500).map { UInt8(truncatingIfNeeded: $0 * 7 + $0 / 251) }
+  let data = (0..<30_500).map { UInt8(truncatingIfNeeded: $0 * 7 + $0 / 251) }
 
   /// Returns a TCP segment that carries `data[range]`, with a complete or partial checksum.
-  private func segment(
+  func segment(
     _ range: Range<Int>, to station: Int = 2, flags: UInt8 = 0x10, isFinished: Bool
   ) -> [UInt8] {
     var builder = FrameBuilder(sourceMAC: stationMAC(1), destinationMAC: stationMAC(station))
@@ -29,12 +29,12 @@ struct SealedStreamTests {
     return frame
   }
 
-  private func ranges(size: Int = 1000) -> [Range<Int>] {
+  func ranges(size: Int = 1000) -> [Range<Int>] {
     stride(from: 0, to: data.count, by: size).map { $0..<min($0 + size, data.count) }
   }
 
   /// Verifies each IPv4 header checksum, then strips the checksum and identification fields.
-  private func unnumbered(_ frames: [[UInt8]]?) -> [[UInt8]] {
+  func unnumbered(_ frames: [[UInt8]]?) -> [[UInt8]] {
     (frames ?? []).map { frame in
       #expect(internetChecksum(Array(frame[14..<34])) == 0)
       return Array(frame[..<18] + frame[20..<24] + frame[26...])

@@ -208,11 +208,16 @@ extension Worker {
     guard var joined = SleeveGROCursor(packet, offload, &io, snapshot: snapshot) else {
       return forwardSegments(offload, slot, snapshot: snapshot)
     }
-    while joined.openNext(&decrypt) {
-      while let segments = joined.nextSegments(&decrypt, &unpack, &io) {
+    while joined.openNext(&decrypt, &io, snapshot: snapshot) {
+      while let run = joined.nextRun(bypassesStages: !isObserved, &unpack, &io, snapshot: snapshot)
+      {
         unpackAll(slot, snapshot: snapshot)
-        joined.fill(&batch, with: segments, &io, snapshot: snapshot)
-        forwardUnpacked(slot, snapshot: snapshot)
+        switch run {
+        case .relayed(let envelopes): output.relay(envelopes, &io, snapshot: snapshot)
+        case .segments(let segments):
+          joined.fill(&batch, with: segments, &io, snapshot: snapshot)
+          forwardUnpacked(slot, snapshot: snapshot)
+        }
       }
       unpackAll(slot, snapshot: snapshot)
     }

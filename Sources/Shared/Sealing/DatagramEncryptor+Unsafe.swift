@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Encrypts sleeve datagrams out of place, using a reserved range of sequence numbers.
+/// Encrypts sleeve datagrams one by one, using a reserved range of sequence numbers.
 ///
 /// Why this is sound: a value lives only within one worker iteration, during which its key cannot
 /// be removed. It is noncopyable, so no sequence number is reused. Lengths are checked for each
@@ -26,23 +26,33 @@ public struct DatagramEncryptor: ~Copyable {
   /// `FrameKey.Layout.sleeveTextOffset` bytes longer than `text`.
   @_lifetime(datagram: copy datagram)
   public mutating func seal(_ text: Span<UInt8>, into datagram: inout MutableSpan<UInt8>) -> Bool {
-    let count: Int = datagram.count
-    guard number < end, !text.isEmpty, count == text.count &+ EncryptedPacketLayout.sleeveOverhead
-    else {
-      return false
+    guard datagram.count == text.count &+ EncryptedPacketLayout.sleeveOverhead else { return false }
+    return unsafe text.withUnsafeBytes { source in
+      unsafe datagram.withUnsafeMutableBytes { unsafe seal(from: source.baseAddress, into: $0) }
     }
+  }
+
+  /// Encrypts a datagram in place. Returns false, writing nothing, if no sequence number is left or
+  /// the datagram has no text.
+  @_lifetime(datagram: copy datagram)
+  public mutating func seal(_ datagram: inout MutableSpan<UInt8>) -> Bool {
+    unsafe datagram.withUnsafeMutableBytes { unsafe seal(from: nil, into: $0) }
+  }
+
+  /// `source` is nil if the text is already in the datagram.
+  @inline(__always)
+  private mutating func seal(
+    from source: UnsafeRawPointer?, into datagram: UnsafeMutableRawBufferPointer
+  ) -> Bool {
+    let (count, overhead): (Int, Int) = (datagram.count, EncryptedPacketLayout.sleeveOverhead)
+    guard number < end, count > overhead, let start = datagram.baseAddress else { return false }
     let (slot, attributes, number): (KeySlot, KeyAttributes, UInt64) = (slot, attributes, number)
     let sequence: PacketSequence = sequence
     self.number &+= 1
-    unsafe text.withUnsafeBytes { source in
-      unsafe datagram.withUnsafeMutableBytes { packet in
-        let (from, into) =
-          unsafe (source.baseAddress.unsafelyUnwrapped, packet.baseAddress.unsafelyUnwrapped)
-        unsafe CipherScratchMemory.withScratch(hasKeystream: attributes.isSecretbox) { scratch in
-          unsafe PacketCipher(slot, attributes, sequence, scratch)
-            .seal(from: from, into: into, count: count, number: number)
-        }
-      }
+    let text: UnsafeRawPointer = unsafe source ?? UnsafeRawPointer(start + overhead)
+    unsafe CipherScratchMemory.withScratch(hasKeystream: attributes.isSecretbox) { scratch in
+      unsafe PacketCipher(slot, attributes, sequence, scratch)
+        .seal(from: text, into: start, count: count, number: number)
     }
     return true
   }

@@ -67,18 +67,12 @@ struct PendingTransmitFrames: ~Copyable {
         break
       }
       if isChecked {
-        if run.count == 1, !Self.isSound(first, run.layout) { break }
-        if !Self.isSound(next, run.layout) { break }
+        if run.count == 1, !hasValidChecksum(first, run.layout) { break }
+        if !hasValidChecksum(next, run.layout) { break }
       }
       run = longer
     }
     return run.count > 1 ? run : nil
-  }
-
-  private static func isSound(_ frame: Span<UInt8>, _ layout: OffloadHeaderOffsets) -> Bool {
-    let pseudo = layout.pseudoSum(frame, dataLength: frame.count &- layout.headerLength)
-    let sum = pseudo &+ longSum(frame.extracting(droppingFirst: layout.transport))
-    return InternetChecksum.fold(sum) == .max
   }
 
   /// Segments a GSO packet into the empty queue and frees it. Returns the number of segments

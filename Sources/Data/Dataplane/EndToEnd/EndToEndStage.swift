@@ -33,6 +33,12 @@ struct EndToEndStage: ~Copyable {
     lane = Lane(worker, marking: .unmarked).number
   }
 
+  /// Returns the part of an envelope that has the layout of a sleeve datagram.
+  @inline(__always)
+  static func datagram(in envelope: Range<Int>) -> Range<Int> {
+    (envelope.lowerBound &+ Int(datagramOffset))..<envelope.upperBound
+  }
+
   // MARK: Sending
 
   /// Encrypts the frames for peers that are reached through relays. Runs before encapsulation.
@@ -80,9 +86,17 @@ struct EndToEndStage: ~Copyable {
     return true
   }
 
+  /// Reserves sequence numbers for `count` envelopes. Returns nil without a key or enough numbers.
+  mutating func sealer(for count: Int, to record: EndpointRecord) -> DatagramEncryptor? {
+    guard let sealer = keys.sealer(for: count, key: record.endToEndKey, lane: lane),
+      sealer.remainingCount == count
+    else { return nil }
+    return sealer
+  }
+
   /// Returns the part of the envelope to encrypt. Clamps the MSS first, as relays no longer can.
-  @inline(__always)
-  private mutating func prependHeader(
+  @inline(__always) @discardableResult
+  mutating func prependHeader(
     to frame: inout Frame, _ record: EndpointRecord, _ memory: inout FrameMemory
   ) -> Frame {
     if memory.mayBeSYN(frame) { memory.clampSegmentSize(of: frame, to: record.ownFrameLengthMax) }
@@ -138,7 +152,8 @@ struct EndToEndStage: ~Copyable {
       batch.indirectRows &= batch.indirectRows &- 1
       guard let record = snapshot.record(of: Location(bits: batch.origins[row])) else { continue }
       let frame: Frame = batch.frames[row]
-      guard record.endToEnd.contains(.decrypts), !batch.isGSO, Self.isEnvelope(frame, io.memory)
+      guard record.endToEnd.contains(.decrypts), !batch.isGSO,
+        Self.isEnvelope(io.memory.bytes(of: frame))
       else {
         // `ParseStage` punts or drops every control frame.
         if record.endToEnd.contains(.verifies), io.memory.isUnicast(frame),
@@ -167,10 +182,9 @@ struct EndToEndStage: ~Copyable {
   }
 
   @inline(__always)
-  private static func isEnvelope(_ frame: Frame, _ memory: borrowing FrameMemory) -> Bool {
-    frame.length >= overhead &+ UInt32(EthernetHeader.length)
-      && memory.word(of: frame, at: 0).byteSwapped >> 16 == address
-      && UInt16(truncatingIfNeeded: memory.word(of: frame, at: 6).byteSwapped) == etherType
+  static func isEnvelope(_ frame: Span<UInt8>) -> Bool {
+    frame.count >= Int(overhead) &+ EthernetHeader.length && frame.loadUInt48(at: 0) == address
+      && frame.loadUInt16(at: 12) == etherType
   }
 
   @inline(__always)

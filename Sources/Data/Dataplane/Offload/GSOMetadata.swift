@@ -157,6 +157,13 @@ func finishedChecksum(of sum: UInt64) -> UInt16 {
   return checksum == 0 ? .max : checksum
 }
 
+/// Whether a frame's TCP or UDP checksum is complete and correct.
+func hasValidChecksum(_ frame: Span<UInt8>, _ layout: OffloadHeaderOffsets) -> Bool {
+  let pseudo: UInt64 = layout.pseudoSum(frame, dataLength: frame.count &- layout.headerLength)
+  let sum: UInt64 = pseudo &+ longSum(frame.extracting(droppingFirst: layout.transport))
+  return InternetChecksum.fold(sum) == .max
+}
+
 extension Batch {
   /// Replaces the frames with a GSO packet's segments from number `first` on.
   mutating func cut(

@@ -11,7 +11,8 @@ internal import Wire
 /// Datagrams are decrypted in the receive buffer. Consecutive segments of one flow with partial
 /// checksums become one GSO packet, whose payload is not copied. It passes the stages once and is
 /// checksummed only if it must be segmented, since the AEAD tag guarantees integrity. No record is
-/// read before authentication. Other datagrams are copied into chunks and take the normal path.
+/// read before authentication. Segments in envelopes are coalesced too, and envelopes in transit
+/// are relayed together. Other datagrams are copied into chunks and take the normal path.
 struct SleeveGROCursor {
   private let offload: GSOMetadata
   private let borrowed: BorrowedPayload
@@ -22,6 +23,16 @@ struct SleeveGROCursor {
   private var opened: Range<Int> = 0..<0
   /// The index of the first unread datagram.
   private var next: Int = 0
+  /// A bitmap of the `opened` datagrams that failed decryption and were counted as dropped.
+  private var failed: UInt64 = 0
+  /// A bitmap of the `opened` datagrams whose envelope has been replaced with its frame.
+  private var envelopes: UInt64 = 0
+
+  /// Consecutive datagrams that are forwarded together.
+  enum Run {
+    case segments(Segments)
+    case relayed(RelayedEnvelopes)
+  }
 
   /// Consecutive segments of one flow.
   struct Segments {
@@ -30,6 +41,8 @@ struct SleeveGROCursor {
     /// The offset of the first segment's Ethernet header in the buffer.
     fileprivate let start: Int
     fileprivate let source: PeerName
+    /// Whether the source peer itself has authenticated the segments.
+    fileprivate let areFromEnvelopes: Bool
   }
 
   /// Returns nil unless all datagrams belong to the same encrypted sleeve link.
@@ -65,34 +78,71 @@ struct SleeveGROCursor {
     return name
   }
 
-  /// Decrypts the next datagrams; returns false if none is left.
-  mutating func openNext(_ decrypt: inout DecryptStage) -> Bool {
+  /// Decrypts the next datagrams, and the envelopes for this host in them. Returns false if no
+  /// datagram is left.
+  @inline(never)
+  mutating func openNext(
+    _ decrypt: inout DecryptStage, _ io: inout StageResources, snapshot: ForwardingSnapshot
+  ) -> Bool {
     guard next < offload.segmentCount else { return false }
-    opened = next..<min(next &+ CryptoBatch.capacity, offload.segmentCount)
-    decrypt.open(opened, of: offload, borrowed, keys)
+    (opened, envelopes) = (next..<min(next &+ CryptoBatch.capacity, offload.segmentCount), 0)
+    failed = decrypt.open(count: opened.count, in: borrowed.buffer, &io) { [self] place in
+      (borrowed.range(of: next &+ place, offload), keys)
+    }
+    if snapshot.endToEndRules.contains(.decrypts) { openEnvelopes(&decrypt, &io, snapshot) }
     return true
   }
 
-  /// Finds the next two or more decrypted datagrams that form a GSO packet. The datagrams before
-  /// them are queued in `unpack`, which the caller must drain first to keep the order.
+  /// Replaces each envelope that fills a datagram with a record of the frame inside.
   @inline(never)
-  mutating func nextSegments(
-    _ decrypt: inout DecryptStage, _ unpack: inout SleeveUnpackStage, _ io: inout StageResources
-  ) -> Segments? {
+  private mutating func openEnvelopes(
+    _ decrypt: inout DecryptStage, _ io: inout StageResources, _ snapshot: ForwardingSnapshot
+  ) {
+    var (buffer, found): (BorrowedBuffer, UInt64) = (borrowed.buffer, 0)
+    failed |= decrypt.open(count: opened.count, in: buffer, &io) { [self] place in
+      guard let (frame, fate) = envelope(in: next &+ place, snapshot), fate.isIndirect,
+        let peer = snapshot.record(of: fate.origin), peer.endToEnd.contains(.decrypts)
+      else { return nil }
+      found |= bit(next &+ place)
+      return (EndToEndStage.datagram(in: frame), ReceiveKeyIndices(peer))
+    }
+    for number in opened where found & bit(number) != 0 {
+      guard let (frame, fields) = onlyFrame(in: number) else { continue }
+      envelopes |= bit(number)
+      _ = buffer.prependRecordHeader(
+        to: frame.dropFirst(EndToEndState.overhead), from: fields.source, to: fields.destination)
+    }
+  }
+
+  /// Finds the next two or more decrypted datagrams that can stay together. The datagrams before
+  /// them are queued in `unpack`, which the caller must drain first to keep the order.
+  ///
+  /// Envelopes in transit form a run only if `bypassesStages`.
+  @inline(never)
+  mutating func nextRun(
+    bypassesStages: Bool, _ unpack: inout SleeveUnpackStage, _ io: inout StageResources,
+    snapshot: ForwardingSnapshot
+  ) -> Run? {
     let buffer: BorrowedBuffer = borrowed.buffer
     while next < opened.upperBound {
-      if let reason = decrypt.failure(at: next &- opened.lowerBound) {
-        io.counters.add(1, dropped: reason)
-      } else if let segments = join(&decrypt) {
+      if let segments = join() {
         next &+= segments.run.count
-        return segments
-      } else if let copy = io.memory.allocateFrame(length: records(of: next).count) {
-        io.memory.scatter(buffer.bytes(records(of: next)), into: copy, at: 0)
-        unpack.append(DecryptedDatagram(records: copy, link: link, sender: sender))
-      } else {
-        io.counters.add(1, dropped: .noFrameForCopy)
+        return .segments(segments)
       }
-      next &+= 1
+      if bypassesStages, let relayed = relayedEnvelopes(snapshot) {
+        next &+= relayed.count
+        return .relayed(relayed)
+      }
+      defer { next &+= 1 }
+      guard failed & bit(next) == 0 else { continue }
+      guard let copy = io.memory.allocateFrame(length: records(of: next).count) else {
+        io.counters.add(1, dropped: .noFrameForCopy)
+        continue
+      }
+      io.memory.scatter(buffer.bytes(records(of: next)), into: copy, at: 0)
+      unpack.append(
+        DecryptedDatagram(
+          records: copy, link: link, sender: sender, isFromEnvelope: isFromEnvelope(next)))
     }
     return nil
   }
@@ -114,24 +164,30 @@ struct SleeveGROCursor {
     run.join(&head)
     let fields = SleeveRecordFields(
       source: segments.source, destination: snapshot.name, frameLength: 0)
-    batch.append(
-      packet, SleeveRecordVerdict(fields, from: snapshot.endpoints[Int(link.number)], snapshot),
-      via: link)
+    var fate = SleeveRecordVerdict(fields, from: snapshot.endpoints[Int(link.number)], snapshot)
+    if segments.areFromEnvelopes { fate.isIndirect = false }
+    batch.append(packet, fate, via: link)
     batch.offload = segments.offload
   }
 
-  /// Coalesces the authenticated datagram `next` with the following segments of its flow.
+  /// Coalesces the datagram `next` with the following segments of its flow.
+  ///
+  /// Frames from envelopes have complete checksums. They are verified, because coalescing would
+  /// hide a checksum that was already wrong at the sender.
   @inline(__always)
-  private func join(_ decrypt: inout DecryptStage) -> Segments? {
-    let buffer: BorrowedBuffer = borrowed.buffer
+  private func join() -> Segments? {
+    let (buffer, areFromEnvelopes): (BorrowedBuffer, Bool) = (borrowed.buffer, isFromEnvelope(next))
     // Coalesce across PSH: the sender's bursts are not aligned with its GSO packets.
     guard let (first, source) = segment(in: next),
-      var run = CoalescedSegments(buffer.bytes(first), passesPush: true)
+      var run = CoalescedSegments(buffer.bytes(first), passesPush: true),
+      !areFromEnvelopes || hasValidChecksum(buffer.bytes(first), run.layout)
     else { return nil }
     for number in (next &+ 1)..<opened.upperBound {
-      guard case nil = decrypt.failure(at: number &- opened.lowerBound),
+      // A relay must not be able to add a segment of its own to those from envelopes.
+      guard isFromEnvelope(number) == areFromEnvelopes,
         let (frame, peer) = segment(in: number), peer == source,
-        let longer = run.continued(by: buffer.bytes(frame), after: buffer.bytes(first))
+        let longer = run.continued(by: buffer.bytes(frame), after: buffer.bytes(first)),
+        !areFromEnvelopes || hasValidChecksum(buffer.bytes(frame), run.layout)
       else { break }
       run = longer
     }
@@ -142,25 +198,84 @@ struct SleeveGROCursor {
     else { return nil }
     joined.borrowed = BorrowedPayload(
       buffer: buffer, start: first.lowerBound &+ header, stride: borrowed.stride)
-    return Segments(run: run, offload: joined, start: first.lowerBound, source: source)
+    return Segments(
+      run: run, offload: joined, start: first.lowerBound, source: source,
+      areFromEnvelopes: areFromEnvelopes)
   }
+
+  /// Returns the envelopes in transit from datagram `next` on that have the same source peer,
+  /// destination peer and lane.
+  @inline(never)
+  private func relayedEnvelopes(_ snapshot: ForwardingSnapshot) -> RelayedEnvelopes? {
+    guard let (first, fate) = envelope(in: next, snapshot), let receiver = fate.verdict.relayed,
+      first.count >= CoalescedSegments.sizeMin,
+      snapshot.endpoints[Int(receiver.number)].sealsSleeve(frameLength: first.count)
+    else { return nil }
+    let (buffer, fields): (BorrowedBuffer, SleeveRecordFields?) =
+      (borrowed.buffer, onlyFrame(in: next)?.fields)
+    var (end, last): (Int, Range<Int>) = (next &+ 1, first)
+    while end < opened.upperBound, let (frame, other) = onlyFrame(in: end),
+      other.source == fields?.source, other.destination == fields?.destination,
+      EndToEndStage.isEnvelope(buffer.bytes(frame)),
+      buffer.bytes(frame).loadUInt48(at: 6) == buffer.bytes(first).loadUInt48(at: 6)
+    { (end, last) = (end &+ 1, frame) }
+    guard end &- next > 1 else { return nil }
+    return RelayedEnvelopes(
+      buffer: buffer, first: records(of: next), stride: borrowed.stride, count: end &- next,
+      end: last.upperBound, receiver: receiver)
+  }
+
+  // MARK: One datagram
+
+  /// Returns a decrypted datagram's bit in `failed` and `envelopes`.
+  @inline(__always)
+  private func bit(_ number: Int) -> UInt64 {
+    1 &<< UInt64(truncatingIfNeeded: number &- opened.lowerBound)
+  }
+
+  @inline(__always)
+  private func isFromEnvelope(_ number: Int) -> Bool { envelopes & bit(number) != 0 }
 
   @inline(__always)
   private func records(of number: Int) -> Range<Int> {
     let datagram: Range<Int> = borrowed.range(of: number, offload)
-    return (datagram.lowerBound &+ FrameKey.Layout.sleeveTextOffset)..<datagram.upperBound
+    let skipped: Int =
+      FrameKey.Layout.sleeveTextOffset &+ (isFromEnvelope(number) ? EndToEndState.overhead : 0)
+    return (datagram.lowerBound &+ skipped)..<datagram.upperBound
   }
 
-  /// Returns nil unless the datagram holds exactly one frame with a partial checksum.
+  /// Returns nil unless the datagram is authentic and holds exactly one frame.
   @inline(__always)
-  private func segment(in number: Int) -> (frame: Range<Int>, source: PeerName)? {
+  private func onlyFrame(in number: Int) -> (frame: Range<Int>, fields: SleeveRecordFields)? {
     let (records, buffer): (Range<Int>, BorrowedBuffer) = (records(of: number), borrowed.buffer)
     let frame: Range<Int> = (records.lowerBound &+ SleeveRecordHeader.length)..<records.upperBound
-    guard let fields = SleeveRecordFields(beginning: buffer.bytes(records)),
-      fields.destination == SleeveRecordFields.partialChecksumDestination,
+    guard failed & bit(number) == 0,
+      let fields = SleeveRecordFields(beginning: buffer.bytes(records)),
       Int(fields.frameLength) == frame.count
     else { return nil }
+    return (frame, fields)
+  }
+
+  /// Returns the datagram's only frame if it has a partial checksum or came out of an envelope.
+  @inline(__always)
+  private func segment(in number: Int) -> (frame: Range<Int>, source: PeerName)? {
+    guard let (frame, fields) = onlyFrame(in: number),
+      fields.destination == SleeveRecordFields.partialChecksumDestination || isFromEnvelope(number)
+    else { return nil }
     return (frame, fields.source)
+  }
+
+  /// Returns the datagram's only frame if it is an envelope that is still encrypted.
+  @inline(__always)
+  private func envelope(
+    in number: Int, _ snapshot: ForwardingSnapshot
+  ) -> (frame: Range<Int>, fate: SleeveRecordVerdict)? {
+    let buffer: BorrowedBuffer = borrowed.buffer
+    guard let (frame, fields) = onlyFrame(in: number),
+      EndToEndStage.isEnvelope(buffer.bytes(frame))
+    else { return nil }
+    let neighbour: EndpointRecord = snapshot.endpoints[Int(link.number)]
+    return (frame, SleeveRecordVerdict(fields, from: neighbour, snapshot))
   }
 }
 

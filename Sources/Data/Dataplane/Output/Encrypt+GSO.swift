@@ -6,67 +6,89 @@ internal import Sealing
 internal import Tables
 internal import Wire
 
-/// Sends a GSO packet over encrypted sleeve, one datagram per segment. Only the cipher copies the
-/// payload.
-///
-/// The cipher reads each record from the receive buffer and writes the datagram. The record's
-/// headers are built in front of the payload, overwriting the end of the previous segment:
-///
-///     … previous payload │ record header 14 │ segment headers │ payload │ next payload …
+/// Sleeve records in a receive buffer. All have the same length, though the last may be shorter.
+protocol SleeveRecordSequence: ~Copyable {
+  var buffer: BorrowedBuffer { get }
+  var count: Int { get }
+  /// The length of the longest record, with its header.
+  var lengthMax: Int { get }
+
+  /// Returns a record's range in the buffer, or an empty range if encrypting the record failed.
+  /// Call once for each record, in order.
+  mutating func record(_ number: Int, _ memory: borrowing FrameMemory) -> Range<Int>
+}
+
+/// Sends large packets over encrypted sleeve, one datagram per segment. Only the cipher copies the
+/// payload: it reads each record from the receive buffer and writes the datagram.
 extension EncryptStage {
   /// Encrypts and sends a packet's segments. The caller keeps ownership of the packet.
   ///
-  /// Returns false, doing nothing, unless the payload is borrowed, the link is encrypted sleeve and
-  /// the segments fit its MTU.
+  /// Returns false, sending nothing, unless the payload is borrowed, the link is encrypted sleeve
+  /// and the segments fit its MTU.
   @inline(never)
   mutating func sealSegments(
-    of packet: Frame, _ offload: GSOMetadata, to receiver: EndpointIndex, from source: PeerName,
-    _ io: inout StageResources, snapshot: ForwardingSnapshot
+    of packet: Frame, _ offload: GSOMetadata, to receiver: Location, from source: PeerName,
+    _ endToEnd: inout EndToEndStage, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) -> Bool {
-    let endpoint = Int(receiver.number)
     // Short segments take the normal path, which packs several into a datagram.
     guard let borrowed = offload.borrowed, offload.segmentSize >= CoalescedSegments.sizeMin,
-      endpoint < snapshot.endpoints.count
+      let record = snapshot.record(of: receiver)
     else { return false }
-    let record: EndpointRecord = snapshot.endpoints[endpoint]
-    let hop: SleeveHop = hop(for: packet, record, in: io.memory)
-    guard record.isResolved, record.overlay == .sleeve,
-      offload.frameLengthMax <= min(record.frameLengthMax, hop.frameLengthMax)
-    else { return false }
-    let records = SleeveSegmenter(
-      packet: packet, offload: offload, borrowed: borrowed, source: source,
-      destination: record.finishesChecksums ? nil : PeerName(bits: record.name))
-    guard
-      var sealer = keys.sealer(for: offload.segmentCount, key: hop.sealing, lane: hop.lane.number)
-    else {
-      return false
+    let (length, destination): (Int, PeerName) = (offload.frameLengthMax, .init(bits: record.name))
+    guard record.endToEnd.contains(.encrypts) else {
+      var records = SleeveSegmenter(
+        packet: packet, offload: offload, borrowed: borrowed, source: source,
+        destination: record.finishesChecksums ? nil : destination)
+      return record.sealsSleeve(frameLength: length)
+        && send(&records, hop(for: packet, record, in: io.memory), &io, snapshot: snapshot)
     }
-    let buffer: BorrowedBuffer = borrowed.buffer
+    guard length <= record.ownFrameLengthMax,
+      record.sealsSleeve(frameLength: length &+ EndToEndState.overhead),
+      let sealer = endToEnd.sealer(for: offload.segmentCount, to: record)
+    else { return false }
+    var envelope: Frame = packet
+    endToEnd.prependHeader(to: &envelope, record, &io.memory)
+    var records = EnvelopeSegmenter(
+      envelope: envelope, offload: offload, borrowed: borrowed, source: source,
+      destination: destination, sealer: sealer)
+    return send(&records, hop(for: envelope, record, in: io.memory), &io, snapshot: snapshot)
+  }
+
+  /// Encrypts and sends records, one in each datagram. Returns false, doing nothing, without a key.
+  @inline(always)
+  mutating func send(
+    _ records: inout some SleeveRecordSequence & ~Copyable, _ hop: SleeveHop,
+    _ io: inout StageResources, snapshot: ForwardingSnapshot
+  ) -> Bool {
+    guard var sealer = keys.sealer(for: records.count, key: hop.sealing, lane: hop.lane.number)
+    else { return false }
+    let buffer: BorrowedBuffer = records.buffer
     var next: Int = 0
-    while let end = sendAsGSO(records, from: next, sealedBy: &sealer, hop, &io, snapshot: snapshot)
+    while let end = sendAsGSO(&records, from: next, sealedBy: &sealer, hop, &io, snapshot: snapshot)
     {
       next = end
     }
-    for number in next..<offload.segmentCount {
-      let range: Range<Int> = records.write(number, from: io.memory)
+    for number in next..<records.count {
+      let range: Range<Int> = records.record(number, io.memory)
       sendRecord(buffer.bytes(range), sealedBy: &sealer, hop, &io, snapshot: snapshot)
     }
     return true
   }
 
-  /// Encrypts segments from number `first` on into one buffer and sends them as one UDP GSO
-  /// packet, without a chunk or outer headers for each. Returns the number of the next segment.
+  /// Encrypts records from number `first` on into one buffer and sends them as one UDP GSO packet,
+  /// without a chunk or outer headers for each. Returns the number of the next record.
   ///
-  /// Returns nil, doing nothing, if too few segments are left or the port is not a packet socket.
+  /// Returns nil, doing nothing, if too few records are left or the port is not a packet socket.
   @inline(never)
   private mutating func sendAsGSO(
-    _ records: SleeveSegmenter, from first: Int, sealedBy sealer: inout DatagramEncryptor,
-    _ hop: SleeveHop, _ io: inout StageResources, snapshot: ForwardingSnapshot
+    _ records: inout some SleeveRecordSequence & ~Copyable, from first: Int,
+    sealedBy sealer: inout DatagramEncryptor, _ hop: SleeveHop, _ io: inout StageResources,
+    snapshot: ForwardingSnapshot
   ) -> Int? {
     let overhead: Int = FrameKey.Layout.sleeveTextOffset
-    let size: Int = overhead &+ SleeveRecordHeader.length &+ records.offload.frameLengthMax
+    let size: Int = overhead &+ records.lengthMax
     let count: Int = min(
-      min(sealer.remainingCount, CoalescedSegments.countMax),
+      min(min(sealer.remainingCount, records.count &- first), CoalescedSegments.countMax),
       (Int(UInt16.max) &- hop.outerLength) / size)
     let slot: UInt16 = io.ports.slot(for: hop.port)
     guard AFPacketTransmitter.isLongEnoughForUnderlay(count: count, size: size),
@@ -75,13 +97,13 @@ extension EncryptStage {
       let headers = io.memory.allocateFrame(length: hop.outerLength)
     else { return nil }
     let (input, sender): (BorrowedBuffer, SleeveFields) =
-      (records.borrowed.buffer, SleeveFields(sender: snapshot.name))
+      (records.buffer, SleeveFields(sender: snapshot.name))
     let ring: TransmitRing? = sealer.copiesPlaintext ? nil : driver.queue.ring
     var output: BorrowedBuffer =
       ring?.lend(count &* size, after: hop.outerLength) ?? io.scratch.lend()
     var (length, isEncrypted): (Int, Bool) = (0, true)
     for number in first..<(first &+ count) {
-      let record: Range<Int> = records.write(number, from: io.memory)
+      let record: Range<Int> = records.record(number, io.memory)
       var datagram = output.mutableBytes(length..<(length &+ overhead &+ record.count))
       sender.encode(into: &datagram)
       if !sealer.seal(input.bytes(record), into: &datagram) { isEncrypted = false }
@@ -128,6 +150,15 @@ extension EncryptStage {
   }
 }
 
+extension EndpointRecord {
+  /// Whether the next hop is reached by encrypted sleeve, and takes a frame of that length whole.
+  @inline(__always)
+  func sealsSleeve(frameLength: Int) -> Bool {
+    isResolved && overlay == .sleeve && sealing != Self.noKey
+      && frameLength <= min(frameLengthMax, SleeveHop(self, isFragmentable: false).frameLengthMax)
+  }
+}
+
 extension GSOMetadata {
   /// Describes the UDP payloads in the first `length` bytes of a buffer.
   fileprivate init?(
@@ -150,50 +181,5 @@ extension ScratchMemory {
     var datagram = mutableBytes(0..<(FrameKey.Layout.sleeveTextOffset &+ record.count))
     SleeveFields(sender: sender).encode(into: &datagram)
     return sealer.seal(record, into: &datagram)
-  }
-}
-
-/// Converts GSO segments into sleeve records in the borrowed buffer. Must be used in segment order.
-private struct SleeveSegmenter {
-  /// The GSO packet's headers, as modified by the stages.
-  let packet: Frame
-  let offload: GSOMetadata
-  let borrowed: BorrowedPayload
-  /// The peer that originated the packet.
-  let source: PeerName
-  /// The final peer. Nil if that is the next hop itself and it accepts partial checksums.
-  let destination: PeerName?
-
-  /// Writes a segment's record, overwriting part of the previous one. Returns its range in the
-  /// buffer.
-  @inline(__always)
-  func write(_ number: Int, from memory: borrowing FrameMemory) -> Range<Int> {
-    let (layout, data): (OffloadHeaderOffsets, Range<Int>) =
-      (offload.layout, borrowed.range(of: number, offload))
-    let frameStart: Int = data.lowerBound &- layout.headerLength
-    let start: Int = frameStart &- SleeveRecordHeader.length
-    var buffer: BorrowedBuffer = borrowed.buffer
-    // Only the first and the last segment have flags or lengths of their own.
-    if case nil = destination, number > 1, (number &+ 1) &* offload.segmentSize < offload.dataLength
-    {
-      buffer.copy(from: start &- borrowed.stride, to: start..<data.lowerBound)
-      var head = buffer.mutableBytes(frameStart..<data.lowerBound)
-      layout.advance(&head, by: offload.segmentSize)
-      return start..<data.upperBound
-    }
-    var header = buffer.mutableBytes(start..<frameStart)
-    SleeveRecordFields(
-      source: source, destination: destination ?? SleeveRecordFields.partialChecksumDestination,
-      frameLength: UInt16(truncatingIfNeeded: data.upperBound &- frameStart)
-    ).encode(into: &header)
-    var head = buffer.mutableBytes(frameStart..<data.lowerBound)
-    memory.read(packet, from: 0, into: &head)
-    layout.cut(&head, piece: number, data: offload.data(of: number), of: offload.dataLength)
-    if case .some = destination {
-      var covered = buffer.mutableBytes((frameStart &+ layout.transport)..<data.upperBound)
-      let checksum: UInt16 = finishedChecksum(of: longSum(covered.span))
-      covered.store(checksum, at: layout.checksumOffset &- layout.transport)
-    }
-    return start..<data.upperBound
   }
 }

@@ -95,13 +95,35 @@ struct OutputStage: ~Copyable {
       io.counters.add(offload.segmentCount, dropped: reason)
     } else {
       let source: PeerName = Ingress(0, of: &batch).entry(snapshot).name
-      guard verdict.isForEndpoint, !snapshot.has(.encrypts, for: receiver),
+      guard verdict.isForEndpoint,
         encrypt.sealSegments(
-          of: packet, offload, to: receiver.endpoint, from: source, &io, snapshot: snapshot)
+          of: packet, offload, to: receiver, from: source, &endToEnd, &io, snapshot: snapshot)
       else { return false }
     }
     io.memory.give(packet)
     return true
+  }
+
+  /// Encrypts envelopes in transit for their next hop and sends them, without copying them into
+  /// frames.
+  @inline(never)
+  mutating func relay(
+    _ envelopes: RelayedEnvelopes, _ io: inout StageResources, snapshot: ForwardingSnapshot
+  ) {
+    var (records, count): (RelayedEnvelopes, Int) = (envelopes, envelopes.count)
+    // The header selects the same lane as for an envelope that is relayed by itself.
+    guard let header = io.memory.allocateFrame(length: EndToEndState.overhead) else {
+      return io.counters.add(count, dropped: .noFrameForCopy)
+    }
+    defer { io.memory.give(header) }
+    let buffer: BorrowedBuffer = envelopes.buffer
+    io.memory.scatter(buffer.bytes(envelopes.firstHeader), into: header, at: 0)
+    let record: EndpointRecord = snapshot.endpoints[Int(envelopes.receiver.number)]
+    let hop: SleeveHop = encrypt.hop(for: header, record, in: io.memory)
+    io.counters.add(envelopes.frameBytes, .relayedBytes)
+    if !encrypt.send(&records, hop, &io, snapshot: snapshot) {
+      io.counters.add(count, dropped: .keyMissing)
+    }
   }
 
   /// Consumes the frames from row `first` on that share a port or an ESP tunnel; returns how many.

@@ -47,26 +47,30 @@ struct DecryptStage: ~Copyable {
     }
   }
 
-  /// Decrypts up to `CryptoBatch.capacity` datagrams of a GRO packet in the driver's buffer.
+  /// Decrypts datagrams in a driver's buffer. For each index below `count`, at most 64, `datagram`
+  /// returns a datagram's range and keys, or nil to skip the index.
+  ///
+  /// Counts the datagrams that fail as dropped, and returns a bitmap of their indices.
+  @inline(always)
   mutating func open(
-    _ numbers: Range<Int>, of offload: GSOMetadata, _ borrowed: BorrowedPayload,
-    _ link: ReceiveKeyIndices
-  ) {
+    count: Int, in borrowed: BorrowedBuffer, _ io: inout StageResources,
+    _ datagram: (Int) -> (range: Range<Int>, keys: ReceiveKeyIndices)?
+  ) -> UInt64 {
     packets.removeAll()
-    for number in numbers {
-      let range: Range<Int> = borrowed.range(of: number, offload)
-      let datagram = Frame(address: UInt32(range.lowerBound), length: UInt32(range.count))
-      append(datagram, row: 0, keys: link)
+    for place in 0..<count {
+      guard let (range, keys) = datagram(place) else { continue }
+      let frame = Frame(address: UInt32(range.lowerBound), length: UInt32(range.count))
+      append(frame, row: place, keys: keys)
     }
-    var buffer: BorrowedBuffer = borrowed.buffer
-    var bytes = buffer.mutableBytes(0..<borrowed.buffer.count)
+    var (buffer, failed): (BorrowedBuffer, UInt64) = (borrowed, 0)
+    var bytes = buffer.mutableBytes(0..<borrowed.count)
     keys.open(&packets, in: &bytes)
-  }
-
-  /// Why a datagram of the last `open` was rejected; nil if it is authentic.
-  @inline(__always)
-  mutating func failure(at place: Int) -> DropReason? {
-    DropReason(datagram: packets.outcome(of: place))
+    for index in 0..<packets.count {
+      guard let reason = DropReason(datagram: packets.outcome(of: index)) else { continue }
+      io.counters.add(1, dropped: reason)
+      failed |= 1 &<< UInt64(rows[index])
+    }
+    return failed
   }
 
   @inline(__always)

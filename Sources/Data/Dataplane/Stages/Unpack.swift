@@ -10,6 +10,8 @@ struct DecryptedDatagram: BitwiseCopyable {
   var records = Frame(address: 0, length: 0)
   var link = EndpointIndex(0)
   var sender = UnderlaySocketAddress(UnderlayAddress.any, port: 0)
+  /// Whether the only record came out of an authentic envelope, and needs no end-to-end check.
+  var isFromEnvelope: Bool = false
 }
 
 /// Queues decrypted sleeve datagrams and turns their records into batches of frames.
@@ -83,7 +85,9 @@ struct SleeveUnpackStage: ~Copyable {
           fields.destination = snapshot.name
           _ = io.memory.finishChecksum(of: frame)
         }
-        batch.append(frame, SleeveRecordVerdict(fields, from: link, snapshot), via: datagram.link)
+        var fate = SleeveRecordVerdict(fields, from: link, snapshot)
+        if datagram.isFromEnvelope { fate.isIndirect = false }
+        batch.append(frame, fate, via: datagram.link)
       } else {
         io.counters.add(1, dropped: .noFrameForCopy)
       }
@@ -223,7 +227,7 @@ struct SleeveRecordVerdict {
   var origin = Location(bits: 0)
   /// The source and destination short IDs. Invalid if the source has none.
   var network = VirtualNetwork(bits: 0)
-  /// Whether the frame is for this host and came through a relay.
+  /// Whether the frame is for this host, came through a relay and awaits `EndToEndStage`.
   var isIndirect: Bool = false
 
   /// `link` is the link on which the datagram arrived.
