@@ -31,6 +31,7 @@ extension FuzzTarget {
     if let stored = try? JSONCoding.decode(ReplicatedRecord.self, from: Data(bytes)) {
       return try keep([stored])
     }
+    if let difference = HostRecordDifference(payload: bytes) { return try apply(difference) }
     guard let heard = ReplicatedRecord.read(withAges: bytes)?.map(\.document) else { return }
     let again = try JSONCoding.decode([ReplicatedRecord].self, from: JSONCoding.compact(heard))
     try hold(again == heard, "documents are stored unchanged")
@@ -38,6 +39,19 @@ extension FuzzTarget {
       ReplicatedRecord.read(withAges: ReplicatedRecord.payload(heard))?.map(\.document) == heard,
       "documents are passed on unchanged")
     try keep(heard)
+  }
+
+  private static func apply(_ heard: HostRecordDifference) throws {
+    let previous = ReplicatedRecord(
+      kind: .host, name: "\(heard.writer)", version: 0, writer: heard.writer,
+      body: #"{"addresses":["10.32.0.1"],"health":{"é":true},"members":[]}"#)
+    let difference = HostRecordDifference(
+      writer: heard.writer, version: max(heard.version, 0), base: previous.hash, edits: heard.edits)
+    guard let record = difference.applied(to: previous) else { return }
+    try hold(
+      ReplicatedRecord.read(withAges: ReplicatedRecord.payload([record]))?.map(\.document)
+        == [record], "an edited record can be passed on")
+    try keep([record])
   }
 
   private static func keep(_ heard: [ReplicatedRecord]) throws {

@@ -106,8 +106,13 @@ public struct MeshForwardingState: Sendable, Equatable {
     public var nextHop: PeerName?
     /// The neighbours to which this peer's flooded frames are relayed.
     public var broadcast: [PeerName]
+    /// Changes whenever the peer's daemon starts; 0 if unknown.
+    public var uid: UInt64
 
-    public init(name: PeerName, shortID: ShortID?, nextHop: PeerName?, broadcast: [PeerName]) {
+    public init(
+      name: PeerName, shortID: ShortID?, nextHop: PeerName?, broadcast: [PeerName], uid: UInt64 = 0
+    ) {
+      self.uid = uid
       self.name = name
       self.shortID = shortID
       self.nextHop = nextHop

@@ -25,6 +25,8 @@ package indirect enum ReplicatorRequest {
   case policiesOutdated
   /// Replaces the peers that frames can be sent to.
   case peerPaths([PeerName: PeerPath])
+  /// Replaces the UIDs of all daemons in the mesh topology, including this host's.
+  case peerUIDs([PeerName: UInt64])
   /// Makes hosts announce their containers even without a policy or service.
   case membersWanted
   /// Rebuilds the cluster view once for all changes queued so far.

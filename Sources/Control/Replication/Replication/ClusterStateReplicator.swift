@@ -44,6 +44,10 @@ package final class ClusterStateReplicator: Component {
     var clockZero: Int = 0
     /// The last stored value of `Tombstones.clock`.
     var storedClock: Int = 0
+    /// Whether a peer may have missed a difference, so that the whole record must be announced.
+    var isWholeRecordWanted: Bool = false
+    /// Seconds left in which a newly found peer may have been in the mesh for the last difference.
+    var differenceSecondsLeft: Int = 0
     /// Rate-limits announcements of this host's record.
     var hostRecord = Throttle()
     /// Rate-limits view rebuilds caused by remote changes.
@@ -59,6 +63,8 @@ package final class ClusterStateReplicator: Component {
   private var log: ClusterAuditLog
   private var localContainers: LocalContainers
   private var membership: MeshMembership
+  /// The UID of each daemon that this host's broadcasts reach.
+  private var peerUIDs: [PeerName: UInt64] = [:]
   private var labelServices: LabelServiceRegistry
   private var unmatchedNames = UnmatchedLabelNames()
   /// The local host's contribution to the view.
@@ -143,6 +149,12 @@ package final class ClusterStateReplicator: Component {
       if membership.setPaths(paths) { pendingWork.hasNewPeers = true }
       if isAwake { pendingWork.view.isWanted = true }
       return runPacedUpdates(at: now, &outbox)
+    case .peerUIDs(let uids):
+      peerUIDs = uids
+      let mayHaveMissed: Bool = pendingWork.differenceSecondsLeft > 0 && !allReadDifferences
+      guard mayHaveMissed || base.own.differenceReader != uids[name] else { return }
+      if mayHaveMissed { pendingWork.isWholeRecordWanted = true }
+      base.own.differenceReader = uids[name]
     case .membersWanted:
       guard pendingWork.activeSecondsLeft < 30 || pendingWork.hasNewPeers else { return }
       wake(.everybody, &outbox)
@@ -201,6 +213,7 @@ package final class ClusterStateReplicator: Component {
         renew(&outbox)
       }
       pendingWork.activeSecondsLeft = max(0, pendingWork.activeSecondsLeft - 1)
+      pendingWork.differenceSecondsLeft = max(0, pendingWork.differenceSecondsLeft - 1)
       pendingWork.overflow = max(0, pendingWork.overflow - 1)
       pendingWork.refusal.seconds = max(0, pendingWork.refusal.seconds - 1)
       documents.removals.clock = Int(now.seconds) - pendingWork.clockZero
@@ -237,6 +250,15 @@ package final class ClusterStateReplicator: Component {
 
   private func handle(_ message: GossipMessage, _ outbox: inout EventOutbox) {
     if message.payload.isEmpty, message.way == .broadcast { return wake(message.onward, &outbox) }
+    if message.payload.isEmpty, message.way == .unicast {
+      pendingWork.isWholeRecordWanted = true
+      pendingWork.view.isWanted = true
+      return
+    }
+    if message.way == .broadcast, let difference = HostRecordDifference(payload: message.payload) {
+      outbox.send(.peers(.sendGossip(Self.channel, message.payload, to: message.onward)))
+      return apply(difference, &outbox)
+    }
     guard let heard = ReplicatedRecord.read(withAges: message.payload) else {
       return outbox.send(.peers(.refuse(message, problem: "not a list of records")))
     }
@@ -258,6 +280,20 @@ package final class ClusterStateReplicator: Component {
     sendGossip(message.way == .broadcast ? passed : news, to: message.onward, &outbox)
     guard !news.isEmpty else { return }
     store(news, &outbox)
+    pendingWork.view.isWanted = true
+  }
+
+  /// Merges a change to a host's record, or asks the host for the whole record by an empty unicast.
+  private func apply(_ difference: HostRecordDifference, _ outbox: inout EventOutbox) {
+    let known: ReplicatedRecord? = documents.record(of: difference.writer)
+    guard difference.version > known?.version ?? -1 else { return }
+    guard let record = known.flatMap(difference.applied), record.hasPossibleVersion else {
+      // The whole record would be refused again while the size limit is exceeded.
+      guard pendingWork.overflow == 0 else { return }
+      return outbox.send(.peers(.sendGossip(Self.channel, [], to: .peer(difference.writer))))
+    }
+    guard let kept = take(record, age: 0) else { return }
+    store([kept], &outbox)
     pendingWork.view.isWanted = true
   }
 
@@ -372,7 +408,8 @@ package final class ClusterStateReplicator: Component {
         hostPrefixes: base.hostPrefixes,
         created: documents.services, wallClock: dependencies.wallClock(), &outbox)
     }
-    pendingWork.hostRecord.isWanted = base.own != documents.hostRecords[name]
+    pendingWork.hostRecord.isWanted =
+      base.own != documents.hostRecords[name] || pendingWork.isWholeRecordWanted
     let before: ClusterView = view
     view = base
     view.policies = documents.policies.sorted { $0.key < $1.key }.map(\.value)
@@ -439,6 +476,7 @@ package final class ClusterStateReplicator: Component {
         some first
         """)
     }
+    let previous: ReplicatedRecord? = kind == .host ? documents.record(of: name) : nil
     // Apply shrinking records first, so that every step fits the size limit.
     for draft in drafts.sorted(by: { documents.growth($0) < documents.growth($1) }) {
       log.record(draft, after: documents.all[draft.key])
@@ -446,8 +484,28 @@ package final class ClusterStateReplicator: Component {
     }
     if kind == .policy { base.isOutdated = false }
     store(drafts, &outbox)
+    guard kind != .host else { return announce(drafts[0], after: previous, &outbox) }
     sendGossip(drafts, to: .everybody, &outbox)
-    if kind != .host { renew(&outbox) }
+    renew(&outbox)
+  }
+
+  /// Broadcasts this host's record, or only a difference if that is shorter and all peers read it.
+  private func announce(
+    _ record: ReplicatedRecord, after previous: ReplicatedRecord?, _ outbox: inout EventOutbox
+  ) {
+    if let previous, !pendingWork.isWholeRecordWanted, allReadDifferences,
+      let payload = HostRecordDifference(from: previous, to: record)?.payload,
+      payload.count < record.size
+    {
+      pendingWork.differenceSecondsLeft = 10
+      return outbox.send(.peers(.sendGossip(Self.channel, payload, to: .everybody)))
+    }
+    (pendingWork.isWholeRecordWanted, pendingWork.differenceSecondsLeft) = (false, 0)
+    sendGossip([record], to: .everybody, &outbox)
+  }
+
+  private var allReadDifferences: Bool {
+    peerUIDs.count > 1 && peerUIDs.allSatisfy { documents.hostRecords[$0]?.differenceReader == $1 }
   }
 }
 

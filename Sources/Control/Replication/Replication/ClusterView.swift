@@ -23,6 +23,9 @@ package struct HostRecord: Codable, Equatable {
   package var gateway: MACAddress?
   /// The host's label-declared services; nil unless some container has service or policy labels.
   var labels: HostLabelRecord?
+  /// The mesh UID of the host's daemon, if that daemon reads a `HostRecordDifference`. After a
+  /// downgrade, the stored value no longer matches the daemon's UID.
+  var differenceReader: UInt64?
 }
 
 /// The cluster state from which policy filters and service frontends are computed. Empty while

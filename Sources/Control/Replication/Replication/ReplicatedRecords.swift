@@ -216,6 +216,13 @@ struct ReplicatedRecords {
     return lastEmitted.map { ($0.key, $0) }.sorted { $0.0 < $1.0 }.map(\.1)
   }
 
+  /// Returns a host's record, which may be a tombstone.
+  func record(of host: PeerName) -> ReplicatedRecord? { all[Self.key(of: host)] }
+
+  private static func key(of host: PeerName) -> String {
+    "\(ReplicatedRecord.Kind.host.rawValue) \(host)"
+  }
+
   func isNew(_ document: ReplicatedRecord) -> Bool {
     all[document.key].map(document.replaces) ?? true
   }
@@ -280,7 +287,7 @@ struct ReplicatedRecords {
   mutating func mark(_ host: PeerName, isDown: Bool) -> ReplicatedRecord? {
     guard downHosts.contains(host) != isDown else { return nil }
     downHosts.formSymmetricDifference([host])
-    let key: String = "\(ReplicatedRecord.Kind.host.rawValue) \(host)"
+    let key: String = Self.key(of: host)
     all[key]?.isDown = isDown ? true : nil
     return all[key]
   }

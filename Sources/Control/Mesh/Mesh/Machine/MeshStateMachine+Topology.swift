@@ -65,6 +65,11 @@ extension MeshStateMachine {
     if !changed.isEmpty { effects.append(.forwardingChanged) }
   }
 
+  /// The UID of every daemon in `forwarding`, and of this one.
+  public var peerUIDs: [PeerName: UInt64] {
+    forwarding.peers.reduce(into: [options.name: options.uid]) { $0[$1.name] = $1.uid }
+  }
+
   /// Rebuilds `forwarding` and emits `forwardingChanged` if it differs.
   mutating func renewForwarding() {
     isForwardingStale = false
@@ -81,7 +86,8 @@ extension MeshStateMachine {
       let broadcast =
         hop != nil ? routes.established.broadcast(from: name).filter { usable.contains($0) } : []
       peers.append(
-        MeshForwardingState.Peer(name: name, shortID: shortID, nextHop: hop, broadcast: broadcast))
+        MeshForwardingState.Peer(
+          name: name, shortID: shortID, nextHop: hop, broadcast: broadcast, uid: peer.uid))
     }
     let own = routes.established.broadcast(from: options.name).filter { usable.contains($0) }
     let shortID = topology.own.shortID.flatMap { topology.owner(of: $0) == options.name ? $0 : nil }

@@ -51,6 +51,7 @@ package final class MeshController: Component {
     /// Additional UDP receive ports, for VXLAN and NAT traversal.
     var ports: [UInt16] = []
     var peerPaths: [PeerName: PeerPath]?
+    var peerUIDs: [PeerName: UInt64] = [:]
     var encryptedPackets: Set<InboundSAIdentifier> = []
     var targets = StoredPeerTargets(configured: [], wanted: [])
     var savedPeers = SavedPeers()
@@ -514,7 +515,9 @@ package final class MeshController: Component {
       paths[name] = .routed
     }
     if paths != lastEmitted.peerPaths { outbox.send(.replicator(.peerPaths(paths))) }
-    lastEmitted.peerPaths = paths
+    let uids: [PeerName: UInt64] = machine.peerUIDs
+    if uids != lastEmitted.peerUIDs { outbox.send(.replicator(.peerUIDs(uids))) }
+    (lastEmitted.peerPaths, lastEmitted.peerUIDs) = (paths, uids)
   }
 
   // MARK: Data plane state
