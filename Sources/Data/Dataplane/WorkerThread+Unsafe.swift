@@ -55,7 +55,7 @@ final class WorkerThread: @unchecked Sendable {
   /// The main loop: runs iterations, and polls or sleeps between them.
   private static func run(_ box: Box) {
     box.worker.io.memory.prefault()
-    clinux_request_prompt_wakeups()
+    clinux_request_precise_timers()
     var started = cintrinsics_ticks()
     while true {
       let drawn = box.worker.runIteration()

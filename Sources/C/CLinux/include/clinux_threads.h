@@ -35,10 +35,8 @@ int clinux_start_pinned_thread(unsigned core, const char* name, uint64_t* thread
 
 int clinux_join_thread(uint64_t thread);
 
-/// Gives the calling thread precise timers and the shortest time slice, 0.1 ms. The thread's share
-/// of its core stays the same, but the thread preempts others when it wakes. The slice needs Linux
-/// 6.12 and the policy SCHED_OTHER.
-void clinux_request_prompt_wakeups(void);
+/// Lowers the calling thread's timer slack from the default of 50 µs to 1 µs, for short sleeps.
+void clinux_request_precise_timers(void);
 
 /// Sleeps for less than a second, or until a signal arrives.
 void clinux_sleep(uint64_t nanoseconds);
