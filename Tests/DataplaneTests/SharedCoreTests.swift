@@ -96,3 +96,53 @@ struct WakeupModeratorTests {
     #expect(slow == WakeupModerator.delayNanosecondsMax)
   }
 }
+
+struct ReplyPollingTests {
+  private var polling = ReplyPolling()
+  private var now: UInt64 = 1 << 40
+
+  @discardableResult
+  private mutating func receive(
+    _ arrival: ReplyPolling.Arrival, after gap: UInt64 = 1000
+  ) -> ReplyPolling.Action {
+    now += gap
+    polling.record(arrival, from: now, to: now)
+    return polling.action(at: now)
+  }
+
+  private mutating func exchange(replyAfter gap: UInt64 = 1000) -> [ReplyPolling.Action] {
+    [receive(.request), receive(.reply, after: gap)]
+  }
+
+  @Test mutating func pollsOnlyAfterARequestAndWhileRepliesAreQuick() {
+    let gaps = [1000, 1000, ReplyPolling.windowTicks, ReplyPolling.windowTicks, 1000, 1000]
+    let actions = gaps.map { exchange(replyAfter: $0) }
+    #expect(actions.map(\.first) == [.sleep, .yield, .yield, .sleep, .sleep, .yield])
+    #expect(actions.allSatisfy { $0.last == .sleep })
+  }
+
+  @Test mutating func trafficWithoutRepliesIsNotPolledFor() {
+    _ = exchange()
+    receive(.request)
+    let actions = (0..<10).map { _ in receive(.request) }
+    #expect(actions.allSatisfy { $0 == .sleep })
+  }
+
+  @Test mutating func pollingYieldsRegularlyAndEnds() {
+    _ = exchange()
+    receive(.request)
+    polling.recordYield(from: now, to: now)
+    let times = [1, ReplyPolling.yieldIntervalTicks, ReplyPolling.windowTicks]
+    let actions = times.map { polling.action(at: now + $0) }
+    #expect(actions == [.poll, .yield, .sleep])
+  }
+
+  @Test mutating func aThreadThatKeepsTheCoreSuspendsPolling() {
+    _ = exchange()
+    polling.recordYield(from: now - ReplyPolling.yieldTicksMax - 1, to: now)
+    let suspended = exchange()
+    now += ReplyPolling.suspensionTicks
+    let resumed = exchange()
+    #expect([suspended[0], resumed[0]] == [.sleep, .yield])
+  }
+}

@@ -93,6 +93,12 @@ public struct Worker: ~Copyable {
   /// last 64 iterations. The window spans the ACKs in between.
   var carriesStream: Bool { iterationNumber &- streamIteration < 64 }
 
+  /// What the last iteration has received, if it has received anything.
+  var arrival: ReplyPolling.Arrival {
+    guard case .port(let slot) = arrivals.source else { return .other }
+    return io.ports.isUnderlay(slot) ? .reply : arrivals.count > 0 ? .request : .other
+  }
+
   /// The frames received so far, except for heartbeats and probes.
   var dataFrameCount: UInt64 {
     io.counters.value(at: WorkerCounter.received.rawValue)
@@ -197,6 +203,10 @@ public struct Worker: ~Copyable {
     if io.ports.bypassCount > 0 { for _ in 0..<IdlePolicy.pausesMax { cintrinsics_pause() } }
     return maySleep && io.ports.isQuiet
   }
+
+  /// Makes the next iteration read the underlay's punt socket, however long it has been empty, and
+  /// the access ports' socket only rarely.
+  func expectReply() { puntPath?.favourUnderlay() }
 
   /// Undoes `enterSleep`.
   mutating func wakeUp() {

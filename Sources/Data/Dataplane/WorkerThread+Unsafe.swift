@@ -3,6 +3,7 @@
 internal import CIntrinsics
 internal import CLinux
 internal import Forwarding
+internal import Glibc
 internal import Telemetry
 
 /// A worker on a thread of its own, pinned to its core.
@@ -20,6 +21,7 @@ final class WorkerThread: @unchecked Sendable {
     var policy: IdlePolicy
     var contention = CoreContention()
     var moderator = WakeupModerator()
+    var replies = ReplyPolling()
     let isAdaptive: Bool
 
     init(worker: consuming Worker, mode: IdleMode) {
@@ -69,6 +71,7 @@ final class WorkerThread: @unchecked Sendable {
         started = continueOnOwnCore(box, after: drawn, at: ended)
       } else {
         box.moderator.record(box.worker.arrivals, from: started, to: ended)
+        if drawn > 0 { box.replies.record(box.worker.arrival, from: started, to: ended) }
         started = continueOnSharedCore(box, at: ended)
       }
     }
@@ -93,11 +96,23 @@ final class WorkerThread: @unchecked Sendable {
     return ticks
   }
 
-  /// Sleeps unless work is left. Returns the timestamp counter at the start of the next iteration.
+  /// Sleeps unless work is left or a reply is about to arrive. Returns the timestamp counter at the
+  /// start of the next iteration.
   private static func continueOnSharedCore(_ box: Box, at ticks: UInt64) -> UInt64 {
     if box.worker.mayHaveWork || box.worker.io.ports.alwaysPolledCount > 0 { return ticks }
     let delay: UInt64 = box.moderator.takeDelay(at: ticks)
-    return sleep(box, ignoringFramesFor: box.worker.carriesStream ? 0 : delay)
+    guard !box.worker.carriesStream else { return sleep(box, ignoringFramesFor: 0) }
+    switch delay > 0 ? .sleep : box.replies.action(at: ticks) {
+    case .sleep: return sleep(box, ignoringFramesFor: delay)
+    case .poll:
+      box.worker.expectReply()
+      return ticks
+    case .yield:
+      sched_yield()
+      let resumed: UInt64 = cintrinsics_ticks()
+      box.replies.recordYield(from: ticks, to: resumed)
+      return resumed
+    }
   }
 
   /// Calls `sched_yield`, which causes a context switch if another thread waits for this core.

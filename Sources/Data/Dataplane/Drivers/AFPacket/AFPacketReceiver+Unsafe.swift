@@ -113,6 +113,9 @@ struct AFPacketReceiver: ~Copyable {
     emptyReads = Self.emptyReadsMax
   }
 
+  /// Reads the socket as rarely as an idle one, until it has data again.
+  mutating func slowDown() { emptyReads = max(emptyReads, Self.emptyReadsMax) }
+
   /// Forces the next `refill` to read the socket.
   mutating func wake() { emptyReads = 0 }
 

@@ -112,6 +112,11 @@ struct PuntReader: BitwiseCopyable {
 
   func wake(_ lane: Int) { unsafe inboxes[lane].wake() }
 
+  func favourUnderlay() {
+    wake(0)
+    unsafe inboxes[1].slowDown()
+  }
+
   func isDrained(_ lane: Int) -> Bool { unsafe inboxes[lane].isDrained }
 
   func nextPort(_ lane: Int) -> PortIndex? { unsafe inboxes[lane].nextPort }
