@@ -107,7 +107,7 @@ struct ReplyPollingTests {
   ) -> ReplyPolling.Action {
     now += gap
     polling.record(arrival, from: now, to: now)
-    return polling.action(at: now)
+    return polling.takeAction(at: now)
   }
 
   private mutating func exchange(replyAfter gap: UInt64 = 1000) -> [ReplyPolling.Action] {
@@ -131,18 +131,19 @@ struct ReplyPollingTests {
   @Test mutating func pollingYieldsRegularlyAndEnds() {
     _ = exchange()
     receive(.request)
-    polling.recordYield(from: now, to: now)
     let times = [1, ReplyPolling.yieldIntervalTicks, ReplyPolling.windowTicks]
-    let actions = times.map { polling.action(at: now + $0) }
+    let start = now
+    let actions = times.map { polling.takeAction(at: start + $0) }
     #expect(actions == [.poll, .yield, .sleep])
   }
 
-  @Test mutating func aThreadThatKeepsTheCoreSuspendsPolling() {
+  @Test(arguments: [1, 2])
+  mutating func repeatedStallsSuspendPolling(stalls: Int) {
+    for _ in 0..<stalls { _ = exchange(replyAfter: ReplyPolling.stallTicks.lowerBound) }
     _ = exchange()
-    polling.recordYield(from: now - ReplyPolling.yieldTicksMax - 1, to: now)
-    let suspended = exchange()
+    let soon = exchange()
     now += ReplyPolling.suspensionTicks
-    let resumed = exchange()
-    #expect([suspended[0], resumed[0]] == [.sleep, .yield])
+    let later = exchange()
+    #expect(soon[0] == (stalls == 2 ? .sleep : .yield) && later[0] == .yield)
   }
 }

@@ -3,8 +3,9 @@
 /// Lets a worker on a shared core poll for the reply to a request that it has just forwarded.
 ///
 /// The client waits for that reply, so the core would otherwise halt, and waking a halted core
-/// costs more than forwarding a frame. The worker polls only while replies are quick, and while no
-/// other thread has lasting work for the core. All times are timestamp counter ticks.
+/// costs more than forwarding a frame. The worker polls only while replies are quick. On a busy
+/// host polling would use up the worker's share of the core, and there replies stall regularly.
+/// All times are timestamp counter ticks.
 struct ReplyPolling {
   /// What an iteration has received.
   enum Arrival {
@@ -18,7 +19,7 @@ struct ReplyPolling {
   enum Action {
     case sleep
     case poll
-    /// Call `sched_yield` and then `recordYield`, and poll afterwards.
+    /// Call `sched_yield`, and poll afterwards.
     case yield
   }
 
@@ -27,38 +28,45 @@ struct ReplyPolling {
   /// Whether the previous request was answered within `windowTicks`.
   private var wasReplyQuick: Bool = false
   private var nextYieldTicks: UInt64 = 0
-  /// When the worker may poll again after another thread has kept the core.
+  /// When the last wait ended that was as long as `stallTicks`.
+  private var lastStallTicks: UInt64 = 0
+  /// When the suspension of polling ends.
   private var resumeTicks: UInt64 = 0
 
-  /// The longest wait for a reply: about 0.2 ms.
+  /// The longest that the worker polls for a reply: about 0.2 ms.
   static var windowTicks: UInt64 { 1 << 19 }
   /// The time between yields: about 25 µs.
   static var yieldIntervalTicks: UInt64 { 1 << 16 }
-  /// A yield that takes longer has met a thread with lasting work: about 0.8 ms.
-  static var yieldTicksMax: UInt64 { 1 << 21 }
-  /// How long polling is then suspended: about 0.2 s. On a busy host, each attempt delays one reply by
-  /// a time slice.
+  /// Waits for a reply that look like another thread's time slice: about 1.5 to 13 ms.
+  static var stallTicks: Range<UInt64> { (1 << 22)..<(1 << 25) }
+  /// Two stalls within this time, about 50 ms, suspend polling.
+  static var stallIntervalTicks: UInt64 { 1 << 27 }
+  /// How long a suspension lasts: about 0.2 s.
   static var suspensionTicks: UInt64 { 1 << 29 }
 
   /// Records an iteration that has received frames, and the times of its start and end.
   mutating func record(_ arrival: Arrival, from started: UInt64, to ended: UInt64) {
     if let requestTicks {
-      wasReplyQuick = arrival == .reply && started &- requestTicks < Self.windowTicks
+      let wait: UInt64 = started &- requestTicks
+      wasReplyQuick = arrival == .reply && wait < Self.windowTicks
+      if Self.stallTicks.contains(wait) {
+        if started &- lastStallTicks < Self.stallIntervalTicks {
+          resumeTicks = started &+ Self.suspensionTicks
+        }
+        lastStallTicks = started
+      }
     }
     // The first yield comes at once, because the worker may have preempted the client.
     (requestTicks, nextYieldTicks) = (arrival == .request ? ended : nil, 0)
   }
 
   /// Returns what a worker without work does next.
-  func action(at ticks: UInt64) -> Action {
+  mutating func takeAction(at ticks: UInt64) -> Action {
     guard wasReplyQuick, let requestTicks, ticks &- requestTicks < Self.windowTicks,
       ticks >= resumeTicks
     else { return .sleep }
-    return ticks >= nextYieldTicks ? .yield : .poll
-  }
-
-  mutating func recordYield(from started: UInt64, to ended: UInt64) {
-    nextYieldTicks = ended &+ Self.yieldIntervalTicks
-    if ended &- started > Self.yieldTicksMax { resumeTicks = ended &+ Self.suspensionTicks }
+    guard ticks >= nextYieldTicks else { return .poll }
+    nextYieldTicks = ticks &+ Self.yieldIntervalTicks
+    return .yield
   }
 }

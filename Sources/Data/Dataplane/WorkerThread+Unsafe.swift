@@ -102,17 +102,11 @@ final class WorkerThread: @unchecked Sendable {
     if box.worker.mayHaveWork || box.worker.io.ports.alwaysPolledCount > 0 { return ticks }
     let delay: UInt64 = box.moderator.takeDelay(at: ticks)
     guard !box.worker.carriesStream else { return sleep(box, ignoringFramesFor: 0) }
-    switch delay > 0 ? .sleep : box.replies.action(at: ticks) {
-    case .sleep: return sleep(box, ignoringFramesFor: delay)
-    case .poll:
-      box.worker.expectReply()
-      return ticks
-    case .yield:
-      sched_yield()
-      let resumed: UInt64 = cintrinsics_ticks()
-      box.replies.recordYield(from: ticks, to: resumed)
-      return resumed
-    }
+    let action: ReplyPolling.Action = delay > 0 ? .sleep : box.replies.takeAction(at: ticks)
+    guard action != .sleep else { return sleep(box, ignoringFramesFor: delay) }
+    if action == .yield { sched_yield() }
+    box.worker.expectReply()
+    return cintrinsics_ticks()
   }
 
   /// Calls `sched_yield`, which causes a context switch if another thread waits for this core.

@@ -4,7 +4,7 @@
 package struct WorkerReport: Codable, Sendable, Equatable {
   /// What a worker does when there are no frames.
   package enum WorkerIdleStrategy: String, Codable, Sendable {
-    /// Busy-polls briefly, then sleeps. Sleeps at once on a shared core.
+    /// Busy-polls briefly, then sleeps. On a shared core, polls only for quick replies.
     case adaptive
     /// Always busy-polls.
     case spin
