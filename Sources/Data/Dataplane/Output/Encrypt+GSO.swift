@@ -51,7 +51,11 @@ extension EncryptStage {
     var records = EnvelopeSegmenter(
       envelope: envelope, offload: offload, borrowed: borrowed, source: source,
       destination: destination, sealer: sealer)
-    return send(&records, hop(for: envelope, record, in: io.memory), &io, snapshot: snapshot)
+    let isSent: Bool =
+      send(&records, hop(for: envelope, record, in: io.memory), &io, snapshot: snapshot)
+    // Destroying `records` as a whole would call the Swift runtime through a value witness.
+    _ = consume records.sealer
+    return isSent
   }
 
   /// Encrypts and sends records, one in each datagram. Returns false, doing nothing, without a key.
