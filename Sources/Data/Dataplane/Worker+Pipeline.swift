@@ -209,17 +209,18 @@ extension Worker {
       return forwardSegments(offload, slot, snapshot: snapshot)
     }
     while joined.openNext(&decrypt, &io, snapshot: snapshot) {
-      while let run = joined.nextRun(bypassesStages: !isObserved, &unpack, &io, snapshot: snapshot)
-      {
-        unpackAll(slot, snapshot: snapshot)
-        switch run {
-        case .relayed(let envelopes): output.relay(envelopes, &io, snapshot: snapshot)
-        case .segments(let segments):
+      while joined.hasOpened {
+        var relayed: RelayedEnvelopes?
+        if let segments = joined.nextSegments(
+          bypassesStages: !isObserved, relayed: &relayed, &unpack, &io, snapshot: snapshot)
+        {
+          unpackAll(slot, snapshot: snapshot)
           joined.fill(&batch, with: segments, &io, snapshot: snapshot)
           forwardUnpacked(slot, snapshot: snapshot)
         }
+        unpackAll(slot, snapshot: snapshot)
+        if let relayed { output.relay(relayed, &io, snapshot: snapshot) }
       }
-      unpackAll(slot, snapshot: snapshot)
     }
     io.memory.give(packet)
   }

@@ -28,12 +28,6 @@ struct SleeveGROCursor {
   /// A bitmap of the `opened` datagrams whose envelope has been replaced with its frame.
   private var envelopes: UInt64 = 0
 
-  /// Consecutive datagrams that are forwarded together.
-  enum Run {
-    case segments(Segments)
-    case relayed(RelayedEnvelopes)
-  }
-
   /// Consecutive segments of one flow.
   struct Segments {
     fileprivate let run: CoalescedSegments
@@ -86,7 +80,7 @@ struct SleeveGROCursor {
   ) -> Bool {
     guard next < offload.segmentCount else { return false }
     (opened, envelopes) = (next..<min(next &+ CryptoBatch.capacity, offload.segmentCount), 0)
-    failed = decrypt.open(count: opened.count, in: borrowed.buffer, &io) { [self] place in
+    failed = decrypt.open(count: opened.count, in: borrowed.buffer, &io) { place in
       (borrowed.range(of: next &+ place, offload), keys)
     }
     if snapshot.endToEndRules.contains(.decrypts) { openEnvelopes(&decrypt, &io, snapshot) }
@@ -114,24 +108,27 @@ struct SleeveGROCursor {
     }
   }
 
-  /// Finds the next two or more decrypted datagrams that can stay together. The datagrams before
+  /// Whether decrypted datagrams are still unread.
+  var hasOpened: Bool { next < opened.upperBound }
+
+  /// Finds the next two or more decrypted datagrams that form a GSO packet. The datagrams before
   /// them are queued in `unpack`, which the caller must drain first to keep the order.
   ///
-  /// Envelopes in transit form a run only if `bypassesStages`.
+  /// If `bypassesStages`, envelopes in transit also end the search, and are stored in `relayed`.
   @inline(never)
-  mutating func nextRun(
-    bypassesStages: Bool, _ unpack: inout SleeveUnpackStage, _ io: inout StageResources,
-    snapshot: ForwardingSnapshot
-  ) -> Run? {
+  mutating func nextSegments(
+    bypassesStages: Bool, relayed: inout RelayedEnvelopes?, _ unpack: inout SleeveUnpackStage,
+    _ io: inout StageResources, snapshot: ForwardingSnapshot
+  ) -> Segments? {
     let buffer: BorrowedBuffer = borrowed.buffer
-    while next < opened.upperBound {
+    while hasOpened {
       if let segments = join() {
         next &+= segments.run.count
-        return .segments(segments)
+        return segments
       }
-      if bypassesStages, let relayed = relayedEnvelopes(snapshot) {
-        next &+= relayed.count
-        return .relayed(relayed)
+      if bypassesStages, let envelopes = relayedEnvelopes(snapshot) {
+        (next, relayed) = (next &+ envelopes.count, envelopes)
+        return nil
       }
       defer { next &+= 1 }
       guard failed & bit(next) == 0 else { continue }
