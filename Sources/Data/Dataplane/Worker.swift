@@ -93,7 +93,7 @@ public struct Worker: ~Copyable {
   /// last 64 iterations. The window spans the ACKs in between.
   var carriesStream: Bool { iterationNumber &- streamIteration < 64 }
 
-  /// What the last iteration has received, if it has received anything.
+  /// Classifies the last iteration's packets as a container's request, a reply or neither.
   var arrival: ReplyPolling.Arrival {
     guard case .port(let slot) = arrivals.source else { return .other }
     return io.ports.isUnderlay(slot) ? .reply : arrivals.count > 0 ? .request : .other

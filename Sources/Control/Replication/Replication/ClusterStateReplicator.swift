@@ -46,7 +46,8 @@ package final class ClusterStateReplicator: Component {
     var storedClock: Int = 0
     /// Whether a peer may have missed a difference, so that the whole record must be announced.
     var isWholeRecordWanted: Bool = false
-    /// Seconds left in which a newly found peer may have been in the mesh for the last difference.
+    /// Counts down after a difference is sent. An older host that is discovered meanwhile may have
+    /// joined before that broadcast and ignored it, so the whole record is then sent.
     var differenceSecondsLeft: Int = 0
     /// Rate-limits announcements of this host's record.
     var hostRecord = Throttle()

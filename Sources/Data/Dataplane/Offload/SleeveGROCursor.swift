@@ -167,7 +167,7 @@ struct SleeveGROCursor {
     batch.offload = segments.offload
   }
 
-  /// Coalesces the datagram `next` with the following segments of its flow.
+  /// Merges the first unread datagram and the following segments of its flow into a GSO packet.
   ///
   /// Frames from envelopes have complete checksums. They are verified, because coalescing would
   /// hide a checksum that was already wrong at the sender.

@@ -49,8 +49,8 @@ struct SleeveSegmenter: SleeveRecordSequence {
   }
 }
 
-/// Like `SleeveSegmenter`, but encrypts each segment in place into an envelope for a peer behind a
-/// relay.
+/// Converts GSO segments into sleeve records for a peer behind a relay. Each segment is first
+/// encrypted in place with the end-to-end key, into an envelope (`EndToEndStage`).
 struct EnvelopeSegmenter: ~Copyable, SleeveRecordSequence {
   /// The header of an envelope, followed by the GSO packet's headers.
   let envelope: Frame
