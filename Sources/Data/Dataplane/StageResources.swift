@@ -56,11 +56,11 @@ struct StageResources: ~Copyable {
     counters.add(1, .sent)
   }
 
-  /// Returns whether the outer IPv6 UDP checksum must be computed in software. Packet and UDP
-  /// sockets offload it.
+  /// Returns whether the outer UDP checksum must be computed in software. For IPv6, packet and
+  /// UDP sockets offload it.
   @inline(__always)
   mutating func needsChecksum(_ hop: SleeveHop) -> Bool {
-    guard hop.template.isIPv6 else { return false }
+    guard hop.template.isIPv6 else { return TraversalPorts.hasChecksum(hop.template) }
     let slot: UInt16 = ports.slot(for: hop.port)
     guard slot < PortTable.capacity else { return true }
     switch ports.driver(of: slot) {

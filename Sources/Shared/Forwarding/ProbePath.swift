@@ -22,9 +22,17 @@ public enum TraversalPorts {
   /// Between Linux's ephemeral ports and the ports of lanes.
   @inlinable public static var range: Range<UInt16> { 61_184..<62_208 }
 
-  /// Sleeve sends no VNI, so a template stores the source port in that field.
-  public static func network(sourcePort: UInt16) -> VirtualNetwork {
-    VirtualNetwork(bits: range.contains(sourcePort) ? UInt32(sourcePort) : 0)
+  /// Sleeve sends no VNI, so a template stores two things in that field: the source port and, in
+  /// the top bit, whether datagrams over IPv4 get a UDP checksum.
+  public static func network(sourcePort: UInt16, hasChecksum: Bool = false) -> VirtualNetwork {
+    VirtualNetwork(
+      bits: (range.contains(sourcePort) ? UInt32(sourcePort) : 0) | (hasChecksum ? 1 << 23 : 0))
+  }
+
+  @inlinable
+  @inline(__always)
+  public static func hasChecksum(_ template: VXLANTemplate) -> Bool {
+    template.network.bits & 1 << 23 != 0
   }
 
   @inlinable

@@ -215,7 +215,7 @@ extension ForwardingModel {
     of endpoint: TunnelEndpointEntry, _ path: TunnelEndpointPath
   ) -> VirtualNetwork? {
     guard endpoint.source == nil else { return path.network }
-    if let sleeve = path.sleeve { return TraversalPorts.network(sourcePort: sleeve.sourcePort) }
+    if let sleeve = path.sleeve { return path.sleeveNetwork(sourcePort: sleeve.sourcePort) }
     guard let own = mesh.shortID, let peer = endpoint.shortID else { return nil }
     return VirtualNetwork(from: own, to: peer)
   }

@@ -33,6 +33,9 @@ public struct TunnelEndpointPath: Sendable, Equatable {
   public var isUnattended: Bool = false
   /// The outer packet's TTL; IPv4 only.
   public var timeToLive: UInt8 = 64
+  /// Whether sleeve datagrams over IPv4 get a UDP checksum. A NAT64 on the way may drop datagrams
+  /// without one (RFC 7915, section 4.5).
+  public var hasChecksum: Bool = false
 
   /// The additional parameters of a sleeve path.
   public struct Sleeve: Sendable, Equatable {
@@ -95,8 +98,11 @@ public struct TunnelEndpointPath: Sendable, Equatable {
   /// Returns nil without an underlay port or a key.
   public func probePath(sourcePort: UInt16) -> ProbePath? {
     guard let underlayPort, sealing != nil else { return nil }
-    return ProbePath(
-      record(port: underlayPort, network: TraversalPorts.network(sourcePort: sourcePort)))
+    return ProbePath(record(port: underlayPort, network: sleeveNetwork(sourcePort: sourcePort)))
+  }
+
+  func sleeveNetwork(sourcePort: UInt16) -> VirtualNetwork {
+    TraversalPorts.network(sourcePort: sourcePort, hasChecksum: hasChecksum && !destination.isIPv6)
   }
 
   /// Converts the path to its snapshot record, clamping the length limit to a valid range.

@@ -46,14 +46,17 @@ extension FrameMemory {
     head.store(new, at: 6)
   }
 
-  /// Computes the outer UDP checksum of an IPv6 packet. The field must be 0.
+  /// Computes the outer UDP checksum of a packet of either address family. The field must be 0.
   @inline(never)
   mutating func finishOuterChecksum(of packet: Frame) {
+    // In both families, the UDP header directly follows the two addresses.
+    let (addresses, udp): (Int, Int) =
+      isIPv6(packet)
+      ? (OuterIPv6Addresses.addressesOffset, OuterIPv6Addresses.headerLength) : (26, 34)
     let sum: UInt64 =
-      sum(of: packet, OuterIPv6Addresses.addressesOffset..<Int(packet.length))
-      &+ Self.pseudoRest(of: packet)
-    var field = mutableBytes(
-      at: packet.address &+ UInt32(OuterIPv6Addresses.checksumOffset), length: 2)
+      sum(of: packet, addresses..<Int(packet.length))
+      &+ UInt64(IPProtocol.udp) &+ UInt64(packet.length) &- UInt64(truncatingIfNeeded: udp)
+    var field = mutableBytes(at: packet.address &+ UInt32(truncatingIfNeeded: udp &+ 6), length: 2)
     field.store(finishedChecksum(of: sum), at: 0)
   }
 
