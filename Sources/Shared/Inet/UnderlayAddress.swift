@@ -57,6 +57,12 @@ public struct UnderlayAddress: Hashable, Sendable, BitwiseCopyable {
     return bits >> 24 == 127 || bits >> 16 == 0xA9FE || bits & ~7 == 0xC000_0000
   }
 
+  /// Whether this is an address of a private network (RFC 1918, RFC 4193).
+  public var isPrivate: Bool {
+    guard let bits = ipv4?.bits else { return mapped.high >> 57 == 0xFC >> 1 }
+    return bits >> 24 == 10 || bits >> 20 == 0xAC1 || bits >> 16 == 0xC0A8
+  }
+
   /// 127.0.0.0/8 or `::1`.
   public var isLoopback: Bool { ipv4.map { $0.bits >> 24 == 127 } ?? (mapped == .loopback) }
 

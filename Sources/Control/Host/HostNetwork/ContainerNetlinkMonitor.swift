@@ -70,7 +70,7 @@ extension NetworkEvent {
     case .linkChanged(let link): link.index
     case .linkRemoved(let index, _): index
     case .addressChanged(let address, _): address.interface
-    case .neighbourChanged, .routeChanged, .ipv6Changed, .overflow: nil
+    case .neighbourChanged, .routeChanged, .ruleChanged, .ipv6Changed, .overflow: nil
     }
   }
 }

@@ -22,6 +22,8 @@ package enum NetworkEvent: Equatable, Sendable {
   /// An IPv6 address or, if `addressOf` is nil, a route changed. `addsReachability` means that more
   /// hosts may now be reachable.
   case ipv6Changed(addressOf: InterfaceIndex?, addsReachability: Bool)
+  /// A policy routing rule of either address family was added or removed.
+  case ruleChanged
   /// Events were lost: everything must be read again.
   case overflow
 
@@ -34,7 +36,7 @@ package enum NetworkEvent: Equatable, Sendable {
   }
 }
 
-/// Monitors the links, neighbours, addresses and routes of a network namespace.
+/// Monitors the links, neighbours, addresses, routes and rules of a network namespace.
 ///
 /// Call `drain()` when `descriptor` is readable. The initial state is not reported.
 package struct NetworkMonitor: ~Copyable, Sendable {
@@ -54,7 +56,7 @@ package struct NetworkMonitor: ~Copyable, Sendable {
   package init(receiveBufferLength: Int) throws(HostNetworkError) {
     let groups = [
       RTNLGRP_LINK, RTNLGRP_NEIGH, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV6_IFADDR,
-      RTNLGRP_IPV6_ROUTE,
+      RTNLGRP_IPV6_ROUTE, RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_RULE,
     ]
     socket = try NetlinkSocket(
       listeningTo: groups.map(\.rawValue), receiveBufferLength: receiveBufferLength)
@@ -94,6 +96,7 @@ extension NetworkEvent {
     case RTM_DELADDR: event = try InterfaceAddress(reply).map { .addressChanged($0, .removed) }
     case RTM_NEWROUTE: event = try Route(reply).map { .routeChanged($0, .present) }
     case RTM_DELROUTE: event = try Route(reply).map { .routeChanged($0, .removed) }
+    case RTM_NEWRULE, RTM_DELRULE: event = .ruleChanged
     default: event = nil
     }
     guard let event else {

@@ -66,13 +66,16 @@ package struct UnderlayProperties: Equatable {
   package var onlyFamily: AddressFamily?
   /// The underlay interface's addresses that receive mesh traffic.
   package var addresses: [UnderlayAddress]
+  /// The networks that the underlay interface is directly connected to.
+  package var networks: [UnderlayPrefix]
   /// The underlay interface's name, or nil if the interface is unconfigured or missing.
   package var interface: String?
 
   package init(
     overlayMTU: Int, outerMTU: Int? = nil, onlyFamily: AddressFamily? = nil,
-    addresses: [UnderlayAddress] = [], interface: String? = nil
+    addresses: [UnderlayAddress] = [], networks: [UnderlayPrefix] = [], interface: String? = nil
   ) {
+    self.networks = networks
     self.interface = interface
     self.addresses = addresses
     self.overlayMTU = overlayMTU
@@ -94,6 +97,15 @@ package enum UnderlayPath: Equatable {
     switch self {
     case .direct(let hop): hop.mtu
     case .kernel(let route, _): route.mtu
+    case .none: nil
+    }
+  }
+
+  /// The source address of the kernel's route to the host.
+  package var source: UnderlayAddress? {
+    switch self {
+    case .direct(let hop): hop.sourceAddress
+    case .kernel(let route, _): route.sourceAddress
     case .none: nil
     }
   }

@@ -98,7 +98,7 @@ package final class HostPortController: Component {
     case .linkRemoved(let index, _): ends.contains(index)
     case .linkChanged(let link): ends.contains(link.index)
     case .overflow: true
-    case .addressChanged, .neighbourChanged, .routeChanged, .ipv6Changed: false
+    case .addressChanged, .neighbourChanged, .routeChanged, .ruleChanged, .ipv6Changed: false
     }
   }
 

@@ -138,7 +138,7 @@ package final class UnderlayController: Component {
           if let index, link.map({ $0.index == index }) ?? true { interface = true }
           if addsReachability { underlayPaths = true }
         case .overflow: (interface, underlayPaths) = (true, true)
-        case .neighbourChanged, .routeChanged: break
+        case .neighbourChanged, .routeChanged, .ruleChanged: break
         }
       }
     }
@@ -241,7 +241,7 @@ extension UnderlayController {
       overlayMTU: interface.overlayMTU, outerMTU: interface.outerMTU,
       onlyFamily: interface.onlyFamily,
       addresses: settings.listenAddress.isAny ? interface.ownAddresses : [settings.listenAddress],
-      interface: interface.link?.name)
+      networks: interface.networks, interface: interface.link?.name)
   }
 
   /// The MTU for newly attached containers.

@@ -348,6 +348,8 @@ struct UnderlayInterface {
     if isNew { emitAddresses() }
   }
 
+  var networks: [UnderlayPrefix] { addresses.prefixes }
+
   var ownAddresses: [UnderlayAddress] { addresses.prefixes.map(\.address) }
 
   /// The only address family in which hosts can be dialled, or nil for both.
