@@ -57,7 +57,7 @@ struct Journal {
       .overlayMTU,
       .keyUsed, .sleeveTraffic,
       .keysRead, .passwords, .passwordsDropped, .identity, .congested, .silentLinksWanted,
-      .onlyFamily, .addresses, .directTraffic, .relayedTraffic, .canSearchPorts:
+      .onlyFamily, .addresses, .sources, .needsVXLAN, .traffic, .relayedTraffic, .canSearchPorts:
       "\(input)"
     }
   }
@@ -120,7 +120,8 @@ struct Journal {
       .overlayMTU, .onlyFamily,
       .keyUsed, .sleeveTraffic, .keysRead, .passwords, .passwordsDropped, .identity, .congested,
       .refuse, .digest,
-      .silentLinksWanted, .addresses, .directTraffic, .relayedTraffic, .canSearchPorts:
+      .silentLinksWanted, .addresses, .sources, .needsVXLAN, .traffic, .relayedTraffic,
+      .canSearchPorts:
       mix(5 << 32)
     }
   }

@@ -25,6 +25,11 @@ extension ServiceCommand {
     @Option(help: "round-robin (the default), random, maglev or affinity.")
     var balance: String?
 
+    @Flag(
+      inversion: .prefixedNo,
+      help: "Prefer replicas on the client's host, then those with the shortest round trip.")
+    var nearby: Bool?
+
     @Option(help: "Publish a service port on a host port: 8080:80, or none. Repeatable.")
     var publish: [String] = []
 
@@ -52,6 +57,7 @@ extension ServiceCommand {
         service.publish = publish == ["none"] ? [] : try publish.map { try read($0, "publish") }
       }
       if let balance { service.balance = try read(balance, "balance") }
+      if let nearby { service.nearby = nearby ? true : nil }
       if let mode { service.mode = try read(mode, "mode") }
       if let check { service.check = check == "none" ? nil : .some(try read(check, "check")) }
       service.interval = interval ?? service.interval

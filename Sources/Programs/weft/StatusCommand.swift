@@ -16,6 +16,7 @@ struct StatusCommand: ParsableCommand {
     case macs
     case peers
     case connections
+    case paths
     /// The peers from the configuration and from `weft connect`.
     case targets
     case ipam
@@ -54,6 +55,9 @@ struct StatusCommand: ParsableCommand {
       ENCRYPTED shows the cipher and KEY AGE the age of the current key. Rejected packets are \
       listed below; the JSON has the counters under 'security'.
 
+      'paths' shows the round trip and loss of the path to each host, then the other candidates \
+      and why they are not used. Paths are measured while they carry traffic.
+
       'peers' lists every peer and the connections it reports, in Weave's format.
 
       'targets' lists the peers from the configuration and from 'weft connect'.
@@ -71,6 +75,7 @@ struct StatusCommand: ParsableCommand {
         weft status --verbose
         weft status --all-hosts
         weft status macs
+        weft status paths
         weft status connections
         weft status connections --json | jq '.[] | select(.state != "established")'
         weft status connections --json | jq '.[] | [.peer.nickname, .security]'
@@ -101,6 +106,7 @@ struct StatusCommand: ParsableCommand {
     case .macs: try show(API.listMACs) { TextReport.text($0, names: names) }
     case .peers: try show(API.listPeers, as: WeaveCompatibleRenderer.peers)
     case .connections: try show(API.listConnections) { TextReport.text($0) }
+    case .paths: try show(API.listPaths) { TextReport.text(ofPaths: $0) }
     case .targets: try show(API.listTargets, as: WeaveCompatibleRenderer.targets)
     case .ipam: try show(API.allocation) { TextReport.text($0, hasHeader: isTerminal) }
     case .dns: try show(API.names) { TextReport.text($0, hasHeader: isTerminal) }
@@ -128,7 +134,9 @@ struct StatusCommand: ParsableCommand {
     _ request: APIRequest<Void, Output>, as render: (Output) -> String
   ) throws {
     guard !hosts.allHosts else { return try showAll(request) { $0.sections(render) } }
-    guard WeaveCompatibility.isUsed, !connection.json, hosts.isLocal, topic != .macs else {
+    guard WeaveCompatibility.isUsed, !connection.json, hosts.isLocal, topic != .macs,
+      topic != .paths
+    else {
       let output: Output = try connection.daemon.withHost(hosts.host) {
         client throws(APIClientError) in
         try client.call(request)

@@ -7,13 +7,16 @@ import TestSupport
 
 extension FuzzTarget {
   static func candidates(_ bytes: [UInt8]) throws {
+    if let message = PathMessage(bytes) {
+      try hold(PathMessage(message.bytes) != nil, "a path message can be encoded again")
+    }
     guard let offer = PathOffer(bytes) else { return }
     try hold(PathOffer(offer.bytes) == offer, "an offer survives encoding")
     try hold(offer.candidates.all.count <= 2 * PathCandidates.countMax, "candidates are bounded")
     for candidate in offer.candidates.all { try checkTarget(candidate) }
   }
 
-  /// Interprets the input as a sequence of events for a `PathFinder`.
+  /// Interprets the input as a sequence of events for a `PathFinder` and its `PathProber`.
   static func probes(_ bytes: [UInt8]) throws {
     var input = Reading(bytes)
     var harness = PathHarness(choices: input.byte())
@@ -31,6 +34,8 @@ private struct PathHarness {
   private static let peer = PeerName(bits: 2)
 
   private var finder: PathFinder
+  private var prober = PathProber(peer: PathHarness.peer)
+  private var activity = PathActivity()
   private var host = PathFinder.Host(traversalPorts: 61_184..<62_208)
   private var random = SeededGenerator(seed: 1)
   private var now = MeshInstant(nanoseconds: 1_000_000_000)
@@ -52,21 +57,29 @@ private struct PathHarness {
     switch input.byte() % 6 {
     case 0:
       guard let offer = PathOffer(input.bytes(Int(input.byte()))) else { return }
-      finder.receive(offer, &host, random: &random, now: now)
+      finder.receive(offer, &host, &prober, random: &random, now: now)
     case 1:
       let bits: UInt64 = input.bytes(8).reduce(0) { $0 << 8 | UInt64($1) }
       try hold(PathProbe(bits: bits)?.bits ?? bits == bits, "a probe survives encoding")
       receive(.heartbeat(connectionUID: bits, announcedLength: 0), length: 22, from: input.byte())
     case 2: receive(.lengthTest, length: Int(input.number()), from: input.byte())
-    case 3: finder.prober.tooLong(pathMTU: Int(input.number()), now: now)
-    case 4: _ = finder.recordSent(UInt64(input.number()), now: now)
+    case 3:
+      let address: UnderlayAddress = prober.path?.route.remote.address ?? .any
+      prober.tooLong(to: address, pathMTU: Int(input.number()), now: now)
+    case 4:
+      let counts = PeerPacketCounts(sent: UInt64(input.number()), received: 0)
+      finder.recordSecond(hasFrames: activity.record(counts, now: now), now: now)
     default: now = now.advanced(by: .milliseconds(Int(input.number())))
     }
-    finder.prober.advance(underlayMTU: 1500, overlayMTU: 1376, now: now)
-    if let offer: PathOffer = finder.advance(&host, random: &random, now: now) {
+    activity.advance(now: now)
+    prober.usedRoute = prober.path?.route
+    prober.advance(
+      activity.pauses(fastest: .milliseconds(200)), patience: .seconds(6), underlayMTU: 1500,
+      overlayMTU: 1376, now: now)
+    if let offer: PathOffer = finder.advance(&host, &prober, random: &random, now: now) {
       try hold(PathOffer(offer.bytes) == offer, "our own offer is valid")
     }
-    try check(finder.prober.takeOutput())
+    try check(prober.takeOutput())
   }
 
   private mutating func receive(
@@ -75,11 +88,14 @@ private struct PathHarness {
     let frame = OverlayControlFrame(
       overlay: .sleeve, peer: Self.peer, source: Self.address(source), frameLength: length,
       content: content)
-    finder.receive(frame, now: now)
+    if content == .lengthTest { prober.receiveLengthProbe(frame, now: now) }
+    guard case .heartbeat(let bits, _) = content, let probe = PathProbe(bits: bits) else { return }
+    finder.receive(probe)
+    _ = prober.receive(probe, from: frame.source, now: now)
   }
 
   private mutating func check(_ probes: [OverlayProbe]) throws {
-    try hold(probes.count <= 70, "one event causes \(probes.count) probes")
+    try hold(probes.count <= 80, "one event causes \(probes.count) probes")
     for probe in probes {
       guard let route: PathRoute = probe.route else { throw Violation(description: "no route") }
       try checkTarget(route.remote)
@@ -89,8 +105,11 @@ private struct PathHarness {
         pinged.insert(route)
       }
     }
-    guard let path: DirectPath = finder.prober.path else { return }
-    try hold(pinged.contains(path.route), "only the answer to a ping selects a route")
-    try hold(path.search.mtu <= 1376, "the MTU is at most the probed one")
+    try hold(prober.paths.count <= 5, "the paths are bounded")
+    for path in prober.paths {
+      try hold(pinged.contains(path.route), "only the answer to a ping selects a route")
+      try hold(path.search.mtu <= 1376, "the MTU is at most the probed one")
+      try hold(0...1 ~= path.monitor.quality?.loss ?? 0, "loss is a fraction")
+    }
   }
 }

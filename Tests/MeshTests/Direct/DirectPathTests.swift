@@ -14,7 +14,7 @@ import Testing
     _ kinds: [SimulatedNAT.Kind] = [.masquerade, .masquerade], hasKeys: Bool = false,
     onSockets: Set<UInt8> = [], seed: UInt64 = 1,
     internet change: (inout SimulatedInternet) -> Void = { _ in },
-    options: (inout MeshStateMachine.Options) -> Void = { _ in }
+    options: (inout MeshStateMachine.Options) -> Void = { _ in }, seconds: Int = 5
   ) -> MachineNetwork {
     var (network, internet) = (MachineNetwork(seed: seed), SimulatedInternet())
     for (number, kind) in zip(UInt8(2)..., kinds) {
@@ -32,7 +32,7 @@ import Testing
       if onSockets.contains(number) { network.give(.canSearchPorts(false), to: number) }
       if number > 1 { network.connect(number, to: 1) }
     }
-    network.run(for: .seconds(5))
+    network.run(for: .seconds(seconds))
     return network
   }
 
@@ -47,8 +47,8 @@ import Testing
 
   private func isDirect(_ network: MachineNetwork) -> Bool { hops(network) == [3, 2] }
 
-  private func path(_ network: MachineNetwork) -> DirectPath? {
-    network.hosts[2]?.machine.direct.peers[MachineNetwork.name(3)]?.path
+  private func path(_ network: MachineNetwork, from number: UInt8 = 2) -> UDPPath? {
+    network.hosts[number]?.machine.paths.tables[MachineNetwork.name(5 - number)]?.prober.path
   }
 
   private func expectDirect(
@@ -60,7 +60,7 @@ import Testing
   }
 
   private func reportTraffic(_ network: inout MachineNetwork) {
-    network.give(.directTraffic([MachineNetwork.name(3): 1 << 40]), to: 2)
+    network.give(.traffic([MachineNetwork.name(3): .init(sent: 1 << 40, received: 0)]), to: 2)
     network.run(for: .milliseconds(10))
   }
 
@@ -80,19 +80,22 @@ import Testing
   func linuxRoutersKeepTheirPorts(depth: UInt8) {
     let network = join(internet: { $0.nats[3]?.depth = depth })
     #expect(path(network)?.route.remote.port == 6783 && path(network)?.search.mtu == 1376)
-    #expect(network.hosts[3]?.machine.direct.peers.values.first?.path?.route.remote.port == 6783)
+    #expect(path(network, from: 3)?.route.remote.port == 6783)
   }
 
-  @Test func hostsOnOneLANUseTheirOwnAddresses() {
+  @Test func hostsOnOneLANGetASessionAtTheirOwnAddresses() {
     let network = join(internet: { $0.siteOfHost[3] = 2 })
-    #expect(isDirect(network) && path(network)?.route.remote == MachineNetwork.address(3))
+    #expect(isDirect(network) && network.isFullMesh([1, 2, 3]))
+    #expect(network.read(2)?.link(to: 3, .sleeve)?.remote == MachineNetwork.address(3))
   }
 
   @Test func newSessionStillAcceptsTheFramesOfThePath() throws {
-    var network = join(internet: { $0.siteOfHost[3] = 2 })
+    var network = join(internet: { $0.siteOfHost[3] = 2 }, seconds: 0)
+    _ = network.run(atMost: .seconds(5)) {
+      $0.read(3)?.directLinks.values.first?.neighbour.sleeve?.remote != nil
+    }
     let link = network.read(3)?.directLinks.values.first?.neighbour.sleeve
     let key = try #require(link?.security?.sealing)
-    network.connect(2, to: 3)
     let hasGap = network.run(atMost: .seconds(1)) {
       $0.read(2)?.mergingDirectLinks { _ in true }.opens(key, from: 3, .sleeve) != true
     }
@@ -153,7 +156,7 @@ import Testing
     network.internet?.mtu = 1500
     network.run(for: .seconds(70))
     #expect(hops(network) == [1, 1])
-    network.give(.directTraffic([MachineNetwork.name(2): 1 << 40]), to: 3)
+    network.give(.traffic([MachineNetwork.name(2): .init(sent: 1 << 40, received: 0)]), to: 3)
     network.run(for: .seconds(5))
     expectDirect(&network, seconds: 1)
   }
@@ -192,6 +195,14 @@ import Testing
     #expect(isDirect(network) && path(network)?.search.mtu == 1314)
   }
 
+  @Test func pathThatWasTooNarrowIsMeasuredAgain() {
+    var network = join(internet: { $0.mtu = 1000 }, seconds: 60)
+    #expect(hops(network) == [1, 1])
+    network.internet?.mtu = 1500
+    network.run(for: .seconds(620))
+    expectDirect(&network, seconds: 1)
+  }
+
   @Test func bothEndsLeaveACutPathAndReturn() {
     var network = join()
     reportTraffic(&network)
@@ -215,9 +226,7 @@ import Testing
     #expect(network.read(1)?.link(to: moved, .sleeve)?.remote?.address == address)
     #expect(network.report(1).counts.refusals["duplicate"] == nil && !hops(network).contains(0))
     network.run(for: .seconds(10))
-    #expect(
-      network.hosts[5 - moved]?.machine.direct.peers.values.first?.path?.route.remote.address
-        == address)
+    #expect(path(network, from: 5 - moved)?.route.remote.address == address)
     expectDirect(&network, seconds: 40)
   }
 
@@ -230,12 +239,14 @@ import Testing
     expectDirect(&network, seconds: 40)
   }
 
-  @Test func sessionIsRedialledWhenItsAddressIsReplaced() {
+  @Test func sessionIsRedialledWhenItsRouteGetsAnotherSource() {
     var network = join()
-    let (own, other) = (MachineNetwork.address(2).address, MachineNetwork.address(9).address)
-    for addresses in [[own], [], [own, other], []] { network.give(.addresses(addresses), to: 2) }
+    let (hub, own, other) = (
+      MachineNetwork.address(1), MachineNetwork.address(2), MachineNetwork.address(9)
+    )
+    for source in [other, own] { network.give(.sources([hub.address: source.address]), to: 2) }
     #expect(network.report(2).counts.terminations == 0)
-    network.give(.addresses([other]), to: 2)
+    network.give(.sources([hub.address: other.address]), to: 2)
     network.run(for: .seconds(1))
     #expect(network.report(2).counts.terminations == 1 && network.established(2).count == 1)
   }
@@ -334,16 +345,15 @@ import Testing
     #expect(found == [.untranslated, .portPreserving, .endpointIndependent, .endpointDependent])
   }
 
-  /// At this rate, 29 peers cost less than 2.5 kB/s in each direction.
+  /// At this rate, 29 peers cost less than 0.4 kB/s in each direction.
   @Test(arguments: [SimulatedNAT.Kind.masquerade, .random])
   func idlePeerCostsLittle(kind: SimulatedNAT.Kind) {
     let rates: [Int] = [2, 3].map { count in
-      var network = join(Array(repeating: kind, count: count))
-      network.run(for: .seconds(160))
+      var network = join(Array(repeating: kind, count: count), seconds: 400)
       network.internet?.sentBytes = [:]
-      network.run(for: .seconds(120))
-      return (network.internet?.sentBytes[2] ?? 0) / 120
+      network.run(for: .seconds(600))
+      return (network.internet?.sentBytes[2] ?? 0) / 600
     }
-    #expect(rates[0] < 800 && rates[1] - rates[0] < 55, "\(rates)")
+    #expect(rates[0] < 800 && rates[1] - rates[0] < 14, "\(rates)")
   }
 }

@@ -58,7 +58,12 @@ struct MachineNetwork {
   /// Probes that the receiver had no key for.
   private(set) var unopenedCount = 0
 
-  init(seed: UInt64) { random = SeededGenerator(seed: seed) }
+  /// The lines of `internet`.
+  var lines: SimulatedLines
+  /// The pairs of hosts, lowest first, between which `internet` drops all datagrams.
+  var datagramCuts: Set<[UInt8]> = []
+
+  init(seed: UInt64) { (random, lines) = (SeededGenerator(seed: seed), SimulatedLines(seed: seed)) }
 
   // MARK: Hosts
 
@@ -139,6 +144,12 @@ struct MachineNetwork {
   }
 
   // MARK: Inspection
+
+  func passes(_ one: UInt8, _ other: UInt8, overTCP: Bool) -> Bool {
+    let pair = [one, other].sorted()
+    return hosts[other]?.isUp == true && !cuts.contains(pair)
+      && (overTCP || !datagramCuts.contains(pair))
+  }
 
   func report(_ number: UInt8) -> MeshReport {
     hosts[number]?.machine.report(now: now) ?? MeshReport()
@@ -317,11 +328,12 @@ struct MachineNetwork {
     if let outside = translations[link], outside != internet?.outsideAddress(of: end.host) {
       return
     }
+    let delay = lines.segmentDelay(from: number, to: end.host, now: now)
     var rest = bytes[...]
     while !rest.isEmpty {
       let piece = rest.prefix(1 + random.number(below: 1500))
       rest = rest.dropFirst(piece.count)
-      emit(end.host, .received(end.link, Array(piece)), after: Self.latency)
+      emit(end.host, .received(end.link, Array(piece)), after: delay)
     }
   }
 
@@ -331,15 +343,16 @@ struct MachineNetwork {
     }
     let own = link(hosts[number]?.machine.forwarding, UInt8(truncatingIfNeeded: probe.peer.bits))
     let now = now
+    lines.sentCounts[[number, UInt8(truncatingIfNeeded: probe.peer.bits)], default: 0] += 1
     guard probe.overlay == .sleeve, let remote = probe.route?.remote ?? own?.remote,
       let (source, destination) = internet?.carry(probe, from: number, to: remote, now: now)
     else { return }
     let other = UInt8(truncatingIfNeeded: destination.address.digest)
     let port: UInt16? = hosts[other]?.machine.forwarding.directLinks[Self.name(number)]?
       .traversalPort
-    guard [6783, port].contains(destination.port), !cuts.contains([number, other].sorted()) else {
-      return
-    }
+    guard [6783, port].contains(destination.port), passes(number, other, overTCP: false),
+      let delay = lines.datagramDelay(from: number, to: other, now: now)
+    else { return }
     if let key = own?.security?.sealing
       ?? hosts[number]?.machine.forwarding.directTransmitKey(to: probe.peer),
       link(read(other)?.mergingDirectLinks { _ in true }, number)?.security?.openings.contains(
@@ -347,7 +360,8 @@ struct MachineNetwork {
     {
       return unopenedCount += 1
     }
-    emit(other, .special(probe.heard(from: Self.name(number), at: source)), after: Self.latency)
+    lines.receivedCounts[[number, other], default: 0] += 1
+    emit(other, .special(probe.heard(from: Self.name(number), at: source)), after: delay)
   }
 
   private mutating func send(_ probe: OverlayProbe, from number: UInt8) {

@@ -64,7 +64,8 @@ import Testing
   }
 
   @Test func overloadDelaysTheTCPFallbackOnlyOnce() {
-    var detector = UDPOutageDetector(firstQueryAt: start, isHurried: false)
+    var detector = UDPOutageDetector(
+      firstQueryAt: start, isHurried: false, heartbeatInterval: .seconds(2))
     var now = start
     for _ in 0..<10 where !detector.isDown {
       now = detector.deadline ?? now

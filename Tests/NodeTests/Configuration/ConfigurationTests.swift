@@ -115,7 +115,7 @@ import Testing
         (completeFile + fileWithPorts + fileWithDPDK + fileWithKeys).contains("\(key.name) = "),
         "\(key.dottedName)")
     }
-    #expect(keys.count == 101)
+    #expect(keys.count == 103)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -147,7 +147,7 @@ import Testing
           { address = "192.0.2.3", vni = 0b101011, port = 99 } ]
         attachments = { on_stop = "keep", lease_seconds = 90, xdp = "native" }
         mesh = { name = "2::a", nickname = "l\\u0065ft", port = 6_780, listen = '192.0.2.1', \
-        peers = ["host-b",
+        addresses = ['203.0.113.7:16783'], force_tcp = true, peers = ["host-b",
           "192.0.2.3:6784"], password_file = "/etc/weft/password", discovery = false, \
         accepted_password_files = ['/etc/weft/new', "/etc/weft/old",], rekey_seconds = 6_00, \
         cipher = "chacha20\\u0070oly1305", library_ciphers = true, relay = false, \
@@ -276,6 +276,7 @@ let completeFile = """
   nickname = "left"
   port = 6780
   listen = "192.0.2.1"
+  addresses = ["203.0.113.7:16783"]
   peers = ["host-b", "192.0.2.3:6784"]
   password_file = "/etc/weft/password"
   accepted_password_files = ["/etc/weft/new", "/etc/weft/old"]
@@ -284,6 +285,7 @@ let completeFile = """
   rekey_seconds = 600
   discovery = false
   relay = false
+  force_tcp = true
   connection_limit = 50
   trusted_subnets = ["10.0.0.0/8", "192.0.2.0/24"]
 

@@ -136,6 +136,10 @@ let wrongValuesByKey: [String: [WrongValue]] = [
     .init("\"224.0.0.1\"", "224.0.0.1 is not a unicast address"),
     .init("\"255.255.255.255\"", "255.255.255.255 is not a unicast address"),
   ],
+  "mesh.addresses": texts("203.0.113.7", "is not a unicast IP address") + [
+    .init("[\"host-b\"]", "\"host-b\" is not a unicast IP address"),
+    .init("[\"224.0.0.1\"]", "\"224.0.0.1\" is not a unicast IP address"),
+  ],
   "mesh.peers": texts("host-b", "is not a peer's host or host:port") + [
     .init("[\":6783\"]", "\":6783\" is not a peer's"), .init("[\"a:0\"]", "\"a:0\" is not"),
     .init("[\"a:65536\"]", "\"a:65536\" is not"), .init("[\"a:b\"]", "\"a:b\" is not"),
@@ -171,6 +175,7 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   ],
   "mesh.library_ciphers": [.init("\"no\"", "\"no\" is text, not a boolean")],
   "mesh.relay": [.init("\"no\"", "\"no\" is text, not a boolean")],
+  "mesh.force_tcp": [.init("\"no\"", "\"no\" is text, not a boolean")],
   "mesh.connection_limit": numbers(0...4096, unit: "c"),
   "mesh.trusted_subnets": texts("10.0.0.0/8", "is not a network") + [
     .init("[\"10.0.0.0\"]", "\"10.0.0.0\" is not"), .init("[\"10.0.0.0/33\"]", "/33\" is not"),

@@ -76,6 +76,8 @@ public struct MeshForwardingState: Sendable, Equatable {
     public var finishesChecksums: Bool
     /// Whether both ends keep forwarding on this path while a daemon is down.
     public var outlivesDaemon: Bool = false
+    /// Whether the path is known to leave the local network of either end.
+    public var isDistant: Bool = false
 
     public var isEstablished: Bool { chosen != nil }
 

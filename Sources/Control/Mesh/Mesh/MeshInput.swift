@@ -29,10 +29,14 @@ public enum MeshInput: Sendable {
   case underlayMTU(Int)
   /// The host's only address family changed; nil means dual-stack or unknown.
   case onlyFamily(AddressFamily?)
-  /// The addresses of the underlay interface changed.
-  case addresses([UnderlayAddress])
-  /// Once a second, the packet count of each directly linked peer's current transmit keys.
-  case directTraffic([PeerName: UInt64])
+  /// The addresses of the underlay interface, or the networks that it is connected to, changed.
+  case addresses([UnderlayAddress], networks: [UnderlayPrefix])
+  /// The source address of the kernel's route to each remote address changed.
+  case sources([UnderlayAddress: UnderlayAddress])
+  /// `MeshStateMachine.Options.needsVXLAN` changed.
+  case needsVXLAN(Bool)
+  /// Once a second, the counts of all current keys of the `peersWithPathTables`.
+  case traffic([PeerName: PeerPacketCounts])
   /// Once a second, the peers in `MeshForwardingState.uncountedPeers` whose frames have arrived.
   case relayedTraffic([PeerName])
   /// Whether the underlay can send from ports without a socket, as NAT traversal's search does.

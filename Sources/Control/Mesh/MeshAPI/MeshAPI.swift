@@ -10,6 +10,10 @@ extension API {
     .get, "/status/connections", input: .empty, output: .json, traits: [.weave, .readOnly],
     summary: "Lists this host's connections to peers.")
 
+  package static let listPaths = APIRequest<Void, [PeerPathReport]>(
+    .get, "/status/paths", input: .empty, output: .json, traits: [.readOnly],
+    summary: "Lists the path to each peer, with the candidates that were compared.")
+
   package static let listPeers = APIRequest<Void, [MeshPeerReport]>(
     .get, "/status/peers", input: .empty, output: .json, traits: [.weave, .readOnly],
     summary: "Lists all peers with their connections.")

@@ -6,7 +6,7 @@ package struct PathReport: Codable, Sendable, Equatable {
     /// Straight to the host, over UDP or ESP.
     case direct
     case relayed
-    /// Straight to the host over TCP, because UDP is blocked.
+    /// Straight to the host over TCP, because UDP is blocked or loses packets.
     case tcp
     case unreachable = "none"
   }
@@ -14,10 +14,14 @@ package struct PathReport: Codable, Sendable, Equatable {
   package var kind: Kind
   /// The minimum of recent samples; nil until measured, and for Weave Net and earlier releases.
   package var roundTripMilliseconds: Double?
+  /// The share of recent pings without an answer; nil if the path is not pinged.
+  package var lossPercent: Double?
   /// The overlay MTU in bytes, of the first hop if relayed; nil if the host is unreachable.
   package var mtu: Int?
   /// What to change for a better path; nil for a direct path.
   package var advice: String?
+  /// The paths that were compared, the chosen one included; nil if there is no choice to make.
+  package var candidates: [PathCandidateReport]?
 
   package init(
     kind: Kind, roundTripMilliseconds: Double? = nil, mtu: Int? = nil, advice: String? = nil
@@ -29,8 +33,33 @@ package struct PathReport: Codable, Sendable, Equatable {
   }
 
   private enum CodingKeys: String, CodingKey {
-    case kind, mtu, advice
+    case kind, mtu, advice, candidates
     case roundTripMilliseconds = "round_trip_ms"
+    case lossPercent = "loss_percent"
+  }
+}
+
+/// One way to a host, and why frames take it or do not.
+package struct PathCandidateReport: Codable, Sendable, Equatable {
+  package var kind: PathReport.Kind
+  /// The remote address of a direct path.
+  package var address: String?
+  /// The relay of a relayed path.
+  package var via: PeerReference?
+  package var roundTripMilliseconds: Double?
+  package var lossPercent: Double?
+  /// `chosen`, or a word for the reason why not.
+  package var verdict: String
+
+  package init(kind: PathReport.Kind, verdict: String) {
+    self.kind = kind
+    self.verdict = verdict
+  }
+
+  private enum CodingKeys: String, CodingKey {
+    case kind, address, via, verdict
+    case roundTripMilliseconds = "round_trip_ms"
+    case lossPercent = "loss_percent"
   }
 }
 

@@ -60,7 +60,9 @@ extension TextReport {
       let carrier = connection.underlay == "segments" ? "the workers" : "the kernel's sockets"
       parts.append("by \(carrier): \(connection.underlayReason)")
     }
-    if let time = connection.path.flatMap(roundTrip) { parts.append("round trip \(time)") }
+    if let time = connection.path?.roundTripMilliseconds.map(milliseconds) {
+      parts.append("round trip \(time)")
+    }
     if let advice = connection.path?.advice { parts.append(advice) }
     if let seconds = connection.retrySeconds { parts.append("retry in \(duration(seconds))") }
     return parts.joined(separator: "; ")
@@ -99,8 +101,8 @@ extension TextReport {
     return table
   }
 
-  package static func roundTrip(of path: PathReport) -> String? {
-    path.roundTripMilliseconds.map { "\(max(1, ($0 * 10).rounded()) / 10) ms" }
+  package static func milliseconds(_ time: Double) -> String {
+    "\(max(1, (time * 10).rounded()) / 10) ms"
   }
 }
 

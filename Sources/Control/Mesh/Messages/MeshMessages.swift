@@ -31,6 +31,27 @@ package enum PeerPath: Sendable {
   case upgrading
   /// The session is gone, and only the peer's kernel fast path is known to forward.
   case retained
+  /// The route still exists, but the peer has stopped answering under traffic.
+  case silent
+}
+
+/// How far away a peer is. Step 0 is a round trip of up to 4 ms, and each step doubles that.
+package struct PeerDistance: Comparable, Sendable {
+  /// For a peer whose round trip is not known.
+  package static let unknown = PeerDistance(step: 16)
+
+  private let step: Int
+
+  private init(step: Int) { self.step = step }
+
+  /// Keeps the `former` step until the round trip is a quarter beyond its limits.
+  package init(roundTrip: Duration, former: PeerDistance?) {
+    func step(of time: Duration) -> Int { (0..<15).first { time <= .milliseconds(4 << $0) } ?? 15 }
+    let near: ClosedRange<Int> = step(of: roundTrip * 0.8)...step(of: roundTrip * 1.25)
+    self.step = former.flatMap { near.contains($0.step) ? $0.step : nil } ?? step(of: roundTrip)
+  }
+
+  package static func < (left: PeerDistance, right: PeerDistance) -> Bool { left.step < right.step }
 }
 
 /// The UDP ports of the mesh.

@@ -48,6 +48,22 @@ package final class MeshSchema: SectionSchema {
       peers only with "::", or if the file has another IPv6 address.
       """)
 
+  package let addresses: Setting<[PeerTarget]> = Setting(
+    "addresses",
+    .list(
+      "a list of at most 4 IP addresses, each with its port if that is not mesh.port, like "
+        + "[\"203.0.113.7\", \"198.51.100.1:16783\"]", atMost: 4
+    ) { text in
+      guard let target = PeerTarget(text), UnderlayAddress(target.host)?.isUnicast == true else {
+        return .bad("is not a unicast IP address or address:port")
+      }
+      return .good(target)
+    }, default: [],
+    help: """
+      Further addresses at which peers can reach this host: the public address of a cloud's 1:1 \
+      NAT, a router's forwarded port, or an address on a private network.
+      """)
+
   package let peers: Setting<[PeerTarget]> = Setting(
     "peers",
     .list(
@@ -152,6 +168,13 @@ package final class MeshSchema: SectionSchema {
     help: """
       Forwards frames between peers that cannot reach each other. If false, peers use another \
       relay or have no path; gossip is still forwarded.
+      """)
+
+  package let forcesTCP: Setting<Bool> = Setting(
+    "force_tcp", .flag, default: false,
+    help: """
+      Sends frames to and from Weft neighbours over TCP even while UDP works, for a provider that \
+      throttles UDP.
       """)
 
   package let connectionCountMax: Setting<Int> = Setting(

@@ -6,6 +6,12 @@ import { searchText } from "./filter.js";
 import { SEVERITY, entry, joined } from "./values.js";
 
 const DEGRADED = ["relayed", "over TCP", "pending", "restarting", "connecting"];
+const UNREMARKABLE = ["chosen", "unmeasured", "no_gain"];
+
+function candidateName({ kind, address, via }) {
+  if (kind === "tcp") return "over TCP";
+  return via ? `through ${via.nickname}` : `to ${address}`;
+}
 
 function stateOf({ silent, via, state, path }) {
   if (silent) return "silent";
@@ -25,7 +31,10 @@ function describe(connections) {
     remark: joined([
       state === "silent" && "no heartbeats",
       state === "relayed" && `through ${best.via?.nickname}`,
+      best.path?.loss_percent >= 0.5 && `${Math.round(best.path.loss_percent)} % loss`,
       best.path?.advice ?? best.problem,
+      ...(best.path?.candidates ?? []).filter((one) => !UNREMARKABLE.includes(one.verdict))
+        .map((one) => `not ${candidateName(one)}: ${one.verdict.replace("_", " ")}`),
       best.state === "established"
         && joined([best.overlay, cipher, best.underlay === "kernel" && "kernel fast path"]),
       best.overlay === "sleeve" && !best.encrypted && best.overlay_reason,

@@ -25,6 +25,8 @@ package indirect enum ReplicatorRequest {
   case policiesOutdated
   /// Replaces the peers that frames can be sent to.
   case peerPaths([PeerName: PeerPath])
+  /// How far away the peers are, for services that prefer nearby replicas.
+  case peerDistances([PeerName: PeerDistance])
   /// Replaces the UIDs of all daemons in the mesh topology, including this host's.
   case peerUIDs([PeerName: UInt64])
   /// Makes hosts announce their containers even without a policy or service.

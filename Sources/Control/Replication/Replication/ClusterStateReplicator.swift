@@ -150,6 +150,10 @@ package final class ClusterStateReplicator: Component {
       if membership.setPaths(paths) { pendingWork.hasNewPeers = true }
       if isAwake { pendingWork.view.isWanted = true }
       return runPacedUpdates(at: now, &outbox)
+    case .peerDistances(let distances):
+      membership.distances = distances
+      if view.prefersNearbyReplicas { pendingWork.view.isWanted = true }
+      return runPacedUpdates(at: now, &outbox)
     case .peerUIDs(let uids):
       peerUIDs = uids
       let mayHaveMissed: Bool = pendingWork.differenceSecondsLeft > 0 && !allReadDifferences
@@ -435,7 +439,8 @@ package final class ClusterStateReplicator: Component {
         hosts.append(
           .init(
             hostRecord: hostRecord, isLocal: false, isReachable: membership.isReachable(peer),
-            peer: peer, availability: membership.availability(of: peer)))
+            peer: peer, availability: membership.availability(of: peer),
+            distance: membership.distances[peer] ?? .unknown))
       }
     }
     return hosts

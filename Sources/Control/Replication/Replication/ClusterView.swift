@@ -38,11 +38,14 @@ package struct ClusterView: Equatable {
     package let isReachable: Bool
     package var peer: PeerName = .unknown
     var availability: HostAvailability = .serving
+    /// Nil for this host.
+    var distance: PeerDistance?
 
     /// The entry without the parts that change with individual containers.
     fileprivate var summary: HostEntry {
       var summary: HostEntry = self
       (summary.hostRecord.members, summary.hostRecord.health) = ([], [:])
+      summary.distance = nil
       return summary
     }
   }
@@ -117,6 +120,12 @@ package struct ClusterView: Equatable {
     }
     for address in open { containerEntries[address] = nil }
   }
+
+  package var distances: [PeerName: PeerDistance] {
+    hostEntries.reduce(into: [:]) { $0[$1.peer] = $1.distance }
+  }
+
+  var prefersNearbyReplicas: Bool { services.contains(where: \.prefersNearby) }
 
   /// Whether this host has an address in the subnet of a service.
   package func isExposed(to service: BalancedService) -> Bool {

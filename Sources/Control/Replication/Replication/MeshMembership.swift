@@ -10,7 +10,7 @@ package enum HostAvailability: Comparable {
   case serving
   /// The host was serving when this host's daemon last ran, and has not reconnected yet.
   case resuming
-  /// Only the host's kernel is known to forward. It neither checks replicas nor admits connections.
+  /// At most the host's kernel forwards. The host neither checks replicas nor admits connections.
   case unattended
   case absent
 
@@ -29,6 +29,7 @@ struct MeshMembership {
   private(set) var present: Set<PeerName> = []
   /// The hosts that were removed from the cluster, whose containers no policy matches any more.
   var removed: Set<PeerName> = []
+  var distances: [PeerName: PeerDistance] = [:]
   /// When each host was first found absent from the mesh.
   private var missed: [PeerName: MeshInstant] = [:]
   /// Until when all hosts are assumed reachable after startup; nil once that time has passed.
@@ -54,6 +55,7 @@ struct MeshMembership {
 
   func availability(of peer: PeerName) -> HostAvailability {
     switch (paths[peer], wasServing[peer]) {
+    case (.silent?, _): .unattended
     case (.upgrading?, false?): .unattended
     case (.routed?, _), (.upgrading?, _): .serving
     case (_, true?): .resuming

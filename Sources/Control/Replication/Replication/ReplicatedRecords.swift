@@ -340,7 +340,7 @@ struct ReplicatedRecords {
       guard let service = document.value(BalancedService.self), service.name == document.name,
         service.prefix != nil, (try? service.validate()) != nil
       else { return false }
-      services[document.name] = service
+      services[document.name] = service.fromRecord
     case .host:
       guard let hostRecord = document.value(HostRecord.self) else { return false }
       hostRecords[document.writer] = hostRecord

@@ -109,11 +109,31 @@ private struct PeerRouteLookup {
       case .tcp: .tcp
       case .unreachable: .unreachable
       }
-    return PathReport(
-      kind: kind,
-      roundTripMilliseconds: status.roundTrip.map { Double($0.nanoseconds / 1000) / 1000 },
-      mtu: status.mtu, advice: status.advice)
+    var report = PathReport(
+      kind: kind, roundTripMilliseconds: status.roundTrip.map(Self.milliseconds), mtu: status.mtu,
+      advice: status.advice)
+    report.lossPercent = status.loss.map(Self.percent)
+    if !status.candidates.isEmpty { report.candidates = status.candidates.map(describe) }
+    return report
   }
+
+  private func describe(_ candidate: MeshPathStatus.Candidate) -> PathCandidateReport {
+    var report = PathCandidateReport(kind: .tcp, verdict: candidate.verdict.rawValue)
+    switch candidate.kind {
+    case .udp(let route): (report.kind, report.address) = (.direct, route.remote.description)
+    case .relay(let relay): (report.kind, report.via) = (.relayed, reference(to: relay))
+    case .tcp: break
+    }
+    report.roundTripMilliseconds = candidate.quality.map { Self.milliseconds($0.roundTrip) }
+    report.lossPercent = candidate.quality.map { Self.percent($0.loss) }
+    return report
+  }
+
+  private static func milliseconds(_ time: Duration) -> Double {
+    Double(time.nanoseconds / 1000) / 1000
+  }
+
+  private static func percent(_ fraction: Double) -> Double { (fraction * 1000).rounded() / 10 }
 
   /// Returns the neighbour that relays frames to `peer`, or nil if it is direct or unreachable.
   func relay(to peer: PeerName) -> PeerReference? {

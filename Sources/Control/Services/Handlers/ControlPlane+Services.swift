@@ -147,13 +147,13 @@ extension Dispatcher {
     }
     try checkUnused(prefix.address)
     try check(made)
-    try write(.service, [made.name: ReplicatedRecord.body(made)])
+    try write(.service, [made.name: ReplicatedRecord.body(made.forRecord)])
   }
 
   /// Updates an existing service (see `LoadBalancerController.replacement`).
   func replace(_ service: BalancedService, mayDiffer: Bool) throws(ControlPlaneError) {
     let next: BalancedService = try cluster.balancer.replacement(service, mayDiffer: mayDiffer)
-    try write(.service, [next.name: ReplicatedRecord.body(next)])
+    try write(.service, [next.name: ReplicatedRecord.body(next.forRecord)])
   }
 
   /// Throws if the address is used locally or an ARP probe for it is answered.

@@ -32,6 +32,8 @@ package struct BalancedService: StrictRequest {
   /// Selects the backends. If several selectors match a replica, the last one sets its weight.
   package var replicas: [ReplicaSelector] = []
   package var balance: Algorithm = .roundRobin
+  /// Whether new connections go only to the nearest replicas; nil means false.
+  package var nearby: Bool?
   /// Maps host ports to service ports.
   package var publish: [PortMapping] = []
   /// Which hosts open the ports in `publish`.
@@ -52,6 +54,7 @@ package struct BalancedService: StrictRequest {
     ("ports", "1 to \(countMax) different ports like 80, 80:8080 or 53/udp"),
     ("replicas", "up to \(countMax) like web, app=web,tier=a or 10.32.0.7, with a weight web@3"),
     ("balance", "round-robin, random, maglev or affinity"),
+    ("nearby", "true or false"),
     (
       "publish",
       "up to \(countMax) distinct host ports, each mapped to a service port, like 8080:80"
@@ -72,6 +75,7 @@ package struct BalancedService: StrictRequest {
     ports = try values.decode([PortMapping].self, forKey: .ports)
     replicas = try values.decodeIfPresent([ReplicaSelector].self, forKey: .replicas) ?? []
     balance = try values.decodeIfPresent(Algorithm.self, forKey: .balance) ?? balance
+    if try values.decodeIfPresent(Bool.self, forKey: .nearby) == true { nearby = true }
     publish = try values.decodeIfPresent([PortMapping].self, forKey: .publish) ?? []
     mode = try values.decodeIfPresent(Mode.self, forKey: .mode) ?? mode
     check = try values.decodeIfPresent(HealthCheck.self, forKey: .check)
@@ -100,7 +104,7 @@ package struct BalancedService: StrictRequest {
     _ = try AddressListValidator.sorted([address])
     try demand(prefix?.length ?? 0 <= 30, "address", "\(address) has no room for replicas")
     try demand(!ports.isEmpty, "ports", "the service has no port")
-    try demand(replicas.count <= Self.countMax, "replicas", "too many replicas are named")
+    try demand(forRecord.replicas.count <= Self.countMax, "replicas", "too many replicas are named")
     for (field, list) in [("ports", ports), ("publish", publish)] {
       try demand(list.count <= Self.countMax, field, "\(list.count) ports are given")
       for one in list {
@@ -195,6 +199,31 @@ package struct HealthCheck: RawRepresentable, Codable, Equatable, Sendable {
     else { return nil }
     (rawValue, port) = (text, number)
     path = parts[0] == "tcp" ? nil : rest.isEmpty ? "/" : rest
+  }
+}
+
+// Released hosts reject a record with an unknown field, and would stop serving the service. Records
+// therefore carry `nearby` as a selector that matches no container.
+extension BalancedService {
+  private static let nearbyMarker: String = "weft.nearby=true@0"
+
+  package var prefersNearby: Bool { nearby == true }
+
+  package var forRecord: BalancedService {
+    guard prefersNearby else { return self }
+    var record: BalancedService = self
+    // Without selectors, the service's name applies.
+    let added: [String] = (replicas.isEmpty ? [name] : []) + [Self.nearbyMarker]
+    (record.nearby, record.replicas) = (nil, replicas + added.compactMap(ReplicaSelector.init))
+    return record
+  }
+
+  package var fromRecord: BalancedService {
+    guard replicas.last?.rawValue == Self.nearbyMarker else { return self }
+    var service: BalancedService = self
+    (service.nearby, service.replicas) = (true, replicas.dropLast())
+    if service.replicas.map(\.rawValue) == [name] { service.replicas = [] }
+    return service
   }
 }
 

@@ -36,7 +36,8 @@ extension TextReport {
         service.name, service.prefix.map { names.families(of: $0.address) } ?? "",
         service.ports.map(\.rawValue).joined(separator: ","),
         published.isEmpty ? "-" : "\(published) \(service.mode.rawValue)",
-        service.balance.rawValue, replicas.first ?? "none", hosts.first ?? "",
+        service.balance.rawValue + (service.prefersNearby ? ", nearby" : ""),
+        replicas.first ?? "none", hosts.first ?? "",
       ])
       for (replica, host) in zip(replicas, hosts).dropFirst() {
         table.append(["", "", "", "", "", replica, host])

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Components
 internal import HostNetwork
 internal import Inet
 import Replication
@@ -22,7 +23,7 @@ struct BalancedServicePlan {
   init(_ report: BalancedServiceReport, in view: ClusterView, gateway: MACAddress?) {
     self.view = view
     guard let prefix = report.service.prefix else { return }
-    let weights: Weights = serving(report.replicas)
+    let weights: Weights = serving(report.replicas, onlyNearest: report.service.prefersNearby)
     addFrontends(report, at: prefix, weights, gateway: gateway)
     addHostFrontends(report, at: prefix, weights)
     addAddressFrontends(report, at: prefix, weights)
@@ -38,14 +39,30 @@ struct BalancedServicePlan {
   }
 
   /// Returns the replicas that get new connections: those most likely to answer.
-  private func serving(_ replicas: [BalancedServiceReport.Replica]) -> Weights {
+  private func serving(
+    _ replicas: [BalancedServiceReport.Replica], onlyNearest: Bool = false
+  ) -> Weights {
     for state in [BalancedServiceReport.State.up, .unchecked, .unreachable] {
       let found = replicas.filter { $0.state == state && $0.weight > 0 }
       guard let best: HostAvailability = found.map(availability).min() else { continue }
       let chosen = found.filter { availability(of: $0) == best }
-      return Weights(chosen.map { ($0.address, $0.weight) }) { $1 }
+      return Weights((onlyNearest ? nearest(chosen) : chosen).map { ($0.address, $0.weight) }) {
+        $1
+      }
     }
     return [:]
+  }
+
+  /// This host's replicas, or else those on the nearest hosts. External replicas come last.
+  private func nearest(_ all: [BalancedServiceReport.Replica]) -> [BalancedServiceReport.Replica] {
+    let local = all.filter { view.containerEntries[$0.address]?.isLocal == true }
+    guard local.isEmpty else { return local }
+    let distances: [PeerName: PeerDistance] = view.distances
+    func distance(of replica: BalancedServiceReport.Replica) -> PeerDistance {
+      view.containerEntries[replica.address].flatMap { distances[$0.peer] } ?? .unknown
+    }
+    let least: PeerDistance? = all.map(distance).min()
+    return all.filter { distance(of: $0) == least }
   }
 
   private mutating func addFrontends(

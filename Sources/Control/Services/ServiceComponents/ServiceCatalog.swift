@@ -41,6 +41,9 @@ struct ServiceCatalog {
     if (new.hostPrefixes, new.own.gateway) != (old.hostPrefixes, old.own.gateway) {
       changed.formUnion(reports.keys)
     }
+    if new.distances != old.distances {
+      changed.formUnion(reports.filter(\.value.service.prefersNearby).keys)
+    }
     for name in changed { reports[name] = new.services[name].map { report(of: $0) } }
     return changed
   }

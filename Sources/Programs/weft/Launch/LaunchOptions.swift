@@ -62,6 +62,12 @@ struct LaunchOptions: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
+      "Up to 4 further IP addresses of this host, such as a cloud's public one (mesh.addresses).",
+      valueName: "address[:port],..."))
+  var advertise: String?
+
+  @Option(
+    help: ArgumentHelp(
       "The container MTU (default: derived from the underlay's).", valueName: "bytes"))
   var mtu: Int?
 
@@ -212,6 +218,7 @@ struct LaunchOptions: ParsableArguments {
       .plain("mesh", "port", port),
       .plain("mesh", "discovery", noDiscovery ? false : nil),
       .plain("mesh", "relay", noRelay ? false : nil),
+      .list("mesh", "addresses", advertise.map(Self.items)),
       .plain("mesh", "connection_limit", connLimit),
       .list("mesh", "trusted_subnets", trustedSubnets.map(Self.items)),
       .text("ipam", "range", ipallocRange),

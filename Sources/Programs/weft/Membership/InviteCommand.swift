@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import FoundationEssentials
+import HostAPI
 import Inet
 import MeshAPI
 import StatusAPI
@@ -33,7 +34,7 @@ struct InviteCommand: ParsableCommand {
       abstract: "Create an invitation and print its token.",
       discussion: """
         The token is a secret, and is the only text on standard output. It contains the cluster's \
-        settings and the addresses of up to three members, any of which can admit the new host.
+        settings and up to three addresses of members, any of which can admit the new host.
 
         EXAMPLES
           weft invite | ssh host-b weft join
@@ -110,29 +111,46 @@ struct InviteCommand: ParsableCommand {
       print(result.token)
     }
 
-    /// Returns this host and then the others, reachable ones first.
+    /// Returns this host and then the others that can be dialled, reachable ones first.
     private func members() throws -> [(id: String, address: String)] {
       var hosts: [HostReport] = try root.daemon.call(API.listHosts).filter { $0.state == .member }
       guard let own = hosts.firstIndex(where: \.isLocal) else {
         throw LaunchFailure("this host is not a member: see 'weft status', or add --offline")
       }
-      var local: HostReport = hosts.remove(at: own)
-      local.address = address.isEmpty ? try ownAddress(of: local.name) : nil
+      let local: HostReport = hosts.remove(at: own)
+      let others: [HostReport] = hosts.filter { $0.isBehindNAT != true }
       let ordered: [HostReport] =
-        [local] + hosts.filter(\.isReachable).shuffled() + hosts.filter { !$0.isReachable }
-      return address.map { (local.id ?? "", $0) }
+        others.filter(\.isReachable).shuffled() + others.filter { !$0.isReachable }
+      return (address.isEmpty ? try ownAddresses(of: local.name) : address).map {
+        (local.id ?? "", $0)
+      }
         + ordered.compactMap { host in host.address.map { (host.id ?? "", $0) } }
     }
 
-    /// Prefers an address that a peer has dialled, because a host behind NAT does not know its own.
-    private func ownAddress(of name: PeerName) throws -> String? {
-      let dialled: MeshPeerReport.Connection? = try root.daemon.call(API.listPeers)
-        .flatMap(\.connections).first { $0.outbound && $0.peer.name == name }
-      if let dialled { return dialled.address }
+    /// Returns the first public one of `mesh.addresses`, and one detected address of each family.
+    /// An address that a peer has dialled wins, because a host behind NAT does not know its own.
+    private func ownAddresses(of name: PeerName) throws -> [String] {
       let status: StatusReport = try root.daemon.call(API.status)
       let file: GeneratedConfigFile = (try? GeneratedConfigFile.read()) ?? GeneratedConfigFile([])
-      let host: String = LaunchSummary.ownAddress(status, file: file)
-      return status.mesh.map { host.contains(":") ? "[\(host)]:\($0.port)" : "\(host):\($0.port)" }
+      let advertised: [String] = file.texts(of: "mesh.addresses").filter {
+        PeerTarget($0).flatMap { UnderlayAddress($0.host) }?.isPrivate == false
+      }
+      var all: [String] = []
+      all += try root.daemon.call(API.listPeers).flatMap(\.connections)
+        .filter { $0.outbound && $0.peer.name == name }.map(\.address)
+      all.append(LaunchSummary.ownAddress(status, file: file))
+      if file.texts(of: "mesh.listen").allSatisfy({ UnderlayAddress($0)?.isAny == true }) {
+        all += (status.underlay.ipv6Addresses ?? []).map(\.address)
+          .filter { $0.isUnicast && !$0.isPrivate }.map(\.description)
+      }
+      var families: Set<Bool> = []
+      let detected: [PeerTarget] = all.compactMap { PeerTarget($0) }
+        .filter { families.insert($0.host.contains(":")).inserted }
+      var seen: Set<String> = []
+      return (advertised.prefix(1).compactMap { PeerTarget($0) } + detected).compactMap { target in
+        let host: String = target.host.contains(":") ? "[\(target.host)]" : target.host
+        return (target.port ?? status.mesh?.port).map { "\(host):\($0)" }
+      }.filter { seen.insert($0).inserted }
     }
   }
 

@@ -83,7 +83,11 @@ struct JoinCommand: ParsableCommand {
     }
     let host = try HostSetup()
     if host.hasCertificate, !force, !isCopy, try isMember(host, of: token.cluster) {
-      return print("This host is already a member of cluster \(token.cluster).")
+      print("This host is already a member of cluster \(token.cluster).")
+      if options.advertise != nil {
+        print("--advertise was not applied: set mesh.addresses in weft.toml, and restart weftd.")
+      }
+      return
     }
     let peers: [PeerTarget] = words.compactMap { PeerTarget($0) }
     let contacts: [PeerTarget] = peers + token.invitation.addresses.compactMap { PeerTarget($0) }

@@ -30,6 +30,11 @@ struct WeaveAPI: Sendable {
         mesh, status: await api.service.status(), macs: [], now: api.now())
       return .text(WeaveCompatibleRenderer.connections(report))
     },
+    .on(API.listPaths) { api, _ in
+      // Fails without a mesh. The status also has the members that are out of reach.
+      _ = try await api.mesh()
+      return await api.service.status().mesh?.paths ?? []
+    },
     .negotiated(API.listPeers, text: WeaveCompatibleRenderer.peers) { api, _ in
       MeshPeerReport.all(in: try await api.mesh())
     },

@@ -46,7 +46,10 @@ extension MeshStateMachine {
     for offer in offers
     where topology.isNew(offer.version.outline) && sessionOfPeer[offer.neighbour] != nil {
       let name: PeerName = offer.version.name
-      let canWait: Bool = !haveWaited && name != offer.neighbour && compares(.topology, with: name)
+      // A distant session may be dead unnoticed, and in a small mesh a needless fetch costs little.
+      let canWait: Bool =
+        !haveWaited && name != offer.neighbour && compares(.topology, with: name)
+        && (isPaced || peering(with: name)?.isDistant != true)
       guard wantedPeers.record(offer, canWait: canWait, now: now) else { continue }
       names[offer.neighbour, default: []].append(name)
     }

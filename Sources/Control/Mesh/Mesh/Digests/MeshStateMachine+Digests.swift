@@ -44,7 +44,11 @@ extension MeshStateMachine {
 
   /// Runs an anti-entropy round with a few random neighbours, to repair lost updates.
   mutating func compareEverything() {
+    // Updates are lost only around a change, so links that rest are spared most later rounds.
+    let includesResting: Bool = quietRoundCount < 2 || quietRoundCount % 10 == 0
+    quietRoundCount += 1
     let neighbours: [PeerName] = comparedChannels.keys.sorted().shuffled(using: &random)
+      .filter { includesResting || peering(with: $0)?.overlay.rests != true }
     for channel in digestedChannels.sorted() {
       let chosen: [PeerName] = Array(
         neighbours.filter { compares(channel, with: $0) }.prefix(Self.comparedCount))

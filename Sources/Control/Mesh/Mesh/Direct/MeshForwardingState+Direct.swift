@@ -2,9 +2,10 @@
 
 public import Inet
 public import Sealing
+import Wire
 
 extension MeshForwardingState {
-  /// An encrypted sleeve link to a peer that no session's UDP reaches. The topology omits it.
+  /// An encrypted sleeve link on a UDP route other than a session's. The topology omits it.
   public struct DirectLink: Sendable, Equatable {
     /// The link, established while frames should use it. The connection UID is the peer's UID.
     public var neighbour: Neighbour
@@ -22,10 +23,8 @@ extension MeshForwardingState {
   /// Returns the transmit key of a direct link. A peer has only one sleeve link in the data plane,
   /// so a session's key takes precedence.
   public func directTransmitKey(to name: PeerName) -> FrameKey? {
-    guard let own: FrameKey = directLinks[name]?.neighbour.sleeve?.security?.sealing else {
-      return nil
-    }
-    return neighbours.first { $0.name == name }?.sleeve?.security?.sealing ?? own
+    neighbours.first { $0.name == name }?.sleeve?.security?.sealing
+      ?? directLinks[name]?.neighbour.sleeve?.security?.sealing
   }
 
   /// Adds the direct links as neighbours, and routes unicast over those that `canSend` accepts.
@@ -67,5 +66,32 @@ extension MeshForwardingState {
     merged.peers = routes.values.sorted { $0.name < $1.name }
     merged.broadcast.sort()
     return merged
+  }
+}
+
+extension MeshForwardingState.DirectLink {
+  /// Describes the best route of a table. `offer` has the peer's capabilities.
+  init(
+    to name: PeerName, _ table: PathTable, keys: LinkKeySet, meshPort: UInt16, offer: PathOffer,
+    searchTarget: UnderlayAddress?
+  ) {
+    let path: UDPPath? = table.prober.path
+    let extra: Int = path?.route.remote.address.extraHeaderLength ?? 0
+    let sleeve = MeshForwardingState.Neighbour.Link(
+      remote: path?.route.remote, localPort: path?.route.localPort ?? meshPort,
+      isWorking: path?.isAnswering == true,
+      frameLengthMax: (path?.search.mtu ?? 0) + EthernetHeader.length,
+      datagramLengthMax: max(0, (path?.search.datagramLengthMax ?? 0) - extra), mayFragment: false,
+      security: keys,
+      lanes: path.map { _ in
+        LinkLanes(remoteWorkerCount: Int(offer.workerCount), arePortsOpen: false)
+      })
+    neighbour = MeshForwardingState.Neighbour(
+      name: name, connectionUID: table.uid,
+      local: UnderlaySocketAddress(UnderlayAddress.any, port: 0), isEncrypted: true, fastdp: nil,
+      sleeve: sleeve, chosen: table.directPath == nil ? nil : .sleeve,
+      finishesChecksums: path != nil && offer.finishesChecksums)
+    neighbour.isDistant = true
+    (traversalPort, self.searchTarget) = (table.prober.searched?.route.localPort, searchTarget)
   }
 }

@@ -3,24 +3,10 @@
 import Inet
 import Sealing
 
-// Direct paths to peers that no session's UDP reaches (docs/internals/direct-paths.md).
+// Keys and hole punching for peers that no session's UDP reaches (docs/internals/paths.md).
 extension MeshStateMachine {
   /// The head start of discovery, which usually makes a new peer a neighbour.
   private var directDelay: Duration { .milliseconds(250 + 50 * sessionOfPeer.count) }
-
-  /// How long a silent path is probed. Without neighbours, no other path can be negotiated.
-  private var directPatience: Duration { .seconds(sessionOfPeer.isEmpty ? 60 : 6) }
-
-  /// Runs at the end of every input.
-  mutating func settleDirectPeers() {
-    guard options.traversalPorts != nil else { return }
-    if direct.isStale {
-      direct.isStale = false
-      reconcileDirectPeers()
-    }
-    let due: [PeerName] = direct.deadlines.compactMap { $0.value <= now ? $0.key : nil }
-    for name in due.sorted() { advanceDirectPeer(name) }
-  }
 
   /// Changes a peer, which is then advanced at the end of the input.
   private mutating func updateDirectPeer(
@@ -28,16 +14,17 @@ extension MeshStateMachine {
   ) {
     guard var peer: DirectPeer = direct.peers.removeValue(forKey: name) else { return }
     change(&peer, now)
-    (direct.peers[name], direct.deadlines[name]) = (peer, now)
+    (direct.peers[name], paths.deadlines[name]) = (peer, now)
+  }
+
+  private mutating func restartFinder(of name: PeerName) {
+    updateDirectPeer(name) { $0.finder.restart(now: $1) }
+    paths.tables[name]?.prober.verify()
   }
 
   // MARK: The set of peers
 
-  private mutating func reconcileDirectPeers() {
-    for name in forwarding.directLinks.keys
-    where direct.peers[name] == nil && sessionOfPeer[name] == nil {
-      removeDirectPeer(name)
-    }
+  mutating func reconcileDirectPeers() {
     for (name, peer) in direct.peers.sorted(by: { $0.key < $1.key }) {
       let known: PeerDescription? = topology.peers[name]
       let hasRestarted: Bool = known.map { $0.uid != 0 && $0.uid != peer.uid } ?? false
@@ -48,8 +35,8 @@ extension MeshStateMachine {
         updateDirectPeer(name) { peer, now in
           peer.hasGossip = hasGossip
           peer.sessions.resetBackoff(now: now)
-          peer.finder.restart(now: now)
         }
+        restartFinder(of: name)
       }
     }
     for route in forwarding.peers where routes.all.unicast[route.name] != nil {
@@ -63,7 +50,9 @@ extension MeshStateMachine {
     guard let session: SessionIdentifier = sessionOfPeer[name] else { return true }
     guard let connection: MeshConnection = connections[session], supportsReflection(connection),
       let overlay: OverlaySelector = connection.peering?.overlay,
-      overlay.stream != .unused || (overlay.lacksUDP && direct.peers[name]?.path != nil),
+      connection.peering?.fallback?.isUDPDown == true && overlay.stream != .unused
+        || (overlay.lacksUDP && direct.peers[name] != nil
+          && paths.tables[name]?.prober.path != nil),
       let suite: CipherSuite = overlay.sleeveLink?.security?.suite
     else { return false }
     return suite != .secretbox
@@ -72,6 +61,7 @@ extension MeshStateMachine {
   private func mayHaveDirectPath(_ name: PeerName) -> Bool {
     (options.passwords != nil || standing(of: name) == .certified) && needsDirectPath(name)
       && options.hasDiscovery && options.overlays.contains(.sleeve) && !isRemoved(name)
+      && !options.forcesTCP
   }
 
   private mutating func addDirectPeer(_ name: PeerName) {
@@ -83,20 +73,23 @@ extension MeshStateMachine {
     var peer = DirectPeer(
       uid: known.uid, nickname: known.nickname, finder: PathFinder(own: options.name, peer: name))
     peer.sessions.scheduleHandshake(at: now.advanced(by: directDelay))
-    (direct.peers[name], direct.deadlines[name]) = (peer, peer.sessions.handshakeAt)
+    (direct.peers[name], paths.deadlines[name]) = (peer, now)
   }
 
   private mutating func removeDirectPeer(_ name: PeerName) {
-    var link: MeshForwardingState.DirectLink?
-    // The peer keeps sending on the path until its end of the session is established.
-    if direct.peers[name]?.path != nil, sessionOfPeer[name] != nil {
-      link = forwarding.directLinks[name]
-      link?.neighbour.chosen = nil
-      link?.neighbour.sleeve?.security?.sealing = nil
-    }
     direct.peers[name] = nil
-    direct.deadlines[name] = link == nil ? nil : now.advanced(by: .seconds(2))
-    publish(link, to: name)
+    var link: MeshForwardingState.DirectLink? = sessionOfPeer[name].flatMap { _ in
+      forwarding.directLinks[name]
+    }
+    link?.neighbour.chosen = nil
+    link?.neighbour.sleeve?.security?.sealing = nil
+    updateTable(name) { table, now in
+      // The peer keeps sending on the path until its end of the session is established.
+      if let link, table.prober.path != nil {
+        table.formerLink = (link, now.advanced(by: .seconds(2)))
+      }
+      table.prober.removePaths()
+    }
   }
 
   private mutating func renewCandidates() {
@@ -104,40 +97,34 @@ extension MeshStateMachine {
     direct.host.candidates = candidates
     direct.host.traversalPorts = options.traversalPorts ?? 0..<0
     guard direct.host.candidates.adds(to: former) else { return }
-    for name in direct.peers.keys { updateDirectPeer(name) { $0.finder.restart(now: $1) } }
+    for name in direct.peers.keys { restartFinder(of: name) }
   }
 
   // MARK: Timers
 
-  private mutating func advanceDirectPeer(_ name: PeerName) {
-    guard var peer: DirectPeer = direct.peers.removeValue(forKey: name) else {
-      return removeDirectPeer(name)
+  /// Advances the keys of a direct peer, and returns when to do so again.
+  mutating func advanceDirectSessions(with name: PeerName) -> MeshInstant? {
+    guard var peer: DirectPeer = direct.peers.removeValue(forKey: name) else { return nil }
+    defer { direct.peers[name] = peer }
+    return advanceSessions(of: &peer, name)
+  }
+
+  /// Advances the hole punching of a direct peer, and returns when to do so again.
+  mutating func advanceFinder(_ name: PeerName, _ table: inout PathTable) -> MeshInstant? {
+    guard var peer: DirectPeer = direct.peers.removeValue(forKey: name) else { return nil }
+    guard peer.hasGossip || table.prober.path != nil else {
+      direct.isStale = true
+      return nil
     }
-    var deadline: MeshInstant? = advanceSessions(of: &peer, name)
-    if (peer.path?.downSince?.advanced(by: directPatience)).isDue(now)
-      || peer.sessions.current == nil
-    {
-      peer.finder.prober.path = nil
+    defer { direct.peers[name] = peer }
+    guard peer.hasGossip, peer.sessions.current?.isInstalled == true else { return nil }
+    if var offer = peer.finder.advance(&direct.host, &table.prober, random: &random, now: now) {
+      offer.workerCount = UInt8(clamping: options.workerCount ?? 1)
+      offer.finishesChecksums = options.hasSegments
+      let message: RelayedMessage? = peer.sessions.note(offer.bytes)
+      emit(.paths, [message?.payload].compactMap(\.self), to: .peer(name))
     }
-    guard peer.hasGossip || peer.path != nil else { return removeDirectPeer(name) }
-    // A neighbour also relays frames, which end-to-end encryption lengthens.
-    let wantedMTU: Int =
-      sessionOfPeer[name] == nil ? options.overlayMTU : min(options.underlayMTU, 65_000)
-    peer.finder.prober.advance(underlayMTU: options.underlayMTU, overlayMTU: wantedMTU, now: now)
-    if peer.hasGossip, peer.sessions.current?.isInstalled == true {
-      if var offer: PathOffer = peer.finder.advance(&direct.host, random: &random, now: now) {
-        offer.workerCount = UInt8(clamping: options.workerCount ?? 1)
-        offer.finishesChecksums = options.hasSegments
-        let message: RelayedMessage? = peer.sessions.note(offer.bytes)
-        emit(.paths, [message?.payload].compactMap(\.self), to: .peer(name))
-      }
-      deadline = deadline.earlier(peer.finder.deadline)
-    }
-    let output: [OverlayProbe] = peer.finder.prober.takeOutput()
-    if peer.sessions.current != nil { probes += output }
-    direct.peers[name] = peer
-    direct.deadlines[name] = deadline.earlier(peer.finder.prober.deadline)
-    publish(peer.link(to: name, meshPort: options.port), to: name)
+    return peer.finder.deadline
   }
 
   /// Renews and expires the peer's keys, and returns when to do so again.
@@ -160,22 +147,6 @@ extension MeshStateMachine {
       beginHandshake(with: &peer.sessions, directTerms(with: name))
     }
     return deadline.earlier(peer.sessions.handshakeAt)
-  }
-
-  private mutating func publish(_ link: MeshForwardingState.DirectLink?, to name: PeerName) {
-    let former: MeshForwardingState.DirectLink? = forwarding.directLinks[name]
-    guard link != former else { return }
-    forwarding.directLinks[name] = link
-    direct.host.openPortCount = forwarding.directLinks.values.count { $0.traversalPort != nil }
-    if !effects.contains(.forwardingChanged) { effects.append(.forwardingChanged) }
-    if hasIdentity, sessionOfPeer[name] != nil { maintainRelayedPeers() }
-    let isUsed: Bool = link?.neighbour.isEstablished == true
-    guard isUsed != (former?.neighbour.isEstablished == true) else { return }
-    direct.host.candidates.mapping = candidates.mapping
-    let address: UnderlaySocketAddress? = (isUsed ? link : former)?.neighbour.sleeve?.remote
-    record(
-      .peers, .info, isUsed ? "direct path found" : "direct path ended",
-      ["peer": name.description, "address": address?.description ?? ""])
   }
 
   // MARK: Authentication
@@ -221,35 +192,17 @@ extension MeshStateMachine {
       return counts.unknownMessages += 1
     }
     guard var peer: DirectPeer = direct.peers.removeValue(forKey: name) else { return }
+    defer { (direct.peers[name], paths.deadlines[name]) = (peer, now) }
     if message.kind != .note {
       let hadSession: Bool = peer.sessions.current != nil
       receive(message, from: &peer.sessions, directTerms(with: name))
       if !hadSession, peer.sessions.current != nil { peer.finder.restart(now: now) }
     } else if let offer: PathOffer = peer.sessions.openNote(message).flatMap({ PathOffer($0) }) {
-      peer.finder.receive(offer, &direct.host, random: &random, now: now)
+      guard var table: PathTable = paths.tables.removeValue(forKey: name) else { return }
+      peer.finder.receive(offer, &direct.host, &table.prober, random: &random, now: now)
+      table.prober.setOpenAddresses(reachable(offer.candidates.local), pingsNow: false)
+      paths.tables[name] = table
     }
-    (direct.peers[name], direct.deadlines[name]) = (peer, now)
-  }
-
-  mutating func receiveDirect(_ frame: OverlayControlFrame) {
-    guard frame.overlay == .sleeve, forwarding.directLinks[frame.peer] != nil else {
-      return counts.unknownDatagrams += 1
-    }
-    updateDirectPeer(frame.peer) { $0.finder.receive(frame, now: $1) }
-  }
-
-  /// Passes a neighbour's frame to its direct path. Returns false if the session needs the frame.
-  mutating func takePathProbe(_ frame: OverlayControlFrame, on session: SessionIdentifier) -> Bool {
-    guard frame.overlay == .sleeve, forwarding.directLinks[frame.peer] != nil,
-      let uid: UInt64 = connections[session]?.peering?.uid
-    else { return false }
-    // MTU probes do not say which of the two they belong to.
-    if frame.content == .lengthTest { receiveDirect(frame) }
-    guard case .heartbeat(let bits, _) = frame.content, bits != uid,
-      bits ^ ~uid >= UInt64(LanePortMonitor.laneCount)
-    else { return false }
-    receiveDirect(frame)
-    return true
   }
 
   mutating func directKeysInstalled(except missing: Set<PeerName>) {
@@ -258,21 +211,7 @@ extension MeshStateMachine {
     }
   }
 
-  mutating func recordDirectTraffic(_ counts: [PeerName: UInt64]) {
-    let now: MeshInstant = now
-    for (name, count) in counts
-    where direct.peers[name]?.finder.recordSent(count, now: now) == true {
-      direct.deadlines[name] = now
-    }
-  }
-
   mutating func recordRelayedTraffic(from names: [PeerName]) {
     for name in names { updateDirectPeer(name) { $0.finder.recordReceived(now: $1) } }
-  }
-
-  mutating func directPathsTooLong(to address: UnderlayAddress, pathMTU: Int) {
-    for (name, peer) in direct.peers where peer.path?.route.remote.address == address {
-      updateDirectPeer(name) { $0.finder.prober.tooLong(pathMTU: pathMTU, now: $1) }
-    }
   }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Inet
+public import Inet
 
 /// What two neighbours tell each other about the source addresses that they see.
 struct AddressReflection: Sendable {
@@ -15,8 +15,13 @@ struct AddressReflection: Sendable {
   /// When to query the neighbour, which keeps the session's NAT mapping and reveals its loss.
   var queryAt: MeshInstant?
   var unansweredCount: Int = 0
-  /// Whether the session's local address has been removed from the underlay.
-  var hasLostAddress: Bool = false
+  /// This host's addresses as the neighbour sees them on routes other than the session's.
+  var others: [UnderlaySocketAddress] = []
+  /// The neighbour's such addresses that it was told.
+  var reportedOthers: [UnderlaySocketAddress] = []
+  /// The addresses that the neighbour was told in `PathMessage.addresses`, and those it has told.
+  var announced: PathCandidates?
+  var peerAddresses: [UnderlaySocketAddress]?
 }
 
 // Learns this host's public addresses, and replaces the sessions that a NAT or a move has broken.
@@ -53,7 +58,7 @@ extension MeshStateMachine {
   mutating func queryReflection(on session: SessionIdentifier) {
     guard let count: Int = connections[session]?.reflection.unansweredCount else { return }
     guard count < AddressReflection.unansweredCountMax else {
-      return redial(session, because: "no answer through the NAT; reconnecting")
+      return redial(session, because: "no answer through the NAT")
     }
     connections[session]?.reflection.unansweredCount = count + 1
     send(.overlayControl, [0, AddressReflection.querySubTag], on: session)
@@ -61,62 +66,114 @@ extension MeshStateMachine {
   }
 
   private mutating func scheduleQuery(_ session: SessionIdentifier) {
-    let pause: Duration = .milliseconds(min(max(300 * sessionOfPeer.count, 1000), 15_000))
+    let isResting: Bool =
+      paths.busyCount == 0 && connections[session]?.peering?.overlay.rests == true
+    let busy: Duration = .milliseconds(max(300 * sessionOfPeer.count, 1000))
+    let pause: Duration =
+      isResting ? PathProber.keepalivePause : min(busy, PathProber.keepalivePause)
     connections[session]?.reflection.queryAt = now.advanced(by: pause)
     deadlineChanged(of: session)
   }
 
-  /// Redials the sessions whose local address another has replaced. TCP would only time out.
-  mutating func addressesChanged(_ addresses: [UnderlayAddress]) {
-    let former: [UnderlayAddress] = direct.addresses
-    (direct.addresses, direct.isStale) = (addresses, true)
-    for session in sessions(where: { $0.isOutbound && supportsReflection($0) }) {
-      guard let connection: MeshConnection = connections[session] else { continue }
-      let local: UnderlayAddress = connection.local.address
-      let isLost: Bool =
-        !addresses.contains(local)
-        && (former.contains(local) || connection.reflection.hasLostAddress)
-      connections[session]?.reflection.hasLostAddress = isLost
-      if isLost, addresses.contains(where: { $0.family == local.family && !$0.isAuxiliary }) {
-        redial(session, because: "this host no longer has the address \(local); reconnecting")
-      }
+  /// Ends the long pauses of an idle host, because frames must soon notice a lost NAT mapping.
+  mutating func resumeReflectionQueries() {
+    for session in sessions(where: {
+      $0.reflection.queryAt != nil && $0.peering?.overlay.rests == true
+    }) {
+      queryReflection(on: session)
     }
   }
 
-  private mutating func redial(_ session: SessionIdentifier, because problem: String) {
+  /// Tells a neighbour the source of a ping from another address, such as its public one.
+  mutating func reflectOtherSource(_ source: UnderlaySocketAddress, on session: SessionIdentifier) {
+    guard let connection = connections[session], source.address != connection.remote.address,
+      !connection.reflection.reportedOthers.contains(source), source.isCandidate
+    else { return }
+    connections[session]?.reflection.reportedOthers =
+      connection.reflection.reportedOthers.suffix(PathCandidates.countMax - 1) + [source]
+    send(.seenAt(source), on: session)
+  }
+
+  /// Tells measured neighbours the addresses that may lead to a better path.
+  mutating func announceAddresses() {
+    paths.areAddressesStale = false
+    guard !options.forcesTCP else { return }
+    let own = PathCandidates(local: candidates.local, reflected: Self.shortlist(publicAddresses))
+    for session in sessions(where: {
+      $0.peering?.isMeasured == true && $0.reflection.announced != own
+    }) {
+      connections[session]?.reflection.announced = own
+      send(.addresses(own), on: session)
+    }
+  }
+
+  mutating func redial(_ session: SessionIdentifier, because problem: String) {
     effects.append(.close(session))
-    end(session, SessionCloseReason(refusal: .closed, problem: problem, isClosed: true))
+    end(
+      session,
+      SessionCloseReason(refusal: .closed, problem: "\(problem); reconnecting", isClosed: true))
   }
 
   // MARK: Candidates
 
-  var candidates: PathCandidates {
+  /// This host's NAT and the address outside of it; nil until a neighbour has seen a datagram.
+  public var nat: (mapping: NATMapping, address: UnderlaySocketAddress)? {
+    let candidates: PathCandidates = candidates(adding: [])
+    return (candidates.outside ?? candidates.reflected.first).map { (candidates.mapping, $0) }
+  }
+
+  /// The addresses from the configuration, and those at which peers have dialled this host.
+  private var publicAddresses: [UnderlaySocketAddress] {
+    let dialled: [String] = inboundHosts.keys.compactMap { name in
+      topology.peers[name]?.connection(with: options.name).flatMap {
+        $0.isOutbound ? $0.address : nil
+      }
+    }
+    return options.addresses + Set(dialled).sorted().compactMap { UnderlaySocketAddress($0) }
+  }
+
+  var candidates: PathCandidates { candidates(adding: publicAddresses) }
+
+  /// `unobserved` are outside addresses that no neighbour has reflected.
+  private func candidates(adding unobserved: [UnderlaySocketAddress]) -> PathCandidates {
     let neighbours: [MeshConnection] = sessionOfPeer.sorted { $0.key < $1.key }.compactMap {
       connections[$0.value]
     }
     let own: [UnderlayAddress] = neighbours.map(\.local.address) + direct.addresses
-    // The port that each observer outside the NAT sees.
+    // The port that each observer outside the NAT sees. An observer's own router may change the
+    // port, so the mesh port wins.
     var ports: [UnderlayAddress: UInt16] = [:]
     var reflected: [UnderlaySocketAddress] = []
     for connection in neighbours {
-      guard let seen = connection.reflection.own, seen.isCandidate else { continue }
-      reflected.append(seen)
-      if !seen.address.isIPv6, !own.contains(seen.address) {
-        ports[connection.remote.address] = seen.port
+      for seen in [connection.reflection.own].compactMap(\.self)
+        + connection.reflection.others.reversed()
+      where seen.isCandidate {
+        reflected.append(seen)
+        let observer: UnderlayAddress = connection.remote.address
+        if !seen.address.isIPv6, !own.contains(seen.address), ports[observer] != options.port {
+          ports[observer] = seen.port
+        }
       }
     }
-    for path in ports.isEmpty ? [] : direct.peers.values.compactMap(\.path)
-    where path.isAnswering && !path.isLocal && path.route.localPort == nil {
+    for prober in ports.isEmpty ? [] : paths.tables.values.map(\.prober) {
+      guard let path: UDPPath = prober.path, path.isAnswering, path.route.localPort == nil,
+        !prober.localCandidates.contains(path.route.remote)
+      else { continue }
       let observer: UnderlayAddress = path.route.remote.address
       guard !observer.isIPv6, !reflected.contains(where: { $0.address == observer }) else {
         continue
       }
       ports[observer] = min(ports[observer] ?? .max, path.reflectedPort)
     }
+    reflected = reflected.filter { $0.port == options.port } + reflected
+    let local: [UnderlaySocketAddress] =
+      options.addresses.filter(\.address.isPrivate)
+      + own.map { UnderlaySocketAddress($0, port: options.port) }
     return PathCandidates(
-      local: Self.shortlist(own.map { UnderlaySocketAddress($0, port: options.port) }),
-      reflected: Self.shortlist(reflected), mapping: mapping(seenAs: Array(ports.values)),
-      canSearch: direct.canSearch)
+      local: Self.shortlist(local),
+      reflected: Self.shortlist(
+        reflected.prefix(1) + unobserved.filter { !local.contains($0) } + reflected),
+      mapping: mapping(seenAs: Array(ports.values)), canSearch: direct.canSearch)
   }
 
   private func mapping(seenAs ports: [UInt16]) -> NATMapping {

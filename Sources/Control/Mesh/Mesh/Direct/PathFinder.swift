@@ -3,7 +3,7 @@
 import Inet
 import Telemetry
 
-/// Schedules the punch rounds with one peer (docs/internals/direct-paths.md).
+/// Schedules the punch rounds with one peer (docs/internals/paths.md).
 struct PathFinder: Sendable {
   /// The state that the finders of all peers share.
   struct Host: Sendable {
@@ -17,7 +17,7 @@ struct PathFinder: Sendable {
   }
 
   /// The pause after each failed round. From 35 s on, Linux routers forget earlier probes.
-  private static let pauses: [Int] = [0, 0, 1, 2, 4, 8, 35, 0, 0, 35, 60, 120]
+  private static let pauses: [Int] = [0, 0, 1, 2, 4, 8, 35, 0, 0, 35, 60, 120, 600, 1800]
   private static let busyPauseMax: Int = 35
   private static let busyPeriod: Duration = .seconds(60)
   /// The lower name begins most rounds, so that the roles of the two ends agree.
@@ -25,7 +25,6 @@ struct PathFinder: Sendable {
 
   /// Whether this host has the lower peer name, and therefore begins most rounds.
   private let isLeader: Bool
-  var prober: PathProber
   /// The peer's latest offer.
   private(set) var remote = PathOffer()
 
@@ -42,7 +41,7 @@ struct PathFinder: Sendable {
   /// Rate-limits hole-punching rounds, which bounds the probes that the peer can cause.
   private var rounds = TokenBucket(countMax: 12, pause: .seconds(2))
 
-  init(own: PeerName, peer: PeerName) { (isLeader, prober) = (own < peer, PathProber(peer: peer)) }
+  init(own: PeerName, peer: PeerName) { isLeader = own < peer }
 
   /// When to call `advance`.
   var deadline: MeshInstant? { round == nil ? nextRoundAt : round?.deadline }
@@ -53,10 +52,7 @@ struct PathFinder: Sendable {
   }
 
   /// Begins again without backoff, because the network has changed.
-  mutating func restart(now: MeshInstant) {
-    (round, failedRounds, nextRoundAt) = (nil, 0, now)
-    prober.path?.verify(now: now)
-  }
+  mutating func restart(now: MeshInstant) { (round, failedRounds, nextRoundAt) = (nil, 0, now) }
 
   private var hasTraffic: Bool { busyUntil != nil || remote.hasTraffic }
 
@@ -65,12 +61,10 @@ struct PathFinder: Sendable {
     failedRounds > 2 || (failedRounds > 0 && round?.role ?? .plain == .plain)
   }
 
-  /// See `PathProber.recordSent`.
-  mutating func recordSent(_ count: UInt64, now: MeshInstant) -> Bool {
+  /// Records whether frames were sent to the peer in the last second.
+  mutating func recordSecond(hasFrames: Bool, now: MeshInstant) {
     if busyUntil.isDue(now) { busyUntil = nil }
-    guard prober.recordSent(count, now: now) else { return false }
-    recordTraffic(now: now)
-    return true
+    if hasFrames { recordTraffic(now: now) }
   }
 
   /// Records a second in which relayed frames arrived from the peer.
@@ -80,7 +74,7 @@ struct PathFinder: Sendable {
 
   /// New traffic ends the backoff.
   private mutating func recordTraffic(now: MeshInstant) {
-    if busyUntil == nil, !prober.hasPath, hasMissedSearch { restart(now: now) }
+    if busyUntil == nil, !hadPath, hasMissedSearch { restart(now: now) }
     busyUntil = now.advanced(by: Self.busyPeriod)
   }
 
@@ -88,19 +82,20 @@ struct PathFinder: Sendable {
 
   /// Sends the probes that are due, and returns an offer for the peer if one is due.
   mutating func advance(
-    _ host: inout Host, random: inout some RandomNumberGenerator, now: MeshInstant
+    _ host: inout Host, _ prober: inout PathProber, random: inout some RandomNumberGenerator,
+    now: MeshInstant
   ) -> PathOffer? {
     if hadPath != prober.hasPath {
       (hadPath, failedRounds) = (prober.hasPath, 0)
-      nextRoundAt = hadPath ? nextRound(host, now: now) : now
+      nextRoundAt = hadPath ? nextRound(host, prober, now: now) : now
     }
-    if let batch: PunchRound.Batch = round?.advance(now: now) { send(batch, now: now) }
+    if let batch: PunchRound.Batch = round?.advance(now: now) { send(batch, by: &prober, now: now) }
     if round != nil, round?.deadline == nil {
-      (round, nextRoundAt) = (nil, nextRound(host, now: now))
+      (round, nextRoundAt) = (nil, nextRound(host, prober, now: now))
       if !prober.hasPath { failedRounds += 1 }
     }
     if round == nil, nextRoundAt.isDue(now) {
-      begin(roundNumber &+ 1, as: plannedRole(host), &host, random: &random, now: now)
+      begin(roundNumber &+ 1, as: plannedRole(host), &host, prober, random: &random, now: now)
     }
     guard let round, round.isOfferDue else { return nil }
     self.round?.isOfferDue = false
@@ -109,10 +104,11 @@ struct PathFinder: Sendable {
       role: round.role, hasPath: prober.hasPath, hasTraffic: busyUntil != nil, port: round.port)
   }
 
-  private func nextRound(_ host: Host, now: MeshInstant) -> MeshInstant? {
+  private func nextRound(_ host: Host, _ prober: PathProber, now: MeshInstant) -> MeshInstant? {
     // Hosts behind one NAT keep looking for a path that avoids the NAT.
     let sharesNAT: Bool = host.candidates.outside?.address == remote.candidates.outside?.address
-    if prober.hasPath, prober.path?.isLocal == true || !sharesNAT { return nil }
+    let isLocal: Bool = prober.path.map { prober.localCandidates.contains($0.route.remote) } == true
+    if prober.hasPath, isLocal || !sharesNAT { return nil }
     let index: Int = min(prober.hasPath ? .max : failedRounds, Self.pauses.count - 1)
     let seconds: Int = min(Self.pauses[index], hasTraffic ? Self.busyPauseMax : .max)
     return now.advanced(by: .seconds(seconds) + (isLeader ? .zero : Self.followerDelay))
@@ -120,7 +116,7 @@ struct PathFinder: Sendable {
 
   /// Two port searches with opposite roles follow the first plain round, and repeat rarely.
   private func plannedRole(_ host: Host) -> PunchRound.Role {
-    guard isLeader, !prober.hasPath else { return .plain }
+    guard isLeader, !hadPath else { return .plain }
     let (ours, theirs) = (host.candidates.mapping, remote.candidates.mapping)
     let first: PunchRound.Role = ours.rawValue >= theirs.rawValue ? .searcher : .listener
     switch failedRounds % 32 {
@@ -131,35 +127,37 @@ struct PathFinder: Sendable {
   }
 
   private mutating func begin(
-    _ roundNumber: UInt32, as role: PunchRound.Role, _ host: inout Host,
+    _ roundNumber: UInt32, as role: PunchRound.Role, _ host: inout Host, _ prober: PathProber,
     random: inout some RandomNumberGenerator, now: MeshInstant
   ) {
     self.roundNumber = roundNumber
     guard rounds.take(now: now) else {
       return (round, nextRoundAt) = (nil, now.advanced(by: rounds.wait(now: now)))
     }
-    round = PunchRound(admits(role, &host, now: now) ? role : .plain, now: now)
+    round = PunchRound(admits(role, &host, prober, now: now) ? role : .plain, now: now)
     if round?.role == .searcher { round?.port = .random(in: host.traversalPorts, using: &random) }
   }
 
-  private func admits(_ role: PunchRound.Role, _ host: inout Host, now: MeshInstant) -> Bool {
+  private func admits(
+    _ role: PunchRound.Role, _ host: inout Host, _ prober: PathProber, now: MeshInstant
+  ) -> Bool {
     let (ours, theirs): (PathCandidates, PathCandidates) = (host.candidates, remote.candidates)
     switch role {
     case .plain: return true
     case .listener:
       return host.searches.admit(searcher: theirs, listener: ours, hasTraffic: hasTraffic, now: now)
     case .searcher:
-      return !host.traversalPorts.isEmpty && hasRoomForPort(host)
+      return !host.traversalPorts.isEmpty && hasRoomForPort(host, prober)
         && host.searches.admit(searcher: ours, listener: theirs, hasTraffic: hasTraffic, now: now)
     }
   }
 
-  private func hasRoomForPort(_ host: Host) -> Bool {
+  private func hasRoomForPort(_ host: Host, _ prober: PathProber) -> Bool {
     prober.searched != nil
       || host.openPortCount < PortSearch.openPortCountMax(hasTraffic: hasTraffic)
   }
 
-  private mutating func send(_ batch: PunchRound.Batch, now: MeshInstant) {
+  private func send(_ batch: PunchRound.Batch, by prober: inout PathProber, now: MeshInstant) {
     for route in batch.routes {
       if round?.role == .searcher {
         let probe = PathProbe(kind: .search, value: route.localPort ?? 0, sequence: roundNumber)
@@ -177,16 +175,16 @@ struct PathFinder: Sendable {
   // MARK: Messages
 
   mutating func receive(
-    _ offer: PathOffer, _ host: inout Host, random: inout some RandomNumberGenerator,
-    now: MeshInstant
+    _ offer: PathOffer, _ host: inout Host, _ prober: inout PathProber,
+    random: inout some RandomNumberGenerator, now: MeshInstant
   ) {
     let isNewlyBusy: Bool = offer.hasTraffic && !hasTraffic && hasMissedSearch
     if isNewlyBusy || offer.candidates.adds(to: remote.candidates) { failedRounds = 0 }
     (remote, prober.localCandidates) = (offer, offer.candidates.local)
-    if offer.role == .listener { openFoundPort(offer.port, host, now: now) }
+    if offer.role == .listener { openFoundPort(offer.port, host, &prober, now: now) }
     if offer.round > roundNumber {
-      if !offer.hasPath { prober.path?.suspend(now: now) }
-      begin(offer.round, as: offer.role.counterpart, &host, random: &random, now: now)
+      if !offer.hasPath { prober.suspend(now: now) }
+      begin(offer.round, as: offer.role.counterpart, &host, prober, random: &random, now: now)
     } else if round == nil, offer.completedSteps == 0 {
       // The peer has lost its state, or has missed our last round.
       nextRoundAt = now
@@ -194,13 +192,15 @@ struct PathFinder: Sendable {
     guard offer.round == roundNumber, round != nil else { return }
     if round?.routes == nil {
       if round?.role != offer.role.counterpart { round?.role = .plain }
-      let routes: [PathRoute] = routes(host, random: &random)
+      let routes: [PathRoute] = routes(host, prober, random: &random)
       round?.setRoutes(routes)
     }
     round?.recordRemoteSteps(offer.completedSteps, now: now)
   }
 
-  private func routes(_ host: Host, random: inout some RandomNumberGenerator) -> [PathRoute] {
+  private func routes(
+    _ host: Host, _ prober: PathProber, random: inout some RandomNumberGenerator
+  ) -> [PathRoute] {
     guard let round, round.role != .plain else {
       let families: [AddressFamily] = host.candidates.all.map(\.address.family)
       let usable: [UnderlaySocketAddress] = remote.candidates.all.filter {
@@ -214,8 +214,10 @@ struct PathFinder: Sendable {
       : PortSearch.listenerRoutes(to: outside, searcherPort: remote.port, random: &random)
   }
 
-  private mutating func openFoundPort(_ port: UInt16, _ host: Host, now: MeshInstant) {
-    guard host.traversalPorts.contains(port), !prober.hasPath, hasRoomForPort(host),
+  private mutating func openFoundPort(
+    _ port: UInt16, _ host: Host, _ prober: inout PathProber, now: MeshInstant
+  ) {
+    guard host.traversalPorts.contains(port), !prober.hasPath, hasRoomForPort(host, prober),
       let outside: UnderlaySocketAddress = remote.candidates.outside
     else { return }
     let route = PathRoute(remote: outside, localPort: port)
@@ -225,12 +227,8 @@ struct PathFinder: Sendable {
     if round?.role == .searcher { round?.setRoutes([]) }
   }
 
-  mutating func receive(_ frame: OverlayControlFrame, now: MeshInstant) {
-    if frame.content == .lengthTest { prober.receiveLengthProbe(frame, now: now) }
-    guard case .heartbeat(let bits, _) = frame.content, let probe = PathProbe(bits: bits) else {
-      return
-    }
-    prober.receive(probe, from: frame.source, now: now)
+  /// Notes the port from which the searcher's first probe has arrived.
+  mutating func receive(_ probe: PathProbe) {
     guard probe.kind == .search, probe.sequence == roundNumber, round?.role == .listener,
       round?.port == 0
     else { return }

@@ -12,12 +12,17 @@ extension MeshStateMachine {
   /// Matches a session's stream to the state of its overlays, and runs the stream's timers.
   mutating func maintainFallback(of session: SessionIdentifier) {
     guard var fallback: TCPFallback = self[fallbackOf: session] else { return }
-    let wasDown: Bool = fallback.detector.isDown
     let receivedAt: MeshInstant? = connections[session]?.peering?.overlay.receivedAt
     if fallback.detector.update(receivedAt: receivedAt, grace: overloadBackoff, now: now) {
       send(.heartbeatsWanted, on: session)
     }
-    if fallback.detector.isDown != wasDown { send(wasDown ? .udpUp : .udpDown, on: session) }
+    if fallback.demand != fallback.announcedDemand, let peering = connections[session]?.peering {
+      fallback.announcedDemand = fallback.demand
+      send(
+        fallback.demand == .tcpPreferred && !peering.isMeasured ? .udpDown : fallback.demand,
+        on: session)
+      updateTable(peering.features.name)
+    }
     if fallback.advance(now: now) { closeStream(of: &fallback) }
     if connections[session]?.isOutbound == false, fallback.takeOffer(now: now) {
       let hello: [UInt8] =
@@ -30,7 +35,19 @@ extension MeshStateMachine {
     let use: FrameStreamUse = fallback.use
     guard use != connections[session]?.peering?.overlay.stream else { return }
     direct.isStale = true
-    withOverlay(of: session) { overlay, _ in overlay.setStream(use) }
+    withOverlay(of: session) { $0.setStream(use, now: $1) }
+  }
+
+  /// Checks a resting link at once, as its next heartbeat may be many seconds away.
+  mutating func doubtUDP(of session: SessionIdentifier) {
+    let now: MeshInstant = now
+    guard connections[session]?.peering?.overlay.rests == true,
+      connections[session]?.peering?.fallback?.detector.doubt(now: now) == true
+    else { return }
+    withOverlay(of: session) { overlay, now in
+      overlay.doubt(now: now)
+      return []
+    }
   }
 
   mutating func receive(
@@ -44,7 +61,9 @@ extension MeshStateMachine {
       if fallback.heartbeatBudget.take(now: now) {
         probes += connection.peering?.overlay.extraHeartbeats ?? []
       }
-    case .udpDown, .udpUp: fallback.isDownAtPeer = message == .udpDown
+    case .udpDown, .udpUp, .tcpPreferred:
+      (fallback.peerDemand, direct.isStale) = (message, true)
+      if let name = connection.peering?.features.name { updateTable(name) }
     case .offer where connection.isOutbound && data.count == TCPFallback.tokenLength:
       let hello: [UInt8] = TCPFallback.magic + data
       guard fallback.stream == nil || fallback.hello != hello else { break }
@@ -56,6 +75,8 @@ extension MeshStateMachine {
     case .offer, .streamLost: counts.overlays.badControls += 1
     }
     self[fallbackOf: session] = fallback
+    // The failure may affect only the direction from the peer.
+    if message == .heartbeatsWanted { doubtUDP(of: session) }
     maintainFallback(of: session)
   }
 

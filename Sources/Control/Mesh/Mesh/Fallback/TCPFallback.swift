@@ -12,6 +12,8 @@ struct TCPFallback: Sendable {
   enum Message: UInt8 {
     case heartbeatsWanted = 0xB0
     case udpDown, udpUp, offer, streamLost
+    /// Replaces `udpDown` if UDP passes, but TCP is better or configured. Needs `measured`.
+    case tcpPreferred
   }
 
   /// A stream begins with these bytes and the token, which together are its hello.
@@ -24,8 +26,11 @@ struct TCPFallback: Sendable {
   private static let offerIntervalMin: Duration = .milliseconds(500)
 
   var detector: UDPOutageDetector
-  /// Whether the peer has reported that UDP is failing.
-  var isDownAtPeer: Bool = false
+  /// Whether this host wants TCP even while UDP passes.
+  var isPreferred: Bool = false
+  /// The last `demand` that was sent to the peer, and the last that the peer has sent.
+  var announcedDemand: Message = .udpUp
+  var peerDemand: Message = .udpUp
   /// Limits the extra UDP heartbeats that the peer can request.
   var heartbeatBudget = TokenBucket(countMax: 4, pause: .milliseconds(200))
   /// The bytes that open the stream last offered; the accepting end forgets them at first use.
@@ -45,12 +50,18 @@ struct TCPFallback: Sendable {
 
   /// A host that connects to many peers at once is slow to confirm its overlays.
   /// One that `isJoining` a cluster has no relay to use meanwhile.
-  init(isLargeMesh: Bool, isJoining: Bool, now: MeshInstant) {
+  init(isLargeMesh: Bool, isJoining: Bool, rests: Bool, now: MeshInstant) {
     let delay: Duration = .milliseconds(isLargeMesh ? 2000 : isJoining ? 50 : 300)
-    detector = UDPOutageDetector(firstQueryAt: now.advanced(by: delay), isHurried: isJoining)
+    detector = UDPOutageDetector(
+      firstQueryAt: now.advanced(by: delay), isHurried: isJoining,
+      heartbeatInterval: rests ? PathProber.keepalivePause : HeartbeatMonitor.weftInterval)
   }
 
-  var isWanted: Bool { detector.isDown || isDownAtPeer }
+  var demand: Message { detector.isDown ? .udpDown : isPreferred ? .tcpPreferred : .udpUp }
+
+  var isWanted: Bool { demand != .udpUp || peerDemand != .udpUp }
+
+  var isUDPDown: Bool { detector.isDown || peerDemand == .udpDown }
 
   var use: FrameStreamUse {
     guard isWanted else { return .unused }

@@ -4,7 +4,6 @@
 ///
 /// A single lost heartbeat must not move traffic to TCP, so the peer is first asked for more.
 struct UDPOutageDetector: Sendable {
-  private static let lateAfter: Duration = HeartbeatMonitor.weftInterval + .milliseconds(250)
   private static let queryInterval: Duration = .milliseconds(200)
   /// Leaves time to open a stream before a link that has worked times out.
   private static let graceMax: Duration = .seconds(3)
@@ -14,6 +13,8 @@ struct UDPOutageDetector: Sendable {
 
   /// Whether to halve the query interval until UDP has worked once.
   private let isHurried: Bool
+  /// How long after the last heartbeat the next one is late.
+  private let lateAfter: Duration
   private(set) var isDown: Bool = false
   /// When to ask the peer for a heartbeat; nil once the queries are used up.
   private(set) var deadline: MeshInstant?
@@ -22,8 +23,19 @@ struct UDPOutageDetector: Sendable {
   private var unansweredQueryCount: Int = 0
   private var wasQueryDelayed: Bool = false
 
-  init(firstQueryAt: MeshInstant, isHurried: Bool) {
+  init(firstQueryAt: MeshInstant, isHurried: Bool, heartbeatInterval: Duration) {
     (deadline, self.isHurried) = (firstQueryAt, isHurried)
+    lateAfter = heartbeatInterval + .milliseconds(250)
+  }
+
+  /// Asks for heartbeats without waiting for a late one. Returns false if that is pointless,
+  /// because one has just arrived or the queries are already running.
+  mutating func doubt(now: MeshInstant) -> Bool {
+    guard unansweredQueryCount == 0, !wasQueryDelayed, let receivedAt,
+      receivedAt.duration(to: now) >= .seconds(1)
+    else { return false }
+    deadline = now
+    return true
   }
 
   /// Returns whether to ask the peer for heartbeats. `latest` is the arrival of the last heartbeat
@@ -32,7 +44,7 @@ struct UDPOutageDetector: Sendable {
   mutating func update(receivedAt latest: MeshInstant?, grace: Duration, now: MeshInstant) -> Bool {
     if let latest, receivedAt.map({ $0 < latest }) ?? true {
       (receivedAt, unansweredQueryCount, isDown, wasQueryDelayed) = (latest, 0, false, false)
-      deadline = latest.advanced(by: Self.lateAfter)
+      deadline = latest.advanced(by: lateAfter)
     }
     guard deadline.isDue(now) else { return false }
     if grace > .zero, unansweredQueryCount == 0, !wasQueryDelayed {

@@ -11,6 +11,7 @@ extension MeshStateMachine {
     _ tag: MessageTag, _ payload: [UInt8], from neighbour: PeerName
   ) throws(GossipError) {
     counts.gossipReceived += 1
+    if tag != .gossipUnicast { quietRoundCount = 0 }
     let way: GossipMessage.DeliveryMode =
       switch tag {
       case .gossipUnicast: .unicast

@@ -91,8 +91,7 @@ extension MeshStateMachine {
   }
 
   func readsIPv6(_ neighbour: PeerName) -> Bool {
-    sessionOfPeer[neighbour].flatMap { connections[$0]?.peering }?.features.extensions
-      .contains(HandshakeFeatureFlag.ipv6) == true
+    peering(with: neighbour)?.features.extensions.contains(HandshakeFeatureFlag.ipv6) == true
   }
 
   /// Gossips the descriptions of this host and the given peers.

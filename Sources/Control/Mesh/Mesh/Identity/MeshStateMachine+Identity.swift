@@ -155,7 +155,7 @@ extension MeshStateMachine {
           protection.frames = .blocked
         }
       }
-      if let one: DirectPeer = direct.peers[peer.name], one.path?.canCarry == true {
+      if let one: DirectPeer = direct.peers[peer.name], paths.tables[peer.name]?.directPath != nil {
         let hasKey: Bool = standing(of: peer.name) == .certified && one.upgradeDeadline == nil
         protection = PeerProtection(authentication: hasKey ? .key : .password, frames: .encrypted)
       }

@@ -30,6 +30,10 @@ struct MeshConnection: Sendable {
     var heartbeatAt: MeshInstant
     /// Whether both ends support the `quiet` feature (adaptive heartbeat intervals).
     var isQuiet: Bool = false
+    /// Whether both ends answer pings and `PathMessage`s, which needs encrypted sleeve.
+    var isMeasured: Bool = false
+    /// Whether the session is measured and leaves the local network of either end.
+    var isDistant: Bool = false
     /// The receive timeout of the TCP session.
     var silenceMax: Duration = MeshTiming.silence
 
@@ -61,6 +65,8 @@ struct MeshConnection: Sendable {
   let isTrusting: Bool
   /// Our passwords at the start of the session; nil if none was set.
   let passwords: PasswordRing?
+  /// Whether our handshake said that the remote address is outside the local network.
+  var isRouted: Bool = false
   let beganAt: MeshInstant
   @CopyOnWrite var codec: SessionCodec
   /// What the peer proved by Noise; nil for a password or open session.

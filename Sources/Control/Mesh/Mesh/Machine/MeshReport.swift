@@ -33,6 +33,8 @@ public struct MeshReport: Sendable, Equatable {
     public var underlayReason = ""
     /// Whether the peer's heartbeats are late. A pending connection uses the TCP heartbeats.
     public var isSilent: Bool = false
+    /// Whether the peer has dialled from an address at which it is not known to be reachable.
+    public var isBehindNAT: Bool = false
     /// The error message; empty if there was no failure.
     public var problem = ""
     /// The time until the next attempt, if one is scheduled.
@@ -117,7 +119,8 @@ public struct MeshReport: Sendable, Equatable {
 
   public static func == (left: MeshReport, right: MeshReport) -> Bool {
     left.peers == right.peers && left.connections == right.connections && left.paths == right.paths
-      && left.targets == right.targets && left.problems == right.problems
+      && left.silentLinks == right.silentLinks && left.targets == right.targets
+      && left.problems == right.problems
       && left.counts == right.counts && left.protection == right.protection
       && left.hasIdentity == right.hasIdentity && left.acceptsPassword == right.acceptsPassword
       && left.unicastRoutes.elementsEqual(right.unicastRoutes, by: ==)

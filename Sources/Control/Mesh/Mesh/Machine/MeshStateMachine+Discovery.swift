@@ -57,8 +57,18 @@ extension MeshStateMachine {
       view.discovered = Set(found).union(
         lostInboundPeers.addresses(now: now) { sessionOfPeer[$0] == nil && !isRemoved($0) })
       view.discovered.formUnion(formerPeers.filter { sessionOfPeer[$0.key] == nil }.values)
+      view.discovered.formUnion(direct.peers.keys.flatMap(answeringAddresses))
     }
     return view
+  }
+
+  /// The addresses at which a peer without a session answers pings, and may accept TCP as well.
+  /// With a session, the two hosts no longer depend on a relay for gossip.
+  func answeringAddresses(of name: PeerName) -> [UnderlaySocketAddress] {
+    guard sessionOfPeer[name] == nil, let prober = paths.tables[name]?.prober else { return [] }
+    // Any other port is a mapping that a NAT has made for UDP alone.
+    let offered: [UnderlaySocketAddress] = direct.peers[name]?.finder.remote.candidates.all ?? []
+    return prober.paths.map(\.route.remote).filter(offered.contains)
   }
 
   /// A peer address learned from the topology.

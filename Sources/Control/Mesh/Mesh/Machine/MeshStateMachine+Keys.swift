@@ -63,6 +63,7 @@ extension MeshStateMachine {
     switch payload.dropFirst().first {
     case AddressReflection.querySubTag: return reflect(on: session, isRequested: true)
     case AddressReflection.reportSubTag: return receiveReflection(payload.dropFirst(2), on: session)
+    case PathMessage.subTag: return receivePathMessage(payload.dropFirst(2), on: session)
     case SessionUpgrade.subTag: return receiveUpgrade(payload.dropFirst(2), on: session)
     case SessionUpgrade.refusalSubTag: return receiveRefusal(payload.dropFirst(2), on: session)
     default: break

@@ -8,8 +8,8 @@ extension MeshStateMachine {
 
   /// Handles a received heartbeat or MTU probe.
   mutating func receive(_ special: OverlayControlFrame) {
-    guard let session = sessionOfPeer[special.peer] else { return receiveDirect(special) }
-    guard !takePathProbe(special, on: session) else { return }
+    guard !takePathProbe(special, on: sessionOfPeer[special.peer]) else { return }
+    guard let session = sessionOfPeer[special.peer] else { return counts.unknownDatagrams += 1 }
     if let trusted = connections[session]?.trustedAddress, trusted != special.source.address {
       return counts.overlays.foreignSpecials += 1
     }
@@ -29,7 +29,7 @@ extension MeshStateMachine {
 
   /// Applies an ICMP path MTU report to all connections to that address.
   mutating func tooLong(_ destination: UnderlaySocketAddress, pathMTU: Int) {
-    directPathsTooLong(to: destination.address, pathMTU: pathMTU)
+    pathsTooLong(to: destination.address, pathMTU: pathMTU)
     for session in sessions(where: { $0.isReached(at: destination.address) }) {
       withOverlay(of: session) { $0.tooLong(pathMTU: pathMTU, now: $1) }
     }
@@ -67,7 +67,10 @@ extension MeshStateMachine {
     if wanted.isNew { staleLinks.insert(session) }
     for effect in wanted.effects { execute(effect, on: session) }
     maintainFallback(of: session)
-    if wanted.isNew { reflect(on: session) }
+    if wanted.isNew {
+      reflect(on: session)
+      if let name = connections[session]?.peering?.features.name { updateTable(name) }
+    }
     deadlineChanged(of: session)
   }
 

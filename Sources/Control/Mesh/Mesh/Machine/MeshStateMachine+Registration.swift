@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Sealing
 
 // Adds connections to the mesh after the handshake, and removes them.
 extension MeshStateMachine {
@@ -66,7 +67,7 @@ extension MeshStateMachine {
     // Accept any peer at a configured address, but only a known one at a discovered address.
     if let target = connection.dialed, dialScheduler.candidates[target]?.isUserMade != true,
       topology.peers[features.name] == nil, !lostInboundPeers.contains(features.name, now: now),
-      formerPeers[features.name] == nil
+      formerPeers[features.name] == nil, direct.peers[features.name] == nil
     {
       throw SessionCloseReason(
         refusal: .unknownPeer,
@@ -95,6 +96,19 @@ extension MeshStateMachine {
       && features.extensions.contains(HandshakeFeatureFlag.quiet)
     if options.workerCount != nil { overlayOptions.remoteWorkerCount = features.workerCount }
     overlayOptions.hasShortIDs = features.shortID != nil
+    let isMeasured: Bool =
+      options.traversalPorts != nil && features.extensions.contains(HandshakeFeatureFlag.measured)
+      && overlayOptions.hasFastHeartbeats && overlayOptions.terms?.suite ?? .secretbox != .secretbox
+    let isDistant: Bool =
+      isMeasured
+      && (connection.isRouted || features.extensions.contains(HandshakeFeatureFlag.routed))
+    let offersFallback: Bool =
+      options.hasFrameStreams && features.extensions.contains(HandshakeFeatureFlag.stream)
+      && overlayOptions.hasFastHeartbeats
+    // Only the messages of the TCP fallback can ask for a heartbeat that was lost.
+    overlayOptions.rests =
+      isDistant && offersFallback && !options.needsVXLAN
+      && !features.extensions.contains(HandshakeFeatureFlag.vxlan)
     let overlay: OverlaySelector
     do throws(OverlayError) {
       overlay = try OverlaySelector(
@@ -102,19 +116,17 @@ extension MeshStateMachine {
     } catch {
       throw SessionCloseReason(refusal: .overlay, problem: error.description)
     }
-    let hasFallback: Bool =
-      options.hasFrameStreams && features.extensions.contains(HandshakeFeatureFlag.stream)
-      && overlayOptions.hasFastHeartbeats && overlay.sleeveLink != nil
     let isJoining: Bool = hasIdentity && connection.isOutbound && sessionOfPeer.isEmpty
+    var fallback = TCPFallback(
+      isLargeMesh: probeIntervals.isLargeMesh, isJoining: isJoining, rests: overlay.rests, now: now)
+    fallback.isPreferred = options.forcesTCP
     return MeshConnection.PeerState(
       features: features, uid: uid, overlay: overlay,
       reauthentication: reauthentication(features, connection),
-      fallback: hasFallback
-        ? TCPFallback(isLargeMesh: probeIntervals.isLargeMesh, isJoining: isJoining, now: now)
-        : nil,
+      fallback: offersFallback && overlay.sleeveLink != nil ? fallback : nil,
       heartbeatAt: now.advanced(
         by: overlayOptions.isQuiet ? MeshTiming.heartbeatPending : MeshTiming.heartbeat),
-      isQuiet: overlayOptions.isQuiet)
+      isQuiet: overlayOptions.isQuiet, isMeasured: isMeasured, isDistant: isDistant)
   }
 
   /// Negotiates the frame encryption parameters.

@@ -11,8 +11,7 @@ extension MeshStateMachine {
     report.peers += topology.peers.values.filter { $0.name != options.name }
       .sorted { $0.name < $1.name }
     report.peers = report.peers.map(\.withoutRelayMarker)
-    report.paths = pathStatuses
-    addDirectPaths(to: &report)
+    addPaths(to: &report)
     report.unicastRoutes = [(destination: options.name, via: .unknown)]
     report.broadcastRoutes = [(source: options.name, via: forwarding.broadcast)]
     for peer in forwarding.peers {
@@ -85,11 +84,12 @@ extension MeshStateMachine {
   /// The discovered addresses of peers that have gossip and a direct path without a session. Dials
   /// to a host behind NAT keep failing, which is no fault.
   private var optionalDialAddresses: Set<UnderlaySocketAddress> {
-    let served = Set(direct.peers.filter { $1.hasGossip && $1.path?.canCarry == true }.keys)
+    let served = Set(
+      direct.peers.filter { $1.hasGossip && paths.tables[$0]?.prober.hasPath == true }.keys)
     guard !served.isEmpty else { return [] }
     let addresses: [UnderlaySocketAddress] =
       discover().filter { served.contains($0.peer) }.map(\.address)
-      + served.compactMap { formerPeers[$0] }
+      + served.compactMap { formerPeers[$0] } + served.flatMap(answeringAddresses)
     return Set(addresses.filter { dialScheduler.candidates[$0]?.isUserMade == false })
   }
 
@@ -113,7 +113,14 @@ extension MeshStateMachine {
     line.overlay = peering.overlay.best.rawValue
     line.attributes = peering.overlay.attributes
     line.overlayReason = peering.overlay.reason
+    if peering.fallback?.isWanted == true, peering.fallback?.isUDPDown == false {
+      line.overlayReason = "over TCP, although UDP passes: see 'weft status paths'"
+    }
     line.isSilent = connection.isSilent(at: now)
+    line.isBehindNAT =
+      !connection.isOutbound
+      && connection.reflection.peerAddresses?.contains { $0.address == connection.remote.address }
+        == false
     return line
   }
 }

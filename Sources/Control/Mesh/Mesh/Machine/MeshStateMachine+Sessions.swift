@@ -57,7 +57,15 @@ extension MeshStateMachine {
     dialScheduler.ended(
       target, problem: reason.humanReadable, isFinal: false, hasWorked: false, now: now,
       random: &random)
-    record(.peers, .info, "dialling failed", ["address": target.description, "error": reason])
+    // A NAT that passes a direct path rarely passes TCP too.
+    let isExpected: Bool =
+      dialScheduler.candidates[target]?.isUserMade == false
+      && forwarding.directLinks.values.contains {
+        $0.neighbour.isEstablished && $0.neighbour.sleeve?.remote?.address == target.address
+      }
+    record(
+      .peers, isExpected ? .debug : .info, "dialling failed",
+      ["address": target.description, "error": reason])
   }
 
   mutating func closed(_ session: SessionIdentifier, reason: String) {
@@ -81,6 +89,9 @@ extension MeshStateMachine {
   ) {
     let connectionID = random.next()
     let isTrusting = options.trustedSubnets.contains { $0.contains(remote.address) }
+    let isRouted: Bool =
+      !paths.networks.isEmpty && !remote.address.isLoopback
+      && !paths.networks.contains { $0.contains(remote.address) }
     var features = HandshakeFeatures(
       name: options.name, nickname: options.nickname, uid: options.uid, connectionID: connectionID,
       shortID: topology.own.shortID, isTrusting: isTrusting,
@@ -102,7 +113,9 @@ extension MeshStateMachine {
       features.extensions.append("\(HandshakeFeatureFlag.prefix)\(prefix)")
     }
     if options.traversalPorts != nil {
-      features.extensions.append(HandshakeFeatureFlag.paths)
+      features.extensions += [HandshakeFeatureFlag.paths, HandshakeFeatureFlag.measured]
+      if isRouted { features.extensions.append(HandshakeFeatureFlag.routed) }
+      if options.needsVXLAN { features.extensions.append(HandshakeFeatureFlag.vxlan) }
       if let uid: UInt64 = dialed.flatMap({ dialScheduler.candidates[$0]?.endedConnection }) {
         features.extensions.append("\(HandshakeFeatureFlag.replaces)\(uid)")
       }
@@ -122,6 +135,7 @@ extension MeshStateMachine {
     var connection = MeshConnection(
       remote: remote, local: local, dialed: dialed, connectionID: connectionID,
       isTrusting: isTrusting, codec: codec, passwords: options.passwords, now: now)
+    connection.isRouted = isRouted
     effects.append(.send(session, connection.codec.start()))
     connections[session] = connection
     deadlineChanged(of: session)

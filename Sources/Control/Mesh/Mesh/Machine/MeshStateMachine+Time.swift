@@ -6,7 +6,7 @@ extension MeshStateMachine {
     gossipAt.earlier(topologyChannel.nextDeadline).earlier(routes.dueAt).earlier(dialAt)
       .earlier(echoes.dueAt)
       .earlier(responseDeadline).earlier(connectionsDeadline).earlier(longGossip.dueAt)
-      .earlier(relayed.deadline).earlier(direct.deadlines.values.min())
+      .earlier(relayed.deadline).earlier(paths.deadlines.values.min())
   }
 
   var probeIntervals: ProbeIntervals { ProbeIntervals(neighbourCount: sessionOfPeer.count) }

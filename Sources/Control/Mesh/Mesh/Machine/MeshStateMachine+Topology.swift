@@ -45,6 +45,7 @@ extension MeshStateMachine {
   mutating func calculateRoutes() {
     routes.calculate(topology, now: now)
     scheduleEchoes()
+    quietRoundCount = 0
     isForwardingStale = true
     discoveredAddresses = nil
     isPlanNeeded = true
@@ -80,7 +81,9 @@ extension MeshStateMachine {
     var peers: [MeshForwardingState.Peer] = []
     for (name, peer) in topology.peers.sorted(by: { $0.key < $1.key }) where name != options.name {
       guard !isRemoved(name) else { continue }
-      let hop = routes.established.unicast[name].flatMap { usable.contains($0) ? $0 : nil }
+      let hop: PeerName? = routes.established.unicast[name].flatMap {
+        usable.contains($0) ? chosenRelay(to: name) ?? $0 : nil
+      }
       let shortID = peer.shortID.flatMap { topology.owner(of: $0) == name ? $0 : nil }
       // An unreachable peer sends no floods to relay.
       let broadcast =
@@ -124,6 +127,7 @@ extension MeshStateMachine {
       dropsECN: !words.isEmpty && !words.contains(HandshakeFeatureFlag.ecn),
       finishesChecksums: words.contains(HandshakeFeatureFlag.checksums))
     neighbour.trustedAddress = connection.trustedAddress
+    neighbour.isDistant = peering.isDistant
     neighbour.outlivesDaemon =
       options.outlivesDaemon && words.contains(HandshakeFeatureFlag.restart)
     return neighbour

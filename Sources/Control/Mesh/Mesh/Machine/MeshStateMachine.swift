@@ -42,6 +42,12 @@ public struct MeshStateMachine: Sendable {
     public var relays: Bool = true
     /// The extra local UDP ports for NAT hole punching; nil disables NAT traversal altogether.
     public var traversalPorts: Range<UInt16>?
+    /// Further addresses at which peers can reach this host.
+    public var addresses: [UnderlaySocketAddress] = []
+    /// Whether frames use TCP even while UDP works.
+    public var forcesTCP: Bool = false
+    /// Whether VXLAN must stay ready on all links, which keeps idle links from resting.
+    public var needsVXLAN: Bool = false
     /// The connection limit; 0 means unlimited.
     public var connectionCountMax = 500
     /// The byte limit on all buffered partial messages; beyond it, the fullest session is closed.
@@ -149,8 +155,8 @@ public struct MeshStateMachine: Sendable {
   var contests: [SessionIdentifier] = []
   /// The state of end-to-end encryption with peers that are reached through relays.
   var relayed = RelayedPeers()
-  /// The paths that NAT traversal opens to peers.
   var direct = DirectPeers()
+  var paths = PathTables()
   var nameConflicts = PeerNameConflicts()
   var silentLinks = LateHeartbeatReports()
   var counts = MeshReport.Counts()
@@ -161,6 +167,8 @@ public struct MeshStateMachine: Sendable {
   var connectionsDeadline: MeshInstant?
   /// The time of the next periodic gossip round; nil before the first input.
   var gossipAt: MeshInstant?
+  /// The gossip rounds since the topology or the state of any channel last changed.
+  var quietRoundCount: Int = 0
   /// Whether the dial scheduler needs to run.
   var isPlanNeeded = false
   /// Whether `forwarding` might be out of date.
@@ -199,9 +207,7 @@ public struct MeshStateMachine: Sendable {
     // It must also know a link before probes are sent on it.
     for probe in probes where sessionOfPeer[probe.peer] != nil || probe.route != nil {
       effects.append(.probe(probe))
-      if probe.route == nil, probe.overlay == .sleeve {
-        direct.peers[probe.peer]?.finder.prober.countSessionProbe()
-      }
+      paths.tables[probe.peer]?.activity.countProbe()
     }
     effects += ownerEffects
     defer {
@@ -226,8 +232,11 @@ public struct MeshStateMachine: Sendable {
     case .datagramTooLong(let destination, let pathMTU): tooLong(destination, pathMTU: pathMTU)
     case .underlayMTU(let mtu): underlayChanged(mtu)
     case .onlyFamily(let family): (options.onlyFamily, isPlanNeeded) = (family, true)
-    case .addresses(let addresses): addressesChanged(addresses)
-    case .directTraffic(let counts): recordDirectTraffic(counts)
+    case .addresses(let addresses, let networks):
+      (direct.addresses, paths.networks, direct.isStale) = (addresses, networks, true)
+    case .sources(let sources): sourcesChanged(sources)
+    case .needsVXLAN(let isNeeded): setNeedsVXLAN(isNeeded)
+    case .traffic(let counts): recordTraffic(counts)
     case .relayedTraffic(let names): recordRelayedTraffic(from: names)
     case .canSearchPorts(let can): (direct.canSearch, direct.isStale) = (can, true)
     case .overlayMTU(let mtu): overlayChanged(mtu)
@@ -239,6 +248,7 @@ public struct MeshStateMachine: Sendable {
     case .identity(let identity): identityChanged(identity)
     case .congested(let session, let isCongested): congestionChanged(session, isCongested)
     case .sendGossip(let channel, let payload, let audience):
+      if audience == .everybody { quietRoundCount = 0 }
       if options.channels.contains(channel) { emit(channel, [payload], to: audience) }
     case .refuse(let message, let problem): refuse(message, problem: problem)
     case .digest(let channel, let digest): take(digest, of: channel)
@@ -266,15 +276,24 @@ public struct MeshStateMachine: Sendable {
   /// Performs the deferred work at the end of every input.
   private mutating func settle() {
     if !contests.isEmpty { resolveNameConflicts() }
-    if routes.dueAt.isDue(now) { calculateRoutes() }
-    if isPlanNeeded { dialDueCandidates() }
-    if isForwardingStale { renewForwarding() } else if !staleLinks.isEmpty { renewLinks() }
-    if relayed.deadline.isDue(now) || (hasIdentity && effects.contains(.forwardingChanged)) {
-      maintainRelayedPeers()
+    settleForwarding(isChanged: effects.contains(.forwardingChanged))
+    // A choice of path can change links and routes, which in turn are candidates.
+    for _ in 0..<4 where direct.isStale || paths.deadlines.values.contains(where: { $0 <= now }) {
+      settlePaths()
+      settleForwarding(isChanged: false)
     }
-    settleDirectPeers()
     describeWanted()
     queryOwners()
+  }
+
+  private mutating func settleForwarding(isChanged: Bool) {
+    if routes.dueAt.isDue(now) { calculateRoutes() }
+    if isPlanNeeded { dialDueCandidates() }
+    let count: Int = effects.count
+    if isForwardingStale { renewForwarding() } else if !staleLinks.isEmpty { renewLinks() }
+    if relayed.deadline.isDue(now) || (hasIdentity && (isChanged || effects.count > count)) {
+      maintainRelayedPeers()
+    }
   }
 
   mutating func nextOutboundSession() -> SessionIdentifier {

@@ -101,6 +101,12 @@ enum HandshakeFeatureFlag {
   static let prefix: String = "prefix="
   /// The sender reports the source address of a neighbour's datagrams.
   static let paths: String = "paths"
+  /// The sender answers pings and `PathMessage`s. Both ends must set it.
+  static let measured: String = "measured"
+  /// The receiver's address is outside the sender's local network.
+  static let routed: String = "routed"
+  /// The sender needs VXLAN to stay ready, so the link must not rest.
+  static let vxlan: String = "vxlan"
   /// Followed by the UID of the dialling peer's previous connection, which has ended there.
   static let replaces: String = "replaces="
   /// The sender repeats the Noise handshake inside the session. Both ends must set it.

@@ -29,6 +29,8 @@ struct FastdpLink: Sendable {
   private var pathMTU: Int?
   private var keyRotation: FrameKeyRotation?
   private var isStarted = false
+  /// Whether the link sends no heartbeats, because sleeve works on a connection that rests.
+  private(set) var isSpare: Bool = false
   private var heartbeatSizes = HeartbeatSizeSelector()
   private var addressChangeRateLimit = TokenBucket(countMax: 1, pause: .seconds(1))
 
@@ -65,7 +67,7 @@ struct FastdpLink: Sendable {
       .aes256gcm, layout: .esp, terms: terms, base: key, own: options.own, remote: options.remote)
   }
 
-  var isWorking: Bool { refusal == nil && heartbeatMonitor.isWorking }
+  var isWorking: Bool { refusal == nil && !isSpare && heartbeatMonitor.isWorking }
 
   /// The largest inner frame that needs no fragmentation.
   var frameLengthMax: Int {
@@ -86,14 +88,15 @@ struct FastdpLink: Sendable {
   var link: MeshForwardingState.Neighbour.Link? {
     guard refusal == nil else { return nil }
     return MeshForwardingState.Neighbour.Link(
-      remote: remote, localPort: localPort, isWorking: heartbeatMonitor.isWorking,
+      remote: remote, localPort: localPort, isWorking: isWorking,
       frameLengthMax: frameLengthMax, datagramLengthMax: 0, mayFragment: false,
       probeLengthMax: max(0, ownLengthMax), security: keyRotation?.security)
   }
 
   var nextDeadline: MeshInstant? {
     guard refusal == nil else { return nil }
-    return heartbeatMonitor.nextDeadline.earlier(keyRotation?.nextDeadline)
+    return (isSpare ? heartbeatMonitor.expiry : heartbeatMonitor.nextDeadline).earlier(
+      keyRotation?.nextDeadline)
   }
 
   // MARK: Inputs
@@ -146,6 +149,7 @@ struct FastdpLink: Sendable {
     case OverlayControlMessageType.keyConfirmed:
       return keyRotation?.receiveConfirmation(payload.dropFirst(), now: now).map(send)
     case OverlayControlMessageType.fastdpAcknowledged:
+      heartbeatMonitor.longPause = nil
       guard heartbeatMonitor.acknowledge(now: now) else { return nil }
       heartbeatSizes.prove(now: now)
       return []
@@ -163,8 +167,13 @@ struct FastdpLink: Sendable {
     if heartbeatMonitor.expire(now: now), options.hasFastHeartbeats {
       effects.append(.control([index, OverlayControlMessageType.retracted]))
     }
-    if heartbeatMonitor.beatAt.isDue(now) { effects += heartbeat(now: now) }
+    if !isSpare, heartbeatMonitor.beatAt.isDue(now) { effects += heartbeat(now: now) }
     return effects + send(keyRotation?.advance(now: now))
+  }
+
+  mutating func setSpare(_ isSpare: Bool, now: MeshInstant) {
+    if self.isSpare, !isSpare { heartbeatMonitor.resume(now: now) }
+    self.isSpare = isSpare
   }
 
   /// Records an ICMP path MTU report, which takes effect through `confirmReport`.
@@ -193,6 +202,8 @@ struct FastdpLink: Sendable {
   /// Sends a heartbeat unless the transmit key is still missing.
   private mutating func heartbeat(now: MeshInstant) -> [OverlayEffect] {
     guard keyRotation?.canSend != false else { return [] }
+    heartbeatMonitor.longPause =
+      options.rests && !heartbeatMonitor.isAcknowledged ? HeartbeatMonitor.silenceMax : nil
     heartbeatMonitor.beat(now: now, isAligned: probeIntervals.isLargeMesh)
     let pause: Duration? =
       options.isQuiet && heartbeatMonitor.isAcknowledged ? probeIntervals.longHeartbeat : nil

@@ -23,6 +23,8 @@ struct FragmentDeliveryProber: Sendable {
   /// The number of unacknowledged probes in this round.
   private var tryCount = 0
 
+  var isResting: Bool { tryCount == 0 }
+
   /// Starts a round. The caller must send a probe.
   mutating func begin(now: MeshInstant) {
     nextRound = now.advanced(by: pause)

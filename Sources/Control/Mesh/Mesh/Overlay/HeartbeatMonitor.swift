@@ -19,6 +19,8 @@ struct HeartbeatMonitor: Sendable {
   static let silenceMax = Duration.seconds(60)
   /// The heartbeat timeout for Weft peers, after the first heartbeat.
   static let weftTimeout = Duration.seconds(8)
+  /// How long after a missed heartbeat a Weft peer times out.
+  private static let weftGrace: Duration = weftTimeout - weftInterval
 
   enum DownReason: Sendable, Equatable {
     /// Heartbeats have not been confirmed in both directions yet.
@@ -30,6 +32,12 @@ struct HeartbeatMonitor: Sendable {
   }
 
   private let hasFastHeartbeats: Bool
+  /// The longest interval between the peer's heartbeats.
+  private let peerInterval: Duration
+  /// Replaces the steady-state interval of our heartbeats while it is set.
+  var longPause: Duration?
+  /// When the peer's latest heartbeat arrived.
+  private var heardAt: MeshInstant?
   /// Whether the peer has acknowledged our heartbeats.
   private(set) var isAcknowledged = false
   /// Whether the peer's heartbeats are arriving.
@@ -46,7 +54,9 @@ struct HeartbeatMonitor: Sendable {
   private var retryInterval: Duration
   private var fastRetryDeadline = MeshInstant(nanoseconds: 0)
 
-  init(hasFastHeartbeats: Bool) {
+  /// On a link that `rests`, the peer sends only keepalives while it has no frames to send.
+  init(hasFastHeartbeats: Bool, rests: Bool = false) {
+    peerInterval = rests ? PathProber.keepalivePause : Self.weftInterval
     self.hasFastHeartbeats = hasFastHeartbeats
     retryInterval = hasFastHeartbeats ? Self.pauseFirst : Self.pauseFast
   }
@@ -57,11 +67,15 @@ struct HeartbeatMonitor: Sendable {
   /// Whether a Weft peer's heartbeat is over a second late, as an early warning before the timeout.
   func isOverdue(at now: MeshInstant) -> Bool {
     guard hasFastHeartbeats, isHeard, let expiry else { return isSilent }
-    return now.duration(to: expiry) < Self.weftTimeout - Self.weftInterval - .seconds(1)
+    return now.duration(to: expiry) < Self.weftGrace - .seconds(1)
   }
 
   /// When a Weft peer's latest heartbeat arrived; nil unless the link works.
-  var receivedAt: MeshInstant? { isWorking ? expiry?.advanced(by: .zero - Self.weftTimeout) : nil }
+  var receivedAt: MeshInstant? { isWorking ? heardAt : nil }
+
+  private var timeout: Duration {
+    hasFastHeartbeats ? peerInterval + Self.weftGrace : Self.silenceMax
+  }
 
   var nextDeadline: MeshInstant? { beatAt.earlier(expiry) }
 
@@ -85,7 +99,7 @@ struct HeartbeatMonitor: Sendable {
     let isNew = !isHeard
     isHeard = true
     isSilent = false
-    expiry = now.advanced(by: hasFastHeartbeats ? Self.weftTimeout : Self.silenceMax)
+    (heardAt, expiry) = (now, now.advanced(by: timeout))
     guard isNew, hasFastHeartbeats || !isAckSent else { return false }
     isAckSent = true
     return true
@@ -93,8 +107,19 @@ struct HeartbeatMonitor: Sendable {
 
   /// Extends the timeout as a heartbeat at `time` would. Traffic alone does not bring a link up.
   mutating func recordTraffic(at time: MeshInstant) {
-    guard hasFastHeartbeats, isHeard else { return }
-    expiry = expiry.map { max($0, time.advanced(by: Self.weftTimeout)) }
+    guard hasFastHeartbeats, isHeard, let heardAt, heardAt < time else { return }
+    (self.heardAt, expiry) = (time, time.advanced(by: timeout))
+  }
+
+  /// Shortens the timeout as if a heartbeat had been due now.
+  mutating func doubt(now: MeshInstant) {
+    expiry = expiry.map { min($0, now.advanced(by: Self.weftGrace)) }
+  }
+
+  /// Ends a long pause between our heartbeats.
+  mutating func resume(now: MeshInstant) {
+    beatAt = beatAt.map { _ in now.advanced(by: Self.pauseFirst) }
+    fastRetryDeadline = max(fastRetryDeadline, now.advanced(by: Self.weftGrace))
   }
 
   /// Handles the peer's acknowledgement. Returns false if no heartbeat was sent.
@@ -118,12 +143,16 @@ struct HeartbeatMonitor: Sendable {
   /// Checks the heartbeat timeout and returns whether it has just expired.
   mutating func expire(now: MeshInstant) -> Bool {
     guard expiry.isDue(now) else { return false }
-    if isHeard { problem = .silence(hasFastHeartbeats ? Self.weftTimeout : Self.silenceMax) }
+    if isHeard {
+      problem = .silence(heardAt.flatMap { from in expiry.map(from.duration) } ?? timeout)
+    }
     isHeard = false
     isSilent = true
     expiry = nil
     return true
   }
 
-  private var pause: Duration { hasFastHeartbeats ? Self.weftInterval : Self.pauseSlow }
+  private var pause: Duration {
+    longPause ?? (hasFastHeartbeats ? Self.weftInterval : Self.pauseSlow)
+  }
 }

@@ -26,6 +26,8 @@ extension OverlaySelector {
     public var hasFastHeartbeats = false
     /// Whether both ends accept short VXLAN heartbeats.
     public var isQuiet: Bool = false
+    /// Whether an idle link sends only keepalives, and keeps VXLAN silent while sleeve works.
+    public var rests: Bool = false
     /// Whether both peers have short IDs, which VXLAN requires.
     public var hasShortIDs = true
     /// The peer's data plane worker count; nil unless both ends accept parallel senders (lanes).

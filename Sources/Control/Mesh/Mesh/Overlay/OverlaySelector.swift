@@ -64,6 +64,10 @@ public struct OverlaySelector: Sendable {
     return sleeve?.link(through: bridge, underlayMTU: options.underlayMTU)
   }
 
+  /// See `Options.rests`.
+  var rests: Bool { options.rests }
+  var isIdle: Bool { sleeve?.isIdle == true }
+
   /// The upper 16 bits of our SPIs; nil without encryption.
   var identifierPrefix: UInt16? { options.terms?.identifierPrefix }
 
@@ -145,7 +149,7 @@ public struct OverlaySelector: Sendable {
     guard !hasFailed, !isStarted else { return [] }
     isStarted = true
     let effects = (fastdp?.confirm(now: now) ?? []) + (sleeve?.confirm(now: now) ?? [])
-    return effects + choose()
+    return effects + choose(now: now)
   }
 
   /// Handles a heartbeat or probe from the peer.
@@ -157,13 +161,20 @@ public struct OverlaySelector: Sendable {
       case .fastdp: fastdp?.receive(special, now: now)
       case .sleeve: sleeve?.receive(special, now: now)
       }
-    return (effects ?? []) + choose()
+    return (effects ?? []) + choose(now: now)
   }
 
   /// Ignores the datagrams of a frame stream, which say nothing about UDP.
   mutating func recordSleeveTraffic(since time: MeshInstant) {
     if stream == .unused { sleeve?.recordTraffic(at: time) }
   }
+
+  mutating func setIdle(_ isIdle: Bool, now: MeshInstant) -> [OverlayEffect] {
+    sleeve?.setIdle(isIdle, now: now)
+    return advance(now: now)
+  }
+
+  mutating func doubt(now: MeshInstant) { sleeve?.doubt(now: now) }
 
   /// Handles an overlay control message. Invalid ones are counted and ignored.
   public mutating func receiveControl(_ payload: [UInt8], now: MeshInstant) -> [OverlayEffect] {
@@ -177,7 +188,7 @@ public struct OverlaySelector: Sendable {
       }
     }
     if effects == nil { invalidControlCount += 1 }
-    return (effects ?? []) + choose()
+    return (effects ?? []) + choose(now: now)
   }
 
   /// Handles an ICMP path MTU report.
@@ -197,10 +208,10 @@ public struct OverlaySelector: Sendable {
   }
 
   /// Moves frames to a frame stream, or back to the best overlay.
-  mutating func setStream(_ use: FrameStreamUse) -> [OverlayEffect] {
+  mutating func setStream(_ use: FrameStreamUse, now: MeshInstant) -> [OverlayEffect] {
     let isMove: Bool = (use == .unused) != (stream == .unused)
     stream = use
-    return hasFailed ? [] : choose(isReasonStale: isMove)
+    return hasFailed ? [] : choose(isReasonStale: isMove, now: now)
   }
 
   /// Applies a new container MTU.
@@ -229,7 +240,7 @@ public struct OverlaySelector: Sendable {
   public mutating func advance(now: MeshInstant) -> [OverlayEffect] {
     guard isStarted, !hasFailed else { return [] }
     let effects = (fastdp?.advance(now: now) ?? []) + (sleeve?.advance(now: now) ?? [])
-    let choice = choose()
+    let choice = choose(now: now)
     return hasFailed ? choice : effects + choice
   }
 }
@@ -240,8 +251,9 @@ extension OverlaySelector {
   }
 
   /// Chooses the best overlay that works.
-  private mutating func choose(isReasonStale: Bool = false) -> [OverlayEffect] {
+  private mutating func choose(isReasonStale: Bool = false, now: MeshInstant) -> [OverlayEffect] {
     sharePathMTU()
+    fastdp?.setSpare(options.rests && sleeve?.heartbeatMonitor.isWorking == true, now: now)
     let isFastdpWorking = stream == .unused && fastdp?.isWorking == true
     let isSleeveWorking = stream != .unused || sleeve?.heartbeatMonitor.isWorking == true
     guard let best: OverlayKind = isFastdpWorking ? .fastdp : isSleeveWorking ? .sleeve : nil else {
@@ -252,7 +264,7 @@ extension OverlaySelector {
     reason =
       if stream != .unused {
         "over TCP, because UDP does not pass"
-      } else if best == .fastdp || fastdp == nil {
+      } else if best == .fastdp || fastdp?.isSpare != false {
         "\(best.rawValue) gets through"
       } else { problem(of: .fastdp) }
     chosen = best

@@ -74,6 +74,9 @@ struct PathMTUSearch: Sendable {
     claim.flatMap { $0.doubted == candidate && $0.length < mtu ? $0.length : nil }
   }
 
+  /// Whether no probe is waiting for an acknowledgement.
+  var isResting: Bool { candidate == nil && checkCount == 0 }
+
   private var floor: Int { min(mtuMax, max(0, Self.pathMTUMin - overhead)) }
 
   // MARK: Inputs

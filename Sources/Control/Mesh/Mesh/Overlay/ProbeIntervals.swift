@@ -3,6 +3,8 @@
 /// Link probe intervals, scaled with the number of neighbours to keep the total cost constant up to
 /// a cap. The heartbeats that detect link failure are not scaled.
 struct ProbeIntervals: Sendable, Equatable {
+  static let fragmentationTestMax: Duration = .seconds(3600)
+
   var neighbourCount: Int = 0
 
   /// The interval between full-size VXLAN heartbeats; nil if all are full-size.
@@ -14,7 +16,9 @@ struct ProbeIntervals: Sendable, Equatable {
   /// The interval between revalidations of sleeve's path MTU.
   var lengthCheck: Duration { pause(each: 2, within: 15...120) }
   /// The interval between fragmentation probes.
-  var fragmentationTest: Duration { pause(each: 40, within: 300...3600) }
+  var fragmentationTest: Duration {
+    min(pause(each: 40, within: 300 ... .max), Self.fragmentationTestMax)
+  }
   /// Whether to align heartbeats across links and skip fragmentation probes on standby links.
   var isLargeMesh: Bool { neighbourCount > 8 }
 

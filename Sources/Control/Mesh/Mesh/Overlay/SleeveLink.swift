@@ -37,18 +37,22 @@ struct SleeveLink: Sendable {
   var probeIntervals: ProbeIntervals = ProbeIntervals() {
     didSet {
       (search.checkPause, fragmentation.pause) = (
-        probeIntervals.lengthCheck, probeIntervals.fragmentationTest
+        probeIntervals.lengthCheck,
+        options.rests ? ProbeIntervals.fragmentationTestMax : probeIntervals.fragmentationTest
       )
     }
   }
   /// Whether the link is on standby, which suspends fragmentation probes.
   var isSpare: Bool = false
+  /// Whether the link rests and has no frames to send, which suspends all periodic probes.
+  private(set) var isIdle: Bool = false
   var counts = OverlaySelector.Counts()
 
   init(_ options: OverlaySelector.Options, index: UInt8) {
     self.options = options.withoutKey
     self.index = index
-    heartbeatMonitor = HeartbeatMonitor(hasFastHeartbeats: options.hasFastHeartbeats)
+    heartbeatMonitor = HeartbeatMonitor(
+      hasFastHeartbeats: options.hasFastHeartbeats, rests: options.rests)
     remote = options.isOutbound ? options.remoteAddress : nil
     if let key = options.key {
       if let terms = options.terms, terms.suite != .secretbox {
@@ -109,8 +113,16 @@ struct SleeveLink: Sendable {
   }
 
   var nextDeadline: MeshInstant? {
-    heartbeatMonitor.nextDeadline.earlier(search.nextDeadline).earlier(fragmentation.nextDeadline)
+    heartbeatMonitor.nextDeadline.earlier(searchDeadline).earlier(fragmentationDeadline)
       .earlier(keyRotation?.nextDeadline)
+  }
+
+  private var searchDeadline: MeshInstant? {
+    isIdle && search.isResting ? nil : search.nextDeadline
+  }
+
+  private var fragmentationDeadline: MeshInstant? {
+    isIdle && fragmentation.isResting ? nil : fragmentation.nextDeadline
   }
 
   // MARK: Inputs
@@ -150,6 +162,13 @@ struct SleeveLink: Sendable {
       return []
     }
   }
+
+  mutating func setIdle(_ isIdle: Bool, now: MeshInstant) {
+    (self.isIdle, heartbeatMonitor.longPause) = (isIdle, isIdle ? PathProber.keepalivePause : nil)
+    if !isIdle { heartbeatMonitor.resume(now: now) }
+  }
+
+  mutating func doubt(now: MeshInstant) { heartbeatMonitor.doubt(now: now) }
 
   mutating func recordTraffic(at time: MeshInstant) { heartbeatMonitor.recordTraffic(at: time) }
 
@@ -203,10 +222,14 @@ struct SleeveLink: Sendable {
     }
     if heartbeatMonitor.beatAt.isDue(now) { effects += heartbeat(now: now) }
     if isSpare { fragmentation.stop() }
-    if fragmentation.advance(now: now) { effects.append(fragmentationTest) }
+    if fragmentationDeadline.isDue(now), fragmentation.advance(now: now) {
+      effects.append(fragmentationTest)
+    }
     effects += testFragments(now: now)
     effects += send(keyRotation?.advance(now: now))
-    guard let length: Int = search.advance(now: now, isAnswering: fragmentation.isPassed) else {
+    guard searchDeadline.isDue(now),
+      let length: Int = search.advance(now: now, isAnswering: fragmentation.isPassed)
+    else {
       return effects
     }
     return effects + lengthTest(length) + lengthTest(search.unconfirmedClaim)

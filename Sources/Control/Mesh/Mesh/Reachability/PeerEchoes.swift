@@ -2,7 +2,8 @@
 
 import Inet
 
-/// Measures round trips with gossip unicasts, at a rate that does not grow with the mesh.
+/// Measures round trips to the peers that answer no pings, with gossip unicasts, at a rate that
+/// does not grow with the mesh.
 struct PeerEchoes: Sendable {
   /// The first byte of a message. A reply repeats the 8 bytes that follow in the request.
   enum Kind: UInt8 { case request, reply }
@@ -15,6 +16,8 @@ struct PeerEchoes: Sendable {
     /// The number of echo requests sent since the route changed.
     var requestCount: Int = 0
     var hasReplied: Bool = false
+    /// Whether the first hop rests while idle, so that the round trip is not measured again.
+    var rests: Bool = false
     /// The latest round-trip times.
     var samples: [Duration] = []
 
@@ -42,9 +45,11 @@ struct PeerEchoes: Sendable {
   mutating func takeRequests(now: MeshInstant, isUrgent: (PeerName) -> Bool) -> [PeerName] {
     let isRefresh: Bool = refreshAt <= now
     if isRefresh { refreshAt = now.advanced(by: Self.refreshInterval) }
-    let next: [PeerName] = peers.filter { isRefresh || $1.requestCount < Self.sampleCount }
-      .sorted { ($0.value.requestedAt, $0.key) < ($1.value.requestedAt, $1.key) }
-      .prefix(isRefresh ? 1 : Self.batchCountMax).map(\.key)
+    let next: [PeerName] = peers.filter {
+      (isRefresh && !$1.rests) || $1.requestCount < Self.sampleCount
+    }
+    .sorted { ($0.value.requestedAt, $0.key) < ($1.value.requestedAt, $1.key) }
+    .prefix(isRefresh ? 1 : Self.batchCountMax).map(\.key)
     let names: [PeerName] = peers.compactMap { name, peer in
       next.contains(name) || (!peer.hasReplied && !peer.ignoresRequests && isUrgent(name))
         ? name : nil
@@ -71,7 +76,7 @@ struct PeerEchoes: Sendable {
 extension MeshStateMachine {
   /// Whether both ends of the session with `name` have the feature `stream`.
   func sharesStreamFeature(with name: PeerName) -> Bool {
-    sessionOfPeer[name].flatMap { connections[$0]?.peering?.fallback } != nil
+    peering(with: name)?.fallback != nil
   }
 
   /// Schedules requests after a change of routes.
@@ -85,14 +90,15 @@ extension MeshStateMachine {
     echoes.peers = [:]
     for route in forwarding.peers {
       guard let uid: UInt64 = topology.peers[route.name]?.uid,
-        let hop: PeerName = routes.all.unicast[route.name], sharesStreamFeature(with: hop)
+        let hop: PeerName = routes.all.unicast[route.name], sharesStreamFeature(with: hop),
+        peering(with: route.name)?.isMeasured != true
       else { continue }
       var peer: PeerEchoes.Peer =
         former[route.name].flatMap { $0.uid == uid ? $0 : nil } ?? PeerEchoes.Peer(uid: uid)
       if peer.nextHop != route.nextHop, peer.hasReplied {
         (peer.samples, peer.requestCount) = ([], 0)
       }
-      peer.nextHop = route.nextHop
+      (peer.nextHop, peer.rests) = (route.nextHop, peering(with: hop)?.overlay.rests == true)
       echoes.peers[route.name] = peer
     }
     let names: [PeerName] = echoes.takeRequests(now: now) {

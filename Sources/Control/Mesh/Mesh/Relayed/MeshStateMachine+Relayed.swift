@@ -38,7 +38,9 @@ extension MeshStateMachine {
     var all: [PeerName: MeshForwardingState.EndToEnd] = [:]
     for route in hasIdentity ? forwarding.peers : [] {
       let name: PeerName = route.name
-      let isRelayed: Bool = route.nextHop != nil && route.nextHop != name
+      let table: PathTable? = paths.tables[name]
+      let isRelayed: Bool =
+        (route.nextHop != nil && route.nextHop != name) || table?.choice.challengingRelay != nil
       let hasKey: Bool = standing(of: name) == .certified || former.peers[name]?.current != nil
       if let peer: RelayedPeer = former.peers[name] ?? (isRelayed && hasKey ? RelayedPeer() : nil) {
         let limit = UInt16(clamping: route.nextHop.flatMap { limits[$0] } ?? .max)
@@ -46,10 +48,16 @@ extension MeshStateMachine {
       }
       let isRequired: Bool = requiresEndToEnd(name, hasKey: hasKey, former)
       let peer: RelayedPeer? = relayed.peers[name]
+      // The peer may send through another relay than this host, with another limit.
+      let leg: UInt16? = route.nextHop.flatMap { table?.legs[$0]?.frameLengthMax }
+      let remote: [UInt16?] = [
+        peer?.current?.remoteFrameLengthMax,
+        leg.flatMap { $0 >= RelayedSession.frameLengthMin ? $0 : nil },
+      ]
       all[name] = MeshForwardingState.EndToEnd(
         isRequired: isRequired,
         sealing: peer?.current?.sealing, openings: peer?.openings ?? [],
-        remoteFrameLengthMax: peer?.current?.remoteFrameLengthMax.map(Int.init))
+        remoteFrameLengthMax: remote.compactMap(\.self).min().map(Int.init))
     }
     guard all != forwarding.endToEnd else { return }
     forwarding.endToEnd = all
@@ -78,7 +86,9 @@ extension MeshStateMachine {
     _ peer: RelayedPeer, _ name: PeerName, isWanted: Bool, frameLengthMax: UInt16
   ) {
     var peer: RelayedPeer = peer
-    peer.expiresAt = isWanted ? nil : peer.expiresAt ?? now.advanced(by: RelayedPeer.overlap)
+    // A distant neighbour may have chosen a relay for its own direction.
+    let isKept: Bool = isWanted || (peer.current != nil && peering(with: name)?.isDistant == true)
+    peer.expiresAt = isKept ? nil : peer.expiresAt ?? now.advanced(by: RelayedPeer.overlap)
     guard !peer.expiresAt.isDue(now) else { return }
     let statuses: [RelayedMessage] = peer.advance(frameLengthMax: frameLengthMax, now: now)
     emit(.relayed, statuses.map(\.payload), to: .peer(name))

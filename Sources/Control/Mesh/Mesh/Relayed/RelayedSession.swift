@@ -10,7 +10,7 @@ import Sealing
 struct RelayedSession: Sendable {
   private static let repeatInterval: Duration = .milliseconds(500)
   /// Below the limit of any working link.
-  private static let frameLengthMin: UInt16 = 400
+  static let frameLengthMin: UInt16 = 400
   /// Version 4, acknowledged version 4, reply wanted 1, frame length 2.
   private static let statusLength: Int = 11
 

@@ -50,6 +50,8 @@ package struct HostReport: Codable, Sendable, Equatable {
   package var holdsRoot: Bool = false
   /// The address at which this host last saw the host.
   package var address: String?
+  /// True if `address` is that of a NAT, at which the host is not known to accept connections.
+  package var isBehindNAT: Bool?
   /// How unicast frames to the host are protected; values as in `ConnectionReport.protection`.
   package var protection: String?
   /// Whether the host has the same records as this host; nil if the host did not answer.
@@ -71,6 +73,7 @@ package struct HostReport: Codable, Sendable, Equatable {
   private enum CodingKeys: String, CodingKey {
     case id, name, nickname, state, address, protection, authored
     case isLocal = "local"
+    case isBehindNAT = "behind_nat"
     case isReachable = "reachable"
     case holdsRoot = "holds_root"
     case isInSync = "in_sync"

@@ -59,6 +59,7 @@ extension Enrolment {
       (report.isLocal, report.holdsRoot) = (one == host, one == holder)
       return report
     }
+    let translated = Set(mesh.connections.filter(\.isBehindNAT).compactMap(\.peer))
     let certified = Set(reports.map(\.name))
     for (name, nickname) in nicknames where !certified.contains(name) {
       var report = HostReport(id: nil, name: name, nickname: nickname, state: .withoutKey)
@@ -69,6 +70,7 @@ extension Enrolment {
     {
       reports[index].isReachable = nicknames[report.name] != nil
       reports[index].address = addresses[report.name]
+      if translated.contains(report.name) { reports[index].isBehindNAT = true }
       reports[index].protection = mesh.protection[report.name]?.frames.rawValue
     }
     return reports.sorted { ($0.nickname, $0.id ?? "") < ($1.nickname, $1.id ?? "") }

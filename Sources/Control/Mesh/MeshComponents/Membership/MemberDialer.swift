@@ -9,6 +9,8 @@ internal import Mesh
 struct MemberDialer {
   /// Discovery finds the other members.
   private static let targetCountMax: Int = 32
+  /// The addresses kept for each member, such as those on a LAN and on the internet.
+  private static let addressCountMax: Int = 3
 
   /// The peers in the topology.
   var reachable: Set<PeerName> = []
@@ -23,11 +25,16 @@ struct MemberDialer {
 
   /// Returns the changes to the mesh's targets. `isRepeating` also resets their backoff.
   mutating func inputs(for contacts: [Contact], isRepeating: Bool) -> [MeshInput] {
-    let all: [ConfiguredDialTarget] = contacts.compactMap { contact in
-      let isNeeded: Bool = !reachable.contains(contact.name) || unansweredSeconds > 3
-      guard isNeeded, let address = contact.socketAddress else { return nil }
+    let needed: [Contact] = contacts.filter {
+      !reachable.contains($0.name) || unansweredSeconds > 3
+    }
+    var addresses: [PeerName: [Contact]] = Dictionary(grouping: needed, by: \.name)
+    let all: [ConfiguredDialTarget] = needed.compactMap { contact in
+      let known = addresses.removeValue(forKey: contact.name)?.compactMap(\.socketAddress) ?? []
       // The suffix keeps the target apart from a configured target with the same address.
-      return ConfiguredDialTarget(text: "\(address) (member)", addresses: [address], hasPort: true)
+      return known.first.map {
+        ConfiguredDialTarget(text: "\($0) (member)", addresses: known, hasPort: true)
+      }
     }
     if isRepeating { offset += Self.targetCountMax }
     let wanted: [ConfiguredDialTarget] = all.indices.prefix(Self.targetCountMax).map {
@@ -40,19 +47,24 @@ struct MemberDialer {
       + (added.isEmpty ? [] : [.connect(added, isReplacing: false)])
   }
 
-  /// Returns the contacts with the current addresses of the neighbours that are members.
+  /// Returns the contacts with the current address of each neighbour that is a member in front.
   static func contacts(of enrolment: Enrolment, in mesh: MeshReport) -> [Contact] {
     var contacts: [Contact] = enrolment.contacts
     for connection in mesh.peers.first?.connections ?? [] {
       guard let host = enrolment.roster.members(named: connection.peer).first,
         var address = UnderlaySocketAddress(connection.address)
       else { continue }
-      let index: Int? = contacts.firstIndex { $0.name == host.name && $0.socketAddress != nil }
+      let known: [Contact] = contacts.filter { $0.name == host.name && $0.socketAddress != nil }
       if !connection.isOutbound {
-        address.port = index.flatMap { contacts[$0].socketAddress?.port } ?? mesh.port
+        let former: [UnderlaySocketAddress] = known.compactMap(\.socketAddress)
+        address.port =
+          (former.first { $0.address == address.address } ?? former.first)?.port ?? mesh.port
       }
       let contact = Contact(host, address: "\(address)")
-      if let index { contacts[index] = contact } else { contacts.append(contact) }
+      let index: Int = contacts.firstIndex(where: known.contains) ?? contacts.count
+      contacts.removeAll(where: known.contains)
+      let kept: [Contact] = [contact] + known.filter { $0.address != contact.address }
+      contacts.insert(contentsOf: kept.prefix(addressCountMax), at: index)
     }
     return contacts
   }

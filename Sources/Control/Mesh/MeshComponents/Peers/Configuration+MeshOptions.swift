@@ -28,6 +28,10 @@ extension Configuration.Mesh {
     if let cipher = self.cipher { machine.suites = [cipher] }
     machine.rekeyInterval = .seconds(self.rekeySeconds)
     machine.relays = self.relays
+    machine.forcesTCP = self.forcesTCP
+    machine.addresses = self.addresses.compactMap { target in
+      UnderlayAddress(target.host).map { UnderlaySocketAddress($0, port: target.port ?? self.port) }
+    }
     machine.hasDiscovery = self.hasDiscovery
     machine.connectionCountMax = self.connectionCountMax
     machine.trustedSubnets = self.trustedSubnets

@@ -12,6 +12,7 @@ internal import Sealing
 struct LinkKeyInstaller {
   /// A key's link and its slot in the data plane.
   private struct InstalledKey {
+    let peer: PeerName
     /// The link that uses the key; nil for an end-to-end key.
     let link: MeshTableState.Link.Name?
     /// The key's slot in the data plane's key table.
@@ -69,8 +70,8 @@ struct LinkKeyInstaller {
       retired.append((place, nil))
     }
     var refused: PeerName?
-    for (key, link) in wanted where !install(key, of: link) { refused = link.peer }
-    for (key, peer) in relayed where !install(key, of: nil) { refused = peer }
+    for (key, link) in wanted where !install(key, of: link, to: link.peer) { refused = link.peer }
+    for (key, peer) in relayed where !install(key, of: nil, to: peer) { refused = peer }
     if let refused, !areMissing {
       dependencies.logger.error(
         "cannot send frames to peer",
@@ -81,14 +82,16 @@ struct LinkKeyInstaller {
   }
 
   /// Returns false if the data plane has no free slot for the key.
-  private mutating func install(_ key: FrameKey, of link: MeshTableState.Link.Name?) -> Bool {
+  private mutating func install(
+    _ key: FrameKey, of link: MeshTableState.Link.Name?, to peer: PeerName
+  ) -> Bool {
     guard keySlots[key] == nil else { return true }
     // A second installation would repeat the key's nonces, or forget its replay window. The link
     // stays without that key until it is renewed.
     guard !key.wasInstalled else { return true }
     guard let number: UInt16 = dependencies.engine.addKey(key) else { return false }
     key.markInstalled()
-    keySlots[key] = InstalledKey(link: link, number: number)
+    keySlots[key] = InstalledKey(peer: peer, link: link, number: number)
     wait?.begin()
     return true
   }
@@ -171,9 +174,19 @@ struct LinkKeyInstaller {
     }.map(\.name)
   }
 
-  /// The number of packets encrypted with a key; nil if the key is not installed.
-  func sealedCount(of key: FrameKey) -> UInt64? {
-    keySlots[key].map { dependencies.engine.counts(ofKey: $0.number).sealed }
+  /// Sums the packets of each peer's current keys, on links and end to end.
+  func packetCounts(of peers: Set<PeerName>) -> [PeerName: PeerPacketCounts] {
+    var sums: [PeerName: PeerPacketCounts] = peers.reduce(into: [:]) {
+      $0[$1] = PeerPacketCounts(sent: 0, received: 0)
+    }
+    for place in keySlots.values where peers.contains(place.peer) {
+      let counts: KeyUsageCounters = dependencies.engine.counts(ofKey: place.number)
+      sums[place.peer]?.sent &+= counts.sealed
+      sums[place.peer]?.received &+= counts.opened
+      guard place.link?.overlay == .sleeve, counts.opened > 0 else { continue }
+      sums[place.peer]?.missed &+= counts.newestNumber - min(counts.opened, counts.newestNumber)
+    }
+    return sums
   }
 
   /// Returns a link's counters summed over all keys since the connection began.

@@ -33,6 +33,9 @@ package final class MeshController: Component {
   /// How each neighbour's underlay address is reached.
   private var underlayPaths: [UnderlayAddress: UnderlayPath] = [:]
   private var overlayRouted = OverlayRoutedHosts(sources: [])
+  /// The peers' addresses whose route has come to lead into the overlay. The routes are tracked
+  /// until that ends, although the sessions do not survive.
+  private var loopedHosts: Set<UnderlayAddress> = []
   /// When sleeve traffic was last counted.
   private var countedAt = MeshInstant(nanoseconds: 0)
   private var copiesDSCP: Bool
@@ -52,6 +55,9 @@ package final class MeshController: Component {
     var ports: [UInt16] = []
     var peerPaths: [PeerName: PeerPath]?
     var peerUIDs: [PeerName: UInt64] = [:]
+    var silentPeers: Set<PeerName> = []
+    var distances: [PeerName: PeerDistance] = [:]
+    var sources: [UnderlayAddress: UnderlayAddress] = [:]
     var encryptedPackets: Set<InboundSAIdentifier> = []
     var targets = StoredPeerTargets(configured: [], wanted: [])
     var savedPeers = SavedPeers()
@@ -80,7 +86,8 @@ package final class MeshController: Component {
     let table: (any FastPathTable)? = dependencies.engine.kernelTable
     var wanted: MeshStateMachine.Options = options.machineOptions(
       name: name, uid: uid, facts: facts, channels: channels, hasSegments: table != nil)
-    wanted.identity = identity
+    // Without the fast path's UDP GSO, as with AF_XDP and DPDK, ESP is faster than sleeve.
+    (wanted.identity, wanted.needsVXLAN) = (identity, copiesDSCP || table == nil)
     wanted.hasFrameStreams = transport.frameStreamCounts != nil
     // If encryption is now required, inherit unencrypted tunnels only within trusted subnets.
     let inherited: [InheritedFastPathState.Neighbour] = (table?.inheritance?.neighbours ?? [])
@@ -118,7 +125,8 @@ package final class MeshController: Component {
     _ outbox: inout EventOutbox
   ) {
     syncForwarding(&outbox)
-    take(.addresses(lastEmitted.facts.addresses), at: now, &outbox)
+    let facts: UnderlayProperties = lastEmitted.facts
+    take(.addresses(facts.addresses, networks: facts.networks), at: now, &outbox)
     let isSame = stored.configured == options.targets
     let wanted: [String] = isSame ? stored.wanted : options.targets
     lastEmitted.savedPeers = peers
@@ -214,7 +222,8 @@ package final class MeshController: Component {
     case .due: advance(to: now, &outbox)
     case .second:
       recheck(at: now, &outbox)
-      reportDirectTraffic(at: now, &outbox)
+      reportTraffic(at: now, &outbox)
+      reportDistances(&outbox)
       reportSleeveTraffic(at: now, &outbox)
       remembered?.track(machine.neighbourAddresses, connectedTargets: machine.connectedTargets)
       syncRememberedPeers(at: now, &outbox)
@@ -223,6 +232,7 @@ package final class MeshController: Component {
       restarting.timeout = .seconds(wanted.config.attachments.leaseSeconds)
       guard wanted.config.underlay.copiesDSCP != copiesDSCP else { break }
       copiesDSCP = wanted.config.underlay.copiesDSCP
+      take(.needsVXLAN(copiesDSCP || dependencies.engine.kernelTable == nil), at: now, &outbox)
       emitMeshState(&outbox)
     case .gossipDelivered(let message) where message.channel == CrashGateways.channel:
       handleGatewayMessage(message, &outbox)
@@ -237,7 +247,12 @@ package final class MeshController: Component {
       let before = underlayPaths
       underlayPaths = all.filter { lastEmitted.hosts.contains($0.key) }
       guard underlayPaths != before else { break }
+      let used: Set<UnderlayAddress> = loopedHosts.union(machine.forwarding.neighbours.addresses)
+      // A peer's private address may well be routed through the overlay, as between two LANs.
+      loopedHosts = Set(underlayPaths.keys.filter { used.contains($0) || !$0.isPrivate })
+        .filter { overlayRouted.leadsIntoOverlay(underlayPaths[$0]) }
       emitMeshState(&outbox)
+      reportSources(at: now, &outbox)
       if let can: Bool = paths.canSearchPorts { take(.canSearchPorts(can), at: now, &outbox) }
     default: break
     }
@@ -317,13 +332,27 @@ package final class MeshController: Component {
     countedAt = now
   }
 
-  private func reportDirectTraffic(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    let counts: [PeerName: UInt64] = machine.forwarding.directLinks.mapValues { link in
-      let relayed: FrameKey? = machine.forwarding.endToEnd[link.neighbour.name]?.sealing
-      return [machine.forwarding.directTransmitKey(to: link.neighbour.name), relayed]
-        .compactMap { $0.flatMap(keys.sealedCount) }.reduce(0, &+)
+  private func reportSources(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    // A source outlasts its route, so that a new address is a change even after a gap.
+    var sources: [UnderlayAddress: UnderlayAddress] = [:]
+    for (host, path) in underlayPaths { sources[host] = path.source ?? lastEmitted.sources[host] }
+    guard sources != lastEmitted.sources else { return }
+    lastEmitted.sources = sources
+    take(.sources(sources), at: now, &outbox)
+  }
+
+  private func reportDistances(_ outbox: inout EventOutbox) {
+    var distances: [PeerName: PeerDistance] = [:]
+    for (name, time) in machine.roundTrips {
+      distances[name] = PeerDistance(roundTrip: time, former: lastEmitted.distances[name])
     }
-    if !counts.isEmpty { take(.directTraffic(counts), at: now, &outbox) }
+    if distances != lastEmitted.distances { outbox.send(.replicator(.peerDistances(distances))) }
+    lastEmitted.distances = distances
+  }
+
+  private func reportTraffic(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    let counted: Set<PeerName> = machine.peersWithPathTables
+    if !counted.isEmpty { take(.traffic(keys.packetCounts(of: counted)), at: now, &outbox) }
     let uncounted: [PeerName] = machine.forwarding.uncountedPeers
     if !uncounted.isEmpty { outbox.send(.tables(.trafficWanted(uncounted))) }
   }
@@ -360,7 +389,9 @@ package final class MeshController: Component {
     if facts.onlyFamily != before.onlyFamily {
       take(.onlyFamily(facts.onlyFamily), at: now, &outbox)
     }
-    if facts.addresses != before.addresses { take(.addresses(facts.addresses), at: now, &outbox) }
+    if (facts.addresses, facts.networks) != (before.addresses, before.networks) {
+      take(.addresses(facts.addresses, networks: facts.networks), at: now, &outbox)
+    }
     if facts.interface != before.interface { emitMeshState(&outbox) }
     if facts.overlayMTU != before.overlayMTU {
       take(.overlayMTU(facts.overlayMTU), at: now, &outbox)
@@ -403,6 +434,7 @@ package final class MeshController: Component {
       case .note(let note): log(note)
       }
     }
+    if machine.silentPeers != lastEmitted.silentPeers { syncPeerPaths(&outbox) }
     // The probes' links must be in the published snapshot.
     if !probes.isEmpty { outbox.sendOncePublished(.peers(.probes(probes))) }
     lookUp(&outbox)
@@ -514,6 +546,8 @@ package final class MeshController: Component {
     for (name, link) in known.directLinks where link.neighbour.isEstablished {
       paths[name] = .routed
     }
+    lastEmitted.silentPeers = machine.silentPeers
+    for name in machine.silentPeers where !restarting.isExpected(name) { paths[name] = .silent }
     if paths != lastEmitted.peerPaths { outbox.send(.replicator(.peerPaths(paths))) }
     let uids: [PeerName: UInt64] = machine.peerUIDs
     if uids != lastEmitted.peerUIDs { outbox.send(.replicator(.peerUIDs(uids))) }
@@ -525,7 +559,8 @@ package final class MeshController: Component {
   /// The state machine's routes and neighbours, plus direct links and paths to restarting hosts.
   private var forwarding: MeshForwardingState {
     crashGateways.added(to: restarting.added(to: machine.forwarding)).mergingDirectLinks { one in
-      one.sleeve?.remote.flatMap { underlayPaths[$0.address] }?.isOpen == true
+      guard let address: UnderlayAddress = one.sleeve?.remote?.address else { return false }
+      return underlayPaths[address]?.isOpen == true && !overlayRouted.contains(address)
     }
   }
 
@@ -545,6 +580,7 @@ package final class MeshController: Component {
     keys.track(links, endToEnd: machine.forwarding.endToEnd)
     hasUnpublishedKeys = true
     let hosts: Set<UnderlayAddress> = links.addresses.union(direct.compactMap(\.searchTarget))
+      .union(loopedHosts)
     emit(hosts, as: \.hosts, &outbox) { .reach($0, for: .neighbour) }
     let ports: [UInt16] = otherPorts + Set(direct.compactMap(\.traversalPort)).sorted()
     emit(ports, as: \.ports, &outbox) { .meshPorts($0) }
@@ -659,7 +695,14 @@ extension MeshController {
 
   package func problems(at now: MeshInstant) -> [String] {
     machine.problems(now: now) + machine.reachabilityProblems(now: now)
-      + [restarting.problem].compactMap(\.self)
+      + [restarting.problem, loopProblem].compactMap(\.self)
+  }
+
+  private var loopProblem: String? {
+    loopedHosts.min().map {
+      "the route to the peer at \($0) leads into the overlay itself: see 'ip route get \($0)', and "
+        + "add a route for that address through the underlay"
+    }
   }
 
   /// Returns an empty string if the nickname is unknown.
@@ -729,8 +772,12 @@ extension MeshController {
     var neighbour: MeshForwardingState.Neighbour = neighbour
     if let direct = machine.forwarding.directLinks[neighbour.name]?.neighbour, direct.isEstablished
     {
+      let isBlocked: Bool = neighbour.sleeve?.isWorking != true
       neighbour = direct
-      connection.overlayReason = "on a direct path, because UDP to the session's address is blocked"
+      connection.overlayReason =
+        isBlocked
+        ? "on a direct path, because UDP to the session's address is blocked"
+        : "on a better path than the session's: see 'weft status paths'"
     }
     guard neighbour.sleeve?.bridge == nil else { return connection.underlay = "tcp" }
     let carrier = paths.carrier(of: neighbour)

@@ -33,6 +33,7 @@ extension NeighbourPathBuilder {
       route.localPort == nil || route.localPort == forwarding.directLinks[probe.peer]?.traversalPort
     guard hasSocket || path.underlayPort != .sockets else { return nil }
     path.sealing = transmitKey(to: probe.peer, in: forwarding)
+    path.hasChecksum = path.underlayPort != .sockets
     path.timeToLive = probe.timeToLive ?? path.timeToLive
     return path.probePath(sourcePort: route.localPort ?? sleevePort)
   }
@@ -41,7 +42,8 @@ extension NeighbourPathBuilder {
   func addDirectLinks(of forwarding: MeshForwardingState, to state: inout MeshTableState) {
     let links: [PeerName: MeshForwardingState.DirectLink] = forwarding.directLinks
     guard !links.isEmpty else { return }
-    for (index, link) in state.links.enumerated() where link.name.overlay == .sleeve {
+    for (index, link) in state.links.enumerated()
+    where link.name.overlay == .sleeve && links[link.name.peer] != nil {
       state.links[index].receives.probeKey = transmitKey(to: link.name.peer, in: forwarding)
     }
     let flooded = Set<PeerName>(state.flood)

@@ -64,6 +64,10 @@ struct NeighbourPathBuilder {
       sourcePort: link.localPort, datagramLengthMax: min(link.datagramLengthMax, payloadMax),
       fragmentPort: .sockets, mayFragment: link.mayFragment || bridge != nil)
     path?.sleeve?.lanes = lanes(of: link)
+    // The kernel computes the checksums for its sockets.
+    if case .direct(let hop) = way {
+      path?.hasChecksum = neighbour.isDistant || hop.neighbour != remote.address
+    }
     return path
   }
 

@@ -23,9 +23,12 @@ struct OverlayRoutedHosts {
   /// is no longer tracked, so that the next search for a path does not select the address again.
   mutating func record(_ underlayPaths: [UnderlayAddress: UnderlayPath]) {
     if hosts.count > Self.countMax { hosts = [] }
-    for case (let host, .kernel(let route, _)) in underlayPaths
-    where sources.contains(route.sourceAddress) {
-      hosts.insert(host)
-    }
+    hosts.subtract(underlayPaths.filter(\.value.isOpen).keys)
+    hosts.formUnion(underlayPaths.filter { leadsIntoOverlay($1) }.keys)
+  }
+
+  func leadsIntoOverlay(_ path: UnderlayPath?) -> Bool {
+    guard case .kernel(let route, _) = path else { return false }
+    return sources.contains(route.sourceAddress)
   }
 }

@@ -32,6 +32,16 @@ extension MetricsRenderer {
       paths.map {
         Sample(1 as UInt64, [("peer", "\($0.peer.name)"), ("path", $0.path.kind.rawValue)])
       })
+    gauge(
+      "weft_peer_path_round_trip_seconds", "Round-trip time of the path to the peer.",
+      paths.compactMap { one in
+        one.path.roundTripMilliseconds.map { Sample($0 / 1000, [("peer", "\(one.peer.name)")]) }
+      })
+    gauge(
+      "weft_peer_path_loss_ratio", "Share of recent pings on the path that got no answer.",
+      paths.compactMap { one in
+        one.path.lossPercent.map { Sample($0 / 100, [("peer", "\(one.peer.name)")]) }
+      })
   }
 
   mutating func write(_ counts: MeshReport.Counts) {

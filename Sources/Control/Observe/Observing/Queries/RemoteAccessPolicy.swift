@@ -21,7 +21,7 @@ struct RemoteAccessPolicy {
     API.listAttachments.metadata, API.listHostAttachments.metadata, API.locate.metadata,
     API.listFlows.metadata, API.summarizeFlows.metadata, API.startRecording.metadata,
     API.diagnose.metadata, API.testPolicies.metadata, API.checkHost.metadata,
-    API.pageSnapshot.metadata,
+    API.pageSnapshot.metadata, API.listPaths.metadata,
   ]
   private static let captureRequests: [RequestMetadata] = [
     API.startCapture.metadata, API.capture.metadata, API.stopCapture.metadata,

@@ -16,6 +16,7 @@ struct PathProbe: Sendable, Equatable {
   enum Kind: UInt16, Sendable {
     /// Only creates a mapping in the sender's NAT.
     case opener = 1
+    /// The value is 1 if the sender suspects loss.
     case ping
     /// Repeats a ping's sequence number. The value is the ping's source port.
     case pong
@@ -23,10 +24,12 @@ struct PathProbe: Sendable, Equatable {
     case search
     /// Acknowledges an MTU probe. The value is the probed MTU.
     case lengthVerified
+    /// The receiver's frames keep getting lost (`FrameLossDetector`).
+    case framesLost
   }
 
   let kind: Kind
-  /// A port or an MTU, as `Kind` describes; otherwise 0.
+  /// As `Kind` describes; otherwise 0.
   var value: UInt16 = 0
   var sequence: UInt32 = 0
 

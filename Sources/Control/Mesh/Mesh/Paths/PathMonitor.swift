@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Schedules the pings of one path, and derives liveness and quality from the answers.
+struct PathMonitor: Sendable {
+  private static let retryPause: Duration = .milliseconds(200)
+  private static let downPause: Duration = .seconds(1)
+  /// Counting pings as well as time keeps a late timer from failing the path.
+  private static let unansweredCountMax: Int = 5
+  private static let pendingCountMax: Int = 64
+  /// The round-trip time is the minimum of this period and the previous one. All paths share the
+  /// periods, so that a queue in front of all paths raises their times at the same moment.
+  private static let periodNanoseconds: UInt64 = 3_000_000_000
+  /// The time constant with which pings lose their weight, down to a total of `sampleCountMin`.
+  private static let memory: Duration = .seconds(10)
+  private static let sampleCountMin: Double = 20
+
+  /// Whether the path retransmits, so that loss shows only as a late answer.
+  private let isTCP: Bool
+  /// When the path stopped answering; nil while it answers.
+  private(set) var downSince: MeshInstant?
+  private(set) var answeredAt: MeshInstant?
+  /// When pings last waited in a queue, as on a full line.
+  private(set) var queuedAt: MeshInstant?
+
+  /// The start of the pause before the next ping; nil if a ping is due at once.
+  private var pauseStart: MeshInstant?
+  private var pending: [(sequence: UInt32, sentAt: MeshInstant)] = []
+  /// The pings since the last answer, and when the first of them was sent.
+  private var unanswered: (count: Int, since: MeshInstant)?
+  private var minima: (period: UInt64, current: Duration, previous: Duration)?
+  /// The shortest round trip since the last minute without an answer, and the moving average.
+  private var delays: (least: Duration, average: Duration)?
+  private var sampleCount: Double = 0
+  private var lostCount: Double = 0
+
+  init(isTCP: Bool = false) { self.isTCP = isTCP }
+
+  var isAnswering: Bool { downSince == nil }
+
+  /// Whether the latest pings went unanswered, as opposed to a path that is only suspended.
+  var hasFailed: Bool { downSince != nil && unanswered?.count ?? 0 >= Self.unansweredCountMax }
+
+  /// Whether two pings in a row have gone unanswered.
+  var isSuspect: Bool { unanswered?.count ?? 0 > 2 }
+
+  /// Nil before the first answer.
+  var quality: PathQuality? {
+    minima.map {
+      PathQuality(
+        roundTrip: min($0.current, $0.previous), loss: lostCount / sampleCount,
+        sampleCount: sampleCount)
+    }
+  }
+
+  private var roundTrip: Duration { quality?.roundTrip ?? .milliseconds(100) }
+
+  func hasAnswered(within time: Duration, now: MeshInstant) -> Bool {
+    answeredAt.map { $0.duration(to: now) <= time } ?? false
+  }
+
+  // MARK: Pings
+
+  /// Returns when the next ping is due. With no `pause`, only an unanswered ping is repeated.
+  func pingAt(pause: Duration?) -> MeshInstant? {
+    guard let pauseStart else { return pause.map { _ in MeshInstant(nanoseconds: 0) } }
+    guard isAnswering else { return pause.map { pauseStart.advanced(by: max($0, Self.downPause)) } }
+    guard let unanswered else { return pause.map(pauseStart.advanced) }
+    let retry: Duration = Self.retryPause + roundTrip / (unanswered.count == 1 ? 1 : 4)
+    return pauseStart.advanced(by: min(retry, pause ?? retry))
+  }
+
+  mutating func recordPing(_ sequence: UInt32, now: MeshInstant) {
+    if !isAnswering, pending.last?.sentAt.duration(to: now) ?? .zero > Self.downPause * 4 {
+      unanswered = nil
+    }
+    let (count, since): (Int, MeshInstant) = unanswered ?? (0, now)
+    if count >= Self.unansweredCountMax, since.duration(to: now) >= Self.downPause + roundTrip {
+      downSince = downSince ?? now
+    }
+    (unanswered, pauseStart) = ((count + 1, since), now)
+    pending = pending.suffix(Self.pendingCountMax - 1) + [(sequence, now)]
+  }
+
+  /// Makes a ping due at once.
+  mutating func verify() {
+    if unanswered == nil { pauseStart = nil }
+  }
+
+  /// Stops using the path until the next answer.
+  mutating func suspend(now: MeshInstant) {
+    downSince = downSince ?? now
+    verify()
+  }
+
+  /// Restarts the pause after the peer's ping, which has refreshed the NAT mappings just as well.
+  /// The head start makes the two ends take turns.
+  mutating func postpone(pause: Duration, now: MeshInstant) {
+    guard unanswered == nil, pauseStart != nil, hasAnswered(within: pause * 1.5, now: now) else {
+      return
+    }
+    pauseStart = now.advanced(by: .milliseconds(-500))
+  }
+
+  // MARK: Answers
+
+  /// Returns false if no such ping is pending.
+  mutating func recordPong(_ sequence: UInt32, now: MeshInstant) -> Bool {
+    guard let index: Int = pending.firstIndex(where: { $0.sequence == sequence }) else {
+      return false
+    }
+    let time: Duration = pending.remove(at: index).sentAt.duration(to: now)
+    // An earlier ping is lost once reordering can no longer explain the missing answer.
+    let overdue: Int = pending.prefix(index).count {
+      $0.sentAt.duration(to: now) > time * 2 + .milliseconds(100)
+    }
+    let wasRetransmitted: Bool = isTCP && time > roundTrip * 2 + .milliseconds(40)
+    // An outage does not count as loss.
+    pending.removeFirst(isAnswering ? overdue : index)
+    count(lost: isAnswering ? overdue : 0, isLate: isAnswering && wasRetransmitted, now: now)
+    recordRoundTrip(time, now: now)
+    (unanswered, downSince, answeredAt) = (nil, nil, now)
+    return true
+  }
+
+  private mutating func count(lost: Int, isLate: Bool, now: MeshInstant) {
+    let age: Double = (answeredAt ?? now).duration(to: now) / Self.memory
+    let weight: Double = min(1, max(1 / (1 + age), Self.sampleCountMin / max(sampleCount, 1)))
+    sampleCount = sampleCount * weight + Double(lost + 1)
+    lostCount = lostCount * weight + Double(lost + (isLate ? 1 : 0))
+  }
+
+  private mutating func recordRoundTrip(_ time: Duration, now: MeshInstant) {
+    if !hasAnswered(within: .seconds(60), now: now) { delays = nil }
+    delays = delays.map { (min($0.least, time), ($0.average * 7 + time) / 8) } ?? (time, time)
+    if let delays, delays.average > delays.least * 1.25 + .milliseconds(10) { queuedAt = now }
+    let period: UInt64 = now.nanoseconds / Self.periodNanoseconds
+    switch minima {
+    case (period, let current, let previous)?: minima = (period, min(current, time), previous)
+    case (period &- 1, let current, _)?: minima = (period, time, current)
+    default: minima = (period, time, time)
+    }
+  }
+}
