@@ -8,7 +8,7 @@
 mixed_parts=(
   'clients:package:service,released,keys,runtimes' clients:combinations clients:growth:mixed
   clients:{outsiders,restarts,host-network,ipv6-underlay,queries}:release clients:membership:chain
-  clients:nat:renewal:release
+  clients:nat:renewal:release clients:paths:release
 )
 # The parts of CI's scripts that CI leaves out, and clients that are slow to set up.
 slow_parts=(
@@ -21,6 +21,7 @@ slow_parts=(
   clients:{drops,firewalls,resolvers,prometheus,page,bench-page}
   'clients:accidents:ruleset,docker29'
   'clients:nat:renewal:session,renewal:direct,renewal:relayed'
+  'clients:paths:cloud:advertise,policer,unnoticed:b,unnoticed:server,blackhole'
 )
 release_parts=(
   "${mixed_parts[@]}" "${slow_parts[@]}" sanitize fuzz hostile test:pktbench
