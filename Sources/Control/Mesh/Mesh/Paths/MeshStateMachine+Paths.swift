@@ -76,7 +76,7 @@ extension MeshStateMachine {
       table.prober.removePaths()
     }
     deadline = deadline.earlier(ping(name, peering, &table))
-    let hasFailed: Bool = noticeFailure(in: &table)
+    noticeFailure(in: &table)
     let hasChanged: Bool = choose(for: name, peering, in: &table)
     deadline = deadline.earlier(advanceFinder(name, &table))
     deadline = deadline.earlier(queryRelays(about: name, peering, &table))
@@ -88,7 +88,7 @@ extension MeshStateMachine {
     // The new path and its ping rate take effect in a second pass.
     paths.deadlines[name] = hasChanged ? now : deadline.earlier(table.deadline)
     if table.isSilent { paths.silentPeers.insert(name) } else { paths.silentPeers.remove(name) }
-    if let peering, peering.isMeasured { steerSession(of: name, peering, hasFailed: hasFailed) }
+    if let peering, peering.isMeasured { steerSession(of: name, peering) }
     publish(link(to: name, self.peering(with: name), table), to: name)
     applyRelay(for: name, isWishNew: former.challengingRelay != table.choice.challengingRelay)
     if table.choice.kind != former.kind { recordMove(to: name, from: former, table.choice) }
@@ -138,14 +138,12 @@ extension MeshStateMachine {
     return table.stream.pingAt(pause: pause)
   }
 
-  /// Returns whether the pings on the path in use are failing.
-  private func noticeFailure(in table: inout PathTable) -> Bool {
-    guard table.choice.relay == nil, table.straightMonitor?.hasFailed == true else { return false }
+  private func noticeFailure(in table: inout PathTable) {
+    guard table.choice.relay == nil, table.straightMonitor?.hasFailed == true else { return }
     let now: MeshInstant = now
     table.recordFailure(now: now)
     // The other routes often fail with the one in use, as when this host has moved.
     table.prober.suspend(now: now) { !$0.monitor.hasAnswered(within: .seconds(1), now: now) }
-    return table.activity.level > .idle
   }
 
   // MARK: Choosing
@@ -196,9 +194,7 @@ extension MeshStateMachine {
   // MARK: Applying the choice
 
   /// Tells a measured session whether it is idle, has failed, or should use TCP.
-  private mutating func steerSession(
-    of name: PeerName, _ peering: MeshConnection.PeerState, hasFailed: Bool
-  ) {
+  private mutating func steerSession(of name: PeerName, _ peering: MeshConnection.PeerState) {
     guard let table: PathTable = paths.tables[name], let session = table.session else { return }
     let isIdle: Bool = table.activity.level <= .sparse
     if peering.overlay.rests, peering.overlay.isIdle != isIdle {
@@ -208,7 +204,10 @@ extension MeshStateMachine {
       fastConvergence.begin(now: now)
       return end(session, SessionCloseReason(refusal: .overlay, problem: problem, isSilence: true))
     }
-    if hasFailed { doubtUDP(of: session) }
+    // The queries for heartbeats run beside the last pings, so that TCP is ready when those fail.
+    if table.isMissingAnswers, table.choice.kind != .tcp || table.stream.hasFailed {
+      doubtUDP(of: session)
+    }
     let prefersTCP: Bool =
       options.forcesTCP || (table.choice.kind == .tcp && table.choice.advantage != nil)
     guard peering.fallback?.isPreferred == !prefersTCP else { return }

@@ -63,9 +63,11 @@ struct PathTable: Sendable {
   var isSilent: Bool { failureEnd != nil && !activity.isHeard }
 
   /// Whether the path in use may be failing under traffic, so that the others must be checked now.
-  var isInDoubt: Bool {
-    failureEnd != nil
-      || (activity.level > .idle && choice.relay == nil && straightMonitor?.isSuspect == true)
+  var isInDoubt: Bool { failureEnd != nil || isMissingAnswers }
+
+  /// Whether the latest pings on the straight path in use have gone unanswered under traffic.
+  var isMissingAnswers: Bool {
+    activity.level > .idle && choice.relay == nil && straightMonitor?.isSuspect == true
   }
 
   /// The monitor of the path that leads straight to the peer, even while a relay is chosen.
