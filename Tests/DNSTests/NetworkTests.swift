@@ -72,6 +72,52 @@ import Testing
     #expect(try hears("db", from: usual, in: registry) == "10.41.0.13 10.41.0.14")
   }
 
+  private func dockerHears(
+    _ text: String, order: [(String, String)], in registry: NameRegistry
+  ) throws -> String {
+    var asking = asking(registry, from: both)
+    asking.table.clients.containers[address(both)]?.searchOrder = try order.map {
+      SearchedNetwork(
+        $0, subnet: try #require(IPv4Prefix($1)), links: ["Store": "db"], zone: registry.table.zone)
+    }
+    if case .forward = asking.outcome(of: text) { return "forwarded" }
+    return try asking.sendQuery(text).addresses.sorted().map(\.description).joined(separator: " ")
+  }
+
+  @Test(arguments: [
+    ("cache", "10.40.0.11", "10.41.0.11"), ("db", "10.41.0.13", "10.41.0.13"),
+    ("cache.blog_net", "10.41.0.11", "10.41.0.11"), ("api.v2.Shop.Net", "10.40.0.14", "10.40.0.14"),
+    ("db.shop.net", "forwarded", "forwarded"), ("store", "10.41.0.13", "10.41.0.13"),
+    ("cache.weave.local", "10.40.0.11 10.41.0.11", "10.40.0.11 10.41.0.11"),
+  ])
+  func theFirstNetworkOfADockerContainerAnswers(name: String, first: String, second: String) throws
+  {
+    let order = [("shop.net", "10.40.0.0/24"), ("blog_net", "10.41.0.0/24")]
+    #expect(try dockerHears(name, order: order, in: registry()) == first)
+    #expect(try dockerHears(name, order: order.reversed(), in: registry()) == second)
+  }
+
+  @Test func aDockerContainersShortIDResolvesWhileItHasAName() throws {
+    var registry = try registry()
+    let id = String(repeating: "0123456789abcdef", count: 4)
+    for name in ["one", "two"] {
+      try registry.add("\(name).weave.local", address("10.40.0.20"), for: id)
+    }
+    #expect(try hears("0123456789ab", from: blog, in: registry) == "none")
+    #expect("\(try #require(registry.table.name(of: address("10.40.0.20"))))".hasPrefix("one."))
+    _ = registry.remove(container: id, hostname: "one.weave.local.", wallClock: 1)
+    #expect(try hears("0123456789ab", from: shop, in: registry) == "10.40.0.20")
+    _ = registry.remove(container: id, wallClock: 1)
+    #expect(try hears("0123456789ab", from: shop, in: registry) == "none")
+  }
+
+  @Test func aContainerWithItsOwnServerIsRefusedExternalNames() throws {
+    var asking = asking(try registry(), from: shop)
+    asking.table.clients.containers[address(shop)]?.hasOwnServer = true
+    #expect(try asking.sendQuery("example.com").code == .refused)
+    #expect(try asking.sendQuery("cache").addresses == [address("10.40.0.11")])
+  }
+
   @Test func shortNamesAreThoseOfTheOwnNetworks() throws {
     #expect(try hears("cache", from: shop) == "10.40.0.11")
     #expect(try hears("cache", from: blog) == "10.41.0.11")

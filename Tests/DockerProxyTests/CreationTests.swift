@@ -74,6 +74,15 @@ import Testing
     #expect(DockerProxyEndpointOptions(options: ["weft.container": "../a"]) == nil)
   }
 
+  @Test func aMappedAddressIsUnmappedAndLaterRemoved() throws {
+    let file = DockerHostsFile(path: "", hostname: "db", domain: nil)
+    let own = try #require(IPv4Address("10.40.0.2"))
+    let kept = "127.0.0.1\tlocalhost\n::ffff:10.40.0.22\tdb\n10.40.0.2\tpinned\n"
+    let text = DockerHostsFile.unmapping(own, in: kept + "::ffff:10.40.0.2\tdb\n")
+    #expect(text == kept + "10.40.0.2\tdb\n")
+    #expect(file.text(text, without: [own]) == kept)
+  }
+
   @Test func hostNameLeadsToTheOverlayAlone() throws {
     let file = DockerHostsFile(path: "", hostname: "db", domain: "weave.local")
     let own = [try #require(IPv4Address("10.32.0.1"))]

@@ -18,6 +18,13 @@ import Testing
       namespacePath: path)
   }
 
+  @Test func version6MarksADockerEndpointWithACustomName() throws {
+    let alias = "weft6 if=lan mac=02:00:00:00:00:0a ns=7 ip=10.32.0.5/12 path=/a iso=1 docker=1"
+    let record = try AttachmentRecord(decoding: alias)
+    #expect(try record.encoded() == alias && record.isNamedByDocker)
+    #expect((try? AttachmentRecord(decoding: alias.replacing("weft6", with: "weft4"))) == nil)
+  }
+
   @Test(arguments: [false, true]) func version2SaysWhetherItIsIsolated(isIsolated: Bool) throws {
     let plain = Self.text.replacing("weft1", with: "weft2")
     let alias = "\(plain) iso=\(isIsolated ? 1 : 0)"
@@ -70,8 +77,8 @@ import Testing
   }
 
   @Test func laterVersionIsNamed() {
-    #expect(throws: AttachmentRecord.DecodingError.unknownVersion("6")) {
-      _ = try AttachmentRecord(decoding: "weft6 whatever")
+    #expect(throws: AttachmentRecord.DecodingError.unknownVersion("7")) {
+      _ = try AttachmentRecord(decoding: "weft7 whatever")
     }
   }
 

@@ -20,6 +20,7 @@ services:
     healthcheck:
       test: [CMD, wget, -qO-, "http://127.0.0.1:8080/ready"]
       interval: 2s
+    depends_on: [db]
     restart: unless-stopped
     labels:
       weft.service: "80:8080"

@@ -35,18 +35,32 @@ package struct DockerHostsFile: Equatable, Sendable {
     return (kept + more + addresses.map { "\($0)\t\(names)" }).map { $0 + "\n" }.joined()
   }
 
-  /// Rewrites the file in place, unless it is a user's bind mount. `root` is prepended to the path.
-  package func rewrite(
-    for container: String, _ addresses: [IPv4Address], more: [String] = [], below root: String = ""
+  /// Returns `old` without the hostname's entries for these addresses.
+  package func text(_ old: String, without addresses: Set<IPv4Address>) -> String {
+    old.split(separator: "\n", omittingEmptySubsequences: false).filter { line in
+      let words: [Substring] = line.split(whereSeparator: \.isWhitespace)
+      return words.dropFirst().first != hostname[...]
+        || IPv4Address(String(words[0])).map(addresses.contains) != true
+    }.joined(separator: "\n")
+  }
+
+  /// Docker 28 writes an address from a plugin's IPAM as `::ffff:10.40.0.2`. glibc's `hostname -i`
+  /// prints that form, and musl finds no IPv4 address for the name.
+  package static func unmapping(_ address: IPv4Address, in old: String) -> String {
+    old.replacing("\n::ffff:\(address)\t", with: "\n\(address)\t")
+  }
+
+  /// Changes a container's file in place, unless it is a user's bind mount.
+  package static func edit(
+    _ path: String, of container: String, _ change: (String) -> String
   ) throws(RequestValidationError) {
-    guard path.hasSuffix("/containers/\(container)/hosts"), !hostname.isEmpty, !addresses.isEmpty
-    else { return }
-    let file = URL(filePath: root + path)
+    guard path.hasSuffix("/containers/\(container)/hosts") else { return }
+    let file = URL(filePath: path)
     do {
-      let size: Any? = try FileManager.default.attributesOfItem(atPath: root + path)[.size]
-      guard Int("\(size ?? 0)") ?? 0 <= Self.lengthMax else { return }
+      let size: Any? = try FileManager.default.attributesOfItem(atPath: path)[.size]
+      guard Int("\(size ?? 0)") ?? 0 <= lengthMax else { return }
       let old = String(decoding: try Data(contentsOf: file), as: UTF8.self)
-      let new: String = text(old, addresses, more: more)
+      let new: String = change(old)
       if new != old { try Data(new.utf8).write(to: file) }
     } catch {
       throw RequestValidationError("\(path) cannot be written", accepted: "weftd access to it")

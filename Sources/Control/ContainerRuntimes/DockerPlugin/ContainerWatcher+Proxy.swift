@@ -21,7 +21,7 @@ extension ContainerWatcher {
   struct PendingEndpoint {
     let endpoint: DockerProxyEndpointOptions
     /// The DNS servers from `--dns`.
-    let servers: [IPv4Address]
+    let servers: [UnderlayAddress]
     var addresses: [IPv4Prefix] = []
 
     /// Derived from the container ID, so it is stable across restarts.
@@ -44,11 +44,7 @@ extension ContainerWatcher {
       throw ServiceError(.unavailable, "\(arrivals.count) containers are starting; try again")
     }
     let short: String = Self.short(endpoint.container)
-    let given: [JSONValue] = options["com.docker.network.endpoint.dnsservers"]?.elements ?? []
-    let servers: [IPv4Address] = given.compactMap { IPv4Address($0.string ?? "") }
-      .filter { $0.isUnicast && $0 != DNSStatusReport.resolverAddress }
-    var arrival = PendingEndpoint(
-      endpoint: endpoint, servers: Array(servers.prefix(ResolverOptions.serverCountMax)))
+    var arrival = PendingEndpoint(endpoint: endpoint, servers: request.dnsServers)
     // A restart undoes a manual detach: `WEAVE_CIDR` applies again.
     if records[short]?.addresses.isEmpty == true { try await record(nil, of: short) }
     for wish in wishes(of: short, endpoint.addresses) ?? [] {
@@ -128,11 +124,20 @@ extension ContainerWatcher {
       interface: now ? NamespaceSymlinks.interface : nil,
       isolated: records[short]?.isolated ?? (isFound ? true : nil),
       multicastRoute: records[short]?.multicastRoute)
-    wanted.resolver = ResolverOptions(servers: arrival.servers)
+    let upstreams: [IPv4Address] = arrival.servers.compactMap(\.ipv4)
+      .filter { $0.isUnicast && $0 != DNSStatusReport.resolverAddress }
+    wanted.resolver = ResolverOptions(
+      servers: Array(upstreams.prefix(ResolverOptions.serverCountMax)))
     let declaration: ContainerDeclaration? = await labels.declaration(
       ofStarting: arrival.endpoint.container)
     let made = try await control.join(endpoint, wanted, isSwarms: false, mtu: nil)
     try await control.declare(declaration, in: wanted.netns)
+    // `ResolverOptions` has no place for these servers.
+    if arrival.servers.contains(where: { $0.isIPv6 || $0.isLoopback }) {
+      await control.record(
+        DockerNetworking(networks: [], servers: arrival.servers), of: short,
+        inNamespaces: [sandbox, links.path(short)])
+    }
     return made
   }
 
@@ -168,7 +173,7 @@ extension ContainerWatcher {
       names.formUnion(addresses.map { Name(hostname: hostname, address: $0) })
     }
     known[short] = ContainerState(
-      identifier: container, sandbox: sandbox, names: names, hasOwnServers: true)
+      identifier: container, sandbox: sandbox, names: names, needsDefaultResolver: false)
   }
 
   /// Replaces an endpoint copied from another container, as happens when a tool recreates a

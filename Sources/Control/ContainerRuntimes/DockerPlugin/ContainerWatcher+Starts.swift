@@ -12,15 +12,23 @@ extension ContainerWatcher {
       return
     }
     await resolver.readSettings()
+    let found: [String] = await directories(of: identifier)
+    // The error for a missing directory is logged.
+    let expected: String = "\(await resolver.dataRoot)/containers/\(identifier ?? "")"
+    await control.holdStart(ofContainerIn: found.isEmpty ? [expected] : found)
+  }
+
+  /// Returns the directory with a container's files or, for nil, those of all containers.
+  func directories(of identifier: String?) async -> [String] {
     let root: String = await resolver.dataRoot
     // With userns-remap, Docker uses a subdirectory called UID.GID.
     let remapped: [String] = Self.paths(in: root) { $0.allSatisfy { $0.isNumber || $0 == "." } }
-    let directories: [String] = ([root] + remapped).flatMap { base in
-      Self.paths(in: "\(base)/containers") { identifier == nil || $0 == identifier }
+    return ([root] + remapped).flatMap { base in
+      guard let identifier else { return Self.paths(in: "\(base)/containers") { _ in true } }
+      return ["\(base)/containers/\(identifier)"].filter {
+        FileManager.default.fileExists(atPath: $0)
+      }
     }
-    // The error for a missing directory is logged.
-    await control.holdStart(
-      ofContainerIn: directories.isEmpty ? ["\(root)/containers/\(identifier ?? "")"] : directories)
   }
 
   private static func paths(in directory: String, named isWanted: (String) -> Bool) -> [String] {

@@ -28,20 +28,21 @@ package actor ContainerWatcher {
     /// The path of the container's network namespace (Docker's `SandboxKey`).
     let sandbox: String?
     let names: Set<Name>
-    /// Whether the container overrides the DNS servers in daemon.json.
-    let hasOwnServers: Bool
+    /// Whether the names of other hosts' containers resolve only with a server in daemon.json.
+    let needsDefaultResolver: Bool
     /// The name in `docker ps`.
     var name: String?
     /// The number of the signal that `docker stop` sends.
     var stopSignal: String?
-    var dockerNames: [DockerContainer.DockerResolvedName] = []
+    /// Nil unless the container is running and belongs to a Compose project.
+    var compose: ComposeService?
     /// The keys of the labels that come from the image.
     var imageKeys: Set<String> = []
   }
 
   let control: ControlPlane
   let engine: DockerClient
-  private let networks: NetworkDriver
+  let networks: NetworkDriver
   private let driverName: String
   let resolver: DockerDNSSettingsSync
   let fixed: StaticIPReservations
@@ -49,7 +50,7 @@ package actor ContainerWatcher {
   let links: NamespaceSymlinks
   let labels: DockerLabelReader
   let replicas: ReplicaTracker
-  private let logger: Logger
+  let logger: Logger
   // Keyed by short container ID.
   /// The persisted attachment settings of each container, by short ID.
   private(set) var records: [String: SavedDockerPluginState.Container]
@@ -67,6 +68,9 @@ package actor ContainerWatcher {
   var arrivals: [String: PendingEndpoint] = [:]
   /// The number of consecutive polls in which each container had addresses but no interface.
   var missedPolls: [String: Int] = [:]
+
+  /// Descriptions of Docker's networks, by ID.
+  var networkDescriptions: [String: NetworkDescription] = [:]
 
   /// The maximum number of concurrent reconciliations.
   private static let lookCountMax: Int = 16
@@ -174,6 +178,8 @@ package actor ContainerWatcher {
         guard began >= inspectedAt[short] ?? began else { return }
         inspectedAt[short] = began
         guard NamespaceSymlinks.lives(container.State.Pid) else {
+          await control.record(nil, of: short)
+          known[short]?.compose = nil
           // Remembers policy labels for a start during which Docker does not answer.
           return _ = try await labels.declaration(of: container)
         }
@@ -223,25 +229,6 @@ package actor ContainerWatcher {
     }
   }
 
-  /// Maps the container's hostname to its overlay addresses in its /etc/hosts. Failures are only
-  /// logged.
-  func rewrite(_ file: DockerHostsFile, of container: String, _ addresses: [IPv4Prefix]) {
-    let (own, more) = (addresses.map(\.address), records[Self.short(container)]?.hosts ?? [])
-    if (try? file.rewrite(for: container, own, more: more)) != nil { return }
-    // Under systemd, Docker's data directory is read-only in our mount namespace.
-    do { try file.rewrite(for: container, own, more: more, below: "/proc/1/root") } catch {
-      logger.warning(
-        "container", metadata: ["container": "\(Self.short(container))", "problem": "\(error)"])
-    }
-  }
-
-  private func rewriteHosts(of container: DockerContainer) async {
-    let file = DockerHostsFile(
-      path: container.HostsPath ?? "", hostname: container.Config.Hostname,
-      domain: container.Config.Domainname)
-    rewrite(file, of: container.Id, await addresses(in: links.path(container.shortIdentifier)))
-  }
-
   func isAttached(_ short: String, in namespace: String) async -> Bool {
     guard links.leads(short, to: namespace) else { return false }
     return await !addresses(in: links.path(short)).isEmpty
@@ -284,8 +271,7 @@ package actor ContainerWatcher {
     let (short, sandbox) = (container.shortIdentifier, container.NetworkSettings.SandboxKey)
     try await applyLabels(of: container)
     let namespaces: [String] = [sandbox, links.path(short)].compactMap(\.self)
-    await control.record(
-      container.resolverOptions(among: await networks.internals), inNamespaces: namespaces)
+    try await recordNetworks(of: container, inNamespaces: namespaces)
     await control.setBindings(container.bindings, inNamespaces: namespaces)
     var names: Set<Name> = []
     if let domain = await control.nameService()?.domain {
@@ -297,10 +283,13 @@ package actor ContainerWatcher {
       }
     }
     let gone = known[short]?.names.subtracting(names) ?? []
+    removeHostsEntries(
+      for: Set(gone.map(\.address)).subtracting(names.map(\.address)), of: container)
+    let hasWeftNetwork: Bool = await !addresses(in: sandbox).isEmpty
     known[short] = ContainerState(
       identifier: container.Id, sandbox: sandbox, names: names,
-      hasOwnServers: !container.servers.isEmpty, name: container.name,
-      stopSignal: container.stopSignal, dockerNames: container.dockerNames)
+      needsDefaultResolver: container.servers.isEmpty && !hasWeftNetwork, name: container.name,
+      stopSignal: container.stopSignal, compose: ComposeService(container))
     for name in Array(gone) + Array(names) {
       let request = DNSRecordRequest(
         hostname: name.hostname, container: container.Id, addresses: [name.address])
@@ -333,6 +322,7 @@ package actor ContainerWatcher {
   /// Releases the interface, addresses and stored record of a removed container.
   private func forget(_ short: String) async throws {
     links.remove(short)
+    await control.record(nil, of: short)
     do { _ = try await control.detach(DetachRequest(netns: links.path(short))) } catch {
       // If the interface remains, its addresses are still in use.
       guard ServiceError(error).kind != .failed else { throw error }
@@ -522,14 +512,14 @@ extension ContainerWatcher {
   /// Returns current problems with containers, networks and the daemon.json at `path`.
   package func problems(settings path: String) async -> [String] {
     var found = failures.sorted { $0.key < $1.key }.map { "the container \($0): \($1)" }
-    found += await networks.problems + labelProblems()
-    let deaf = known.filter { !$1.names.isEmpty && !$1.hasOwnServers }.keys.sorted()
+    found += await networks.problems + labelProblems() + duplicatedVolumeProblems()
+    let deaf = known.filter { !$1.names.isEmpty && $1.needsDefaultResolver }.keys.sorted()
     guard let first = deaf.first, let exposed = await control.nameService()?.addresses
     else { return found }
     do { _ = try JSONValue(file: path) } catch { return found + ["\(error)"] }
     let ours = [DNSStatusReport.resolverAddress] + exposed.map(\.address)
     await resolver.readSettings()
-    let servers: [IPv4Address] = await resolver.servers
+    let servers: [IPv4Address] = await resolver.servers.compactMap(\.ipv4)
     guard !ours.contains(where: servers.contains) else { return found }
     return found + [
       "Docker does not ask weftd for the names of other hosts' containers, as for \(first); create"

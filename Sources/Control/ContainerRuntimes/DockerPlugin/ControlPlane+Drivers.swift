@@ -14,9 +14,11 @@ extension ControlPlane {
   /// `isSwarms` means that a Swarm manager owns the address. If the request names an interface, it
   /// is created directly in the container.
   func join(
-    _ identifier: String, _ request: AttachRequest, isSwarms: Bool, mtu: Int?
+    _ identifier: String, _ request: AttachRequest, isSwarms: Bool, mtu: Int?,
+    hasCustomName: Bool = false
   ) throws -> (name: String, prefix: String) {
-    let endpoint: DockerEndpoint = try Self.endpoint(identifier, isSwarms: isSwarms)
+    var endpoint: DockerEndpoint = try Self.endpoint(identifier, isSwarms: isSwarms)
+    endpoint.hasCustomName = hasCustomName
     try join(endpoint, request, mtu: mtu)
     return (endpoint.containerEnd, endpoint.interfacePrefix)
   }

@@ -47,7 +47,7 @@ extension DockerClient {
 
   private static let filters: String =
     #"{"type":["container","network"],"event":["create","start","destroy","rename","connect","#
-    + #""health_status","kill","pause","unpause"]}"#
+    + #""disconnect","health_status","kill","pause","unpause"]}"#
 
   /// Inspects a container by name or ID; nil if it does not exist. Docker blocks this call while
   /// the container is starting.

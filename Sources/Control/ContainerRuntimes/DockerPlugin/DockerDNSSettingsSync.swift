@@ -18,10 +18,10 @@ actor DockerDNSSettingsSync {
   /// The short IDs of containers that reach Weft's resolver only through the host.
   private var resolverClients: Set<String> = []
   /// Docker's default DNS servers, from dockerd's `--dns` and daemon.json.
-  private(set) var servers: [IPv4Address] = []
+  private(set) var servers: [UnderlayAddress] = []
   /// Where Docker keeps the resolv.conf of its containers, among other data.
   private(set) var dataRoot: String = "/var/lib/docker"
-  private var lastReported: (servers: [IPv4Address], isAskedOnHost: Bool) = ([], false)
+  private var lastReported: (servers: [UnderlayAddress], isAskedOnHost: Bool) = ([], false)
 
   init(_ control: ControlPlane, settings: String, engineSocket: String) {
     self.control = control
@@ -37,7 +37,7 @@ actor DockerDNSSettingsSync {
     dataRoot = commandLine.values(of: "--data-root").last ?? file["data-root"].string ?? dataRoot
     let texts: [String] =
       commandLine.values(of: "--dns") + file["dns"].elements.compactMap(\.string)
-    servers = texts.flatMap { $0.split(separator: ",") }.compactMap { IPv4Address(String($0)) }
+    servers = texts.flatMap { $0.split(separator: ",") }.compactMap { UnderlayAddress(String($0)) }
     await emit()
   }
 
@@ -48,9 +48,8 @@ actor DockerDNSSettingsSync {
   }
 
   private func emit() async {
-    let now = (
-      servers, !resolverClients.isEmpty || servers.contains(DNSStatusReport.resolverAddress)
-    )
+    let isDefault: Bool = servers.contains(UnderlayAddress(DNSStatusReport.resolverAddress))
+    let now = (servers, !resolverClients.isEmpty || isDefault)
     guard now != lastReported else { return }
     lastReported = now
     await control.recordDocker(servers: now.0, isAskedOnHost: now.1)

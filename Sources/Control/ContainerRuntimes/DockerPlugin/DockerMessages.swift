@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
+import Inet
 
 /// Request bodies of the Docker plugin protocol, reduced to the fields that Weft uses.
 enum DockerPluginRequest {
@@ -73,6 +74,15 @@ enum DockerPluginRequest {
     let Interface: InterfaceAddresses?
     /// Docker's built-in options and the values of `--driver-opt`.
     let Options: [String: JSONValue]?
+
+    /// The value of `--dns`.
+    var dnsServers: [UnderlayAddress] {
+      Options?["com.docker.network.endpoint.dnsservers"]?.elements
+        .compactMap { UnderlayAddress($0.string ?? "") } ?? []
+    }
+
+    /// Compose's `interface_name`, which Docker itself applies only for its built-in drivers.
+    var interfaceName: String? { Options?["com.docker.network.endpoint.ifname"]?.string }
   }
 }
 

@@ -65,7 +65,12 @@ package struct DockerPluginDispatcher: Sendable {
     case "NetworkDriver.CreateEndpoint":
       if let answer = try await watcher?.prepare(endpoint: read()) { return answer }
       return try await networks.create(endpoint: read())
-    case "NetworkDriver.EndpointOperInfo": return DockerPluginResponse.EndpointInfo()
+    case "NetworkDriver.EndpointOperInfo":
+      // Docker asks after it has written /etc/hosts, and before it starts the process.
+      if let joined = try await networks.takeJoined(read()) {
+        await watcher?.unmapHostsEntry(for: joined.address, of: joined.container)
+      }
+      return DockerPluginResponse.EndpointInfo()
     case "NetworkDriver.Join":
       if let answer = try await watcher?.join(read()) { return answer }
       return try await join(read(), in: scope)
@@ -95,6 +100,10 @@ package struct DockerPluginDispatcher: Sendable {
       joining: request)
     await networks.identify(request, as: container)
     let response: DockerPluginResponse.Join = try await networks.join(request, in: scope)
+    if let container, let sandbox = request.SandboxKey {
+      await watcher?.recordNetworks(
+        ofStarting: container, servers: networks.servers(of: request), in: sandbox)
+    }
     await watcher?.holdStart(of: container?.identifier, in: request.SandboxKey)
     return response
   }

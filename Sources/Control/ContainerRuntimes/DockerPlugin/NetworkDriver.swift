@@ -19,7 +19,13 @@ actor NetworkDriver {
     let mac: MACAddress
     /// The DNS aliases that the proxy hid from Docker, so that weftd answers them instead.
     let withheldAliases: [String]
+    /// The value of `--dns`.
+    let servers: [UnderlayAddress]
+    /// The name that the user has chosen for the interface.
+    let name: String?
     var container: DockerLabelReader.StartingContainer?
+    /// Whether Docker has yet to ask for the endpoint's details after `Join`.
+    var hasJustJoined: Bool = false
   }
 
   private let control: ControlPlane
@@ -209,6 +215,10 @@ actor NetworkDriver {
         run `eval $(weft env)` and omit --network
         """)
     }
+    let network: SavedDockerPluginState.Network? = request.NetworkID.flatMap { networks[$0] }
+    if request.interfaceName != nil, network?.isSwarms == true || network?.vlan != nil {
+      logger.warning("option ignored on a Swarm or VLAN network", metadata: ["option": "ifname"])
+    }
     guard interfacesByEndpoint.count < Self.countMax else {
       throw ServiceError(
         .unavailable, "the limit of \(Self.countMax) endpoints is reached; stop a container first")
@@ -219,7 +229,8 @@ actor NetworkDriver {
     interfacesByEndpoint[request.EndpointID] = Interface(
       address: address, mac: mac,
       withheldAliases: ServiceAliases.withheld(
-        in: request.Options?.compactMapValues(\.string) ?? [:]))
+        in: request.Options?.compactMapValues(\.string) ?? [:]),
+      servers: request.dnsServers, name: network?.isSwarms == true ? nil : request.interfaceName)
     return DockerPluginResponse.Endpoint(
       Interface: given == nil ? .init(MacAddress: "\(mac)") : nil)
   }
@@ -229,6 +240,22 @@ actor NetworkDriver {
     _ request: DockerPluginRequest.Endpoint, as container: DockerLabelReader.StartingContainer?
   ) {
     interfacesByEndpoint[request.EndpointID]?.container = container
+    interfacesByEndpoint[request.EndpointID]?.hasJustJoined = true
+  }
+
+  func servers(of request: DockerPluginRequest.Endpoint) -> [UnderlayAddress] {
+    interfacesByEndpoint[request.EndpointID]?.servers ?? []
+  }
+
+  /// Returns an endpoint's address and container ID at the first call after `join`.
+  func takeJoined(
+    _ request: DockerPluginRequest.Endpoint
+  ) -> (address: IPv4Address, container: String?)? {
+    guard let interface = interfacesByEndpoint[request.EndpointID], interface.hasJustJoined else {
+      return nil
+    }
+    interfacesByEndpoint[request.EndpointID]?.hasJustJoined = false
+    return (interface.address.address, interface.container?.identifier)
   }
 
   func join(
@@ -266,13 +293,17 @@ actor NetworkDriver {
     if network?.isSwarms != true {
       wanted.interface = try Self.name(for: interface, beside: others)
     }
+    // Docker appends a number to a prefix. Weft must create an interface with any other name.
+    let prefix: String? = wanted.interface == nil ? Self.prefix(giving: interface.name) : nil
+    if let name = interface.name, prefix == nil { wanted.interface = name }
     if wanted.interface != nil { wanted.multicastRoute = network?.hasMulticast }
     if wanted.interface != nil, let awaited = others.first(where: Self.isAwaitingDockerMove) {
       Task { await self.join(request, in: scope, after: awaited.hostInterface) }
       return .init(InterfaceName: nil, StaticRoutes: [])
     }
     let made = try await control.join(
-      request.EndpointID, wanted, isSwarms: network?.isSwarms ?? false, mtu: network?.mtu)
+      request.EndpointID, wanted, isSwarms: network?.isSwarms ?? false, mtu: network?.mtu,
+      hasCustomName: interface.name != nil)
     try await control.declare(interface.container?.declaration, in: request.SandboxKey)
     if let container = interface.container?.identifier {
       await control.register(
@@ -280,8 +311,14 @@ actor NetworkDriver {
     }
     guard wanted.interface == nil else { return .init(InterfaceName: nil, StaticRoutes: []) }
     return DockerPluginResponse.Join(
-      InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix),
+      InterfaceName: .init(SrcName: made.name, DstPrefix: prefix ?? made.prefix),
       StaticRoutes: routes.map { .init(Destination: $0) })
+  }
+
+  /// Returns the prefix from which Docker derives `name` for the first such interface, if any.
+  private static func prefix(giving name: String?) -> String? {
+    guard let name, name.last == "0", name.dropLast().last?.isNumber == false else { return nil }
+    return String(name.dropLast())
   }
 
   /// Whether Docker (before 28) has yet to move the proxy network's interface into the container.

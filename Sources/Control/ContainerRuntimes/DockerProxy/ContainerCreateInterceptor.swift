@@ -6,6 +6,8 @@ import DNSAPI
 import DockerClient
 import FoundationEssentials
 import HTTP
+import HostAPI
+import Inet
 import Policy
 import Posix
 
@@ -99,8 +101,10 @@ struct ContainerCreateInterceptor {
       request.withholdServiceAliases(where: ReplicaInterceptor(settings).withholds)
       request.rewriteEndpoints(ReplicaInterceptor(settings).removingServiceLinks)
       let resolvConf: Data = FileManager.default.contents(atPath: "/etc/resolv.conf") ?? Data()
-      warnings += request.nameWarnings(
-        in: domain, hostResolvConf: String(decoding: resolvConf, as: UTF8.self))
+      warnings += [
+        request.ndotsWarning(hostResolvConf: String(decoding: resolvConf, as: UTF8.self)),
+        request.statefulService.flatMap { secondVolumeWarning(for: $0, in: networks) },
+      ].compactMap(\.self)
       if isJoining {
         let network = ProxyNetwork(docker, driver: settings.driver)
         request.putHostName(in: domain, remapsUsers: try network.remapsUsers())
@@ -110,6 +114,25 @@ struct ContainerCreateInterceptor {
     return (try? JSONCoding.compact(request.body)).map {
       RewrittenRequest(body: Array($0), isJoining: isJoining, warnings: warnings)
     }
+  }
+
+  /// Compose starts the services of `depends_on` on each host, which easily duplicates a database.
+  private func secondVolumeWarning(for service: String, in networks: Set<String>) -> String? {
+    let client = APIClient(socketPath: settings.daemonSocket, timeout: .seconds(5))
+    // The lookups only serve a warning, so their errors must not fail the creation.
+    let subnets: [IPv4Prefix] = networks.compactMap { try? docker.network($0) }
+      .filter { $0.Driver == settings.driver }.flatMap { $0.IPAM?["Config"].elements ?? [] }
+      .compactMap { IPv4Prefix($0["Subnet"].string ?? "") }
+    let found: [IPv4Address] = ((try? client.call(API.lookUp, service)) ?? [])
+      .compactMap { IPv4Address($0) }.filter { address in subnets.contains { $0.contains(address) }
+      }
+    guard !found.isEmpty, let own = try? client.call(API.listAttachments).flatMap(\.addresses),
+      let other = found.first(where: { address in !own.contains { $0.address == address } })
+    else { return nil }
+    return
+      "\(service) already runs on another host, at \(other), and this container gets a separate "
+      + "volume. If that is unwanted, remove it with 'compose rm -sf \(service)', and start other "
+      + "services with 'up --no-deps'"
   }
 
   private func bridgeWarnings() -> [String] {

@@ -117,30 +117,33 @@ struct ContainerCreateRequest {
     body["NetworkingConfig"]["EndpointsConfig"] = .object(endpoints.mapValues(rewrite))
   }
 
-  /// Names the settings with which Docker answers a short name itself instead of asking Weft.
-  func nameWarnings(in domain: String, hostResolvConf: String) -> [String] {
-    var warnings: [String] = []
-    let own: [String?] = [name, body[anyCase: "Hostname"].string].map { $0?.lowercased() }
-    if let service = ContainerDeclaration(name: name ?? "", labels: labels, image: [:])?.service,
-      own.contains(service)
-    {
-      warnings.append(
-        "Docker resolves \(service) to this container, which bypasses the service; connect to "
-          + "\(service).\(domain), or give the container another name and hostname than the service"
-      )
-    }
+  /// Returns a warning if Docker answers unknown short names itself instead of asking Weft.
+  func ndotsWarning(hostResolvConf: String) -> String? {
     let given: [String] = host[anyCase: "DnsOptions"].elements.compactMap(\.string)
     let inherited: [String] = hostResolvConf.split(separator: "\n")
       .filter { $0.hasPrefix("options") }.flatMap { $0.split(whereSeparator: \.isWhitespace) }
       .map(String.init)
-    if (given.isEmpty ? inherited : given).contains(where: { $0.hasPrefix("ndots:") }),
+    guard (given.isEmpty ? inherited : given).contains(where: { $0.hasPrefix("ndots:") }),
       host[anyCase: "DnsSearch"].elements.isEmpty
-    {
-      warnings.append(
-        "with the DNS option ndots, Docker does not ask Weft for short names; add --dns-search "
-          + "\(DNSStatusReport.searchDomain) (Compose: dns_search)")
-    }
-    return warnings
+    else { return nil }
+    return "with the DNS option ndots, Docker does not ask Weft for short names; add --dns-search "
+      + "\(DNSStatusReport.searchDomain) (Compose: dns_search)"
+  }
+
+  /// The name of a Compose service that keeps data in a named volume, unless `weft.service` shows
+  /// that its replicas are meant to be alike.
+  var statefulService: String? {
+    let sources: [String] = host[anyCase: "Binds"].elements.compactMap(\.string)
+    let hasVolume: Bool =
+      sources.contains { !$0.hasPrefix("/") && !$0.hasSuffix(":ro") }
+      || host[anyCase: "Mounts"].elements.contains {
+        $0["Type"] == .text("volume") && $0["Source"].string?.isEmpty == false
+          && $0["ReadOnly"] != .flag(true)
+      }
+    guard hasVolume, labels[NetworkLabels.Key.service.rawValue] == nil,
+      labels["com.docker.compose.oneoff"] != "True"
+    else { return nil }
+    return labels[ContainerDeclaration.composeServiceLabel]
   }
 
   /// Defaults the hostname to the container name, as Weave Net does.

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import IPAMAPI
+import APICore
 import Inet
 import Policy
 
 /// Moves a service's name from an endpoint's aliases to its driver options.
 ///
-/// Docker answers an alias with its local containers and never asks Weft, which would bypass a
-/// service of that name. weftd serves the withheld aliases instead.
+/// Docker would answer the alias with its local containers, which bypasses the service. weftd
+/// serves the withheld aliases instead. Containers of earlier releases have the option for every
+/// Compose service in a named network.
 package struct ServiceAliases {
   /// A persistent format: names separated by spaces.
   private static let option: String = "weft.aliases"
@@ -30,7 +31,7 @@ package struct ServiceAliases {
   /// Whether to withhold the aliases in a network with these IPAM settings. Elsewhere Docker keeps
   /// them, for clients that lack Weft's resolver and while weftd is down.
   func areNeeded(ipam: JSONValue, serviceAddress: (String) -> IPv4Address?) -> Bool {
-    if declaresService || ipam["Options"][NetworkRequest.option].string != nil { return true }
+    if declaresService { return true }
     let subnets: [IPv4Prefix] = ipam["Config"].elements.compactMap {
       IPv4Prefix($0["Subnet"].string ?? "")
     }

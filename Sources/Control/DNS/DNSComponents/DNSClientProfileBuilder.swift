@@ -18,8 +18,7 @@ struct DNSClientProfileBuilder {
     /// The netns ID, or nil until the interface has been moved into its container.
     var namespace: Int32?
     var isDockerEndpoint: Bool = false
-    /// The container-wide options that Docker reports shortly after the container starts.
-    var verdict: ResolverOptions?
+    var docker: DockerNetworking?
   }
 
   /// A container's profile, with the inputs that are specific to the container.
@@ -53,7 +52,7 @@ struct DNSClientProfileBuilder {
   /// The host's own addresses on the overlay.
   var exposed: [IPv4Prefix] = [] { didSet { (hasChanged, profiles) = (true, [:]) } }
   /// The DNS servers in Docker's global configuration.
-  var dockerServers: [IPv4Address] = [] { didSet { (hasChanged, profiles) = (true, [:]) } }
+  var dockerServers: [UnderlayAddress] = [] { didSet { (hasChanged, profiles) = (true, [:]) } }
 
   init(
     _ options: DNSOptions, defaultSubnet: IPv4Prefix?,
@@ -118,11 +117,13 @@ struct DNSClientProfileBuilder {
     store(options == ResolverOptions() ? nil : options, as: "\(mac)", &outbox)
   }
 
-  /// Records Docker's resolver settings for the container behind a host interface.
-  mutating func record(_ verdict: ResolverOptions, behind name: String) {
-    if interfaces[name]?.verdict != verdict { hasChanged = true }
-    interfaces[name]?.verdict = verdict
+  /// Records Docker's settings for the container behind a host interface.
+  mutating func record(_ networking: DockerNetworking, behind name: String) {
+    if interfaces[name]?.docker != networking { hasChanged = true }
+    interfaces[name]?.docker = networking
   }
+
+  func hasInterface(_ name: String) -> Bool { interfaces[name] != nil }
 
   private mutating func store(
     _ options: ResolverOptions?, as key: String, _ outbox: inout EventOutbox
@@ -148,7 +149,7 @@ struct DNSClientProfileBuilder {
       options.zone.ranges + exposed + own.map { IPv4Prefix($0, clamping: 32) }
       + [IPv4Prefix(IPv4Address(bits: 0x7F00_0000), clamping: 8)]
     clients.others = DNSClientProfile()
-    clients.others.servers = foreign(dockerServers).map { UpstreamServerAddress($0) }
+    clients.others.servers = foreign(dockerServers)
     clients.containers.reserveCapacity(interfaces.count)
     let overlay: Set<IPv4Address> = bridgeAddresses.isEmpty ? [] : addresses
     let groups = Dictionary(grouping: interfaces.values, by: \.namespace)
@@ -193,17 +194,24 @@ struct DNSClientProfileBuilder {
     let choices: [ResolverOptions] = container.map { one in
       one.mac.flatMap { chosen["\($0)"] } ?? ResolverOptions()
     }
-    let verdict: ResolverOptions? = container.compactMap(\.verdict).first
+    let docker: DockerNetworking? = container.compactMap(\.docker).max {
+      $0.networks.count < $1.networks.count
+    }
     // Only Docker knows whether the container's bridge network is also internal.
-    let isInternal: Bool = verdict?.isInternal ?? (!isBridged && choices.allSatisfy(\.isInternal))
-    let lists: [[IPv4Address]] =
-      [verdict?.servers ?? []] + choices.map(\.servers)
+    let isInternal: Bool = docker?.isInternal ?? (!isBridged && choices.allSatisfy(\.isInternal))
+    client.searchOrder = (docker?.intendedOrder ?? []).compactMap { network in
+      network.subnet.map {
+        SearchedNetwork(network.name, subnet: $0, links: network.links, zone: options.zone)
+      }
+    }
+    client.hasOwnServer = docker?.servers.contains(where: \.isLoopback) == true
+    let lists: [[UnderlayAddress]] =
+      [docker?.servers ?? []] + choices.map { $0.servers.map { UnderlayAddress($0) } }
       + [container.contains(where: \.isDockerEndpoint) ? dockerServers : []]
-    let servers: [IPv4Address] = lists.map(foreign).first { !$0.isEmpty } ?? []
-    client.servers = servers.map { UpstreamServerAddress($0) }
+    client.servers = lists.map(foreign).first { !$0.isEmpty } ?? []
     // The host may be unable to reach a server on the overlay. Refusing makes the container query
     // it directly.
-    let hasServerNearby: Bool = servers.contains { server in
+    let hasServerNearby: Bool = client.servers.compactMap(\.ipv4).contains { server in
       networks.contains { $0.contains(server) } && !exposed.contains { $0.contains(server) }
     }
     client.isForwarded = !isInternal && !hasServerNearby
@@ -211,10 +219,11 @@ struct DNSClientProfileBuilder {
   }
 
   /// Filters out Weft's own resolver addresses and loopback addresses.
-  private func foreign(_ servers: [IPv4Address]) -> [IPv4Address] {
-    servers.filter { server in
-      server.isReachableFromContainers && !DNSStatusReport.resolverAddresses.contains(server)
+  private func foreign(_ servers: [UnderlayAddress]) -> [UpstreamServerAddress] {
+    servers.filter { address in
+      guard let server: IPv4Address = address.ipv4 else { return !address.isLoopback }
+      return server.isReachableFromContainers && !DNSStatusReport.resolverAddresses.contains(server)
         && !options.config.addresses.contains(server) && !exposed.contains { $0.address == server }
-    }
+    }.map { UpstreamServerAddress(bits: $0.mapped.number) }
   }
 }

@@ -36,6 +36,7 @@ package final class DNSController: Component {
   /// The last profiles from `resolverClients`.
   private var clients = DNSClientProfiles()
   private var egressPolicies: [IPv4Address: DNSEgressPolicy] = [:]
+  private var interceptedNames = InterceptedNames()
   private var listeners: ResolverAddressBinder
   private var globalNames: Set<GlobalDNSName> = []
   private var clockSkew = ClockSkewTracker()
@@ -404,17 +405,29 @@ package final class DNSController: Component {
     publish()
   }
 
-  /// Records Docker's resolver settings for the container behind these host interfaces.
-  package func record(_ verdict: ResolverOptions, behind interfaces: [String]) {
-    for interface in interfaces { resolverClients.record(verdict, behind: interface) }
+  /// Records Docker's settings for a container, whose Weft interfaces have these host ends. Nil
+  /// means that the container is not running.
+  package func record(_ networking: DockerNetworking?, of container: String, behind ends: [String])
+  {
+    guard let networking else {
+      return interceptedNames.forget(container, isAttached: resolverClients.hasInterface)
+    }
+    interceptedNames.record(networking, of: container, behind: ends)
+    for interface in ends { resolverClients.record(networking, behind: interface) }
     publish()
+  }
+
+  /// See `InterceptedNames.take`.
+  package func takeInterceptedNames() -> [String: [String]]? {
+    interceptedNames.take(from: registry)
   }
 
   /// Records Docker's configured DNS servers, and whether containers on its bridges query weftd.
   package func recordDocker(
-    servers: [IPv4Address], isAskedOnHost: Bool, _ outbox: inout EventOutbox
+    servers: [UnderlayAddress], isAskedOnHost: Bool, _ outbox: inout EventOutbox
   ) {
     resolverClients.dockerServers = servers
+    interceptedNames.isResolverDefault = servers.first?.ipv4 == DNSStatusReport.resolverAddress
     publish()
     guard isAskedOnHost != listeners.isOnHost else { return }
     listeners.setOnHost(isAskedOnHost)
@@ -451,10 +464,6 @@ package final class DNSController: Component {
     return registry.entries(of: hostname).filter {
       $0.container == container && addresses.contains($0.address) && $0.origin == registry.name
     }
-  }
-
-  package func isPreferred(_ address: IPv4Address, of hostname: String) -> Bool {
-    registry.isPreferred(address, of: hostname)
   }
 
   /// See `NameRegistry.prefer`.
@@ -538,7 +547,7 @@ extension DNSController {
     report.ownCount = registry.ownCount
     report.queries = server?.counts ?? DNSQueryReport()
     report.problems =
-      listeners.problems + serverStatus.problems + clockSkew.problems
+      listeners.problems + serverStatus.problems + clockSkew.problems + interceptedNames.problems
     for share in server?.quotaViolations ?? [] {
       let name = registry.table.name(of: share.client)?.description
       report.problems.append(share.message(name: name))

@@ -42,22 +42,24 @@ extension ControlPlane {
     }
   }
 
-  /// Records Docker's resolver settings for the container with these namespace paths.
-  package func record(_ verdict: ResolverOptions, inNamespaces paths: [String]) {
+  /// Records Docker's settings for the container with this short ID and these namespace paths. Nil
+  /// means that the container is not running.
+  package func record(
+    _ networking: DockerNetworking?, of container: String, inNamespaces paths: [String] = []
+  ) {
     guard !isStopping else { return }
     let containers: AttachmentController = dispatcher.containers
-    dispatcher.names?.record(
-      verdict, behind: containers.ports(inNamespaces: paths).map(containers.interfaceName(of:)))
-    guard verdict.servers.first == DNSStatusReport.resolverAddress else { return }
     notify { dispatcher, _ in
-      for port in containers.ports(inNamespaces: paths) {
-        dispatcher.secondaryInterfaces.addResolverClient(at: port)
-      }
+      let ports = containers.ports(inNamespaces: paths)
+      dispatcher.names?.record(
+        networking, of: container, behind: ports.map(containers.interfaceName(of:)))
+      guard networking?.servers.first?.ipv4 == DNSStatusReport.resolverAddress else { return }
+      for port in ports { dispatcher.secondaryInterfaces.addResolverClient(at: port) }
     }
   }
 
   /// Records Docker's configured DNS servers, and whether containers on its bridges query weftd.
-  package func recordDocker(servers: [IPv4Address], isAskedOnHost: Bool) {
+  package func recordDocker(servers: [UnderlayAddress], isAskedOnHost: Bool) {
     notify { $0.names?.recordDocker(servers: servers, isAskedOnHost: isAskedOnHost, &$1) }
   }
 
@@ -90,6 +92,13 @@ extension ControlPlane {
 }
 
 extension Dispatcher {
+  /// Passes the names that must bypass Docker's DNS server to the containers' firewalls.
+  func updateInterceptedNames() {
+    guard let wanted: [String: [String]] = names?.takeInterceptedNames() else { return }
+    let pairs = wanted.compactMap { end, names in containers.port(behind: end).map { ($0, names) } }
+    secondaryInterfaces.setInterceptedNames(Dictionary(pairs) { $1 })
+  }
+
   func requireNames() throws(ControlPlaneError) -> DNSController {
     guard let names else { throw .noNames }
     return names

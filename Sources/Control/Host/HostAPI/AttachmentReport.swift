@@ -35,6 +35,8 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var container: String?
   /// The name in `docker ps`; nil until Docker has described the container.
   package var containerName: String?
+  /// Whether this is an endpoint of a Docker network with a custom interface name. Not encoded.
+  package var isNamedByDocker: Bool = false
   /// The Kubernetes pod, as `namespace/name`.
   package var pod: String?
   /// Whether the container is restricted to its own addresses and subnets; nil after a detach.

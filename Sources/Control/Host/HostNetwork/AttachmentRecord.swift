@@ -21,6 +21,8 @@ package import Inet
 ///
 /// Version 5 describes a DPDK device. It is version 4 without a container, with `dpdk=1` instead of
 /// `memif=` and `/dpdk/NAME` as the path. The device arguments come from the configuration file.
+///
+/// Version 6 appends `docker=1` for an endpoint of a Docker network with a custom interface name.
 package struct AttachmentRecord: Hashable, Sendable {
   /// Why an alias is not a record.
   package enum DecodingError: Error, Hashable, Sendable {
@@ -38,7 +40,7 @@ package struct AttachmentRecord: Hashable, Sendable {
   private static let family = "weft"
   /// The number of fields in each version.
   private static let wordCounts: [Substring: ClosedRange<Int>] = [
-    "1": 6...6, "2": 7...7, "3": 7...7, "4": 7...9, "5": 7...9,
+    "1": 6...6, "2": 7...7, "3": 7...7, "4": 7...9, "5": 7...9, "6": 7...8,
   ]
   /// The placeholder inode of a DPDK device or a memif port without a namespace.
   static let noNamespace: UInt64 = 2
@@ -62,6 +64,8 @@ package struct AttachmentRecord: Hashable, Sendable {
   package var isDPDK: Bool = false
   /// Whether the attachment comes from the configuration file rather than an API request.
   package var isConfigured: Bool = false
+  /// Whether this is an endpoint of a Docker network, although the interface name does not say so.
+  package var isNamedByDocker: Bool = false
 
   package init(
     containerInterface: String, mac: MACAddress, addresses: [IPv4Prefix], namespaceInode: UInt64,
@@ -126,6 +130,7 @@ package struct AttachmentRecord: Hashable, Sendable {
     memif = try optional("memif").map { [namespacePath] in $0.isEmpty ? namespacePath : $0 }
     isDPDK = try optional("dpdk") != nil
     isConfigured = try optional("file") != nil
+    isNamedByDocker = try optional("docker") != nil
     try check(against: alias)
   }
 
@@ -137,6 +142,7 @@ package struct AttachmentRecord: Hashable, Sendable {
     if isDPDK { more = " dpdk=1" }
     if isConfigured { more += " file=1" }
     if !more.isEmpty { (version, choice) = (isDPDK ? 5 : 4, choice + more) }
+    if isNamedByDocker { (version, choice) = (6, choice + " docker=1") }
     let addresses = addresses.map(\.description).joined(separator: ",")
     return "\(Self.family)\(version) if=\(escaped(containerInterface)) mac=\(mac) "
       + "ns=\(namespaceInode) ip=\(addresses) path=\(escaped(namespacePath))\(choice)"

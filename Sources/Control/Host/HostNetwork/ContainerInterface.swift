@@ -38,6 +38,8 @@ package struct AttachSpecification: Hashable, Sendable {
   package var memif: String?
   /// Whether this is a DPDK device, which has no container.
   package var isDPDK: Bool = false
+  /// See `AttachmentRecord.isNamedByDocker`.
+  package var isNamedByDocker: Bool = false
   /// Whether the attachment comes from the configuration file.
   package var isConfigured: Bool = false
 
@@ -208,10 +210,12 @@ package struct ContainerInterface: Hashable, Sendable {
         addresses += missing
       }
     }
-    let record = AttachmentRecord(
+    let isNamedByDocker: Bool = record.isNamedByDocker
+    var record = AttachmentRecord(
       containerInterface: name, mac: presence.containerEnd.mac ?? record.mac,
       addresses: addresses, namespaceInode: inode, namespacePath: record.namespacePath,
       isIsolated: record.isIsolated, vlan: record.vlan)
+    record.isNamedByDocker = isNamedByDocker
     try netlink.write(record, to: hostEndIndex)
     return ContainerInterface(hostEnd: presence.hostEnd, record: record)
   }

@@ -36,7 +36,7 @@ package struct PreparedInterface: ~Copyable {
       namespacePath: specification.namespacePath, isIsolated: specification.isIsolated,
       vlan: specification.vlan)
     (record.memif, record.isConfigured) = (specification.memif, specification.isConfigured)
-    record.isDPDK = specification.isDPDK
+    (record.isDPDK, record.isNamedByDocker) = (specification.isDPDK, specification.isNamedByDocker)
     // Check that the record fits the alias before creating anything.
     _ = try record.encoded()
     if !isHere { try Self.rejectDuplicateAddresses(specification, in: namespace) }

@@ -24,6 +24,15 @@ extension NFTBatch {
     case .lookup(let fields, let set, let negated):
       load(fields)
       lookUp([.text(1, set)], negated: negated)
+    case .transportText(let bytes, let offset):
+      // One comparison takes at most 16 bytes.
+      for start in stride(from: 0, to: bytes.count, by: 16) {
+        let part: [UInt8] = Array(bytes[start...].prefix(16))
+        let significant: [UInt8] = part.map { 97...122 ~= $0 | 0x20 ? 0xDF : 0xFF }
+        load(.transport, offset: UInt32(offset + start), length: part.count)
+        mask(significant)
+        compare(.equal, zip(part, significant).map(&))
+      }
     case .state(let states): matchConnection(key: 0, anyOf: states.reduce(0) { $0 | $1.rawValue })
     case .wasDNATed: matchConnection(key: 2, anyOf: 0x20)
     case .wasNotDNATed: matchConnection(key: 2, anyOf: 0x20, negated: true)

@@ -31,6 +31,8 @@ package enum NFTStatement: Equatable, Sendable {
   case matchTuples([NFTField], Set<[NFTValue]>)
   /// Matches if the concatenated fields are an element of the named set.
   case lookup([NFTField], in: String, negated: Bool = false)
+  /// Matches bytes at an offset from the transport header, ignoring the case of ASCII letters.
+  case transportText([UInt8], offset: Int)
   /// The connection is in any of these states.
   case state(Set<NFTConnectionState>)
   /// Matches connections with, or without, destination NAT (`ct status dnat`).

@@ -99,7 +99,6 @@ struct ConnectionTracer {
           "this host cannot forward from the service's address to the external replica "
             + "\(server.title); \(isOwn ? "set firewall.enabled = true" : "use a published port")")
       }
-      if let service { await checkAlias(to, of: service, for: client) }
       try await inspect(pair, from: client, to: server, through: frontend, forwarder: forwarder)
     }
   }
@@ -214,28 +213,6 @@ struct ConnectionTracer {
 
   private func isSecondary(_ text: String) -> Bool {
     UnderlayAddress(text).flatMap(secondaryOwner) != nil
-  }
-
-  /// Docker's DNS server answers for the local containers of a network before it asks Weft.
-  private mutating func checkAlias(
-    _ name: String, of service: BalancedServiceReport, for client: ConnectionPath.End
-  ) async {
-    guard name == service.service.name.prefix(while: { $0 != "@" }),
-      client.interfaces.contains(where: \.isDockerEndpoint)
-    else { return }
-    for address in labels.addresses(called: name)
-    where client.subnets.contains(where: { $0.contains(address) })
-      && local.interfaces(ofContainerAt: address).contains(where: \.isDockerEndpoint)
-    {
-      if await control.isWithheld(labels.qualified(name), at: address) { continue }
-      let isFailing: Bool = service.replicas.contains {
-        $0.address == address && $0.state == .failing
-      }
-      diagnosis.add(
-        isFailing ? .problem : .note, "name",
-        "Docker resolves \(name) to its own container at \(address), which bypasses the service; "
-          + "connect to \(labels.qualified(name))")
-    }
   }
 
   // MARK: Pairs

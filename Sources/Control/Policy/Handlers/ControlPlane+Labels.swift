@@ -36,11 +36,6 @@ extension ControlPlane {
     dispatcher.names?.prefer(address, of: hostname)
   }
 
-  /// Whether the proxy has withheld a local container's alias from Docker's DNS.
-  package func isWithheld(_ hostname: String, at address: IPv4Address) -> Bool {
-    dispatcher.names?.isPreferred(address, of: hostname) == true
-  }
-
   /// Returns an applied policy that admits a local container only by labels of its image.
   package func policy(admitting paths: [String], onlyBy imageKeys: Set<String>) -> String? {
     let view: ClusterView = dispatcher.cluster.replicator.currentView

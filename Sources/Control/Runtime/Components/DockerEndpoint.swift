@@ -11,6 +11,8 @@ package struct DockerEndpoint: Hashable, Sendable {
   private let number: UInt32
   /// Whether the address was allocated by a swarm manager, possibly on another host.
   private let isSwarms: Bool
+  /// Whether the user has named the interface, so that the name does not identify the endpoint.
+  package var hasCustomName: Bool = false
 
   /// The name prefixes of the container-side veth before and after Docker moves it.
   private typealias Prefixes = (before: String, after: String)
@@ -45,7 +47,7 @@ package struct DockerEndpoint: Hashable, Sendable {
   }
 
   package static func isBehind(_ report: AttachmentReport) -> Bool {
-    isBehind(namespace: report.netns, interface: report.interface)
+    report.isNamedByDocker || isBehind(namespace: report.netns, interface: report.interface)
   }
 
   /// Whether a swarm manager allocated the attachment's address, which must then not be claimed.

@@ -193,6 +193,7 @@ final class Dispatcher {
       tables.publish()
       peers?.tablesPublished()
     } while outbox.published()
+    updateInterceptedNames()
     secondaryInterfaces.reconcile(containers.all)
   }
 

@@ -75,8 +75,9 @@ enum OCIRuntimeWrapper {
     let file = DockerHostsFile(
       path: mount?["source"].string ?? "", hostname: bundle["hostname"].string,
       domain: bundle["linux"]["sysctl"]["kernel.domainname"].string ?? bundle["domainname"].string)
+    guard !file.hostname.isEmpty else { return }
     // weftd retries after the start and logs any failure.
-    try? file.rewrite(for: container, addresses)
+    try? DockerHostsFile.edit(file.path, of: container) { file.text($0, addresses) }
   }
 
   /// The OCI container state that a hook receives on standard input.

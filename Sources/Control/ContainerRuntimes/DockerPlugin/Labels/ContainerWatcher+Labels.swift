@@ -59,67 +59,7 @@ extension ContainerWatcher {
           + "images do not set, or use weft.allow"
       },
     ]
-    return await problems.compactMap(\.self) + aliasProblems()
-  }
-
-  /// Reports services whose name Docker answers with a local container.
-  private func aliasProblems() async -> [String] {
-    var bypassed: [String: DockerContainer.DockerResolvedName] = [:]
-    for state in known.values {
-      for name in state.dockerNames where await isService(name) {
-        guard let sandbox = state.sandbox,
-          await control.networkStack(inNamespaces: [sandbox]) != nil
-        else { continue }
-        bypassed[name.text] = name
-      }
-    }
-    guard !bypassed.isEmpty, let domain = await control.nameService()?.domain else { return [] }
-    let zone: String = domain.split(separator: ".").joined(separator: ".")
-    return bypassed.sorted { $0.key < $1.key }.prefix(8).map {
-      "Docker resolves \($0) to local containers, which bypasses the service; connect to "
-        + "\($0).\(zone), or \($1.remedy)"
-    }
-  }
-
-  private func isService(_ name: DockerContainer.DockerResolvedName) async -> Bool {
-    for id in ["\(name.text)@\(name.subnet)"] + (name.isComposeService ? [name.text] : []) {
-      let prefix: IPv4Prefix? = try? await control.balancedService(id).service.prefix
-      if let prefix, name.subnet.contains(prefix.address) { return true }
-    }
-    return false
-  }
-}
-
-extension DockerContainer {
-  /// A name that Docker's DNS answers in a network without asking Weft.
-  struct DockerResolvedName {
-    let text: String
-    let subnet: IPv4Prefix
-    let isComposeService: Bool
-    /// Advice for the user on how to stop Docker from answering the name.
-    let remedy: String
-  }
-
-  var dockerNames: [DockerResolvedName] {
-    let composed: String? = Config.Labels?[ContainerDeclaration.composeServiceLabel]
-    return (NetworkSettings.Networks ?? [:]).values.flatMap { endpoint -> [DockerResolvedName] in
-      guard let address = endpoint.prefix else { return [] }
-      var remedies: [String: String] = [:]
-      for alias in endpoint.Aliases ?? [] {
-        remedies[alias] = "recreate those containers after `eval $(weft env)`"
-      }
-      for alias in endpoint.Links?.compactMap({ $0.split(separator: ":").last }) ?? [] {
-        remedies[String(alias)] = "remove that link of \(name)"
-      }
-      remedies[Config.Hostname ?? name] = "give \(name) another hostname"
-      remedies[name] = "give the container \(name) another name"
-      remedies[shortIdentifier] = nil
-      return remedies.map {
-        DockerResolvedName(
-          text: $0.lowercased(), subnet: address.subnet,
-          isComposeService: $0 == composed, remedy: $1)
-      }
-    }
+    return problems.compactMap(\.self)
   }
 }
 

@@ -17,6 +17,8 @@ actor DockerLabelReader {
     /// The container ID; nil if unknown or if the endpoint has no container, as in a build step.
     var identifier: String?
     var declaration: ContainerDeclaration?
+    /// All of the container's endpoints by network name, including those that join later.
+    var endpoints: [String: DockerContainer.Endpoint] = [:]
   }
 
   private struct Summary: Decodable {
@@ -24,6 +26,7 @@ actor DockerLabelReader {
     let Names: [String]?
     let ImageID: String?
     let Labels: [String: String]?
+    var NetworkSettings: DockerContainer.Settings?
   }
 
   private struct Network: Decodable {
@@ -93,6 +96,7 @@ actor DockerLabelReader {
       return StartingContainer()
     }
     var found = StartingContainer(identifier: summary.Id)
+    found.endpoints = summary.NetworkSettings?.Networks ?? [:]
     do { found.declaration = try await declaration(of: summary) } catch {
       found.declaration = .unknown
     }

@@ -46,8 +46,36 @@ extension NameRegistry {
     refreshTable()
   }
 
-  public func isPreferred(_ address: IPv4Address, of hostname: String) -> Bool {
-    preferredAddresses[hostname.withFinalDot.lowerCasedName]?[address] != nil
+  /// Docker resolves a container's short ID, which is also its default hostname. Every entry has
+  /// the ID, so that name needs no entry of its own.
+  mutating func recordDockerID(of entry: GossipedDNSRecord) {
+    let id: String.UTF8View = entry.container.utf8
+    guard id.count == 64, id.allSatisfy({ 48...57 ~= $0 || 97...102 ~= $0 }) else { return }
+    let hostname: String = "\(entry.container.prefix(12)).\(table.zone.domain)".lowerCasedName
+    var counts: [IPv4Address: Int] = addressesOfDockerID.removeValue(forKey: hostname) ?? [:]
+    let count: Int = counts[entry.address, default: 0] + (entry.isLive ? 1 : -1)
+    counts[entry.address] = count > 0 ? count : nil
+    if !counts.isEmpty { addressesOfDockerID[hostname] = counts }
+    changedNames.insert(hostname)
+  }
+
+  /// Returns the lower-case names, without the zone, of the services in a subnet.
+  public func serviceNames(in subnet: IPv4Prefix) -> Set<String> {
+    let global = overrides.lazy.filter { subnet.contains($1) }.map(\.key)
+    let local = networkOverrides.lazy.filter { $1[subnet] != nil }.map(\.key)
+    return relative(Array(global) + Array(local))
+  }
+
+  /// Returns the lower-case names, without the zone, of the containers in a subnet on all hosts.
+  public func containerNames(in subnet: IPv4Prefix) -> Set<String> {
+    let given = namesOfAddress.lazy.filter { subnet.contains($0.key) }.flatMap(\.value)
+    let ids = addressesOfDockerID.lazy.filter { $1.keys.contains(where: subnet.contains) }
+    return relative((Array(given) + ids.map(\.key)).filter { overrides[$0] == nil })
+  }
+
+  private func relative(_ hostnames: [String]) -> Set<String> {
+    let suffix: String = ".\(table.zone.domain)".lowerCasedName
+    return Set(hostnames.filter { $0.hasSuffix(suffix) }.map { String($0.dropLast(suffix.count)) })
   }
 
   func adjusted(_ addresses: [NameAddress], of hostname: String) -> [NameAddress] {

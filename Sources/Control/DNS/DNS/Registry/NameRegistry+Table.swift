@@ -24,6 +24,7 @@ extension NameRegistry {
     if entry.origin == name { ownCount += entry.isLive ? 1 : -1 }
     changedNames.insert(hostname)
     changedAddresses.insert(entry.address)
+    recordDockerID(of: entry)
     let exists =
       entry.isLive
       || entriesOfName[hostname]?.contains { $0.isLive && $0.address == entry.address } ?? false
@@ -137,7 +138,8 @@ extension NameRegistry {
           weight: rule?.weights[entry.address] ?? NameAddress.defaultWeight, isLocal: isLocal,
           scope: scope))
     }
-    return addresses
+    guard addresses.isEmpty, let owned = addressesOfDockerID[hostname] else { return addresses }
+    return owned.keys.sorted().prefix(NameTable.addressesMax).map { NameAddress(address: $0) }
   }
 
   /// Returns the PTR target: the address's first name within the zone, in its original case.

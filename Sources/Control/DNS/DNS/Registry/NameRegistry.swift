@@ -57,6 +57,8 @@ public struct NameRegistry: Sendable {
   var networkOverrides: [String: [IPv4Prefix: NetworkOverride]] = [:]
   /// By hostname, the addresses of aliases taken over from Docker, with their prefix lengths.
   var preferredAddresses: [String: [IPv4Address: UInt8]] = [:]
+  /// By the hostname of a Docker container's short ID, the number of live entries of each address.
+  var addressesOfDockerID: [String: [IPv4Address: Int]] = [:]
   /// The number of descendants of each domain name.
   var countBelow: [DomainName: Int] = [:]
   /// The keys of changed local entries that have not been broadcast yet.

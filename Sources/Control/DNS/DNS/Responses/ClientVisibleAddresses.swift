@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Inet
+
 /// The subset of a DNS name's addresses that is visible to a client.
 struct ClientVisibleAddresses {
   /// How the queried name was qualified.
@@ -20,9 +22,11 @@ struct ClientVisibleAddresses {
     /// Addresses on the client's networks, and those of external machines.
     case reachable
     /// Preferred addresses on the client's own networks.
-    case preferred
+    case preferred(in: IPv4Prefix?)
     /// Addresses published to all networks.
     case common
+    /// Addresses on one of the client's networks, and those of external machines.
+    case network(IPv4Prefix)
   }
 
   private let kind: Kind
@@ -37,12 +41,16 @@ struct ClientVisibleAddresses {
     let isStrict: Bool = form == .bare
     (self.client, self.isStrict) = (client, isStrict)
     let places: Range<Int> = 0..<(record.kind == .addresses ? record.count : 0)
-    if !client.networks.isEmpty,
+    if form != .full, !client.searchOrder.isEmpty,
+      let subnet: IPv4Prefix = Self.firstSubnet(with: record, for: client, isStrict: isStrict)
+    {
+      kind = Self.kind(of: record, in: subnet, for: client)
+    } else if !client.networks.isEmpty,
       places.contains(where: { client.reaches(record.address($0), isStrict: isStrict) })
     {
       let hasPreferred: Bool =
         form != .full && places.contains { record.isPreferred($0, by: client) }
-      kind = hasPreferred ? .preferred : .reachable
+      kind = hasPreferred ? .preferred(in: nil) : .reachable
     } else if form == .full || form == .short && client.seesAllNetworks {
       kind = .all
     } else if form == .short, places.contains(where: { record.scope($0) != .network }) {
@@ -50,6 +58,30 @@ struct ClientVisibleAddresses {
     } else {
       return nil
     }
+  }
+
+  /// Returns nil if the name has no address in `subnet`.
+  init?(of record: PackedRecord, in subnet: IPv4Prefix, for client: DNSClientProfile) {
+    guard record.hasAddress(in: subnet) else { return nil }
+    (self.client, isStrict, kind) = (client, false, Self.kind(of: record, in: subnet, for: client))
+  }
+
+  private static func firstSubnet(
+    with record: PackedRecord, for client: DNSClientProfile, isStrict: Bool
+  ) -> IPv4Prefix? {
+    for network in client.searchOrder where record.hasAddress(in: network.subnet) {
+      if !isStrict || network.subnet != client.enclosingNetwork?.subnet { return network.subnet }
+    }
+    return nil
+  }
+
+  private static func kind(
+    of record: PackedRecord, in subnet: IPv4Prefix, for client: DNSClientProfile
+  ) -> Kind {
+    let hasPreferred: Bool = (0..<record.count).contains {
+      record.isAddress($0, in: subnet) && record.isPreferred($0, by: client)
+    }
+    return hasPreferred ? .preferred(in: subnet) : .network(subnet)
   }
 
   /// Narrows the selection for an AAAA query. Returns nil if no address remains.
@@ -66,8 +98,22 @@ struct ClientVisibleAddresses {
     case .all: true
     case .reachable:
       record.scope(index) == .outside || client.reaches(record.address(index), isStrict: isStrict)
-    case .preferred: record.isPreferred(index, by: client)
+    case .preferred(let subnet):
+      record.isPreferred(index, by: client)
+        && subnet.map { record.isAddress(index, in: $0) } ?? true
+    case .network(let subnet):
+      record.scope(index) == .outside || record.isAddress(index, in: subnet)
     case .common: record.scope(index) != .network
     }
+  }
+}
+
+extension PackedRecord {
+  fileprivate func isAddress(_ index: Int, in subnet: IPv4Prefix) -> Bool {
+    subnet.contains(IPv4Address(bits: address(index)))
+  }
+
+  fileprivate func hasAddress(in subnet: IPv4Prefix) -> Bool {
+    kind == .addresses && (0..<count).contains { isAddress($0, in: subnet) }
   }
 }

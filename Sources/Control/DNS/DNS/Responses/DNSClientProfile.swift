@@ -7,12 +7,16 @@ public import Inet
 public struct DNSClientProfile: Hashable, Sendable {
   /// The subnets that the client is attached to.
   public var networks: [IPv4Prefix]
+  /// The networks of a Docker container. The first one that has a name answers for that name.
+  public var searchOrder: [SearchedNetwork] = []
   /// Whether the client can also resolve short names of other networks.
   public var seesAllNetworks: Bool
   /// The element of `networks` that contains other networks, such as the whole allocation range.
   public var enclosingNetwork: IPv4Prefix?
   /// Whether queries outside the zone are forwarded upstream rather than refused.
   public var isForwarded: Bool = true
+  /// Whether the client has a server on its own loopback, which Docker asks once Weft has refused.
+  public var hasOwnServer: Bool = false
   /// The client's upstream servers; empty means the host's.
   public var servers: [UpstreamServerAddress] = []
 
@@ -31,6 +35,26 @@ public struct DNSClientProfile: Hashable, Sendable {
       if !isStrict || network != enclosingNetwork { return true }
     }
     return false
+  }
+}
+
+/// A Docker network, as one container's queries see it.
+public struct SearchedNetwork: Hashable, Sendable {
+  let subnet: IPv4Prefix
+  /// The network's name within the zone, for queries like `db.shop_default`.
+  let domain: DomainName?
+  /// The container's `--link` aliases, with the names that they stand for. All are within the zone.
+  let links: [DomainName: DomainName]
+
+  public init(_ name: String, subnet: IPv4Prefix, links: [String: String] = [:], zone: DNSZone) {
+    func qualified(_ name: String) -> DomainName? {
+      DomainName("\(name).\(zone.domain)".lowerCasedName)
+    }
+    var targets: [DomainName: DomainName] = [:]
+    for (alias, target) in links {
+      if let alias = qualified(alias) { targets[alias] = qualified(target) }
+    }
+    (self.subnet, domain, self.links) = (subnet, qualified(name), targets)
   }
 }
 

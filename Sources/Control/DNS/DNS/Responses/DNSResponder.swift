@@ -84,7 +84,10 @@ public struct DNSResponder: Sendable {
       }
     } else {
       switch isPodmans || embedded != nil ? .unknown : table.zone.place(of: question, query) {
-      case .elsewhere where question.flags.contains(.recursionDesired) && client.isForwarded:
+      // With an egress policy, the queries of a container's own server are redirected here, too.
+      case .elsewhere
+      where question.flags.contains(.recursionDesired) && client.isForwarded
+        && (!client.hasOwnServer || table.clients.egress[source] != nil):
         return .forward(type: question.type)
       case .elsewhere: draft.refuse(.refused)
       case .domain: draft.addAuthority(query, question, table, &memory)
@@ -114,8 +117,35 @@ public struct DNSResponder: Sendable {
     {
       (form, record) = (.bare, table.find(queryName))
     }
-    guard let record, let selection = ClientVisibleAddresses(of: record, askedAs: form, by: client)
-    else { return nil }
-    return (record, selection)
+    if let record, let selection = ClientVisibleAddresses(of: record, askedAs: form, by: client) {
+      return (record, selection)
+    }
+    return form == .full || client.searchOrder.isEmpty ? nil : findInNetworks(table, for: client)
+  }
+
+  /// Reads the query name as `NAME.NETWORK` or as the alias of a link, like Docker's DNS server.
+  private mutating func findInNetworks(
+    _ table: NameTable, for client: DNSClientProfile
+  ) -> (PackedRecord, ClientVisibleAddresses)? {
+    for network in client.searchOrder {
+      var record: PackedRecord?
+      for (alias, target) in network.links where queryName.isEqual(to: alias) {
+        queryName.replace(with: target)
+        record = table.find(queryName)
+        queryName.replace(with: alias)
+      }
+      if record == nil, let domain = network.domain, queryName.remove(domain) {
+        queryName.append(table.zone.domain)
+        record = table.find(queryName)
+        _ = queryName.remove(table.zone.domain)
+        queryName.append(domain)
+      }
+      if let record,
+        let selection = ClientVisibleAddresses(of: record, in: network.subnet, for: client)
+      {
+        return (record, selection)
+      }
+    }
+    return nil
   }
 }

@@ -83,6 +83,16 @@ struct PackedDomainName: Sendable {
     return true
   }
 
+  mutating func replace(with name: DomainName) {
+    byteCount = 0
+    append(name)
+  }
+
+  /// `name` must be in lower case.
+  func isEqual(to name: DomainName) -> Bool {
+    byteCount == name.wire.count && (0..<byteCount).allSatisfy { byte(at: $0) == name.wire[$0] }
+  }
+
   private func byte(at index: Int) -> UInt8 {
     UInt8(truncatingIfNeeded: words[index >> 3] &>> UInt64(8 * (index & 7)))
   }

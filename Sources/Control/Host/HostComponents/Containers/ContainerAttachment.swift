@@ -262,8 +262,9 @@ package struct ContainerAttachment {
 
   /// Whether Docker moves the interface into the container, and back out when it exits.
   package var isDockerEndpoint: Bool {
-    DockerEndpoint.isBehind(
-      namespace: interface.record.namespacePath, interface: interface.record.containerInterface)
+    interface.record.isNamedByDocker
+      || DockerEndpoint.isBehind(
+        namespace: interface.record.namespacePath, interface: interface.record.containerInterface)
   }
 
   /// A description of the attachment for use in messages.
@@ -281,6 +282,7 @@ package struct ContainerAttachment {
       netns: record.namespacePath, mac: ownMAC ?? record.mac, addresses: record.addresses,
       state: problem == nil ? .attached : .down, detail: problem ?? "")
     report.gateway = routes.gateway
+    report.isNamedByDocker = record.isNamedByDocker
     (report.vlan, report.parent) = (vlan?.number, vlan?.parent)
     report.memif = memif.map { MemifReport(socket: $0, mac: record.mac, mtu: mtu) }
     if record.isDPDK { report.dpdk = DPDKReport(path: record.namespacePath, mtu: mtu) }

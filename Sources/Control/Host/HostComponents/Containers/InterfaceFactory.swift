@@ -71,6 +71,7 @@ package struct InterfaceFactory {
     specification.isConfigured = request.isConfigured
     if let interface = request.interface { specification.interfaceName = interface }
     if let endpoint { specification.hostEnd = endpoint.hostEnd }
+    specification.isNamedByDocker = endpoint?.hasCustomName == true
     if let endpoint, request.interface == nil || request.vlan != nil {
       specification.isAwaited = true
       specification.interfaceName = endpoint.containerEnd

@@ -6,7 +6,7 @@ internal import Nftables
 /// Leads the DNS queries of a container with secondary interfaces to Weft's resolver.
 ///
 /// Docker's embedded server may forward queries from the host's network namespace, where no rule of
-/// the container applies, so that server is bypassed too.
+/// the container applies, so that server is bypassed too: for all queries, or for certain names.
 package struct DNSRedirect: Equatable, Sendable {
   package enum Scope: Sendable {
     /// Only completes the queries that were redirected earlier.
@@ -20,6 +20,8 @@ package struct DNSRedirect: Equatable, Sendable {
   private static let docker: NFTValue = .address(dockerServer)
 
   package var scope: Scope
+  /// The names whose UDP queries bypass Docker's server in every scope.
+  package var names: [String] = []
   let resolver: SocketAddress
   /// An overlay address of the container. If nil, queries are blocked rather than redirected.
   var source: IPv4Address?
@@ -62,6 +64,18 @@ package struct DNSRedirect: Equatable, Sendable {
       }
       translations += queries.map { $0.then(translation) }
     }
+    if scope != .allServers, !names.isEmpty {
+      let query: NFTRule = Self.dns(.destinationPort)[0].then(.match(.destination, Self.docker))
+      // The new source also keeps the socket's other queries in a separate conntrack entry.
+      let action: NFTStatement = rewritesPackets ? .setSource(.address(source)) : translation
+      let rules: [NFTRule] = names.compactMap(Self.question).map { query.then($0, action) }
+      if rewritesPackets {
+        chains.append(NFTChain("dns_queries", .filter(.output, priority: -300), rules: rules))
+        translations.append(query.then(.match(.source, .address(source)), translation))
+      } else {
+        translations += rules
+      }
+    }
     if scope != .responses {
       translations += ([PolicyTableBuilder.loopback] + interfaces).map {
         NFTRule(.match(.outputIndex, .index($0)), .accept)
@@ -75,6 +89,14 @@ package struct DNSRedirect: Equatable, Sendable {
       NFTChain("dns_destination", .nat(.output, priority: -110), rules: translations),
       NFTChain("dns_source", .nat(.postrouting, priority: 90), rules: [masquerade]),
     ]
+  }
+
+  /// Matches a UDP query for a name. Returns nil if the name is too long for a rule.
+  private static func question(_ name: String) -> NFTStatement? {
+    let labels: [Substring.UTF8View] = name.split(separator: ".").map(\.utf8)
+    guard name.utf8.count < 200, labels.allSatisfy({ $0.count < 64 }) else { return nil }
+    // The name follows the headers of UDP and DNS (RFC 1035, section 4.1).
+    return .transportText(labels.flatMap { [UInt8($0.count)] + $0 } + [0], offset: 8 + 12)
   }
 
   private static func dns(_ port: NFTField) -> [NFTRule] {

@@ -51,7 +51,7 @@ final class KernelContainerNetfilter: ContainerNetfilter, Sendable {
       try? replaceTable(with: firewall)
       throw error
     }
-    guard firewall.dns?.scope == .allServers else { return }
+    guard firewall.dns?.scope == .allServers || firewall.dns?.names.isEmpty == false else { return }
     try routeSocket.withLock { (routeSocket) throws(HostNetworkError) in
       try routeSocket.setLocalRoute(
         to: IPv4Prefix(DNSRedirect.dockerServer, clamping: 32), on: InterfaceIndex(rawValue: 1),

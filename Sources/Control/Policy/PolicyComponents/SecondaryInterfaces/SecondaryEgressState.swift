@@ -18,6 +18,8 @@ struct SecondaryEgressState {
   var resolverPort: UInt16 = 53
   /// The ports of containers that were created with Weft's resolver as `--dns`.
   var resolverClients: Set<PortIndex> = []
+  /// The names whose queries bypass Docker's DNS server in each container.
+  private(set) var interceptedNames: [PortIndex: [String]] = [:]
   private var portsWithDNSRedirect: Set<PortIndex> = []
   /// The seconds for which each port still expects responses after its DNS redirect has ended.
   private var draining: [PortIndex: Int] = [:]
@@ -35,7 +37,15 @@ struct SecondaryEgressState {
     portsWithDNSRedirect = wanted
   }
 
+  mutating func setInterceptedNames(_ names: [PortIndex: [String]]) {
+    for port in interceptedNames.keys where names[port] == nil {
+      draining[port] = Self.drainSeconds
+    }
+    interceptedNames = names
+  }
+
   mutating func forget(_ port: PortIndex) {
+    interceptedNames[port] = nil
     resolverClients.remove(port)
     portsWithDNSRedirect.remove(port)
     draining[port] = nil
@@ -49,11 +59,13 @@ struct SecondaryEgressState {
 
   func redirect(for ports: [PortIndex], from source: IPv4Address?) -> DNSRedirect? {
     let resolver = SocketAddress(DNSStatusReport.resolverAddress, port: resolverPort)
+    var redirect = DNSRedirect(.responses, to: resolver, from: source)
+    redirect.names = ports.compactMap { interceptedNames[$0] }.first ?? []
     guard !portsWithDNSRedirect.isDisjoint(with: ports) else {
       let isDraining: Bool = ports.contains { draining[$0] != nil }
-      return isDraining ? DNSRedirect(.responses, to: resolver, from: source) : nil
+      return isDraining || !redirect.names.isEmpty ? redirect : nil
     }
-    let bypassesDocker: Bool = resolverClients.isDisjoint(with: ports)
-    return DNSRedirect(bypassesDocker ? .allServers : .externalServers, to: resolver, from: source)
+    redirect.scope = resolverClients.isDisjoint(with: ports) ? .allServers : .externalServers
+    return redirect
   }
 }

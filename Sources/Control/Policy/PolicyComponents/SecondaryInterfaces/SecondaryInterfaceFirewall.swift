@@ -432,9 +432,11 @@ extension SecondaryInterfaceFirewall {
 
   package var isUpToDate: Bool { !needsCompiling }
 
-  /// The ports with restricted names whose namespace Docker has yet to create.
+  /// The ports with restricted or intercepted names whose namespace Docker has yet to create.
   package var portsAwaitingRedirect: [PortIndex] {
-    awaitedPorts.filter { filters[$0]?.externalNames ?? .all != .all }
+    awaitedPorts.filter {
+      filters[$0]?.externalNames ?? .all != .all || egress.interceptedNames[$0] != nil
+    }
   }
 
   /// Makes the next `reconcile` cover the awaited namespaces that exist by now.
@@ -467,6 +469,13 @@ extension SecondaryInterfaceFirewall {
   package func addResolverClient(at port: PortIndex) {
     guard egress.resolverClients.insert(port).inserted, let filter = filters[port] else { return }
     if filter.externalNames != .all { needsCompiling = true }
+  }
+
+  /// Sets the names whose queries bypass Docker's DNS server in each container.
+  package func setInterceptedNames(_ names: [PortIndex: [String]]) {
+    guard names != egress.interceptedNames else { return }
+    egress.setInterceptedNames(names)
+    needsCompiling = true
   }
 
   /// Allows further addresses immediately or, after an error, at the next `reconcile`.

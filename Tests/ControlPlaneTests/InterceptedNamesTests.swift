@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import DNS
+import DNSAPI
+import Inet
+import Testing
+
+@testable import DNSComponents
+
+@Suite struct InterceptedNamesTests {
+  private let own = DockerNetworking.Network("blog", subnet: IPv4Prefix("10.40.0.0/24"))
+  private let shared = DockerNetworking.Network("proxy", subnet: IPv4Prefix("10.41.0.0/24"))
+  private let bridge = DockerNetworking.Network("traefik", subnet: nil)
+  private let resolver = [UnderlayAddress(DNSStatusReport.resolverAddress)]
+
+  /// `local` are the networks in which this host has a `db`, and `addresses` those of any `db`.
+  private func intercepted(
+    on networks: [DockerNetworking.Network], local: [DockerNetworking.Network],
+    addresses: [String], hasResolver: Bool = true, isService: Bool = false
+  ) throws -> [String] {
+    var registry = NameRegistry(name: PeerName(bits: 1), random: SystemRandomNumberGenerator())
+    for text in addresses {
+      try registry.add("db.weave.local", try #require(IPv4Address(text)), for: text)
+    }
+    if isService, let subnet = own.subnet {
+      registry.setOverride("db", in: subnet, to: IPv4Address("10.40.0.80"), replicas: [])
+    }
+    var names = InterceptedNames()
+    names.record(
+      DockerNetworking(networks: networks, servers: hasResolver ? resolver : []), of: "web",
+      behind: ["veth"])
+    for network in local {
+      names.record(
+        DockerNetworking(networks: [network], servers: [], names: [network.name: ["db"]]),
+        of: network.name, behind: [])
+    }
+    let taken = names.take(from: registry)
+    #expect(names.take(from: registry) == nil)
+    return try #require(taken)["veth"] ?? []
+  }
+
+  @Test func namesThatDockerGetsRightStayWithDocker() throws {
+    let both = ["10.40.0.2", "10.41.0.2"]
+    #expect(try intercepted(on: [own], local: [], addresses: both) == [])
+    #expect(try intercepted(on: [own, shared], local: [own, shared], addresses: both) == [])
+    #expect(try intercepted(on: [own, bridge], local: [own], addresses: both) == [])
+    #expect(try intercepted(on: [own, shared], local: [], addresses: ["10.41.0.2"]) == [])
+    #expect(try intercepted(on: [own], local: [own], addresses: both, hasResolver: false) == [])
+  }
+
+  @Test func aRemoteNameOfAnEarlierNetworkBeatsALocalOne() throws {
+    let both = ["10.40.0.2", "10.41.0.2"]
+    #expect(try intercepted(on: [shared, own], local: [shared], addresses: both) == ["db"])
+    #expect(try intercepted(on: [shared, own], local: [], addresses: ["10.40.0.2"]) == ["db"])
+    var first = shared
+    first.priority = 1
+    #expect(try intercepted(on: [first, own], local: [first], addresses: both) == [])
+  }
+
+  @Test func anOverlayRanksLikeABridge() throws {
+    let addresses = ["10.40.0.2"]
+    #expect(
+      try intercepted(on: [own, bridge], local: [own, bridge], addresses: addresses) == ["db"])
+    var hidden = own
+    hidden.isInternal = true
+    #expect(try intercepted(on: [hidden, bridge], local: [bridge], addresses: addresses) == [])
+  }
+
+  @Test func aServiceBeatsALocalContainerOfItsName() throws {
+    let names = try intercepted(on: [own], local: [own], addresses: ["10.40.0.2"], isService: true)
+    #expect(names == ["db", "db.blog"])
+  }
+
+  @Test func aContainerWithoutTheResolverGetsTheRemoteNames() throws {
+    let names = try intercepted(on: [own], local: [], addresses: ["10.40.0.2"], hasResolver: false)
+    #expect(names == ["db", "db.blog"])
+  }
+}
