@@ -78,7 +78,7 @@ import Testing
         (#"{"options":{"gateway":"224.0.0.1"}}"#, "valid gateway"),
         (#"{"options":{"label.a b":"c"}}"#, "labels like"),
         (#"{"subnets":[{"subnet":"fd00::/64"}]}"#, "IPv6 is not enabled"),
-        (#"{"subnets":[{"subnet":"192.168.0.0/24"}]}"#, "is not within"),
+        (#"{"subnets":[{"subnet":"10.40.0.0/24"},{"subnet":"192.168.0.0/24"}]}"#, "is not within"),
         (#"{"subnets":[{"subnet":"10.40.0.0/31"}]}"#, "fewer than 4"),
         (ranged("0.10", "0.20"), "--ip-range"), (ranged("1.1", "1.127"), "--ip-range"),
         (ranged("0.127", "0.1"), "--ip-range"),

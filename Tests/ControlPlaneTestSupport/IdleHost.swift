@@ -33,6 +33,9 @@ extension IdleHost {
   package func socketRoute(to address: UnderlayAddress) throws(HostNetworkError) -> SocketRoute? {
     nil
   }
+  package func routes(
+    overlapping subnets: [IPv4Prefix]
+  ) throws(HostNetworkError) -> [IPv4Prefix: String] { [:] }
   package func ipsecPolicies() throws(HostNetworkError) -> [IPsecPolicy] { [] }
   package func addresses(ofName name: String) -> [UnderlayAddress] { [] }
   package func forgetNeighbours(
@@ -57,7 +60,9 @@ extension IdleHost {
   ) throws(HostNetworkError) -> any ContainerNetfilter { throw absent }
   package func hostEndNetfilter() throws(HostNetworkError) -> any HostEndNetfilter { throw absent }
   package func removeHostPair() throws(HostNetworkError) {}
-  package func give(_ address: IPv4Prefix, to link: Link) throws(HostNetworkError) {}
+  package func give(
+    _ address: IPv4Prefix, to link: Link, isFallback: Bool
+  ) throws(HostNetworkError) {}
   package func take(_ address: IPv4Prefix, from link: Link) throws(HostNetworkError) {}
   package func testFrameSender(of pair: HostVethPair) throws(HostNetworkError) -> TestFrameSender? {
     nil

@@ -16,14 +16,14 @@ import Testing
   private func texts(_ deferredEffects: [AllocatorWriteBarrier.DeferredEffect]) -> [String] {
     deferredEffects.map { deed in
       switch deed {
-      case .sendGossip(let payload, _): String(decoding: payload, as: UTF8.self)
+      case .sendGossip(let payload, _, _): String(decoding: payload, as: UTF8.self)
       case .answer(let number, _): "\(number)"
       }
     }
   }
 
   private func say(_ text: String) -> AllocatorWriteBarrier.DeferredEffect {
-    .sendGossip(Array(text.utf8), to: .everybody)
+    .sendGossip(Array(text.utf8), of: nil, to: .everybody)
   }
 
   @Test func whatFollowsFromNothingIsDoneAtOnce() {

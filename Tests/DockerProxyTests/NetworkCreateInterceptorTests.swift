@@ -11,7 +11,9 @@ import Testing
   private func ipam(after fields: String, driver: String = "weft") throws -> JSONValue? {
     let subnet = try #require(IPv4Prefix("10.41.77.0/24"))
     let body: String = #"{"Name":"shop","Driver":"\#(driver)"\#(fields)}"#
-    return try NetworkCreateInterceptor(driver: "weft") { _ in subnet }.rewrite(Array(body.utf8))
+    let range = try #require(IPv4Prefix("10.32.0.0/12"))
+    return try NetworkCreateInterceptor(driver: "weft", range: { range }, claim: { _ in subnet })
+      .rewrite(Array(body.utf8))
       .map { try JSONCoding.decode(JSONValue.self, from: Data($0))["IPAM"] }
   }
 
@@ -26,6 +28,16 @@ import Testing
     let ipam = try #require(try ipam(after: #","IPAM":{"Config":[{"Subnet":"10.40.0.0/24"}]}"#))
     #expect(ipam["Driver"].string == "weft" && ipam["Options"] == .null)
     #expect(ipam["Config"].elements.map { $0["Subnet"].string } == ["10.40.0.0/24"])
+  }
+
+  @Test(arguments: [
+    ("", "shop"), (#""Driver":"weft","#, "shop"), (#""Options":{"name":"mail"},"#, "mail"),
+  ])
+  func aSubnetOutsideTheRangeStaysAndGetsAName(fields: String, name: String) throws {
+    let config: String = #""Config":[{"Subnet":"fd00::/64"},{"Subnet":"172.22.1.0/24"}]"#
+    let ipam = try #require(try ipam(after: #","IPAM":{\#(fields)\#(config)}"#))
+    #expect(ipam["Driver"].string == "weft" && ipam["Options"]["name"].string == name)
+    #expect(ipam["Config"].elements.map { $0["Subnet"].string } == ["fd00::/64", "172.22.1.0/24"])
   }
 
   @Test func otherNetworksAreForwardedUnchanged() throws {

@@ -26,9 +26,13 @@ struct AddressPool: Hashable, Sendable {
   /// The part of `subnet` used for container addresses.
   let range: IPv4Prefix
   let requester: Requester
+  /// Whether the subnet was outside the allocation range when the pool was requested.
+  let isOutside: Bool
 
   /// The pool ID that Docker passes in later requests.
-  var identifier: String { "\(subnet) \(range) \(requester.rawValue)" }
+  var identifier: String {
+    "\(subnet) \(range) \(requester.rawValue)" + (isOutside ? " outside" : "")
+  }
 
   /// Returns `address` with the subnet's prefix length.
   func prefix(of address: IPv4Address) -> IPv4Prefix {
@@ -40,10 +44,12 @@ extension AddressPool {
   /// Parses a pool ID produced by `identifier`.
   init(identifier: String) throws(ServiceError) {
     let words = identifier.split(separator: " ").map(String.init)
-    guard words.count == 3, let subnet = IPv4Prefix(words[0]), let range = IPv4Prefix(words[1]),
+    let isOutside: Bool = words.last == "outside"
+    guard words.count == (isOutside ? 4 : 3), let subnet = IPv4Prefix(words[0]),
+      let range = IPv4Prefix(words[1]),
       let requester = Requester(rawValue: words[2])
     else { throw ServiceError(.invalidRequest, "there is no pool '\(identifier.prefix(64))'") }
-    self.init(subnet: subnet, range: range, requester: requester)
+    self.init(subnet: subnet, range: range, requester: requester, isOutside: isOutside)
   }
 }
 

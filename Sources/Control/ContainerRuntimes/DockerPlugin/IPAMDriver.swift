@@ -27,11 +27,14 @@ struct IPAMDriver: Sendable {
     var subnet: IPv4Prefix = named ?? allocation.defaultSubnet
     if scope == .local, let name = request.Options?[NetworkRequest.option] {
       subnet = try await control.claimNetwork(NetworkRequest(name: name, subnet: named))
-    }
-    guard allocation.range.covers(subnet) else {
+    } else if !allocation.range.covers(subnet) {
+      let advice: String =
+        ", so the network needs a name in the cluster: run `eval $(weft env)` first, or add "
+        + "--ipam-opt name=NAME (compose: ipam: {options: {name: NAME}})"
       throw ServiceError(
         .invalidRequest,
-        "\(subnet) is not within \(allocation.range), Weft's allocation range")
+        "\(subnet) is not within \(allocation.range), Weft's allocation range"
+          + (scope == .local ? advice : ""))
     }
     let range = try Self.subnet(request.SubPool) ?? subnet
     guard subnet.covers(range) else {
@@ -40,7 +43,8 @@ struct IPAMDriver: Sendable {
     try await control.checkNoOverlap(of: subnet, with: networks)
     let pool = AddressPool(
       subnet: subnet, range: range,
-      requester: scope == .local ? .engine : isManager ? .manager : .node)
+      requester: scope == .local ? .engine : isManager ? .manager : .node,
+      isOutside: !allocation.range.covers(subnet))
     // Without --subnet, Docker rejects a pool that overlaps a host route and retries forever.
     let isRouted: Bool = named == nil && !isManager ? await control.hasRoute(into: subnet) : false
     // Supply a dummy gateway so that Docker does not allocate one.
@@ -67,6 +71,13 @@ struct IPAMDriver: Sendable {
   ) async throws -> DockerPluginResponse.Address {
     if request.PoolID == Self.ipv6Pool { return try await ipv6Address(request, among: networks) }
     let pool = try AddressPool(identifier: request.PoolID)
+    // Without a ring, a claim would succeed without asking the other hosts.
+    if pool.isOutside, await !control.allocationRanges.contains(where: { $0.covers(pool.subnet) }) {
+      throw ServiceError(
+        .unavailable,
+        "the network with the subnet \(pool.subnet) is blocked or not yet restored; see "
+          + "`weft networks`")
+    }
     let holder = request.Options?.mac.flatMap { MACAddress($0) }.map(AddressOwnerReport.docker)
     guard let text = request.Address, !text.isEmpty else {
       guard let holder = pool.requester == .manager ? keeper(pool) : holder else {

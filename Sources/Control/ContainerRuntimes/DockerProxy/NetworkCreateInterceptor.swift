@@ -8,9 +8,12 @@ import IPAMAPI
 import Inet
 
 /// Completes a request for a Weft network that names no IPAM driver. Docker does not tell drivers a
-/// network's name, so the proxy obtains the subnet for that name.
+/// network's name, so the proxy obtains the subnet for that name. A subnet outside the allocation
+/// range gets the name as an option, with which the IPAM driver claims it.
 struct NetworkCreateInterceptor {
   let driver: String
+  /// Asks weftd for the allocation range.
+  let range: () throws(DockerError) -> IPv4Prefix
   /// Asks weftd for the subnet of a named network.
   let claim: (NetworkRequest) throws(DockerError) -> IPv4Prefix
 
@@ -27,14 +30,21 @@ struct NetworkCreateInterceptor {
       ["vlan", "parent"].allSatisfy({ body[anyCase: "Options"][$0] == .null })
     else { return nil }
     var ipam: JSONValue = body[anyCase: "IPAM"]
-    guard ["", "default"].contains(ipam[anyCase: "Driver"].string ?? "") else { return nil }
+    let givenDriver: String = ipam[anyCase: "Driver"].string ?? ""
+    guard ["", "default", driver].contains(givenDriver) else { return nil }
     ipam[anyCase: "Driver"] = .text(driver)
     let pools: [JSONValue] = ipam[anyCase: "Config"].elements
-    if pools.allSatisfy({ $0[anyCase: "Subnet"].string?.contains(":") == true }) {
-      let name: String = ipam[anyCase: "Options"][NetworkRequest.option].string ?? name
-      let subnet: IPv4Prefix = try claim(NetworkRequest(name: name))
-      // Compose 1 rejects a network whose driver options differ from the file, but not this option.
-      ipam[anyCase: "Options"][NetworkRequest.option] = .text(name)
+    let fixed: IPv4Prefix? = pools.compactMap { IPv4Prefix($0[anyCase: "Subnet"].string ?? "") }
+      .first
+    // Compose 1 rejects a network whose driver options differ from the file, but not this option.
+    let clusterName: String = ipam[anyCase: "Options"][NetworkRequest.option].string ?? name
+    if let fixed, try !range().covers(fixed) {
+      ipam[anyCase: "Options"][NetworkRequest.option] = .text(clusterName)
+    } else if givenDriver == driver {
+      return nil
+    } else if pools.allSatisfy({ $0[anyCase: "Subnet"].string?.contains(":") == true }) {
+      let subnet: IPv4Prefix = try claim(NetworkRequest(name: clusterName))
+      ipam[anyCase: "Options"][NetworkRequest.option] = .text(clusterName)
       ipam[anyCase: "Config"] = .list([.object(["Subnet": .text("\(subnet)")])] + pools)
     }
     body[anyCase: "IPAM"] = ipam
@@ -45,7 +55,11 @@ struct NetworkCreateInterceptor {
 extension NetworkCreateInterceptor {
   init(_ settings: ProxySettings) {
     let client = APIClient(socketPath: settings.daemonSocket)
-    self.init(driver: settings.driver) { (request) throws(DockerError) in
+    self.init(driver: settings.driver) { () throws(DockerError) in
+      do { return try client.call(API.allocation).range } catch {
+        throw DockerError(503, "\(error)")
+      }
+    } claim: { (request) throws(DockerError) in
       do { return try client.call(API.claimNetwork, request) } catch {
         throw DockerError(503, "\(error)")
       }

@@ -9,7 +9,7 @@ internal import Inet
 /// Docker knows only local containers. It therefore answers from the wrong network if the right one
 /// has the name only on another host, and answers a service's name with a replica. It also forwards
 /// unknown names to Weft only if the container has Weft's resolver. All other names stay with
-/// Docker, and so resolve while weftd is down (docs/internals/decisions/052-intercepted-names.md).
+/// Docker, and so resolve while weftd is down (docs/internals/decisions/053-intercepted-names.md).
 struct InterceptedNames {
   private struct Container: Equatable {
     let networking: DockerNetworking

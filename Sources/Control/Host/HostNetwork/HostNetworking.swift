@@ -36,6 +36,8 @@ package protocol HostNetworking: Sendable {
   ) throws(HostNetworkError) -> NextHopState
   /// Returns the route that a kernel socket would use, or nil if there is none.
   func socketRoute(to address: UnderlayAddress) throws(HostNetworkError) -> SocketRoute?
+  /// Describes a route that each subnet overlaps, if any; see `NetlinkSocket.routes(overlapping:)`.
+  func routes(overlapping subnets: [IPv4Prefix]) throws(HostNetworkError) -> [IPv4Prefix: String]
   /// Returns the host's IPsec policies in priority order.
   func ipsecPolicies() throws(HostNetworkError) -> [IPsecPolicy]
   /// Resolves a hostname with the system resolver. May block for a long time.
@@ -51,8 +53,9 @@ package protocol HostNetworking: Sendable {
   /// Creates the weft0 veth pair, or reuses an existing one.
   func makeHostPair(_ options: HostVethPair.Options) throws(HostNetworkError) -> HostVethPair
   func removeHostPair() throws(HostNetworkError)
-  /// Adds an address to a host interface, if missing, and sends gratuitous ARP.
-  func give(_ address: IPv4Prefix, to link: Link) throws(HostNetworkError)
+  /// Adds an address to a host interface, if missing, and sends gratuitous ARP. With `isFallback`,
+  /// any other route to the subnet can still be added, and takes precedence.
+  func give(_ address: IPv4Prefix, to link: Link, isFallback: Bool) throws(HostNetworkError)
   /// Removes an address from a host interface, if present.
   func take(_ address: IPv4Prefix, from link: Link) throws(HostNetworkError)
   /// Returns a sender of self-test frames from the host end, or nil if unsupported.
@@ -125,6 +128,15 @@ package protocol HostNetworking: Sendable {
   func removeSocketFile(at path: String)
   /// Creates a tap device, assigns its address and brings it up.
   func makeTap(_ options: Tap.Options) throws(HostNetworkError) -> Tap
+}
+
+extension HostNetworking {
+  /// Describes a route that a subnet overlaps, or may overlap if the routes cannot be read.
+  package func route(overlapping subnet: IPv4Prefix) -> String? {
+    do { return try routes(overlapping: [subnet])[subnet] } catch {
+      return "routes that cannot be read (\(error))"
+    }
+  }
 }
 
 /// A change to a container's interface or its attachment record.
@@ -238,6 +250,12 @@ package final class KernelHost: HostNetworking {
     try asking { (netlink) throws(HostNetworkError) in try netlink.socketRoute(to: address) }
   }
 
+  package func routes(
+    overlapping subnets: [IPv4Prefix]
+  ) throws(HostNetworkError) -> [IPv4Prefix: String] {
+    try asking { (netlink) throws(HostNetworkError) in try netlink.routes(overlapping: subnets) }
+  }
+
   package func ipsecPolicies() throws(HostNetworkError) -> [IPsecPolicy] {
     try xfrm.withLock { (xfrm) throws(HostNetworkError) in try xfrm?.ipsecPolicies() ?? [] }
   }
@@ -272,10 +290,12 @@ package final class KernelHost: HostNetworking {
 
   package func removeHostPair() throws(HostNetworkError) { try HostVethPair.remove() }
 
-  package func give(_ address: IPv4Prefix, to link: Link) throws(HostNetworkError) {
+  package func give(
+    _ address: IPv4Prefix, to link: Link, isFallback: Bool
+  ) throws(HostNetworkError) {
     try asking { (netlink) throws(HostNetworkError) in
       guard try !netlink.addresses(of: link.index).map(\.prefix).contains(address) else { return }
-      try netlink.addAddress(address, to: link.index)
+      try netlink.addAddress(address, to: link.index, metric: isFallback ? .max : nil)
     }
     // Sending fails while the interface is down, which is harmless.
     if let mac = link.mac {

@@ -46,15 +46,17 @@ extension NetlinkSocket {
     }
   }
 
-  /// Adds an address, and its subnet's broadcast address, to an interface.
+  /// Adds an address, and its subnet's broadcast address, to an interface. `metric` is that of the
+  /// route to the subnet.
   package mutating func addAddress(
-    _ prefix: IPv4Prefix, to interface: InterfaceIndex
+    _ prefix: IPv4Prefix, to interface: InterfaceIndex, metric: UInt32? = nil
   ) throws(HostNetworkError) {
     try checkInterfaceAddress(prefix)
     var message = addressMessage(
       RTM_NEWADDR, flags: NLM_F_CREATE | NLM_F_EXCL, prefix, interface)
     // /31 and /32 subnets have no broadcast address (RFC 3021).
     if prefix.length <= 30 { message.append(IFA_BROADCAST, prefix.broadcast) }
+    if let metric { message.append(IFA_RT_PRIORITY, metric) }
     try request(message, call: "RTM_NEWADDR", subject: prefix.description)
   }
 

@@ -32,6 +32,13 @@ package struct Route: Hashable, Sendable {
 
   package var isDefault: Bool { destination.length == 0 && kind == .unicast }
 
+  /// Whether the route leads to addresses of a subnet. Routes wider than a /8 do not count: VPNs
+  /// replace the default route with two halves.
+  package func overlaps(_ subnet: IPv4Prefix) -> Bool {
+    (kind == .unicast || kind == .local) && destination.length >= 8
+      && (destination.covers(subnet) || subnet.covers(destination))
+  }
+
   /// Parses an `RTM_NEWROUTE` or `RTM_DELROUTE` message. Returns nil unless it is IPv4.
   init?(_ reply: NetlinkReply) throws(HostNetworkError) {
     let call = "RTM_GETROUTE"
@@ -87,6 +94,26 @@ extension NetlinkSocket {
       else { return nil }
       return route
     }
+  }
+
+  /// Describes, for each subnet that has one, the widest overlapping route not through weft0.
+  mutating func routes(
+    overlapping subnets: [IPv4Prefix]
+  ) throws(HostNetworkError) -> [IPv4Prefix: String] {
+    let overlay: InterfaceIndex? = try link(named: FirewallRules.interface)?.index
+    let foreign: [Route] = try routes().filter { overlay == nil || $0.outInterface != overlay }
+    var found: [IPv4Prefix: String] = [:]
+    for subnet in subnets {
+      let overlapping: [Route] = foreign.filter { $0.overlaps(subnet) }
+      guard let route = overlapping.min(by: { $0.destination.length < $1.destination.length })
+      else { continue }
+      var text: String = "the route to \(route.destination)"
+      if let index = route.outInterface, let name = try link(at: index)?.name {
+        text += " through \(name)"
+      }
+      found[subnet] = text
+    }
+    return found
   }
 
   /// Adds an on-link route with metric 1, so that other routes to the prefix take precedence.

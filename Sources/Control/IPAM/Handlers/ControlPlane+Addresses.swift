@@ -5,6 +5,7 @@ internal import Dispatch
 internal import HostAPI
 internal import HostComponents
 internal import HostNetwork
+internal import IPAM
 package import IPAMAPI
 internal import IPAMComponents
 package import Inet
@@ -27,7 +28,8 @@ extension ControlPlane {
 
   /// Allocates or claims an address. A nil `timeout` waits indefinitely.
   ///
-  /// With a timeout, a claim fails at once unless the owning peer can be expected to respond.
+  /// With a timeout, a claim in the allocation range fails at once unless the owning peer can be
+  /// expected to respond.
   private func obtain(
     _ argument: AddressArgument, for holder: String, timeout: Duration?
   ) async throws(ControlPlaneError) -> AddressGrant {
@@ -66,7 +68,8 @@ extension ControlPlane {
     }
     settle()
     guard waiting[number] != nil, let timeout else { return }
-    if case .address = argument, let addresses = dispatcher.addresses,
+    if case .address(let prefix) = argument, !isInOutsideSubnet(prefix.address),
+      let addresses = dispatcher.addresses,
       !addresses.awaitsPeer(number, at: dependencies.clock()), !addresses.isSaving
     {
       return giveUp(number)
@@ -91,7 +94,7 @@ extension ControlPlane {
     var grants: [AddressGrant] = []
     do throws(ControlPlaneError) {
       for prefix in addresses {
-        grants.append(try await claim(prefix, for: holder))
+        grants.append(try await claim(prefix, for: holder, timeout: timeout))
       }
       for subnet in subnets {
         let argument = subnet.map { AddressArgument.subnet($0) } ?? .defaultSubnet
@@ -108,10 +111,14 @@ extension ControlPlane {
   ///
   /// If the owning peer is unreachable or holds a possibly stale lease, the address is used anyway
   /// and only ARP detects conflicts. `IPAMController` retries the claim while a container has the
-  /// address, and reports this in the status.
+  /// address, and reports this in the status. Subnets outside the allocation range make no such
+  /// exception: there the claim may wait for `timeout`, and must succeed.
   private func claim(
-    _ prefix: IPv4Prefix, for holder: String
+    _ prefix: IPv4Prefix, for holder: String, timeout: Duration
   ) async throws(ControlPlaneError) -> AddressGrant {
+    if isInOutsideSubnet(prefix.address) {
+      return try await obtain(.address(prefix), for: holder, timeout: timeout)
+    }
     let typed = AddressGrant(address: prefix, isNew: false)
     guard dispatcher.addresses?.hasRing == true else { return typed }
     do throws(ControlPlaneError) {
@@ -120,6 +127,10 @@ extension ControlPlane {
       guard IPAMController.isUsable(despite: error) else { throw error }
       return typed
     }
+  }
+
+  private func isInOutsideSubnet(_ address: IPv4Address) -> Bool {
+    dispatcher.addresses?.outsideSubnets.contains { $0.contains(address) } == true
   }
 
   private func giveBack(_ grants: [AddressGrant], of holder: String) {
@@ -168,8 +179,8 @@ extension ControlPlane {
     return try await finish(obtain(argument, for: holder, timeout: nil), for: holder)
   }
 
-  /// Claims a specific address, which the holder may already be using. An address outside the
-  /// allocation range is only recorded.
+  /// Claims a specific address, which the holder may already be using. An address outside
+  /// `allocationRanges` is only recorded.
   package func claim(
     _ address: IPv4Prefix, holder: String
   ) async throws(ControlPlaneError) {
@@ -241,6 +252,12 @@ extension ControlPlane {
 
   /// Returns the IPAM status, or nil if IPAM is not configured.
   package func allocationReport() -> AllocationReport? { dispatcher.allocationReport() }
+
+  /// The allocation range and the subnets of the named networks outside of it.
+  package var allocationRanges: [IPv4Prefix] {
+    guard let range = dispatcher.options.allocation?.settings.range else { return [] }
+    return [range] + (dispatcher.addresses?.outsideSubnets ?? [])
+  }
 
   package func addresses(of holder: String) -> [IPv4Prefix] {
     dispatcher.addresses?.addresses(of: holder) ?? []

@@ -12,6 +12,7 @@ internal import Mesh
 extension ControlPlane {
   /// How long podman has to store a network after its plugin has answered.
   private static let podmanTimeout: Duration = .seconds(10)
+  private static let agreementTimeout: Duration = .seconds(10)
 
   package func networkReports() -> [NetworkReport] { dispatcher.networks?.reports ?? [] }
 
@@ -27,8 +28,10 @@ extension ControlPlane {
     }
     cleanUpNetworks()
     let subnet: IPv4Prefix
+    defer { notify { networks.abandon(request.name, &$1) } }
     if let given = request.subnet {
       subnet = given
+      if !exists { try await agree(on: given, of: request.name, networks) }
     } else {
       subnet = try await agreeOnSubnet(of: request.name, networks)
     }
@@ -52,7 +55,6 @@ extension ControlPlane {
   ) async throws(ControlPlaneError) -> IPv4Prefix {
     let deadline: MeshInstant = dependencies.clock().advanced(by: NetworkRequest.timeout)
     notify { $0.addresses?.establish(at: dependencies.clock(), &$1) }
-    defer { notify { networks.abandon(name, &$1) } }
     repeat {
       guard let space: [AddressRange] = dispatcher.addresses?.reachableSpace else { continue }
       let subnet: IPv4Prefix? = try change { () throws(ControlPlaneError) in
@@ -64,6 +66,24 @@ extension ControlPlane {
     } while (try? await Task.sleep(for: .milliseconds(10))) != nil
       && dependencies.clock() < deadline
     throw .addressAwaited("too few hosts have answered to choose a subnet for the network \(name)")
+  }
+
+  /// Waits until the other hosts accept a subnet outside the allocation range.
+  private func agree(
+    on subnet: IPv4Prefix, of name: String, _ networks: NetworkController
+  ) async throws(ControlPlaneError) {
+    let deadline: MeshInstant = dependencies.clock().advanced(by: Self.agreementTimeout)
+    while true {
+      let obstacle: String? = try change { () throws(ControlPlaneError) in
+        try dispatcher.run { outbox throws(ControlPlaneError) in
+          try networks.propose(name, at: subnet, at: dependencies.clock(), &outbox)
+        }
+      }
+      guard let obstacle else { return }
+      notify { $0.addresses?.establish(at: dependencies.clock(), &$1) }
+      guard dependencies.clock() < deadline, (try? await Task.sleep(for: .milliseconds(10))) != nil
+      else { throw .alreadyAttached("the network \(name) cannot have \(subnet): \(obstacle)") }
+    }
   }
 
   /// Replaces the subnets of Docker's Weft networks, named or not.

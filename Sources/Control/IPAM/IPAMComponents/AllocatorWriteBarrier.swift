@@ -12,7 +12,7 @@ internal import Store
 struct AllocatorWriteBarrier {
   /// An effect that is visible to peers or clients.
   enum DeferredEffect {
-    case sendGossip([UInt8], to: GossipRecipients)
+    case sendGossip([UInt8], of: SubnetRingID?, to: GossipRecipients)
     /// Completes the request with this ID.
     case answer(UInt64, Result<IPv4Prefix, AddressError>)
   }

@@ -11,16 +11,16 @@ internal import Store
 
 /// Allocates cluster-unique IP addresses and tracks their owners.
 ///
-/// It feeds events to `AddressAllocator`, which coordinates with other hosts, and withholds the
+/// It feeds events to `AllocatorSet`, which coordinates with other hosts, and withholds the
 /// results until they are durable (`AllocatorWriteBarrier`). A container keeps its addresses while
 /// attached, and for a grace period after it exits (`AddressLeases`).
 package final class IPAMController: Component {
   /// Weave Net's channel name, so that its routers share the same ring.
   static let channel = GossipChannel("IPallocation")
-  package static let channels = [channel]
+  package static let channels = [channel, SubnetRingGossip.channel]
 
   private let dependencies: Dependencies
-  private var allocator: AddressAllocator
+  private var allocator: AllocatorSet
   private var pendingWrites = AllocatorWriteBarrier()
   private var leases: AddressLeases
   /// Pending requests, keyed by request ID.
@@ -37,6 +37,8 @@ package final class IPAMController: Component {
   private var isClaiming = false
   /// The peers that own address ranges, as last announced to other components.
   private var rangeOwners: Set<PeerName> = []
+  /// The subnets in which the host keeps its addresses allocated although weft0 lacks them.
+  private var colliding: [IPv4Prefix] = []
 
   private struct PendingAllocation {
     let holder: String
@@ -51,16 +53,16 @@ package final class IPAMController: Component {
   /// Restores the saved IPAM state for the peer `name`.
   package init(
     _ options: AllocationOptions, name: PeerName, nickname: String,
-    saved: SavedAllocatorState, random: any RandomNumberGenerator & Sendable,
-    _ dependencies: Dependencies
+    saved: SavedAllocatorState, subnetRings: [SubnetRingID: [String: PersistedRingRow]],
+    random: any RandomNumberGenerator & Sendable, _ dependencies: Dependencies
   ) {
     self.dependencies = dependencies
     var random = random
     let now = dependencies.clock()
     let uid = UInt64.random(in: 1 ... .max, using: &random)
-    allocator = AddressAllocator(
-      options.settings, name: name, uid: uid, nickname: nickname, saved: saved, random: random,
-      now: now.time)
+    allocator = AllocatorSet(
+      options.settings, name: name, uid: uid, nickname: nickname, saved: saved,
+      subnetRings: subnetRings, random: random, now: now.time)
     leases = AddressLeases(allocator.held, at: now)
     exposed = allocator.addresses(of: AddressOwnerReport.host)
     if let range = saved.allocationRange, range != AddressRange(options.settings.range) {
@@ -76,22 +78,32 @@ package final class IPAMController: Component {
     allocator.deadline.map { MeshInstant(nanoseconds: UInt64(clamping: $0.nanoseconds)) }
   }
 
-  package func nickname(of peer: PeerName) -> String { allocator.nickname(of: peer) }
+  package func nickname(of peer: PeerName) -> String { allocator.main.nickname(of: peer) }
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
     case .gossipDelivered(let message) where message.channel == Self.channel:
       handle(message, at: now, &outbox)
-    case .stateWanted(Self.channel, let audience): emitState(to: audience, at: now)
-    case .digestWanted(Self.channel): outbox.send(.peers(.digest(Self.channel, digest(at: now))))
+    case .gossipDelivered(let message) where message.channel == SubnetRingGossip.channel:
+      handleSubnetRing(message, at: now, &outbox)
+    case .stateWanted(Self.channel, let audience): emitState(of: nil, to: audience, at: now)
+    case .stateWanted(SubnetRingGossip.channel, let audience):
+      for ring in allocator.rings where audience.lacks(ring.bucket) {
+        emitState(of: ring, to: audience, at: now)
+      }
+    case .digestWanted(Self.channel):
+      outbox.send(.peers(.digest(Self.channel, digest(of: [nil], at: now))))
+    case .digestWanted(SubnetRingGossip.channel):
+      outbox.send(.peers(.digest(SubnetRingGossip.channel, digest(of: allocator.rings, at: now))))
+    case .routeCollisions(let routes): colliding = Array(routes.keys)
     case .configured(let options):
       if let settings = options.allocation?.settings {
-        allocator.setTakeover(after: settings.takesOverAfter)
+        allocator.withEach { $0.setTakeover(after: settings.takesOverAfter) }
       }
-    case .peersFound(let peers): allocator.peersFound(peers)
-    case .peersRemoved(let peers): allocator.setRevoked(peers)
+    case .peersFound(let peers): allocator.withEach { $0.peersFound(peers) }
+    case .peersRemoved(let peers): allocator.withEach { $0.setRevoked(peers) }
     case .peersForgotten(let peers), .peersRestarting(let peers):
-      allocator.peersForgotten(peers, at: now.time)
+      allocator.withEach { $0.peersForgotten(peers, at: now.time) }
     case .attached(let report) where !DockerEndpoint.isSwarms(report):
       track(
         AddressLeases.Lease(holder: leases.holder(of: report), addresses: report.addresses),
@@ -103,9 +115,12 @@ package final class IPAMController: Component {
         behind: report.hostInterface, isWanted: isWanted && !report.isDockerEndpoint, at: now)
       for address in gone { release(address, of: holder, at: now) }
     case .hostAddresses(let prefixes):
+      let withdrawn: [IPv4Prefix] = addresses(of: AddressOwnerReport.host).filter { held in
+        colliding.contains { $0.contains(held.address) }
+      }
       track(
-        AddressLeases.Lease(holder: AddressOwnerReport.host, addresses: prefixes), behind: "weft0",
-        at: now)
+        AddressLeases.Lease(holder: AddressOwnerReport.host, addresses: prefixes + withdrawn),
+        behind: "weft0", at: now)
     case .serviceAddressesChanged(let changes):
       for (name, prefix) in changes {
         let previous: IPv4Prefix? = services[name]
@@ -120,11 +135,12 @@ package final class IPAMController: Component {
       }
       for (address, holder) in leases.due(at: now) { release(address, of: holder, at: now) }
       pendingWrites.tryAgain(at: now)
-      let owners: Set<PeerName> = allocator.rangeOwners
+      let owners = Set<PeerName>(allocator.all.flatMap(\.rangeOwners))
       if owners != rangeOwners { outbox.send(.rangeOwners(owners)) }
       rangeOwners = owners
     case .minute: claimAgain(at: now)
-    case .due: if let deadline, deadline <= now { allocator.tick(at: now.time) }
+    case .due:
+      allocator.withEach { if let due = $0.deadline, due <= now.time { $0.tick(at: now.time) } }
     default: return
     }
     claimServiceAddresses(at: now, &outbox)
@@ -151,42 +167,73 @@ package final class IPAMController: Component {
   private func handle(
     _ message: GossipMessage, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
-    do throws(AddressError) {
-      try allocator.handle(
-        message.payload, GossipDeliveryMode(message.way), from: message.source, at: now.time)
-    } catch {
-      return outbox.send(.peers(.refuse(message, problem: error.description)))
-    }
+    guard accept(message.payload, of: nil, in: message, at: now, &outbox) else { return }
     // Only broadcasts are relayed. Other updates spread through periodic gossip.
-    if message.way == .broadcast { emitState(to: message.onward, at: now) }
+    if message.way == .broadcast { emitState(of: nil, to: message.onward, at: now) }
   }
 
-  private func emitState(to audience: GossipRecipients, at now: MeshInstant) {
+  private func handleSubnetRing(
+    _ message: GossipMessage, at now: MeshInstant, _ outbox: inout EventOutbox
+  ) {
+    guard let gossip = SubnetRingGossip(bytes: message.payload) else {
+      return outbox.send(.peers(.refuse(message, problem: "invalid ID of an address ring")))
+    }
+    guard accept(gossip.payload, of: gossip.ring, in: message, at: now, &outbox),
+      message.way == .broadcast
+    else { return }
+    // Unchanged, because this host may not know the network yet.
+    outbox.send(.peers(.sendGossip(message.channel, message.payload, to: message.onward)))
+  }
+
+  /// Passes a payload to its ring, if that is known. Returns false after refusing the message.
+  private func accept(
+    _ payload: [UInt8], of ring: SubnetRingID?, in message: GossipMessage, at now: MeshInstant,
+    _ outbox: inout EventOutbox
+  ) -> Bool {
+    do throws(AddressError) {
+      try allocator.with(ring) { (one) throws(AddressError) in
+        try one.handle(payload, GossipDeliveryMode(message.way), from: message.source, at: now.time)
+      }
+      return true
+    } catch {
+      outbox.send(.peers(.refuse(message, problem: error.description)))
+      return false
+    }
+  }
+
+  private func emitState(
+    of ring: SubnetRingID?, to audience: GossipRecipients, at now: MeshInstant
+  ) {
+    let time: Int = dependencies.wallClock()
     // Do not queue gossip without bound while the store is failing. It will be requested again.
-    guard pendingWrites.problem == nil else { return }
-    let state = allocator.state(at: now.time, wallClock: dependencies.wallClock())
+    guard pendingWrites.problem == nil,
+      let state = allocator.with(ring, { $0.state(at: now.time, wallClock: time) })
+    else { return }
     // Encoding the state bumps versions, which must be durable before any peer sees them.
     collect()
-    pendingWrites.add(.sendGossip(state, to: audience))
+    pendingWrites.add(.sendGossip(state, of: ring, to: audience))
   }
 
-  /// The whole IPAM state is a single digest item.
-  private func digest(at now: MeshInstant) -> GossipDigest {
-    var hash = GossipHash()
-    hash.add(bytes: allocator.comparableState(at: now.time))
+  /// The whole state of a ring is a single digest item.
+  private func digest(of rings: [SubnetRingID?], at now: MeshInstant) -> GossipDigest {
     var digest = GossipDigest()
-    digest.insert(hash.value, into: 0)
+    for ring in rings {
+      var hash = GossipHash()
+      hash.add(bytes: allocator.with(ring) { $0.comparableState(at: now.time) } ?? [])
+      digest.insert(hash.value, into: ring?.bucket ?? 0)
+    }
     return digest
   }
 
   /// Moves the allocator's effects into `pendingWrites`.
   private func collect() {
-    for effect in allocator.takeEffects() {
+    for (ring, effect) in allocator.takeEffects() {
       switch effect {
-      case .save(let change): pendingWrites.add(StoreChange(change))
-      case .sendToAll(let payload): pendingWrites.add(.sendGossip(payload, to: .everybody))
+      case .save(let change): pendingWrites.add(StoreChange(change, of: ring))
+      case .sendToAll(let payload):
+        pendingWrites.add(.sendGossip(payload, of: ring, to: .everybody))
       case .sendGossip(let peer, let payload):
-        pendingWrites.add(.sendGossip(payload, to: .peer(peer)))
+        pendingWrites.add(.sendGossip(payload, of: ring, to: .peer(peer)))
       case .answer(let number, let result): pendingWrites.add(.answer(number, result))
       }
     }
@@ -194,7 +241,7 @@ package final class IPAMController: Component {
 
   /// Runs the effects that are ready and starts the next store write.
   private func settle(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    if allocator.hasRing { beginClaiming(at: now) }
+    if hasRing { beginClaiming(at: now) }
     repeat {
       collect()
       for deed in pendingWrites.takeDeferredEffects() { execute(deed, at: now, &outbox) }
@@ -206,7 +253,10 @@ package final class IPAMController: Component {
     _ deed: AllocatorWriteBarrier.DeferredEffect, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
     switch deed {
-    case .sendGossip(let payload, let audience):
+    case .sendGossip(let payload, let ring?, let audience):
+      let bytes: [UInt8] = SubnetRingGossip(ring: ring, payload: payload).bytes
+      outbox.send(.peers(.sendGossip(SubnetRingGossip.channel, bytes, to: audience)))
+    case .sendGossip(let payload, nil, let audience):
       outbox.send(.peers(.sendGossip(Self.channel, payload, to: audience)))
     case .answer(let number, let result):
       guard let order = orders.removeValue(forKey: number) else { return }
@@ -278,7 +328,7 @@ package final class IPAMController: Component {
     for (number, order) in orders
     where order.isPresent && order.claimed == address && order.holder == holder {
       orders[number] = nil
-      allocator.cancel(request: number)
+      allocator.withEach { $0.cancel(request: number) }
     }
     allocator.release(address, of: holder, at: now.time)
   }
@@ -328,7 +378,7 @@ package final class IPAMController: Component {
     let reason =
       pendingWrites.problem
       ?? allocator.report(at: now.time).waiting.first { $0.request == number }?.explanation
-    allocator.cancel(request: number)
+    allocator.withEach { $0.cancel(request: number) }
     if let unseen = pendingWrites.withdraw(number), !order.before.contains(unseen) {
       release(unseen.address, of: AddressOwnerReport.holder(order.holder, of: unseen), at: now)
     }
@@ -372,12 +422,33 @@ package final class IPAMController: Component {
     settle(at: now, &outbox)
   }
 
-  package func reserve(_ subnets: Set<IPv4Prefix>) { allocator.reservedSubnets = subnets }
+  package func reserve(_ subnets: Set<IPv4Prefix>) {
+    allocator.with(nil) { $0.reservedSubnets = subnets }
+  }
 
   /// Starts establishing the IPAM ring, unless it exists.
   package func establish(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    allocator.establish(at: now.time)
+    allocator.with(nil) { $0.establish(at: now.time) }
     settle(at: now, &outbox)
+  }
+
+  /// Replaces the rings outside the allocation range, and claims the addresses in use in new ones.
+  package func setRings(_ rings: [SubnetRingID], at now: MeshInstant, _ outbox: inout EventOutbox) {
+    for held in allocator.setRings(rings, at: now.time) {
+      claim([held.prefix], of: held.holder, at: now)
+    }
+    settle(at: now, &outbox)
+  }
+
+  /// Obtains a subnet's ring from the peers. If `isNew`, creates the ring unless this host has it.
+  package func establish(
+    _ ring: SubnetRingID, isNew: Bool, at now: MeshInstant, _ outbox: inout EventOutbox
+  ) {
+    // Addresses in use must be claimed before the ring can serve a request.
+    beginClaiming(at: now)
+    allocator.with(ring) { if isNew { $0.seed(at: now.time) } else { $0.join(at: now.time) } }
+    establish(at: now, &outbox)
+    claimServiceAddresses(at: now, &outbox)
   }
 
   /// Transfers this host's ranges and stops allocating. Returns the receiving peer, if any.
@@ -395,7 +466,7 @@ package final class IPAMController: Component {
       throw .alreadyAttached(
         "\(held.prefix.address) is in use: \(held.holder) has it; detach or release it first")
     }
-    let heir = allocator.leave(at: now.time)
+    let heir: PeerName? = allocator.withEach { $0.leave(at: now.time) }[0]
     settle(at: now, &outbox)
     return heir
   }
@@ -405,8 +476,10 @@ package final class IPAMController: Component {
     _ text: String, at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> (peer: PeerName, count: UInt64) {
     do throws(AddressError) {
-      let peer = try allocator.peer(called: text)
-      let count = try allocator.takeOver(peer, at: now.time)
+      let peer = try allocator.main.peer(called: text)
+      let count: UInt64 = try allocator.withEach { (one) throws(AddressError) in
+        try one.takeOver(peer, at: now.time)
+      }.reduce(0, +)
       settle(at: now, &outbox)
       return (peer, count)
     } catch {
@@ -419,13 +492,16 @@ package final class IPAMController: Component {
 
 extension IPAMController {
   /// Whether the allocation range has been divided among the hosts.
-  package var hasRing: Bool { allocator.hasRing }
+  package var hasRing: Bool { allocator.main.hasRing }
+
+  /// The subnets outside the allocation range in which the hosts allocate addresses.
+  package var outsideSubnets: [IPv4Prefix] { allocator.rings.map(\.subnet) }
 
   /// See `AddressAllocator.reachableSpace`.
-  package var reachableSpace: [AddressRange]? { allocator.reachableSpace }
+  package var reachableSpace: [AddressRange]? { allocator.main.reachableSpace }
 
   /// Whether peers have learned that this host has given up its ranges.
-  package var isHandedOver: Bool { allocator.isHandedOver }
+  package var isHandedOver: Bool { allocator.all.allSatisfy(\.isHandedOver) }
 
   /// Whether a store write is in progress.
   package var isSaving: Bool { pendingWrites.isWriting }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import APICore
+internal import Components
 internal import FoundationEssentials
 package import IPAM
 internal import Inet
@@ -19,6 +20,35 @@ extension StoreChange {
       let row = change.row.map { row in Array((try? JSONCoding.compact(row)) ?? Data()) }
       self = .ring(key: change.key, row)
     }
+  }
+}
+
+extension StoreChange {
+  /// The rows of other rings than the allocation range's are records, which older versions ignore.
+  init(_ change: AllocatorStateChange, of ring: SubnetRingID?) {
+    if let ring, case .ring(let change) = change {
+      self.init(.subnetRing, "\(ring) \(change.key)", change.row)
+    } else {
+      self.init(change)
+    }
+  }
+}
+
+extension StoredState {
+  /// Returns the rows of the rings outside the allocation range.
+  package func subnetRings(
+    from path: String
+  ) throws(StoreError) -> [SubnetRingID: [String: PersistedRingRow]] {
+    var rings: [SubnetRingID: [String: PersistedRingRow]] = [:]
+    let rows: [String: PersistedRingRow] = try records(.subnetRing, from: path)
+    for (name, row) in rows {
+      let parts: [String] = name.split(separator: " ", maxSplits: 1).map(String.init)
+      guard parts.count == 2, let ring = SubnetRingID(parts[0]) else {
+        throw .damaged(path, "the subnet ring \"\(name)\" cannot be read")
+      }
+      rings[ring, default: [:]][parts[1]] = row
+    }
+    return rings
   }
 }
 

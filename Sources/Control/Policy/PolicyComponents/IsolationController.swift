@@ -22,6 +22,8 @@ package final class IsolationController: Component {
   private var hostAddresses: [IPv4Prefix] = []
   /// The subnets of named networks that overlap an older one. Their traffic is dropped.
   private var blocked: Set<IPv4Prefix> = []
+  /// The subnets of the cluster's named networks outside `range`.
+  private var outside: Set<IPv4Prefix> = []
   private var lastEmitted = IsolationRules()
   /// Whether a `Message.isolationDue` is queued. Startup restores hundreds of containers at once.
   private var isDue: Bool = false
@@ -48,6 +50,13 @@ package final class IsolationController: Component {
   package func block(_ subnets: Set<IPv4Prefix>, _ outbox: inout EventOutbox) {
     guard subnets != blocked else { return }
     blocked = subnets
+    updateRules(&outbox)
+  }
+
+  /// Treats these subnets like the IPAM range: their addresses belong to containers.
+  package func isolate(_ subnets: Set<IPv4Prefix>, _ outbox: inout EventOutbox) {
+    guard subnets != outside else { return }
+    outside = subnets
     updateRules(&outbox)
   }
 
@@ -91,7 +100,7 @@ package final class IsolationController: Component {
 
   /// Returns the configured subnets and those of `addresses`, omitting nested ones.
   private func subnets(_ addresses: [IPv4Prefix]) -> [IPv4Prefix] {
-    let all = addresses + options.subnets + [range].compactMap(\.self)
+    let all = addresses + options.subnets + Array(outside) + [range].compactMap(\.self)
     let known = Set(all.map(\.subnet))
       .sorted { ($0.address.bits, $0.length) < ($1.address.bits, $1.length) }
     var widest: [IPv4Prefix] = []

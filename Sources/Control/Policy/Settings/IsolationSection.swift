@@ -30,8 +30,8 @@ package final class IsolationSchema: SectionSchema {
       return .good(prefix)
     }, default: [], reload: .always,
     help: """
-      Subnets outside `ipam.range` that contain containers of other hosts. Any other source \
-      address counts as a machine behind a router and can reach every container.
+      Subnets outside `ipam.range` and named networks that contain containers of other hosts. Any \
+      other source address counts as a machine behind a router and can reach every container.
       """)
 
   package let ipv6Prefixes: Setting<[IPv6Subnet]> = Setting(

@@ -81,6 +81,11 @@ package indirect enum Event {
 
   /// All overlay addresses that IPAM has allocated to the host itself.
   case hostAddresses([IPv4Prefix])
+  /// The subnets of all named networks outside the allocation range. They do not overlap.
+  case outsideSubnets([IPv4Prefix])
+  /// Describes the host's routes that overlap such subnets, by subnet. The host's addresses in
+  /// these subnets stay allocated, but are missing from weft0 and `hostAddresses`.
+  case routeCollisions([IPv4Prefix: String])
 
   // MARK: Gossip and membership
 

@@ -3,6 +3,7 @@
 package import Forwarding
 package import HealthChecks
 package import HostNetwork
+package import IPAM
 package import Inet
 package import Store
 
@@ -29,9 +30,15 @@ package indirect enum Message {
   case isolationDue
   /// For `IsolationController`: local named networks that overlap an older network.
   case blockedSubnets(Set<IPv4Prefix>)
+  /// For `IsolationController`: the claimed and proposed subnets outside the allocation range.
+  case isolatedSubnets(Set<IPv4Prefix>)
+  /// For `IPAMController`: the rings of all named networks outside the allocation range.
+  case subnetRings([SubnetRingID])
+  /// For `IPAMController`: this host uses the ring, and if `isNew` is the one to create it.
+  case ringWanted(SubnetRingID, isNew: Bool)
   /// For `IPAMController`: the subnets of all named networks.
   case reservedSubnets(Set<IPv4Prefix>)
-  /// For `NetworkController`: the hosts that own a part of the allocation range.
+  /// For `NetworkController`: the hosts that own a part of any address ring.
   case rangeOwners(Set<PeerName>)
   /// For `ClusterComponents`: the replicator has built a new view.
   case clusterViewChanged

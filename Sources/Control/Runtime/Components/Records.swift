@@ -20,6 +20,8 @@ package enum StoreRecordKind: String, Sendable {
   case dockerContainer = "docker container"
   /// `HostNetworkClaims`, keyed by peer name.
   case networkClaims = "network claims"
+  /// A `PersistedRingRow` of a subnet outside the allocation range, keyed by `SUBNET@CREATED KEY`.
+  case subnetRing = "subnet ring"
   /// The subnet of a named network, keyed by its name in podman.
   case podmanNetwork = "podman network"
   /// The `ContainerDeclaration` of a Docker container with Weft's labels, keyed by short ID.

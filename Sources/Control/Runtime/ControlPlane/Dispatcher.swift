@@ -6,6 +6,7 @@ internal import DNSComponents
 internal import Forwarding
 internal import ForwardingComponents
 internal import HostComponents
+internal import HostNetwork
 internal import IPAM
 internal import IPAMComponents
 internal import Inet
@@ -76,11 +77,16 @@ final class Dispatcher {
       let name = mesh.name
     {
       addresses = IPAMController(
-        allocation, name: name, nickname: mesh.nickname, saved: saved.addresses, random: random,
-        dependencies)
+        allocation, name: name, nickname: mesh.nickname, saved: saved.addresses,
+        subnetRings: saved.subnetRings, random: random, dependencies)
       networks = NetworkController(
         allocation.settings, name: name, nickname: mesh.nickname, saved: saved.networks,
-        logger: dependencies.logger, at: dependencies.clock(), wallClock: dependencies.wallClock)
+        logger: dependencies.logger, at: dependencies.clock(), wallClock: dependencies.wallClock,
+        route: dependencies.host.route(overlapping:),
+        title: { [addresses] peer in
+          let nickname: String = addresses?.nickname(of: peer) ?? ""
+          return nickname.isEmpty ? "\(peer)" : nickname
+        })
     }
     if let names = options.names, let mesh = options.mesh, let name = mesh.name {
       self.names = DNSController(
@@ -138,6 +144,10 @@ final class Dispatcher {
       secondaryInterfaces.vlanAttachmentChanged()
     case .isolationDue: isolation.updateRules(&outbox)
     case .blockedSubnets(let subnets): isolation.block(subnets, &outbox)
+    case .isolatedSubnets(let subnets): isolation.isolate(subnets, &outbox)
+    case .subnetRings(let rings): addresses?.setRings(rings, at: now, &outbox)
+    case .ringWanted(let ring, let isNew):
+      addresses?.establish(ring, isNew: isNew, at: now, &outbox)
     case .reservedSubnets(let subnets): addresses?.reserve(subnets)
     case .rangeOwners(let owners): networks?.setRangeOwners(owners, &outbox)
     case .names(let request): names?.handle(request, &outbox)

@@ -16,6 +16,7 @@ extension ControlPlane {
   /// The state persisted by the previous run.
   package struct SavedState: Sendable {
     var addresses = SavedAllocatorState()
+    var subnetRings: [SubnetRingID: [String: PersistedRingRow]] = [:]
     /// The peers to dial.
     var targets = StoredPeerTargets(configured: [], wanted: [])
     var networks = SavedNetworks()
@@ -35,6 +36,7 @@ extension ControlPlane {
     /// Decodes the contents of the store at `path`.
     package init(_ stored: StoredState, from path: String) throws(StoreError) {
       addresses = try SavedAllocatorState(stored, from: path)
+      subnetRings = try stored.subnetRings(from: path)
       networks = try SavedNetworks(stored, from: path)
       targets = stored.targets
       peers = SavedPeers(stored, from: path)

@@ -121,10 +121,15 @@ struct NetavarkNetwork {
   }
 
   /// In a cluster created by `weft init`, a network without a subnet is a named network. Elsewhere
-  /// other hosts may already have such a network in the default subnet.
+  /// other hosts may already have such a network in the default subnet. A subnet outside the
+  /// allocation range always needs a name.
   private func impliedClaim(
     of network: JSONValue, _ allocation: AllocationReport
   ) throws -> NetworkRequest? {
+    if let subnet = subnets.first?.prefix, !allocation.range.covers(subnet) {
+      let name: String = network["name"].string ?? ""
+      return NetworkRequest(name: name, subnet: subnet, podman: name)
+    }
     guard subnets.isEmpty, network["ipam_options"]["driver"] != .text("weft"),
       allocation.defaultSubnet != allocation.range, let name = network["name"].string,
       try client.call(API.status).mesh?.membership != nil
@@ -209,11 +214,11 @@ struct NetavarkNetwork {
         accepted: "weftd an address range (ipam.range) first")
     }
     let whole: IPv4Prefix = allocation.range
-    for one in subnets.map(\.prefix) where !whole.contains(one.network) || one.length < whole.length
-    {
+    // A named network has one subnet.
+    for one in subnets.map(\.prefix) where !whole.covers(one) && subnets.count > 1 {
       throw RequestValidationError(
         "\(one) is not within \(whole), Weft's allocation range",
-        accepted: "a --subnet of that range, or none")
+        accepted: "only one --subnet, or several of that range")
     }
   }
 }

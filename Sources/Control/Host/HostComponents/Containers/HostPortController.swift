@@ -34,6 +34,12 @@ package final class HostPortController: Component {
   private var problem: String?
   /// The addresses assigned by Weft, restored whenever weft0 is recreated.
   private var exposed: [IPv4Prefix] = []
+  /// The subnets of named networks outside the allocation range.
+  private var outsideSubnets: [IPv4Prefix] = []
+  /// The last value sent in `Event.routeCollisions`.
+  private var collisions: [IPv4Prefix: String] = [:]
+  /// The addresses that are kept off weft0 because of `collisions`.
+  private var withdrawn: [IPv4Prefix] = []
   /// The last value sent in `Event.overlayAddresses`.
   private var reportedAddresses: [IPv4Prefix] = []
   /// The ARP socket on weft0; nil while weft0 is missing or the socket cannot be opened.
@@ -69,7 +75,13 @@ package final class HostPortController: Component {
     case .portOpened(.host, _): applyFaults()
     case .hostChanged(let events):
       if events.contains(where: isConcern) { track(&outbox) }
+      if events.contains(where: mayChangeCollisions) { yieldToRoutes(&outbox) }
       emitAddresses(&outbox)
+    case .outsideSubnets(let subnets):
+      let former: [IPv4Prefix] = outsideSubnets
+      outsideSubnets = subnets
+      yieldToRoutes(leaving: former.filter { !outsideSubnets.contains($0) }, &outbox)
+    case .minute: yieldToRoutes(&outbox)
     case .portClosing(.host):
       dependencies.closePort(.host)
       track(&outbox)
@@ -160,8 +172,17 @@ package final class HostPortController: Component {
   /// Adds addresses to weft0 and keeps them assigned.
   package func expose(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
     guard let end = pair?.host else { throw .host(.interfaceMissing(name: "weft0")) }
+    for prefix in prefixes {
+      guard let route: String = collision(with: prefix) else { continue }
+      throw .alreadyAttached(
+        "this host takes no address in \(prefix.subnet), which overlaps \(route): remove the "
+          + "route, or create the network again with another subnet")
+    }
     for prefix in prefixes where !addresses.contains(prefix.address) {
-      do { try dependencies.host.give(prefix, to: end) } catch { throw .host(error) }
+      let isOutside: Bool = outsideSubnets.contains { $0.contains(prefix.address) }
+      do { try dependencies.host.give(prefix, to: end, isFallback: isOutside) } catch {
+        throw .host(error)
+      }
       dependencies.logger.info("exposed", metadata: ["address": "\(prefix)"])
     }
     exposed += prefixes.filter { !exposed.contains($0) }
@@ -169,9 +190,9 @@ package final class HostPortController: Component {
 
   /// Removes exposed addresses from weft0, or all of them if empty. Returns those removed.
   package func hide(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) -> [IPv4Prefix] {
-    let hidden =
-      prefixes.isEmpty
-      ? exposed : exposed.filter { one in prefixes.contains { $0.address == one.address } }
+    let hidden: [IPv4Prefix] = (exposed + withdrawn).filter { one in
+      prefixes.isEmpty || prefixes.contains { $0.address == one.address }
+    }
     guard !hidden.isEmpty || prefixes.isEmpty else {
       throw .request(
         RequestValidationError(
@@ -183,6 +204,7 @@ package final class HostPortController: Component {
         do { try dependencies.host.take(prefix, from: end) } catch { throw .host(error) }
       }
       exposed.removeAll { $0 == prefix }
+      withdrawn.removeAll { $0 == prefix }
     }
     return hidden
   }
@@ -199,9 +221,61 @@ package final class HostPortController: Component {
 
   /// Restores previously exposed addresses and logs any failure.
   private func exposeAgain(_ prefixes: [IPv4Prefix]) {
-    do throws(ControlPlaneError) { try expose(prefixes) } catch {
+    let colliding: [IPv4Prefix] = prefixes.filter { collision(with: $0) != nil }
+    withdrawn += colliding.filter { !withdrawn.contains($0) }
+    remove(colliding)
+    do throws(ControlPlaneError) { try expose(prefixes.filter { !colliding.contains($0) }) } catch {
       dependencies.logger.error("not exposed", metadata: ["problem": "\(error)"])
     }
+  }
+
+  /// Removes addresses from weft0 and logs any failure.
+  private func remove(_ prefixes: [IPv4Prefix]) {
+    exposed.removeAll(where: prefixes.contains)
+    guard let end = pair?.host else { return }
+    for prefix in prefixes {
+      do { try dependencies.host.take(prefix, from: end) } catch {
+        dependencies.logger.error("not hidden", metadata: ["problem": "\(error)"])
+      }
+    }
+  }
+
+  // MARK: Subnets outside the allocation range
+
+  private func collision(with prefix: IPv4Prefix) -> String? {
+    collisions.first { $0.key.contains(prefix.address) }?.value
+  }
+
+  private func mayChangeCollisions(_ event: NetworkEvent) -> Bool {
+    switch event {
+    case .routeChanged(let route, _): outsideSubnets.contains(where: route.overlaps)
+    // The kernel does not report the routes that it removes with a link or an address.
+    case .linkChanged, .linkRemoved, .addressChanged: !collisions.isEmpty
+    case .overflow: true
+    case .neighbourChanged, .ruleChanged, .ipv6Changed: false
+    }
+  }
+
+  /// Withdraws the addresses whose route would hide another route of the host, and restores those
+  /// whose route no longer would. Addresses in the `former` subnets are removed for good.
+  private func yieldToRoutes(leaving former: [IPv4Prefix] = [], _ outbox: inout EventOutbox) {
+    var found: [IPv4Prefix: String] = collisions.filter { outsideSubnets.contains($0.key) }
+    do throws(HostNetworkError) {
+      if !outsideSubnets.isEmpty {
+        found = try dependencies.host.routes(overlapping: outsideSubnets)
+      }
+    } catch {
+      dependencies.logger.error("cannot read routes", metadata: ["problem": "\(error)"])
+    }
+    guard found != collisions || !former.isEmpty else { return }
+    if found != collisions { outbox.emit(.routeCollisions(found)) }
+    collisions = found
+    let all: [IPv4Prefix] = exposed + withdrawn
+    guard !all.isEmpty else { return }
+    let obsolete: [IPv4Prefix] = all.filter { one in former.contains { $0.contains(one.address) } }
+    withdrawn = []
+    remove(obsolete)
+    handle(.exposed(all.filter { !obsolete.contains($0) }), &outbox)
   }
 
   /// Emits `Event.overlayAddresses` if the addresses of weft0 changed.

@@ -73,6 +73,8 @@ public struct AddressAllocator: Sendable {
   var isProposed = false
   /// After a restart, allocation is suspended until this time or until a peer's ring arrives.
   var restartWaitDeadline: Duration?
+  /// After a lost ring was replaced, only specific addresses are given out until this time.
+  var claimsOnlyDeadline: Duration?
   /// When a majority of peers, including this host, was last reachable.
   var majoritySeen: Duration
   /// Whether allocation is suspended because the majority was unreachable for `takesOverAfter`.
@@ -102,6 +104,8 @@ public struct AddressAllocator: Sendable {
   public static let sharedPrefix = "weft:service:"
   /// The interval between retries of unanswered messages.
   static let retryInterval = Duration.seconds(5)
+  /// How long peers have to claim their addresses in the replacement of a lost ring.
+  static let claimTime = Duration.seconds(3)
   /// The retention of a departed peer that owns no ranges.
   static let memory = Duration.seconds(3600)
   /// How long an ownership conflict with a reachable peer lasts before we yield.

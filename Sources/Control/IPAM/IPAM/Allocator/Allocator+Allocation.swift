@@ -23,6 +23,7 @@ extension AddressAllocator {
     }
     if hasLeft { return .done(.failure(.hasLeft)) }
     if let reason = blocker() { return .wait(reason) }
+    if claimsOnlyDeadline != nil { return .wait(.listening) }
     let hosts = AddressRange(hostsOf: subnet)
     let open: [AddressRange] = [hosts.intersection(allocationRange)].subtracting(
       reservedSubnets.filter { $0.length > subnet.length }.map { AddressRange($0) }.joined())

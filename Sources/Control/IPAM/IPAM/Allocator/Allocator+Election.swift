@@ -10,6 +10,25 @@ extension AddressAllocator {
     settle()
   }
 
+  /// Creates a ring in which this host owns the whole range, unless a ring exists. The caller
+  /// ensures that no other host does the same.
+  ///
+  /// After `join`, the ring replaces a lost one, so peers first get time to claim their addresses.
+  public mutating func seed(at now: Duration) {
+    advance(to: now)
+    guard ring.isEmpty, !hasLeft else { return }
+    ring = AddressRing(allocationRange: allocationRange, dividedAmong: [name])
+    (election, outbox.isNew) = (nil, true)
+    if isRingWanted { claimsOnlyDeadline = now + Self.claimTime }
+    settle()
+  }
+
+  /// Asks for the ring, or else tells the peers that this host can inherit their ranges.
+  public mutating func join(at now: Duration) {
+    outbox.isNew = true
+    establish(at: now)
+  }
+
   /// Makes a Paxos proposal or, as an observer, asks the other peers to. Repeated by `retry`.
   mutating func elect() {
     guard ring.isEmpty, !isProposed else { return }

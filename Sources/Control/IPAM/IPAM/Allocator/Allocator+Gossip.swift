@@ -299,6 +299,7 @@ extension AddressAllocator {
     // A host that has left may be about to delete its record of donations.
     let mayGive =
       restartWaitDeadline == nil && !isCutOff && !hasLeft
+      && (claimsOnlyDeadline == nil || wanted.count == 1)
       && ring.entries.count < IPAMMessageLimits.entryCount
     if mayGive, isHere(peer) || takeovers[peer] == nil, let range = free.donation(in: wanted) {
       free.remove(range)

@@ -5,7 +5,7 @@ internal import Inet
 extension AddressAllocator {
   /// When to call `tick`, or nil if no timer is pending.
   public var deadline: Duration? {
-    var times = [retryAt, restartWaitDeadline].compactMap(\.self)
+    var times = [retryAt, restartWaitDeadline, claimsOnlyDeadline].compactMap(\.self)
     if let limit = settings.takesOverAfter, !ring.isEmpty {
       let gone = ring.owners.compactMap { peers[$0]?.goneSince }
       if let first = gone.min() { times.append(max(first + limit, now + Self.retryInterval)) }
@@ -17,6 +17,7 @@ extension AddressAllocator {
   public mutating func tick(at now: Duration) {
     advance(to: now)
     if let until = restartWaitDeadline, until <= now { restartWaitDeadline = nil }
+    if let until = claimsOnlyDeadline, until <= now { claimsOnlyDeadline = nil }
     checkMajority()
     forget()
     takeOverGone()

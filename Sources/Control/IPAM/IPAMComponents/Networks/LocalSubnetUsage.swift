@@ -47,6 +47,11 @@ struct LocalSubnetUsage {
     }
   }
 
+  /// Like `occupied`, without services. They outlast their network, and a new ring reserves them.
+  var interfaceSubnets: [IPv4Prefix] {
+    (Array(containers.values.joined()) + hostIPs + docker).map(Self.subnet)
+  }
+
   private static func subnet(of address: IPv4Prefix) -> IPv4Prefix {
     address.subnet
   }

@@ -52,7 +52,13 @@ struct NetworkMessage: Codable {
   /// The query that this message answers, if any.
   var answered: Query?
   /// Addresses within or around the queried subnet that the sender uses without a name.
+  /// Outside the allocation range, also a third host's claim.
   var occupied: IPv4Prefix?
+  /// Whether the sender isolates a queried subnet outside the allocation range. Older versions
+  /// omit the field.
+  var isolates: Bool?
+  /// Describes the sender's route that such a subnet overlaps, if any.
+  var route: String?
 }
 
 /// The stored state of `NetworkController`.
@@ -72,4 +78,10 @@ package struct SavedNetworks: Sendable {
 
 extension IPv4Prefix {
   func intersects(_ other: IPv4Prefix) -> Bool { covers(other) || other.covers(self) }
+
+  /// Whether containers can have this subnet, and it shares no address with the allocation range.
+  func isUsable(outside range: IPv4Prefix) -> Bool {
+    let linkLocal = IPv4Prefix(IPv4Address(bits: 0xA9FE_0000), clamping: 16)
+    return !intersects(range) && length >= 8 && network.isUnicast && !intersects(linkLocal)
+  }
 }

@@ -13,6 +13,9 @@ internal import Store
 ///
 /// A host proposes a subnet, fetches the claims of all reachable peers, and commits if none
 /// conflicts. Of two concurrent proposers, at least one therefore sees the other.
+///
+/// A subnet outside the allocation range has an address ring of its own, which the first host
+/// creates. That host needs the consent of all reachable peers, and they must be a majority.
 package final class NetworkController: Component {
   private static let channel = GossipChannel("weft-networks")
   package static var channels: [GossipChannel] { [channel] }
@@ -24,6 +27,8 @@ package final class NetworkController: Component {
   private static let creationTimeout: Duration = .seconds(30)
   /// Of all hosts' records and claims, so that the state fits into one message.
   private static let itemCountMax: Int = 24_576
+  /// For how many seconds the peers are asked for a ring before it counts as lost.
+  private static let ringTimeout: Int = 8
 
   private struct Proposal {
     let query: NetworkMessage.Query
@@ -37,15 +42,29 @@ package final class NetworkController: Component {
     /// Addresses that peers have reported as in use.
     var occupied: Set<IPv4Prefix> = []
     var nextQuery = MeshInstant(nanoseconds: 0)
+    /// Whether other hosts have the network; nil unless its subnet is outside the allocation range.
+    var isJoining: Bool?
+    /// Why a peer will not accept such a subnet.
+    var refusal: String?
+    /// Why peers do not accept it yet.
+    var objections: [PeerName: String] = [:]
+    /// Whether enough peers have accepted it.
+    var isAgreed: Bool = false
   }
 
   private let chooser: SubnetChooser
   private let logger: Logger
   /// Returns the Unix time in seconds.
   private let wallClock: () -> Int
+  /// Describes a route of this host that a subnet overlaps, if there is one.
+  private let route: (IPv4Prefix) -> String?
+  /// Returns a peer's name for messages.
+  private let title: (PeerName) -> String
   private var own: HostNetworkClaims
   private var others: [PeerName: HostNetworkClaims] = [:]
   private var reachable: Set<PeerName> = []
+  /// The peers whose containers are reachable while their daemon is down.
+  private var restarting: Set<PeerName> = []
   /// The peers that own addresses, whose claims count even while unreachable; nil until known.
   private var rangeOwners: Set<PeerName>?
   private var table = NetworkTable()
@@ -55,13 +74,23 @@ package final class NetworkController: Component {
   private var awaited: [IPv4Prefix: MeshInstant] = [:]
   /// The subnets that the last host has released since `takeObsoleteHostAddresses`.
   private var released: Set<IPv4Prefix> = []
+  /// As last announced to other components; nil before the first time.
+  private var rings: [SubnetRingID]?
+  /// The latest creation time of any ring so far. A new ring gets a later one.
+  private var lastCreated: Int = 0
+  /// For how many seconds this host has been the one to replace each ring if it is lost.
+  private var secondsInCharge: [SubnetRingID: Int] = [:]
+  private var confirmations = IsolationConfirmations()
+  /// This host's routes that overlap a subnet, by subnet.
+  private var collisions: [IPv4Prefix: String] = [:]
 
   package init(
     _ settings: AddressAllocator.Settings, name: PeerName, nickname: String, saved: SavedNetworks,
-    logger: Logger, at now: MeshInstant, wallClock: @escaping () -> Int
+    logger: Logger, at now: MeshInstant, wallClock: @escaping () -> Int,
+    route: @escaping (IPv4Prefix) -> String?, title: @escaping (PeerName) -> String
   ) {
     chooser = SubnetChooser(range: settings.range, defaultSubnet: settings.defaultSubnet)
-    (self.logger, self.wallClock) = (logger, wallClock)
+    (self.logger, self.wallClock, self.route, self.title) = (logger, wallClock, route, title)
     for record in saved.records { others[record.host] = record }
     own = others.removeValue(forKey: name) ?? HostNetworkClaims(host: name, nickname: nickname)
     own.nickname = nickname
@@ -82,12 +111,20 @@ package final class NetworkController: Component {
     case .digestWanted(Self.channel): outbox.send(.peers(.digest(Self.channel, digest)))
     case .peersFound(let peers):
       reachable.formUnion(peers)
+      restarting.subtract(peers)
+      secondsInCharge = [:]
       if peers.contains(where: { others[$0] != nil }) { rebuild(&outbox) }
     case .peersForgotten(let peers), .peersRestarting(let peers):
       reachable.subtract(peers)
+      restarting.subtract(peers)
+      if case .peersRestarting = event { restarting.formUnion(peers) }
+      confirmations.forget(peers)
       if peers.contains(where: { others[$0] != nil }) { rebuild(&outbox) }
-    case .configured where !records.isEmpty: rebuild(&outbox)
-    case .second: releaseUnused(at: now, &outbox)
+    case .configured: rebuild(&outbox)
+    case .routeCollisions(let routes): collisions = routes
+    case .second:
+      releaseUnused(at: now, &outbox)
+      maintainRings(&outbox)
     case .minute:
       for host in others.keys where !counts(host) {
         others[host] = nil
@@ -121,6 +158,18 @@ package final class NetworkController: Component {
     }
     outbox.send(.reservedSubnets(Set(records.flatMap(\.claims).map(\.subnet))))
     outbox.send(.blockedSubnets(Set(blocked.map(\.subnet))))
+    outbox.send(.isolatedSubnets(isolatedSubnets))
+    let current: [SubnetRingID] = table.rings(outside: chooser.range)
+    lastCreated = current.reduce(lastCreated) { max($0, $1.created) }
+    guard current != rings else { return }
+    rings = current
+    outbox.send(.subnetRings(current))
+    outbox.emit(.outsideSubnets(current.map(\.subnet)))
+  }
+
+  /// The subnets outside the allocation range, from the moment that they are proposed.
+  private var isolatedSubnets: Set<IPv4Prefix> {
+    Set(records.flatMap(\.claims).map(\.subnet).filter { $0.isUsable(outside: chooser.range) })
   }
 
   // MARK: Gossip
@@ -156,13 +205,17 @@ package final class NetworkController: Component {
     case .broadcast: send(message, to: gossip.onward, &outbox)
     case .gossip: if !news.isEmpty { send(.init(records: news), to: gossip.onward, &outbox) }
     case .unicast:
-      if let query = message.query {
+      if let query = message.query, query.subnet.isUsable(outside: chooser.range) {
+        answer(outside: query, of: gossip.source, &outbox)
+      } else if let query = message.query {
         let occupied: IPv4Prefix? = unnamedAddresses.first(where: query.subnet.intersects)
         let answer = NetworkMessage(records: ownRecords, answered: query, occupied: occupied)
         send(answer, to: .peer(gossip.source), &outbox)
       }
-      guard let query = message.answered, reachable.contains(gossip.source),
-        let name = claimAttempts.first(where: { $1.proposal?.query == query })?.key,
+      guard let query = message.answered, reachable.contains(gossip.source) else { return }
+      if message.isolates != nil { confirmations.confirm(gossip.source) }
+      guard let name = claimAttempts.first(where: { $1.proposal?.query == query })?.key,
+        claimAttempts[name]?.isJoining != false || isConsent(message, of: gossip.source, to: name),
         claimAttempts[name]?.proposal?.answered.insert(gossip.source).inserted == true
       else { return }
       if let occupied = message.occupied { claimAttempts[name]?.occupied.insert(occupied) }
@@ -220,13 +273,32 @@ package final class NetworkController: Component {
     if let held = own.claims.first(where: { $0.name == name && $0.created != nil }) {
       return try claim(name, at: held.subnet, at: now, &outbox)
     }
-    var attempt: Attempt = claimAttempts[name] ?? Attempt()
-    let wanted = NetworkClaim(name: name, subnet: try subnet(for: name, attempt, in: space))
+    if let known = table.network(named: name)?.report.subnet, !chooser.range.covers(known) {
+      guard try propose(name, at: known, at: now, &outbox) == nil else { return nil }
+      return try claim(name, at: known, at: now, &outbox)
+    }
+    if claimAttempts[name]?.isJoining != nil { claimAttempts[name] = nil }
+    let subnet: IPv4Prefix = try subnet(for: name, claimAttempts[name] ?? Attempt(), in: space)
+    let pending: Set<PeerName> = try poll(
+      NetworkClaim(name: name, subnet: subnet), at: now, &outbox)
+    return pending.isEmpty ? try claim(name, at: subnet, at: now, &outbox) : nil
+  }
+
+  /// Publishes a proposal unless a lower peer has a conflicting one, and queries the peers.
+  /// Returns those that the commit must wait for.
+  private func poll(
+    _ wanted: NetworkClaim, at now: MeshInstant, _ outbox: inout EventOutbox
+  ) throws(ControlPlaneError) -> Set<PeerName> {
+    var attempt: Attempt = claimAttempts[wanted.name] ?? Attempt()
+    // Outside the range, equal proposals conflict too, as each host would create a ring.
+    let isOutside: Bool = !chooser.range.covers(wanted.subnet)
     let rivals: Set<PeerName> = reachable.filter { peer in
-      others[peer]?.claims.contains { $0.created == nil && $0.conflicts(with: wanted) } == true
+      others[peer]?.claims.contains {
+        $0.created == nil && ($0.conflicts(with: wanted) || isOutside && $0 == wanted)
+      } == true
     }
     if rivals.contains(where: { $0 < own.host }) {
-      abandon(name, &outbox)
+      abandon(wanted.name, &outbox)
       attempt.proposal = nil
     } else if attempt.proposal?.query.subnet != wanted.subnet {
       try add(wanted, &outbox)
@@ -236,10 +308,9 @@ package final class NetworkController: Component {
       attempt.nextQuery = now
     }
     var pending: Set<PeerName> = rivals
-    if let proposal = attempt.proposal, now < proposal.deadline {
+    if let proposal = attempt.proposal, now < proposal.deadline || isOutside {
       pending.formUnion(reachable.subtracting(proposal.answered).subtracting([own.host]))
     }
-    if pending.isEmpty { return try claim(name, at: wanted.subnet, at: now, &outbox) }
     if attempt.nextQuery <= now {
       attempt.nextQuery = now.advanced(by: Self.queryInterval)
       let query = attempt.proposal?.query ?? NetworkMessage.Query(version: 0, subnet: wanted.subnet)
@@ -247,8 +318,8 @@ package final class NetworkController: Component {
         send(NetworkMessage(records: ownRecords, query: query), to: .peer(peer), &outbox)
       }
     }
-    claimAttempts[name] = attempt
-    return nil
+    claimAttempts[wanted.name] = attempt
+    return pending
   }
 
   private func subnet(
@@ -272,35 +343,55 @@ package final class NetworkController: Component {
   }
 
   /// Claims a given subnet without asking peers. If the network `exists` already, an overlap blocks
-  /// its containers instead of failing.
+  /// its containers instead of failing. Otherwise `propose` must have succeeded.
   package func claim(
     _ name: String, at subnet: IPv4Prefix, exists: Bool = false, at now: MeshInstant,
     _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> IPv4Prefix {
-    guard chooser.range.covers(subnet), !subnet.covers(chooser.defaultSubnet) else {
+    var claim = NetworkClaim(name: name, subnet: subnet)
+    try check(claim, exists: exists)
+    if !isCommitted(claim) {
+      let known: NetworkTable.Network? = table.network(of: claim)
+      let isOutside: Bool = !chooser.range.covers(subnet)
+      let isNew: Bool = known == nil && !exists
+      guard !isOutside || exists || claimAttempts[name]?.isAgreed == true else {
+        throw refusal(of: claim, "the other hosts have not agreed; try again")
+      }
+      let earliest: Int = isOutside ? min(lastCreated, .max - 1) + 1 : .min
+      let created: Int = known?.created ?? max(wallClock(), earliest)
+      claim.created = created
+      try add(claim, &outbox)
+      if isOutside { outbox.send(.ringWanted(.init(subnet, created: created), isNew: isNew)) }
+      logger.info("network claimed", metadata: ["name": "\(name)", "subnet": "\(subnet)"])
+    }
+    claimAttempts[name] = nil
+    if !usage.subnets.contains(subnet) { awaited[subnet] = now.advanced(by: Self.creationTimeout) }
+    return subnet
+  }
+
+  private func isCommitted(_ claim: NetworkClaim) -> Bool {
+    own.claims.contains { $0.name == claim.name && $0.subnet == claim.subnet && $0.created != nil }
+  }
+
+  private func check(_ claim: NetworkClaim, exists: Bool) throws(ControlPlaneError) {
+    let (name, subnet) = (claim.name, claim.subnet)
+    guard
+      chooser.range.covers(subnet) && !subnet.covers(chooser.defaultSubnet)
+        || subnet.isUsable(outside: chooser.range)
+    else {
       throw .request(
         RequestValidationError(
           "the network \(name) cannot have \(subnet)",
-          accepted: "a subnet of \(chooser.range) other than the default subnet"))
+          accepted: "a subnet of \(chooser.range) other than the default subnet, or one of unicast "
+            + "addresses outside that range and 169.254.0.0/16, a /8 at most"))
     }
-    var claim = NetworkClaim(name: name, subnet: subnet)
-    let known: NetworkTable.Network? = table.network(of: claim)
-    if !exists, known?.report.state ?? .blocked == .blocked,
+    if !exists, table.network(of: claim)?.report.state ?? .blocked == .blocked,
       let other = reports.first(where: { $0.name != name && $0.subnet.intersects(subnet) })
     {
       throw .alreadyAttached(
         "\(subnet) overlaps the network \(other.name): create the network \(name) again with "
           + "another subnet, or with none")
     }
-    if !own.claims.contains(where: { $0.name == name && $0.subnet == subnet && $0.created != nil })
-    {
-      claim.created = known?.created ?? wallClock()
-      try add(claim, &outbox)
-      logger.info("network claimed", metadata: ["name": "\(name)", "subnet": "\(subnet)"])
-    }
-    claimAttempts[name] = nil
-    if !usage.subnets.contains(subnet) { awaited[subnet] = now.advanced(by: Self.creationTimeout) }
-    return subnet
   }
 
   /// Replaces any proposal for the same name.
@@ -318,6 +409,161 @@ package final class NetworkController: Component {
     claimAttempts[name] = nil
     let kept: [NetworkClaim] = own.claims.filter { $0.name != name || $0.created != nil }
     if kept != own.claims { publish(kept, &outbox) }
+  }
+
+  // MARK: Subnets outside the allocation range
+
+  /// Advances the agreement on a given subnet, which only one outside the allocation range needs.
+  /// Returns nil once `claim` may follow, and until then what it waits for.
+  package func propose(
+    _ name: String, at subnet: IPv4Prefix, at now: MeshInstant, _ outbox: inout EventOutbox
+  ) throws(ControlPlaneError) -> String? {
+    let wanted = NetworkClaim(name: name, subnet: subnet)
+    guard !chooser.range.covers(subnet), !isCommitted(wanted) else { return nil }
+    let isJoining: Bool = table.network(of: wanted) != nil
+    try check(wanted, exists: false)
+    if !isJoining { try checkNew(wanted) }
+    if claimAttempts[name]?.isJoining != isJoining {
+      if let route = route(subnet) {
+        throw refusal(of: wanted, Self.objection(route: route, on: "this host"))
+      }
+      claimAttempts[name] = Attempt(isJoining: isJoining)
+    }
+    if let reason = claimAttempts[name]?.refusal { throw refusal(of: wanted, reason) }
+    let pending: Set<PeerName> = try poll(wanted, at: now, &outbox).union(restarting)
+    if !isJoining, let peer = pending.min() {
+      return claimAttempts[name]?.objections[peer]
+        ?? "\(title(peer)) does not confirm that it isolates the subnet; every connected host must "
+        + "run weftd 0.5.0 or newer, with an allocation range"
+    }
+    if !isJoining, let other = occupant(of: subnet, besides: own.host) {
+      return Self.objection(other, on: "this host")
+    }
+    // A joining host needs a majority too: the others may have replaced the network and its ring.
+    let informed: Set<PeerName> = claimAttempts[name]?.proposal?.answered.union([own.host]) ?? []
+    guard isMajority(informed) else {
+      let absent: [String] = (rangeOwners ?? []).subtracting(informed).sorted().map(title)
+      return "a subnet outside \(chooser.range) needs a majority of the hosts; bring back or "
+        + "remove \(absent.abridged ?? "those that are missing") (`weft status ipam`)"
+    }
+    claimAttempts[name]?.isAgreed = true
+    return nil
+  }
+
+  private func checkNew(_ claim: NetworkClaim) throws(ControlPlaneError) {
+    if let other = table.network(named: claim.name)?.report {
+      throw refusal(
+        of: claim,
+        "it has \(other.subnet) on \(other.hosts.abridged ?? ""); give that subnet, or remove the "
+          + "network there first")
+    }
+    guard rings?.count ?? 0 < NetworkTable.ringCountMax else {
+      throw refusal(
+        of: claim,
+        "\(NetworkTable.ringCountMax) networks lie outside \(chooser.range) already, which is the "
+          + "limit; remove one (`weft networks`)")
+    }
+  }
+
+  private func refusal(of claim: NetworkClaim, _ reason: String) -> ControlPlaneError {
+    .alreadyAttached("the network \(claim.name) cannot have \(claim.subnet): \(reason)")
+  }
+
+  private static func objection(route: String, on host: String) -> String {
+    "it overlaps \(route) on \(host); give another subnet, or none"
+  }
+
+  private static func objection(_ occupied: IPv4Prefix, on host: String) -> String {
+    "\(host) knows other users of \(occupied) (`weft ps`, `weft networks`); give another subnet, "
+      + "or none"
+  }
+
+  /// Returns a subnet that overlaps `subnet`, and that is in use here or claimed by another host
+  /// than the proposer.
+  private func occupant(of subnet: IPv4Prefix, besides proposer: PeerName) -> IPv4Prefix? {
+    let claimed: [IPv4Prefix] = records.filter { $0.host != proposer }.flatMap(\.claims)
+      .map(\.subnet)
+    return (usage.interfaceSubnets + claimed).first(where: subnet.intersects)
+  }
+
+  /// Whether these are most of the hosts that own addresses. The lowest name breaks a tie.
+  private func isMajority(_ hosts: Set<PeerName>) -> Bool {
+    guard let owners = rangeOwners, let lowest = owners.min() else { return false }
+    let here: Set<PeerName> = owners.intersection(hosts)
+    return 2 * here.count + (here.contains(lowest) ? 1 : 0) > owners.count
+  }
+
+  /// Answers once the forwarding tables isolate the subnet.
+  private func answer(
+    outside query: NetworkMessage.Query, of peer: PeerName, _ outbox: inout EventOutbox
+  ) {
+    let answer = NetworkMessage(
+      records: ownRecords, answered: query, occupied: occupant(of: query.subnet, besides: peer),
+      isolates: isolatedSubnets.contains(query.subnet),
+      route: query.version == 0 ? nil : route(query.subnet))
+    guard let payload = try? JSONCoding.compact(answer) else { return }
+    outbox.sendOncePublished(.peers(.sendGossip(Self.channel, Array(payload), to: .peer(peer))))
+  }
+
+  /// Whether an answer accepts the proposal for `name`. If not, records why.
+  private func isConsent(_ answer: NetworkMessage, of peer: PeerName, to name: String) -> Bool {
+    if answer.isolates == nil {
+      claimAttempts[name]?.refusal =
+        "\(title(peer)) runs a version before 0.5.0, which cannot isolate a subnet outside "
+        + "\(chooser.range); upgrade that host, or give no subnet"
+    } else if let route = answer.route {
+      claimAttempts[name]?.refusal = Self.objection(
+        route: String(route.prefix(128)), on: title(peer))
+    }
+    claimAttempts[name]?.objections[peer] = answer.occupied.map {
+      Self.objection($0, on: title(peer))
+    }
+    return answer.isolates == true && answer.route == nil && answer.occupied == nil
+  }
+
+  /// The rings of this host's networks.
+  private var ownRings: [SubnetRingID] {
+    (rings ?? []).filter { ring in
+      own.claims.contains { $0.subnet == ring.subnet && $0.created != nil }
+    }
+  }
+
+  /// Call every second.
+  private func maintainRings(_ outbox: inout EventOutbox) {
+    let ownRings: [SubnetRingID] = ownRings
+    let peers: Set<PeerName> = ownRings.isEmpty ? [] : reachable.subtracting([own.host])
+    for peer in confirmations.advance(with: peers) {
+      let query = ownRings.first.map { NetworkMessage.Query(version: 0, subnet: $0.subnet) }
+      send(NetworkMessage(records: [], query: query), to: .peer(peer), &outbox)
+    }
+    // A network that was created twice must keep the older ring after that ring's hosts are gone.
+    var claims: [NetworkClaim] = own.claims
+    for index in claims.indices where claims[index].created != nil {
+      let ring: SubnetRingID? = ownRings.first { $0.subnet == claims[index].subnet }
+      if let ring, table.network(of: claims[index])?.created == ring.created {
+        claims[index].created = ring.created
+      }
+    }
+    if claims != own.claims { publish(claims, &outbox) }
+    // A ring is lost with the stores of all hosts that had it.
+    let before: [SubnetRingID: Int] = secondsInCharge
+    secondsInCharge = [:]
+    for ring in ownRings where isInCharge(of: ring.subnet) {
+      let seconds: Int = before[ring, default: 0] + 1
+      secondsInCharge[ring] = seconds
+      if seconds == 1 || seconds == Self.ringTimeout {
+        outbox.send(.ringWanted(ring, isNew: seconds > 1))
+      }
+    }
+  }
+
+  /// Whether this is the lowest of a network's hosts, and reaches all of them and a majority.
+  private func isInCharge(of subnet: IPv4Prefix) -> Bool {
+    isMajority(reachable.union([own.host]))
+      && others.values.allSatisfy { record in
+        !record.claims.contains { $0.subnet == subnet } || !counts(record.host)
+          || record.host > own.host && reachable.contains(record.host)
+      }
   }
 
   // MARK: Releasing
@@ -375,5 +621,23 @@ package final class NetworkController: Component {
     ([own] + others.values).flatMap(\.claims).map(\.subnet)
   }
 
-  package var problems: [String] { table.problems }
+  package var problems: [String] {
+    var problems: [String] = table.problems
+    for network in collisions.isEmpty ? [] : reports {
+      guard let route = collisions[network.subnet] else { continue }
+      problems.append(
+        "the subnet \(network.subnet) of the network \(network.name) overlaps \(route) on this "
+          + "host, which keeps the route and takes no address in the network: remove the route, or "
+          + "create the network again with another subnet")
+    }
+    if let hosts = confirmations.overdue.map(title).abridged,
+      let subnets = ownRings.map({ "\($0.subnet)" }).abridged
+    {
+      problems.append(
+        "containers in \(subnets) can reach all containers on \(hosts), where subnets outside "
+          + "\(chooser.range) are not isolated: run weftd 0.5.0 or newer there, with an allocation "
+          + "range")
+    }
+    return problems
+  }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Components
+internal import IPAM
 internal import IPAMAPI
 internal import Inet
 
@@ -13,6 +14,10 @@ struct NetworkTable {
     /// The older network whose name or subnet conflicts with this one; nil without a conflict.
     var winner: NetworkReport?
   }
+
+  /// Of networks outside the allocation range. Each has a ring on every host, and lengthens the
+  /// list of subnets that isolation searches.
+  static let ringCountMax: Int = 64
 
   /// Oldest first, in the same order on all hosts.
   private(set) var networks: [Network] = []
@@ -64,6 +69,19 @@ struct NetworkTable {
   }
 
   var subnets: Set<IPv4Prefix> { Set(networks.map(\.report.subnet)) }
+
+  /// The address rings of the networks outside `range`. Of overlapping ones, the oldest has one.
+  func rings(outside range: IPv4Prefix) -> [SubnetRingID] {
+    var rings: [SubnetRingID] = []
+    for network in networks where network.report.state != .blocked {
+      let subnet: IPv4Prefix = network.report.subnet
+      guard subnet.isUsable(outside: range), rings.count < Self.ringCountMax,
+        !rings.contains(where: { $0.subnet.intersects(subnet) })
+      else { continue }
+      rings.append(SubnetRingID(subnet, created: network.created))
+    }
+    return rings
+  }
 
   /// The network that further hosts join.
   func network(named name: String) -> Network? {

@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Components
+import IPAM
+import IPAMAPI
+import Inet
+import Mesh
+import Store
+import Testing
+
+@testable import IPAMComponents
+
+/// Named networks whose subnet lies outside the allocation range.
+@Suite struct OutsideSubnetTests {
+  private let subnet: IPv4Prefix
+  private let cluster: NetworkCluster
+
+  init() throws {
+    subnet = try #require(IPv4Prefix("172.22.1.0/24"))
+    cluster = try NetworkCluster()
+  }
+
+  @Test func ofConcurrentHostsOneCreatesTheRing() throws {
+    for seed: UInt64 in 0..<50 {
+      let cluster = try NetworkCluster(seed: seed)
+      #expect(cluster.create([0: "mail", 1: "mail", 2: "mail"], at: subnet) == [:], "seed \(seed)")
+      #expect(cluster.founders.count == 1 && Set(cluster.rings).count == 1, "seed \(seed)")
+      #expect(cluster.hosts[0].reports.map(\.hosts.count) == [3], "seed \(seed)")
+    }
+  }
+
+  @Test func ofConcurrentNamesOneGetsTheSubnet() throws {
+    for seed: UInt64 in 0..<50 {
+      let failures = try NetworkCluster(seed: seed).create([0: "a", 1: "b", 2: "c"], at: subnet)
+      #expect(failures.values.count { $0.contains("overlaps the network") } == 2, "seed \(seed)")
+    }
+  }
+
+  @Test func aRouteOfAnyHostIsARefusalThatLeavesNothingIsolated() {
+    for (host, title) in [(0, "this host"), (2, "h2")] {
+      cluster.routes = [host: "a route"]
+      #expect(cluster.create([0: "mail"], at: subnet)[0]?.contains("a route on \(title)") == true)
+      #expect(cluster.isolated == [[], [], []] && cluster.founders.isEmpty)
+    }
+  }
+
+  @Test func aPeerThatCannotIsolateOrUsesTheAddressesPreventsTheNetwork() {
+    cluster.older = 2
+    #expect(cluster.create([0: "mail"], at: subnet)[0]?.contains("h2 runs a version") == true)
+    (cluster.older, cluster.silent) = (nil, 2)
+    #expect(cluster.create([0: "mail"], at: subnet)[0]?.contains("h2 does not confirm") == true)
+    cluster.pass(.peersRestarting([cluster.peers[2]]), to: 0)
+    #expect(cluster.create([0: "mail"], at: subnet)[0]?.contains("h2 does not confirm") == true)
+    cluster.silent = nil
+    cluster.pass(.peersFound([cluster.peers[2]]), to: 0)
+    cluster.setDockerSubnets([subnet], on: 1)
+    #expect(cluster.create([0: "mail"], at: subnet)[0]?.contains("h1 knows other users") == true)
+    #expect(cluster.founders.isEmpty)
+  }
+
+  @Test(arguments: ["10.0.0.0/8", "169.254.1.0/24", "127.1.0.0/16", "224.0.0.0/24", "64.0.0.0/2"])
+  func unusableSubnetsAreRefused(text: String) throws {
+    let failures = cluster.create([0: "mail"], at: try #require(IPv4Prefix(text)))
+    #expect(failures[0]?.contains("cannot have \(text)") == true)
+  }
+
+  @Test func onlyTheMajorityOfAPartitionCreatesOrJoins() {
+    cluster.cutOff(2)
+    let failures: [Int: String] = cluster.create([0: "mail", 2: "mail"], at: subnet)
+    #expect(cluster.founders == [0] && failures[2]?.contains("remove h0, h1") == true)
+    cluster.heal()
+    cluster.cutOff(2)
+    #expect(cluster.create([1: "mail", 2: "mail"], at: subnet).keys.sorted() == [2])
+  }
+
+  @Test func aNetworkCreatedAgainWithinASecondHasAnotherRing() {
+    #expect(cluster.create([0: "mail"], at: subnet) == [:])
+    let (first, start) = (cluster.rings[1], MeshInstant(nanoseconds: 1))
+    for used in [[subnet], []] { cluster.setDockerSubnets(used, on: 0) }
+    #expect(cluster.rings == [[], [], []])
+    cluster.now = start
+    #expect(cluster.create([1: "mail"], at: subnet) == [:])
+    #expect(cluster.rings[1].count == 1 && cluster.rings[1] != first)
+  }
+
+  @Test func aRestoredNetworkGetsANewRingOnlyFromItsLowestHostWithAMajority() throws {
+    for host in 1...2 {
+      _ = try cluster.on(host) {
+        try $0.claim("mail", at: subnet, exists: true, at: cluster.now, &$1)
+      }
+      cluster.setDockerSubnets([subnet], on: host)
+    }
+    cluster.pass(seconds: 20)
+    #expect(cluster.founders.isEmpty)
+    for host in 0..<3 { cluster.on(host) { $0.setRangeOwners(Set(cluster.peers), &$1) } }
+    cluster.pass(seconds: 20)
+    #expect(cluster.founders == [1])
+  }
+
+  @Test func laterRoutesAndOlderPeersAreProblems() {
+    #expect(cluster.create([0: "mail"], at: subnet) == [:])
+    cluster.setDockerSubnets([subnet], on: 0)
+    cluster.pass(seconds: 10)
+    #expect(cluster.hosts[0].problems.isEmpty)
+    cluster.older = 2
+    cluster.pass(.peersRestarting([cluster.peers[2]]), to: 0)
+    cluster.pass(.peersFound([cluster.peers[2]]), to: 0)
+    cluster.pass(seconds: 10)
+    #expect(cluster.hosts[0].problems.first?.contains("all containers on h2,") == true)
+    cluster.pass(.routeCollisions([subnet: "a route"]), to: 1)
+    #expect(cluster.hosts[1].problems.first?.contains("mail overlaps a route") == true)
+  }
+
+  @Test func theStoredAndSentFormsOfARingAreStable() throws {
+    let ring = SubnetRingID(subnet, created: 7)
+    let gossip = SubnetRingGossip(ring: ring, payload: [10, 0])
+    #expect(gossip.bytes == Array("172.22.1.0/24@7\n".utf8) + [10, 0])
+    #expect(SubnetRingGossip(bytes: gossip.bytes) == gossip)
+    for text in ["", "\n", "172.22.1.0/24@7", "172.22.1.1/24@7\n", "172.22.1.0/24@x\n"] {
+      #expect(SubnetRingGossip(bytes: Array(text.utf8)) == nil)
+    }
+    var stored = StoredState()
+    let key = RecordKey(kind: "subnet ring", name: "172.22.1.0/24@7 peer 00:00:00:00:00:01")
+    stored.records[key] = #"{"peer":{"_0":"00:00:00:00:00:01","nickname":"h0"}}"#
+    #expect(
+      try stored.subnetRings(from: "") == [
+        ring: ["peer 00:00:00:00:00:01": .peer(cluster.peers[0], nickname: "h0")]
+      ])
+  }
+}
