@@ -36,7 +36,7 @@ import Testing
   private func subnet() throws -> String? {
     let (balancer, range) = (host.parts.balancer, read("10.32.0.0/12") as IPv4Prefix)
     return try balancer.subnet(
-      for: balancer.reports[0].service, defaultSubnet: range, range: range)?
+      for: balancer.reports[0].service, defaultSubnet: range, ranges: [range])?
       .description
   }
 

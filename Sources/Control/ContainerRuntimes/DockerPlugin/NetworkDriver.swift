@@ -411,7 +411,7 @@ actor NetworkDriver {
     let usual = multicast + ["\(DNSStatusReport.resolverAddress)/32"]
     guard let network, network.isInternal, !own.isEmpty else { return usual }
     if !own.contains(where: { $0.covers(network.subnet) }),
-      await control.allocationReport()?.range.covers(network.subnet) == true
+      await control.allocationRanges.contains(where: { $0.covers(network.subnet) })
     {
       // The host needs a return route.
       try await ignoringUnsaved {

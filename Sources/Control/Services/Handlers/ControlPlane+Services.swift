@@ -64,7 +64,7 @@ extension ControlPlane {
     }
     if service.address == .defaultSubnet, let settings = dispatcher.options.allocation?.settings,
       let subnet: IPv4Prefix = try dispatcher.cluster.balancer.subnet(
-        for: service, defaultSubnet: settings.defaultSubnet, range: settings.range)
+        for: service, defaultSubnet: settings.defaultSubnet, ranges: allocationRanges)
     {
       wanted.subnets = [subnet]
     }

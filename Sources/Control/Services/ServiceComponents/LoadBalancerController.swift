@@ -194,12 +194,12 @@ extension LoadBalancerController {
 
   /// Returns the subnet for a new service without an address, or nil for the default subnet.
   ///
-  /// Throws if the replicas are in several subnets of the allocation `range`.
+  /// Throws if the replicas are in several subnets of the allocation `ranges`.
   package func subnet(
-    for service: BalancedService, defaultSubnet: IPv4Prefix, range: IPv4Prefix
+    for service: BalancedService, defaultSubnet: IPv4Prefix, ranges: [IPv4Prefix]
   ) throws(ControlPlaneError) -> IPv4Prefix? {
-    let subnets: [IPv4Prefix] = catalog.replicaSubnets(of: service).filter {
-      range.contains($0.address) && $0.length >= range.length && $0.length <= 30
+    let subnets: [IPv4Prefix] = catalog.replicaSubnets(of: service).filter { subnet in
+      ranges.contains { $0.covers(subnet) } && subnet.length <= 30
     }
     guard !subnets.contains(defaultSubnet) else { return nil }
     guard subnets.count > 1, let list = subnets.map({ "net:\($0)" }).abridged else {

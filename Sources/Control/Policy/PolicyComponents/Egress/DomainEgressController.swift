@@ -43,6 +43,7 @@ package final class DomainEgressController: Component {
   /// Whether Weft's DNS server is enabled.
   private let hasResolver: Bool
   private let allocationRanges: [IPv4Prefix]
+  private var outsideSubnets: [IPv4Prefix] = []
   /// How long an address stays allowed after its TTL has ended.
   private let graceSeconds: Int
   private let allowedIndex: AllowedAddressIndex
@@ -79,6 +80,7 @@ package final class DomainEgressController: Component {
     case .filters(let new): (filters, needsRuleUpdate) = (new, true)
     case .attached: needsRuleUpdate = true
     case .hostChanged, .containersChanged: isProtectedStale = true
+    case .outsideSubnets(let subnets): (outsideSubnets, isProtectedStale) = (subnets, true)
     case .second: (needsSweep, savesThisSecond) = (true, hasUnsaved ? Self.savesPerSecond - 1 : 0)
     default: break
     }
@@ -268,7 +270,8 @@ package final class DomainEgressController: Component {
     }
     isProtectedStale = false
     let new = ProtectedAddresses(
-      view, ranges: allocationRanges, local: host.map(\.address) + facts.secondaryAddresses)
+      view, ranges: allocationRanges + outsideSubnets,
+      local: host.map(\.address) + facts.secondaryAddresses)
     guard new != protected else { return }
     protected = new
     for (port, interface) in interfaces
