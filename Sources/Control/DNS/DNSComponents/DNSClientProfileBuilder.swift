@@ -46,6 +46,8 @@ struct DNSClientProfileBuilder {
   private var hasChanged: Bool = true
   /// Keyed by netns ID.
   private var profiles: [Int32: CachedProfile] = [:]
+  private var claimedSubnets: [IPv4Prefix] = [] { didSet { hasChanged = true } }
+  private var collidingSubnets: [IPv4Prefix] = [] { didSet { hasChanged = true } }
   /// How often a profile has been built, as a measure of cost.
   private(set) var stepCount: Int = 0
 
@@ -89,6 +91,8 @@ struct DNSClientProfileBuilder {
         numbers.insert(number)
       }
       for number in numbers { reconcile(into: number) }
+    case .outsideSubnets(let subnets): claimedSubnets = subnets
+    case .routeCollisions(let routes): collidingSubnets = Array(routes.keys)
     case .configured:
       let present = Set(interfaces.values.compactMap { $0.mac?.description })
       for key in chosen.keys where !present.contains(key) { store(nil, as: key, &outbox) }
@@ -134,6 +138,9 @@ struct DNSClientProfileBuilder {
     outbox.save([StoreChange(.resolver, key, options)])
   }
 
+  /// The subnets of containers outside the allocation range, unless the host routes them elsewhere.
+  var outsideSubnets: [IPv4Prefix] { claimedSubnets.filter { !collidingSubnets.contains($0) } }
+
   /// The overlay addresses of all local containers.
   var addresses: Set<IPv4Address> {
     Set(interfaces.values.lazy.flatMap(\.addresses).map(\.address))
@@ -146,7 +153,7 @@ struct DNSClientProfileBuilder {
     var clients = DNSClientProfiles()
     let own = Set(options.config.addresses).union([DNSStatusReport.resolverAddress])
     clients.overlay =
-      options.zone.ranges + exposed + own.map { IPv4Prefix($0, clamping: 32) }
+      options.zone.ranges + outsideSubnets + exposed + own.map { IPv4Prefix($0, clamping: 32) }
       + [IPv4Prefix(IPv4Address(bits: 0x7F00_0000), clamping: 8)]
     clients.others = DNSClientProfile()
     clients.others.servers = foreign(dockerServers)

@@ -126,6 +126,7 @@ package final class DNSController: Component {
     let changed: DNSClientProfiles? = resolverClients.takeClients()
     clients = changed ?? clients
     var table: NameTable = registry.table
+    table.zone.ranges += resolverClients.outsideSubnets
     table.clients = clients
     table.clients.egress = egressPolicies
     server.publish(table)
@@ -158,7 +159,7 @@ package final class DNSController: Component {
       hasTicked = true
       return listeners.track()
     case .hostMAC: return listeners.track()
-    case .containersChanged: return publish()
+    case .containersChanged, .outsideSubnets, .routeCollisions: return publish()
     case .gossipDelivered(let message):
       guard let channel = NameGossipChannel(message.channel) else { return }
       handle(message, on: channel, at: now, &outbox)

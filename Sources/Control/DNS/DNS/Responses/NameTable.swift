@@ -31,7 +31,7 @@ public struct DNSZone: Hashable, Sendable {
 /// A copy-on-write snapshot of all DNS records, built by `NameRegistry` and readable from any
 /// thread.
 public struct NameTable: Sendable {
-  public let zone: DNSZone
+  public var zone: DNSZone
   /// Whether the initial sync has ended, so that missing names can get NXDOMAIN.
   public internal(set) var isComplete = true
   /// Per-client visibility and forwarding settings, set by the table's publisher.
