@@ -109,6 +109,23 @@ public struct Flow: BitwiseCopyable, Sendable {
     (self.slot, self.hasEnded) = (slot, hasEnded)
   }
 
+  /// An ended flow whose first packet a policy has refused outside of the data plane.
+  public init(
+    refusedFrom client: UnderlaySocketAddress, to server: UnderlaySocketAddress, transport: UInt8,
+    at time: UInt64, slot: UInt32
+  ) {
+    func end(_ place: UnderlaySocketAddress, isClient: Bool) -> Endpoint {
+      let low = IPv4Address(bits: UInt32(truncatingIfNeeded: place.address.mapped.low))
+      return Endpoint(
+        address: SocketAddress(low, port: place.port),
+        ipv6: place.address.isIPv6 ? place.address.mapped : nil, location: nil,
+        frames: isClient ? 1 : 0, bytes: 0, drop: isClient ? DropCause(.policyRefused) : nil)
+    }
+    (self.client, self.server) = (end(client, isClient: true), end(server, isClient: false))
+    (service, ipv6Service, self.transport, marks) = (nil, nil, transport, UInt32(CWATCH_OPENED))
+    (started, active, droppedCount, self.slot, hasEnded) = (time, time, 1, slot, true)
+  }
+
   private func has(_ bits: Int) -> Bool { Int(marks) & bits == bits }
 
   /// False for a TCP connection picked up mid-stream, whose client is then a guess.

@@ -37,6 +37,7 @@ struct DockerContainer: Decodable, Sendable {
     let NetworkMode: String?
     /// The value of `--dns`.
     let Dns: [String]?
+    let ExtraHosts: [String]?
   }
 
   struct Settings: Decodable {

@@ -15,6 +15,13 @@ public struct DomainAllowlist: Hashable, Sendable {
     }
   }
 
+  /// All names below the root.
+  public static var all: DomainAllowlist {
+    var list = DomainAllowlist()
+    list.domains = [.root]
+    return list
+  }
+
   public var isEmpty: Bool { names.isEmpty && domains.isEmpty }
 
   public mutating func formUnion(_ other: DomainAllowlist) {
