@@ -117,6 +117,12 @@ import Testing
     #expect(egress.index.use(evicted, for: client) == .unknown)
   }
 
+  @Test func aRefusedQueryIsReportedOnce() throws {
+    egress.recordRefusal(of: try #require(DomainName("Other.example.com")), for: client)
+    #expect(egress.takeRefusals().map(\.query) == ["other.example.com"])
+    #expect(egress.takeRefusals().isEmpty)
+  }
+
   @Test func metadataAddressesAreNeverAllowed() throws {
     allow(try response([168, 63, 129, 16], [100, 100, 100, 200], [198, 18, 0, 1]))
     #expect(filters.allowed == [read("198.18.0.1")])

@@ -48,6 +48,35 @@ import Testing
     #expect(problems().isEmpty)
   }
 
+  @Test func aNameMayBeInAnyNetworkOfItsContainer() throws {
+    let labels = ["weft.allow": "front:80"]
+    a.start(2, "api", labels, network: "10.41.0", length: 24)
+    a.start(3, "api", labels, length: 24)
+    a.start(4, "front", length: 24)
+    a.start(5, "db", ["weft.allow": "front"], network: "10.41.0", length: 24)
+    for _ in 0..<15 { a.meet(b) }
+    let problems = a.parts.replicator.problems
+    #expect(problems.map { $0.hasPrefix("the label weft.allow of db names 'front'") } == [true])
+    #expect(a.admits(4, port: 80), "a secondary interface obeys the filters of both interfaces")
+  }
+
+  @Test func egressAllowsTheExtraHostsThatItLists() throws {
+    let hosts = ["a.example.com:192.0.2.1", "legacy:192.0.2.2", "other.test:192.0.2.3"]
+    a.start(2, "web", ["weft.egress": "*.example.com:80, legacy:80"], hosts: hosts)
+    for _ in 0..<15 { a.meet(b) }
+    #expect(a.parts.replicator.problems.isEmpty)
+    for host in [a, b] {
+      func admits(_ server: String, _ port: String = "80") throws -> [Bool] {
+        try host.parts.answers(to: PolicyTestRequest(from: "10.32.0.2", to: server, port: port))
+          .map(\.verdict.admits)
+      }
+      for server in ["A.example.com", "192.0.2.1", "legacy"] {
+        #expect(try admits(server) == [true])
+      }
+      #expect(try admits("legacy", "81") + admits("other.test") == [false, false])
+    }
+  }
+
   @Test func aConnectionNeedsBothTheLabelAndTheAppliedPolicy() throws {
     a.start(2, "db", ["weft.allow": "web:1-2"])
     a.start(3, "web")
@@ -134,13 +163,15 @@ extension ClusterHost {
   fileprivate var services: [BalancedService] { parts.balancer.reports.map(\.service) }
 
   fileprivate func start(
-    _ number: UInt16, _ name: String, _ labels: [String: String] = [:], length: Int = 12
+    _ number: UInt16, _ name: String, _ labels: [String: String] = [:],
+    network: String = "10.32.0", length: Int = 12, hosts: [String] = []
   ) {
     let attachedContainer = AttachedContainer(
-      mac: MACAddress(bits: UInt64(number)), addresses: [read("10.32.0.\(number)/\(length)")],
+      mac: MACAddress(bits: UInt64(number)), addresses: [read("\(network).\(number)/\(length)")],
       isIsolated: nil)
     let all = labels.merging([ContainerDeclaration.composeServiceLabel: name]) { $1 }
-    let declaration = ContainerDeclaration(name: "c", labels: all, image: [:])
+    var declaration = ContainerDeclaration(name: "c", labels: all, image: [:])
+    declaration?.extraHosts = ExtraHosts(hosts)
     pass(.attachedContainer(PortIndex(number), attachedContainer))
     send(.replicator(.declared([PortIndex(number)], declaration)))
     pass(.identitySet(PortIndex(number), .plain))

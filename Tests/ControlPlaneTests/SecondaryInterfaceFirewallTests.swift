@@ -4,6 +4,7 @@ import ControlPlaneTestSupport
 import Forwarding
 import Inet
 import Mesh
+import Policy
 import Routing
 import TestSupport
 import Testing
@@ -12,6 +13,7 @@ import Testing
 @testable import HostComponents
 @testable import HostNetwork
 @testable import PolicyComponents
+@testable import Replication
 
 @Suite struct SecondaryInterfaceFirewallTests {
   private struct Engine: IdleEngine {}
@@ -21,15 +23,18 @@ import Testing
     var bridges: [InterfaceIndex] = []
     var firewall = ContainerFirewall()
     var transactions: UInt64 = 0
+    var hostEnds: [HostEnd] = []
+    var refused: [RefusedPacket: Duration] = [:]
     var error: HostNetworkError?
 
     func generation() -> UInt64? { transactions }
     func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) { transactions += 1 }
     func servers() -> [UnderlayAddress: Bool] { [:] }
+    func refusals() -> [RefusedPacket: Duration] { refused }
 
     func install(_ new: ContainerFirewall) throws(HostNetworkError) {
       if let error { throw error }
-      (firewall, transactions) = (new, transactions + 1)
+      (firewall, transactions, refused) = (new, transactions + 1, [:])
     }
 
     func accepts(from text: String) -> Bool {
@@ -46,6 +51,8 @@ import Testing
     var error: HostNetworkError?
     var attemptCount = 0
     var unblockedPorts: Set<String>?
+    var refused: [RefusedPacket: Duration] = [:]
+    var attempts: Set<IsolatedPorts> = []
 
     func install(_ new: HostEndFirewall) throws(HostNetworkError) {
       attemptCount += 1
@@ -54,6 +61,8 @@ import Testing
     }
 
     func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) {}
+    func refusals() -> [RefusedPacket: Duration] { refused }
+    func isolatedPorts() -> Set<IsolatedPorts> { attempts }
     func isIntact() -> Bool { !firewall.isEmpty }
     func filteredNamespaces() -> [NamespaceReference] { firewall.filteredNamespaces }
     func runningBridgePorts() -> Set<String> { ["veth1"] }
@@ -72,7 +81,9 @@ import Testing
       inNamespace id: Int32, excluding weft: [InterfaceIndex]
     ) -> SecondaryLinks {
       let container = containers[Int(id)]
-      return SecondaryLinks(addresses: container.addresses, internalBridges: container.bridges)
+      return SecondaryLinks(
+        addresses: container.addresses, internalBridges: container.bridges,
+        hostEnds: container.hostEnds)
     }
 
     func netfilter(in namespace: NamespaceReference) -> any ContainerNetfilter {
@@ -172,6 +183,71 @@ import Testing
     #expect(exempt.firewall.isEmpty)
     try host.detach(4)
     #expect(isolated.firewall.isEmpty)
+  }
+
+  @Test func aLabelOpensOneBridgeBetweenItsContainerAndTheOthers() throws {
+    var rules = IsolationRules()
+    for number in 2...4 {
+      host.containers[number].hostEnds = [("docker0", "172.17"), ("br-1", "172.18")].map {
+        HostEnd(
+          index: InterfaceIndex(rawValue: 20), name: "\($0)-\(number)", bridge: $0,
+          addresses: [read("\($1).0.\(number)")])
+      }
+      host.containers[number].addresses = host.containers[number].hostEnds.flatMap(\.addresses)
+      try host.attach(UInt8(number), subnet: number, isBridged: false)
+      rules.ports[PortIndex(UInt16(number))] = .init(
+        mac: MACAddress(bits: UInt64(number)), addresses: [read("10.40.\(number).\(number)/24")])
+    }
+    host.pass(.isolation(rules))
+    let (proxy, app) = (host.containers[2], host.containers[3])
+    host.part.nameBridges(["br-1": "shared"])
+    host.tables.attempts = [.init(client: "br-1-2", server: "br-1-3")]
+    #expect(!app.accepts(from: "172.18.0.2"))
+    #expect(host.part.isolatedAttempts.map(\.network) == ["shared"])
+
+    var view = ClusterView()
+    view.ports[PortIndex(2)] = ContainerRecord(
+      mac: MACAddress(bits: 2), addresses: [], names: [], labels: [:],
+      declaration: ContainerDeclaration(name: "proxy", labels: ["weft.bridges": "br-1"], image: [:])
+    )
+    host.part.apply(view)
+    host.pass(.second)
+    #expect(app.accepts(from: "172.18.0.2") && proxy.accepts(from: "172.18.0.3"))
+    for source in ["172.17.0.2", "10.40.2.2", "172.18.0.4"] { #expect(!app.accepts(from: source)) }
+    #expect(app.firewall.openPorts == ["br-1-2"] && host.part.isolatedAttempts.isEmpty)
+  }
+
+  @Test func eachRefusalIsReportedOnceWithOverlayAddresses() throws {
+    func packet(_ source: String, _ destination: String, _ port: UInt16) -> RefusedPacket {
+      RefusedPacket(
+        from: read(source), to: read(destination), transport: 6,
+        ports: .init(source: 1, destination: port))
+    }
+    func taken() -> [String] {
+      host.part.takeRefusals().map { "\($0.client.address) \($0.server.address) \($0.server.port)" }
+        .sorted()
+    }
+    let container = try host.attach(2)
+    try host.attach(4)
+    let binding = RuntimePortBinding(
+      hostAddress: .any, hostPort: 8080, containerPort: 80, transport: 6)
+    host.part.setBindings([binding], at: PortIndex(2))
+    host.allow()
+    container.refused = [
+      packet("172.17.0.2", "198.51.100.1", 8080): .zero,
+      packet("172.17.0.2", "224.0.0.1", 1): .zero,
+    ]
+    host.tables.refused = [
+      packet("172.17.0.4", "172.17.0.2", 22): .zero, packet("192.0.2.9", "192.0.2.1", 8080): .zero,
+    ]
+    #expect(
+      taken() == [
+        "10.40.0.2 198.51.100.1 8080", "10.40.0.4 10.40.0.2 22", "192.0.2.9 10.40.0.2 80",
+      ])
+    #expect(taken().isEmpty)
+    container.refused[packet("172.17.0.2", "198.51.100.2", 1)] = .zero
+    host.allow("10.40.0.4", "10.40.0.4")
+    #expect(taken() == ["10.40.0.2 198.51.100.2 1"], "a table is read before it is replaced")
   }
 
   @Test func theTableComesWithASecondInterfaceAndGoesOnDetach() throws {

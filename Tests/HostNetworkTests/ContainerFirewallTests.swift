@@ -123,6 +123,12 @@ extension KernelTests {
         try host.ip("neigh flush dev h0")
         #expect(try [81, 82, 65535].map(inbound) == [true, false, true])
         #expect(try [53, 80].map(outbound) == [true, false])
+        let (near, far) = (try underlay(network + "2"), try underlay(network + "1"))
+        #expect(
+          try Set(netfilter.refusals().keys.filter { $0.transport == 17 }) == [
+            .init(from: far, to: near, transport: 17, ports: .init(source: 5000, destination: 82)),
+            .init(from: near, to: far, transport: 17, ports: .init(source: 5000, destination: 80)),
+          ])
 
         // Every list has to allow a connection, whatever its position.
         for position in 0...1 {

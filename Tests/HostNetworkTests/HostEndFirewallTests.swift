@@ -60,7 +60,11 @@ extension KernelTests {
           try assign(number, to: all[number])
           var container = HostEndFirewall.Container()
           let index = InterfaceIndex(rawValue: try host.judgedLink("h\(number)").ifindex)
-          container.hostEnds = [HostEnd(index: index, name: "h\(number)")]
+          container.hostEnds = [
+            HostEnd(
+              index: index, name: "h\(number)", bridge: "br0",
+              addresses: [try underlay("10.77.0.\(number)")])
+          ]
           container.overlayAddresses = [try underlay("10.40.0.\(number)")]
           container.secondaryAddresses = [try underlay(network + "\(number)")]
           firewall.containers.append(container)
@@ -133,6 +137,10 @@ extension KernelTests {
         firewall.containers[0].firewall.blockedSources = .init([try underlay("10.40.0.3")])
         try install()
         #expect(try probe(stranger, server, network + "1", 80, from: network + "3") == "")
+        firewall.containers[0].firewall.openPorts = ["h3"]
+        try install()
+        try stranger.ip("neigh flush dev p0")
+        #expect(try probe(stranger, server, network + "1", 80, from: network + "3") == open)
         firewall = HostEndFirewall()
         try install()
         #expect(try host.execute("nft list ruleset").isEmpty)

@@ -8,6 +8,26 @@ import Routing
 import Testing
 
 @Suite struct NetworkLabelsTests {
+  @Test func extraHostsHaveTheFormsOfDockerAndPodman() throws {
+    let lines = ["A;b:192.0.2.1", "a=[2001:db8::1]", "host:host-gateway", "c:nonsense", ":", "d"]
+    let (own, bridge) = (IPv4Address(bits: 1), UnderlayAddress(IPv4Address(bits: 2)))
+    let hosts = try #require(ExtraHosts(lines))
+    #expect(hosts.names == ["a", "b", "host"])
+    #expect(
+      hosts.addresses(of: "a", gateways: []).map(\.description) == ["192.0.2.1", "2001:db8::1"])
+    #expect(hosts.addresses(of: "host", gateways: [own]) == [UnderlayAddress(own)])
+    #expect(
+      ExtraHosts(lines, gateways: [bridge])?.addresses(of: "host", gateways: [own]) == [bridge])
+    #expect(ExtraHosts((0..<99).map { "h\($0):192.0.2.1" })?.names.count == 64)
+  }
+
+  @Test func anImageOpensNoBridge() {
+    let labels = ["weft.bridges": "shared"]
+    #expect(ContainerDeclaration(name: "c", labels: labels, image: [:])?.openBridges == ["shared"])
+    #expect(ContainerDeclaration(name: "c", labels: labels, image: labels) == nil)
+    #expect(ContainerDeclaration(name: "c", labels: labels, image: nil) == nil)
+  }
+
   @Test func allFormsAreParsed() throws {
     let labels = try NetworkLabels([
       "weft.service": "Web=80:8080, 53/udp", "weft.publish": "443:80@VPS 443:80@edge",
@@ -22,6 +42,7 @@ import Testing
   }
 
   @Test(arguments: [
+    ("bridges", ""), ("bridges", "../shared"), ("bridges", "a?b"),
     ("service", ""), ("service", "="), ("service", "0"), ("service", "80,80:81"),
     ("service", "80@a"), ("service", "1:2:3"), ("service", "80/sctp"), ("publish", "443:81"),
     ("publish", "80@"), ("publish", "@"), ("publish", "80, 80@a"), ("allow", "none, web"),

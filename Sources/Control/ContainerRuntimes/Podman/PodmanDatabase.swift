@@ -26,6 +26,8 @@ struct PodmanDatabase: Sendable {
     let pause: Bool?
     /// The container whose network namespace this container uses.
     let netNsCtr: String?
+    /// The values of `--add-host`.
+    let hostsAdd: [String]?
   }
 
   private struct Pod: Decodable {
@@ -43,6 +45,9 @@ struct PodmanDatabase: Sendable {
     let pid: Int32?
     let runDir: String?
   }
+
+  /// The names of the host that podman adds to each container's /etc/hosts.
+  private static let hostNames: [String] = ["host.containers.internal", "host.docker.internal"]
 
   let request: PodmanLabelsRequest
 
@@ -98,9 +103,25 @@ struct PodmanDatabase: Sendable {
       }
     }
     let name: String = (isInfra ? pod?.name : nil) ?? container.name
-    return others.compactMap(\.self).reduce(own) {
+    let combined: ContainerDeclaration? = others.compactMap(\.self).reduce(own) {
       ($0 ?? ContainerDeclaration(name: name)).sharingNamespace(with: $1)
     }
+    let added: [String] = container.hostsAdd ?? []
+    guard combined != nil || !added.isEmpty else { return nil }
+    var result: ContainerDeclaration = combined ?? ContainerDeclaration(name: name)
+    let given: [String] = ExtraHosts(added)?.names ?? []
+    result.extraHosts = ExtraHosts(
+      added + Self.hostNames.filter { !given.contains($0) }.map { "\($0):\(ExtraHosts.gateway)" })
+    let bridges: [String] = (result.parsed?.bridges ?? []).compactMap(Self.bridge)
+    result.bridgeInterfaces = bridges.isEmpty ? nil : bridges
+    return result
+  }
+
+  /// Returns the interface of a bridge network, from the files of netavark or CNI.
+  private static func bridge(ofNetwork name: String) -> String? {
+    let netavark: JSONValue? = try? JSONValue(file: "/etc/containers/networks/\(name).json")
+    let cni: JSONValue? = try? JSONValue(file: "/etc/cni/net.d/\(name).conflist")
+    return netavark?["network_interface"].string ?? cni?["plugins"].elements.first?["bridge"].string
   }
 
   private static func declaration(of container: Configuration) -> ContainerDeclaration? {

@@ -171,6 +171,7 @@ extension NFTBatch {
     case .tcpHandshakeFlags:
       load(.transport, offset: 13, length: length, into: register)
       mask([0x12], in: register)
+    case .arpTarget: load(.network, offset: 24, length: length, into: register)
     case .etherType: load("meta", key: 1, into: register)
     case .sourceType: emit("fib", [1: register, 2: 3, 3: 1])
     case .destinationType: emit("fib", [1: register, 2: 3, 3: 2])

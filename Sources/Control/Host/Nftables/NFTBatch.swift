@@ -156,9 +156,9 @@ package struct NFTBatch {
       attributes += [.number(6, value.id), .number(7, UInt32(value.length))]
       byteOrders.append(value.order)
     }
-    if let anonymousCount {
-      flags |= 0x03
-      attributes.append(.nested(9, [.number(1, UInt32(clamping: anonymousCount))]))
+    if anonymousCount != nil { flags |= 0x03 }
+    if let size = anonymousCount ?? set.capacity {
+      attributes.append(.nested(9, [.number(1, UInt32(clamping: size))]))
     }
     attributes += [.number(3, flags), .userData(13, byteOrders.map(\.rawValue.hostBytes))]
     message(.newSet, flags: Self.create, attributes)
@@ -243,6 +243,7 @@ package struct NFTBatch {
     case .sourcePort, .destinationPort, .originalPort: NFTDataType(id: 13, length: 2)
     case .icmpType: NFTDataType(id: isIPv6() ? 29 : 14, length: 1)
     case .tcpHandshakeFlags: NFTDataType(id: 15, length: 1)
+    case .arpTarget: NFTDataType(id: 7, length: 4)
     case .etherType: NFTDataType(id: 10, length: 2)
     case .sourceType, .destinationType: NFTDataType(id: 38, length: 4, order: .host)
     case .direction: NFTDataType(id: 27, length: 1)

@@ -107,6 +107,8 @@ package enum NFTField: Hashable, Sendable {
   case sourcePort, destinationPort, icmpType
   /// The SYN and ACK bits of the TCP flags.
   case tcpHandshakeFlags
+  /// The IPv4 address that an ARP packet asks for. Match `etherType` before it.
+  case arpTarget
   /// `meta protocol`.
   case etherType
   /// The route type of the source or destination address (`fib … type`), such as `.local`.

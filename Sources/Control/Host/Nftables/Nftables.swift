@@ -74,8 +74,14 @@ package struct NFTSet: Hashable, Sendable {
   let kind: Kind
   /// `.ip` or `.ip6`, which a set of addresses in an `inet` or `bridge` table needs; else nil.
   let ipVersion: NFTFamily?
+  /// The maximum number of elements; nil for the kernel's default, 65,535 in a dynamic set.
+  let capacity: Int?
 
-  package init(_ name: String, key: [NFTField], kind: Kind = .plain, ipVersion: NFTFamily? = nil) {
+  package init(
+    _ name: String, key: [NFTField], kind: Kind = .plain, ipVersion: NFTFamily? = nil,
+    capacity: Int? = nil
+  ) {
+    self.capacity = capacity
     self.name = name
     self.key = key
     self.kind = kind

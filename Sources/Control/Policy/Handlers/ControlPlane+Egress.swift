@@ -38,7 +38,8 @@ struct ControlPlaneEgressDelegate: DNSEgressDelegate {
   }
 
   func denied(_ name: DomainName, for client: IPv4Address) {
-    control?.enqueue { [logger] _ in
+    control?.enqueue { [logger] in
+      $0.dispatcher.cluster.egress.recordRefusal(of: name, for: client)
       logger.info("DNS query refused", metadata: ["client": "\(client)", "name": "\(name)"])
     }
   }

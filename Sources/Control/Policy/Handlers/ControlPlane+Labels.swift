@@ -7,6 +7,7 @@ internal import HostComponents
 package import HostNetwork
 package import Inet
 package import Policy
+internal import PolicyComponents
 internal import Replication
 
 // Services and policies that containers declare with `NetworkLabels`.
@@ -22,6 +23,11 @@ extension ControlPlane {
       .filter { dispatcher.containers.all[$0]?.vlan == nil }
     send(.replicator(.declared(ports, declaration)))
     return !ports.isEmpty
+  }
+
+  /// Records the names of a runtime's networks by bridge interface, for messages.
+  package func nameBridges(_ names: [String: String]) {
+    dispatcher.secondaryInterfaces.nameBridges(names)
   }
 
   /// Returns nil unless a Weft interface has arrived in one of the namespaces.

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 package import Components
 internal import DNSComponents
 internal import Forwarding
 internal import HostAPI
 internal import HostComponents
+internal import HostNetwork
 internal import Inet
 internal import Logging
 package import Policy
@@ -60,7 +62,37 @@ extension ControlPlane {
     _ question: PolicyTestRequest
   ) async throws(ControlPlaneError) -> [PolicyTestResult] {
     try await activateReplication()
-    return try dispatcher.cluster.answers(to: question)
+    do { return try dispatcher.cluster.answers(to: question) } catch {
+      guard case .request(let mistake) = error, mistake.field == "to",
+        let name: String = externalName(question.to)
+      else { throw error }
+      var results: [PolicyTestResult] = []
+      for address in await resolve(external: name) {
+        results += try dispatcher.cluster.answers(
+          to: PolicyTestRequest(from: question.from, to: "\(address)", port: question.port))
+      }
+      guard !results.isEmpty else { throw error }
+      for index in results.indices { results[index].toDomain = name }
+      return results
+    }
+  }
+
+  /// Returns the DNS name in `text`, unless it is in the overlay's domain or names a container.
+  private func externalName(_ text: String) -> String? {
+    let view: ClusterView = dispatcher.cluster.replicator.currentView
+    guard let pattern = DomainPattern(text), !pattern.isWildcard else { return nil }
+    let name: String = pattern.description
+    return view.short(name) == name && !view.workloads.contains { $0.names.contains(name) }
+      ? name : nil
+  }
+
+  /// Returns up to four addresses from the host's resolver, IPv6 only if there is no IPv4.
+  private func resolve(external name: String) async -> [UnderlayAddress] {
+    let host: any HostNetworking = dependencies.host
+    let all: [UnderlayAddress] = await onThread { host.addresses(ofName: name) }
+      .filter { !$0.isLoopback && !$0.isAny }
+    let ipv4: [UnderlayAddress] = all.filter { !$0.isIPv6 }
+    return Array(Set(ipv4.isEmpty ? all : ipv4).sorted().prefix(4))
   }
 
   // MARK: Labels
@@ -84,6 +116,19 @@ extension ControlPlane {
 extension Dispatcher {
   var clusterProblems: [String] {
     cluster.problems(at: dependencies.clock(), hasFirewall: firewall != nil)
+  }
+
+  var bridgeIsolationProblems: [String] {
+    func name(_ address: IPv4Address) -> String {
+      let member = cluster.replicator.members.values.first { $0.addresses.contains(address) }
+      return member?.declaration?.names.last ?? member?.names.first ?? "\(address)"
+    }
+    let groups = Dictionary(grouping: secondaryInterfaces.isolatedAttempts, by: \.network)
+    return groups.sorted { $0.key < $1.key }.prefix(8).map { network, attempts in
+      let pairs: [String] = attempts.map { "\(name($0.client)) to \(name($0.server))" }.sorted()
+      return "isolation drops connections on the bridge \(network) from \(pairs.abridged ?? ""), "
+        + "which are in different Weft networks; \(NetworkLabels.advice(toOpen: network))"
+    }
   }
 
   /// Sets a newly attached container's names and labels. Docker reports its labels later.

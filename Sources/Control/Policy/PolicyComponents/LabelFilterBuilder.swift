@@ -11,6 +11,8 @@ struct LabelFilterBuilder {
   private let view: ClusterView
   /// The addresses of the containers with each name; nil until first used.
   private var addresses: [ScopedName: [IPv4Address]]?
+  /// Nil until first used.
+  private var networks: ContainerSubnets?
 
   init(_ view: ClusterView) { self.view = view }
 
@@ -19,7 +21,7 @@ struct LabelFilterBuilder {
     _ applied: PortFilter, of member: ContainerRecord, host: [ClosedRange<IPv4Address>]
   ) -> PortFilter {
     guard let declaration = member.declaration, declaration.hasPolicy else { return applied }
-    var own: PortFilter = filter(of: declaration, in: member.subnets)
+    var own: PortFilter = filter(of: declaration, at: member, host: host.map(\.lowerBound))
     if !own.ingress.isEmpty, !host.isEmpty {
       own.ingress.prepend(FilterRule(PolicyCompiler.hostRule, admits: true, peers: host))
     }
@@ -31,7 +33,7 @@ struct LabelFilterBuilder {
   }
 
   private mutating func filter(
-    of declaration: ContainerDeclaration, in subnets: [IPv4Prefix]
+    of declaration: ContainerDeclaration, at member: ContainerRecord, host: [IPv4Address]
   ) -> PortFilter {
     guard let labels = declaration.parsed else {
       let isPending: Bool = declaration == .unknown
@@ -42,6 +44,9 @@ struct LabelFilterBuilder {
       closed.externalNames = isPending ? .pending : .listed
       return closed
     }
+    // A secondary interface obeys the filters of all overlay interfaces, so they must agree.
+    if networks == nil { networks = ContainerSubnets(view) }
+    let subnets: [IPv4Prefix] = networks?.subnets(of: member) ?? []
     var lists: [NetworkPolicy.Direction: [FilterRule]] = [:]
     for (direction, entries) in labels.rules {
       let origin: String = "label \(NetworkLabels.Key(direction).rawValue) of \(declaration.title)"
@@ -50,26 +55,29 @@ struct LabelFilterBuilder {
           of: $0, called: "\(origin) (\($0.text))", in: subnets,
           ownPorts: direction == .ingress ? labels.ports : nil)
       }
-      if direction == .ingress { list += publishingRules(labels, of: declaration, in: subnets) }
+      list +=
+        direction == .ingress
+        ? publishingRules(labels, of: declaration, in: member.subnets)
+        : entries.compactMap { Self.extraHostsRule(of: $0, from: origin, at: member, host: host) }
       lists[direction] = list + [FilterRule("\(direction) isolated by \(origin)", admits: false)]
     }
     var filter = PortFilter(ingress: lists[.ingress] ?? [], egress: lists[.egress] ?? [])
-    if labels.rules[.egress].map(Self.restrictsNames) == true { filter.externalNames = .listed }
+    if labels.restrictsExternalNames { filter.externalNames = .listed }
     return filter
   }
 
-  /// A container needs no other external names if it has a list of them, or no external peers.
-  private static func restrictsNames(_ entries: [LabelRule]) -> Bool {
-    var (hasDomains, hasAddresses): (Bool, Bool) = (false, false)
-    for entry in entries {
-      switch entry.peer {
-      case .any where entry.transport == nil: return false
-      case .any, .ipv4, .ipv6: hasAddresses = true
-      case .domain: hasDomains = true
-      case .name: break
-      }
-    }
-    return hasDomains || !hasAddresses
+  /// The container never queries these names, so no DNS response allows their addresses.
+  private static func extraHostsRule(
+    of entry: LabelRule, from origin: String, at member: ContainerRecord, host: [IPv4Address]
+  ) -> FilterRule? {
+    let names: [String] = member.declaration?.extraHosts?.names(matching: entry.peer) ?? []
+    let addresses: Set<UnderlayAddress> = Set(names.flatMap { member.extraHost($0, host: host) })
+    guard !addresses.isEmpty else { return nil }
+    return FilterRule(
+      "\(origin) (\(entry.text))", admits: true,
+      peers: .merged(addresses.compactMap(\.ipv4).map { $0...$0 }),
+      ipv6Peers: addresses.filter(\.isIPv6).sorted().map { $0.mapped...$0.mapped },
+      ports: ports(of: entry, through: []))
   }
 
   /// `ownPorts` are the container's service ports for ingress, and nil for egress.

@@ -214,6 +214,10 @@ extension PolicyController {
         }
       }
     }
+    // A container reads /etc/hosts before it sends a query.
+    let listed: [PolicyTestResult] = evaluator.answers(
+      from: clients, toExtraHost: question.to, port: port, transport: transport, in: view)
+    guard listed.isEmpty else { return listed }
     let service: IPv4Address? = service(called: question.to, for: clients)
     let servers: [IPv4Address]
     if let service {
@@ -233,18 +237,33 @@ extension PolicyController {
         "that is a node port, where policies apply to the connection to an endpoint", field: "to",
         accepted: "service/\(name), with the Service's own port")
     }
-    let targets = servers.flatMap { address -> [SocketAddress] in
+    let targets: [[SocketAddress]] = servers.map { address in
       let target = SocketAddress(address, port: port)
       if let endpoints = endpoints(behind: target, transport: transport) { return endpoints }
       let frontend = frontends.first { $0.address == target && transport == ($0.isUDP ? 17 : 6) }
       let serving: [Frontend.Replica]? = frontend?.replicas.filter { $0.weight > 0 }
       return serving?.map(\.address) ?? (service == nil ? [target] : [])
     }
-    try Self.checkCounts(clients.count, targets.count)
+    try Self.checkCounts(clients.count, targets.joined().count)
     let typed: (IPv6Address?, IPv6Address?) = (source, IPv6Address(question.to))
-    return clients.flatMap { client in
-      targets.map { evaluator.answer(from: client, to: $0, transport: transport, typed: typed) }
+    let pairs: [(client: IPv4Address, server: Int)] = clients.flatMap { client in
+      servers.indices.map { (client, $0) }
     }
+    // A name with addresses in several networks resolves to those in the client's network.
+    let near = pairs.filter {
+      !isOffLink(servers[$0.server], from: $0.client)
+        && !isOffLink($0.client, from: servers[$0.server])
+    }
+    return (near.isEmpty ? pairs : near).flatMap { client, server in
+      targets[server].map {
+        evaluator.answer(from: client, to: $0, transport: transport, typed: typed)
+      }
+    }
+  }
+
+  private func isOffLink(_ other: IPv4Address, from own: IPv4Address) -> Bool {
+    view.containerEntries[own]?.member.prefixes.first { $0.address == own }?.contains(other)
+      == false
   }
 
   private static func checkCounts(_ clients: Int, _ targets: Int) throws(RequestValidationError) {

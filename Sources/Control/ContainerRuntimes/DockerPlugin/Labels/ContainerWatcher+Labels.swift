@@ -39,6 +39,13 @@ extension ContainerWatcher {
     let isAttached: Bool = try await replicas.record(seen, of: short)
     unattached[short] =
       isAttached || declaration?.hasLabels != true ? nil : (container.name, container.State.Pid)
+    guard isAttached, let networks = container.NetworkSettings.Networks, networks.count > 1 else {
+      return
+    }
+    let names: [(String, String)] = networks.map {
+      (DockerNetworkFacts.bridge(ofNetwork: $1.NetworkID ?? ""), $0)
+    }
+    await control.nameBridges(Dictionary(names) { $1 })
   }
 
   func labelProblems() async -> [String] {

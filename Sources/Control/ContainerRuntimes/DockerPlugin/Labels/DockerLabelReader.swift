@@ -4,6 +4,7 @@ import APICore
 import Components
 import ControlPlane
 import DockerClient
+import Inet
 import Policy
 import Store
 
@@ -46,16 +47,18 @@ actor DockerLabelReader {
 
   private let control: ControlPlane
   private let engine: DockerClient
+  private let facts: DockerNetworkFacts
   /// The containers with `NetworkLabels`, including stopped ones, by short ID. Persisted.
   private var labelled: [String: ContainerDeclaration]
   private var labelsByImageID: [String: [String: String]] = [:]
   private var isEngineUp: Bool = false
 
   init(
-    _ control: ControlPlane, _ engine: DockerClient,
+    _ control: ControlPlane, _ engine: DockerClient, settings: String,
     saved: [String: ContainerDeclaration]
   ) {
     (self.control, self.engine, labelled) = (control, engine, saved)
+    facts = DockerNetworkFacts(engine: engine, settings: settings)
   }
 
   var labelledContainers: [String] { Array(labelled.keys) }
@@ -70,7 +73,7 @@ actor DockerLabelReader {
     try await declaration(
       of: Summary(
         Id: container.Id, Names: [container.Name], ImageID: container.Image,
-        Labels: container.Config.Labels))
+        Labels: container.Config.Labels), extraHosts: container.HostConfig.ExtraHosts ?? [])
   }
 
   func declaration(ofStarting identifier: String) async -> ContainerDeclaration? {
@@ -120,18 +123,46 @@ actor DockerLabelReader {
       "/containers/json?all=1&filters=\(FormParameters.encoded(filters))", timeout: timeout)
   }
 
-  private func declaration(of summary: Summary) async throws -> ContainerDeclaration? {
+  /// `extraHosts` is nil for a starting container.
+  private func declaration(
+    of summary: Summary, extraHosts: [String]? = nil
+  ) async throws -> ContainerDeclaration? {
     let labels: [String: String] = summary.Labels ?? [:]
-    guard !ContainerDeclaration.relevantKeys(of: labels).isEmpty else { return nil }
+    let hasHosts: Bool = extraHosts?.isEmpty == false
+    guard hasHosts || !ContainerDeclaration.relevantKeys(of: labels).isEmpty else { return nil }
     // Legacy links add names like /web/db.
     let name: Substring? = summary.Names?.map { $0.dropFirst() }.first { !$0.contains("/") }
     let short: String = ContainerWatcher.short(summary.Id)
     let image: [String: String]? = try await self.labels(ofImage: summary.ImageID ?? "")
     // With containerd's store, rebuilding an image removes that of a running container.
     if image == nil, let known = labelled[short] { return known }
-    let found = ContainerDeclaration(name: String(name ?? ""), labels: labels, image: image)
+    var found: ContainerDeclaration? =
+      ContainerDeclaration(name: String(name ?? ""), labels: labels, image: image)
+      ?? (hasHosts ? ContainerDeclaration(name: String(name ?? "")) : nil)
+    if let bare = found { found = try await complete(bare, of: summary.Id, extraHosts: extraHosts) }
     await remember(found?.hasLabels == true ? found : nil, of: short)
     return found
+  }
+
+  /// Adds what the names in the labels stand for.
+  private func complete(
+    _ declaration: ContainerDeclaration, of identifier: String, extraHosts: [String]?
+  ) async throws -> ContainerDeclaration {
+    var result: ContainerDeclaration = declaration
+    if let networks = declaration.parsed?.bridges, !networks.isEmpty {
+      result.bridgeInterfaces = try await facts.bridges(of: networks, timeout: timeout)
+    }
+    let hasEgress: Bool = declaration.labels?[NetworkLabels.Key.egress.rawValue] != nil
+    guard let lines = extraHosts ?? (hasEgress ? facts.extraHosts(ofStarting: identifier) : nil)
+    else {
+      result.extraHosts = labelled[ContainerWatcher.short(identifier)]?.extraHosts
+      return result
+    }
+    let needsGateways: Bool = lines.contains { $0.hasSuffix(ExtraHosts.gateway) }
+    let gateways: [UnderlayAddress] =
+      needsGateways ? try await facts.hostGateways(timeout: timeout) : []
+    result.extraHosts = ExtraHosts(lines, gateways: gateways)
+    return result
   }
 
   /// Returns nil if the image has been removed.

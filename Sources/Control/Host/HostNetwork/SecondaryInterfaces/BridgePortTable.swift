@@ -12,6 +12,8 @@ internal import Nftables
 /// ruleset if that interface is missing, as it is at boot.
 struct BridgePortTable {
   static let table = NFTTable(.bridge, "weft_secondary")
+  /// The set of `IsolatedPorts`.
+  static let attemptSet: String = "isolated_attempts"
 
   private typealias Container = HostEndFirewall.Container
 
@@ -33,6 +35,8 @@ struct BridgePortTable {
   /// How long a request admits replies; as conntrack's longest timeout for these protocols.
   private static let requestSeconds: Int = 600
   private static let udpRequestSeconds: Int = 180
+  /// How long the status reports an attempt that isolation has dropped.
+  private static let attemptSeconds: Int = 600
   private static let sourceCheck: String = "check_source"
 
   private(set) var builder = PolicyTableBuilder()
@@ -45,7 +49,8 @@ struct BridgePortTable {
   /// The chains, by output port, for packets forwarded between bridge ports.
   private var bridgedReceivers: [[NFTValue]: String] = [:]
   /// The name of the nftables set of bridge ports whose containers own the blocked addresses.
-  private var blockedPortSets: [ContainerFirewall.AddressSet: String] = [:]
+  private var blockedPortSets: [ContainerFirewall.AddressSet: [Set<String>: String]] = [:]
+  private var blockedPortSetCount: Int = 0
 
   init(_ firewall: HostEndFirewall) {
     let containers: [Container] = firewall.containers.filter { !$0.hostEnds.isEmpty }
@@ -85,7 +90,9 @@ struct BridgePortTable {
     var received: [NFTRule] = builder.matches(.source, in: blocked).map { $0.then(.drop) }
     var bridged: [NFTRule] = []
     if !blocked.isEmpty {
-      bridged.append(NFTRule(.lookup([.inputInterface], in: ports(of: blocked, among: all)), .drop))
+      let fromBlocked = NFTRule(
+        .lookup([.inputInterface], in: blockedPorts(of: container.firewall, among: all)))
+      bridged = attemptRules(for: port).map(fromBlocked.then(all:)) + [fromBlocked.then(.drop)]
     }
     if container.hasPolicy {
       let sent: [NFTRule] = policy(inbound.reversed, of: container)
@@ -101,17 +108,34 @@ struct BridgePortTable {
     (receivers[key], bridgedReceivers[key]) = (inbound.name, "\(inbound.name)_bridged")
   }
 
+  /// Notes who asks for the port's address. Isolation drops ARP, so no other packet follows.
+  private mutating func attemptRules(for port: HostEnd) -> [NFTRule] {
+    guard port.sharedBridge != nil, let address = port.addresses.compactMap(\.ipv4).first else {
+      return []
+    }
+    let key: [NFTField] = [.inputInterface, .outputInterface]
+    builder.addDynamicSet(Self.attemptSet, key: key, capacity: 1024)
+    return [
+      NFTRule(
+        .match(.etherType, .number(0x0806)), .match(.arpTarget, .address(address)),
+        .updateTuple(set: Self.attemptSet, key, seconds: Self.attemptSeconds))
+    ]
+  }
+
   /// Returns the set of bridge ports of blocked containers, which a forged address cannot evade.
-  private mutating func ports(
-    of blocked: ContainerFirewall.AddressSet, among containers: [Container]
+  private mutating func blockedPorts(
+    of firewall: ContainerFirewall, among containers: [Container]
   ) -> String {
-    if let name = blockedPortSets[blocked] { return name }
-    let set = NFTSet("blocked_ports_\(blockedPortSets.count)", key: [.inputInterface])
+    let (blocked, open) = (firewall.blockedSources, firewall.openPorts)
+    if let name = blockedPortSets[blocked]?[open] { return name }
+    let set = NFTSet("blocked_ports_\(blockedPortSetCount)", key: [.inputInterface])
     let owners: [Container] = containers.filter {
       $0.overlayAddresses.contains(where: blocked.contains)
     }
-    builder.add(set, owners.flatMap(\.hostEnds).map { NFTElement([.name($0.name)]) })
-    blockedPortSets[blocked] = set.name
+    let names: [String] = owners.flatMap(\.hostEnds).map(\.name).filter { !open.contains($0) }
+    builder.add(set, names.map { NFTElement([.name($0)]) })
+    blockedPortSets[blocked, default: [:]][open] = set.name
+    blockedPortSetCount += 1
     return set.name
   }
 
@@ -137,7 +161,8 @@ struct BridgePortTable {
     let replies: [NFTRule] = (Self.statelessReplies + tracking.replies).map {
       $0.then(.verdict(.goto("\(name)_reply")))
     }
-    let denial: NFTStatement = builder.denial(name, replies + Self.exemptions)
+    let refusal = NFTRule(builder.refusal())
+    let denial: NFTStatement = builder.denial(name, replies + Self.exemptions + [refusal])
     let requestPolicy: [NFTRule] = lists.enumerated().map {
       NFTRule(
         builder.jump(
@@ -161,13 +186,12 @@ struct BridgePortTable {
       )
     }
 
-  /// Accepts ARP, neighbour discovery and ICMP errors; drops everything else.
+  /// Accepts ARP, neighbour discovery and ICMP errors.
   private static let exemptions: [NFTRule] = [
     NFTRule(.match(.etherType, .number(0x0806)), .accept),
     PolicyTableBuilder.discovery.then(.accept),
     icmp(.ip, types: [3, 11, 12]).then(.accept),
     icmp(.ip6, types: [1, 2, 3, 4]).then(.accept),
-    NFTRule(.drop),
   ]
 
   private static func icmp(_ version: NFTFamily, types: [UInt32]) -> NFTRule {

@@ -45,6 +45,8 @@ package struct ContainerFirewall: Equatable, Sendable {
   package var exemptInterfaces: [InterfaceIndex] = []
   /// Packets from these addresses are dropped, replies included.
   package var blockedSources = AddressSet()
+  /// The host's ends of containers in `blockedSources` whose packets pass by `weft.bridges`.
+  package var openPorts: Set<String> = []
   /// Inbound rule lists, all of which must allow a connection. In each, the first match decides.
   package var ingress: [[Rule]] = []
   package var egress: [[Rule]] = []
@@ -52,9 +54,9 @@ package struct ContainerFirewall: Equatable, Sendable {
 
   package init() {}
 
-  package var isEmpty: Bool {
-    blockedSources.isEmpty && ingress.isEmpty && egress.isEmpty && dns == nil
-  }
+  package var hasPolicy: Bool { !ingress.isEmpty || !egress.isEmpty }
+
+  package var isEmpty: Bool { blockedSources.isEmpty && !hasPolicy && dns == nil }
 }
 
 /// An open nftables connection to a container's network namespace, which it keeps alive.
@@ -70,4 +72,6 @@ package protocol ContainerNetfilter: AnyObject {
   func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) throws(HostNetworkError)
   /// Returns the servers of the tracked connections, each with whether any is still open.
   func servers() throws(HostNetworkError) -> [UnderlayAddress: Bool]
+  /// Returns what the installed table, which must have a policy, has refused, and how long ago.
+  func refusals() throws(HostNetworkError) -> [RefusedPacket: Duration]
 }

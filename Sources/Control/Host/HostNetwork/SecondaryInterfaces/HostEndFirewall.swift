@@ -48,7 +48,7 @@ package struct HostEndFirewall: Equatable, Sendable {
     package init() {}
 
     var addresses: [UnderlayAddress] { secondaryAddresses + overlayAddresses }
-    var hasPolicy: Bool { !firewall.ingress.isEmpty || !firewall.egress.isEmpty }
+    var hasPolicy: Bool { firewall.hasPolicy }
 
     /// Includes the container itself, which may connect to its own published port.
     var ingress: [[ContainerFirewall.Rule]] {
@@ -69,6 +69,15 @@ package struct HostEndFirewall: Equatable, Sendable {
   package var isEmpty: Bool { containers.allSatisfy(\.firewall.isEmpty) }
 }
 
+/// Two ports of a bridge between which isolation has dropped an attempt to connect.
+package struct IsolatedPorts: Hashable, Sendable {
+  /// The names of the host's ends.
+  package let client: String
+  package let server: String
+
+  package init(client: String, server: String) { (self.client, self.server) = (client, server) }
+}
+
 /// An open nftables connection to the host's tables for secondary interfaces.
 package protocol HostEndNetfilter: AnyObject {
   /// Updates each table atomically; an empty firewall removes the tables.
@@ -77,6 +86,10 @@ package protocol HostEndNetfilter: AnyObject {
   func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) throws(HostNetworkError)
   /// Returns false if rules were added or removed since `install`.
   func isIntact() throws(HostNetworkError) -> Bool
+  /// Returns what the tables have refused, and how long ago.
+  func refusals() throws(HostNetworkError) -> [RefusedPacket: Duration]
+  /// Returns the recent attempts on bridges that containers share on purpose.
+  func isolatedPorts() throws(HostNetworkError) -> Set<IsolatedPorts>
   /// Returns the `filteredNamespaces` that any daemon installed last.
   func filteredNamespaces() throws(HostNetworkError) -> [NamespaceReference]
   /// Returns the names of Docker's bridge ports whose containers have their interface.

@@ -31,6 +31,10 @@ final class KernelContainerNetfilter: ContainerNetfilter, Sendable {
     try socket.withLock { (socket) throws(HostNetworkError) in try socket.conntrackServers() }
   }
 
+  func refusals() throws(HostNetworkError) -> [RefusedPacket: Duration] {
+    try socket.withLock { (socket) throws(HostNetworkError) in try socket.refusals(in: Self.table) }
+  }
+
   func install(_ firewall: ContainerFirewall) throws(HostNetworkError) {
     do { try replaceTable(with: firewall) } catch {
       guard let source: IPv4Address = firewall.dns?.source else { throw error }
@@ -102,10 +106,12 @@ private struct ContainerNftTableBuilder {
       rules += builder.matches(peer, in: firewall.blockedSources).map { $0.then(.drop) }
     }
     // Isolation alone does not enable conntrack.
-    if !firewall.ingress.isEmpty || !firewall.egress.isEmpty {
+    if firewall.hasPolicy {
       let exemptions: [NFTRule] = [PolicyTableBuilder.discovery, NFTRule(.state([.related]))]
-      let denial: NFTStatement = builder.denial(
-        name, exemptions.map { $0.then(.accept) } + [NFTRule(.drop)])
+      let drops: [NFTRule] = [
+        NFTRule(.match(.direction, .reply), .drop), NFTRule(builder.refusal()),
+      ]
+      let denial: NFTStatement = builder.denial(name, exemptions.map { $0.then(.accept) } + drops)
       let replies: String = "\(name)_replies"
       let replyRules: [NFTRule] = builder.rules(
         applying: isInbound ? firewall.egress : firewall.ingress, named: replies, peer, .sourcePort,

@@ -15,6 +15,7 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
   /// The nftables generation at which the tables were last found intact, if any.
   private var verifiedGeneration: UInt64?
   private var resolvedSets: Set<String> = []
+  private var dynamicSets: [NFTTable: Set<String>] = [:]
 
   init() throws(HostNetworkError) { socket = try NetlinkSocket(family: .netfilter) }
 
@@ -50,6 +51,26 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
     return true
   }
 
+  func refusals() throws(HostNetworkError) -> [RefusedPacket: Duration] {
+    var found: [RefusedPacket: Duration] = [:]
+    for (table, sets) in dynamicSets where sets.isSuperset(of: RefusalSet.all.map(\.name)) {
+      found.merge(try socket.refusals(in: table)) { min($0, $1) }
+    }
+    return found
+  }
+
+  func isolatedPorts() throws(HostNetworkError) -> Set<IsolatedPorts> {
+    let (table, set): (NFTTable, String) = (BridgePortTable.table, BridgePortTable.attemptSet)
+    guard dynamicSets[table]?.contains(set) == true else { return [] }
+    func name(_ bytes: ArraySlice<UInt8>) -> String {
+      String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
+    }
+    return Set(
+      try socket.elements(of: set, in: table).map {
+        IsolatedPorts(client: name($0.key.prefix(16)), server: name($0.key.dropFirst(16)))
+      })
+  }
+
   func filteredNamespaces() throws(HostNetworkError) -> [NamespaceReference] {
     try socket.dump(NftablesQuery(kind: .rule, table: PublishedPortTable.table)) { rule in
       guard let words = rule[type: 7]?.comment?.split(separator: " ", maxSplits: 1),
@@ -78,6 +99,7 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
     _ table: NFTTable, to builder: PolicyTableBuilder, moreRules: [NFTCommand] = []
   ) throws(HostNetworkError) {
     if table == BridgePortTable.table { resolvedSets = builder.resolvedSets }
+    dynamicSets[table] = nil
     let exists: Bool = try !names(of: .table, in: table).isEmpty
     guard !builder.chains.isEmpty else {
       installedRuleCounts[table] = nil
@@ -95,6 +117,7 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
       commands += Set(chains).subtracting(builder.chains.map(\.name)).map { .deleteChain($0) }
     }
     try socket.commit(commands + builder.commands + moreRules, to: table)
+    dynamicSets[table] = builder.dynamicSets
     installedRuleCounts[table] = builder.chains.reduce(moreRules.count) { $0 + $1.rules.count }
   }
 

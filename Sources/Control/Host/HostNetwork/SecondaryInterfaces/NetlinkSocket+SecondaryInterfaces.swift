@@ -6,10 +6,30 @@ package import Inet
 
 /// The host's end of a container's veth pair.
 package struct HostEnd: Equatable, Sendable {
+  /// The bridges to which runtimes connect containers that have not asked for them.
+  private static let defaultBridges: Set<String> = [
+    "docker0", "docker_gwbridge", "podman0", "cni-podman0",
+  ]
+  private static let addressCountMax: Int = 16
+
   package let index: InterfaceIndex
   package let name: String
+  /// The name of the bridge of which this end is a port.
+  package let bridge: String?
+  /// The addresses of the container's end.
+  package let addresses: [UnderlayAddress]
 
-  package init(index: InterfaceIndex, name: String) { (self.index, self.name) = (index, name) }
+  package init(
+    index: InterfaceIndex, name: String, bridge: String? = nil, addresses: [UnderlayAddress] = []
+  ) {
+    (self.index, self.name, self.bridge) = (index, name, bridge)
+    self.addresses = Array(addresses.prefix(Self.addressCountMax))
+  }
+
+  /// The bridge, if the container has joined it to meet other containers.
+  package var sharedBridge: String? {
+    bridge.flatMap { Self.defaultBridges.contains($0) ? nil : $0 }
+  }
 }
 
 /// The interfaces of a container other than loopback and Weft's.
@@ -45,22 +65,30 @@ extension NetlinkSocket {
     // Internal addresses, such as that of a nested Docker's bridge, recur in other containers.
     let external: [Link] = secondary.filter { $0.peerNamespace != nil || $0.kind == nil }
     let indices: Set<UInt32> = Set(external.map { UInt32(bitPattern: $0.index.rawValue) })
-    let ipv4: [UnderlayAddress] = try addresses(family: AF_INET, of: indices, inNamespace: id)
+    var found: [InterfaceAddress] = try addresses(family: AF_INET, of: indices, inNamespace: id)
+    do {
+      found += try addresses(family: AF_INET6, of: indices, inNamespace: id)
+    } catch .system(let error) where [EOPNOTSUPP, EAFNOSUPPORT].contains(error.errno) {
+      // The kernel has no IPv6.
+    }
     // The host's end confirms the pair, as interface indices recur in other namespaces.
     var hostEnds: [HostEnd] = []
     let host: Int32? = links.first { weft.contains($0.index) }?.peerNamespace
     for inner in external where inner.kind == "veth" && inner.peerNamespace == host {
       guard let index = inner.peerIndex, let end = try link(at: index), end.peerNamespace == id
       else { continue }
-      hostEnds.append(HostEnd(index: index, name: end.name))
+      let bridge: Link? = if let master = end.masterIndex { try link(at: master) } else { nil }
+      let own: [InterfaceAddress] = found.filter {
+        $0.index == UInt32(bitPattern: inner.index.rawValue)
+      }
+      hostEnds.append(
+        HostEnd(index: index, name: end.name, bridge: bridge?.name, addresses: own.map(\.address)))
     }
-    do {
-      let ipv6: [UnderlayAddress] = try addresses(family: AF_INET6, of: indices, inNamespace: id)
-      return SecondaryLinks(addresses: ipv4 + ipv6, internalBridges: bridges, hostEnds: hostEnds)
-    } catch .system(let error) where [EOPNOTSUPP, EAFNOSUPPORT].contains(error.errno) {
-      return SecondaryLinks(addresses: ipv4, internalBridges: bridges, hostEnds: hostEnds)
-    }
+    return SecondaryLinks(
+      addresses: found.map(\.address), internalBridges: bridges, hostEnds: hostEnds)
   }
+
+  private typealias InterfaceAddress = (index: UInt32, address: UnderlayAddress)
 
   /// Returns the bridges whose ports are all Weft's, taps, dummies, or veths not to the host.
   private static func internalBridges(
@@ -82,7 +110,7 @@ extension NetlinkSocket {
 
   private mutating func addresses(
     family: Int32, of indices: Set<UInt32>, inNamespace id: Int32
-  ) throws(HostNetworkError) -> [UnderlayAddress] {
+  ) throws(HostNetworkError) -> [InterfaceAddress] {
     let header = ifaddrmsg(family: family, of: nil)
     var request = NetlinkRequestBuilder(type: RTM_GETADDR, header: header)
     request.append(IFA_TARGET_NETNSID, UInt32(bitPattern: id))
@@ -91,7 +119,9 @@ extension NetlinkSocket {
         return nil
       }
       let all: [NetlinkAttribute] = try reply.attributes(after: ifaddrmsg.self, call: "RTM_GETADDR")
-      return (all[type: IFA_LOCAL] ?? all[type: IFA_ADDRESS])?.underlayAddress
+      return (all[type: IFA_LOCAL] ?? all[type: IFA_ADDRESS])?.underlayAddress.map {
+        (header.ifa_index, $0)
+      }
     }
   }
 }

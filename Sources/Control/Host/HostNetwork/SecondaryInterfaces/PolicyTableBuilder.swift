@@ -10,6 +10,8 @@ struct PolicyTableBuilder {
   static let discovery = NFTRule(
     .ipVersion(.ip6), .match(.transport, .icmp),
     .matchAny(.icmpType, [130, 131, 132, 133, 134, 135, 136, 143].map { .number($0) }))
+  /// For each `RefusalSet`. A full set notes nothing more, and the packets are still dropped.
+  private static let refusalCountMax: Int = 1024
 
   private(set) var chains: [NFTChain] = []
   /// The sets that packets fill. An update of the table keeps their elements.
@@ -35,9 +37,23 @@ struct PolicyTableBuilder {
     sets += [.addSet(set), .addElements(set, elements)]
   }
 
-  mutating func addDynamicSet(_ name: String, key: [NFTField], ipVersion: NFTFamily) {
+  mutating func addDynamicSet(
+    _ name: String, key: [NFTField], ipVersion: NFTFamily? = nil, capacity: Int? = nil
+  ) {
     guard dynamicSets.insert(name).inserted else { return }
-    add(NFTSet(name, key: key, kind: .dynamic, ipVersion: ipVersion), [])
+    add(NFTSet(name, key: key, kind: .dynamic, ipVersion: ipVersion, capacity: capacity), [])
+  }
+
+  /// Returns the statement that drops a request and notes it as a `RefusedPacket`.
+  mutating func refusal() -> NFTStatement {
+    if dynamicSets.isDisjoint(with: RefusalSet.all.map(\.name)) {
+      for set in RefusalSet.all {
+        addDynamicSet(
+          set.name, key: set.key, ipVersion: set.version, capacity: Self.refusalCountMax)
+      }
+      add(NFTChain("refused", rules: RefusalSet.all.flatMap(\.rules) + [NFTRule(.drop)]))
+    }
+    return .verdict(.goto("refused"))
   }
 
   /// Adds a verdict map, and returns the statement that jumps to the chain for a packet's key.

@@ -42,7 +42,8 @@ struct PublishedPortTable {
         let family = NFTRule(.ipVersion(address.ipVersion))
         let destination: NFTRule =
           isWildcard ? family : family.then(.match(.destination, .anyAddress(address)))
-        let drop: NFTRule = family.then(isWildcard ? .match(.destinationType, .local) : nil, .drop)
+        let drop: NFTRule = family.then(
+          isWildcard ? .match(.destinationType, .local) : nil, builder.refusal())
         let denial: NFTStatement = builder.denial(name, exemptions + [drop])
         let lists: [[Rule]] = server.ingress.map { $0.map { Self.translate($0, by: bindings) } }
         checks.append(jumps(to: name, lists, denial: denial).map(destination.then(all:)))
@@ -67,7 +68,8 @@ struct PublishedPortTable {
     var chains: [NFTFamily: [[NFTValue]: String]] = [:]
     for (number, server) in servers.enumerated() where !server.secondaryAddresses.isEmpty {
       let name: String = "container_\(number)"
-      let policy: [NFTRule] = jumps(to: name, server.ingress)
+      let policy: [NFTRule] =
+        server.ingress.isEmpty ? [] : jumps(to: name, server.ingress, denial: builder.refusal())
       let isolation: [NFTRule] = builder.matches(.source, in: server.firewall.blockedSources).map {
         $0.then(.drop)
       }
@@ -93,7 +95,7 @@ struct PublishedPortTable {
   }
 
   private mutating func jumps(
-    to name: String, _ lists: [[Rule]], denial: NFTStatement = .drop
+    to name: String, _ lists: [[Rule]], denial: NFTStatement
   ) -> [NFTRule] {
     lists.enumerated().map {
       NFTRule(

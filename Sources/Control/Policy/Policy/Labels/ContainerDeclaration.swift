@@ -33,6 +33,9 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
   package private(set) var service: String?
   /// The container's readiness as a replica of `service`; nil if it is not a replica.
   package var state: ReplicaState?
+  package var extraHosts: ExtraHosts?
+  /// The host's interfaces of the networks in `weft.bridges`.
+  package var bridgeInterfaces: [String]?
 
   private init(closedBecause error: String) { self.error = error }
 
@@ -46,7 +49,7 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
   /// may be the image's.
   package init?(name: String, labels all: [String: String], image: [String: String]?) {
     let granting: [String] =
-      [NetworkLabels.Key.service, .publish].map(\.rawValue) + [Self.namesLabel]
+      [NetworkLabels.Key.service, .publish, .bridges].map(\.rawValue) + [Self.namesLabel]
     let image: [String: String] = image ?? all.filter { granting.contains($0.key) }
     let inherited: Set<String> = Self.imageKeys(of: all, image: image)
     let own: [String: String] = all.filter { !inherited.contains($0.key) }
@@ -107,7 +110,8 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
     unknownKeys.map { keys in
       "Weft ignores the unknown label "
         + keys.map { NetworkLabels.quoted($0[...]) }.joined(separator: ", ")
-        + "; its labels are weft.service, weft.publish, weft.allow, weft.egress and weft.names"
+        + "; its labels are weft.service, weft.publish, weft.allow, weft.egress, weft.bridges and "
+        + "weft.names"
     }
   }
 
@@ -137,6 +141,12 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
   /// The parsed `labels`; nil if they are unusable, which blocks the container.
   package var parsed: NetworkLabels? { error == nil ? try? NetworkLabels(labels ?? [:]) : nil }
 
+  /// The bridge interfaces that `weft.bridges` opens, by their own names or their networks'.
+  package var openBridges: Set<String> {
+    guard labels?[NetworkLabels.Key.bridges.rawValue] != nil else { return [] }
+    return Set((parsed?.bridges ?? []) + (bridgeInterfaces ?? []))
+  }
+
   package var title: String { names.first ?? "container" }
 
   package var hasPolicy: Bool {
@@ -146,6 +156,6 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
       }
   }
 
-  /// Whether the container declares a service or a policy.
+  /// Whether the container declares a service, a policy or open bridges.
   package var hasLabels: Bool { labels != nil || error != nil }
 }

@@ -9,6 +9,7 @@ package struct NetworkLabels: Equatable, Sendable {
     case publish = "weft.publish"
     case allow = "weft.allow"
     case egress = "weft.egress"
+    case bridges = "weft.bridges"
 
     package init(_ direction: NetworkPolicy.Direction) {
       self = direction == .ingress ? .allow : .egress
@@ -20,6 +21,7 @@ package struct NetworkLabels: Equatable, Sendable {
       case .publish: "a host port, a port of weft.service and optionally a host, like 443:80@vps"
       case .allow: "none, or clients like web, web:5432, 192.0.2.0/24:53/udp or *:80"
       case .egress: "none, or servers like db:5432, *.example.com:443, 192.0.2.0/24 or *:123/udp"
+      case .bridges: "names of bridge networks of Docker or podman, or of bridge interfaces"
       }
     }
 
@@ -70,6 +72,8 @@ package struct NetworkLabels: Equatable, Sendable {
   package private(set) var published: [Port] = []
   /// The entries of `weft.allow` and `weft.egress`. An absent direction is unrestricted.
   package private(set) var rules: [NetworkPolicy.Direction: [LabelRule]] = [:]
+  /// The bridge networks on which isolation does not separate the container from others.
+  package private(set) var bridges: [String] = []
 
   /// Ignores unrelated keys. Throws for an invalid key, which would leave a container unrestricted.
   package init(_ labels: [String: String]) throws(RequestValidationError) {
@@ -100,6 +104,24 @@ package struct NetworkLabels: Equatable, Sendable {
         value.split(whereSeparator: \.isWhitespace) == ["none"]
         ? [] : try Self.entries(of: Key(direction), in: value[...]) { LabelRule($0, direction) }
     }
+    if let value = labels[Key.bridges.rawValue] {
+      bridges = try Self.entries(of: .bridges, in: value[...]) { Self.isNetwork($0) ? $0 : nil }
+    }
+  }
+
+  /// A container needs no other external names if it has a list of them, or no external peers.
+  package var restrictsExternalNames: Bool {
+    guard let entries = rules[.egress] else { return false }
+    var (hasDomains, hasAddresses): (Bool, Bool) = (false, false)
+    for entry in entries {
+      switch entry.peer {
+      case .any where entry.transport == nil: return false
+      case .any, .ipv4, .ipv6: hasAddresses = true
+      case .domain: hasDomains = true
+      case .name: break
+      }
+    }
+    return hasDomains || !hasAddresses
   }
 
   /// Returns the service port that a published port leads to.
@@ -114,6 +136,16 @@ package struct NetworkLabels: Equatable, Sendable {
         1...63 ~= part.utf8.count
           && part.utf8.allSatisfy { 48...57 ~= $0 || 97...122 ~= $0 || "-_".utf8.contains($0) }
       }
+  }
+
+  /// Says how two containers that isolation separates can meet on a bridge network.
+  package static func advice(toOpen network: String) -> String {
+    "to open the bridge, give either container the label \(Key.bridges.rawValue)=\(network)"
+  }
+
+  private static func isNetwork(_ text: String) -> Bool {
+    text.utf8.count <= 128 && text.first != "."
+      && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }
   }
 
   private mutating func readService(_ value: String) throws(RequestValidationError) {

@@ -33,6 +33,24 @@ extension ContainerFilterBuilder {
     return result
   }
 
+  /// Evaluates the connections of the clients that have `text` in their `ExtraHosts`.
+  mutating func answers(
+    from clients: [IPv4Address], toExtraHost text: String, port: UInt16, transport: UInt8,
+    in view: ClusterView
+  ) -> [PolicyTestResult] {
+    clients.flatMap { (client: IPv4Address) -> [PolicyTestResult] in
+      let all: [UnderlayAddress] = view.extraHost(text, of: client)
+      let ipv4: [UnderlayAddress] = all.filter { !$0.isIPv6 }
+      return (ipv4.isEmpty && view.prefix != nil ? all : ipv4).map { address in
+        var result: PolicyTestResult = answer(
+          from: client, to: SocketAddress(address.ipv4 ?? IPv4Address(bits: 0), port: port),
+          transport: transport, typed: (nil, address.isIPv6 ? address.mapped : nil))
+        result.toDomain = text.lowercased()
+        return result
+      }
+    }
+  }
+
   /// Evaluates connections to an external name, without resolving it.
   ///
   /// Returns nil if `text` is no such name, or if no client's names are restricted.

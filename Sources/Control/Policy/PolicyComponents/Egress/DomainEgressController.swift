@@ -30,6 +30,8 @@ package final class DomainEgressController: Component {
   private static let savesPerSecond: Int = 8
   /// How long the status reports a full cache.
   private static let problemSeconds: Int = 600
+  private static let refusalCountMax: Int = 1024
+  private static let watchSeconds: Int = 3
 
   private struct Interface {
     let member: ContainerRecord
@@ -63,6 +65,11 @@ package final class DomainEgressController: Component {
   private var needsSweep: Bool = false
   private var hasUnsaved: Bool = false
   private var savesThisSecond: Int = 0
+  /// Positive while flows are recorded. Their refusals then need the names of all servers.
+  private var watchedSecondsLeft: Int = 0
+  /// The latest refused queries that `takeRefusals` has yet to return.
+  private var refusals: [(client: IPv4Address, mac: MACAddress?, name: String, time: MeshInstant)] =
+    []
 
   package init(_ options: ControlPlaneOptions, saved: SavedCluster, _ dependencies: Dependencies) {
     self.dependencies = dependencies
@@ -81,7 +88,10 @@ package final class DomainEgressController: Component {
     case .attached: needsRuleUpdate = true
     case .hostChanged, .containersChanged: isProtectedStale = true
     case .outsideSubnets(let subnets): (outsideSubnets, isProtectedStale) = (subnets, true)
-    case .second: (needsSweep, savesThisSecond) = (true, hasUnsaved ? Self.savesPerSecond - 1 : 0)
+    case .second:
+      (needsSweep, savesThisSecond) = (true, hasUnsaved ? Self.savesPerSecond - 1 : 0)
+      if watchedSecondsLeft == 1 { needsRuleUpdate = true }
+      watchedSecondsLeft = max(0, watchedSecondsLeft - 1)
     default: break
     }
   }
@@ -114,7 +124,8 @@ package final class DomainEgressController: Component {
     // Report-only policies restrict nothing, but flows are evaluated against their names.
     let observed = DomainAllowlist(
       view.reportOnlyPolicies.flatMap { $0.rules(.egress) }.flatMap(\.domainNames))
-    let isActive: Bool = !observed.isEmpty || filters.values.contains { $0.externalNames != .all }
+    let isActive: Bool =
+      !observed.isEmpty || filters.values.contains { $0.externalNames != .all || isWatched($0) }
     guard isActive || !interfaces.isEmpty else { return }
     let members: [PortIndex: ContainerRecord] = isActive ? view.ports : [:]
     for (port, old) in interfaces where members[port]?.mac != old.member.mac {
@@ -155,7 +166,14 @@ package final class DomainEgressController: Component {
     if modes.contains(.listed) { policy.allowed = policy.reported }
     policy.isPending = modes.contains(.pending)
     policy.reported.formUnion(observed)
+    if policy.allowed == nil, ports.compactMap({ filters[$0] }).contains(where: isWatched) {
+      policy.reported = .all
+    }
     return policy == DNSEgressPolicy() ? nil : policy
+  }
+
+  private func isWatched(_ filter: PortFilter) -> Bool {
+    watchedSecondsLeft > 0 && view.kubernetes == nil && !filter.egress.isEmpty
   }
 
   private func updateAddresses(at port: PortIndex, _ outbox: inout EventOutbox) {
@@ -237,7 +255,9 @@ package final class DomainEgressController: Component {
   ) {
     guard !hasRoom(for: count, at: port), let mac = interfaces[port]?.member.mac else { return }
     caches[mac]?.evict(servers: facts.servers(of: port))
-    interfaces[port]?.evictedAt = dependencies.wallClock()
+    if interfaces[port]?.rules.names.isEmpty == false {
+      interfaces[port]?.evictedAt = dependencies.wallClock()
+    }
     updateAddresses(at: port, &outbox)
   }
 
@@ -282,6 +302,25 @@ package final class DomainEgressController: Component {
   }
 
   // MARK: Reports
+
+  package func recordRefusal(of name: DomainName, for client: IPv4Address) {
+    if refusals.count == Self.refusalCountMax { refusals.removeFirst(Self.refusalCountMax / 4) }
+    refusals.append((client, mac(at: client), name.policyText, dependencies.clock()))
+  }
+
+  /// Returns each recent refused query once, unless another container has its client's address now.
+  package func takeRefusals() -> [RefusedConnection] {
+    if watchedSecondsLeft == 0 { needsRuleUpdate = true }
+    defer { (refusals, watchedSecondsLeft) = ([], Self.watchSeconds) }
+    let now: MeshInstant = dependencies.clock()
+    return refusals.filter { mac(at: $0.client) ?? $0.mac == $0.mac }.map {
+      RefusedConnection(query: $0.name, from: $0.client, age: $0.time.duration(to: now))
+    }.filter { $0.age < .seconds(RefusedPacket.keptSeconds) }
+  }
+
+  private func mac(at client: IPv4Address) -> MACAddress? {
+    view.containerEntries[client]?.member.mac
+  }
 
   /// The cache of each local container address.
   package var resolvedNames: [IPv4Address: ResolvedNameCache] {

@@ -14,6 +14,9 @@ struct ContainerFirewallCompiler {
   struct Peer {
     let overlay: [IPv4Address]
     let secondary: [UnderlayAddress]
+    var hostEnds: [HostEnd] = []
+    /// The bridges that the container's `weft.bridges` names.
+    var openBridges: Set<String> = []
   }
 
   private typealias AddressSet = ContainerFirewall.AddressSet
@@ -22,6 +25,7 @@ struct ContainerFirewallCompiler {
   /// The addresses that each port may reach because it resolved an allowed DNS name.
   var resolved: [PortIndex: SecondaryEgressState.AddressSets] = [:]
   private let peers: [Peer]
+  private let hasOpenBridges: Bool
   private let host: AddressSet
   private let filters: [PortIndex: PortFilter]
   private let isolation: IsolationRules
@@ -36,8 +40,11 @@ struct ContainerFirewallCompiler {
     let host = AddressSet(hostAddresses.filter { !$0.isLoopback })
     // A container that takes the gateway's address must not cut others off from the host.
     self.peers = peers.filter { !$0.overlay.isEmpty && !$0.secondary.isEmpty }.map {
-      Peer(overlay: $0.overlay, secondary: $0.secondary.filter { !host.contains($0) })
+      Peer(
+        overlay: $0.overlay, secondary: $0.secondary.filter { !host.contains($0) },
+        hostEnds: $0.hostEnds, openBridges: $0.openBridges)
     }
+    hasOpenBridges = peers.contains { !$0.openBridges.isEmpty }
     (self.host, self.filters, self.isolation) = (host, filters, isolation)
   }
 
@@ -70,6 +77,25 @@ struct ContainerFirewallCompiler {
         outside: isolated.flatMap(\.addresses).map(\.subnet))
     }
     return firewall
+  }
+
+  /// Lifts isolation between a container and its neighbours on each bridge that either has opened.
+  func openBridges(of own: Peer, in firewall: inout ContainerFirewall) {
+    guard hasOpenBridges, !firewall.blockedSources.isEmpty else { return }
+    let bridges: Set<String> = Set(own.hostEnds.compactMap(\.bridge))
+    var (open, closed): (Set<UnderlayAddress>, Set<UnderlayAddress>) = ([], [])
+    for peer in peers
+    where peer.overlay.contains(where: { firewall.blockedSources.contains(UnderlayAddress($0)) }) {
+      let opened: Set<String> = bridges.intersection(own.openBridges.union(peer.openBridges))
+      let ends: [HostEnd] = peer.hostEnds.filter { $0.bridge.map(opened.contains) == true }
+      let addresses: [UnderlayAddress] = ends.flatMap(\.addresses)
+      firewall.openPorts.formUnion(ends.map(\.name))
+      open.formUnion(addresses)
+      // Taking another container's address must not unblock that container.
+      closed.formUnion(peer.secondary.filter { !addresses.contains($0) })
+      closed.formUnion(peer.overlay.map { UnderlayAddress($0) } + overlayIPv6(of: peer))
+    }
+    firewall.blockedSources.remove(Array(open.subtracting(closed)))
   }
 
   private func resolvedRules(at port: PortIndex) -> [Rule] {

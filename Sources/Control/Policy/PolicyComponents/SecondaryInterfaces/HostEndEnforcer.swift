@@ -40,6 +40,14 @@ struct HostEndEnforcer {
     do { try connection?.add(addresses, to: set) } catch { lacksAddresses = true }
   }
 
+  func refusals() throws(HostNetworkError) -> [RefusedPacket: Duration] {
+    try connection?.refusals() ?? [:]
+  }
+
+  func isolatedPorts() throws(HostNetworkError) -> Set<IsolatedPorts> {
+    try connection?.isolatedPorts() ?? []
+  }
+
   /// Retries with exponential backoff, and restores flushed tables. Call once per second.
   mutating func audit() {
     guard let wanted else { return }

@@ -8,6 +8,8 @@ package import HostNetwork
 package import Inet
 internal import Logging
 package import Mesh
+internal import Policy
+package import Replication
 internal import Routing
 
 /// Enforces policies and isolation on container interfaces that bypass the data plane, such as the
@@ -81,6 +83,11 @@ package final class SecondaryInterfaceFirewall: Component {
   private var hostEnds: HostEndEnforcer
   private var containers: [HostEndFirewall.Container] = []
   private var egress = SecondaryEgressState()
+  private var refusals = RefusalCollector()
+  /// The bridges that `weft.bridges` opens for the container at each overlay port.
+  private var openBridges: [PortIndex: Set<String>] = [:]
+  /// The names of the runtimes' networks, by bridge interface.
+  private var bridgeNames: [String: String] = [:]
   /// Connections that add resolved addresses, by netnsid. Each keeps its namespace alive, and so
   /// closes after an idle second unless Docker will report the container's exit.
   private var resolving: [Int32: (netfilter: any ContainerNetfilter, isIdle: Bool)] = [:]
@@ -131,6 +138,7 @@ package final class SecondaryInterfaceFirewall: Component {
       hostEnds.audit()
       expireAwaitedBindings()
       startingPorts.tick()
+      refusals.tick()
     default: break
     }
   }
@@ -141,6 +149,12 @@ package final class SecondaryInterfaceFirewall: Component {
   /// Records the ports that Docker publishes for the container at an overlay port.
   package func setBindings(_ new: [RuntimePortBinding], at port: PortIndex) {
     if bindings.updateValue(.known(new), forKey: port) != .known(new) { needsCompiling = true }
+  }
+
+  package func apply(_ view: ClusterView) {
+    let new: [PortIndex: Set<String>] = view.ports.compactMapValues { $0.declaration?.openBridges }
+      .filter { !$1.isEmpty }
+    if new != openBridges { (openBridges, needsCompiling) = (new, true) }
   }
 
   /// Brings all tables up to date with the events so far.
@@ -214,6 +228,7 @@ package final class SecondaryInterfaceFirewall: Component {
     let previous: Namespace? = namespaces.removeValue(forKey: id)
     resolving[id] = nil
     guard !overlay.isEmpty else {
+      refusals.forget(id)
       if let previous, previous.isMultihomed, previous.installed?.isEmpty != true {
         uninstall(from: previous.references)
       }
@@ -313,9 +328,8 @@ package final class SecondaryInterfaceFirewall: Component {
       hostAddresses = prefixes.map(\.address)
     }
     var compiler = ContainerFirewallCompiler(
-      peers: multihomed.values.map {
-        .init(overlay: $0.overlayAddresses, secondary: $0.secondaryAddresses)
-      }, hostAddresses: hostAddresses, filters: filters, isolation: isolation)
+      peers: multihomed.values.map(peer), hostAddresses: hostAddresses, filters: filters,
+      isolation: isolation)
     compiler.resolved = egress.sets
     var firewalls: [Int32: ContainerFirewall] = [:]
     var host = HostEndFirewall()
@@ -337,6 +351,7 @@ package final class SecondaryInterfaceFirewall: Component {
         !hostAddresses.contains($0)
       }
       container.firewall = compiler.firewall(for: namespace.ports, trustsHost: trustsHost)
+      compiler.openBridges(of: peer(namespace), in: &container.firewall)
       firewalls[id] = container.firewall
       firewalls[id]?.dns = egress.redirect(
         for: namespace.ports, from: namespace.overlayAddresses.first)
@@ -356,6 +371,13 @@ package final class SecondaryInterfaceFirewall: Component {
     }
   }
 
+  private func peer(_ namespace: Namespace) -> ContainerFirewallCompiler.Peer {
+    ContainerFirewallCompiler.Peer(
+      overlay: namespace.overlayAddresses, secondary: namespace.secondaryAddresses,
+      hostEnds: namespace.hostEnds,
+      openBridges: Set(namespace.ports.flatMap { openBridges[$0] ?? [] }))
+  }
+
   private func install(_ firewalls: [Int32: ContainerFirewall]) {
     var connections: [any ContainerNetfilter] = []
     defer { withExtendedLifetime(connections) {} }
@@ -367,6 +389,9 @@ package final class SecondaryInterfaceFirewall: Component {
       do throws(HostNetworkError) {
         let netfilter: any ContainerNetfilter = try connect(to: namespace.references)
         connections.append(netfilter)
+        if refusals.isWatched, namespace.installed?.hasPolicy == true {
+          collectRefusals(of: id) { () throws(HostNetworkError) in try netfilter.refusals() }
+        }
         try netfilter.install(firewall)
         namespace.generation = try netfilter.generation()
         (namespace.installed, namespace.error) = (firewall, nil)
@@ -420,6 +445,55 @@ package final class SecondaryInterfaceFirewall: Component {
   ) {
     let path: String = namespace.first?.path ?? ""
     dependencies.logger.warning(message, metadata: ["netns": "\(path)", "problem": "\(error)"])
+  }
+}
+
+// MARK: - Dropped connections
+
+extension SecondaryInterfaceFirewall {
+  /// Returns the connections that policies have refused since the last call. Call several times a
+  /// second, as one call reads only some namespaces.
+  package func takeRefusals() -> [RefusedConnection] {
+    collectRefusals(of: nil) { () throws(HostNetworkError) in try hostEnds.refusals() }
+    let due: [Int32] = refusals.nextRound(
+      among: Array(namespaces.filter { $1.installed?.hasPolicy == true }.keys))
+    for id in due {
+      guard let namespace = namespaces[id], namespace.installed?.hasPolicy == true else { continue }
+      collectRefusals(of: id) { () throws(HostNetworkError) in
+        try connect(to: namespace.references).refusals()
+      }
+    }
+    return refusals.take()
+  }
+
+  private func collectRefusals(
+    of id: Int32?, _ read: () throws(HostNetworkError) -> [RefusedPacket: Duration]
+  ) {
+    do { refusals.add(try read(), of: id, among: containers) } catch {
+      // Normal while a container exits. The audit repairs a missing table.
+      dependencies.logger.debug("cannot read refused packets", metadata: ["problem": "\(error)"])
+    }
+  }
+
+  /// The containers that have recently tried to reach each other on a shared bridge, in vain.
+  package var isolatedAttempts: Set<BridgeIsolation> {
+    do {
+      return BridgeIsolation.all(
+        of: try hostEnds.isolatedPorts(), among: containers, names: bridgeNames)
+    } catch {
+      dependencies.logger.debug("cannot read isolated ports", metadata: ["problem": "\(error)"])
+      return []
+    }
+  }
+
+  package var networkNames: [String: String] { bridgeNames }
+
+  package func nameBridges(_ names: [String: String]) {
+    if bridgeNames.count > Self.bridgeCountMax {
+      let used: Set<String> = Set(containers.flatMap(\.hostEnds).compactMap(\.bridge))
+      bridgeNames = bridgeNames.filter { used.contains($0.key) }
+    }
+    bridgeNames.merge(names) { $1 }
   }
 }
 

@@ -29,7 +29,11 @@ struct UnmatchedLabelNames {
     secondsUnmatched = secondsUnmatched.mapValues { $0 + 1 }
     guard hasViewChanged else { return }
     hasViewChanged = false
-    let all: Set<Reference> = Set(view.own.members.flatMap { Self.references(of: $0, in: view) })
+    var all: Set<Reference> = []
+    if view.hasLocalLabelPolicies {
+      let networks = ContainerSubnets(view)
+      all = Set(view.own.members.flatMap { Self.references(of: $0, in: view, networks) })
+    }
     matched.formIntersection(all)
     if matched.count < all.count {
       let index: [ScopedName: [IPv4Address]] = view.addressesByScopedName()
@@ -51,11 +55,18 @@ struct UnmatchedLabelNames {
     return Array(problems.sorted().prefix(8))
   }
 
-  private static func references(of member: ContainerRecord, in view: ClusterView) -> [Reference] {
+  private static func references(
+    of member: ContainerRecord, in view: ClusterView, _ networks: ContainerSubnets
+  ) -> [Reference] {
     guard let declaration = member.declaration, declaration.hasPolicy else { return [] }
     var found: [Reference] = []
     for (direction, entries) in declaration.parsed?.rules ?? [:] {
       for entry in entries {
+        if direction == .egress,
+          declaration.extraHosts?.names(matching: entry.peer).isEmpty == false
+        {
+          continue
+        }
         let name: String
         switch entry.peer {
         case .name(let text): name = text
@@ -66,7 +77,7 @@ struct UnmatchedLabelNames {
         found.append(
           Reference(
             container: declaration.title, key: .init(direction), name: view.short(name),
-            subnets: member.subnets))
+            subnets: networks.subnets(of: member)))
       }
     }
     return found
