@@ -89,7 +89,7 @@ package actor ContainerWatcher {
     resolver = DockerDNSSettingsSync(control, settings: settings, engineSocket: engineSocket)
     engine = DockerClient(socketPath: engineSocket)
     fixed = driver.fixed
-    labels = DockerLabelReader(control, engine, saved: records.labels)
+    labels = DockerLabelReader(control, engine, settings: settings, saved: records.labels)
     replicas = ReplicaTracker(control)
     recovery = StoppedContainerRecovery(engine, driver, called: name, logger: logger)
     links = NamespaceSymlinks(directory: "\(directory)/\(DockerName.linkDirectory)")

@@ -95,6 +95,7 @@ struct ContainerCreateInterceptor {
     var warnings: [String] = isJoining && networks.contains("bridge") ? bridgeWarnings() : []
     let declaration = ContainerDeclaration(name: "", labels: request.labels, image: [:])
     warnings += [declaration?.unknownKeysWarning].compactMap(\.self)
+    warnings += SharedBridgeCheck(settings).warnings(joining: networks, labels: request.labels)
     request.markOwnLabels(nonce: .random(in: .min ... .max))
     if let domain = try domain(), settings.setsResolver {
       request.put(resolver: DNSStatusReport.resolverAddress)

@@ -153,7 +153,9 @@ final class Dispatcher {
     case .names(let request): names?.handle(request, &outbox)
     case .failClosed(let request): cluster.failClosed.handle(request, &outbox)
     case .replicator(let request): cluster.replicator.handle(request, at: now, &outbox)
-    case .clusterViewChanged: cluster.applyView(at: now, &outbox)
+    case .clusterViewChanged:
+      cluster.applyView(at: now, &outbox)
+      secondaryInterfaces.apply(cluster.replicator.currentView)
     case .soleEgress(let port, let isSoleEgress):
       cluster.sources.setSoleEgress(isSoleEgress, at: port, &outbox)
     case .localAddresses(let addresses): cluster.balancer.setLocalAddresses(addresses, &outbox)
