@@ -117,7 +117,7 @@ package struct FlowQuery: Equatable, Sendable {
     let parts: [String] = text.lowercased()
       .split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map { String($0) }
     let transports: [String] = ["tcp", "udp", "sctp"]
-    if parts.count == 1, (transports + ["icmp"]).contains(parts[0]) {
+    if parts.count == 1, (transports + ["icmp", FlowReport.queryTransport]).contains(parts[0]) {
       return Port(number: nil, transport: parts[0])
     }
     guard let number = UInt16(parts[0]), parts.dropFirst().allSatisfy(transports.contains) else {

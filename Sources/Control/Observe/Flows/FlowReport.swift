@@ -74,6 +74,20 @@ package struct FlowReport: Codable, Equatable, Sendable {
     }
   }
 
+  /// A `weft.allow` or `weft.egress` label that denies the flow.
+  package struct RefusingLabel: Codable, Hashable, Sendable {
+    /// The Compose service or container that has the label.
+    package let owner: String
+    package let key: String
+    package let value: String
+    /// The entry that would allow the flow.
+    package let entry: String
+
+    package init(owner: String, key: String, value: String, entry: String) {
+      (self.owner, self.key, self.value, self.entry) = (owner, key, value, entry)
+    }
+  }
+
   /// Traffic in one direction, including dropped frames.
   package struct TrafficCounts: Codable, Equatable, Sendable {
     /// The number of frames, counting each segment of a GSO packet.
@@ -86,6 +100,9 @@ package struct FlowReport: Codable, Equatable, Sendable {
     }
   }
 
+  /// The `transport` of a DNS query that the resolver has refused. The server has only a name.
+  package static let queryTransport: String = "dns"
+
   /// Identifies the connection across records; nil in a summary.
   package var id: String?
   /// The RFC 3339 time of the first frame; in a summary, of the newest connection.
@@ -96,7 +113,7 @@ package struct FlowReport: Codable, Equatable, Sendable {
   package var ended: Bool?
   /// The number of aggregated connections; set only in a summary.
   package var connections: UInt64?
-  /// `tcp`, `udp`, `sctp`, `icmp`, `icmpv6`, or the number of another protocol.
+  /// `tcp`, `udp`, `sctp`, `icmp`, `icmpv6`, `queryTransport`, or the number of another protocol.
   package var transport: String
   /// The endpoint that opened the connection.
   package var client: Endpoint
@@ -114,6 +131,8 @@ package struct FlowReport: Codable, Equatable, Sendable {
   package var rule: String?
   /// True if the flow is forwarded here but `rule` denies it on the remote host.
   package var refusedElsewhere: Bool?
+  /// The labels that deny the flow at either end; nil if there are none.
+  package var refusingLabels: [RefusingLabel]?
   /// The drop reason as named by `weft status`, if the flow is dropped.
   package var dropReason: String?
   /// How far the connection got. In a summary, `open` also covers `closed` and `reset`.
@@ -152,6 +171,7 @@ package struct FlowReport: Codable, Equatable, Sendable {
     case clientPort = "client_port"
     case serverPort = "server_port"
     case refusedElsewhere = "refused_elsewhere"
+    case refusingLabels = "refusing_labels"
     case dropReason = "drop_reason"
     case droppedFrames = "dropped_frames"
     case carriedBy = "carried_by"

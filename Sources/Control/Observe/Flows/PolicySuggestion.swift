@@ -58,6 +58,7 @@ package struct PolicySuggestion {
   private var rules: [Group: [NetworkPolicy.Direction: [Group: Ports]]] = [:]
   /// Groups with connections that predate the recording, so that their direction is a guess.
   private var guessed: Set<Group> = []
+  package private(set) var labels = LabelSuggestion()
   /// The number of connections that the policies allow.
   package private(set) var connectionCount: UInt64 = 0
   /// The number of connections omitted because they failed.
@@ -73,6 +74,7 @@ package struct PolicySuggestion {
 
   /// Adds rules that allow a flow or summary row, unless the connection failed.
   package mutating func add(_ flow: FlowReport) {
+    labels.add(flow)
     // Count a connection only at its final record.
     let count: UInt64 = flow.connections ?? (flow.ended == false ? 0 : 1)
     // Delivered UDP needs no reply. Unanswered TCP may be a scan, and allowing ping would open all

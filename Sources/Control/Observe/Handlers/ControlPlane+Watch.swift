@@ -47,6 +47,22 @@ extension ControlPlane {
       resolvedNames: dispatcher.cluster.egress.resolvedNames)
   }
 
+  /// Returns the new refusals of secondary interfaces and of the resolver, which the flow table
+  /// lacks. `query` is the name of a refused DNS query, and `now` the flow table's time.
+  package func takeRefusedFlows(at now: UInt64) -> [(flow: Flow, query: String?)] {
+    guard !isStopping else { return [] }
+    let all: [RefusedConnection] =
+      dispatcher.secondaryInterfaces.takeRefusals() + dispatcher.cluster.egress.takeRefusals()
+    return all.sorted { $0.age > $1.age }.enumerated().map { index, one in
+      let age = UInt64(clamping: one.age.attoseconds / 1_000_000_000)
+      // No slot of the flow table is that high.
+      let flow = Flow(
+        refusedFrom: one.client, to: one.server, transport: one.transport,
+        at: now - min(now, age), slot: .max - UInt32(index))
+      return (flow, one.query)
+    }
+  }
+
   /// Like `flowLabels()`, but first gives other hosts time to announce their containers.
   package func completeFlowLabels() async -> FlowDisplayNames {
     try? await activateReplication()

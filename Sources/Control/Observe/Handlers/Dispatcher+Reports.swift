@@ -66,7 +66,7 @@ extension Dispatcher {
     report.filter = tables.filterReport
     report.problems += tables.quotaProblems
     report.cluster = cluster.report
-    report.problems += secondaryInterfaces.problems
+    report.problems += secondaryInterfaces.problems + bridgeIsolationProblems
     report.problems += clusterProblems
     report.mesh?.relayedBytes = workers.reduce(0) {
       $0 &+ $1.counters[WorkerCounter.relayedBytes.rawValue]

@@ -72,9 +72,18 @@ package struct FlowDisplayNames: Sendable {
       isLocal: hostEntry?.isLocal == true)
   }
 
-  /// Returns an external name that a local container has resolved to `server` under a policy.
+  /// Returns an external name that a container has for `server` in its `ExtraHosts` or, if it is
+  /// local and under a policy, has resolved.
   package func domain(of server: UnderlayAddress, for client: IPv4Address) -> String? {
-    resolvedNames[client]?.name(of: server)
+    view.extraHost(at: server, of: client) ?? resolvedNames[client]?.name(of: server)
+  }
+
+  package func isExtraHost(_ name: String, of client: IPv4Address) -> Bool {
+    !view.extraHost(name, of: client).isEmpty
+  }
+
+  package func declaration(at address: IPv4Address) -> ContainerDeclaration? {
+    view.containerEntries[address]?.member.declaration
   }
 
   /// Returns all prefixes of the container interface that has `address`; empty if unknown.

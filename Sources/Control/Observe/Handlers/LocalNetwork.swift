@@ -34,6 +34,8 @@ package struct LocalNetwork: Sendable {
   fileprivate let rules: FirewallRules
   /// The local containers that also have a non-Weft interface.
   fileprivate let multihomed: [HostEndFirewall.Container]
+  /// The names of the runtimes' networks, by bridge interface.
+  fileprivate let networkNames: [String: String]
 
   /// Returns all interfaces of the local container that has an address.
   package func interfaces(ofContainerAt address: IPv4Address) -> [AttachmentReport] {
@@ -51,6 +53,44 @@ package struct LocalNetwork: Sendable {
   /// Whether a local container has the address on a secondary interface.
   package func isSecondary(_ address: UnderlayAddress) -> Bool {
     multihomed.contains { $0.secondaryAddresses.contains(address) }
+  }
+
+  /// Returns the address of `server` on a bridge where it meets `client`, if the two containers
+  /// share no subnet. Docker's DNS server then answers with that address.
+  package func bridgeAddress(of server: IPv4Address, for client: IPv4Address) -> UnderlayAddress? {
+    let subnets: [IPv4Prefix] = interfaces(ofContainerAt: client).flatMap(\.addresses)
+    let own: [IPv4Prefix] = interfaces(ofContainerAt: server).flatMap(\.addresses)
+    guard interfaces(ofContainerAt: client).contains(where: \.isDockerEndpoint),
+      !own.contains(where: { one in subnets.contains { $0.contains(one.address) } })
+    else { return nil }
+    return sharedEnds(of: server, with: client).flatMap(\.addresses).first { !$0.isIPv6 }
+  }
+
+  /// Whether isolation drops the packets between `source`, an address of `client`, and the address
+  /// `destination` on a secondary interface of `server`.
+  package func isolates(
+    _ client: IPv4Address, at source: UnderlayAddress, from server: IPv4Address,
+    at destination: UnderlayAddress
+  ) -> Bool {
+    multihomed(at: server)?.firewall.blockedSources.contains(source) == true
+      || multihomed(at: client)?.firewall.blockedSources.contains(destination) == true
+  }
+
+  /// Returns the bridge network that `client` has joined, and on which `server` has `address`.
+  package func sharedNetwork(
+    of server: IPv4Address, at address: UnderlayAddress, with client: IPv4Address
+  ) -> String? {
+    sharedEnds(of: server, with: client).first { $0.addresses.contains(address) }?.bridge
+      .map { networkNames[$0] ?? $0 }
+  }
+
+  private func sharedEnds(of server: IPv4Address, with client: IPv4Address) -> [HostEnd] {
+    let bridges: [String] = multihomed(at: client)?.hostEnds.compactMap(\.sharedBridge) ?? []
+    return multihomed(at: server)?.hostEnds.filter { $0.bridge.map(bridges.contains) == true } ?? []
+  }
+
+  private func multihomed(at address: IPv4Address) -> HostEndFirewall.Container? {
+    multihomed.first { $0.overlayAddresses.contains(UnderlayAddress(address)) }
   }
 
   /// Looks up a route in a local container or, if `container` is nil, on the host.
@@ -198,6 +238,7 @@ extension ControlPlane {
           ($0, NetworkStack.behind(attachment.interface))
         }
       }, rules: dispatcher.firewall?.currentRules ?? FirewallRules(),
-      multihomed: dispatcher.secondaryInterfaces.multihomedContainers)
+      multihomed: dispatcher.secondaryInterfaces.multihomedContainers,
+      networkNames: dispatcher.secondaryInterfaces.networkNames)
   }
 }

@@ -68,9 +68,13 @@ export class Endpoints {
   resolve(raw, table) {
     const { identity, labels } = raw;
     const address = identity.ipv6 ?? identity.address;
-    if (identity.kind === "other" && this.#byAddress.has(address)) return this.at(address);
+    // The server of a refused DNS query has only a name.
+    const isQuery = address === "0.0.0.0";
+    if (identity.kind === "other" && !isQuery && this.#byAddress.has(address)) {
+      return this.at(address);
+    }
     // Addresses are reused, and only these names are the same on all hosts.
-    const name = identity.kind === "pod" ? identity.name : identity.names?.[0];
+    const name = identity.kind === "pod" || isQuery ? identity.name : identity.names?.[0];
     const id = raw.id ??= name ? `${name}@${address}` : address;
     return entry(this.#byID, id, () => {
       const facts = { ...identity, labels: Object.fromEntries(labels.map((i) => table.labels[i])) };

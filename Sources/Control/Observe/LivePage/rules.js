@@ -32,7 +32,12 @@ const fullName = (policy) => `${namespaceOf(policy)}/${policy.metadata.name}`;
 const exactName = ({ title, names = [] }) =>
   [title, ...names].find((name) => names.includes(name) && /^[\w.-]+$/.test(name));
 
+/** Returns the DNS name under which a container has asked for an external server. */
+const domainOf = ({ kind, title }) =>
+  kind === "other" && /^[\w.-]+\.[a-z][\w-]*$/.test(title) && title;
+
 function policyPeer(peer, { policy, source }) {
+  if (peer.address === "0.0.0.0" && domainOf(peer)) return { domainNames: [peer.title] };
   const [role, name] = [roleOf(peer.labels), peer.kind !== "pod" && exactName(peer)];
   const namespace = peer.kind === "pod" ? peer.project : peer.kind === "container" && "default";
   if (!namespace || !(role || name) || (source === "kubernetes" && peer.kind !== "pod")) {
@@ -97,7 +102,8 @@ function explainLabel(owner, { direction, subject, peer, port, transport }, repo
   if (found.length === 0) return null;
   const name = peer.kind === "container" && contains(subnetOf(found[0]), peer.address)
     && (peer.labels[COMPOSE_SERVICE] ?? exactName(peer));
-  const added = labelEntry(name || (peer.ipv6 ?? peer.address), { port, protocol: transport });
+  const other = (direction === "egress" && domainOf(peer)) || (peer.ipv6 ?? peer.address);
+  const added = labelEntry(name || other, { port, protocol: transport });
   const text = (entries) =>
     `${LABEL_KEYS[direction]}: ${JSON.stringify([...new Set(entries)].join(", ") || "none")}`;
   // Replicas have different labels while they are being replaced.

@@ -62,7 +62,7 @@ struct ConnectionPath {
     let title: String = service == nil ? server.title : "the service"
     let request: Finding? = route(from: client, to: service ?? server, called: title)
     // A secondary interface answers the client's address on the same network.
-    let isSecondary: Bool = server.isContainer && !isOnOverlay(server) && !client.isContainer
+    let isSecondary: Bool = server.isContainer && !isOnOverlay(server)
     let reply: Finding? = isSecondary ? nil : route(from: server, to: client, called: client.title)
     // A remote container's routes are unknown, so a local end that has a route is believed.
     let isRouted: Bool =
@@ -77,6 +77,23 @@ struct ConnectionPath {
     diagnosis.add(worst.level, "subnet", worst.sentence)
   }
 
+  /// Whether a local container sends the request through a secondary interface.
+  var bypassesOverlay: Bool {
+    guard client.isContainer, client.isLocal, !isOnOverlay(server),
+      case .other = local.route(from: client.container, to: server.address)
+    else { return false }
+    return true
+  }
+
+  /// Whether isolation drops the connection on a secondary interface.
+  var isIsolatedOutsideOverlay: Bool {
+    guard client.isContainer, client.isLocal, server.isContainer, !isOnOverlay(server),
+      case .other(_, let source) = local.route(from: client.container, to: server.address)
+    else { return false }
+    return local.isolates(
+      client.party.address, at: source, from: server.party.address, at: server.address)
+  }
+
   private typealias Finding = (level: ConnectivityDiagnosis.Finding.Level, sentence: String)
 
   private func route(from own: End, to other: End, called title: String) -> Finding? {
@@ -85,12 +102,14 @@ struct ConnectionPath {
     guard !own.isThisHost else { return hostRoute(route, to: other, called: title) }
     guard own.isContainer, route != .local else { return nil }
     if case .other(let interface, _) = route, !isOnOverlay(other) {
-      let isSeparated: Bool =
-        other.isContainer && own.subnet(containing: other) == nil
-        && own.interfaces.contains { $0.isolated == true }
-      guard !isSeparated else {
+      guard !isIsolatedOutsideOverlay else {
+        let fact: String = "\(own.title) is isolated from the subnet of \(title), also on"
+        let network: String? = local.sharedNetwork(
+          of: other.party.address, at: other.address, with: own.party.address)
         return (
-          .problem, "\(own.title) is isolated from the subnet of \(title), also on \(interface)"
+          .problem,
+          network.map { "\(fact) the bridge \($0); \(NetworkLabels.advice(toOpen: $0))" }
+            ?? "\(fact) \(interface); connect both to one Weft network"
         )
       }
       return (.note, "\(own.title) sends to \(title) through \(interface), outside the overlay")

@@ -32,6 +32,8 @@ struct ConnectionTracer {
   var targetCountMax: Int = 8
   /// Whether the client's address at a forwarded port is unknown, which ends the trace.
   var lacksClientAddress: Bool = false
+  /// Whether a connection passes the data plane, which alone records allowed connections.
+  var usesOverlay: Bool?
   /// The policy verdicts in `diagnosis`.
   private(set) var verdicts: [PolicyTestResult] = []
 
@@ -51,7 +53,10 @@ struct ConnectionTracer {
     from: String, to: String, port: UInt16, forwarder: ConnectionPath.End? = nil
   ) async throws(ControlPlaneError) {
     var service: BalancedServiceReport?
-    if let name: String = labels.balancedService(called: to, by: from) {
+    let isExtraHost: Bool = labels.addresses(called: from).contains {
+      labels.isExtraHost(to, of: $0)
+    }
+    if !isExtraHost, let name: String = labels.balancedService(called: to, by: from) {
       let report: BalancedServiceReport = try await control.balancedService(name)
       diagnosis.record(report, port: port, transport: transport) { [labels] in
         labels.distinctName(of: labels.party(at: $0)) ?? "\($0)"
@@ -59,7 +64,7 @@ struct ConnectionTracer {
       service = report
     }
     var pairs: [PolicyTestResult] = []
-    for server in service == nil ? await resolve(to) : [to] {
+    for server in service == nil && !isExtraHost ? await resolve(to) : [to] {
       for client in forwarder == nil ? await resolve(from) : [from] {
         pairs += try await test(from: client, to: server, port: port)
       }
@@ -67,7 +72,7 @@ struct ConnectionTracer {
     for var pair in select(pairs) {
       if let domain: String = pair.toDomain, !checkDomain(domain, of: pair) { continue }
       let isIPv6: Bool = pair.toIPv6 != nil
-      let typed: UnderlayAddress? = service == nil && isSecondary(to) ? UnderlayAddress(to) : nil
+      let typed: UnderlayAddress? = service == nil ? secondaryAddress(called: to, in: pair) : nil
       let server = end(pair.to.address, at: typed ?? pair.toIPv6.map { UnderlayAddress($0) })
       let frontend: ConnectionPath.End? = service?.service.prefix.map {
         end($0.address, at: labels.address($0.address, isIPv6: isIPv6))
@@ -121,6 +126,9 @@ struct ConnectionTracer {
     let onward: Forwarding? =
       isToHost ? forwarding(ofPort: pair.to.port, at: server, from: apparent ?? client) : nil
     if onward == nil || verdict.egress.rule != nil { record(result, from: client, to: server) }
+    if path.isIsolatedOutsideOverlay, verdict.admits, let last = verdicts.indices.last {
+      verdicts[last].verdict.ingress = .init(admits: false, rule: "isolation of subnets")
+    }
     if verdict.admits { checkReportOnlyPolicies(pair) }
     path.checkHosts(connections, verdict: verdict, &diagnosis)
     if !server.isKnown, path.isServerOnLink { await checkRegistrant(of: pair.to.address) }
@@ -130,6 +138,7 @@ struct ConnectionTracer {
     }
     let latest: [FlowReport] = await latestFlow(of: pair)
     flows += latest
+    usesOverlay = usesOverlay == true || !path.bypassesOverlay
     let wasAnswered: Bool = latest.contains { $0.state != .unanswered && $0.state != .rejected }
     path.checkOverlaps(wasAnswered: wasAnswered, &diagnosis)
     if path.checkServer(
@@ -180,7 +189,15 @@ struct ConnectionTracer {
     let client: ConnectionPath.End = end(pair.from, at: nil)
     guard pair.to.address.bits == 0, pair.toIPv6 == nil else {
       let address: String = pair.toIPv6?.description ?? "\(pair.to.address)"
-      diagnosis.add(.ok, "name", "\(client.title) has resolved \(domain) to \(address)")
+      let isKnown: Bool =
+        UnderlayAddress(address).flatMap { labels.domain(of: $0, for: pair.from) } != nil
+      let source: String = isKnown ? "\(client.title) has resolved" : "this host resolves"
+      diagnosis.add(
+        .ok, "name",
+        labels.isExtraHost(domain, of: pair.from)
+          ? "\(client.title) has \(domain) as \(address) in its extra hosts"
+          : "\(source) \(domain) to \(address)"
+      )
       return true
     }
     diagnosis.record(pair, from: client.title, to: domain)
@@ -211,8 +228,13 @@ struct ConnectionTracer {
     return local.container(withSecondary: address)
   }
 
-  private func isSecondary(_ text: String) -> Bool {
-    UnderlayAddress(text).flatMap(secondaryOwner) != nil
+  /// Returns the address of the server's secondary interface, if the client connects to that.
+  private func secondaryAddress(called text: String, in pair: PolicyTestResult) -> UnderlayAddress?
+  {
+    guard let address = UnderlayAddress(text) else {
+      return pair.toDomain == nil ? local.bridgeAddress(of: pair.to.address, for: pair.from) : nil
+    }
+    return secondaryOwner(of: address) == nil ? nil : address
   }
 
   // MARK: Pairs

@@ -26,6 +26,10 @@ extension ConnectivityDiagnosis {
       return
     }
     self = tracer.diagnosis
+    if tracer.usesOverlay == false, tracer.flows.isEmpty {
+      add(.note, "traffic", "outside the overlay, only refusals by a policy are recorded")
+      return
+    }
     record(latest: tracer.flows, wasRecording: wasRecording, listening: tracer.listening) {
       tracer.labels.distinctName(of: $0) ?? $0.title
     }

@@ -10,8 +10,12 @@ import Watching
 final class FlowMetadata: Sendable {
   /// A template with the endpoints, service and policy verdict.
   let report: FlowReport
+  /// Whether `report.rule` is an enforced rule that denies the flow.
+  let isDenied: Bool
 
-  init(_ report: FlowReport) { self.report = report }
+  init(_ report: FlowReport, isDenied: Bool = false) {
+    (self.report, self.isDenied) = (report, isDenied)
+  }
 
   var knownEndCount: Int {
     [report.client, report.server].count { $0.kind != .other || $0.name != nil }
@@ -32,6 +36,7 @@ struct FlowEnricher {
     let service: SocketAddress?
     /// The client, server and service addresses of an IPv6 flow.
     let ipv6: [IPv6Address?]?
+    let query: String?
   }
 
   /// The maximum number of entries in each cache.
@@ -47,14 +52,15 @@ struct FlowEnricher {
 
   init(_ flowLabels: FlowDisplayNames) { self.flowLabels = flowLabels }
 
-  mutating func kind(of flow: Flow) -> FlowMetadata {
+  /// `query` is the name, if the flow stands for a refused DNS query.
+  mutating func kind(of flow: Flow, query: String? = nil) -> FlowMetadata {
     let hasPorts: Bool = flow.hasPorts
     let server = SocketAddress(
       address(of: flow.server), port: hasPorts ? flow.server.address.port : 0)
     let key = Key(
       client: address(of: flow.client), server: server, transport: flow.transport,
       service: flow.service,
-      ipv6: flow.server.ipv6.map { [flow.client.ipv6, $0, flow.ipv6Service] })
+      ipv6: flow.server.ipv6.map { [flow.client.ipv6, $0, flow.ipv6Service] }, query: query)
     if let known = metadataCache[key] { return known }
     var report = FlowReport(
       FlowReport.transport(flow.transport), from: party(at: flow.client),
@@ -73,9 +79,10 @@ struct FlowEnricher {
       let address = flow.server.ipv6.map { UnderlayAddress($0) } ?? UnderlayAddress(server.address)
       report.server.name = flowLabels.domain(of: address, for: key.client)
     }
-    evaluate(&report, key)
+    if let query { (report.transport, report.server.name) = (FlowReport.queryTransport, query) }
+    let isDenied: Bool = evaluate(&report, key)
     if metadataCache.count >= Self.keptCountMax { metadataCache = [:] }
-    let kind = FlowMetadata(report)
+    let kind = FlowMetadata(report, isDenied: isDenied)
     metadataCache[key] = kind
     return kind
   }
@@ -84,7 +91,8 @@ struct FlowEnricher {
     end.ipv6.map(flowLabels.embedded) ?? end.address.address
   }
 
-  private mutating func evaluate(_ report: inout FlowReport, _ key: Key) {
+  /// Returns whether an enforced rule denies the flow.
+  private mutating func evaluate(_ report: inout FlowReport, _ key: Key) -> Bool {
     let ipv6: (IPv6Address?, IPv6Address?) = (report.client.ipv6, report.server.ipv6)
     if inForce == nil { inForce = FlowPolicyEvaluator(flowLabels, hasReportOnly: false) }
     let found = inForce?.verdict(
@@ -97,13 +105,19 @@ struct FlowEnricher {
     if let found, !found.admits, !(found.egress.admits ? report.server : report.client).local {
       report.refusedElsewhere = true
     }
-    guard refusal == nil, flowLabels.hasReportOnlyPolicies else { return }
+    if let found, !found.admits {
+      let labels: [FlowReport.RefusingLabel] = flowLabels.refusingLabels(of: report, found)
+      report.refusingLabels = labels.isEmpty ? nil : labels
+      return true
+    }
+    guard flowLabels.hasReportOnlyPolicies else { return false }
     if reportOnly == nil { reportOnly = FlowPolicyEvaluator(flowLabels, hasReportOnly: true) }
     let tried = reportOnly?.verdict(
       from: key.client, to: key.server, transport: key.transport, ipv6: ipv6)
-    guard let tried, !tried.admits else { return }
+    guard let tried, !tried.admits else { return false }
     report.verdict = .wouldRefuse
     report.rule = (tried.egress.admits ? tried.ingress : tried.egress).rule
+    return false
   }
 
   private mutating func party(at end: Flow.Endpoint) -> FlowReport.Endpoint {

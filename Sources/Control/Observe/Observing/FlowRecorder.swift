@@ -123,6 +123,7 @@ package actor FlowRecorder {
         table: table, startedAt: startedAt, journal: RecentFlowBuffer(flowLabels, from: nextNumber))
       (written, startFailure) = ((nextNumber, 0), nil)
       logger.info("recording flows")
+      await addRefusals()
     } catch {
       try? await monitorSettings.change { $0.flows = nil }
       startFailure = "flows cannot be recorded: \(error)"
@@ -157,9 +158,16 @@ package actor FlowRecorder {
       }
       log(record.kind.report, at: now)
     }
+    await addRefusals()
     if !isWriting, options.file != nil {
       isWriting = true
       Task { await write() }
+    }
+  }
+
+  private func addRefusals() async {
+    for (flow, query) in await monitorSettings.control.takeRefusedFlows(at: clock.now()) {
+      recording?.journal.add(refused: flow, query: query)
     }
   }
 

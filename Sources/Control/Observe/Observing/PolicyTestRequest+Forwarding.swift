@@ -12,13 +12,17 @@ extension PolicyTestRequest {
     control: ControlPlane, recorder: FlowRecorder
   ) async throws(ControlPlaneError) -> [PolicyTestResult] {
     let direct: [PolicyTestResult] = try await control.test(self)
-    guard let address = UnderlayAddress(to), let (transport, port) = try? numbers() else {
-      return direct
-    }
+    guard let (transport, port) = try? numbers() else { return direct }
     let local: LocalNetwork = await control.localNetwork()
-    guard local.route(from: nil, to: address) == .local || local.isSecondary(address) else {
-      return direct
-    }
+    let resolved: [UnderlayAddress] = direct.filter { $0.toDomain != nil }
+      .map { UnderlayAddress($0.to.address) }.filter { !$0.isAny }
+    let isIndirect: Bool =
+      if let address = UnderlayAddress(to) ?? resolved.first {
+        local.route(from: nil, to: address) == .local || local.isSecondary(address)
+      } else {
+        direct.prefix(8).contains { local.bridgeAddress(of: $0.to.address, for: $0.from) != nil }
+      }
+    guard isIndirect else { return direct }
     var tracer = try await ConnectionTracer(
       control: control, recorder: recorder, transport: transport)
     tracer.targetCountMax = .max

@@ -36,6 +36,8 @@ struct FlowRecord: Sendable {
       (report.rule, report.dropReason) = (refusal, drop.reason.identifier)
       report.refusedElsewhere = nil
     }
+    // The policies may have changed since the flow passed.
+    if verdict != .refused, report.refusedElsewhere != true { report.refusingLabels = nil }
     return report
   }
 
@@ -205,8 +207,8 @@ struct RecentFlowBuffer {
     return FlowRecord(flow: flow, kind: kind(of: flow), refusal: refusal)
   }
 
-  private mutating func kind(of flow: Flow) -> FlowMetadata {
-    var kind: FlowMetadata = interpreters[0].interpreter.kind(of: flow)
+  private mutating func kind(of flow: Flow, query: String? = nil) -> FlowMetadata {
+    var kind: FlowMetadata = interpreters[0].interpreter.kind(of: flow, query: query)
     if let known = kinds[flow.slot] {
       // A flow keeps its original endpoints even if their addresses are reassigned.
       return kind.hasEnds(of: known) || kind.knownEndCount > known.knownEndCount ? kind : known
@@ -214,7 +216,7 @@ struct RecentFlowBuffer {
     // A container may be gone before its last connection is swept.
     for index in interpreters.indices.dropFirst() where kind.knownEndCount < 2 {
       guard flow.started < interpreters[index].end else { break }
-      let earlier: FlowMetadata = interpreters[index].interpreter.kind(of: flow)
+      let earlier: FlowMetadata = interpreters[index].interpreter.kind(of: flow, query: query)
       if earlier.knownEndCount > kind.knownEndCount { kind = earlier }
     }
     return kind
@@ -227,6 +229,14 @@ struct RecentFlowBuffer {
     if flow.hasEnded { summary.add(record) }
     records.append(record, of: flow.client.location)
     return record
+  }
+
+  /// Records a flow that was refused outside of the data plane, which names no rule.
+  mutating func add(refused flow: Flow, query: String?) {
+    let kind: FlowMetadata = kind(of: flow, query: query)
+    let record = FlowRecord(flow: flow, kind: kind, refusal: kind.isDenied ? kind.report.rule : nil)
+    summary.add(record)
+    records.append(record, of: nil)
   }
 
   // MARK: Queries

@@ -19,6 +19,9 @@ struct SuggestPolicyCommand: ParsableCommand {
       member of the group. If a host does not answer, nothing is printed and the exit code is 3, \
       because the policies could refuse that host's traffic.
 
+      For each weft.allow or weft.egress label that has refused connections, a comment proposes \
+      the value that would allow them.
+
       EXAMPLES
         weft policy suggest --all-hosts > seen.yaml
         weft flows --summary --json > host-a.json
@@ -71,7 +74,9 @@ struct SuggestPolicyCommand: ParsableCommand {
     } catch {
       throw LaunchFailure("\(error)")
     }
+    print(suggestion.labels.text, terminator: "")
     guard !suggestion.isEmpty else {
+      if !suggestion.labels.isEmpty { return }
       throw LaunchFailure(
         "no connection of a container has been seen"
           + (files.isEmpty ? "; flows are being recorded, so try again after some traffic" : ""))
