@@ -188,7 +188,8 @@ import Testing
   @Test func aLabelOpensOneBridgeBetweenItsContainerAndTheOthers() throws {
     var rules = IsolationRules()
     for number in 2...4 {
-      host.containers[number].hostEnds = [("docker0", "172.17"), ("br-1", "172.18")].map {
+      let bridges: [(String, String)] = [("docker0", "172.17"), ("br-1", "172.18")]
+      host.containers[number].hostEnds = bridges.map {
         HostEnd(
           index: InterfaceIndex(rawValue: 20), name: "\($0)-\(number)", bridge: $0,
           addresses: [read("\($1).0.\(number)")])

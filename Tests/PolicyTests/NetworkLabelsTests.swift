@@ -10,14 +10,10 @@ import Testing
 @Suite struct NetworkLabelsTests {
   @Test func extraHostsHaveTheFormsOfDockerAndPodman() throws {
     let lines = ["A;b:192.0.2.1", "a=[2001:db8::1]", "host:host-gateway", "c:nonsense", ":", "d"]
-    let (own, bridge) = (IPv4Address(bits: 1), UnderlayAddress(IPv4Address(bits: 2)))
-    let hosts = try #require(ExtraHosts(lines))
+    let hosts = try #require(ExtraHosts(lines, gateways: ["172.17.0.1"]))
     #expect(hosts.names == ["a", "b", "host"])
-    #expect(
-      hosts.addresses(of: "a", gateways: []).map(\.description) == ["192.0.2.1", "2001:db8::1"])
-    #expect(hosts.addresses(of: "host", gateways: [own]) == [UnderlayAddress(own)])
-    #expect(
-      ExtraHosts(lines, gateways: [bridge])?.addresses(of: "host", gateways: [own]) == [bridge])
+    #expect(hosts["a"].map(\.description) == ["192.0.2.1", "2001:db8::1"])
+    #expect(hosts["host"].map(\.description) == ["172.17.0.1"])
     #expect(ExtraHosts((0..<99).map { "h\($0):192.0.2.1" })?.names.count == 64)
   }
 

@@ -50,6 +50,8 @@ struct PodmanDatabase: Sendable {
   private static let hostNames: [String] = ["host.containers.internal", "host.docker.internal"]
 
   let request: PodmanLabelsRequest
+  /// podman chooses one of these for `host-gateway`, after its network plugins have run.
+  var hostAddresses: [String] = []
 
   /// A container, and the files that change with its state.
   struct Reading {
@@ -109,9 +111,11 @@ struct PodmanDatabase: Sendable {
     let added: [String] = container.hostsAdd ?? []
     guard combined != nil || !added.isEmpty else { return nil }
     var result: ContainerDeclaration = combined ?? ContainerDeclaration(name: name)
-    let given: [String] = ExtraHosts(added)?.names ?? []
+    let given: [String] = ExtraHosts(added, gateways: hostAddresses)?.names ?? []
+    let hasEgress: Bool = result.labels?[NetworkLabels.Key.egress.rawValue] != nil
+    let implied: [String] = Self.hostNames.filter { hasEgress && !given.contains($0) }
     result.extraHosts = ExtraHosts(
-      added + Self.hostNames.filter { !given.contains($0) }.map { "\($0):\(ExtraHosts.gateway)" })
+      added + implied.map { "\($0):\(ExtraHosts.gateway)" }, gateways: hostAddresses)
     let bridges: [String] = (result.parsed?.bridges ?? []).compactMap(Self.bridge)
     result.bridgeInterfaces = bridges.isEmpty ? nil : bridges
     return result

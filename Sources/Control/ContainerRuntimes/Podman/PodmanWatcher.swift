@@ -76,7 +76,7 @@ package actor PodmanWatcher {
   /// Throws for invalid labels, after closing the container.
   package func apply(_ request: PodmanLabelsRequest) async throws(ServiceError) -> [String: String]
   {
-    let reading: PodmanDatabase.Reading? = try await Self.read(
+    let reading: PodmanDatabase.Reading? = try await read(
       request, lockSecondsMax: PodmanLabelsRequest.lockSecondsMax)
     await forgetDetached()
     // A database that podman has open lacks only build steps.
@@ -125,7 +125,7 @@ package actor PodmanWatcher {
     while runningReplicas[request.container] == request {
       guard await control.networkStack(inNamespaces: [request.netns]) != nil else { break }
       let times: [Date?] = Self.modificationTimes(of: files)
-      if times != seen, let reading = try? await Self.read(request, lockSecondsMax: 5),
+      if times != seen, let reading = try? await read(request, lockSecondsMax: 5),
         !reading.isPartial
       {
         guard runningReplicas[request.container] == request,
@@ -146,11 +146,12 @@ package actor PodmanWatcher {
     try? await control.keep(record: StoreChange(.podmanReplica, container, request))
   }
 
-  private static func read(
+  private func read(
     _ request: PodmanLabelsRequest, lockSecondsMax: Int
   ) async throws(ServiceError) -> PodmanDatabase.Reading? {
-    try await onThread { () throws(ServiceError) in
-      try PodmanDatabase(request: request).read(lockSecondsMax: lockSecondsMax)
+    let database = PodmanDatabase(request: request, hostAddresses: await control.hostAddresses())
+    return try await onThread { () throws(ServiceError) in
+      try database.read(lockSecondsMax: lockSecondsMax)
     }
   }
 }

@@ -75,11 +75,11 @@ package struct FlowDisplayNames: Sendable {
   /// Returns an external name that a container has for `server` in its `ExtraHosts` or, if it is
   /// local and under a policy, has resolved.
   package func domain(of server: UnderlayAddress, for client: IPv4Address) -> String? {
-    view.extraHost(at: server, of: client) ?? resolvedNames[client]?.name(of: server)
+    view.extraHosts(of: client)?.name(of: server) ?? resolvedNames[client]?.name(of: server)
   }
 
   package func isExtraHost(_ name: String, of client: IPv4Address) -> Bool {
-    !view.extraHost(name, of: client).isEmpty
+    view.extraHosts(of: client)?[name].isEmpty == false
   }
 
   package func declaration(at address: IPv4Address) -> ContainerDeclaration? {

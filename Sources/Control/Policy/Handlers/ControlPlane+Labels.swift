@@ -25,6 +25,13 @@ extension ControlPlane {
     return !ports.isEmpty
   }
 
+  /// Returns the host's IPv4 addresses without loopback, in the order of its interfaces. Empty if
+  /// they cannot be read, so that a label which names the host allows nothing.
+  package func hostAddresses() -> [String] {
+    ((try? dependencies.host.addresses(of: nil)) ?? []).map { UnderlayAddress($0.address) }
+      .filter { !$0.isLoopback }.map(\.description)
+  }
+
   /// Records the names of a runtime's networks by bridge interface, for messages.
   package func nameBridges(_ names: [String: String]) {
     dispatcher.secondaryInterfaces.nameBridges(names)

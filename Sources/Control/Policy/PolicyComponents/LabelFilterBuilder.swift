@@ -21,7 +21,7 @@ struct LabelFilterBuilder {
     _ applied: PortFilter, of member: ContainerRecord, host: [ClosedRange<IPv4Address>]
   ) -> PortFilter {
     guard let declaration = member.declaration, declaration.hasPolicy else { return applied }
-    var own: PortFilter = filter(of: declaration, at: member, host: host.map(\.lowerBound))
+    var own: PortFilter = filter(of: declaration, at: member)
     if !own.ingress.isEmpty, !host.isEmpty {
       own.ingress.prepend(FilterRule(PolicyCompiler.hostRule, admits: true, peers: host))
     }
@@ -33,7 +33,7 @@ struct LabelFilterBuilder {
   }
 
   private mutating func filter(
-    of declaration: ContainerDeclaration, at member: ContainerRecord, host: [IPv4Address]
+    of declaration: ContainerDeclaration, at member: ContainerRecord
   ) -> PortFilter {
     guard let labels = declaration.parsed else {
       let isPending: Bool = declaration == .unknown
@@ -58,7 +58,9 @@ struct LabelFilterBuilder {
       list +=
         direction == .ingress
         ? publishingRules(labels, of: declaration, in: member.subnets)
-        : entries.compactMap { Self.extraHostsRule(of: $0, from: origin, at: member, host: host) }
+        : entries.compactMap {
+          Self.extraHostsRule(of: $0, from: origin, in: declaration.extraHosts)
+        }
       lists[direction] = list + [FilterRule("\(direction) isolated by \(origin)", admits: false)]
     }
     var filter = PortFilter(ingress: lists[.ingress] ?? [], egress: lists[.egress] ?? [])
@@ -68,11 +70,11 @@ struct LabelFilterBuilder {
 
   /// The container never queries these names, so no DNS response allows their addresses.
   private static func extraHostsRule(
-    of entry: LabelRule, from origin: String, at member: ContainerRecord, host: [IPv4Address]
+    of entry: LabelRule, from origin: String, in hosts: ExtraHosts?
   ) -> FilterRule? {
-    let names: [String] = member.declaration?.extraHosts?.names(matching: entry.peer) ?? []
-    let addresses: Set<UnderlayAddress> = Set(names.flatMap { member.extraHost($0, host: host) })
-    guard !addresses.isEmpty else { return nil }
+    guard let addresses = hosts?.addresses(matching: entry.peer), !addresses.isEmpty else {
+      return nil
+    }
     return FilterRule(
       "\(origin) (\(entry.text))", admits: true,
       peers: .merged(addresses.compactMap(\.ipv4).map { $0...$0 }),

@@ -4,7 +4,6 @@ import APICore
 import Components
 import ControlPlane
 import DockerClient
-import Inet
 import Policy
 import Store
 
@@ -159,7 +158,7 @@ actor DockerLabelReader {
       return result
     }
     let needsGateways: Bool = lines.contains { $0.hasSuffix(ExtraHosts.gateway) }
-    let gateways: [UnderlayAddress] =
+    let gateways: [String] =
       needsGateways ? try await facts.hostGateways(timeout: timeout) : []
     result.extraHosts = ExtraHosts(lines, gateways: gateways)
     return result

@@ -35,15 +35,15 @@ struct DockerNetworkFacts {
   }
 
   /// Returns what `host-gateway` stands for: by default, the addresses of the default bridge.
-  func hostGateways(timeout: Duration) async throws -> [UnderlayAddress] {
+  func hostGateways(timeout: Duration) async throws -> [String] {
     let configured: [String] = values(of: "host-gateway-ip") + values(of: "host-gateway-ips")
-    guard configured.isEmpty else { return configured.compactMap { UnderlayAddress($0) } }
+    guard configured.isEmpty else { return configured }
     let bridge: Network? = try await engine.fetch("/networks/bridge", timeout: timeout)
     return (bridge?.IPAM?["Config"].elements ?? []).compactMap { pool in
       // After its first start, Docker omits a gateway that it has chosen itself.
-      UnderlayAddress(pool["Gateway"].string ?? "")
+      pool["Gateway"].string
         ?? IPv4Prefix(pool["Subnet"].string ?? "").map {
-          UnderlayAddress(IPv4Address(bits: $0.network.bits &+ 1))
+          IPv4Address(bits: $0.network.bits &+ 1).description
         }
     }
   }

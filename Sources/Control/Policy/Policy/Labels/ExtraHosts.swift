@@ -8,26 +8,24 @@ package import Inet
 package struct ExtraHosts: Codable, Hashable, Sendable {
   /// Stands for the address of the container's host.
   package static let gateway: String = "host-gateway"
-  private static let countMax: (names: Int, addresses: Int) = (64, 8)
+  private static let countMax: (names: Int, addresses: Int) = (64, 16)
 
-  /// Addresses or `gateway`, by lowercase name. The field name is persisted and replicated.
-  private var entries: [String: [String]] = [:]
+  /// By lowercase name. The field name is persisted and replicated.
+  private var entries: [String: [UnderlayAddress]] = [:]
 
   /// Parses `NAME[;NAME…]:ADDRESS`, and skips other lines. Returns nil if no name remains.
   ///
-  /// `gateways` replace `gateway`. If nil, it means the host's address in the container's subnet.
-  package init?(_ lines: [String], gateways: [UnderlayAddress]? = nil) {
+  /// `gateways` are the addresses that replace `gateway`.
+  package init?(_ lines: [String], gateways: [String] = []) {
     for line in lines {
       guard let end = line.firstIndex(where: { $0 == ":" || $0 == "=" }) else { continue }
       let value: String = String(line[end...].dropFirst()).filter { $0 != "[" && $0 != "]" }
-      let addresses: [String] =
-        value == Self.gateway
-        ? gateways?.map(\.description) ?? [value] : UnderlayAddress(value).map { ["\($0)"] } ?? []
+      let texts: [String] = value == Self.gateway ? gateways : [value]
+      let addresses: [UnderlayAddress] = texts.compactMap { UnderlayAddress($0) }
       for name in line[..<end].split(separator: ";").map({ $0.lowercased() })
       where NetworkLabels.isName(name) && !addresses.isEmpty {
         guard entries[name] != nil || entries.count < Self.countMax.names else { continue }
-        entries[name] = Array(
-          (entries[name, default: []] + addresses).prefix(Self.countMax.addresses))
+        entries[name] = Array((self[name] + addresses).prefix(Self.countMax.addresses))
       }
     }
     if entries.isEmpty { return nil }
@@ -35,18 +33,18 @@ package struct ExtraHosts: Codable, Hashable, Sendable {
 
   package var names: [String] { entries.keys.sorted() }
 
-  /// `gateways` are the addresses of the container's host in the container's subnets.
-  package func addresses(of name: String, gateways: [IPv4Address]) -> [UnderlayAddress] {
-    (entries[name] ?? []).flatMap { (text: String) -> [UnderlayAddress] in
-      UnderlayAddress(text).map { [$0] } ?? gateways.map { UnderlayAddress($0) }
-    }
+  package subscript(name: String) -> [UnderlayAddress] { entries[name.lowercased()] ?? [] }
+
+  package func name(of address: UnderlayAddress) -> String? {
+    entries.filter { $1.contains(address) }.keys.min()
   }
 
-  /// Returns the names that an entry of `weft.egress` matches.
-  package func names(matching peer: LabelRule.Peer) -> [String] {
+  /// Returns the addresses of the names that an entry of `weft.egress` matches.
+  package func addresses(matching peer: LabelRule.Peer) -> Set<UnderlayAddress> {
     switch peer {
-    case .name(let name): entries[name] == nil ? [] : [name]
-    case .domain(let pattern): names.filter { DomainPattern($0)?.intersection(pattern) != nil }
+    case .name(let name): Set(self[name])
+    case .domain(let pattern):
+      Set(entries.filter { DomainPattern($0.key)?.intersection(pattern) != nil }.values.joined())
     case .any, .ipv4, .ipv6: []
     }
   }

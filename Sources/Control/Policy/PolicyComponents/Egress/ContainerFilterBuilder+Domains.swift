@@ -38,16 +38,17 @@ extension ContainerFilterBuilder {
     from clients: [IPv4Address], toExtraHost text: String, port: UInt16, transport: UInt8,
     in view: ClusterView
   ) -> [PolicyTestResult] {
-    clients.flatMap { (client: IPv4Address) -> [PolicyTestResult] in
-      let all: [UnderlayAddress] = view.extraHost(text, of: client)
-      let ipv4: [UnderlayAddress] = all.filter { !$0.isIPv6 }
-      return (ipv4.isEmpty && view.prefix != nil ? all : ipv4).map { address in
-        var result: PolicyTestResult = answer(
-          from: client, to: SocketAddress(address.ipv4 ?? IPv4Address(bits: 0), port: port),
-          transport: transport, typed: (nil, address.isIPv6 ? address.mapped : nil))
-        result.toDomain = text.lowercased()
-        return result
+    clients.compactMap { (client: IPv4Address) -> PolicyTestResult? in
+      let all: [UnderlayAddress] = view.extraHosts(of: client)?[text] ?? []
+      let ipv6: UnderlayAddress? = view.prefix == nil ? nil : all.first
+      guard let address: UnderlayAddress = all.first(where: { !$0.isIPv6 }) ?? ipv6 else {
+        return nil
       }
+      var result: PolicyTestResult = answer(
+        from: client, to: SocketAddress(address.ipv4 ?? IPv4Address(bits: 0), port: port),
+        transport: transport, typed: (nil, address.isIPv6 ? address.mapped : nil))
+      result.toDomain = text.lowercased()
+      return result
     }
   }
 

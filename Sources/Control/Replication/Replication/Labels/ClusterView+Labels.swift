@@ -53,17 +53,8 @@ extension ClusterView {
     }?.fullName
   }
 
-  /// Returns the addresses that the container at `client` has for a name in its `ExtraHosts`.
-  package func extraHost(_ name: String, of client: IPv4Address) -> [UnderlayAddress] {
-    guard let entry = containerEntries[client] else { return [] }
-    return entry.member.extraHost(name.lowercased(), host: entry.hostRecord.addresses)
-  }
-
-  /// Returns the name that the container at `client` has for an address in its `ExtraHosts`.
-  package func extraHost(at address: UnderlayAddress, of client: IPv4Address) -> String? {
-    containerEntries[client]?.member.declaration?.extraHosts?.names.first {
-      extraHost($0, of: client).contains(address)
-    }
+  package func extraHosts(of client: IPv4Address) -> ExtraHosts? {
+    containerEntries[client]?.member.declaration?.extraHosts
   }
 
   /// Returns the service that a name means to clients. A service of labels must be in a network of
@@ -76,13 +67,5 @@ extension ClusterView {
     }.keys.sorted()
     if !subnets.isEmpty, let first = found.first { return first }
     return services[name]?.name ?? (found.count == 1 ? found.first : nil)
-  }
-}
-
-extension ContainerRecord {
-  /// Returns the addresses of a name in `ExtraHosts`. `host` has the host's overlay addresses.
-  package func extraHost(_ name: String, host: [IPv4Address]) -> [UnderlayAddress] {
-    declaration?.extraHosts?.addresses(
-      of: name, gateways: host.filter { own in subnets.contains { $0.contains(own) } }) ?? []
   }
 }

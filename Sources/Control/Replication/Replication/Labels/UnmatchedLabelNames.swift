@@ -62,11 +62,8 @@ struct UnmatchedLabelNames {
     var found: [Reference] = []
     for (direction, entries) in declaration.parsed?.rules ?? [:] {
       for entry in entries {
-        if direction == .egress,
-          declaration.extraHosts?.names(matching: entry.peer).isEmpty == false
-        {
-          continue
-        }
+        let extraHosts: ExtraHosts? = direction == .egress ? declaration.extraHosts : nil
+        if extraHosts?.addresses(matching: entry.peer).isEmpty == false { continue }
         let name: String
         switch entry.peer {
         case .name(let text): name = text
