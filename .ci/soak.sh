@@ -8,11 +8,12 @@
 mixed_parts=(
   'clients:package:service,released,keys,runtimes' clients:combinations clients:growth:mixed
   clients:{outsiders,restarts,host-network,ipv6-underlay,queries}:release clients:membership:chain
-  clients:nat:renewal:release clients:paths:release
+  clients:nat:renewal:release clients:paths:release clients:bridge-parity:upgrade
 )
 # The parts of CI's scripts that CI leaves out, and clients that are slow to set up.
 slow_parts=(
-  clients:{newer-dockers,podman,chaos}
+  clients:{newer-dockers,podman,chaos,how-to-containers}
+  'clients:bridge-parity:plain:2-12,labels:2-12'
   'clients:docker:choices,policies,recipes,restarts,crowd,compose,swarm'
   'clients:articles:subnets,others,proxy,restarts,compose,settings,reset'
   'clients:labels:names,page,restarts,crash' 'clients:compose:application,restart,partition'
@@ -31,7 +32,7 @@ release_parts=(
 night_parts=(
   format bpf "${clients[@]/#/clients:}" "${benchmarks[@]/#/speed:}"
   clients:{drops,firewalls,resolvers,prometheus,libmemif,runtimes,package,from-weave,bench-page}
-  clients:{newer-dockers,podman,growth,chaos,combinations,page}
+  clients:{newer-dockers,podman,growth,chaos,combinations,page,how-to-containers}
   clients:kubernetes{,-scale,-services,-dual-stack,-keys}
   vm:{default,nics,pair,vhost,weave} vm:{kernel,firewall}:{bullseye,trixie}
   test:{integration,pktbench,unit,mesh,hosts,names,growth} sanitize fuzz hostile bench
