@@ -167,9 +167,13 @@ package final class NetworkController: Component {
     outbox.emit(.outsideSubnets(current.map(\.subnet)))
   }
 
-  /// The subnets outside the allocation range, from the moment that they are proposed.
+  /// The subnets outside the allocation range, from the moment that they are proposed. A proposal
+  /// that this host will refuse is left out, so that routed clients there keep their access.
   private var isolatedSubnets: Set<IPv4Prefix> {
-    Set(records.flatMap(\.claims).map(\.subnet).filter { $0.isUsable(outside: chooser.range) })
+    let claims: [NetworkClaim] = records.flatMap(\.claims).filter {
+      $0.subnet.isUsable(outside: chooser.range) && ($0.created != nil || route($0.subnet) == nil)
+    }
+    return Set(claims.map(\.subnet))
   }
 
   // MARK: Gossip
