@@ -82,7 +82,7 @@ struct ContainerFirewallCompiler {
   /// Lifts isolation between a container and its neighbours on each bridge that either has opened.
   func openBridges(of own: Peer, in firewall: inout ContainerFirewall) {
     guard hasOpenBridges, !firewall.blockedSources.isEmpty else { return }
-    let bridges: Set<String> = Set(own.hostEnds.compactMap(\.bridge))
+    let bridges: Set<String> = Set(own.hostEnds.compactMap(\.sharedBridge))
     var (open, closed): (Set<UnderlayAddress>, Set<UnderlayAddress>) = ([], [])
     for peer in peers
     where peer.overlay.contains(where: { firewall.blockedSources.contains(UnderlayAddress($0)) }) {
