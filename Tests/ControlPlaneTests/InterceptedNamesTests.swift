@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Components
 import DNS
 import DNSAPI
 import Inet
@@ -34,8 +35,9 @@ import Testing
         DockerNetworking(networks: [network], servers: [], names: [network.name: ["db"]]),
         of: network.name, behind: [])
     }
-    let taken = names.take(from: registry)
-    #expect(names.take(from: registry) == nil)
+    var outbox = EventOutbox()
+    let taken = names.take(from: registry, &outbox)
+    #expect(names.take(from: registry, &outbox) == nil)
     return try #require(taken)["veth"] ?? []
   }
 
@@ -64,6 +66,19 @@ import Testing
     var hidden = own
     hidden.isInternal = true
     #expect(try intercepted(on: [hidden, bridge], local: [bridge], addresses: addresses) == [])
+  }
+
+  @Test func aRestartKeepsTheNamesUntilEverythingIsKnownAgain() {
+    let registry = NameRegistry(name: PeerName(bits: 1), random: SystemRandomNumberGenerator())
+    var (names, outbox) = (InterceptedNames(saved: ["veth": ["db"]]), EventOutbox())
+    #expect(names.take(from: registry, &outbox) == ["veth": ["db"]])
+    for _ in 0..<20 { names.tick(isRegistryComplete: true) { _ in true } }
+    #expect(names.take(from: registry, &outbox) == nil)
+    names.record(DockerNetworking(networks: [own], servers: resolver), of: "web", behind: ["veth"])
+    names.tick(isRegistryComplete: false) { _ in true }
+    #expect(names.take(from: registry, &outbox) == ["veth": ["db"]])
+    names.tick(isRegistryComplete: true) { _ in true }
+    #expect(names.take(from: registry, &outbox) == [:])
   }
 
   @Test func aServiceBeatsALocalContainerOfItsName() throws {

@@ -49,7 +49,7 @@ extension ContainerWatcher {
         continue
       }
       var network = DockerNetworking.Network(
-        name.lowercased(), subnet: await networks.subnet(of: found.Id)?.subnet)
+        name, subnet: await networks.subnet(of: found.Id)?.subnet)
       network.priority = endpoint.GwPriority ?? 0
       (network.isInternal, network.hasIPv6) = (found.Internal == true, found.EnableIPv6 == true)
       for link in endpoint.Links ?? [] {

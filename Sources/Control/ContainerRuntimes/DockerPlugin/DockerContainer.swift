@@ -141,12 +141,10 @@ struct DockerContainer: Decodable, Sendable {
   /// By network name, the lower-case names that Docker's DNS server resolves to this container.
   var localNames: [String: Set<String>] {
     let own: [String] = [name, shortIdentifier, Config.Hostname ?? name]
-    let pairs: [(String, Set<String>)] = (NetworkSettings.Networks ?? [:]).map {
-      network, endpoint in
-      (network.lowercased(), Set((own + (endpoint.Aliases ?? [])).map { $0.lowercased() }))
-    }
     // Docker resolves no names on its default bridge.
-    return Dictionary(pairs.filter { $0.0 != "bridge" }) { $0.union($1) }
+    return (NetworkSettings.Networks ?? [:]).filter { $0.key != "bridge" }.mapValues { endpoint in
+      Set((own + (endpoint.Aliases ?? [])).map { $0.lowercased() })
+    }
   }
 
   /// Whether the container uses Weft's resolver but can reach it only through the host, because it

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
+import ContainerRuntimeAPI
 import Inet
 
 /// Request bodies of the Docker plugin protocol, reduced to the fields that Weft uses.
@@ -81,8 +82,7 @@ enum DockerPluginRequest {
         .compactMap { UnderlayAddress($0.string ?? "") } ?? []
     }
 
-    /// Compose's `interface_name`, which Docker itself applies only for its built-in drivers.
-    var interfaceName: String? { Options?["com.docker.network.endpoint.ifname"]?.string }
+    var interfaceName: String? { Options?[DockerInterfaceName.option]?.string }
   }
 }
 

@@ -215,10 +215,6 @@ actor NetworkDriver {
         run `eval $(weft env)` and omit --network
         """)
     }
-    let network: SavedDockerPluginState.Network? = request.NetworkID.flatMap { networks[$0] }
-    if request.interfaceName != nil, network?.isSwarms == true || network?.vlan != nil {
-      logger.warning("option ignored on a Swarm or VLAN network", metadata: ["option": "ifname"])
-    }
     guard interfacesByEndpoint.count < Self.countMax else {
       throw ServiceError(
         .unavailable, "the limit of \(Self.countMax) endpoints is reached; stop a container first")
@@ -230,7 +226,7 @@ actor NetworkDriver {
       address: address, mac: mac,
       withheldAliases: ServiceAliases.withheld(
         in: request.Options?.compactMapValues(\.string) ?? [:]),
-      servers: request.dnsServers, name: network?.isSwarms == true ? nil : request.interfaceName)
+      servers: request.dnsServers, name: request.interfaceName)
     return DockerPluginResponse.Endpoint(
       Interface: given == nil ? .init(MacAddress: "\(mac)") : nil)
   }
@@ -293,9 +289,10 @@ actor NetworkDriver {
     if network?.isSwarms != true {
       wanted.interface = try Self.name(for: interface, beside: others)
     }
+    let name: String? = usableName(of: interface, isSwarms: network?.isSwarms == true)
     // Docker appends a number to a prefix. Weft must create an interface with any other name.
-    let prefix: String? = wanted.interface == nil ? Self.prefix(giving: interface.name) : nil
-    if let name = interface.name, prefix == nil { wanted.interface = name }
+    let prefix: String? = wanted.interface == nil ? Self.prefix(giving: name) : nil
+    if let name, prefix == nil { wanted.interface = name }
     if wanted.interface != nil { wanted.multicastRoute = network?.hasMulticast }
     if wanted.interface != nil, let awaited = others.first(where: Self.isAwaitingDockerMove) {
       Task { await self.join(request, in: scope, after: awaited.hostInterface) }
@@ -303,7 +300,7 @@ actor NetworkDriver {
     }
     let made = try await control.join(
       request.EndpointID, wanted, isSwarms: network?.isSwarms ?? false, mtu: network?.mtu,
-      hasCustomName: interface.name != nil)
+      hasCustomName: name != nil)
     try await control.declare(interface.container?.declaration, in: request.SandboxKey)
     if let container = interface.container?.identifier {
       await control.register(
@@ -313,6 +310,16 @@ actor NetworkDriver {
     return DockerPluginResponse.Join(
       InterfaceName: .init(SrcName: made.name, DstPrefix: prefix ?? made.prefix),
       StaticRoutes: routes.map { .init(Destination: $0) })
+  }
+
+  private func usableName(of interface: Interface, isSwarms: Bool) -> String? {
+    guard let name: String = interface.name else { return nil }
+    let networkCount: Int = interface.container?.endpoints.count ?? 1
+    guard isSwarms || !DockerInterfaceName.isUsable(name, networkCount: networkCount) else {
+      return name
+    }
+    logger.warning("interface name ignored", metadata: ["name": "\(name)"])
+    return nil
   }
 
   /// Returns the prefix from which Docker derives `name` for the first such interface, if any.

@@ -96,6 +96,13 @@ struct ContainerCreateInterceptor {
     let declaration = ContainerDeclaration(name: "", labels: request.labels, image: [:])
     warnings += [declaration?.unknownKeysWarning].compactMap(\.self)
     warnings += SharedBridgeCheck(settings).warnings(joining: networks, labels: request.labels)
+    for (network, name) in request.interfaceNames
+    where !DockerInterfaceName.isUsable(name, networkCount: networks.count) {
+      guard try hasOverlay(among: [network]) == true else { continue }
+      warnings.append(
+        "interface_name \(name) is ignored on \(network), because Docker numbers the names eth0, "
+          + "eth1 and so on itself; use a name like lan0")
+    }
     request.markOwnLabels(nonce: .random(in: .min ... .max))
     if let domain = try domain(), settings.setsResolver {
       request.put(resolver: DNSStatusReport.resolverAddress)

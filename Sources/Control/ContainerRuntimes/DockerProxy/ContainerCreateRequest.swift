@@ -130,6 +130,12 @@ struct ContainerCreateRequest {
       + "\(DNSStatusReport.searchDomain) (Compose: dns_search)"
   }
 
+  /// The requested interface names, by network.
+  var interfaceNames: [String: String] {
+    guard case .object(let endpoints) = body["NetworkingConfig"]["EndpointsConfig"] else { return [:] }
+    return endpoints.compactMapValues { $0["DriverOpts"][DockerInterfaceName.option].string }
+  }
+
   /// The name of a Compose service that keeps data in a named volume, unless `weft.service` shows
   /// that its replicas are meant to be alike.
   var statefulService: String? {

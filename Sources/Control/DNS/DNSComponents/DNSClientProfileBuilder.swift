@@ -206,7 +206,10 @@ struct DNSClientProfileBuilder {
     }
     // Only Docker knows whether the container's bridge network is also internal.
     let isInternal: Bool = docker?.isInternal ?? (!isBridged && choices.allSatisfy(\.isInternal))
-    client.searchOrder = (docker?.intendedOrder ?? []).compactMap { network in
+    // A network that covers the whole range also contains other networks' names, so it comes last.
+    let order: [DockerNetworking.Network] = docker?.intendedOrder ?? []
+    let enclosing = order.filter { $0.subnet != nil && $0.subnet == client.enclosingNetwork?.subnet }
+    client.searchOrder = (order.filter { !enclosing.contains($0) } + enclosing).compactMap { network in
       network.subnet.map {
         SearchedNetwork(network.name, subnet: $0, links: network.links, zone: options.zone)
       }

@@ -36,7 +36,7 @@ package final class DNSController: Component {
   /// The last profiles from `resolverClients`.
   private var clients = DNSClientProfiles()
   private var egressPolicies: [IPv4Address: DNSEgressPolicy] = [:]
-  private var interceptedNames = InterceptedNames()
+  private var interceptedNames: InterceptedNames
   private var listeners: ResolverAddressBinder
   private var globalNames: Set<GlobalDNSName> = []
   private var clockSkew = ClockSkewTracker()
@@ -56,6 +56,7 @@ package final class DNSController: Component {
     self.options = options
     resolverClients = DNSClientProfileBuilder(
       options, defaultSubnet: defaultSubnet, saved: saved.resolvers, host: dependencies.host)
+    interceptedNames = InterceptedNames(saved: saved.intercepted)
     listeners = ResolverAddressBinder(dependencies)
     registry = NameRegistry(
       name: name, zone: options.zone,
@@ -157,6 +158,7 @@ package final class DNSController: Component {
     switch event {
     case .second:
       hasTicked = true
+      interceptedNames.tick(isRegistryComplete: isComplete, isAttached: resolverClients.hasInterface)
       return listeners.track()
     case .hostMAC: return listeners.track()
     case .containersChanged, .outsideSubnets, .routeCollisions: return publish()
@@ -419,8 +421,9 @@ package final class DNSController: Component {
   }
 
   /// See `InterceptedNames.take`.
-  package func takeInterceptedNames() -> [String: [String]]? {
-    interceptedNames.take(from: registry)
+  package func takeInterceptedNames(_ outbox: inout EventOutbox) -> [String: [String]]? {
+    // The names of the previous daemon's containers need those containers' ports.
+    isRestoring ? nil : interceptedNames.take(from: registry, &outbox)
   }
 
   /// Records Docker's configured DNS servers, and whether containers on its bridges query weftd.

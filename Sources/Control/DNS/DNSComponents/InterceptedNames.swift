@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Components
 internal import DNS
 internal import DNSAPI
 internal import Inet
+internal import Store
 
 /// Finds the names whose queries must bypass Docker's DNS server in each container.
 ///
@@ -35,6 +37,17 @@ struct InterceptedNames {
   /// The name table's serial number at the last `take`.
   private var serial: UInt32 = 0
 
+  /// The result of the last `take`, which is stored.
+  private var current: [String: [String]]
+  /// The previous daemon's names by host interface. They stay until Docker and the other hosts have
+  /// reported their names again.
+  private var inherited: [String: [String]]
+  private var inheritedSecondsLeft: Int = 10
+
+  init(saved: [String: [String]] = [:]) {
+    (current, inherited, isStale) = (saved, saved, !saved.isEmpty)
+  }
+
   /// Whether Docker's default servers begin with Weft's resolver.
   var isResolverDefault: Bool = false { didSet { isStale = true } }
 
@@ -59,8 +72,17 @@ struct InterceptedNames {
     (containers[container], isStale) = (nil, true)
   }
 
+  /// Call once a second.
+  mutating func tick(isRegistryComplete: Bool, isAttached: (String) -> Bool) {
+    guard !inherited.isEmpty, isRegistryComplete else { return }
+    guard inheritedSecondsLeft == 0 else { return inheritedSecondsLeft -= 1 }
+    let described = Set(containers.values.flatMap(\.interfaces))
+    let rest: [String: [String]] = inherited.filter { isAttached($0.key) && !described.contains($0.key) }
+    if rest.count < inherited.count { (inherited, isStale) = (rest, true) }
+  }
+
   /// Returns the names by host interface, or nil if nothing has changed since the last call.
-  mutating func take(from registry: NameRegistry) -> [String: [String]]? {
+  mutating func take(from registry: NameRegistry, _ outbox: inout EventOutbox) -> [String: [String]]? {
     guard isStale || !containers.isEmpty && serial != registry.table.serial else { return nil }
     (isStale, serial, overflowing) = (false, registry.table.serial, [])
     var namesOfClient: [Client: [String]] = [:]
@@ -79,7 +101,14 @@ struct InterceptedNames {
         namesOfInterface[interface] = Array(names.prefix(Self.countMax))
       }
     }
-    return namesOfInterface
+    namesOfInterface.merge(inherited) { Array(Set($0 + $1).sorted().prefix(2 * Self.countMax)) }
+    let changed: [String] = Set(current.keys).union(namesOfInterface.keys)
+      .filter { current[$0] != namesOfInterface[$0] }.sorted()
+    if !changed.isEmpty {
+      outbox.save(changed.map { StoreChange(.interceptedNames, $0, namesOfInterface[$0]) })
+    }
+    current = namesOfInterface
+    return current
   }
 
   /// Returns the names that Docker gets wrong first, and then those that it does not know.
@@ -96,8 +125,12 @@ struct InterceptedNames {
       let own: Set<String> = local[network.name] ?? []
       defer { shadowed.formUnion(own) }
       guard let subnet: IPv4Prefix = network.subnet else { continue }
-      let names: Set<String> =
-        isSimple ? services : services.union(registry.containerNames(in: subnet))
+      var names: Set<String> = isSimple ? [] : registry.containerNames(in: subnet)
+      // The whole range contains other networks, whose names must not hide those that Docker knows.
+      if registry.table.zone.ranges.contains(where: subnet.covers) {
+        names.subtract(local.values.joined())
+      }
+      names.formUnion(services)
       for name in names {
         let needsWeft: Bool = services.contains(name) || !own.contains(name)
         if needsWeft, own.contains(name) { wrong.append("\(name).\(network.name)") }

@@ -16,6 +16,8 @@ package struct SavedDNSState {
   var common: [String: GlobalDNSName] = [:]
   /// Per-container resolver options, keyed by MAC address.
   var resolvers: [String: ResolverOptions] = [:]
+  /// See `InterceptedNames`.
+  var intercepted: [String: [String]] = [:]
   /// False if the store could not be read.
   package var isKnown = true
 
@@ -25,6 +27,7 @@ package struct SavedDNSState {
     (names, rules) = (stored.names, stored.rules)
     common = try stored.records(.commonName, from: path)
     resolvers = try stored.records(.resolver, from: path)
+    intercepted = try stored.records(.interceptedNames, from: path)
   }
 }
 

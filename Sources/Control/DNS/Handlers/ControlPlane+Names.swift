@@ -93,8 +93,8 @@ extension ControlPlane {
 
 extension Dispatcher {
   /// Passes the names that must bypass Docker's DNS server to the containers' firewalls.
-  func updateInterceptedNames() {
-    guard let wanted: [String: [String]] = names?.takeInterceptedNames() else { return }
+  func updateInterceptedNames(_ outbox: inout EventOutbox) {
+    guard let wanted: [String: [String]] = names?.takeInterceptedNames(&outbox) else { return }
     let pairs = wanted.compactMap { end, names in containers.port(behind: end).map { ($0, names) } }
     secondaryInterfaces.setInterceptedNames(Dictionary(pairs) { $1 })
   }

@@ -201,11 +201,11 @@ final class Dispatcher {
     repeat {
       drain(&outbox, at: now)
       cluster.egress.reconcile(self, &outbox)
+      updateInterceptedNames(&outbox)
       drain(&outbox, at: now)
       tables.publish()
       peers?.tablesPublished()
     } while outbox.published()
-    updateInterceptedNames()
     secondaryInterfaces.reconcile(containers.all)
   }
 

@@ -87,7 +87,7 @@ public struct DNSResponder: Sendable {
       // With an egress policy, the queries of a container's own server are redirected here, too.
       case .elsewhere
       where question.flags.contains(.recursionDesired) && client.isForwarded
-        && (!client.hasOwnServer || table.clients.egress[source] != nil):
+        && (!client.hasOwnServer || table.clients.egress[source]?.allowed != nil):
         return .forward(type: question.type)
       case .elsewhere: draft.refuse(.refused)
       case .domain: draft.addAuthority(query, question, table, &memory)

@@ -68,7 +68,7 @@ package struct DNSRedirect: Equatable, Sendable {
       let query: NFTRule = Self.dns(.destinationPort)[0].then(.match(.destination, Self.docker))
       // The new source also keeps the socket's other queries in a separate conntrack entry.
       let action: NFTStatement = rewritesPackets ? .setSource(.address(source)) : translation
-      let rules: [NFTRule] = names.compactMap(Self.question).map { query.then($0, action) }
+      let rules: [NFTRule] = names.flatMap(Self.questions).map { query.then($0, action) }
       if rewritesPackets {
         chains.append(NFTChain("dns_queries", .filter(.output, priority: -300), rules: rules))
         translations.append(query.then(.match(.source, .address(source)), translation))
@@ -91,12 +91,15 @@ package struct DNSRedirect: Equatable, Sendable {
     ]
   }
 
-  /// Matches a UDP query for a name. Returns nil if the name is too long for a rule.
-  private static func question(_ name: String) -> NFTStatement? {
+  /// Matches the UDP queries for a name; none if the name is too long for a rule.
+  private static func questions(for name: String) -> [NFTStatement] {
     let labels: [Substring.UTF8View] = name.split(separator: ".").map(\.utf8)
-    guard name.utf8.count < 200, labels.allSatisfy({ $0.count < 64 }) else { return nil }
-    // The name follows the headers of UDP and DNS (RFC 1035, section 4.1).
-    return .transportText(labels.flatMap { [UInt8($0.count)] + $0 } + [0], offset: 8 + 12)
+    guard name.utf8.count < 200, labels.allSatisfy({ $0.count < 64 }) else { return [] }
+    let wire: [UInt8] = labels.flatMap { [UInt8($0.count)] + $0 } + [0]
+    // A dotted name may also exist in the public DNS, so only its A and AAAA queries match.
+    let types: [[UInt8]] = labels.count > 1 ? [[0, 1], [0, 28]] : [[]]
+    // The question follows the headers of UDP and DNS (RFC 1035, section 4.1).
+    return types.map { .transportText(wire + $0, offset: 8 + 12) }
   }
 
   private static func dns(_ port: NFTField) -> [NFTRule] {
