@@ -9,11 +9,12 @@ mixed_parts=(
   'clients:package:service,released,keys,runtimes' clients:combinations clients:growth:mixed
   clients:{outsiders,restarts,host-network,ipv6-underlay,queries}:release clients:membership:chain
   clients:nat:renewal:release clients:paths:release clients:bridge-parity:upgrade
+  clients:subnets:released
 )
 # The parts of CI's scripts that CI leaves out, and clients that are slow to set up.
 slow_parts=(
   clients:{newer-dockers,podman,chaos,how-to-containers}
-  'clients:bridge-parity:plain:2-12,labels:2-12'
+  'clients:bridge-parity:plain:2-12,labels:2-12' 'clients:subnets:restart,partition'
   'clients:docker:choices,policies,recipes,restarts,crowd,compose,swarm'
   'clients:articles:subnets,others,proxy,restarts,compose,settings,reset'
   'clients:labels:names,page,restarts,crash' 'clients:compose:application,restart,partition'

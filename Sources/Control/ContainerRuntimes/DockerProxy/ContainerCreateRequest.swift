@@ -132,7 +132,9 @@ struct ContainerCreateRequest {
 
   /// The requested interface names, by network.
   var interfaceNames: [String: String] {
-    guard case .object(let endpoints) = body["NetworkingConfig"]["EndpointsConfig"] else { return [:] }
+    guard case .object(let endpoints) = body["NetworkingConfig"]["EndpointsConfig"] else {
+      return [:]
+    }
     return endpoints.compactMapValues { $0["DriverOpts"][DockerInterfaceName.option].string }
   }
 

@@ -115,7 +115,9 @@ struct PodmanDatabase: Sendable {
     // Only a literal entry counts, as a wildcard such as `*.internal` must not open the host.
     let egress: String = result.labels?[NetworkLabels.Key.egress.rawValue]?.lowercased() ?? ""
     let listed: [Substring] = egress.split { ",:/".contains($0) || $0.isWhitespace }
-    let implied: [String] = Self.hostNames.filter { listed.contains($0[...]) && !given.contains($0) }
+    let implied: [String] = Self.hostNames.filter {
+      listed.contains($0[...]) && !given.contains($0)
+    }
     result.extraHosts = ExtraHosts(
       added + implied.map { "\($0):\(ExtraHosts.gateway)" }, gateways: hostAddresses)
     let bridges: [String] = (result.parsed?.bridges ?? []).compactMap(Self.bridge)

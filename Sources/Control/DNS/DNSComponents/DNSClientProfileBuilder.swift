@@ -208,8 +208,11 @@ struct DNSClientProfileBuilder {
     let isInternal: Bool = docker?.isInternal ?? (!isBridged && choices.allSatisfy(\.isInternal))
     // A network that covers the whole range also contains other networks' names, so it comes last.
     let order: [DockerNetworking.Network] = docker?.intendedOrder ?? []
-    let enclosing = order.filter { $0.subnet != nil && $0.subnet == client.enclosingNetwork?.subnet }
-    client.searchOrder = (order.filter { !enclosing.contains($0) } + enclosing).compactMap { network in
+    let enclosing = order.filter {
+      $0.subnet != nil && $0.subnet == client.enclosingNetwork?.subnet
+    }
+    client.searchOrder = (order.filter { !enclosing.contains($0) } + enclosing).compactMap {
+      network in
       network.subnet.map {
         SearchedNetwork(network.name, subnet: $0, links: network.links, zone: options.zone)
       }

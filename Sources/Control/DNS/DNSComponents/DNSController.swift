@@ -158,7 +158,8 @@ package final class DNSController: Component {
     switch event {
     case .second:
       hasTicked = true
-      interceptedNames.tick(isRegistryComplete: isComplete, isAttached: resolverClients.hasInterface)
+      interceptedNames.tick(
+        isRegistryComplete: isComplete, isAttached: resolverClients.hasInterface)
       return listeners.track()
     case .hostMAC: return listeners.track()
     case .containersChanged, .outsideSubnets, .routeCollisions: return publish()

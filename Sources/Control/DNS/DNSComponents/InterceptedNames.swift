@@ -77,12 +77,16 @@ struct InterceptedNames {
     guard !inherited.isEmpty, isRegistryComplete else { return }
     guard inheritedSecondsLeft == 0 else { return inheritedSecondsLeft -= 1 }
     let described = Set(containers.values.flatMap(\.interfaces))
-    let rest: [String: [String]] = inherited.filter { isAttached($0.key) && !described.contains($0.key) }
+    let rest: [String: [String]] = inherited.filter {
+      isAttached($0.key) && !described.contains($0.key)
+    }
     if rest.count < inherited.count { (inherited, isStale) = (rest, true) }
   }
 
   /// Returns the names by host interface, or nil if nothing has changed since the last call.
-  mutating func take(from registry: NameRegistry, _ outbox: inout EventOutbox) -> [String: [String]]? {
+  mutating func take(
+    from registry: NameRegistry, _ outbox: inout EventOutbox
+  ) -> [String: [String]]? {
     guard isStale || !containers.isEmpty && serial != registry.table.serial else { return nil }
     (isStale, serial, overflowing) = (false, registry.table.serial, [])
     var namesOfClient: [Client: [String]] = [:]

@@ -16,8 +16,8 @@ extension ConnectionPath {
 
     func sentence(effect: String) -> String {
       "the subnet \(subnet.subnet) overlaps this host's route to \(route) through "
-        + "\(interface), so \(effect); remove the route, or give the containers another range "
-        + "(ipam.range on all hosts)"
+        + "\(interface), so \(effect); remove the route, or give the containers another subnet "
+        + "or range (ipam.range on all hosts)"
     }
   }
 
