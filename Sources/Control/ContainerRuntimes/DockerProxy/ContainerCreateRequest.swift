@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import ContainerRuntimeAPI
 import DNSAPI
 import FoundationEssentials
 import HTTP
