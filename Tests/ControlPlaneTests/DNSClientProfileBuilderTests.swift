@@ -54,7 +54,9 @@ import Testing
     #expect(firstProfile()?.isForwarded == false)
     clients.exposed = [read("10.32.0.200/12")]
     #expect(firstProfile()?.isForwarded == true)
-    clients.record(ResolverOptions(isInternal: true), behind: "vethwe2")
+    var closed = DockerNetworking.Network("closed", subnet: read("10.40.0.0/24") as IPv4Prefix)
+    closed.isInternal = true
+    clients.record(DockerNetworking(networks: [closed], servers: []), behind: "vethwe2")
     #expect(firstProfile()?.isForwarded == false)
     clients.handle(.detached(report(2), isWanted: true), &outbox)
     #expect(firstProfile()?.isForwarded == true)
