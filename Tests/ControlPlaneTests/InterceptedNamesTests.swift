@@ -38,7 +38,7 @@ import Testing
     var outbox = EventOutbox()
     let taken = names.take(from: registry, &outbox)
     #expect(names.take(from: registry, &outbox) == nil)
-    return try #require(taken)["veth"] ?? []
+    return try #require(taken)["veth"]?.names ?? []
   }
 
   @Test func namesThatDockerGetsRightStayWithDocker() throws {
@@ -70,14 +70,33 @@ import Testing
 
   @Test func aRestartKeepsTheNamesUntilEverythingIsKnownAgain() {
     let registry = NameRegistry(name: PeerName(bits: 1), random: SystemRandomNumberGenerator())
-    var (names, outbox) = (InterceptedNames(saved: ["veth": ["db"]]), EventOutbox())
-    #expect(names.take(from: registry, &outbox) == ["veth": ["db"]])
+    let saved = ["veth": Interception(names: ["db"])]
+    var (names, outbox) = (InterceptedNames(saved: saved), EventOutbox())
+    #expect(names.take(from: registry, &outbox) == saved)
     for _ in 0..<20 { names.tick(isRegistryComplete: true) { _ in true } }
     #expect(names.take(from: registry, &outbox) == nil)
     names.record(DockerNetworking(networks: [own], servers: resolver), of: "web", behind: ["veth"])
     names.tick(isRegistryComplete: false) { _ in true }
-    #expect(names.take(from: registry, &outbox) == ["veth": ["db"]])
+    #expect(names.take(from: registry, &outbox) == saved)
     names.tick(isRegistryComplete: true) { _ in true }
+    #expect(names.take(from: registry, &outbox) == [:])
+  }
+
+  @Test func aNameStaysWithItsNetworkWhileItsHostIsDown() throws {
+    var registry = NameRegistry(name: PeerName(bits: 1), random: SystemRandomNumberGenerator())
+    for text in ["10.40.0.2", "10.41.0.2"] {
+      try registry.add("db.weave.local", try #require(IPv4Address(text)), for: text)
+    }
+    var (names, outbox) = (InterceptedNames(), EventOutbox())
+    names.record(
+      DockerNetworking(networks: [own, shared], servers: resolver), of: "web", behind: ["veth"])
+    let pinned = ["veth": Interception(names: ["db"], pins: ["db": try #require(own.subnet)])]
+    #expect(names.take(from: registry, &outbox) == pinned)
+    _ = registry.remove(container: "10.40.0.2", wallClock: 1)
+    #expect(names.take(from: registry, &outbox) == pinned)
+    names.record(
+      DockerNetworking(networks: [own], servers: [], names: [own.name: ["db"]]), of: "db",
+      behind: [])
     #expect(names.take(from: registry, &outbox) == [:])
   }
 

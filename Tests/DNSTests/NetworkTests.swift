@@ -111,6 +111,16 @@ import Testing
     #expect(try hears("0123456789ab", from: shop, in: registry) == "none")
   }
 
+  @Test func aPinnedNameDoesNotFallBackToAnotherNetwork() throws {
+    var asking = asking(try registry(), from: both)
+    let (subnet, zone) = (try #require(IPv4Prefix("10.40.0.0/24")), asking.table.zone)
+    for name in ["db", "cache"] {
+      asking.table.clients.containers[address(both)]?.pin(name, to: subnet, in: zone)
+    }
+    #expect(try asking.sendQuery("db").code == .nameError)
+    #expect(try asking.sendQuery("cache").addresses == [address("10.40.0.11")])
+  }
+
   @Test func aContainerWithItsOwnServerIsRefusedExternalNames() throws {
     var asking = asking(try registry(), from: shop)
     asking.table.clients.containers[address(shop)]?.hasOwnServer = true

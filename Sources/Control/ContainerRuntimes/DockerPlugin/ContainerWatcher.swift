@@ -36,6 +36,8 @@ package actor ContainerWatcher {
     var stopSignal: String?
     /// Nil unless the container is running and belongs to a Compose project.
     var compose: ComposeService?
+    /// Whether an endpoint has more names than are registered.
+    var hasExcessNames: Bool = false
     /// The keys of the labels that come from the image.
     var imageKeys: Set<String> = []
   }
@@ -180,6 +182,7 @@ package actor ContainerWatcher {
         guard NamespaceSymlinks.lives(container.State.Pid) else {
           await control.record(nil, of: short)
           known[short]?.compose = nil
+          known[short]?.hasExcessNames = false
           // Remembers policy labels for a start during which Docker does not answer.
           return _ = try await labels.declaration(of: container)
         }
@@ -290,6 +293,11 @@ package actor ContainerWatcher {
       identifier: container.Id, sandbox: sandbox, names: names,
       needsDefaultResolver: container.servers.isEmpty && !hasWeftNetwork, name: container.name,
       stopSignal: container.stopSignal, compose: ComposeService(container))
+    known[short]?.hasExcessNames =
+      hasWeftNetwork
+      && container.localNames.values.contains {
+        $0.count > DNSRecordRequest.countMax + 1
+      }
     for name in Array(gone) + Array(names) {
       let request = DNSRecordRequest(
         hostname: name.hostname, container: container.Id, addresses: [name.address])
@@ -513,6 +521,11 @@ extension ContainerWatcher {
   package func problems(settings path: String) async -> [String] {
     var found = failures.sorted { $0.key < $1.key }.map { "the container \($0): \($1)" }
     found += await networks.problems + labelProblems() + duplicatedVolumeProblems()
+    if let list = known.values.filter(\.hasExcessNames).compactMap(\.name).sorted().abridged {
+      found.append(
+        "only \(DNSRecordRequest.countMax) names of \(list) resolve on other hosts; drop aliases"
+      )
+    }
     let deaf = known.filter { !$1.names.isEmpty && $1.needsDefaultResolver }.keys.sorted()
     guard let first = deaf.first, let exposed = await control.nameService()?.addresses
     else { return found }

@@ -19,6 +19,7 @@ struct DNSClientProfileBuilder {
     var namespace: Int32?
     var isDockerEndpoint: Bool = false
     var docker: DockerNetworking?
+    var pins: [String: IPv4Prefix] = [:]
   }
 
   /// A container's profile, with the inputs that are specific to the container.
@@ -42,6 +43,8 @@ struct DNSClientProfileBuilder {
   /// Docker containers' addresses, keyed by netns ID. Queries to host addresses that are not routed
   /// over the overlay arrive from their bridge addresses.
   private var bridgeAddresses: [Int32: [IPv4Address]] = [:]
+  /// `Interception.pins` by host-side veth name, also of the interfaces that are not restored yet.
+  private var pins: [String: [String: IPv4Prefix]] = [:]
   /// Whether the profiles must be rebuilt.
   private var hasChanged: Bool = true
   /// Keyed by netns ID.
@@ -72,6 +75,7 @@ struct DNSClientProfileBuilder {
       var interface = interfaces[report.hostInterface] ?? Interface()
       (interface.mac, interface.addresses) = (report.mac, report.addresses)
       interface.isDockerEndpoint = report.isDockerEndpoint
+      interface.pins = pins[report.hostInterface] ?? [:]
       // Drop any entry under the host-side veth's previous name.
       removeInterfaces(matching: report)
       interfaces[report.hostInterface] = interface
@@ -125,6 +129,16 @@ struct DNSClientProfileBuilder {
   mutating func record(_ networking: DockerNetworking, behind name: String) {
     if interfaces[name]?.docker != networking { hasChanged = true }
     interfaces[name]?.docker = networking
+  }
+
+  /// Returns whether the pins have changed.
+  @discardableResult
+  mutating func setPins(_ all: [String: [String: IPv4Prefix]]) -> Bool {
+    let new: [String: [String: IPv4Prefix]] = all.filter { !$1.isEmpty }
+    guard new != pins else { return false }
+    for name in Set(new.keys).union(pins.keys) { interfaces[name]?.pins = new[name] ?? [:] }
+    (pins, hasChanged) = (new, true)
+    return true
   }
 
   func hasInterface(_ name: String) -> Bool { interfaces[name] != nil }
@@ -216,6 +230,9 @@ struct DNSClientProfileBuilder {
       network.subnet.map {
         SearchedNetwork(network.name, subnet: $0, links: network.links, zone: options.zone)
       }
+    }
+    for (name, subnet) in container.flatMap(\.pins) {
+      client.pin(name, to: subnet, in: options.zone)
     }
     client.hasOwnServer = docker?.servers.contains(where: \.isLoopback) == true
     let lists: [[UnderlayAddress]] =

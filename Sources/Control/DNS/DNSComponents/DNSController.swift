@@ -56,6 +56,7 @@ package final class DNSController: Component {
     self.options = options
     resolverClients = DNSClientProfileBuilder(
       options, defaultSubnet: defaultSubnet, saved: saved.resolvers, host: dependencies.host)
+    resolverClients.setPins(saved.intercepted.mapValues(\.pins))
     interceptedNames = InterceptedNames(saved: saved.intercepted)
     listeners = ResolverAddressBinder(dependencies)
     registry = NameRegistry(
@@ -424,7 +425,19 @@ package final class DNSController: Component {
   /// See `InterceptedNames.take`.
   package func takeInterceptedNames(_ outbox: inout EventOutbox) -> [String: [String]]? {
     // The names of the previous daemon's containers need those containers' ports.
-    isRestoring ? nil : interceptedNames.take(from: registry, &outbox)
+    guard !isRestoring, let taken = interceptedNames.take(from: registry, &outbox) else {
+      return nil
+    }
+    if resolverClients.setPins(taken.mapValues(\.pins)) { publish() }
+    return taken.mapValues(\.names)
+  }
+
+  /// Returns the network from which a local container gets a short name, if that is one network.
+  package func subnet(answering text: String, for client: IPv4Address) -> IPv4Prefix? {
+    guard !text.contains("."), let name = DomainName("\(text).\(options.zone.domain)") else {
+      return nil
+    }
+    return clients.containers[client]?.subnet(answering: name, in: registry.table)
   }
 
   /// Records Docker's configured DNS servers, and whether containers on its bridges query weftd.

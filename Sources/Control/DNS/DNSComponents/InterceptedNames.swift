@@ -6,6 +6,14 @@ internal import DNSAPI
 internal import Inet
 internal import Store
 
+/// The names whose queries bypass Docker's DNS server in one container. The field names are stored.
+struct Interception: Codable, Equatable {
+  var names: [String] = []
+  /// The names that several of the container's networks have had, with the subnet that answers.
+  /// A name must not move to a later network, and so to another project, while its host is down.
+  var pins: [String: IPv4Prefix] = [:]
+}
+
 /// Finds the names whose queries must bypass Docker's DNS server in each container.
 ///
 /// Docker knows only local containers. It therefore answers from the wrong network if the right one
@@ -24,6 +32,7 @@ struct InterceptedNames {
     let intendedOrder: [DockerNetworking.Network]
     let actualOrder: [DockerNetworking.Network]
     let hasResolver: Bool
+    let pins: [String: IPv4Prefix]
   }
 
   /// The limit for one container, which has a firewall rule for each name.
@@ -38,13 +47,13 @@ struct InterceptedNames {
   private var serial: UInt32 = 0
 
   /// The result of the last `take`, which is stored.
-  private var current: [String: [String]]
+  private var current: [String: Interception]
   /// The previous daemon's names by host interface. They stay until Docker and the other hosts have
   /// reported their names again.
-  private var inherited: [String: [String]]
+  private var inherited: [String: Interception]
   private var inheritedSecondsLeft: Int = 10
 
-  init(saved: [String: [String]] = [:]) {
+  init(saved: [String: Interception] = [:]) {
     (current, inherited, isStale) = (saved, saved, !saved.isEmpty)
   }
 
@@ -55,8 +64,8 @@ struct InterceptedNames {
     guard let first: String = overflowing.min() else { return [] }
     return [
       "the networks of the container \(first) have more than \(Self.countMax) names that Docker "
-        + "cannot resolve, so some fail or lead to another network; create the container after "
-        + "`eval $(weft env)`, and on fewer networks"
+        + "cannot resolve, counting NAME.NETWORK, so some fail or lead to another network; create "
+        + "the container after `eval $(weft env)`, or give it fewer networks"
     ]
   }
 
@@ -77,7 +86,7 @@ struct InterceptedNames {
     guard !inherited.isEmpty, isRegistryComplete else { return }
     guard inheritedSecondsLeft == 0 else { return inheritedSecondsLeft -= 1 }
     let described = Set(containers.values.flatMap(\.interfaces))
-    let rest: [String: [String]] = inherited.filter {
+    let rest: [String: Interception] = inherited.filter {
       isAttached($0.key) && !described.contains($0.key)
     }
     if rest.count < inherited.count { (inherited, isStale) = (rest, true) }
@@ -86,73 +95,86 @@ struct InterceptedNames {
   /// Returns the names by host interface, or nil if nothing has changed since the last call.
   mutating func take(
     from registry: NameRegistry, _ outbox: inout EventOutbox
-  ) -> [String: [String]]? {
+  ) -> [String: Interception]? {
     guard isStale || !containers.isEmpty && serial != registry.table.serial else { return nil }
     (isStale, serial, overflowing) = (false, registry.table.serial, [])
-    var namesOfClient: [Client: [String]] = [:]
-    var namesOfInterface: [String: [String]] = [:]
+    var resultOfClient: [Client: Interception] = [:]
+    var results: [String: Interception] = [:]
     for (id, container) in containers where !container.interfaces.isEmpty {
       let servers: [UnderlayAddress] = container.networking.servers
       let client = Client(
         intendedOrder: container.networking.intendedOrder,
         actualOrder: container.networking.actualOrder,
         hasResolver: servers.isEmpty
-          ? isResolverDefault : servers[0].ipv4 == DNSStatusReport.resolverAddress)
-      let names: [String] = namesOfClient[client] ?? names(for: client, in: registry)
-      namesOfClient[client] = names
-      if names.count > Self.countMax { overflowing.append(id) }
-      for interface in container.interfaces where !names.isEmpty {
-        namesOfInterface[interface] = Array(names.prefix(Self.countMax))
+          ? isResolverDefault : servers[0].ipv4 == DNSStatusReport.resolverAddress,
+        pins: container.interfaces.compactMap { current[$0]?.pins }.first ?? [:])
+      var result: Interception = resultOfClient[client] ?? interception(for: client, in: registry)
+      resultOfClient[client] = result
+      if result.names.count > Self.countMax { overflowing.append(id) }
+      result.names = Array(result.names.prefix(Self.countMax))
+      for interface in container.interfaces where !result.names.isEmpty {
+        results[interface] = result
       }
     }
-    namesOfInterface.merge(inherited) { Array(Set($0 + $1).sorted().prefix(2 * Self.countMax)) }
-    let changed: [String] = Set(current.keys).union(namesOfInterface.keys)
-      .filter { current[$0] != namesOfInterface[$0] }.sorted()
-    if !changed.isEmpty {
-      outbox.save(changed.map { StoreChange(.interceptedNames, $0, namesOfInterface[$0]) })
+    results.merge(inherited) { new, old in
+      Interception(
+        names: Array(Set(new.names + old.names).sorted().prefix(2 * Self.countMax)),
+        pins: new.pins.merging(old.pins) { $1 })
     }
-    current = namesOfInterface
-    return current
+    let changed: [String] = Set(current.keys).union(results.keys)
+      .filter { current[$0] != results[$0] }.sorted()
+    if !changed.isEmpty {
+      outbox.save(changed.map { StoreChange(.interceptedNames, $0, results[$0]) })
+    }
+    current = results
+    return results
   }
 
-  /// Returns the names that Docker gets wrong first, and then those that it does not know.
-  private func names(for client: Client, in registry: NameRegistry) -> [String] {
-    let isSimple: Bool = client.hasResolver && client.intendedOrder.count == 1
-    let services: [Set<String>] = client.intendedOrder.map {
-      $0.subnet.map(registry.serviceNames) ?? []
-    }
-    if isSimple, services[0].isEmpty { return [] }
-    let local: [String: Set<String>] = localNames(in: client.intendedOrder)
-    var (wrong, unknown): ([String], [String]) = ([], [])
-    var shadowed = Set(client.intendedOrder.flatMap(\.links.keys)).subtracting(services.joined())
-    for (network, services) in zip(client.intendedOrder, services) {
-      let own: Set<String> = local[network.name] ?? []
-      defer { shadowed.formUnion(own) }
-      guard let subnet: IPv4Prefix = network.subnet else { continue }
-      var names: Set<String> = isSimple ? [] : registry.containerNames(in: subnet)
+  /// Lists the names that Docker gets wrong first, and then those that it does not know.
+  private func interception(for client: Client, in registry: NameRegistry) -> Interception {
+    let order: [DockerNetworking.Network] = client.intendedOrder
+    let services: [Set<String>] = order.map { $0.subnet.map(registry.serviceNames) ?? [] }
+    let isSimple: Bool = client.hasResolver && order.count == 1
+    if isSimple, services[0].isEmpty { return Interception() }
+    let local: [String: Set<String>] = localNames(in: order)
+    let known: [Set<String>] = zip(order, services).map { network, services in
+      guard let subnet: IPv4Prefix = network.subnet, !isSimple else { return services }
+      let names: Set<String> = registry.containerNames(in: subnet)
       // The whole range contains other networks, whose names must not hide those that Docker knows.
-      if registry.table.zone.ranges.contains(where: subnet.covers) {
-        names.subtract(local.values.joined())
-      }
-      names.formUnion(services)
+      let isEnclosing: Bool = registry.table.zone.ranges.contains(where: subnet.covers)
+      return services.union(isEnclosing ? names.subtracting(local.values.joined()) : names)
+        .union(client.pins.filter { $1 == subnet }.keys)
+    }
+    var (wrong, unknown, pins): ([String], [String], [String: IPv4Prefix]) = ([], [], [:])
+    var shadowed = Set(order.flatMap(\.links.keys)).subtracting(services.joined())
+    for (index, network) in order.enumerated() {
+      let (own, names): (Set<String>, Set<String>) = (local[network.name] ?? [], known[index])
+      let later = Set(
+        order.indices.dropFirst(index + 1).flatMap { known[$0].union(local[order[$0].name] ?? []) })
       for name in names {
-        let needsWeft: Bool = services.contains(name) || !own.contains(name)
+        let needsWeft: Bool = services[index].contains(name) || !own.contains(name)
         if needsWeft, own.contains(name) { wrong.append("\(name).\(network.name)") }
         if !own.contains(name), !client.hasResolver { unknown.append("\(name).\(network.name)") }
         guard !shadowed.contains(name) else { continue }
+        if needsWeft, later.contains(name) || client.pins[name] != nil, pins.count < Self.countMax,
+          let subnet = network.subnet, !registry.table.zone.ranges.contains(where: subnet.covers)
+        {
+          pins[name] = subnet
+        }
         if let first = client.actualOrder.first(where: { local[$0.name]?.contains(name) == true }) {
           if needsWeft || first != network { wrong.append(name) }
-        } else if !client.hasResolver || network != client.intendedOrder.last {
+        } else if !client.hasResolver || network != order.last {
           // A container of that name can appear on a later network before Weft learns of it.
           unknown.append(name)
         }
       }
-      shadowed.formUnion(names)
+      shadowed.formUnion(names.union(own))
       if !client.hasResolver {
         unknown += network.links.filter { names.contains($1) && !own.contains($1) }.keys
       }
     }
-    return wrong.sorted() + unknown.sorted { ($0.count, $0) < ($1.count, $1) }
+    return Interception(
+      names: wrong.sorted() + unknown.sorted { ($0.count, $0) < ($1.count, $1) }, pins: pins)
   }
 
   /// Returns the names that Docker resolves in each of the networks.

@@ -17,7 +17,7 @@ package struct SavedDNSState {
   /// Per-container resolver options, keyed by MAC address.
   var resolvers: [String: ResolverOptions] = [:]
   /// See `InterceptedNames`.
-  var intercepted: [String: [String]] = [:]
+  var intercepted: [String: Interception] = [:]
   /// False if the store could not be read.
   package var isKnown = true
 

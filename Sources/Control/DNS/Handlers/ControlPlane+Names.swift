@@ -82,6 +82,11 @@ extension ControlPlane {
     try dispatcher.requireNames().lookUp(text)
   }
 
+  /// See `DNSController.subnet(answering:for:)`.
+  package func subnet(answering name: String, for client: IPv4Address) -> IPv4Prefix? {
+    dispatcher.names?.subnet(answering: name, for: client)
+  }
+
   /// Returns the DNS status without records, or nil if DNS is disabled.
   package func namesOverview() -> DNSStatusReport? { dispatcher.names?.report }
 

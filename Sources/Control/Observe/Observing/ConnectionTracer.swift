@@ -69,7 +69,7 @@ struct ConnectionTracer {
         pairs += try await test(from: client, to: server, port: port)
       }
     }
-    for var pair in select(pairs) {
+    for var pair in service == nil ? await answered(select(pairs), for: to) : select(pairs) {
       if let domain: String = pair.toDomain, !checkDomain(domain, of: pair) { continue }
       let isIPv6: Bool = pair.toIPv6 != nil
       let typed: UnderlayAddress? = service == nil ? secondaryAddress(called: to, in: pair) : nil
@@ -106,6 +106,16 @@ struct ConnectionTracer {
       }
       try await inspect(pair, from: client, to: server, through: frontend, forwarder: forwarder)
     }
+  }
+
+  /// Leaves out the servers whose name an earlier network of the client hides.
+  private func answered(_ pairs: [PolicyTestResult], for name: String) async -> [PolicyTestResult] {
+    var kept: [PolicyTestResult] = []
+    for pair in pairs {
+      let subnet: IPv4Prefix? = await control.subnet(answering: name, for: pair.from)
+      if subnet?.contains(pair.to.address) != false { kept.append(pair) }
+    }
+    return kept.isEmpty ? pairs : kept
   }
 
   private mutating func inspect(

@@ -30,7 +30,7 @@ package enum StoreRecordKind: String, Sendable {
   case podmanReplica = "podman replica"
   /// `ResolverOptions`, keyed by container MAC address.
   case resolver
-  /// The names whose queries bypass Docker's DNS server, keyed by a container's host interface.
+  /// An `Interception`, keyed by a container's host interface.
   case interceptedNames = "intercepted names"
   /// A `GlobalDNSName`: a manually added container name that resolves on all networks.
   case commonName = "common name"

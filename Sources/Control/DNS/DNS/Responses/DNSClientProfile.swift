@@ -9,6 +9,8 @@ public struct DNSClientProfile: Hashable, Sendable {
   public var networks: [IPv4Prefix]
   /// The networks of a Docker container. The first one that has a name answers for that name.
   public var searchOrder: [SearchedNetwork] = []
+  /// The names that only one network answers, even while that network lacks the name.
+  private(set) var pins: [DomainName: IPv4Prefix] = [:]
   /// Whether the client can also resolve short names of other networks.
   public var seesAllNetworks: Bool
   /// The element of `networks` that contains other networks, such as the whole allocation range.
@@ -23,6 +25,17 @@ public struct DNSClientProfile: Hashable, Sendable {
   public init(networks: [IPv4Prefix] = [], seesAllNetworks: Bool = false) {
     self.networks = networks
     self.seesAllNetworks = seesAllNetworks
+  }
+
+  /// `name` is in lower case, and relative to the zone.
+  public mutating func pin(_ name: String, to subnet: IPv4Prefix, in zone: DNSZone) {
+    if let full = DomainName("\(name).\(zone.domain)".lowerCasedName) { pins[full] = subnet }
+  }
+
+  /// Returns the network that answers a short name, which is given with the zone.
+  public func subnet(answering name: DomainName, in table: NameTable) -> IPv4Prefix? {
+    let addresses: [IPv4Address] = table.addresses(of: name) ?? []
+    return pins[name] ?? searchOrder.map(\.subnet).first { addresses.contains(where: $0.contains) }
   }
 
   func isInNetwork(of address: UInt32, length: UInt8) -> Bool {

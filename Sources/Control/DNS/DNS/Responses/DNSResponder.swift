@@ -117,10 +117,19 @@ public struct DNSResponder: Sendable {
     {
       (form, record) = (.bare, table.find(queryName))
     }
+    if form != .full, !client.pins.isEmpty, let subnet: IPv4Prefix = pinnedSubnet(for: client) {
+      guard let record else { return nil }
+      return ClientVisibleAddresses(of: record, in: subnet, for: client).map { (record, $0) }
+    }
     if let record, let selection = ClientVisibleAddresses(of: record, askedAs: form, by: client) {
       return (record, selection)
     }
     return form == .full || client.searchOrder.isEmpty ? nil : findInNetworks(table, for: client)
+  }
+
+  private func pinnedSubnet(for client: DNSClientProfile) -> IPv4Prefix? {
+    for (name, subnet) in client.pins where queryName.isEqual(to: name) { return subnet }
+    return nil
   }
 
   /// Reads the query name as `NAME.NETWORK` or as the alias of a link, like Docker's DNS server.
