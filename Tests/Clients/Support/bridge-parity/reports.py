@@ -71,7 +71,7 @@ def check_flows(judge: Judge) -> Counter[str]:
     deployment = judge.deployment
     # An allowed connection to the Internet does not pass Weft.
     questions = [one for one in connections(judge) if one.network or not judge.answers[one].places]
-    for _ in rounds():
+    for seconds in rounds():
         verdicts: dict[tuple[int | None, str], set[str]] = {}
         output = deployment.machines[0].run(
             "weft", "flows", "--all-hosts", "--json", "--port", "80", "--count", "2000")
@@ -79,29 +79,27 @@ def check_flows(judge: Judge) -> Counter[str]:
             for server in filter(None, (flow.get("server"), flow.get("service"))):
                 verdicts.setdefault((flow["client_port"], server["address"]), set()).add(
                     flow["verdict"])
-        wrong = []
+        wrong: dict[Question, str] = {}
         for question in questions:
             answer = judge.answers[question]
             found = verdicts.get((answer.client_port, answer.text), set())
             if ("forwarded" if answer.places else "refused") not in found:
-                wrong.append(f"{question} (port {answer.client_port} to {answer.text}) reached"
-                             f" {answer}; its flow: {' and '.join(found) or 'none'}")
+                wrong[question] = (f"{question} (port {answer.client_port} to {answer.text})"
+                                   f" reached {answer}; its flow: {' and '.join(found) or 'none'}")
         if not wrong:
             return Counter({"flows": len(questions)})
-    raise failure("flows disagree with connections", wrong)
+        # A connection that predates a service's first replica is dropped rather than refused.
+        judge.ask([one for one, text in wrong.items() if text.endswith("dropped")], seconds)
+    raise failure("flows disagree with connections", list(wrong.values()))
 
 
 def check_problems(judge: Judge) -> Counter[str]:
     deployment = judge.deployment
     if os.environ.get("WEFT_SOAK") and any(one.labels for one in deployment.site.services):
         time.sleep(max(0, deployment.started + PROBLEM_DELAY - time.monotonic()))
-    # The manual promises a report of these containers.
-    lacking = [text for one in deployment.containers.values() if not one.service.is_in_file
-               for text in (one.name, one.details["Id"][:12])]
     for _ in rounds():
         problems = [f"{machine.name}: {line.strip()}" for machine in deployment.machines
-                    for line in machine.run("weft", "status").splitlines() if "Problem" in line
-                    and not ("does not ask weftd" in line and any(one in line for one in lacking))]
+                    for line in machine.run("weft", "status").splitlines() if "Problem" in line]
         if not problems:
             return Counter()
     raise failure("projects that work have problems", problems)
