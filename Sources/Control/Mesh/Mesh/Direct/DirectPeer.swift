@@ -17,7 +17,7 @@ struct DirectPeers: Sendable {
   var isStale: Bool = false
 }
 
-/// The keys and the hole punching of one such peer.
+/// The keys and the hole punching state of a peer that no session's UDP reaches.
 struct DirectPeer: Sendable {
   /// The peer's incarnation: a random number chosen at daemon start.
   let uid: UInt64
