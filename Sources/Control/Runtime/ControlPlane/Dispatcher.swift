@@ -152,7 +152,9 @@ final class Dispatcher {
     case .rangeOwners(let owners): networks?.setRangeOwners(owners, &outbox)
     case .names(let request): names?.handle(request, &outbox)
     case .failClosed(let request): cluster.failClosed.handle(request, &outbox)
-    case .replicator(let request): cluster.replicator.handle(request, at: now, &outbox)
+    case .replicator(let request):
+      if case .peerUIDs(let uids) = request { networks?.setPeerUIDs(uids) }
+      cluster.replicator.handle(request, at: now, &outbox)
     case .clusterViewChanged:
       cluster.applyView(at: now, &outbox)
       secondaryInterfaces.apply(cluster.replicator.currentView)

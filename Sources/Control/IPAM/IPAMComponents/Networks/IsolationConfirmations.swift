@@ -11,6 +11,7 @@ struct IsolationConfirmations {
   private var confirmed: Set<PeerName> = []
   /// For how many seconds each other peer has been asked.
   private var waited: [PeerName: Int] = [:]
+  private var uids: [PeerName: UInt64] = [:]
 
   mutating func confirm(_ peer: PeerName) {
     confirmed.insert(peer)
@@ -29,6 +30,12 @@ struct IsolationConfirmations {
   mutating func forget(_ peers: [PeerName]) {
     confirmed.subtract(peers)
     for peer in peers { waited[peer] = nil }
+  }
+
+  /// A peer that restarts quickly never leaves the topology, but gets a new UID.
+  mutating func setUIDs(_ new: [PeerName: UInt64]) {
+    forget(uids.filter { new[$0.key] != $0.value }.map(\.key))
+    uids = new
   }
 
   var overdue: [PeerName] { waited.filter { $1 > Self.timeout }.keys.sorted() }

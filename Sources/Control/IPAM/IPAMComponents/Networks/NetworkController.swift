@@ -176,6 +176,8 @@ package final class NetworkController: Component {
     return Set(claims.map(\.subnet))
   }
 
+  package func setPeerUIDs(_ uids: [PeerName: UInt64]) { confirmations.setUIDs(uids) }
+
   // MARK: Gossip
 
   private static func hash(_ record: HostNetworkClaims) -> (bucket: UInt8, value: UInt64) {
