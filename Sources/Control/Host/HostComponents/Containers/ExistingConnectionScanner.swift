@@ -23,7 +23,10 @@ struct ExistingConnectionScanner {
     defer { filteredPorts = ports }
     guard isAsking else { return }
     for port in ports.subtracting(filteredPorts).sorted(by: { $0.number < $1.number }) {
-      guard let attachment = attachments[port] else { continue }
+      // A container that has yet to receive its interface has no connections on it.
+      guard let attachment = attachments[port], !attachment.interface.record.isAwaited else {
+        continue
+      }
       do {
         let found = try dependencies.host.runningConnections(of: attachment.interface)
         if !found.isEmpty { outbox.send(.tables(.running(port, found))) }
