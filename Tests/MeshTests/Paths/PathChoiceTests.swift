@@ -204,4 +204,43 @@ import Testing
       }
     }
   }
+
+  /// Draws delays, and loss or a rate limit on the direct line. The routes then change, which
+  /// draws everything again.
+  @Test(arguments: Array(seeds.prefix(20)))
+  func aDrawnImpairmentIsAvoidedByAGoodPath(seed: UInt64) {
+    var random = SeededGenerator(seed: seed)
+    var world = PathWorld(publicCount: 2, nats: [.masquerade, .masquerade], seed: seed)
+    let (from, to): (UInt8, UInt8) = [(3, 4), (4, 3), (3, 2), (1, 2)][random.number(below: 4)]
+    world.flows = [(from, to), (to, from)].map { .init(from: $0, to: $1, framesPerSecond: 500) }
+    // Relays are common neighbours, and the two homes are not each other's.
+    let relays: [UInt8] = from == 1 ? [3, 4] : [1, 2].filter { $0 != to }
+    for _ in 0..<2 {
+      for (one, other): (UInt8, UInt8) in [(1, 2), (1, 3), (1, 4), (2, 3), (2, 4), (3, 4)] {
+        world.network.lines[one, other] = .init(
+          delay: .milliseconds([5, 10, 20][random.number(below: 3)]),
+          jitter: .milliseconds(random.number(below: 4)))
+      }
+      let share = Double(10 + random.number(below: 15)) / 100
+      let isPoliced = random.number(below: 2) == 0
+      world.network.lines[from, to].policedLoss = isPoliced ? share : 0
+      world.network.lines[from, to].loss = isPoliced ? 0 : share
+      func delay(_ hosts: [UInt8]) -> Duration {
+        zip(hosts, hosts.dropFirst()).reduce(.zero) {
+          $0 + world.network.lines[$1.0, $1.1].delay * 2
+        }
+      }
+      let best = relays.map { delay([from, $0, to]) }.min() ?? delay([from, to])
+      world.run(seconds: 15)
+      // A policed path looks clean while it is unused, and so is tried again at times.
+      let goodCount = (0..<30).count { _ in
+        world.run(seconds: 1)
+        guard let way = world.way(from: from, to: to), way != .init(hosts: [from, to]) else {
+          return false
+        }
+        return delay(way.hosts) <= best * 1.3 + .milliseconds(12)
+      }
+      #expect(goodCount >= 15, "a good path in \(goodCount) of 30 s; repeat with WEFT_SEED=\(seed)")
+    }
+  }
 }
