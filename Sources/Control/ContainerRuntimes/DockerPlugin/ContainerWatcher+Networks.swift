@@ -24,7 +24,8 @@ extension ContainerWatcher {
     await control.record(networking, of: container.shortIdentifier, inNamespaces: paths)
   }
 
-  /// Records the networks of a joining container, so that its first query gets the right answer.
+  /// Records a container's networks before its process starts, so that even its first DNS query is
+  /// answered from the right network.
   func recordNetworks(
     ofStarting container: DockerLabelReader.StartingContainer, servers: [UnderlayAddress],
     in sandbox: String

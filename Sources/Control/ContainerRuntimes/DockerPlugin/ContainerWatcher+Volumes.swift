@@ -31,7 +31,9 @@ struct ComposeService {
 }
 
 extension ContainerWatcher {
-  /// Compose starts the services of `depends_on` on each host, which easily duplicates a database.
+  /// Reports a local service with a volume that also runs on another host, if a local service
+  /// depends on it. Compose starts the services of `depends_on` on every host, each with its own
+  /// data.
   func duplicatedVolumeProblems() async -> [String] {
     let services: [ComposeService] = known.values.compactMap(\.compose)
     let wanted = Set(services.flatMap { one in one.dependencies.map { [one.project, $0] } })

@@ -124,7 +124,7 @@ struct ContainerCreateInterceptor {
     }
   }
 
-  /// Compose starts the services of `depends_on` on each host, which easily duplicates a database.
+  /// Returns a warning if the service already runs on another host, where it has other data.
   private func secondVolumeWarning(for service: String, in networks: Set<String>) -> String? {
     let client = APIClient(socketPath: settings.daemonSocket, timeout: .seconds(5))
     // The lookups only serve a warning, so their errors must not fail the creation.

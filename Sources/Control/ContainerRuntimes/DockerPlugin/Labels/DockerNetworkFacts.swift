@@ -22,7 +22,7 @@ struct DockerNetworkFacts {
   /// The interface that Docker creates for a bridge network, unless an option names another.
   static func bridge(ofNetwork identifier: String) -> String { "br-\(identifier.prefix(12))" }
 
-  /// Skips the names that are no bridge networks.
+  /// Returns the Linux bridge of each named Docker network, and skips networks of other drivers.
   func bridges(of networks: [String], timeout: Duration) async throws -> [String] {
     var found: [String] = []
     for name in networks {

@@ -10,7 +10,8 @@ struct PolicyTableBuilder {
   static let discovery = NFTRule(
     .ipVersion(.ip6), .match(.transport, .icmp),
     .matchAny(.icmpType, [130, 131, 132, 133, 134, 135, 136, 143].map { .number($0) }))
-  /// For each `RefusalSet`. A full set notes nothing more, and the packets are still dropped.
+  /// The size of each nftables set that records refused connections (`RefusalSet`). When a set is
+  /// full, further connections are still dropped, but not recorded.
   private static let refusalCountMax: Int = 1024
 
   private(set) var chains: [NFTChain] = []

@@ -13,7 +13,8 @@ extension AddressAllocator {
   /// Creates a ring in which this host owns the whole range, unless a ring exists. The caller
   /// ensures that no other host does the same.
   ///
-  /// After `join`, the ring replaces a lost one, so peers first get time to claim their addresses.
+  /// If `join` was called, an earlier ring has been lost and containers may still use addresses.
+  /// For `claimTime`, only requests for a specific address are then served.
   public mutating func seed(at now: Duration) {
     advance(to: now)
     guard ring.isEmpty, !hasLeft else { return }

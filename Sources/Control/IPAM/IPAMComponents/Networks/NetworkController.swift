@@ -167,8 +167,10 @@ package final class NetworkController: Component {
     outbox.emit(.outsideSubnets(current.map(\.subnet)))
   }
 
-  /// The subnets outside the allocation range, from the moment that they are proposed. A proposal
-  /// that this host will refuse is left out, so that routed clients there keep their access.
+  /// The claimed and proposed subnets outside the allocation range, which isolation must cover.
+  ///
+  /// A proposed subnet that overlaps a route of this host is left out: the host refuses that
+  /// proposal, and the machines behind the route must keep their access meanwhile.
   private var isolatedSubnets: Set<IPv4Prefix> {
     let claims: [NetworkClaim] = records.flatMap(\.claims).filter {
       $0.subnet.isUsable(outside: chooser.range) && ($0.created != nil || route($0.subnet) == nil)

@@ -34,7 +34,7 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
   /// The container's readiness as a replica of `service`; nil if it is not a replica.
   package var state: ReplicaState?
   package var extraHosts: ExtraHosts?
-  /// The host's interfaces of the networks in `weft.bridges`.
+  /// The Linux bridge, such as `br-1a2b3c`, of each network that `weft.bridges` names.
   package var bridgeInterfaces: [String]?
 
   private init(closedBecause error: String) { self.error = error }

@@ -5,7 +5,8 @@ internal import HostNetwork
 /// Turns repeated readings of the tables' refused packets into one record for each connection.
 struct RefusalCollector {
   private static let pendingCountMax: Int = 8192
-  /// Each namespace costs a thread and a few netlink requests on the control plane's queue.
+  /// How many containers' refusals are read in one round. Reading one container takes a thread
+  /// and a few netlink requests, during which the control plane waits.
   private static let namespacesPerRound: Int = 16
   private static let watchSeconds: Int = 3
 
