@@ -129,8 +129,7 @@ struct ContainerCreateInterceptor {
     let client = APIClient(socketPath: settings.daemonSocket, timeout: .seconds(5))
     // The lookups only serve a warning, so their errors must not fail the creation.
     let subnets: [IPv4Prefix] = networks.compactMap { try? docker.network($0) }
-      .filter { $0.Driver == settings.driver }.flatMap { $0.IPAM?["Config"].elements ?? [] }
-      .compactMap { IPv4Prefix($0["Subnet"].string ?? "") }
+      .filter { $0.Driver == settings.driver }.flatMap(\.subnets)
     let found: [IPv4Address] = ((try? client.call(API.lookUp, service)) ?? [])
       .compactMap { IPv4Address($0) }.filter { address in subnets.contains { $0.contains(address) }
       }

@@ -16,6 +16,8 @@ struct NetworkCreateInterceptor {
   let range: () throws(DockerError) -> IPv4Prefix
   /// Asks weftd for the subnet of a named network.
   let claim: (NetworkRequest) throws(DockerError) -> IPv4Prefix
+  /// Makes sure that Docker will not choose this subnet for its gateway bridge.
+  var keepGatewayBridgeOut: (IPv4Prefix) throws(DockerError) -> Void = { _ in }
 
   static func applies(to head: HTTPMessageHead) -> Bool {
     head.method == "POST" && head.route == ["networks", "create"]
@@ -34,11 +36,10 @@ struct NetworkCreateInterceptor {
     guard ["", "default", driver].contains(givenDriver) else { return nil }
     ipam[anyCase: "Driver"] = .text(driver)
     let pools: [JSONValue] = ipam[anyCase: "Config"].elements
-    let fixed: IPv4Prefix? = pools.compactMap { IPv4Prefix($0[anyCase: "Subnet"].string ?? "") }
-      .first
     // Compose 1 rejects a network whose driver options differ from the file, but not this option.
     let clusterName: String = ipam[anyCase: "Options"][NetworkRequest.option].string ?? name
-    if let fixed, try !range().covers(fixed) {
+    if let fixed: IPv4Prefix = ipam.subnets.first, try !range().covers(fixed) {
+      try keepGatewayBridgeOut(fixed)
       ipam[anyCase: "Options"][NetworkRequest.option] = .text(clusterName)
     } else if givenDriver == driver {
       return nil
@@ -64,5 +65,6 @@ extension NetworkCreateInterceptor {
         throw DockerError(503, "\(error)")
       }
     }
+    keepGatewayBridgeOut = DockerClient(socketPath: settings.engineSocket).createGatewayBridge
   }
 }

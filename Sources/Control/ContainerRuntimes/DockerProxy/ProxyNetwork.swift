@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ContainerRuntimeAPI
 package import DockerClient
+import Inet
 
 /// The Docker network through which proxy-created containers join the overlay. It has no subnet:
 /// the requested addresses are in each endpoint's options (`DockerProxyEndpointOptions`).
@@ -93,9 +95,18 @@ extension DockerClient {
     let Options: [String: String]?
     let Labels: [String: String]?
     let IPAM: JSONValue?
+
+    var subnets: [IPv4Prefix] { IPAM?.subnets ?? [] }
   }
 
   func network(_ name: String) throws(DockerError) -> Network? {
     try get("/networks/\(FormParameters.encoded(name))")
+  }
+}
+
+extension JSONValue {
+  /// The IPv4 subnets in a network's `IPAM` object.
+  var subnets: [IPv4Prefix] {
+    self[anyCase: "Config"].elements.compactMap { IPv4Prefix($0[anyCase: "Subnet"].string ?? "") }
   }
 }

@@ -32,9 +32,7 @@ package struct ServiceAliases {
   /// them, for clients that lack Weft's resolver and while weftd is down.
   func areNeeded(ipam: JSONValue, serviceAddress: (String) -> IPv4Address?) -> Bool {
     if declaresService { return true }
-    let subnets: [IPv4Prefix] = ipam["Config"].elements.compactMap {
-      IPv4Prefix($0["Subnet"].string ?? "")
-    }
+    let subnets: [IPv4Prefix] = ipam.subnets
     return names.compactMap(serviceAddress).contains { address in
       subnets.isEmpty || subnets.contains { $0.contains(address) }
     }

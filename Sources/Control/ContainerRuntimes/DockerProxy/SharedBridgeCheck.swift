@@ -24,10 +24,7 @@ struct SharedBridgeCheck {
     for name in names.sorted() where name != "bridge" {
       guard let network = try? docker.network(name) else { continue }
       if network.Driver == "bridge", !Self.opens(name, labels) { bridges.append(name) }
-      guard network.Driver == settings.driver else { continue }
-      subnets += (network.IPAM?["Config"].elements ?? []).compactMap {
-        IPv4Prefix($0["Subnet"].string ?? "")
-      }
+      if network.Driver == settings.driver { subnets += network.subnets }
     }
     let client = APIClient(socketPath: settings.daemonSocket, timeout: .seconds(5))
     guard !bridges.isEmpty, !subnets.isEmpty,
