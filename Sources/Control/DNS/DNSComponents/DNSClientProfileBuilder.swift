@@ -241,10 +241,12 @@ struct DNSClientProfileBuilder {
     client.servers = lists.map(foreign).first { !$0.isEmpty } ?? []
     // The host may be unable to reach a server on the overlay. Refusing makes the container query
     // it directly.
-    let hasServerNearby: Bool = client.servers.compactMap(\.ipv4).contains { server in
-      networks.contains { $0.contains(server) } && !exposed.contains { $0.contains(server) }
+    let unreachable: [IPv4Address] = client.servers.compactMap(\.ipv4).filter { server in
+      !exposed.contains { $0.contains(server) }
     }
-    client.isForwarded = !isInternal && !hasServerNearby
+    client.unreachableServerSubnet =
+      isInternal ? nil : networks.first { unreachable.contains(where: $0.contains) }?.subnet
+    client.isForwarded = !isInternal && client.unreachableServerSubnet == nil
     return client
   }
 

@@ -36,6 +36,8 @@ package final class DNSController: Component {
   /// The last profiles from `resolverClients`.
   private var clients = DNSClientProfiles()
   private var egressPolicies: [IPv4Address: DNSEgressPolicy] = [:]
+  /// The subnets in which `exposeToServers` has asked for a host address.
+  private var serverSubnets: Set<IPv4Prefix> = []
   private var interceptedNames: InterceptedNames
   private var listeners: ResolverAddressBinder
   private var globalNames: Set<GlobalDNSName> = []
@@ -159,6 +161,7 @@ package final class DNSController: Component {
     switch event {
     case .second:
       hasTicked = true
+      exposeToServers(&outbox)
       interceptedNames.tick(
         isRegistryComplete: isComplete, isAttached: resolverClients.hasInterface)
       return listeners.track()
@@ -218,10 +221,22 @@ package final class DNSController: Component {
       guard policies != egressPolicies else { return }
       egressPolicies = policies
       publish()
+      exposeToServers(&outbox)
     case .namesWanted(let names):
       let known = names.map { ($0, addresses(ofName: $0).sorted { $0.bits < $1.bits }) }
       outbox.send(.firewall(.namesKnown(Dictionary(uniqueKeysWithValues: known))))
     }
+  }
+
+  /// Egress by name needs the responses to pass through the host, which therefore needs an address
+  /// in the subnet of a container's DNS server.
+  private func exposeToServers(_ outbox: inout EventOutbox) {
+    let needed = Set(
+      egressPolicies.compactMap { address, policy in
+        policy.allowed == nil ? nil : clients.containers[address]?.unreachableServerSubnet
+      })
+    for subnet in needed.subtracting(serverSubnets) { outbox.perform(.expose(subnet)) }
+    serverSubnets = needed
   }
 
   package func serverReported(_ note: NameServerEvent, _ outbox: inout EventOutbox) {

@@ -21,6 +21,8 @@ public struct DNSClientProfile: Hashable, Sendable {
   public var hasOwnServer: Bool = false
   /// The client's upstream servers; empty means the host's.
   public var servers: [UpstreamServerAddress] = []
+  /// A subnet of the client with one of its `servers`, in which the host has no address.
+  public var unreachableServerSubnet: IPv4Prefix?
 
   public init(networks: [IPv4Prefix] = [], seesAllNetworks: Bool = false) {
     self.networks = networks
