@@ -47,6 +47,14 @@ import Testing
     #expect(network.report(1).counts.gossipSent + network.report(2).counts.gossipSent == 0)
   }
 
+  /// A token can hold a private address that the joining host has on its own LAN.
+  @Test func hostThatRefusesItselfIsNotRefusedByAPeer() {
+    var network = network([ListJudge(removed: [1]).identity(1)])
+    network.connect(1, to: 1)
+    network.run(for: .seconds(100))
+    #expect(network.refusals(of: 1).isEmpty && network.hosts[1]?.dials.count == 1)
+  }
+
   /// Host 3 is of a release that cannot repeat the handshake.
   @Test(arguments: UInt64(1)...3)
   func handshakesAreRepeatedWithoutLoss(seed: UInt64) {

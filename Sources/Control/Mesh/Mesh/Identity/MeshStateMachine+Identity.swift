@@ -117,7 +117,8 @@ extension MeshStateMachine {
     var ending = SessionCloseReason(refusal: .credential, problem: "")
     switch outcome {
     case .accepted: return
-    case .refused(let peer, _, _) where peer.key == options.identity?.key.publicKey:
+    case .refused(let peer, _, _) where peer.key == options.identity?.key.publicKey,
+      .refusedBy(let peer, _) where peer.key == options.identity?.key.publicKey:
       return end(session, SessionCloseReason(refusal: .selfConnection, problem: Self.selfProblem))
     case .refused(let peer, let refusal, _):
       outcome = .refused(peer, refusal, dialed: connections[session]?.dialed)
