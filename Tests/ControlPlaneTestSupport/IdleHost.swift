@@ -52,6 +52,9 @@ extension IdleHost {
   package func routes(
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> DefaultRouteRole { DefaultRouteRole() }
+  package func routeReplies(
+    through interfaces: [ContainerInterface], isOn: Bool
+  ) throws(HostNetworkError) -> ReplyRoutes? { nil }
   package func secondaryLinks(
     inNamespace id: Int32, excluding weft: [InterfaceIndex]
   ) throws(HostNetworkError) -> SecondaryLinks { SecondaryLinks() }

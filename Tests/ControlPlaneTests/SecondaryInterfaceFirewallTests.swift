@@ -26,6 +26,7 @@ import Testing
     var hostEnds: [HostEnd] = []
     var refused: [RefusedPacket: Duration] = [:]
     var error: HostNetworkError?
+    var lacksSocketMatch = false
 
     func generation() -> UInt64? { transactions }
     func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) { transactions += 1 }
@@ -34,6 +35,7 @@ import Testing
 
     func install(_ new: ContainerFirewall) throws(HostNetworkError) {
       if let error { throw error }
+      if lacksSocketMatch, new.replies != nil { throw .noReply(call: "nft_socket") }
       (firewall, transactions, refused) = (new, transactions + 1, [:])
     }
 
@@ -88,6 +90,10 @@ import Testing
 
     func netfilter(in namespace: NamespaceReference) -> any ContainerNetfilter {
       containers[Int(namespace.inode)]
+    }
+
+    func routeReplies(through interfaces: [ContainerInterface], isOn: Bool) -> ReplyRoutes? {
+      isOn ? ReplyRoutes(interfaces: interfaces.compactMap(\.peer?.index)) : nil
     }
 
     func hostEndNetfilter() -> any HostEndNetfilter { tables }
@@ -145,6 +151,21 @@ import Testing
   private let host = Machine()
 
   init() { host.pass(.configured(.plain)) }
+
+  @Test func aKernelThatRefusesReplyRoutesStillFilters() throws {
+    let (server, _) = (try host.attach(2), try host.attach(3))
+    server.lacksSocketMatch = true
+    var view = ClusterView()
+    view.own.gateway = MACAddress(bits: 9)
+    host.part.apply(view)
+    #expect(host.part.reconcile(host.attachments) == [PortIndex(3)])
+    host.allow()
+    for _ in 0..<3 { host.pass(.second) }
+    #expect(!server.accepts(from: "172.17.0.4"))
+    #expect(host.part.problems.map { $0.hasPrefix("10.40.0.2 will see a host") } == [true])
+    host.part.apply(ClusterView())
+    #expect(host.part.reconcile(host.attachments) == [])
+  }
 
   @Test func aBridgeAddressCountsAsItsContainersOverlayAddress() throws {
     let (server, friend) = (try host.attach(2), try host.attach(3))

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CLinux
+internal import Glibc
 internal import Inet
 
 /// A netlink notification from a container's network namespace.
@@ -25,7 +26,10 @@ package struct ContainerNetlinkMonitor: ~Copyable, Sendable {
 
   /// Subscribes to all namespaces that have an ID in the calling thread's namespace.
   package init() throws(HostNetworkError) {
-    let groups = [RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV6_IFADDR]
+    let groups = [
+      RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV6_IFADDR,
+      RTNLGRP_IPV6_ROUTE,
+    ]
     let listening = try NetlinkSocket(
       listeningTo: groups.map(\.rawValue), receiveBufferLength: Self.receiveBufferLength)
     try listening.listenToAllNamespaces()
@@ -44,7 +48,7 @@ package struct ContainerNetlinkMonitor: ~Copyable, Sendable {
         guard let namespace = datagram.namespace else { continue }
         for reply in try NetlinkReply.parse(datagram.bytes, call: "monitor") {
           // `NetworkEvent` omits link-local IPv6 addresses, which container firewalls need.
-          if Int(reply.type) == RTM_NEWADDR || Int(reply.type) == RTM_DELADDR {
+          if [RTM_NEWADDR, RTM_DELADDR].contains(Int(reply.type)) || reply.isIPv6DefaultRoute {
             events.insert(.rerouted(namespace: namespace))
           }
           guard let event = try NetworkEvent(reply) else { continue }
@@ -60,6 +64,15 @@ package struct ContainerNetlinkMonitor: ~Copyable, Sendable {
       }
     }
     return events
+  }
+}
+
+extension NetlinkReply {
+  fileprivate var isIPv6DefaultRoute: Bool {
+    guard [RTM_NEWROUTE, RTM_DELROUTE].contains(Int(type)), let route = header(rtmsg.self) else {
+      return false
+    }
+    return Int32(route.rtm_family) == AF_INET6 && route.rtm_dst_len == 0
   }
 }
 

@@ -107,6 +107,11 @@ package protocol HostNetworking: Sendable {
   ) throws(HostNetworkError) -> [ExistingConnection]
   /// Returns the interface's role in the container's default routing.
   func routes(of interface: ContainerInterface) throws(HostNetworkError) -> DefaultRouteRole
+  /// Adds or repairs the routing that `ReplyRoutes` needs, for the interfaces of one container.
+  /// Returns nil unless `isOn` and some interface can carry replies.
+  func routeReplies(
+    through interfaces: [ContainerInterface], isOn: Bool
+  ) throws(HostNetworkError) -> ReplyRoutes?
   /// Classifies the interfaces of a namespace other than loopback and those in `weft`.
   func secondaryLinks(
     inNamespace id: Int32, excluding weft: [InterfaceIndex]

@@ -162,12 +162,22 @@ extension NetlinkSocket {
     try request(message, call: "RTM_NEWNEIGH", subject: address.description)
   }
 
+  mutating func setPermanentNeighbour(
+    _ address: UnderlayAddress, at mac: MACAddress, on interface: InterfaceIndex
+  ) throws(HostNetworkError) {
+    var message = neighbourMessage(
+      RTM_NEWNEIGH, flags: NLM_F_CREATE | NLM_F_REPLACE, address, interface, state: NUD_PERMANENT)
+    message.append(NDA_LLADDR, mac)
+    try request(message, call: "RTM_NEWNEIGH", subject: address.description)
+  }
+
   private func neighbourMessage(
     _ type: Int, flags: Int32 = 0, _ address: UnderlayAddress, _ interface: InterfaceIndex,
-    use: Bool = false
+    use: Bool = false, state: Int32 = 0
   ) -> NetlinkRequestBuilder {
     var header = ndmsg()
     header.ndm_flags = use ? UInt8(NTF_USE) : 0
+    header.ndm_state = UInt16(state)
     header.ndm_family = address.familyNumber
     header.ndm_ifindex = interface.rawValue
     var message = NetlinkRequestBuilder(type: type, flags: flags, header: header)

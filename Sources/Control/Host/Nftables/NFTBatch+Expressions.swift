@@ -61,6 +61,12 @@ extension NFTBatch {
       load(.network, offset: 0, length: 2)
       mask((~field).networkBytes(), xor: value.networkBytes())
       store(offset: 0, length: 2, isInPseudoHeader: false)
+    case .setMark(let mark):
+      load(.value(.number(mark)), as: .connectionMark, into: Self.first)
+      emit("meta", [2: 3, 3: Self.first])
+    case .setConnectionMark(let mark):
+      load(.value(.number(mark)), as: .connectionMark, into: Self.first)
+      emit("ct", [2: 3, 4: Self.first])
     case .snat(let address): translate(isDestination: false, to: address, port: nil)
     case .dnat(let address, let port): translate(isDestination: true, to: address, port: port)
     case .masquerade: emit("masq", [:])
@@ -179,6 +185,9 @@ extension NFTBatch {
     case .direction: load("ct", key: 1, into: register)
     case .originalDestination: emit("ct", [1: register, 2: isIPv6() ? 22 : 20], original)
     case .originalPort: emit("ct", [1: register, 2: 12], original)
+    case .connectionMark: load("ct", key: 3, into: register)
+    case .nextHop: load("rt", key: isIPv6() ? 2 : 1, into: register)
+    case .socketWildcard: emit("socket", [1: 2, 2: register])
     case .counter(let modulus): emit("numgen", [1: register, 2: modulus, 3: 0])
     case .random(let modulus): emit("numgen", [1: register, 2: modulus, 3: 1])
     case .hash(let fields, let modulus, let seed):

@@ -235,7 +235,7 @@ package struct NFTBatch {
     switch field {
     case .inputInterface, .outputInterface: NFTDataType(id: 41, length: 16, order: .host)
     case .inputIndex, .outputIndex, .reversePath: NFTDataType(id: 20, length: 4, order: .host)
-    case .source, .destination, .originalDestination:
+    case .source, .destination, .originalDestination, .nextHop:
       isIPv6() ? NFTDataType(id: 8, length: 16) : NFTDataType(id: 7, length: 4)
     case .dscp: NFTDataType(id: 36, length: isIPv6() ? 2 : 1)
     case .fragmentOffset: NFTDataType(id: 4, length: 2)
@@ -247,6 +247,8 @@ package struct NFTBatch {
     case .etherType: NFTDataType(id: 10, length: 2)
     case .sourceType, .destinationType: NFTDataType(id: 38, length: 4, order: .host)
     case .direction: NFTDataType(id: 27, length: 1)
+    case .connectionMark: NFTDataType(id: 19, length: 4, order: .host)
+    case .socketWildcard: NFTDataType(id: 4, length: 1)
     case .counter, .random, .hash: NFTDataType(id: 4, length: 4, order: .host)
     }
   }
@@ -330,6 +332,7 @@ extension NFTChain.Kind {
     case .regular: []
     case .filter(let hook, let priority, let drops): base("filter", hook, priority, drops: drops)
     case .nat(let hook, let priority): base("nat", hook, priority, drops: false)
+    case .route(let priority): base("route", .output, priority, drops: false)
     }
   }
 }

@@ -47,6 +47,7 @@ package enum NFTStatement: Equatable, Sendable {
   /// Rewrites `.sourcePort` or `.destinationPort` of UDP or TCP, without conntrack.
   case setPort(NFTField, UInt16, isUDP: Bool)
   case setDSCP(UInt8)
+  case setMark(UInt32), setConnectionMark(UInt32)
   case snat(NFTNATOperand)
   case dnat(NFTNATOperand, port: NFTNATOperand? = nil)
   case masquerade
@@ -120,6 +121,11 @@ package enum NFTField: Hashable, Sendable {
   case direction
   /// The connection's destination address and port as the client sent them, before NAT.
   case originalDestination, originalPort
+  case connectionMark
+  /// The gateway of an outgoing packet's route (`rt nexthop`).
+  case nextHop
+  /// 1 if the receiving socket is bound to no address, and else 0. Without one, no value matches.
+  case socketWildcard
   /// A number that increments on each evaluation (`numgen inc`), for round-robin selection.
   case counter(modulus: UInt32)
   case random(modulus: UInt32)

@@ -44,6 +44,8 @@ package struct NFTChain: Equatable, Sendable {
     case regular
     case filter(NFTHook, priority: Int32, dropsByDefault: Bool = false)
     case nat(NFTHook, priority: Int32)
+    /// An output chain after which the kernel routes a packet again if its mark has changed.
+    case route(priority: Int32)
   }
 
   package let name: String

@@ -143,7 +143,14 @@ struct LabelFilterBuilder {
     peers += [ClosedRange<IPv4Address>](
       IPv4Prefix(IPv4Address(bits: 0), clamping: 0), except: subnets)
     let title: String = "label weft.publish of \(declaration.title)"
-    return [FilterRule(title, admits: true, peers: .merged(peers), ports: ports)]
+    let rule = FilterRule(title, admits: true, peers: .merged(peers), ports: ports)
+    guard let overlay: IPv6Address = view.prefix?.base else { return [rule] }
+    // `rule` covers the IPv6 addresses within the cluster's prefix.
+    let (first, last): (UInt128, UInt128) = (overlay.number, overlay.number | UInt128(UInt32.max))
+    var outside: [ClosedRange<IPv6Address>] = []
+    if first > 0 { outside.append(IPv6Address.unspecified...IPv6Address(number: first - 1)) }
+    if last < .max { outside.append(IPv6Address(number: last + 1)...IPv6Address(number: .max)) }
+    return [rule, FilterRule(title, admits: true, peers: [], ipv6Peers: outside, ports: ports)]
   }
 
   private mutating func containers(called name: ScopedName) -> [IPv4Address]? {

@@ -208,7 +208,9 @@ final class Dispatcher {
       tables.publish()
       peers?.tablesPublished()
     } while outbox.published()
-    secondaryInterfaces.reconcile(containers.all)
+    guard let ports: Set<PortIndex> = secondaryInterfaces.reconcile(containers.all) else { return }
+    cluster.sources.setReplyPorts(ports, &outbox)
+    pass(&outbox)
   }
 
   /// Delivers messages until the outbox is empty, without publishing a snapshot.

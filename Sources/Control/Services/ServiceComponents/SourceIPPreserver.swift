@@ -19,6 +19,8 @@ package final class SourceIPPreserver: Component {
   private var containerAddresses: [PortIndex: [IPv4Prefix]] = [:]
   /// The ports that carry all of their container's traffic.
   private var routed: Set<PortIndex> = []
+  /// The ports whose containers have other interfaces, but reply here to forwarded clients.
+  private var replyPorts: Set<PortIndex> = []
   private var paths = GatewayReturnPaths()
   /// The backends last sent to the firewall; nil while the feature is inactive.
   private var servers: FirewallRules.NoSNATBackends?
@@ -43,6 +45,11 @@ package final class SourceIPPreserver: Component {
   package func setSoleEgress(_ isSoleEgress: Bool, at port: PortIndex, _ outbox: inout EventOutbox)
   {
     if isSoleEgress { routed.insert(port) } else { routed.remove(port) }
+    updateReturnPaths(&outbox)
+  }
+
+  package func setReplyPorts(_ ports: Set<PortIndex>, _ outbox: inout EventOutbox) {
+    replyPorts = ports
     updateReturnPaths(&outbox)
   }
 
@@ -76,9 +83,9 @@ package final class SourceIPPreserver: Component {
       }
     }
     for (port, prefixes) in containerAddresses {
+      let repliesToAll: Bool = routed.contains(port) || replyPorts.contains(port)
       for one in prefixes {
-        paths.servers[one.address] =
-          routed.contains(port) ? IPv4Prefix(one.address, clamping: 0) : one
+        paths.servers[one.address] = repliesToAll ? IPv4Prefix(one.address, clamping: 0) : one
       }
     }
     return paths

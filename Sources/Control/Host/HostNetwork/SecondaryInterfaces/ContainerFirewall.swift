@@ -51,12 +51,13 @@ package struct ContainerFirewall: Equatable, Sendable {
   package var ingress: [[Rule]] = []
   package var egress: [[Rule]] = []
   package var dns: DNSRedirect?
+  package var replies: ReplyRoutes?
 
   package init() {}
 
   package var hasPolicy: Bool { !ingress.isEmpty || !egress.isEmpty }
 
-  package var isEmpty: Bool { blockedSources.isEmpty && !hasPolicy && dns == nil }
+  package var isEmpty: Bool { blockedSources.isEmpty && !hasPolicy && dns == nil && replies == nil }
 }
 
 /// An open nftables connection to a container's network namespace, which it keeps alive.

@@ -89,6 +89,7 @@ private struct ContainerNftTableBuilder {
     for chain in firewall.dns?.chains(exempting: firewall.exemptInterfaces) ?? [] {
       builder.add(chain)
     }
+    for chain in firewall.replies?.chains ?? [] { builder.add(chain) }
   }
 
   private mutating func addBaseChain(of firewall: ContainerFirewall, isInbound: Bool) {

@@ -13,7 +13,8 @@ package import Replication
 internal import Routing
 
 /// Enforces policies and isolation on container interfaces that bypass the data plane, such as the
-/// one on Docker's bridge, with nftables in the container's network namespace and on the host.
+/// one on Docker's bridge, with nftables in the container's network namespace and on the host. The
+/// container's table also keeps replies to forwarded clients off those interfaces (`ReplyRoutes`).
 ///
 /// Events only mark work. `reconcile` does it once they have settled, so that a table never holds
 /// an intermediate state (docs/internals/decisions/036-secondary-interfaces.md).
@@ -46,6 +47,7 @@ package final class SecondaryInterfaceFirewall: Component {
     /// Whether an interface comes from Weft's Docker network driver.
     var hasDriverEndpoint: Bool = false
     var secondaryAddresses: [UnderlayAddress] = []
+    var replies = ReplyRoutingState()
     /// The rules in the namespace's nftables; nil if unknown, as after a restart.
     var installed: ContainerFirewall?
     /// The nftables generation ID after Weft's last change, to detect changes by others.
@@ -56,6 +58,11 @@ package final class SecondaryInterfaceFirewall: Component {
 
     var weftInterfaces: [InterfaceIndex] { interfaces.compactMap(\.peer?.index) + vlanInterfaces }
     var overlayAddresses: [IPv4Address] { interfaces.flatMap(\.record.addresses).map(\.address) }
+    var replyPorts: [PortIndex] {
+      let routed: [InterfaceIndex] = installed?.replies?.interfaces ?? []
+      return zip(ports, interfaces).filter { $1.peer.map { routed.contains($0.index) } == true }
+        .map(\.0)
+    }
     /// Attachments may name the namespace by different paths.
     var references: [NamespaceReference] {
       interfaces.map { .init(path: $0.record.namespacePath, inode: $0.record.namespaceInode) }
@@ -92,6 +99,10 @@ package final class SecondaryInterfaceFirewall: Component {
   /// closes after an idle second unless Docker will report the container's exit.
   private var resolving: [Int32: (netfilter: any ContainerNetfilter, isIdle: Bool)] = [:]
   private var hasReconciled: Bool = false
+  /// Whether hosts may forward connections here with the client's address.
+  private var keepsSource: Bool = false
+  /// The ports whose containers have working `ReplyRoutes`.
+  private var replyPorts: Set<PortIndex> = []
   private var filters: [PortIndex: PortFilter] = [:]
   private var isolation = IsolationRules()
   private var hostAddresses: [UnderlayAddress] = []
@@ -155,19 +166,30 @@ package final class SecondaryInterfaceFirewall: Component {
     let new: [PortIndex: Set<String>] = view.ports.compactMapValues { $0.declaration?.openBridges }
       .filter { !$1.isEmpty }
     if new != openBridges { (openBridges, needsCompiling) = (new, true) }
+    guard keepsSource != (view.own.gateway != nil) else { return }
+    keepsSource.toggle()
+    netnsidsToScan.formUnion(namespaces.filter(\.value.isMultihomed).keys)
   }
 
   /// Brings all tables up to date with the events so far.
-  package func reconcile(_ attachments: AttachmentTable) {
-    guard isConfigured else { return }
+  ///
+  /// Returns the ports whose containers can reply to any forwarded client, if those have changed.
+  @discardableResult
+  package func reconcile(_ attachments: AttachmentTable) -> Set<PortIndex>? {
+    guard isConfigured else { return nil }
+    let earlierReplyPorts: Set<PortIndex> = replyPorts
     if needsGrouping { group(attachments) }
     if !hasReconciled { removeOrphans(among: hostEnds.inheritedNamespaces()) }
     hasReconciled = true
-    for id in netnsidsToScan { scan(id) }
+    for id in netnsidsToScan {
+      scan(id)
+      routeReplies(in: id)
+    }
     if needsCompiling || !netnsidsToRetry.isEmpty { installAll() }
     let unprotected: [PortIndex] = awaitedPorts.filter { filters[$0] != nil }
     startingPorts.update(unprotected) { try? hostEnds.connect() }
     (needsGrouping, needsCompiling, netnsidsToScan, netnsidsToRetry) = (false, false, [], [])
+    return replyPorts == earlierReplyPorts ? nil : replyPorts
   }
 
   /// Removes all tables, when the daemon stops and detaches its containers.
@@ -181,8 +203,8 @@ package final class SecondaryInterfaceFirewall: Component {
   package var multihomedContainers: [HostEndFirewall.Container] { containers }
 
   package var problems: [String] {
-    guard let error = hostEnds.error else { return containerProblems }
-    return containerProblems + [
+    guard let error = hostEnds.error else { return containerProblems + replyProblems }
+    return containerProblems + replyProblems + [
       "cannot enforce policies and isolation on the host's bridges and published ports: \(error);"
         + " weftd needs nftables with the inet and bridge families"
     ]
@@ -238,6 +260,7 @@ package final class SecondaryInterfaceFirewall: Component {
     namespace.vlanInterfaces = veths.filter { $0.vlan != nil }.compactMap(\.interface.peer?.index)
     namespace.isMultihomed =
       previous?.isMultihomed == true || overlay.contains { $0.report.isDockerEndpoint }
+    namespace.replies.hasRules = previous?.replies.hasRules ?? !hasReconciled
     namespace.hasDriverEndpoint = overlay.contains(where: \.isDockerEndpoint)
     namespaces[id] = namespace
     netnsidsToScan.insert(id)
@@ -302,6 +325,7 @@ package final class SecondaryInterfaceFirewall: Component {
 
   /// Schedules retries, and looks for missed addresses and for tables that were modified.
   private func audit() {
+    for id in namespaces.keys { namespaces[id]?.replies.tick() }
     netnsidsToRetry = Set(namespaces.filter { $0.value.error != nil }.keys)
     if pendingAudits.isEmpty { pendingAudits = Array(namespaces.filter(\.value.isMultihomed).keys) }
     for _ in 0..<Self.auditsPerSecond {
@@ -321,7 +345,7 @@ package final class SecondaryInterfaceFirewall: Component {
   private func installAll() {
     let multihomed: [Int32: Namespace] = namespaces.filter(\.value.isMultihomed)
     guard !multihomed.isEmpty || !starting.isEmpty else {
-      containers = []
+      (containers, replyPorts) = ([], [])
       return hostEnds.enforce(HostEndFirewall())
     }
     if let prefixes = try? dependencies.host.underlayAddresses(of: nil) {
@@ -355,12 +379,14 @@ package final class SecondaryInterfaceFirewall: Component {
       firewalls[id] = container.firewall
       firewalls[id]?.dns = egress.redirect(
         for: namespace.ports, from: namespace.overlayAddresses.first)
+      firewalls[id]?.replies = namespace.replies.routes
       host.containers.append(container)
       if !container.firewall.isEmpty { host.filteredNamespaces += namespace.references }
     }
     containers = host.containers
     hostEnds.enforce(host)
     install(firewalls)
+    replyPorts = Set(namespaces.values.flatMap(\.replyPorts))
     for (port, container) in starting {
       var firewall: ContainerFirewall = compiler.firewall(for: [port], trustsHost: false)
       firewall.dns = egress.redirect(for: [port], from: container.address)
@@ -392,13 +418,20 @@ package final class SecondaryInterfaceFirewall: Component {
         if refusals.isWatched, namespace.installed?.hasPolicy == true {
           collectRefusals(of: id) { () throws(HostNetworkError) in try netfilter.refusals() }
         }
-        try netfilter.install(firewall)
+        do throws(HostNetworkError) { try netfilter.install(firewall) } catch {
+          // A kernel that lacks a module for the reply routes must still filter.
+          guard firewall.replies.take() != nil else { throw error }
+          try netfilter.install(firewall)
+          namespace.replies.giveUp(after: error)
+        }
         namespace.generation = try netfilter.generation()
         (namespace.installed, namespace.error) = (firewall, nil)
       } catch {
         // An unrestricted container needs neither nftables nor a reachable namespace.
+        firewall.replies = nil
         let isHarmless: Bool = firewall.isEmpty && namespace.installed?.isEmpty != false
         if isHarmless { namespace.installed = firewall }
+        if isHarmless, namespace.replies.routes != nil { namespace.replies.giveUp(after: error) }
         namespace.error = isHarmless ? nil : error
       }
       if let error = namespace.error, netnsidsToRetry.contains(id), !namespace.isFailing {
@@ -445,6 +478,29 @@ package final class SecondaryInterfaceFirewall: Component {
   ) {
     let path: String = namespace.first?.path ?? ""
     dependencies.logger.warning(message, metadata: ["netns": "\(path)", "problem": "\(error)"])
+  }
+}
+
+// MARK: - Replies to forwarded clients
+
+extension SecondaryInterfaceFirewall {
+  private func routeReplies(in id: Int32) {
+    guard let namespace = namespaces[id], namespace.isMultihomed else { return }
+    namespaces[id]?.replies.update(namespace.interfaces, isOn: keepsSource, host: dependencies.host)
+    if namespaces[id]?.replies.routes != namespace.replies.routes { needsCompiling = true }
+  }
+
+  private var replyProblems: [String] {
+    let failing: [Namespace] = namespaces.sorted { $0.key < $1.key }.map(\.value)
+      .filter { $0.replies.lastingError != nil }
+    let names: [String] = failing.compactMap { $0.overlayAddresses.first?.description }
+    guard let error = failing.first?.replies.lastingError, let list = names.abridged else {
+      return []
+    }
+    return [
+      "\(list) will see a host in place of the clients of published ports: \(error); weftd needs"
+        + " policy routing, nftables with nft_socket, and access to the container's namespace path"
+    ]
   }
 }
 
