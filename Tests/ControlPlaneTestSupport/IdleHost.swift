@@ -13,6 +13,9 @@ extension IdleHost {
   package func link(named name: String) throws(HostNetworkError) -> Link? { nil }
   package func link(at index: InterfaceIndex) throws(HostNetworkError) -> Link? { nil }
   package func addresses(of index: InterfaceIndex?) throws(HostNetworkError) -> [IPv4Prefix] { [] }
+  package func addressesByInterface() throws(HostNetworkError) -> [String: [UnderlayAddress]] {
+    [:]
+  }
   package func underlayAddresses(
     of index: InterfaceIndex?
   ) throws(HostNetworkError) -> [UnderlayPrefix] {

@@ -136,6 +136,24 @@ import Testing
     #expect(b.hostFrontends.isEmpty)
   }
 
+  @Test func aPrivatePortIsAnnouncedOutsideOfTheLabelThatReleasedHostsParse() {
+    a.start(2, "web", ["weft.service": "80", "weft.publish": "wg0:443:80, eth0:443:80, 81:80"])
+    a.grant(100)
+    a.meet(b)
+    #expect(b.hostFrontends.map(\.scope) == [nil, .interface("wg0"), .interface("eth0")])
+    let announced = b.parts.replicator.currentView.labelServices.values.first?.labels
+    #expect(announced?["weft.publish"] == "81:80/tcp")
+  }
+
+  @Test(arguments: ["wg0", "eth0.7", "10.8.0.1", "[::1]", "[fd00::]"])
+  func aPrivatePortIsRecordedOutsideOfTheListThatReleasedHostsOpen(scope: String) {
+    var service = BalancedService(name: "web")
+    service.ports = ["53/udp"].compactMap(PortMapping.init(rawValue:))
+    service.publish = ["54:53/udp", "\(scope):55:53/udp"].compactMap(PortMapping.init(rawValue:))
+    #expect(service.forRecord.publish.map(\.port) == [54] && service.publish.count == 2)
+    #expect(service.forRecord.fromRecord == service)
+  }
+
   @Test func anAddressInASmallerSubnetPublishesNothing() {
     a.pass(.overlayAddresses([read("10.32.9.1/24")]))
     a.start(2, "web", ["weft.service": "80", "weft.publish": "443:80"])

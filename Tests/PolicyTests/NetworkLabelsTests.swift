@@ -41,6 +41,8 @@ import Testing
     ("bridges", ""), ("bridges", "../shared"), ("bridges", "a?b"),
     ("service", ""), ("service", "="), ("service", "0"), ("service", "80,80:81"),
     ("service", "80@a"), ("service", "1:2:3"), ("service", "80/sctp"), ("publish", "443:81"),
+    ("service", "wg0:80:80"), ("publish", "wg0:80"), ("publish", "0.0.0.0:80:80"),
+    ("publish", "fd00::1:80:80"), ("publish", "wg*:80:80"), ("publish", "80, wg0:80:80"),
     ("publish", "80@"), ("publish", "@"), ("publish", "80, 80@a"), ("allow", "none, web"),
     ("allow", "5432"), ("allow", "*.example.com"), ("allow", "web:"), ("allow", "web:9-1"),
     ("egress", "db:65536"), ("egress", "10.0.0.256"), ("egress", "::1"), ("egress", "]"),

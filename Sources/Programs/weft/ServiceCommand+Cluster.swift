@@ -30,7 +30,11 @@ extension ServiceCommand {
       help: "Prefer replicas on the client's host, then those with the shortest round trip.")
     var nearby: Bool?
 
-    @Option(help: "Publish a service port on a host port: 8080:80, or none. Repeatable.")
+    @Option(
+      help: """
+        Publish a service port on a host port: 8080:80, or none. wg0:8080:80 or 10.8.0.1:8080:80 \
+        opens it only at that interface or address. Repeatable.
+        """)
     var publish: [String] = []
 
     @Option(

@@ -9,8 +9,8 @@ struct ServiceCommand: ParsableCommand {
     abstract: "Manage load-balanced services and port forwarding.",
     discussion: """
       'create' defines a cluster-wide service: a DNS name and a virtual IP, load-balanced over \
-      replicas on any host. 'export' and 'import' forward a port of this host to a target, which \
-      sees this host as the source. With a mesh, services persist across restarts.
+      replicas on any host. 'export' and 'import' forward a port of this host to a target. With \
+      a mesh, services persist across restarts.
 
       EXAMPLES
         weft service create web --port 80:8080 --replica app=web --check http/healthz
@@ -44,12 +44,31 @@ struct ServiceCommand: ParsableCommand {
     var target: PortForwardDestination
   }
 
+  /// `[SCOPE:]PORT`.
+  struct HostPort: ExpressibleByArgument {
+    let scope: PortScope?
+    let number: UInt16
+
+    init?(argument: String) {
+      let parts: [Substring] = argument.split(separator: ":", omittingEmptySubsequences: false)
+      scope = PortScope(rawValue: parts.dropLast().joined(separator: ":"))
+      guard let number = parts.last.flatMap({ UInt16($0) }), scope != nil || parts.count == 1 else {
+        return nil
+      }
+      self.number = number
+    }
+  }
+
   /// The options of `export` and `import`.
   struct NewService: ParsableArguments {
     @OptionGroup var binding: Binding
 
-    @Option(help: "The port on this host (default: the target's port).")
-    var port: UInt16?
+    @Option(
+      help: """
+        The port on this host (default: the target's port). For an export, wg0:2211 or \
+        10.8.0.1:2211 opens it only at that interface or address.
+        """)
+    var port: HostPort?
 
     @Flag(help: "Use UDP instead of TCP.")
     var udp: Bool = false
@@ -57,9 +76,10 @@ struct ServiceCommand: ParsableCommand {
     @OptionGroup var connection: APIClientOptions
 
     func add(_ direction: PortForwardRequest.Direction) throws {
-      let request = PortForwardRequest(
+      var request = PortForwardRequest(
         name: binding.name, direction: direction, transport: udp ? .udp : .tcp,
-        port: port ?? binding.target.port, target: binding.target)
+        port: port?.number ?? binding.target.port, target: binding.target)
+      request.scope = port?.scope
       try ArgumentParsers.check(request.check)
       try connection.show(API.addService, request, as: { TextReport.text(ofServices: [$0]) })
     }
@@ -67,7 +87,7 @@ struct ServiceCommand: ParsableCommand {
 
   struct Export: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Forward a port on all of this host's addresses to a target on the overlay.",
+      abstract: "Forward a port of this host to a target on the overlay.",
       discussion: """
         A target name tracks its containers as they start and stop; connections are distributed \
         round-robin.

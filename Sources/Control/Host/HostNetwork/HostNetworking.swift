@@ -27,6 +27,8 @@ package protocol HostNetworking: Sendable {
 
   // MARK: Underlay routing
 
+  /// Returns the addresses of each interface by its name, without IPv6 link-local ones.
+  func addressesByInterface() throws(HostNetworkError) -> [String: [UnderlayAddress]]
   /// Returns the IPv4 and IPv6 addresses usable for the underlay, of one interface or all.
   func underlayAddresses(of index: InterfaceIndex?) throws(HostNetworkError) -> [UnderlayPrefix]
   /// Resolves the next hop through an interface, and makes the kernel keep its neighbour entry
@@ -274,6 +276,19 @@ package final class KernelHost: HostNetworking {
   ) throws(HostNetworkError) -> [UnderlayPrefix] {
     try asking { (netlink) throws(HostNetworkError) in
       try netlink.underlayAddresses(of: index).map(\.prefix)
+    }
+  }
+
+  package func addressesByInterface() throws(HostNetworkError) -> [String: [UnderlayAddress]] {
+    try asking { (netlink) throws(HostNetworkError) in
+      let all = Dictionary(grouping: try netlink.underlayAddresses(), by: \.interface)
+      var found: [String: [UnderlayAddress]] = [:]
+      for (index, addresses) in all {
+        guard let link: Link = try netlink.link(at: index) else { continue }
+        found[link.name] = addresses.map(\.prefix.address)
+        if link.isLoopback { found[link.name]?.append(UnderlayAddress(IPv6Address.loopback)) }
+      }
+      return found
     }
   }
 

@@ -205,12 +205,36 @@ package struct LocalNetwork: Sendable {
     guard let found = rules.targets(ofPort: port, at: address, transport: transport) else {
       return nil
     }
-    return found.targets.map { target in
+    return sources(towards: found.targets, of: client, isKept: found.keepsSource)
+  }
+
+  /// Like `forwarding`, for a private port. `targets` is nil if the client's packets do not arrive
+  /// on the port's interface, judging by the route back to `sender`.
+  package func privateForwarding(
+    ofPort port: UInt16, at address: UnderlayAddress, transport: String, from client: IPv4Address,
+    at sender: UnderlayAddress
+  ) -> (interface: String, targets: [(target: SocketAddress, source: IPv4Address?)]?)? {
+    guard let found = rules.privatePort(port, at: address, transport: transport) else { return nil }
+    let isOpen: Bool =
+      switch route(from: nil, to: sender) {
+      case .local: true
+      case .overlay: found.interface == "weft0"
+      case .other(let interface, _): found.interface == interface
+      case .unknown, .missing: false
+      }
+    let targets = sources(towards: found.targets, of: client, isKept: false)
+    return (found.interface, isOpen ? targets : nil)
+  }
+
+  private func sources(
+    towards targets: [SocketAddress], of client: IPv4Address, isKept: Bool
+  ) -> [(target: SocketAddress, source: IPv4Address?)] {
+    targets.map { target in
       let own: IPv4Prefix? = rules.exposure(to: target.address)?.prefix
       let isOtherSubnet: Bool = separates(client) && own?.contains(client) != true
       let backends: Set<IPv4Address>? = isOtherSubnet ? rules.servers?.local : rules.servers?.all
       let keepsSource: Bool =
-        backends?.contains(target.address) == true || found.keepsSource && !separates(client)
+        backends?.contains(target.address) == true || isKept && !separates(client)
       return (target, keepsSource ? nil : (own ?? rules.exposures.first?.prefix)?.address)
     }
   }

@@ -15,6 +15,8 @@ extension ConnectionTracer {
     case weft([(target: SocketAddress, source: IPv4Address?)])
     /// A port of `docker run -p`: the container's overlay address, and its secondary interface's.
     case docker(container: SocketAddress, at: UnderlayAddress)
+    /// A private port, for a client that arrives on another interface than this one.
+    case closed(interface: String)
   }
 
   /// Returns this host at the overlay address from which it sends to `other`.
@@ -87,6 +89,12 @@ extension ConnectionTracer {
   func forwarding(
     ofPort port: UInt16, at host: ConnectionPath.End, from client: ConnectionPath.End
   ) -> Forwarding? {
+    if let found = local.privateForwarding(
+      ofPort: port, at: host.address, transport: FlowReport.transport(transport),
+      from: client.party.address, at: client.address)
+    {
+      return found.targets.map(Forwarding.weft) ?? .closed(interface: found.interface)
+    }
     let address: IPv4Address = host.party.address
     // A port that exists only at an overlay address, as an import's does, is closed to the outside.
     let isClosed: Bool = !client.isKnown && labels.owner(of: address) != nil
@@ -111,6 +119,10 @@ extension ConnectionTracer {
           + "this again with that address as the client")
     }
     switch forwarding {
+    case .closed(let interface):
+      diagnosis.add(
+        .problem, "service",
+        "port \(port) is private to \(interface), and \(client.title) arrives on another interface")
     case .docker(let container, let address):
       // The rules for secondary interfaces recognise local containers.
       try await followDocker(

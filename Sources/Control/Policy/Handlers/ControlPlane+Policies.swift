@@ -115,7 +115,7 @@ extension ControlPlane {
 
 extension Dispatcher {
   var clusterProblems: [String] {
-    cluster.problems(at: dependencies.clock(), hasFirewall: firewall != nil)
+    cluster.problems(at: dependencies.clock(), hasFirewall: firewall != nil) + privatePortProblems
   }
 
   var bridgeIsolationProblems: [String] {

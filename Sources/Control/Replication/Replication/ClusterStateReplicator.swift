@@ -541,6 +541,13 @@ extension ClusterStateReplicator {
     membership.present.allSatisfy { documents.hostRecords[$0] != nil }
   }
 
+  /// The hosts that run Weft before 0.5.0, which also introduced `HostRecord.differenceReader`.
+  package var hostsWithoutPrivatePorts: [ClusterView.HostEntry] {
+    view.hostEntries.filter { host in
+      !host.isLocal && peerUIDs[host.peer].map { $0 != host.hostRecord.differenceReader } == true
+    }
+  }
+
   package var members: [PortIndex: ContainerRecord] { localContainers.members }
 
   package var currentView: ClusterView { view }

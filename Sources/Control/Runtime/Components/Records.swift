@@ -8,6 +8,8 @@ package import Store
 package enum StoreRecordKind: String, Sendable {
   /// A `PortForwardRequest`, keyed by name.
   case service
+  /// A `PortForwardRequest` with a scope. Older versions would fail on it as a `service`.
+  case privateExport = "private export"
   /// `false`, keyed by a host address that was exposed without masquerading.
   case masquerade
   /// One record, with the host addresses that route for other machines.

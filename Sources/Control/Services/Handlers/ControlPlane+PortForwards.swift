@@ -22,7 +22,9 @@ extension ControlPlane {
     let service = try await resolved(request)
     try requireFirewall().check(service)
     try dispatcher.cluster.balancer.checkRoom(for: service)
-    try checkPortUnbound(port: service.port, isUDP: service.transport == .udp)
+    if service.scope == nil {
+      try checkPortUnbound(port: service.port, isUDP: service.transport == .udp)
+    }
     if dispatcher.hostPort.exposedAddresses.isEmpty {
       _ = try await assignHostAddresses(.forOwnUse())
     }

@@ -44,7 +44,9 @@ extension ControlPlane {
   ) async throws(ControlPlaneError) -> BalancedServiceReport {
     try await activateReplication()
     try dispatcher.check(service)
-    for one in service.publish { try checkPortUnbound(port: one.port, isUDP: one.isUDP) }
+    for one in service.publish where one.scope == nil {
+      try checkPortUnbound(port: one.port, isUDP: one.isUDP)
+    }
     if isNew, (try? balancedService(service.name)) == nil {
       try await create(service)
     } else {
@@ -131,6 +133,16 @@ extension ControlPlane {
 }
 
 extension Dispatcher {
+  /// Names the hosts that are too old to open the private ports that are meant for them.
+  var privatePortProblems: [String] {
+    cluster.replicator.hostsWithoutPrivatePorts.compactMap { host in
+      cluster.balancer.privateServices(at: host.isNamed).abridged.map {
+        "the private ports of \($0) are closed at \(reference(to: host.peer).title), which runs "
+          + "Weft before 0.5.0; upgrade that host"
+      }
+    }
+  }
+
   /// Throws if the service conflicts with a cluster-wide or host-local service.
   func check(_ service: BalancedService) throws(ControlPlaneError) {
     try cluster.balancer.check(service)

@@ -57,7 +57,8 @@ package struct BalancedService: StrictRequest {
     ("nearby", "true or false"),
     (
       "publish",
-      "up to \(countMax) distinct host ports, each mapped to a service port, like 8080:80"
+      "up to \(countMax) distinct host ports, each mapped to a service port, like 8080:80, or "
+        + "after an interface or address, like wg0:8080:80 or [fd00::1]:8080:80"
     ),
     ("mode", "ingress or host"),
     ("check", "tcp or http/PATH, and with a port like tcp:81 if the service has no TCP port"),
@@ -77,6 +78,8 @@ package struct BalancedService: StrictRequest {
     balance = try values.decodeIfPresent(Algorithm.self, forKey: .balance) ?? balance
     if try values.decodeIfPresent(Bool.self, forKey: .nearby) == true { nearby = true }
     publish = try values.decodeIfPresent([PortMapping].self, forKey: .publish) ?? []
+    // The order in which a record returns them.
+    publish = publish.filter { $0.scope == nil } + privatePorts
     mode = try values.decodeIfPresent(Mode.self, forKey: .mode) ?? mode
     check = try values.decodeIfPresent(HealthCheck.self, forKey: .check)
     interval = try values.decodeNumber(UInt16.self, forKey: .interval, of: Self.self) ?? interval
@@ -85,6 +88,9 @@ package struct BalancedService: StrictRequest {
 
   /// The virtual IP; nil until it is allocated.
   package var prefix: IPv4Prefix? { if case .address(let prefix) = address { prefix } else { nil } }
+
+  /// The published ports that are open at one address or interface only.
+  package var privatePorts: [PortMapping] { publish.filter { $0.scope != nil } }
 
   /// The replica port used for health checks.
   package var checkedPort: UInt16? { check?.port ?? ports.first { !$0.isUDP }?.target }
@@ -104,7 +110,11 @@ package struct BalancedService: StrictRequest {
     _ = try AddressListValidator.sorted([address])
     try demand(prefix?.length ?? 0 <= 30, "address", "\(address) has no room for replicas")
     try demand(!ports.isEmpty, "ports", "the service has no port")
-    try demand(forRecord.replicas.count <= Self.countMax, "replicas", "too many replicas are named")
+    try demand(
+      ports.allSatisfy { $0.scope == nil }, "ports", "only a published port has an address")
+    try demand(
+      forRecord.replicas.count <= Self.countMax, "replicas",
+      privatePorts.isEmpty ? "too many replicas are named" : "too many replicas and private ports")
     for (field, list) in [("ports", ports), ("publish", publish)] {
       try demand(list.count <= Self.countMax, field, "\(list.count) ports are given")
       for one in list {
@@ -123,28 +133,29 @@ package struct BalancedService: StrictRequest {
   }
 }
 
-/// A port translation, written `PORT[:TARGET][/udp]` on the command line and in JSON.
+/// A port translation, written `[SCOPE:]PORT[:TARGET][/udp]` on the command line and in JSON.
 package struct PortMapping: RawRepresentable, Codable, Equatable, Sendable {
+  /// Where a published port is open; nil for all addresses of the host.
+  package let scope: PortScope?
   /// The port that clients connect to.
   package let port: UInt16
   /// The port that traffic is forwarded to.
   package let target: UInt16
   package let isUDP: Bool
 
-  package var rawValue: String { "\(port):\(target)/\(isUDP ? "udp" : "tcp")" }
+  package var rawValue: String { "\(scope.prefix)\(port):\(target)/\(isUDP ? "udp" : "tcp")" }
 
   package init?(rawValue text: String) {
     isUDP = text.hasSuffix("/udp")
-    let parts = text.dropLast(isUDP || text.hasSuffix("/tcp") ? 4 : 0)
-      .split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-    guard let first = UInt16(parts[0]), let last = UInt16(parts[parts.count - 1]), first > 0,
-      last > 0
-    else { return nil }
-    (port, target) = (first, last)
+    let ports: Substring = text.dropLast(isUDP || text.hasSuffix("/tcp") ? 4 : 0)
+    guard let parsed = PortScope.parse(ports: ports) else { return nil }
+    (scope, port, target) = parsed
   }
 
   /// Whether both use the same listening port and protocol.
-  package func collides(with other: Self) -> Bool { port == other.port && isUDP == other.isUDP }
+  package func collides(with other: Self) -> Bool {
+    port == other.port && isUDP == other.isUDP && scope.overlaps(other.scope)
+  }
 }
 
 /// Selects replicas by name, labels or address, with an optional `@WEIGHT` suffix.
@@ -202,28 +213,61 @@ package struct HealthCheck: RawRepresentable, Codable, Equatable, Sendable {
   }
 }
 
-// Released hosts reject a record with an unknown field, and would stop serving the service. Records
-// therefore carry `nearby` as a selector that matches no container.
+// Released hosts reject a record with an unknown field or syntax, and would stop serving the
+// service. Records therefore carry `nearby` and private ports as selectors that match no container.
 extension BalancedService {
   private static let nearbyMarker: String = "weft.nearby=true@0"
 
   package var prefersNearby: Bool { nearby == true }
 
   package var forRecord: BalancedService {
-    guard prefersNearby else { return self }
+    let markers: [String] = privatePorts.map(\.marker) + (prefersNearby ? [Self.nearbyMarker] : [])
+    guard !markers.isEmpty else { return self }
     var record: BalancedService = self
+    record.publish.removeAll { $0.scope != nil }
     // Without selectors, the service's name applies.
-    let added: [String] = (replicas.isEmpty ? [name] : []) + [Self.nearbyMarker]
+    let added: [String] = (replicas.isEmpty ? [name] : []) + markers
     (record.nearby, record.replicas) = (nil, replicas + added.compactMap(ReplicaSelector.init))
     return record
   }
 
   package var fromRecord: BalancedService {
-    guard replicas.last?.rawValue == Self.nearbyMarker else { return self }
     var service: BalancedService = self
-    (service.nearby, service.replicas) = (true, replicas.dropLast())
+    if replicas.last?.rawValue == Self.nearbyMarker {
+      (service.nearby, service.replicas) = (true, replicas.dropLast())
+    }
+    // A released host may have changed the other ports without knowing of these.
+    service.publish += service.replicas.compactMap(PortMapping.init(marker:)).filter {
+      port(behind: $0) != nil && !publish.contains(where: $0.collides)
+    }
+    service.replicas.removeAll { PortMapping(marker: $0) != nil }
+    guard service.replicas != replicas else { return self }
     if service.replicas.map(\.rawValue) == [name] { service.replicas = [] }
     return service
+  }
+}
+
+extension PortMapping {
+  /// A selector like `weft.private=8080-80-tcp,weft.interface=wg0@0`. Label values have no colons.
+  fileprivate var marker: String {
+    let place: String =
+      switch scope {
+      case .address(let address): "weft.address=" + address.description.replacing(":", with: "-")
+      default: "weft.interface=" + (scope?.rawValue ?? "")
+      }
+    return "weft.private=\(port)-\(target)-\(isUDP ? "udp" : "tcp"),\(place)@0"
+  }
+
+  fileprivate init?(marker: ReplicaSelector) {
+    guard case .labels(let labels) = marker.mark,
+      let parts: [Substring] = labels["weft.private"]?.split(separator: "-"), parts.count == 3
+    else { return nil }
+    let address: UnderlayAddress? = labels["weft.address"].flatMap {
+      UnderlayAddress($0.replacing("-", with: ":"))
+    }
+    let scope: String =
+      address.map { PortScope.address($0).rawValue } ?? labels["weft.interface"] ?? ""
+    self.init(rawValue: "\(scope):\(parts[0]):\(parts[1])/\(parts[2])")
   }
 }
 
@@ -231,6 +275,9 @@ extension BalancedService {
   /// Whether the service's name or a published port conflicts with an export or import.
   package func collides(with other: PortForwardRequest) -> Bool {
     name == other.name
-      || publish.contains { $0.port == other.port && $0.isUDP == (other.transport == .udp) }
+      || publish.contains {
+        $0.port == other.port && $0.isUDP == (other.transport == .udp)
+          && $0.scope.overlaps(other.scope)
+      }
   }
 }

@@ -23,6 +23,8 @@ package struct PortForwardRequest: StrictRequest {
   package var transport: Transport
   /// The port on this host that clients connect to.
   package var port: UInt16
+  /// Where an export is open; nil for all addresses of this host.
+  package var scope: PortScope?
   package var target: PortForwardDestination
 
   /// The maximum number of exports and imports per host.
@@ -44,6 +46,7 @@ package struct PortForwardRequest: StrictRequest {
     (name: "direction", accepted: "export or import"),
     (name: "transport", accepted: "tcp or udp"),
     (name: "port", accepted: "a port from 1 to 65535"),
+    (name: "scope", accepted: "for an export, \(PortScope.accepted)"),
     (name: "target", accepted: PortForwardDestination.accepted),
   ]
 
@@ -55,6 +58,7 @@ package struct PortForwardRequest: StrictRequest {
     transport = try container.decodeIfPresent(Transport.self, forKey: .transport) ?? .tcp
     target = try container.decode(PortForwardDestination.self, forKey: .target)
     port = try container.decodeNumber(UInt16.self, forKey: .port, of: Self.self) ?? target.port
+    scope = try container.decodeIfPresent(PortScope.self, forKey: .scope)
   }
 
   /// Throws unless the name is a lowercase DNS label.
@@ -69,6 +73,9 @@ package struct PortForwardRequest: StrictRequest {
     try Self.check(name: name)
     guard port > 0 else {
       throw Self.invalid("port", "port 0 is invalid")
+    }
+    guard scope == nil || direction == .export else {
+      throw Self.invalid("scope", "an import is open at the host's overlay addresses")
     }
   }
 }

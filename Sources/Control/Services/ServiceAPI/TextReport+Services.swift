@@ -10,7 +10,8 @@ extension TextReport {
       let service = report.service
       let addresses = report.addresses.map(\.description).joined(separator: " ")
       table.append([
-        service.name, service.direction.rawValue, "\(service.port)/\(service.transport.rawValue)",
+        service.name, service.direction.rawValue,
+        "\(service.scope.prefix)\(service.port)/\(service.transport.rawValue)",
         service.target.rawValue, addresses.isEmpty ? "the name does not resolve" : addresses,
       ])
     }

@@ -3,6 +3,7 @@
 internal import Components
 internal import HostNetwork
 internal import Inet
+internal import Policy
 import Replication
 internal import Routing
 internal import ServiceAPI
@@ -134,6 +135,12 @@ struct BalancedServicePlan {
       guard let port = service.port(behind: published) else { continue }
       var entrance = ServiceFrontend(nil, port: published.port, isUDP: port.isUDP)
       entrance.choice = service.balance.choices.kernel
+      entrance.scope = published.scope
+      entrance.isScopeExpected =
+        published.scope != nil
+        && view.labelServices[service.name]?.published.contains {
+          $0.host != nil && $0.mapping == published.rawValue
+        } == true
       let target = direct == nil ? port.port : port.target
       for (address, weight) in direct ?? [prefix.address: 1] where view.isExposed(to: service) {
         entrance.targets[SocketAddress(address, port: target)] = weight

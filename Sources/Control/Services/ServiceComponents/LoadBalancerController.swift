@@ -192,6 +192,17 @@ extension LoadBalancerController {
     publishing.sorted().compactMap { catalog.reports[$0]?.service }
   }
 
+  /// Returns the services with a private port for all hosts, or for one whose name is accepted.
+  package func privateServices(at isHost: (String) -> Bool) -> [String] {
+    let labelled: [String] = catalog.view.labelServices.filter { _, service in
+      service.published.contains { $0.scope != nil && $0.host.map(isHost) != false }
+    }.map(\.key)
+    let created: [BalancedService] = publishers.filter {
+      !$0.privatePorts.isEmpty && catalog.view.labelServices[$0.name] == nil
+    }
+    return (labelled + created.map(\.name)).sorted()
+  }
+
   /// Returns the subnet for a new service without an address, or nil for the default subnet.
   ///
   /// Throws if the replicas are in several subnets of the allocation `ranges`.

@@ -4,6 +4,7 @@ internal import HostNetwork
 internal import Inet
 internal import Replication
 internal import Routing
+internal import ServiceAPI
 
 /// The frontends that one host needs for all services, updated one service at a time.
 struct ServiceFrontendPlan {
@@ -133,6 +134,7 @@ struct ServiceFrontendPlan {
 private struct PortClaim: Hashable {
   let key: ServiceFrontend.Key
   let isIPv6: Bool
+  var scope: PortScope?
 }
 
 private protocol PortClaiming: Equatable {
@@ -149,6 +151,8 @@ extension Frontend: PortClaiming {
 extension ServiceFrontend: PortClaiming {
   /// Non-Kubernetes services occupy the port in both address families.
   fileprivate var claims: [PortClaim] {
-    (isOfKubernetes ? [ipv6 != nil] : [false, true]).map { PortClaim(key: key, isIPv6: $0) }
+    (isOfKubernetes ? [ipv6 != nil] : [false, true]).map {
+      PortClaim(key: key, isIPv6: $0, scope: scope)
+    }
   }
 }

@@ -29,6 +29,7 @@ package struct SavedFirewall {
 
   package init(_ stored: StoredState, from path: String) throws(StoreError) {
     services = try stored.records(.service, from: path)
+    services.merge(try stored.records(.privateExport, from: path)) { later, _ in later }
     masquerades = try stored.records(.masquerade, from: path)
     published = try stored.records(.publishedPorts, from: path)
     gateways = try stored.records(.gateways, from: path)[Self.gatewaysName]
@@ -53,6 +54,7 @@ package final class FirewallController: Component {
   private var meshPorts: [UInt16] = []
   private var wanted: SavedFirewall
   private var published: PublishedPorts
+  private var privatePorts: PrivatePorts
   /// The host's own overlay addresses.
   private var exposed: [IPv4Prefix] = []
   /// The address at which containers on Docker bridges use Weft's resolver; nil if they do not.
@@ -81,6 +83,7 @@ package final class FirewallController: Component {
     logger = dependencies.logger
     wanted = saved
     published = PublishedPorts(saved: saved.published)
+    privatePorts = PrivatePorts(dependencies.host, prefix: options.ipv6Prefix)
     configuredHostRules = HostRules(options)
     lastEmitted?.host = configuredHostRules
   }
@@ -104,6 +107,11 @@ package final class FirewallController: Component {
     case .configured(let options):
       published.forgetAbsent(&outbox)
       configuredHostRules = HostRules(options)
+    case .hostChanged(let events)
+    where privatePorts.isActive && events.contains(where: \.changesAddresses):
+      if lastEmitted != nil, openCount < 2 { return reconcile(&outbox) }
+      privatePorts.readInterfaces(for: frontends)
+      return
     // A runtime's new bridge needs its rules before the first container uses it.
     case .hostChanged(let events) where lastEmitted != nil && hasRules:
       for case .linkChanged(let link) in events where link.kind == "bridge" {
@@ -129,6 +137,7 @@ package final class FirewallController: Component {
     case .bridgesResolver(let address): bridgesResolver = address
     case .hostFrontends(let all):
       hostFrontends = all
+      if !privatePorts.isActive { privatePorts.readInterfaces(for: frontends) }
       // Coalesce updates, which may arrive faster than they can be installed.
       guard openCount == 0 else { return }
     case .servers(let all):
@@ -145,6 +154,7 @@ package final class FirewallController: Component {
 
   /// Starts a sync of nftables with the desired rules.
   package func reconcile(_ outbox: inout EventOutbox) {
+    privatePorts.readInterfaces(for: frontends)
     let rules = rules
     lastEmitted = rules
     openCount += 1
@@ -181,6 +191,12 @@ package final class FirewallController: Component {
     return rules
   }
 
+  /// The private exports and the frontends of cluster-wide services.
+  private var frontends: [ServiceFrontend] {
+    guard wanted.services.values.contains(where: { $0.scope != nil }) else { return hostFrontends }
+    return services.compactMap(ServiceFrontend.init(privateExport:)) + hostFrontends
+  }
+
   private var rules: FirewallRules {
     var rules = FirewallRules()
     rules.host = hostRules
@@ -194,13 +210,13 @@ package final class FirewallController: Component {
     }
     (rules.unrouted, rules.prefix) = (isolated, ipv6Prefix)
     // Destination NAT would admit routed clients where the host is no gateway.
-    rules.hostFrontends = hostFrontends.removing { [rules] frontend in
+    rules.hostFrontends = privatePorts.bind(frontends).removing { [rules] frontend in
       let exposure = frontend.key.address.flatMap(rules.exposure(to:))
       return exposure?.isGateway == true && exposure?.masquerades == true ? [] : .routed
     }
     rules.publications = published.publications(from: exposed)
     (rules.localPods, rules.servers) = (pods.wanted, servers)
-    rules.redirections = services.map { report in
+    rules.redirections = services.filter { $0.service.scope == nil }.map { report in
       FirewallRules.PortForward(
         port: report.service.port, isUDP: report.service.transport == .udp,
         isForOverlay: report.service.direction == .import, targets: report.addresses,
@@ -248,6 +264,7 @@ package final class FirewallController: Component {
     }
     let rival = wanted.services.values.first {
       $0.port == service.port && $0.transport == service.transport
+        && $0.scope.overlaps(service.scope)
     }
     if let rival {
       throw .serviceConflict(
@@ -281,7 +298,12 @@ package final class FirewallController: Component {
   package func set(_ service: PortForwardRequest?, called name: String, _ outbox: inout EventOutbox)
   {
     wanted.services[name] = service
-    outbox.save([StoreChange(.service, name, service)])
+    let isPrivate: Bool = service?.scope != nil
+    outbox.save([
+      StoreChange(.service, name, isPrivate ? nil : service),
+      StoreChange(.privateExport, name, isPrivate ? service : nil),
+    ])
+    privatePorts.readInterfaces(for: frontends)
     requestTargets(&outbox)
   }
 }
@@ -359,6 +381,7 @@ extension FirewallController {
         + "subnet; run `weft expose net:SUBNET`"
     }
     return [failure].compactMap(\.self) + findings.blockers + unreached
+      + privatePorts.problems(of: frontends)
       + (lastEmitted == nil ? [] : published.problems(from: exposed, hasIPv6: ipv6Prefix != nil))
   }
 }

@@ -7,7 +7,8 @@ extension FirewallRules {
   /// Returns where a port at an address of this host leads, or nil if the port is not forwarded.
   ///
   /// `keepsSource` says whether all targets see an external client's address, whatever `servers`
-  /// contains. Without `address`, ports that are bound to one IPv4 address do not match.
+  /// contains. Without `address`, ports that are bound to one IPv4 address do not match. Private
+  /// ports never match.
   package func targets(
     ofPort port: UInt16, at address: IPv4Address?, transport: String
   ) -> (targets: [SocketAddress], keepsSource: Bool)? {
@@ -22,7 +23,7 @@ extension FirewallRules {
     }
     let frontend: ServiceFrontend? = (redirected + hostFrontends).first {
       $0.key.port == port && $0.key.transport.rawValue == transport && $0.ipv6 == nil
-        && $0.key.address ?? address == address
+        && $0.scope == nil && $0.key.address ?? address == address
     }
     return frontend.map {
       (
@@ -30,5 +31,16 @@ extension FirewallRules {
         $0.localTargets != nil
       )
     }
+  }
+
+  /// Returns where a private port leads, and the interface on which its clients must arrive.
+  package func privatePort(
+    _ port: UInt16, at address: UnderlayAddress, transport: String
+  ) -> (targets: [SocketAddress], interface: String)? {
+    for one in hostFrontends where one.key.port == port && one.key.transport.rawValue == transport {
+      guard let binding = one.binding, binding.address == address else { continue }
+      return (one.targets.keys.sorted { $0.address < $1.address }, binding.interface)
+    }
+    return nil
   }
 }

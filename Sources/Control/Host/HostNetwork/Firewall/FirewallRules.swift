@@ -202,6 +202,9 @@ extension FirewallRules {
       NFTChain(
         "refused_input", .filter(.input, priority: 0),
         rules: hostFrontends.replaceProxy ? hostFrontends.inputRefusals : []),
+      NFTChain(
+        "private_ports", .filter(.prerouting, priority: -150),
+        rules: hostFrontends.privatePortGuards),
       NFTChain("own_addresses", .filter(.input, priority: 0), rules: ownAddressGuard),
       // A client following an ICMP redirect would bypass NAT, and the sysctl cannot disable
       // redirects for one interface alone.
@@ -235,7 +238,7 @@ extension FirewallRules {
   }
 
   private var loopbackFrontends: [ServiceFrontend] {
-    hostFrontends.filter { $0.key.address == nil && !$0.targets.isEmpty }
+    hostFrontends.filter { $0.key.address ?? .localhost == .localhost && !$0.targets.isEmpty }
   }
 
   /// Moves a loopback client whose ephemeral port is a published one to another port. The stateless
@@ -261,7 +264,8 @@ extension FirewallRules {
     let port: [NFTField] = [.transport, .destinationPort]
     let request = NFTRule(
       .match(.source, .localhost), .match(.destination, .localhost),
-      .matchTuples(port, Set(served.map(\.key.values))), .setSource(.address(host)))
+      .matchTuples(port, Set(served.map { [$0.key.transport.value, .port($0.key.port)] })),
+      .setSource(.address(host)))
     let dispatch = NFTRule(
       .match(.source, .address(host)), .match(.destination, .localhost),
       .verdictMap(port, "entrance_ports"))

@@ -75,5 +75,5 @@ struct HostRuleReconciler {
 extension IPv4Address {
   /// 169.254.87.53.
   fileprivate static let resolver = IPv4Address(bits: 0xA9FE_5735)
-  fileprivate static let localhost = IPv4Address(bits: 0x7F00_0001)
+  static let localhost = IPv4Address(bits: 0x7F00_0001)
 }

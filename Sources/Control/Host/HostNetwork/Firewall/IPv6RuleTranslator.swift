@@ -53,8 +53,8 @@ extension FirewallRules {
       publications.filter { $0.binding.hostIPv6 != nil }
       + publications.filter { $0.binding.hostIPv6 == nil && $0.binding.hostAddress == nil }
     rules.hostFrontends = hostFrontends.removing { _ in .host }
-    rules.hostFrontends.removeAll { $0.isOfKubernetes && $0.ipv6 == nil }
-    for (place, one) in rules.hostFrontends.enumerated() where one.ipv6 == nil {
+    rules.hostFrontends.removeAll { ($0.isOfKubernetes || $0.scope != nil) && $0.ipv6 == nil }
+    for (place, one) in rules.hostFrontends.enumerated() where !one.isOfKubernetes {
       rules.hostFrontends[place].targets = one.targets.filter { isNear($0.key.address) }
     }
     return rules

@@ -2,6 +2,7 @@
 
 internal import CLinux
 internal import Glibc
+internal import Inet
 
 /// Low-level firewall queries in the calling thread's network namespace.
 ///
@@ -19,9 +20,12 @@ enum Netfilter {
     return (bytes, Dictionary(uniqueKeysWithValues: used))
   }
 
-  /// Whether a process listens on the port at any address. `isIPv6` includes IPv6-only sockets.
-  static func isTaken(port: UInt16, isUDP: Bool, isIPv6: Bool = false) -> Bool {
-    guard isBound(port: port, isUDP: isUDP, isIPv6: isIPv6) else { return false }
+  /// Whether a process listens on the port, at `address` or if nil at any. `isIPv6` includes
+  /// IPv6-only sockets.
+  static func isTaken(
+    port: UInt16, at address: UnderlayAddress? = nil, isUDP: Bool, isIPv6: Bool = false
+  ) -> Bool {
+    guard isBound(port: port, at: address, isUDP: isUDP, isIPv6: isIPv6) else { return false }
     // The ephemeral port of an outgoing connection is bound, too.
     guard ContainerSockets.ephemeralPorts().contains(port),
       let sockets: ContainerSockets = try? ContainerSockets.read()
@@ -29,7 +33,9 @@ enum Netfilter {
     return !sockets.listenAddresses(port: port, transport: isUDP ? 17 : 6).isEmpty
   }
 
-  private static func isBound(port: UInt16, isUDP: Bool, isIPv6: Bool) -> Bool {
+  private static func isBound(
+    port: UInt16, at own: UnderlayAddress?, isUDP: Bool, isIPv6: Bool
+  ) -> Bool {
     let kind = isUDP ? SOCK_DGRAM : SOCK_STREAM
     let descriptor = socket(
       isIPv6 ? AF_INET6 : AF_INET, Int32(kind.rawValue | SOCK_CLOEXEC.rawValue), 0)
@@ -44,6 +50,13 @@ enum Netfilter {
     var address = sockaddr_in6()
     address.sin6_family = sa_family_t(isIPv6 ? AF_INET6 : AF_INET)
     address.sin6_port = port.bigEndian
+    if let own {
+      // `sin_addr` has the offset of `sin6_flowinfo`.
+      address.sin6_flowinfo = own.ipv4?.bits.bigEndian ?? 0
+      unsafe withUnsafeMutableBytes(of: &address.sin6_addr) {
+        unsafe $0.copyBytes(from: own.mapped.bytes)
+      }
+    }
     return unsafe withUnsafeBytes(of: address) { bytes in
       let place = unsafe bytes.baseAddress?.assumingMemoryBound(to: sockaddr.self)
       return unsafe bind(descriptor, place, socklen_t(bytes.count)) != 0 && errno == EADDRINUSE

@@ -32,7 +32,7 @@ package struct PublishedPort: Equatable, Sendable {
       ipv6 = [prefix?.embedded(in: bound) ?? StaleNATFlowMatcher.placeholder(for: bound): bound]
     }
     let addresses: [IPv4Address?] =
-      (binding.hostAddress ?? ipv6?.keys.first).map { [$0] } ?? [nil, Self.localhost]
+      (binding.hostAddress ?? ipv6?.keys.first).map { [$0] } ?? [nil, IPv4Address.localhost]
     return ports.flatMap { hostPort, port in
       addresses.map { address in
         var entrance = ServiceFrontend(address, port: hostPort, isUDP: true)
@@ -54,8 +54,6 @@ package struct PublishedPort: Equatable, Sendable {
 // a loopback client's source is rewritten to the host address before conntrack, and restored in
 // replies after conntrack.
 extension PublishedPort {
-  private static let localhost = IPv4Address(bits: 0x7f00_0001)
-
   /// The DNAT rule for incoming traffic. Nil if the port is published only on loopback.
   var arriving: NFTRule? {
     binding.isOnLoopback ? nil : translation(if: .match(.destination, not: .loopback))

@@ -45,7 +45,9 @@ struct RuleReconciler {
       // A cluster-wide published port must not divert the clients of a local process.
       let taken = rules.hostFrontends.filter {
         $0.yieldsToListeners
-          && Netfilter.isTaken(port: $0.key.port, isUDP: $0.key.transport == .udp, isIPv6: isIPv6)
+          && Netfilter.isTaken(
+            port: $0.key.port, at: $0.binding?.address, isUDP: $0.key.transport == .udp,
+            isIPv6: isIPv6)
       }
       if !taken.isEmpty { rules.hostFrontends.removeAll(where: taken.contains) }
       var filter = try NetlinkSocket(family: .netfilter)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Inet
 internal import Nftables
 
@@ -51,6 +52,12 @@ package struct ServiceFrontend: Equatable, Sendable {
     package static let all: Self = [.host, .routed, .dockerBridges]
   }
 
+  /// An address of the host, and the interface that has it.
+  struct Binding: Equatable, Sendable {
+    let interface: String
+    let address: UnderlayAddress
+  }
+
   /// Session affinity: pins each client address to one backend.
   package struct Affinity: Equatable, Sendable {
     /// Frontends in the same group share their affinity entries.
@@ -64,7 +71,13 @@ package struct ServiceFrontend: Equatable, Sendable {
     }
   }
 
-  package let key: Key
+  package internal(set) var key: Key
+  /// Where a private port of the host is open. It must be `bound` before it goes into the rules.
+  package var scope: PortScope?
+  /// Whether `scope` was meant for this host in particular, so that its absence is worth a report.
+  package var isScopeExpected: Bool = false
+  /// Set once a private port is bound: the only interface on which its clients may arrive.
+  var binding: Binding?
   /// The backends and their weights, which are positive.
   package var targets: [SocketAddress: UInt16] = [:]
   /// If set, external connections go only to these backends, without source NAT, and are dropped if
@@ -81,8 +94,8 @@ package struct ServiceFrontend: Equatable, Sendable {
   package var clients: Clients = .all
   /// Whether this is a Kubernetes frontend, which takes its port even if a process listens there.
   package var isOfKubernetes: Bool = false
-  /// The IPv6 addresses that the IPv4 fields of a Kubernetes IPv6 frontend stand for; else nil.
-  /// Non-Kubernetes frontends are dual-stack.
+  /// The IPv6 addresses that the IPv4 fields of an IPv6-only frontend stand for; else nil.
+  /// Frontends are dual-stack unless they are private or belong to Kubernetes.
   package var ipv6: [IPv4Address: IPv6Address]?
   /// The IPv6 counterpart of `sources`.
   package var ipv6Sources: [IPv6Prefix] = []
@@ -94,7 +107,7 @@ package struct ServiceFrontend: Equatable, Sendable {
   }
 
   /// Whether the frontend is omitted while a host process listens on its port.
-  var yieldsToListeners: Bool { key.address == nil && !isOfKubernetes }
+  var yieldsToListeners: Bool { (key.address == nil || scope != nil) && !isOfKubernetes }
 
   /// Whether an existing flow to this backend is still valid.
   func leads(to target: SocketAddress) -> Bool {
@@ -171,6 +184,13 @@ extension ServiceFrontend {
 
   var chain: NFTChain {
     var rules: [NFTRule] = otherClients.map { NFTRule($0, .return) }
+    if let interface: String = binding?.interface {
+      // The host's own packets have no input interface.
+      rules.append(
+        NFTRule(
+          .match(.inputIndex, not: .number(0)), .match(.inputInterface, not: .name(interface)),
+          .return))
+    }
     let subnets: [NFTValue] = sources.map(NFTValue.prefix) + ipv6Sources.map(NFTValue.prefix6)
     if !subnets.isEmpty { rules.append(NFTRule(.matchAny(.source, subnets, negated: true), .drop)) }
     if let localTargets, !targets.isEmpty {

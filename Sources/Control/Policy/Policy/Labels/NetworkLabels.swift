@@ -18,7 +18,9 @@ package struct NetworkLabels: Equatable, Sendable {
     fileprivate var accepted: String {
       switch self {
       case .service: "distinct ports like 80, 80:8080 or 53/udp, optionally after a name like web="
-      case .publish: "a host port, a port of weft.service and optionally a host, like 443:80@vps"
+      case .publish:
+        "a host port, a port of weft.service and optionally a host, like 443:80@vps, or after an "
+          + "interface or address, like wg0:443:80@vps"
       case .allow: "none, or clients like web, web:5432, 192.0.2.0/24:53/udp or *:80"
       case .egress: "none, or servers like db:5432, *.example.com:443, 192.0.2.0/24 or *:123/udp"
       case .bridges: "names of bridge networks of Docker or podman, or of bridge interfaces"
@@ -30,8 +32,10 @@ package struct NetworkLabels: Equatable, Sendable {
     }
   }
 
-  /// `PORT[:TARGET][/udp][@HOST]`.
+  /// `[SCOPE:]PORT[:TARGET][/udp][@HOST]`.
   package struct Port: Hashable, Sendable, CustomStringConvertible {
+    /// Where a published port is open; nil for all addresses of the host.
+    package let scope: PortScope?
     package let port: UInt16
     /// The replica's port in `weft.service`, or the service's port in `weft.publish`.
     package let target: UInt16
@@ -40,23 +44,24 @@ package struct NetworkLabels: Equatable, Sendable {
     package let host: String?
 
     /// Without the host.
-    package var mapping: String { "\(port):\(target)/\(transport.rawValue.lowercased())" }
+    package var mapping: String {
+      "\(scope.prefix)\(port):\(target)/\(transport.rawValue.lowercased())"
+    }
     package var description: String { mapping + (host.map { "@\($0)" } ?? "") }
 
     package init?(_ text: String) {
       let parts: [Substring] = text.split(separator: "@", omittingEmptySubsequences: false)
       let (rest, given) = PolicyPortProtocol.split(parts[0])
-      let numbers: [Substring] = rest.split(separator: ":", omittingEmptySubsequences: false)
-      guard parts.count <= 2, numbers.count <= 2, given != .sctp, !text.hasSuffix("@"),
-        let first = UInt16(numbers[0]), let last = UInt16(numbers[numbers.count - 1]),
-        first > 0, last > 0, text.utf8.allSatisfy({ 0x21...0x7E ~= $0 })
+      guard parts.count <= 2, given != .sctp, !text.hasSuffix("@"),
+        let parsed = PortScope.parse(ports: rest), text.utf8.allSatisfy({ 0x21...0x7E ~= $0 })
       else { return nil }
-      (port, target, transport) = (first, last, given ?? .tcp)
+      (scope, port, target) = parsed
+      transport = given ?? .tcp
       host = parts.dropFirst().first?.lowercased()
     }
 
     fileprivate func collides(with other: Port) -> Bool {
-      (port, transport) == (other.port, other.transport)
+      (port, transport) == (other.port, other.transport) && scope.overlaps(other.scope)
         && (host == nil || other.host == nil || host == other.host)
     }
   }
@@ -158,7 +163,7 @@ package struct NetworkLabels: Equatable, Sendable {
       serviceName = parts[0].lowercased()
     }
     ports = try Self.entries(of: .service, in: parts[parts.count - 1]) {
-      $0.contains("@") ? nil : Port($0)
+      Port($0).flatMap { $0.host == nil && $0.scope == nil ? $0 : nil }
     }
   }
 

@@ -69,3 +69,10 @@ extension ClusterView {
     return services[name]?.name ?? (found.count == 1 ? found.first : nil)
   }
 }
+
+extension ClusterView.HostEntry {
+  /// Whether `@name` in `weft.publish` means this host.
+  package func isNamed(_ name: String) -> Bool {
+    hostRecord.labels?.nickname == name || "\(peer)" == name
+  }
+}

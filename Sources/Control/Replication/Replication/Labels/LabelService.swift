@@ -1,17 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 package import Inet
 package import Policy
 
 /// A service that labels declare, as announced by each host with a replica. The field names are
 /// persisted.
 package struct LabelService: Codable, Equatable {
+  /// The key in `labels` for the private entries of `weft.publish`. Released hosts ignore it, but
+  /// would not serve a service whose `weft.publish` they cannot parse.
+  private static let privateKey: String = "private ports"
+
   package let name: String
   /// The virtual IP, with its subnet's prefix length.
   package var address: IPv4Prefix
   /// When the address was allocated, in Unix seconds. The oldest address wins.
   var allocatedAt: Int
-  /// The values of `weft.service` and `weft.publish`.
+  /// The values of `weft.service` and `weft.publish`; see `labels(announcing:)`.
   package var labels: [String: String] = [:]
   /// When `labels` first appeared, in Unix seconds. The newest labels of a replica win.
   var changedAt: Int = 0
@@ -26,10 +31,36 @@ package struct LabelService: Codable, Equatable {
   /// The ports that any replica publishes and the service has, beginning with those of `labels`.
   package var published: [NetworkLabels.Port] {
     guard let newest = try? NetworkLabels(labels) else { return [] }
-    return newest.published
+    let own: [NetworkLabels.Port] = Self.published(in: labels)
+    return own
       + (replicaEntries ?? []).compactMap(NetworkLabels.Port.init).filter {
-        !newest.published.contains($0) && newest.port(behind: $0) != nil
+        !own.contains($0) && newest.port(behind: $0) != nil
       }
+  }
+
+  /// Returns the value of `labels` for the labels of a container.
+  static func labels(announcing all: [String: String]) -> [String: String] {
+    let publish: String = NetworkLabels.Key.publish.rawValue
+    var labels: [String: String] = all.filter {
+      $0.key == NetworkLabels.Key.service.rawValue || $0.key == publish
+    }
+    let entries: [NetworkLabels.Port] = published(in: labels)
+    guard entries.contains(where: { $0.scope != nil }) else { return labels }
+    labels[publish] = nil
+    for (key, part) in Dictionary(grouping: entries, by: { $0.scope == nil ? publish : privateKey })
+    {
+      labels[key] = part.map(\.description).joined(separator: ",")
+    }
+    return labels
+  }
+
+  /// Returns the public and private ports in a value of `labels`.
+  static func published(in labels: [String: String]) -> [NetworkLabels.Port] {
+    guard let parsed = try? NetworkLabels(labels) else { return [] }
+    let entries: [Substring] = labels[privateKey]?.split(separator: ",") ?? []
+    return parsed.published
+      + entries.prefix(NetworkLabels.entryCountMax).compactMap { NetworkLabels.Port(String($0)) }
+      .filter { parsed.port(behind: $0) != nil }
   }
 
   mutating func addReplicaEntries(_ entries: [String]) {

@@ -114,8 +114,7 @@ struct LabelServiceRegistry {
       }
       service.replicaEntries = nil
       service.addReplicaEntries(
-        declaredService.variants.flatMap { (try? NetworkLabels($0))?.published ?? [] }.map(
-          \.description))
+        declaredService.variants.flatMap(LabelService.published(in:)).map(\.description))
       own[id] = service
     }
     allocations = allocations.filter { declaredServices[$0.key] != nil && own[$0.key] == nil }
@@ -138,11 +137,10 @@ struct LabelServiceRegistry {
   }
 
   private static func declaredServices(of members: [ContainerRecord]) -> [String: DeclaredService] {
-    let keys: [String] = [NetworkLabels.Key.service, .publish].map(\.rawValue)
     var declaredServices: [String: DeclaredService] = [:]
     for member in members {
       guard let declaration = member.declaration, let name = declaration.service,
-        let labels = declaration.labels?.filter({ keys.contains($0.key) })
+        let labels = declaration.labels.map(LabelService.labels(announcing:))
       else { continue }
       for subnet in member.subnets {
         let first = DeclaredService(name: name, subnet: subnet, project: declaration.project)
@@ -279,9 +277,7 @@ struct LabelServiceRegistry {
   private static func obstacle(
     toPublishing id: String, at name: String, in view: ClusterView
   ) -> String? {
-    let host: ClusterView.HostEntry? = view.hostEntries.first {
-      $0.hostRecord.labels?.nickname == name || "\($0.peer)" == name
-    }
+    let host: ClusterView.HostEntry? = view.hostEntries.first { $0.isNamed(name) }
     guard let record = host?.hostRecord.labels else {
       return "no host has that name, or that host runs Weft before 0.4.0; see `weft status peers`"
     }
