@@ -13,6 +13,9 @@ extension IdleHost {
   package func link(named name: String) throws(HostNetworkError) -> Link? { nil }
   package func link(at index: InterfaceIndex) throws(HostNetworkError) -> Link? { nil }
   package func addresses(of index: InterfaceIndex?) throws(HostNetworkError) -> [IPv4Prefix] { [] }
+  package func addressesByInterface() throws(HostNetworkError) -> [String: [UnderlayAddress]] {
+    [:]
+  }
   package func underlayAddresses(
     of index: InterfaceIndex?
   ) throws(HostNetworkError) -> [UnderlayPrefix] {
@@ -52,6 +55,9 @@ extension IdleHost {
   package func routes(
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> DefaultRouteRole { DefaultRouteRole() }
+  package func routeReplies(
+    through interfaces: [ContainerInterface], isOn: Bool
+  ) throws(HostNetworkError) -> ReplyRoutes? { nil }
   package func secondaryLinks(
     inNamespace id: Int32, excluding weft: [InterfaceIndex]
   ) throws(HostNetworkError) -> SecondaryLinks { SecondaryLinks() }
