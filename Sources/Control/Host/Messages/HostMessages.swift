@@ -48,6 +48,8 @@ package indirect enum FirewallRequest {
   case meshPorts([UInt16])
   /// Replaces the service frontends implemented in nftables.
   case hostFrontends([ServiceFrontend])
+  /// Replaces this host's imports for networks.
+  case imports([FirewallRules.Import])
   /// The backends that can reply through this host without source NAT. Nil masquerades all clients.
   case servers(FirewallRules.NoSNATBackends?)
   /// Replaces the sorted pod addresses for which external clients are not masqueraded.

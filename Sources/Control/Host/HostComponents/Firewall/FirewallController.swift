@@ -63,6 +63,7 @@ package final class FirewallController: Component {
   private var targets: [String: [IPv4Address]] = [:]
   /// The frontends of cluster-wide services.
   private var hostFrontends: [ServiceFrontend] = []
+  private var imports: [FirewallRules.Import] = []
   private var servers: FirewallRules.NoSNATBackends?
   /// The addresses of local pods, as desired and as installed in nftables.
   private var pods: (wanted: [IPv4Address], enforced: [IPv4Address]) = ([], [])
@@ -137,6 +138,9 @@ package final class FirewallController: Component {
     case .localPods(let addresses):
       pods.wanted = addresses
       guard openCount == 0 else { return }
+    case .imports(let all):
+      imports = all
+      guard openCount == 0 else { return }
     case .namesKnown(let known): targets = known
     case .meshPorts(let ports): meshPorts = ports
     }
@@ -193,6 +197,7 @@ package final class FirewallController: Component {
         isGateway: wanted.gateways?.contains($0.address) == true)
     }
     (rules.unrouted, rules.prefix) = (isolated, ipv6Prefix)
+    rules.imports = imports
     // Destination NAT would admit routed clients where the host is no gateway.
     rules.hostFrontends = hostFrontends.removing { [rules] frontend in
       let exposure = frontend.key.address.flatMap(rules.exposure(to:))

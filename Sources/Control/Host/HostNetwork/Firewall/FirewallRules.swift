@@ -73,6 +73,7 @@ package struct FirewallRules: Equatable, Sendable {
   package var publications: [PublishedPort] = []
   /// The frontends of cluster-wide services, with unique keys.
   package var hostFrontends: [ServiceFrontend] = []
+  package var imports: [Import] = []
   /// The sorted addresses of local pods. They reply through this node, so need no source NAT.
   package var localPods: [IPv4Address] = []
   /// The backends that need no source NAT; nil if client addresses are preserved only for pods.
@@ -359,6 +360,7 @@ extension FirewallRules {
     var rules: [NFTRule] =
       servers == nil ? [] : marked.map { $0.then(all: Self.toServer).then(.jump("to_servers")) }
     rules += [NFTRule(.state([.established, .related]), .accept), NFTRule(.wasDNATed, .accept)]
+    rules += importRefusals
     rules += Self.fromDockerBridges.map { NFTRule($0, .toOverlay, .drop) }
     for bridge in Self.defaultBridges + dockerBridges.filter({ !Self.defaultBridges.contains($0) })
     {
@@ -403,7 +405,7 @@ extension FirewallRules {
       return (one.isForOverlay ? toOwn : NFTRule.toHost).then(
         one.transport, .match(.destinationPort, .port(one.port)),
         .dnat(target, port: .value(.port(one.targetPort))))
-    } + hostFrontends.jumps
+    } + importTranslations(forContainers: overlay != nil) + hostFrontends.jumps
   }
 
   /// The source NAT rules. Replies must return through this host, which alone can reverse the DNAT.
@@ -426,6 +428,7 @@ extension FirewallRules {
       rules.append(inwards.then(.return))
     }
     rules += ([NFTRule(.fromOverlay, .toOverlay)] + redirected).map { $0.then(.masquerade) }
+    rules += importedConnections.map { $0.then(.masquerade) }
     return rules
       + ordered.map {
         NFTRule(.fromOverlay, .match(.source, $0.subnet), $0.masquerades ? .masquerade : .return)

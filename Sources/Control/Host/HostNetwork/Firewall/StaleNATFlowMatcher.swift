@@ -11,11 +11,17 @@ struct StaleNATFlowMatcher {
     fileprivate var hostFrontends: [SocketAddress: ServiceFrontend] = [:]
     fileprivate let exposures: [FirewallRules.ExposedAddress]
     fileprivate let prefix: ContainerIPv6Prefix?
+    fileprivate let imports: [IPv4Address: FirewallRules.Import]
 
     var frontends: some Sequence<SocketAddress> { hostFrontends.keys }
 
     init(_ rules: FirewallRules) {
       (exposures, prefix) = (rules.exposures, rules.prefix)
+      // The clients change with every container, and each change would start a sweep.
+      imports = rules.imports.reduce(into: [:]) {
+        $0[$1.prefix.address] = FirewallRules.Import($1.prefix, to: $1.target, besides: [])
+        $0[$1.prefix.address]?.port = $1.port
+      }
       // As in the rules, host-local ports override cluster-wide ones.
       let published: [ServiceFrontend] = rules.publications.reversed().flatMap {
         $0.udpFrontends(in: rules.prefix)
@@ -61,6 +67,10 @@ struct StaleNATFlowMatcher {
   }
 
   func contains(_ flow: ConntrackFlow) -> Bool {
+    if let imported = now.imports[flow.asked.address] {
+      return imported.udpTarget(of: flow.asked.port) != flow.target
+    }
+    if before?.imports[flow.asked.address] != nil { return true }
     let (old, new) = (before.flatMap { entrance(of: flow, $0) }, entrance(of: flow, now))
     let isTranslated = flow.target != flow.asked
     if let new {
