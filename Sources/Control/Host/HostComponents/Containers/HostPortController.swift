@@ -341,6 +341,9 @@ extension HostPortController {
 
   package var interfaceName: String { pair?.host.name ?? "" }
 
+  /// weft0, or nil while it is missing.
+  package var link: Link? { pair?.host }
+
   /// Whether weft0 existed before this daemon started.
   package var wasReused: Bool { pair?.wasReused == true }
 
