@@ -63,6 +63,21 @@ import Testing
     #expect(try hears("cache", from: shop, in: registry) == "10.40.0.11")
   }
 
+  @Test func anImportResolvesOnlyInItsNetwork() throws {
+    var registry = try registry()
+    let prefix = try #require(IPv4Prefix("10.40.0.80/24"))
+    registry.setImports(["nas": [prefix], "cache": [prefix]])
+    for name in ["nas", "nas.weave.local"] {
+      #expect(try hears(name, from: shop, in: registry) == "10.40.0.80")
+      #expect(try hears(name, from: blog, in: registry) != "10.40.0.80")
+      #expect(try hears(name, from: usual, in: registry) != "10.40.0.80")
+    }
+    #expect(try hears("cache.weave.local", from: shop, in: registry) == "10.40.0.80")
+    #expect(try hears("cache", from: blog, in: registry) == "10.41.0.11")
+    registry.setImports([:])
+    #expect(try hears("cache", from: shop, in: registry) == "10.40.0.11")
+  }
+
   @Test func aPreferredAliasHidesOthersOnlyFromShortQueriesOfItsNetwork() throws {
     var registry = try registry()
     try registry.add("db.weave.local", address("10.41.0.14"), for: "second")

@@ -194,6 +194,7 @@ package final class DNSController: Component {
       listen()
     case .serviceAddressesChanged(let changes):
       // Services of labels, named NAME@SUBNET, arrive as `DNSControlRequest.networkService`.
+      // Imports are named likewise, and arrive as `DNSControlRequest.imports`.
       registry.setOverrides(changes.filter { !$0.key.contains("@") }.mapValues { $0?.address })
     case .configured:
       isRestoring = false
@@ -213,6 +214,9 @@ package final class DNSController: Component {
     case .inNamespace(let number, let name): resolverClients.setNamespace(number, behind: name)
     case .networkService(let name, let subnet, let address, let replicas):
       registry.setOverride(name, in: subnet, to: address, replicas: replicas)
+      publish()
+    case .imports(let addresses):
+      registry.setImports(addresses)
       publish()
     case .egressPolicies(let policies):
       guard policies != egressPolicies else { return }

@@ -34,6 +34,28 @@ extension NameRegistry {
     refreshTable()
   }
 
+  /// Replaces the names, relative to the zone, that only the networks of their addresses resolve.
+  public mutating func setImports(_ addresses: [String: [IPv4Prefix]]) {
+    for (hostname, prefixes) in imports {
+      changedNames.insert(hostname)
+      for address in prefixes.map(\.address) where overrideOfAddress[address] == hostname {
+        overrideOfAddress[address] = nil
+        changedAddresses.insert(address)
+      }
+    }
+    imports = [:]
+    for (name, prefixes) in addresses {
+      let hostname: String = "\(name).\(table.zone.domain)".lowerCasedName
+      imports[hostname] = prefixes.sorted { $0.address < $1.address }
+      changedNames.insert(hostname)
+      for address in prefixes.map(\.address) {
+        overrideOfAddress[address] = hostname
+        changedAddresses.insert(address)
+      }
+    }
+    refreshTable()
+  }
+
   /// Makes an existing record hide the name's other addresses from its own network's queries for
   /// the short name.
   public mutating func prefer(_ prefix: IPv4Prefix, of hostname: String) {
@@ -59,11 +81,12 @@ extension NameRegistry {
     changedNames.insert(hostname)
   }
 
-  /// Returns the lower-case names, without the zone, of the services in a subnet.
+  /// Returns the lower-case names, without the zone, of the services and imports in a subnet.
   public func serviceNames(in subnet: IPv4Prefix) -> Set<String> {
     let global = overrides.lazy.filter { subnet.contains($1) }.map(\.key)
     let local = networkOverrides.lazy.filter { $1[subnet] != nil }.map(\.key)
-    return relative(Array(global) + Array(local))
+    let imported = imports.lazy.filter { $1.contains { $0.subnet == subnet } }.map(\.key)
+    return relative(Array(global) + Array(local) + Array(imported))
   }
 
   /// Returns the lower-case names, without the zone, of the containers in a subnet on all hosts.
@@ -76,6 +99,20 @@ extension NameRegistry {
   private func relative(_ hostnames: [String]) -> Set<String> {
     let suffix: String = ".\(table.zone.domain)".lowerCasedName
     return Set(hostnames.filter { $0.hasSuffix(suffix) }.map { String($0.dropLast(suffix.count)) })
+  }
+
+  /// Adds a name's imports, which replace its other addresses in their networks.
+  func addingImports(to addresses: [NameAddress], of hostname: String) -> [NameAddress] {
+    guard let prefixes: [IPv4Prefix] = imports[hostname] else { return addresses }
+    // The whole range contains other networks, which keep their own containers of that name.
+    let hidden: [IPv4Prefix] = prefixes.filter { !table.zone.ranges.contains(where: $0.covers) }
+    let imported: [NameAddress] = prefixes.map {
+      NameAddress(address: $0.address, isLocal: true, scope: .confined, preferredLength: $0.length)
+    }
+    let others: [NameAddress] = addresses.filter { one in
+      !hidden.contains { $0.contains(one.address) }
+    }
+    return Array((imported + others).prefix(NameTable.addressesMax))
   }
 
   func adjusted(_ addresses: [NameAddress], of hostname: String) -> [NameAddress] {

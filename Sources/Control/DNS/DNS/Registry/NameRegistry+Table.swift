@@ -84,7 +84,7 @@ extension NameRegistry {
   }
 
   private mutating func refresh(_ name: DomainName, _ hostname: String) {
-    let addresses = adjusted(addresses(of: hostname), of: hostname)
+    let addresses = addingImports(to: adjusted(addresses(of: hostname), of: hostname), of: hostname)
     let wasThere = table.hasAddresses(name)
     if !addresses.isEmpty {
       let balancing = balancing.rules[hostname]?.balancing ?? .random

@@ -55,6 +55,8 @@ public struct NameRegistry: Sendable {
   var overrideOfAddress: [IPv4Address: String] = [:]
   /// Local records that take precedence only within one subnet, by hostname and subnet.
   var networkOverrides: [String: [IPv4Prefix: NetworkOverride]] = [:]
+  /// The addresses of imported names, each with the prefix length of its network.
+  var imports: [String: [IPv4Prefix]] = [:]
   /// By hostname, the addresses of aliases taken over from Docker, with their prefix lengths.
   var preferredAddresses: [String: [IPv4Address: UInt8]] = [:]
   /// By the hostname of a Docker container's short ID, the number of live entries of each address.

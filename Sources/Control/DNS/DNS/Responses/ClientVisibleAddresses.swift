@@ -58,12 +58,14 @@ struct ClientVisibleAddresses {
     } else {
       return nil
     }
+    guard places.isEmpty || places.contains(where: { contains($0, of: record) }) else { return nil }
   }
 
   /// Returns nil if the name has no address in `subnet`.
   init?(of record: PackedRecord, in subnet: IPv4Prefix, for client: DNSClientProfile) {
     guard record.hasAddress(in: subnet) else { return nil }
     (self.client, isStrict, kind) = (client, false, Self.kind(of: record, in: subnet, for: client))
+    guard (0..<record.count).contains(where: { contains($0, of: record) }) else { return nil }
   }
 
   private static func firstSubnet(
@@ -94,6 +96,11 @@ struct ClientVisibleAddresses {
   /// Whether the record's address at `index` is selected.
   func contains(_ index: Int, of record: PackedRecord) -> Bool {
     if isIPv6, record.scope(index) == .outside { return false }
+    if record.scope(index) == .confined {
+      guard !isIPv6, client.networks.isEmpty || record.isPreferred(index, by: client) else {
+        return false
+      }
+    }
     return switch kind {
     case .all: true
     case .reachable:

@@ -43,6 +43,8 @@ struct NameAddress: Hashable, Sendable {
     case common = 1
     /// All clients: the address belongs to an external machine.
     case outside = 2
+    /// Only hosts and the clients on the address's network, also for the full name: an import.
+    case confined = 3
   }
 
   var address: IPv4Address
@@ -50,7 +52,7 @@ struct NameAddress: Hashable, Sendable {
   var weight: UInt16 = NameAddress.defaultWeight
   var isLocal = false
   var scope: Scope = .network
-  /// The network's prefix length if this is a local address of an alias taken from Docker; else 0.
+  /// The network's prefix length for an import, or a local alias taken from Docker; else 0.
   var preferredLength: UInt8 = 0
 
   static let defaultWeight: UInt16 = 1
