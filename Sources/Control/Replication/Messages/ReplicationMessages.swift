@@ -15,6 +15,10 @@ package indirect enum ReplicatorRequest {
   case declared([PortIndex], ContainerDeclaration?)
   /// The virtual IP allocated to the service with this ID by `Effect.allocateService`.
   case serviceAllocated(String, Result<IPv4Prefix, ControlPlaneError>)
+  /// New bodies for this host's `ImportRecord`s, by record name.
+  case importsChanged([String: String])
+  /// Replaces `HostRecord.imports`.
+  case importStates([String: Bool])
   /// The full state from the Kubernetes API server.
   case kubernetes(KubernetesState)
   /// An incremental Kubernetes update and its encoded size in bytes.

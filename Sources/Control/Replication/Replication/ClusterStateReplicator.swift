@@ -67,6 +67,9 @@ package final class ClusterStateReplicator: Component {
   /// The UID of each daemon that this host's broadcasts reach.
   private var peerUIDs: [PeerName: UInt64] = [:]
   private var labelServices: LabelServiceRegistry
+  /// The subnets of each network that an import can name; nil until known.
+  private var networks: [String: [IPv4Prefix]]?
+  private var importStates: [String: Bool] = [:]
   private var unmatchedNames = UnmatchedLabelNames()
   /// The local host's contribution to the view.
   private var base = ClusterView()
@@ -121,6 +124,9 @@ package final class ClusterStateReplicator: Component {
     case .overlayAddresses(let prefixes):
       (base.hostPrefixes, base.own.addresses) = (prefixes, prefixes.map(\.address))
     case .hostMAC(let mac) where keepsSource: base.own.gateway = mac
+    case .networks(let named, let defaultSubnet):
+      networks = named.merging([ImportRequest.defaultNetwork: [defaultSubnet]]) { $1 }
+      guard !documents.imports.isEmpty else { return }
     case .configured where !localContainers.isComplete: localContainers.complete(&outbox)
     case .configured(let options): guard labelServices.configure(options) else { return }
     default: return track(event, at: now, &outbox)
@@ -138,6 +144,10 @@ package final class ClusterStateReplicator: Component {
       let changed: [Bool] = ports.map { localContainers.declare(declaration, at: $0, &outbox) }
       guard changed.contains(true) else { return }
     case .serviceAllocated(let id, let result): labelServices.finishAllocation(of: id, result)
+    case .importStates(let states): importStates = states
+    case .importsChanged(let bodies):
+      do { try write(.import, bodies, &outbox) } catch { pendingWork.overflow = 60 }
+      return
     case .kubernetes(let state):
       kubernetesSync.begin(at: state.revision, now: now)
       guard changeKubernetes(&outbox, by: { $0.replace(by: state) }) else { return }
@@ -155,6 +165,7 @@ package final class ClusterStateReplicator: Component {
       if view.prefersNearbyReplicas { pendingWork.view.isWanted = true }
       return runPacedUpdates(at: now, &outbox)
     case .peerUIDs(let uids):
+      if uids != peerUIDs, !documents.imports.isEmpty { pendingWork.view.isWanted = true }
       peerUIDs = uids
       let mayHaveMissed: Bool = pendingWork.differenceSecondsLeft > 0 && !allReadDifferences
       guard mayHaveMissed || base.own.differenceReader != uids[name] else { return }
@@ -406,11 +417,14 @@ package final class ClusterStateReplicator: Component {
     base.own.nodeAddresses = base.kubernetes?.node?.addresses
     base.own.nodeIPv6Addresses = base.prefix == nil ? nil : base.kubernetes?.node?.ipv6Addresses
     base.own.members = localContainers.identifiedMembers
+    base.own.imports = documents.imports.isEmpty ? nil : importStates
+    base.imports = documents.imports.isEmpty ? ClusterImports() : imports
+    let importSubnets: Set<IPv4Prefix> = base.imports.subnets(servedBy: name)
     base.own.labels = nil
-    if hasLabels {
+    if hasLabels || !importSubnets.isEmpty {
       base.own.labels = labelServices.update(
         labelled: Array(localContainers.labelledMembers.values), hosts: hostEntries,
-        hostPrefixes: base.hostPrefixes,
+        hostPrefixes: base.hostPrefixes, importSubnets: importSubnets,
         created: documents.services, wallClock: dependencies.wallClock(), &outbox)
     }
     pendingWork.hostRecord.isWanted =
@@ -426,6 +440,21 @@ package final class ClusterStateReplicator: Component {
     outbox.send(.clusterViewChanged)
     // This view may have ended the last service of labels.
     if !isAwake { renew(&outbox) }
+  }
+
+  private var imports: ClusterImports {
+    let members: [ContainerRecord] = hostEntries.filter { $0.availability == .serving }
+      .flatMap(\.hostRecord.members)
+    var imports = ClusterImports(
+      documents.imports.values, networks: networks, taken: Set(members.flatMap(\.addresses)))
+    // After a downgrade, a host may keep the record of its former daemon.
+    for (peer, uid) in peerUIDs where peer != name {
+      let record: HostRecord? = documents.hostRecords[peer]
+      if record?.imports == nil || record?.differenceReader != uid {
+        imports.outdatedHosts.insert(peer)
+      }
+    }
+    return imports
   }
 
   private var hostEntries: [ClusterView.HostEntry] {
@@ -522,7 +551,7 @@ extension ClusterStateReplicator {
   package var isAwake: Bool {
     pendingWork.activeSecondsLeft > 0 || base.kubernetes != nil || !documents.policies.isEmpty
       || documents.services.count > 0 || !base.held.isEmpty || isInDoubt
-      || !documents.reportOnlyPolicies.isEmpty || hasLabels
+      || !documents.reportOnlyPolicies.isEmpty || hasLabels || !documents.imports.isEmpty
   }
 
   private var hasLabels: Bool {

@@ -23,6 +23,9 @@ package struct HostRecord: Codable, Equatable {
   package var gateway: MACAddress?
   /// The host's label-declared services; nil unless some container has service or policy labels.
   var labels: HostLabelRecord?
+  /// Whether the host is the active one, for each `ImportedName.id` that it is able to serve. Nil
+  /// unless the host knows of an import.
+  var imports: [String: Bool]?
   /// The mesh UID of the host's daemon, if that daemon reads a `HostRecordDifference`. After a
   /// downgrade, the stored value no longer matches the daemon's UID.
   var differenceReader: UInt64?
@@ -69,6 +72,7 @@ package struct ClusterView: Equatable {
   package var services = ShardedDictionary<String, BalancedService>()
   /// The definitions of the `services` that labels declare, with the same keys.
   package var labelServices: [String: LabelService] = [:]
+  package var imports = ClusterImports()
   /// Nil outside of Kubernetes.
   package var kubernetes: KubernetesObjectCache?
   /// This host's containers.
@@ -156,7 +160,7 @@ package struct ClusterView: Equatable {
 extension [IPv4Prefix] {
   /// Whether a host with these addresses is in `subnet`. An address in a smaller subnet, such as a
   /// named network, gives no route to the rest.
-  func reaches(_ subnet: IPv4Prefix) -> Bool {
+  package func reaches(_ subnet: IPv4Prefix) -> Bool {
     contains { subnet.contains($0.address) && $0.length <= subnet.length }
   }
 }

@@ -19,6 +19,8 @@ package struct ReplicatedRecord: Codable, Equatable {
     case reportOnly = "report-only-policy"
     /// A `BalancedService`.
     case service
+    /// An `ImportRecord`. Older hosts ignore this kind.
+    case `import`
     /// A `HostRecord`, named after its peer.
     case host
   }
@@ -138,6 +140,7 @@ struct ReplicatedRecords {
   private(set) var policies: [String: NetworkPolicy] = [:]
   private(set) var reportOnlyPolicies: [String: NetworkPolicy] = [:]
   private(set) var services = ShardedDictionary<String, BalancedService>()
+  private(set) var imports: [String: ImportRecord] = [:]
   private(set) var hostRecords: [PeerName: HostRecord] = [:]
   /// The hosts that were not serving when last seen (`ReplicatedRecord.isDown`).
   private(set) var downHosts: Set<PeerName> = []
@@ -156,7 +159,7 @@ struct ReplicatedRecords {
     .reduce(into: GossipDigest()) { $0.insert(1, into: $1) }
   /// Each host record's contribution to the digest.
   private var hostRecordHashes: [PeerName: (hash: UInt64, bucket: UInt8)] = [:]
-  /// The remaining quota of each record kind, in bytes. Services count as policies.
+  /// The remaining quota of each record kind, in bytes. Services and imports count as policies.
   private var room: [ReplicatedRecord.Kind: Int] = [
     .host: hostRecordSizeMax, .policy: ruleSizeMax, .reportOnly: reportOnlySizeMax,
   ]
@@ -322,6 +325,7 @@ struct ReplicatedRecords {
     case .policy: policies[document.name] = nil
     case .reportOnly: reportOnlyPolicies[document.name] = nil
     case .service: services[document.name] = nil
+    case .import: imports[document.name] = nil
     case .host: hostRecords[document.writer] = nil
     }
   }
@@ -341,6 +345,11 @@ struct ReplicatedRecords {
         service.prefix != nil, (try? service.validate()) != nil
       else { return false }
       services[document.name] = service.fromRecord
+    case .import:
+      guard let record = document.value(ImportRecord.self), record.recordName == document.name,
+        record.host == document.writer, record.isValid
+      else { return false }
+      imports[document.name] = record
     case .host:
       guard let hostRecord = document.value(HostRecord.self) else { return false }
       hostRecords[document.writer] = hostRecord
@@ -351,13 +360,19 @@ struct ReplicatedRecords {
 
 extension ReplicatedRecord.Kind {
   /// The kind whose size quota this kind uses.
-  fileprivate var account: ReplicatedRecord.Kind { self == .service ? .policy : self }
+  fileprivate var account: ReplicatedRecord.Kind {
+    self == .service || self == .import ? .policy : self
+  }
 }
 
 extension StoreRecordKind {
   /// Returns the store kind for a `ReplicatedRecord` key.
   static func of(document key: String) -> StoreRecordKind {
-    key.hasPrefix("\(ReplicatedRecord.Kind.reportOnly.rawValue) ") ? .reportOnlyPolicy : .document
+    switch ReplicatedRecord.Kind(rawValue: String(key.prefix { $0 != " " })) {
+    case .reportOnly: .reportOnlyPolicy
+    case .import: .import
+    default: .document
+    }
   }
 }
 

@@ -27,6 +27,7 @@ package struct SavedCluster {
   package init(_ stored: StoredState, from path: String) throws(StoreError) {
     documents = try stored.records(.document, from: path)
       .merging(try stored.records(.reportOnlyPolicy, from: path)) { first, _ in first }
+      .merging(try stored.records(.import, from: path)) { first, _ in first }
     containerIdentities = try stored.records(.labels, from: path)
     restrictions = try stored.records(.restriction, from: path)
     (kubernetes, records) = try KubernetesCachePersistence.read(stored, from: path)

@@ -81,6 +81,8 @@ package indirect enum Event {
 
   /// All overlay addresses that IPAM has allocated to the host itself.
   case hostAddresses([IPv4Prefix])
+  /// The subnets of the usable named networks, by name, and the default subnet.
+  case networks([String: [IPv4Prefix]], defaultSubnet: IPv4Prefix)
   /// The subnets of all named networks outside the allocation range. They do not overlap.
   case outsideSubnets([IPv4Prefix])
   /// Describes the host's routes that overlap such subnets, by subnet. The host's addresses in

@@ -38,6 +38,8 @@ package enum StoreRecordKind: String, Sendable {
   case document
   /// A report-only `ReplicatedRecord`. Older versions would fail on it as a `document`.
   case reportOnlyPolicy = "report-only policy"
+  /// The `ReplicatedRecord` of an import, which is kept apart for the same reason.
+  case `import`
   /// A `ContainerIdentity`, keyed by container MAC address.
   case labels
   /// The directions in which the stored policies restrict a container, keyed by MAC address.

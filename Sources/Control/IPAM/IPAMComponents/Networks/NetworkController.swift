@@ -159,6 +159,9 @@ package final class NetworkController: Component {
     outbox.send(.reservedSubnets(Set(records.flatMap(\.claims).map(\.subnet))))
     outbox.send(.blockedSubnets(Set(blocked.map(\.subnet))))
     outbox.send(.isolatedSubnets(isolatedSubnets))
+    let usable = Dictionary(grouping: reports.filter { $0.state != .blocked }, by: \.name)
+    outbox.emit(
+      .networks(usable.mapValues { $0.map(\.subnet) }, defaultSubnet: chooser.defaultSubnet))
     let current: [SubnetRingID] = table.rings(outside: chooser.range)
     lastCreated = current.reduce(lastCreated) { max($0, $1.created) }
     guard current != rings else { return }

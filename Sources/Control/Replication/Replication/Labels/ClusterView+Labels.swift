@@ -60,6 +60,7 @@ extension ClusterView {
   /// Returns the service that a name means to clients. A service of labels must be in a network of
   /// the clients, or be the only one with that name if the clients are not containers.
   package func serviceName(_ text: String, for clients: [IPv4Address]) -> String? {
+    guard importAddresses(called: text, for: clients).isEmpty else { return nil }
     let name: String = short(text)
     let subnets: [IPv4Prefix] = clients.flatMap { containerEntries[$0]?.member.subnets ?? [] }
     let found: [String] = labelServices.filter {

@@ -68,7 +68,7 @@ struct HostLabelRecord: Codable, Equatable {
   /// Whether the host opens the ports that other hosts' containers request with `weft.publish`.
   var publishesForPeers: Bool
   var services: [LabelService] = []
-  /// The subnets in which the host took an address only to publish ports.
+  /// The subnets in which the host took an address only to publish ports or to import.
   var exposedSubnets: [IPv4Prefix] = []
 }
 

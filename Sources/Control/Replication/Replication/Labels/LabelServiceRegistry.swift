@@ -85,7 +85,8 @@ struct LabelServiceRegistry {
   /// Returns this host's record. `created` are the services of `weft service create`.
   mutating func update(
     labelled: [ContainerRecord], hosts: [ClusterView.HostEntry], hostPrefixes: [IPv4Prefix],
-    created: some Sequence<BalancedService>, wallClock: Int, _ outbox: inout EventOutbox
+    importSubnets: Set<IPv4Prefix> = [], created: some Sequence<BalancedService>, wallClock: Int,
+    _ outbox: inout EventOutbox
   ) -> HostLabelRecord {
     let (earlier, announced): ([String: DeclaredService], [LabelService]) =
       (
@@ -123,7 +124,9 @@ struct LabelServiceRegistry {
     collectReplicaEntries(of: hosts)
     planServices(beside: created)
     if let local = hosts.first(where: \.isLocal) {
-      trackExposure(of: local.hostRecord, at: hostPrefixes, beside: created, &outbox)
+      trackExposure(
+        of: local.hostRecord, at: hostPrefixes, importSubnets: importSubnets, beside: created,
+        &outbox)
     }
     record.services = own.sorted { $0.key < $1.key }.map(\.value)
     record.isActive = !labelled.isEmpty || !own.isEmpty
@@ -236,12 +239,12 @@ struct LabelServiceRegistry {
       && (record.publishesForPeers || own[id]?.published.contains(entry) == true)
   }
 
-  /// `LoadBalancerController` exposes a publishing host. This gives the address back.
+  /// A host that publishes or imports is exposed on demand. This gives the address back.
   private mutating func trackExposure(
-    of host: HostRecord, at prefixes: [IPv4Prefix], beside created: some Sequence<BalancedService>,
-    _ outbox: inout EventOutbox
+    of host: HostRecord, at prefixes: [IPv4Prefix], importSubnets: Set<IPv4Prefix>,
+    beside created: some Sequence<BalancedService>, _ outbox: inout EventOutbox
   ) {
-    var needed: Set<IPv4Prefix> = Set(
+    var needed: Set<IPv4Prefix> = importSubnets.union(
       balancedServices.filter { !$0.publish.isEmpty }.compactMap { $0.prefix?.subnet })
     record.exposedSubnets += needed.subtracting(record.exposedSubnets).filter {
       !prefixes.reaches($0)

@@ -3,7 +3,7 @@
 package import Inet
 import Policy
 
-/// A name in a label, which means containers of one network.
+/// A name in a label, which means containers or an import of one network.
 package struct ScopedName: Hashable {
   /// A container's name, which is looked up only within `subnet`.
   let text: String
@@ -27,6 +27,10 @@ extension ClusterView {
             prefix.address)
         }
       }
+    }
+    for one in imports.names.values {
+      let prefix: IPv4Prefix = one.address.prefix
+      index[ScopedName(text: one.name, subnet: prefix.subnet), default: []].append(prefix.address)
     }
     return index
   }
