@@ -115,11 +115,13 @@ extension ServiceCommand {
   struct Listing: Encodable {
     /// This host's exported and imported services.
     private let own: [PortForwardReport]
+    private let imports: [ImportReport]
     private var balanced: [BalancedServiceReport] = []
     private var kubernetes: [KubernetesServiceReport] = []
 
     init(_ client: APIClient) throws(APIClientError) {
       own = try client.call(API.listServices)
+      imports = try Self.imports(client)
       do {
         balanced = try client.call(API.listBalancedServices)
         kubernetes = try client.call(API.listKubernetesServices)
@@ -134,8 +136,15 @@ extension ServiceCommand {
       balanced.contains { $0.service.name == name } && !own.contains { $0.service.name == name }
     }
 
+    /// Whether `name` refers to an import for networks. Another host's comes last.
+    func isImport(_ name: String) -> Bool {
+      let isOther: Bool = isBalanced(name) || own.contains { $0.service.name == name }
+      return imports.contains { $0.service.name == name && ($0.local || !isOther) }
+    }
+
     func text(_ client: APIClient) -> String {
       let further: String = TextReport.paragraphs(
+        imports.isEmpty ? "" : TextReport.text(ofImports: imports),
         balanced.isEmpty
           ? ""
           : TextReport.text(
@@ -151,6 +160,7 @@ extension ServiceCommand {
       try list.encode(contentsOf: own)
       try list.encode(contentsOf: balanced)
       try list.encode(contentsOf: kubernetes)
+      try list.encode(contentsOf: imports)
     }
   }
 }

@@ -17,6 +17,7 @@ struct ServiceCommand: ParsableCommand {
         weft service update web --publish 8000:80        publish on every host
         weft service export shop --port 2211 a1:4422     forward a host port to a container
         weft service import db --port 3322 host3:2211    containers reach host3 as db:3322
+        weft service import nas 192.168.1.10 --network shop_default    a whole device
         weft service bind db host4:2211                  change the target
         weft service export far --port 4433 db:3322      export another host's import
         weft service ls
@@ -44,7 +45,7 @@ struct ServiceCommand: ParsableCommand {
     var target: PortForwardDestination
   }
 
-  /// The options of `export` and `import`.
+  /// The options of `export`.
   struct NewService: ParsableArguments {
     @OptionGroup var binding: Binding
 
@@ -78,29 +79,6 @@ struct ServiceCommand: ParsableCommand {
     func run() throws { try service.add(.export) }
   }
 
-  struct Import: ParsableCommand {
-    static let configuration = CommandConfiguration(
-      abstract: "Make an external host reachable from all containers under a service name.",
-      discussion: "The target's name is looked up once, by this host's resolver.")
-
-    @OptionGroup var service: NewService
-
-    func run() throws { try service.add(.import) }
-  }
-
-  struct Bind: ParsableCommand {
-    static let configuration = CommandConfiguration(
-      abstract: "Change a service's target; existing connections are not affected.")
-
-    @OptionGroup var binding: Binding
-    @OptionGroup var connection: APIClientOptions
-
-    func run() throws {
-      try connection.show(
-        API.bindService, (binding.name, binding.target), as: { TextReport.text(ofServices: [$0]) })
-    }
-  }
-
   struct Remove: ParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "rm", abstract: "Remove a service.")
@@ -108,10 +86,17 @@ struct ServiceCommand: ParsableCommand {
     @Argument(help: "The service name.")
     var name: String
 
+    @Option(help: "Remove another host's import for networks, such as that of a lost host.")
+    var host: String?
+
     @OptionGroup var connection: APIClientOptions
 
     func run() throws {
-      if try connection.daemon.withClient(Listing.init).isBalanced(name) {
+      let listing: Listing = try connection.daemon.withClient(Listing.init)
+      if host != nil || listing.isImport(name) {
+        return try connection.show(API.removeImport, (name, host), as: { "\($0.service.name)\n" })
+      }
+      if listing.isBalanced(name) {
         return try connection.show(API.removeBalancedService, name, as: { "\($0.service.name)\n" })
       }
       try connection.show(API.removeService, name, as: { "\($0.service.name)\n" })

@@ -38,7 +38,7 @@ extension HostWorld {
   func run(_ effect: Effect, on machine: Machine, of daemon: Daemon) {
     switch effect {
     case .lookUp, .watchPathMTU, .enforce, .check, .answerChecks, .expose: break
-    case .hide, .allocateService: break
+    case .hide, .allocateService, .allocateImport, .exchangeARP: break
     case .save(let changes, let isAwaited):
       save(changes, areLasting: !isAwaited, on: machine, of: daemon) { [unowned self] problem in
         guard isAwaited else { return }

@@ -12,6 +12,7 @@ internal import Logging
 package import Policy
 internal import PolicyComponents
 internal import Replication
+internal import ServiceComponents
 
 // Policy and label requests. Changes are applied locally and persisted before
 // returning; replication is asynchronous.
@@ -116,6 +117,7 @@ extension ControlPlane {
 extension Dispatcher {
   var clusterProblems: [String] {
     cluster.problems(at: dependencies.clock(), hasFirewall: firewall != nil)
+      + cluster.imports.problems(title: hostName(of:))
   }
 
   var bridgeIsolationProblems: [String] {

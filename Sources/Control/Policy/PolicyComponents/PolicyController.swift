@@ -219,9 +219,12 @@ extension PolicyController {
       from: clients, toExtraHost: question.to, port: port, transport: transport, in: view)
     guard listed.isEmpty else { return listed }
     let service: IPv4Address? = service(called: question.to, for: clients)
+    let imported: [IPv4Address] = view.importAddresses(called: question.to, for: clients)
     let servers: [IPv4Address]
     if let service {
       servers = [service]
+    } else if !imported.isEmpty {
+      servers = imported
     } else if let results = evaluator.answers(
       from: clients, toDomain: question.to, port: port, transport: transport, in: view)
     {

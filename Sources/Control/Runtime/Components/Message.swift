@@ -70,4 +70,8 @@ package indirect enum Effect {
   case hide(IPv4Prefix)
   /// Allocates the address of a service that labels declare.
   case allocateService(String, in: IPv4Prefix)
+  /// Allocates the address of an import. The result goes to `ImportController.finishAllocation`.
+  case allocateImport(String, in: IPv4Prefix)
+  /// Sends ARP packets through weft0. Those about the addresses go to `ImportController.receive`.
+  case exchangeARP([ARPMessage], listeningFor: Set<IPv4Address>)
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Components
+internal import Config
+internal import Inet
 internal import Mesh
 internal import Policy
 internal import PolicyComponents
@@ -20,6 +22,7 @@ final class ClusterComponents {
   let balancer = LoadBalancerController()
   let health = NodeHealthController()
   let checks: HealthChecker
+  let imports: ImportController
 
   init(
     _ options: ControlPlaneOptions, saved: SavedCluster, names: [StoredDNSRecord],
@@ -31,6 +34,9 @@ final class ClusterComponents {
     egress = DomainEgressController(options, saved: saved, dependencies)
     addresses = NodeAddressMonitor(dependencies)
     checks = HealthChecker(dependencies)
+    imports = ImportController(
+      name: options.mesh?.name ?? .unknown, nickname: options.mesh?.nickname ?? "",
+      hasFirewall: options.hasFirewall, dependencies)
   }
 
   func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
@@ -42,6 +48,7 @@ final class ClusterComponents {
     balancer.handle(event, at: now, &outbox)
     health.handle(event, at: now, &outbox)
     checks.handle(event, at: now, &outbox)
+    imports.handle(event, at: now, &outbox)
   }
 
   /// Passes the current cluster view to the components that derive their state from it.
@@ -55,6 +62,7 @@ final class ClusterComponents {
     let changes: [String: BalancedServiceReport?] = balancer.apply(view, &outbox)
     health.apply(view, &outbox)
     checks.apply(view, changes, &outbox)
+    imports.apply(view, &outbox)
   }
 
   /// Nil if there are no policies or services and this host is not a Kubernetes node.

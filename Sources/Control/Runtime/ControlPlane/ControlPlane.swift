@@ -37,6 +37,8 @@ package actor ControlPlane {
   private let startup: StartupParameters
   private var monitors: HostNetlinkMonitors
   private var listening = EventSources()
+  /// Open while this host serves imports.
+  var arpSocket: ARPSocket?
   /// Nil if Weft does not manage the firewall.
   let packetFilter: (any PacketFilter)?
   private(set) var isStopping = false
@@ -192,7 +194,8 @@ package actor ControlPlane {
     // and on the NAT rules.
     let forwardsToServices: Bool =
       !dispatcher.hostPort.exposedAddresses.isEmpty
-      && (dispatcher.cluster.balancer.count > 0 || dispatcher.firewall?.services.isEmpty == false)
+      && (dispatcher.cluster.balancer.count > 0 || dispatcher.firewall?.services.isEmpty == false
+        || !dispatcher.cluster.imports.requiredSubnets.isEmpty)
     await end(
       keepsAttachments: keepsAttachments,
       keepsHostPair: keepsAttachments
@@ -223,6 +226,7 @@ package actor ControlPlane {
     isStopping = true
     startGate = nil
     listening.watcher?.stop()
+    arpSocket = nil
     listening.health?.serve([:]) { _ in }
     for continuation in waiting.values { continuation.resume(returning: .failure(.stopping)) }
     waiting = [:]
@@ -405,6 +409,8 @@ package actor ControlPlane {
     case .expose(let subnet): Task { await expose(forServicesIn: subnet) }
     case .hide(let subnet): Task { await hide(forServicesIn: subnet) }
     case .allocateService(let id, let subnet): Task { await allocate(service: id, in: subnet) }
+    case .allocateImport(let owner, let subnet): Task { await allocate(import: owner, in: subnet) }
+    case .exchangeARP(let messages, let addresses): exchangeARP(messages, listeningFor: addresses)
     case .grant(let number, let result):
       waiting.removeValue(forKey: number)?.resume(returning: result)
     }

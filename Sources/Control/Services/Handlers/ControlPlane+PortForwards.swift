@@ -22,6 +22,7 @@ extension ControlPlane {
     let service = try await resolved(request)
     try requireFirewall().check(service)
     try dispatcher.cluster.balancer.checkRoom(for: service)
+    try dispatcher.cluster.imports.checkRoom(forName: service.name, isLocal: true)
     try checkPortUnbound(port: service.port, isUDP: service.transport == .udp)
     if dispatcher.hostPort.exposedAddresses.isEmpty {
       _ = try await assignHostAddresses(.forOwnUse())
@@ -89,6 +90,14 @@ extension ControlPlane {
       try dispatcher.checkNames([name])
       return request
     }
+    var service = request
+    service.target.host = "\(try await address(ofMachine: name))"
+    return service
+  }
+
+  /// Returns the address of an import's target, from the host's resolver if necessary.
+  func address(ofMachine name: String) async throws(ControlPlaneError) -> IPv4Address {
+    if let address = IPv4Address(name) { return address }
     let addresses = await onThread { [host = dependencies.host] in host.addresses(ofName: name) }
     guard let address = addresses.compactMap(\.ipv4).first(where: \.isUnicast) else {
       throw .request(
@@ -96,9 +105,7 @@ extension ControlPlane {
           "\(name) does not resolve to the address of another machine", field: "target",
           accepted: PortForwardDestination.accepted))
     }
-    var service = request
-    service.target.host = "\(address)"
-    return service
+    return address
   }
 
   /// Registers each import's name in DNS with the host's overlay addresses.

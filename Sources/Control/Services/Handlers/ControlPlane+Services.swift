@@ -21,17 +21,11 @@ extension ControlPlane {
       var report: BalancedServiceReport = report
       for (index, replica) in report.replicas.enumerated() {
         report.replicas[index].host = view.containerEntries[replica.address].flatMap {
-          $0.isLocal ? dispatcher.options.mesh?.nickname : hostName(of: $0.peer)
+          $0.isLocal ? dispatcher.options.mesh?.nickname : dispatcher.hostName(of: $0.peer)
         }
       }
       return report
     }
-  }
-
-  private func hostName(of peer: PeerName) -> String {
-    var host: PeerReference = dispatcher.reference(to: peer)
-    if host.nickname.isEmpty { host.nickname = dispatcher.addresses?.nickname(of: peer) ?? "" }
-    return host.title
   }
 
   package func balancedService(_ name: String) throws(ControlPlaneError) -> BalancedServiceReport {
@@ -44,6 +38,7 @@ extension ControlPlane {
   ) async throws(ControlPlaneError) -> BalancedServiceReport {
     try await activateReplication()
     try dispatcher.check(service)
+    if isNew { try dispatcher.cluster.imports.checkRoom(forName: service.name) }
     for one in service.publish { try checkPortUnbound(port: one.port, isUDP: one.isUDP) }
     if isNew, (try? balancedService(service.name)) == nil {
       try await create(service)
@@ -131,6 +126,12 @@ extension ControlPlane {
 }
 
 extension Dispatcher {
+  func hostName(of peer: PeerName) -> String {
+    var host: PeerReference = reference(to: peer)
+    if host.nickname.isEmpty { host.nickname = addresses?.nickname(of: peer) ?? "" }
+    return host.title
+  }
+
   /// Throws if the service conflicts with a cluster-wide or host-local service.
   func check(_ service: BalancedService) throws(ControlPlaneError) {
     try cluster.balancer.check(service)

@@ -3,7 +3,8 @@
 @_exported public import APICore
 
 // The requests, reports and text of services: a `BalancedService` has replicas on any host, and a
-// `PortForwardRequest` exports or imports one port of this host.
+// `PortForwardRequest` exports or imports one port of this host. An `ImportRequest` imports for
+// some networks.
 
 extension API {
   package static let listServices = APIRequest<Void, [PortForwardReport]>(

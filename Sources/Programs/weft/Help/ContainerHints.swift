@@ -54,6 +54,7 @@ enum ContainerHints {
     let others: [String] =
       ((try? client.call(API.listPeers)) ?? []).map(\.nickname)
       + ((try? client.call(API.listBalancedServices)) ?? []).map(\.service.name)
+      + ((try? client.call(API.listImports)) ?? []).map(\.service.name)
     for word in words where !others.contains(word) && !others.contains(index.short(word)) {
       guard let hint: String = hint(for: word, in: index, others: others),
         !index.containers(withID: word).isEmpty || client.locate(word).isEmpty
