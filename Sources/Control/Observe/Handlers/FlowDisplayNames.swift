@@ -91,10 +91,19 @@ package struct FlowDisplayNames: Sendable {
     view.containerEntries[address]?.member.prefixes ?? []
   }
 
-  /// Returns the name of the Weft or Kubernetes service at an address.
+  /// Returns the name of the Weft or Kubernetes service, or the import, at an address.
   package func service(at address: IPv4Address) -> String? {
     view.services.first { $0.prefix?.address == address }?.name
-      ?? view.kubernetes?.serviceName(at: address)
+      ?? view.kubernetes?.serviceName(at: address) ?? view.imports.name(at: address)?.id
+  }
+
+  package func importName(at address: IPv4Address) -> String? {
+    view.imports.name(at: address)?.name
+  }
+
+  /// Returns the addresses that an imported name has in the networks of a client.
+  package func importAddresses(called text: String, by client: String) -> [IPv4Address] {
+    view.importAddresses(called: text, for: addresses(called: client))
   }
 
   /// Resolves a user-supplied address, DNS name, pod name or local container name.

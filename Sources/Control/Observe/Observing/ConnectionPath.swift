@@ -215,7 +215,7 @@ struct ConnectionPath {
   func checkServer(
     port: UInt16, transport: UInt8, wasAnswered: Bool, _ diagnosis: inout ConnectivityDiagnosis
   ) -> Bool {
-    if !server.isKnown, isServerOnLink {
+    if !server.isKnown, isServerOnLink, labels.importName(at: server.party.address) == nil {
       diagnosis.add(
         local.knowsAllContainers && !wasAnswered ? .problem : .note, "name",
         "no known container, host or service has \(server.address); see `weft ps` on its host")

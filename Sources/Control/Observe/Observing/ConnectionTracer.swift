@@ -64,7 +64,8 @@ struct ConnectionTracer {
       service = report
     }
     var pairs: [PolicyTestResult] = []
-    for server in service == nil && !isExtraHost ? await resolve(to) : [to] {
+    let isImport: Bool = !labels.importAddresses(called: to, by: from).isEmpty
+    for server in service == nil && !isExtraHost && !isImport ? await resolve(to) : [to] {
       for client in forwarder == nil ? await resolve(from) : [from] {
         pairs += try await test(from: client, to: server, port: port)
       }
@@ -129,6 +130,12 @@ struct ConnectionTracer {
     let path = ConnectionPath(
       client: forwarder.map { hostEnd(facing: frontend ?? server) ?? $0 } ?? sender, server: server,
       labels: labels, local: local)
+    if labels.importName(at: pair.to.address) != nil {
+      let isInNetwork: Bool = diagnosis.record(
+        imports: await control.importReports(), at: pair.to, transport: transport,
+        from: client.title, in: client.subnets)
+      guard isInNetwork else { return }
+    }
     path.checkRoutes(through: frontend, &diagnosis)
     let result: PolicyTestResult = effective(
       pair, from: client, to: server, isForwarded: forwarder != nil)

@@ -36,6 +36,7 @@ extension FlowDisplayNames {
       let service: Substring? = isEgress ? flow.service?.name?.prefix { $0 != "@" } : nil
       name =
         declaration(at: peer.address)?.names.first ?? peer.names?.first ?? service.map(String.init)
+        ?? importName(at: peer.address)
     }
     let suffix: String = flow.transport == "tcp" ? "" : "/\(flow.transport)"
     return (name ?? peer.ipv6.map { "[\($0)]" } ?? "\(peer.address)")

@@ -71,13 +71,13 @@ struct FlowEnricher {
     let ipv6: IPv6Address? = flow.ipv6Service ?? flow.server.ipv6
     if let ipv6 { asked.address = flowLabels.embedded(in: ipv6) }
     let name: String? = ipv6.map(flowLabels.service) ?? flowLabels.service(at: asked.address)
-    if flow.service != nil || name != nil {
+    if flow.service != nil || name != nil && flowLabels.importName(at: asked.address) == nil {
       report.service = FlowReport.Service(name: name, at: asked)
       report.service?.ipv6 = ipv6
     }
     if report.server.kind == .other {
       let address = flow.server.ipv6.map { UnderlayAddress($0) } ?? UnderlayAddress(server.address)
-      report.server.name = flowLabels.domain(of: address, for: key.client)
+      report.server.name = flowLabels.domain(of: address, for: key.client) ?? report.server.name
     }
     if let query { (report.transport, report.server.name) = (FlowReport.queryTransport, query) }
     let isDenied: Bool = evaluate(&report, key)
@@ -135,7 +135,10 @@ extension FlowDisplayNames {
   /// Identifies the container, pod or host that owns an address.
   func party(at address: IPv4Address) -> FlowReport.Endpoint {
     var party = FlowReport.Endpoint(address: address)
-    guard let owner = owner(of: address) else { return party }
+    guard let owner = owner(of: address) else {
+      party.name = importName(at: address)
+      return party
+    }
     party.host = owner.isLocal ? hostName : owner.peer.map { nicknames[$0] ?? "\($0)" }
     party.local = owner.isLocal
     party.name = owner.isHost ? party.host : owner.name
