@@ -89,6 +89,7 @@ extension ControlPlane {
   /// Assigns the host an address in a service's subnet. The status reports it as missing until
   /// then.
   func expose(forServicesIn subnet: IPv4Prefix) async {
+    guard !isStopping else { return }
     do { _ = try await assignHostAddresses(.forOwnUse([.subnet(subnet)])) } catch {
       dependencies.logger.warning("not exposed", metadata: ["problem": "\(error)"])
     }
