@@ -37,6 +37,8 @@ package actor ControlPlane {
   private let startup: StartupParameters
   private var monitors: HostNetlinkMonitors
   private var listening = EventSources()
+  /// Open while this host serves imports.
+  var arpSocket: ARPSocket?
   /// Nil if Weft does not manage the firewall.
   let packetFilter: (any PacketFilter)?
   private(set) var isStopping = false
@@ -185,6 +187,7 @@ package actor ControlPlane {
   /// Shuts down in reverse order. Attachments are kept if so configured or if a new daemon is
   /// waiting.
   package func stop(forSuccessor isWaiting: Bool = false) async {
+    if !isWaiting, !isStopping { hideFromImports() }
     let keepsAttachments: Bool =
       (dispatcher.options.config.attachments.onStop == .keep || isWaiting)
       && !(isReset && dispatcher.containers.isEmpty)
@@ -192,7 +195,8 @@ package actor ControlPlane {
     // and on the NAT rules.
     let forwardsToServices: Bool =
       !dispatcher.hostPort.exposedAddresses.isEmpty
-      && (dispatcher.cluster.balancer.count > 0 || dispatcher.firewall?.services.isEmpty == false)
+      && (dispatcher.cluster.balancer.count > 0 || dispatcher.firewall?.services.isEmpty == false
+        || !dispatcher.cluster.imports.requiredSubnets.isEmpty)
     await end(
       keepsAttachments: keepsAttachments,
       keepsHostPair: keepsAttachments
@@ -223,6 +227,7 @@ package actor ControlPlane {
     isStopping = true
     startGate = nil
     listening.watcher?.stop()
+    arpSocket = nil
     listening.health?.serve([:]) { _ in }
     for continuation in waiting.values { continuation.resume(returning: .failure(.stopping)) }
     waiting = [:]
@@ -405,6 +410,8 @@ package actor ControlPlane {
     case .expose(let subnet): Task { await expose(forServicesIn: subnet) }
     case .hide(let subnet): Task { await hide(forServicesIn: subnet) }
     case .allocateService(let id, let subnet): Task { await allocate(service: id, in: subnet) }
+    case .allocateImport(let owner, let subnet): Task { await allocate(import: owner, in: subnet) }
+    case .exchangeARP(let messages, let addresses): exchangeARP(messages, listeningFor: addresses)
     case .grant(let number, let result):
       waiting.removeValue(forKey: number)?.resume(returning: result)
     }

@@ -21,17 +21,11 @@ extension ControlPlane {
       var report: BalancedServiceReport = report
       for (index, replica) in report.replicas.enumerated() {
         report.replicas[index].host = view.containerEntries[replica.address].flatMap {
-          $0.isLocal ? dispatcher.options.mesh?.nickname : hostName(of: $0.peer)
+          $0.isLocal ? dispatcher.options.mesh?.nickname : dispatcher.hostName(of: $0.peer)
         }
       }
       return report
     }
-  }
-
-  private func hostName(of peer: PeerName) -> String {
-    var host: PeerReference = dispatcher.reference(to: peer)
-    if host.nickname.isEmpty { host.nickname = dispatcher.addresses?.nickname(of: peer) ?? "" }
-    return host.title
   }
 
   package func balancedService(_ name: String) throws(ControlPlaneError) -> BalancedServiceReport {
@@ -44,6 +38,7 @@ extension ControlPlane {
   ) async throws(ControlPlaneError) -> BalancedServiceReport {
     try await activateReplication()
     try dispatcher.check(service)
+    if isNew { try dispatcher.cluster.imports.checkRoom(forName: service.name) }
     for one in service.publish where one.scope == nil {
       try checkPortUnbound(port: one.port, isUDP: one.isUDP)
     }
@@ -96,6 +91,7 @@ extension ControlPlane {
   /// Assigns the host an address in a service's subnet. The status reports it as missing until
   /// then.
   func expose(forServicesIn subnet: IPv4Prefix) async {
+    guard !isStopping else { return }
     do { _ = try await assignHostAddresses(.forOwnUse([.subnet(subnet)])) } catch {
       dependencies.logger.warning("not exposed", metadata: ["problem": "\(error)"])
     }
@@ -133,6 +129,12 @@ extension ControlPlane {
 }
 
 extension Dispatcher {
+  func hostName(of peer: PeerName) -> String {
+    var host: PeerReference = reference(to: peer)
+    if host.nickname.isEmpty { host.nickname = addresses?.nickname(of: peer) ?? "" }
+    return host.title
+  }
+
   /// Names the hosts that are too old to open the private ports that are meant for them.
   var privatePortProblems: [String] {
     cluster.replicator.hostsWithoutPrivatePorts.compactMap { host in
