@@ -6,7 +6,7 @@ package import FoundationEssentials
 package import HTTPServer
 package import Logging
 import NIOCore
-import NIOHTTP1
+package import NIOHTTP1
 import Posix
 
 /// Serves the HTTP API on a Unix socket.
@@ -30,10 +30,18 @@ package struct ControlServer: Sendable {
     _ service: some ControlService, socketPath: String, logger: Logger,
     onRunning: @escaping @Sendable () async -> Void = {}
   ) {
-    route = APIRequestRouter(service).handler
-    self.socket = SocketFile(path: socketPath)
-    self.logger = logger
-    self.onRunning = onRunning
+    self.init(
+      socketPath: socketPath, logger: logger, onRunning: onRunning,
+      route: APIRequestRouter(service).handler)
+  }
+
+  /// Creates a server for any protocol. `route` must not block.
+  package init(
+    socketPath: String, logger: Logger, onRunning: @escaping @Sendable () async -> Void,
+    route: @escaping @Sendable (HTTPRequestHead) -> RequestHandler
+  ) {
+    (socket, self.logger) = (SocketFile(path: socketPath), logger)
+    (self.onRunning, self.route) = (onRunning, route)
   }
 
   /// Creates a server that answers GET requests, and all others with status 503 and `refusal`.
@@ -42,13 +50,12 @@ package struct ControlServer: Sendable {
     logger: Logger
   ) {
     let routes = APIRequestRouter(service)
-    route = { request in
-      guard request.method != .GET else { return routes.handler(for: request) }
-      return RequestHandler { _ in try .json(ErrorReport(error: refusal), status: 503) }
-    }
-    self.socket = SocketFile(path: socketPath)
-    self.logger = logger
-    onRunning = {}
+    self.init(
+      socketPath: socketPath, logger: logger, onRunning: {},
+      route: { request in
+        guard request.method != .GET else { return routes.handler(for: request) }
+        return RequestHandler { _ in try .json(ErrorReport(error: refusal), status: 503) }
+      })
   }
 
   /// Creates a server for Docker's plugin protocol, whose JSON answers have status 200.
@@ -56,16 +63,13 @@ package struct ControlServer: Sendable {
     socketPath: String, logger: Logger, onRunning: @escaping @Sendable () async -> Void,
     answering answer: @escaping @Sendable (_ path: String, _ body: Data) async -> Data
   ) {
-    route = { request in
+    self.init(socketPath: socketPath, logger: logger, onRunning: onRunning) { request in
       // A body can be long, because Docker lists each published port.
       RequestHandler(bodyLengthMax: 16 << 20) { body in
         guard let body else { return APIResponse(status: 413, contentType: "application/json") }
         return APIResponse(contentType: "application/json", body: await answer(request.path, body))
       }
     }
-    self.socket = SocketFile(path: socketPath)
-    self.logger = logger
-    self.onRunning = onRunning
   }
 
   /// Throws if the socket path is unusable or another daemon is listening on it. Lets the daemon

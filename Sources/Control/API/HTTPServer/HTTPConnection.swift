@@ -141,12 +141,35 @@ final class HTTPConnection: ChannelDuplexHandler {
     idleTimer?.cancel()
     permit.setBusy(true)
     let promise: EventLoopPromise<APIResponse> = channel.eventLoop.makePromise()
-    let task: Task<Void, Never> = promise.completeWithTask { try await handler.respond(body) }
+    let task: Task<Void, Never> = promise.completeWithTask { [channel] in
+      guard let chunks = await handler.stream?() else { return try await handler.respond(body) }
+      try await Self.stream(chunks, headers: handler.headers, to: channel)
+      return .noContent
+    }
     state = .handling(task, promise.futureResult, isCancellable: handler.isCancellable)
     cancelIfAbandoned()
     promise.futureResult.assumeIsolated().whenComplete { [self] result in
       permit.setBusy(false)
       send((try? result.get()) ?? APIResponse(status: 500), to: request, headers: handler.headers)
+    }
+  }
+
+  /// Writes a chunked response, and closes the connection.
+  private static func stream(
+    _ chunks: AsyncStream<Data>, headers: HTTPHeaders, to channel: any Channel
+  ) async throws {
+    defer { channel.close(promise: nil) }
+    try await withTaskCancellationHandler {
+      let head = HTTPResponseHead(version: .http1_1, status: .ok, headers: headers)
+      try await channel.writeAndFlush(OutboundIn.head(head)).get()
+      for await chunk in chunks {
+        try await channel.writeAndFlush(OutboundIn.body(.byteBuffer(ByteBuffer(bytes: chunk))))
+          .get()
+      }
+      try await channel.writeAndFlush(OutboundIn.end(nil)).get()
+    } onCancel: {
+      // A client that does not read would block the write for ever.
+      channel.close(promise: nil)
     }
   }
 

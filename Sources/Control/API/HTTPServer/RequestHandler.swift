@@ -14,6 +14,8 @@ package struct RequestHandler: Sendable {
   var isCancellable: Bool
   /// Handles the request. The body is nil if too long or discarded. Errors result in status 500.
   package let respond: @Sendable (_ body: Data?) async throws -> APIResponse
+  /// Supplies the body in chunks, in place of `respond`. The connection ends with the last chunk.
+  var stream: (@Sendable () async -> AsyncStream<Data>)?
 
   package init(
     headers: HTTPHeaders = [:], bodyLengthMax: Int? = nil, isCancellable: Bool = false,
@@ -21,6 +23,16 @@ package struct RequestHandler: Sendable {
   ) {
     (self.headers, self.bodyLengthMax) = (headers, bodyLengthMax)
     (self.isCancellable, self.respond) = (isCancellable, respond)
+  }
+
+  /// Responds with status 200 and each chunk as it comes, until the client or the server leaves.
+  package static func streaming(
+    headers: HTTPHeaders, _ chunks: @escaping @Sendable () async -> AsyncStream<Data>
+  ) -> Self {
+    // Input that waits unread would hide the client's departure, so the body is read.
+    var handler = Self(headers: headers, bodyLengthMax: 0, isCancellable: true) { _ in .noContent }
+    handler.stream = chunks
+    return handler
   }
 
   package static func text(_ text: String, status: Int, headers: HTTPHeaders = [:]) -> Self {
