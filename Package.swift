@@ -127,8 +127,8 @@ let noAccessChecks: [SwiftSetting] = [
 let folders: [String: [String]] = [
   "Control/API": ["APIClient", "APICore", "APIServer", "HTTP", "HTTPServer"],
   "Control/ContainerRuntimes": [
-    "ContainerRuntimeAPI", "DockerClient", "DockerPlugin", "DockerProxy", "Handlers", "Podman",
-    "Settings",
+    "ContainerRuntimeAPI", "Discovery", "DockerClient", "DockerPlugin", "DockerProxy", "Handlers",
+    "Podman", "Settings",
   ],
   "Control/DNS": [
     "DNS", "DNSAPI", "DNSComponents", "Handlers", "Messages", "NameServer", "Settings",
@@ -424,10 +424,10 @@ let upperLayers: [Target] = [
   module(
     "Observing",
     [
-      "APICore", "APIServer", "CPage", "Components", "Config", "ControlPlane", "DNSAPI", "Flows",
-      "Forwarding", "ForwardingAPI", "HTTPServer", "HostAPI", "IPAMAPI", "Inet", "KubernetesAPI",
-      "Mesh", "MeshAPI", "MeshComponents", "Policy", "Posix", "Queries", "ServiceAPI", "StatusAPI",
-      "Watching", nioCore, nioHTTP1, logging,
+      "APICore", "APIServer", "CPage", "Components", "Config", "ContainerRuntimeAPI",
+      "ControlPlane", "DNSAPI", "Flows", "Forwarding", "ForwardingAPI", "HTTPServer", "HostAPI",
+      "IPAMAPI", "Inet", "KubernetesAPI", "Mesh", "MeshAPI", "MeshComponents", "Policy", "Posix",
+      "Queries", "ServiceAPI", "StatusAPI", "Watching", nioCore, nioHTTP1, logging,
     ]),
   module("APIClient", ["APICore", "HTTP", "Posix"]),
   module(
@@ -437,6 +437,8 @@ let upperLayers: [Target] = [
       "IPAMAPI", "Inet", "Mesh", "MeshAPI", "Posix", "Queries", "ServiceAPI", "StatusAPI", nioCore,
       nioHTTP1, logging,
     ]),
+  module(
+    "Discovery", ["APICore", "ContainerRuntimeAPI", "HTTPServer", "Inet", "Queries", nioHTTP1]),
   module("DockerClient", ["APICore", "HTTP"]),
   module(
     "DockerProxy",
@@ -460,11 +462,11 @@ let upperLayers: [Target] = [
   module(
     "Node",
     [
-      "APICore", "APIServer", "Components", "Config", "ControlPlane", "DNSAPI", "Dataplane",
-      "DockerPlugin", "FastPath", "Forwarding", "ForwardingAPI", "HTTPServer", "HostAPI",
-      "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "Inet", "Membership", "Mesh", "MeshAPI",
-      "Observing", "Podman", "Posix", "Queries", "Routing", "Sealing", "StatusAPI", "Store", "TOML",
-      "Transport", "Tuning", "XDP", logging,
+      "APICore", "APIServer", "Components", "Config", "ContainerRuntimeAPI", "ControlPlane",
+      "DNSAPI", "Dataplane", "Discovery", "DockerPlugin", "FastPath", "Forwarding", "ForwardingAPI",
+      "HTTPServer", "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "Inet",
+      "Membership", "Mesh", "MeshAPI", "Observing", "Podman", "Posix", "Queries", "Routing",
+      "Sealing", "StatusAPI", "Store", "TOML", "Transport", "Tuning", "XDP", nioHTTP1, logging,
     ]),
   module(
     "Workloads",
@@ -626,7 +628,10 @@ let upperTests: [Target] = [
     ["APIClient", "APICore", "IPAMAPI", "Inet", "KubernetesAPI", "Policy", "weft-kube"]),
   tests(
     "DockerProxyTests",
-    ["APICore", "ContainerRuntimeAPI", "DNSAPI", "DockerProxy", "IPAMAPI", "Inet"]),
+    [
+      "APICore", "ContainerRuntimeAPI", "DNSAPI", "Discovery", "DockerProxy", "IPAMAPI", "Inet",
+      "Queries",
+    ]),
   tests("APIClientTests", ["APIClient", "APICore", "HTTP", "MeshAPI"]),
   tests(
     "APITests",
@@ -662,10 +667,10 @@ let upperTests: [Target] = [
 let fuzzTargets = Target.target(
   name: "FuzzTargets",
   dependencies: [
-    "APICore", "CLinux", "Config", "DNS", "Dataplane", "DataplaneTestSupport", "Forwarding", "Gob",
-    "HostNetwork", "Inet", "Membership", "Mesh", "MeshAPI", "Policy", "PolicyComponents", "Queries",
-    "Replication", "Routing", "Sealing", "ServiceComponents", "TOML", "TestSupport", "Transport",
-    "Wire", nioCore,
+    "APICore", "CLinux", "Config", "ContainerRuntimeAPI", "DNS", "Dataplane",
+    "DataplaneTestSupport", "Discovery", "Forwarding", "Gob", "HostNetwork", "Inet", "Membership",
+    "Mesh", "MeshAPI", "Policy", "PolicyComponents", "Queries", "Replication", "Routing", "Sealing",
+    "ServiceComponents", "TOML", "TestSupport", "Transport", "Wire", nioCore,
   ],
   path: "Tests/Fuzz/FuzzTargets", swiftSettings: common)
 

@@ -14,8 +14,10 @@ import Testing
   }
 
   /// A longer list is a deliberate decision.
-  @Test func onlyRecordingAndDiagnosisUseAnotherMethodThanGET() {
+  @Test func onlyRecordingDiagnosisAndListingUseAnotherMethodThanGET() {
     let others = RemoteAccessPolicy.readRequests.filter { $0.method != .get }
-    #expect(others.map(\.path) == ["/flows/recording", "/diagnosis", "/policies/test"])
+    #expect(
+      others.map(\.path)
+        == ["/flows/recording", "/diagnosis", "/policies/test", "/discovery/containers"])
   }
 }

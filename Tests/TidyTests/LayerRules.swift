@@ -50,8 +50,7 @@ enum LayerRules {
         5, .control,
         [
           "APIServer", "APIClient", "DockerPlugin", "DockerClient", "DockerProxy", "Podman",
-          "FastPath",
-          "Observing",
+          "FastPath", "Observing", "Discovery",
         ]
       ),
       (5, .shared, ["Node", "Laboratory", "Workloads"]),

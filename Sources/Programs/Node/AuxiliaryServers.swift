@@ -2,7 +2,9 @@
 
 internal import APIServer
 internal import Config
+internal import ContainerRuntimeAPI
 internal import ControlPlane
+internal import Discovery
 internal import DockerPlugin
 internal import FoundationEssentials
 internal import HTTPServer
@@ -35,9 +37,10 @@ struct AuxiliaryServers {
     Task { await podman.resume() }
     var servers: [(key: String, run: AuxiliaryServer.Run)] = []
     var dockerWatcher: (watcher: ContainerWatcher, settings: String)?
+    var runtimes: [any ContainerSource] = [podman]
+    let directory: String = configuration.api.socket.split(separator: "/").dropLast()
+      .map { "/\($0)" }.joined()
     if let docker = configuration.docker.ifPresent {
-      let directory = configuration.api.socket.split(separator: "/").dropLast().map { "/\($0)" }
-        .joined()
       var driver = DockerPluginDispatcher(control, records: found.records, logger: logger) {
         UInt64.random(in: .min ... .max)
       }
@@ -46,6 +49,7 @@ struct AuxiliaryServers {
         control, driver, called: String(name), records: found.records, engineSocket: docker.engine,
         settings: docker.settingsFile, directory: directory, logger: logger)
       driver.watcher = watcher
+      runtimes.append(watcher)
       dockerWatcher = (watcher, docker.settingsFile)
       servers.append(
         ("docker.engine", { _ in await watcher.run() }))
@@ -66,18 +70,24 @@ struct AuxiliaryServers {
         servers.append((key, run))
       }
     }
+    let queries = QueryExchange(
+      firstID: .random(in: .min ... .max), clock: ContinuousClock(), send: control.sendQueryMessage)
+    let outages = AuxiliaryServerErrors()
+    let environment = DaemonDiscovery(
+      control: control, queries: queries, socketPath: "\(directory)/discovery/docker.sock",
+      outages: outages, limitLog: limitLog, shutdown: shutdown, logger: logger)
+    let discovery = DiscoveryService(
+      networks: configuration.discovery.networks, saved: found.discovery,
+      publisher: ContainerPublisher(runtimes, environment), environment)
     var random = SystemRandomNumberGenerator()
     let service = DaemonService(
       context: RequestContext(control, runtime: dockerWatcher?.watcher), recorder: recorder,
       capturer: PacketCapturer(monitorSettings: monitorSettings, clock: clock, logger: logger),
-      podman: podman,
-      queries: QueryExchange(
-        firstID: .random(in: .min ... .max), clock: ContinuousClock(),
-        send: control.sendQueryMessage),
+      podman: podman, queries: queries, discovery: discovery,
       fastPathBlocker: found.fastPathBlocker,
       pageAccess: configuration.ui.ifPresent.map { WebUIAccess(at: $0.address, random: &random) },
       hostProblems: found.hostProblems, doctor: found.doctor, docker: dockerWatcher,
-      limitLog: limitLog)
+      outages: outages, limitLog: limitLog)
     for case (let key, let address?, let isReadOnly) in [
       ("api.address", configuration.api.address, false),
       ("metrics.address", configuration.metrics.ifPresent?.address, true),
@@ -98,16 +108,19 @@ struct AuxiliaryServers {
       AuxiliaryServer(key: $0, outages: service.outages, logger: logger, serve: $1).run
     }
     all.append { await recorder.run() }
-    all.append { [service] in await service.serveQueries(logger: logger) }
+    all.append { [service] in
+      await service.serveQueries(logger: logger) { await discovery.invalidate($0) }
+    }
+    all.append { await discovery.run() }
   }
 }
 
 /// A non-essential server that is restarted on failure instead of stopping the daemon.
-private struct AuxiliaryServer: Sendable {
+struct AuxiliaryServer: Sendable {
   /// Serves until cancelled, calling `onRunning` once clients can connect.
   typealias Run = @Sendable (_ onRunning: @escaping @Sendable () -> Void) async throws -> Void
 
-  /// The configuration key of the listen address.
+  /// The listen address, or its configuration key.
   let key: String
   let outages: AuxiliaryServerErrors
   let logger: Logger

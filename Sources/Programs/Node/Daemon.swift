@@ -6,6 +6,7 @@ internal import Components
 package import Config
 internal import ControlPlane
 internal import Dataplane
+internal import Discovery
 internal import Dispatch
 internal import DockerPlugin
 internal import FastPath
@@ -204,6 +205,8 @@ package struct Daemon: Sendable {
       apply: {
         await service.control.reload(controlOptions($0))
         await service.recorder.configure($0.flows)
+        await service.discovery.configure(networks: $0.discovery.networks)
+        if $0.api.peerAccess == .off { await service.discovery.publisher.dismissWatchers() }
       })
   }
 
@@ -219,6 +222,7 @@ package struct Daemon: Sendable {
   /// Start-up state needed by the auxiliary servers.
   struct StartupResults {
     var records = SavedDockerPluginState()
+    var discovery: SavedDiscovery?
     /// Why the configured kernel fast path is unavailable.
     var fastPathBlocker: String?
     var hostProblems: HostProblemMonitor?
@@ -280,7 +284,7 @@ package struct Daemon: Sendable {
       model.tracker.backing =
         engine.kernelTable?.connectionPlace ?? .file(configuration.api.socket + ".connections-1")
       var options = controlOptions(configuration)
-      let kept = openStore(for: &options, &found.records)
+      let kept = openStore(for: &options, &found)
       var random = SystemRandomNumberGenerator()
       try options.enrol(random: &random)
       started = try ControlPlane(
@@ -312,17 +316,18 @@ package struct Daemon: Sendable {
   /// An unwritable store is still read, so that policies stay in force, and writes are retried. An
   /// unreadable store disables allocation and records the reason in `options`.
   private func openStore(
-    for options: inout ControlPlaneOptions, _ records: inout SavedDockerPluginState
+    for options: inout ControlPlaneOptions, _ found: inout StartupResults
   ) -> (writer: StoreWriter?, contents: ControlPlane.SavedState) {
     guard options.mesh != nil else { return (nil, ControlPlane.SavedState()) }
     let path = configuration.storePath
     do throws(StoreError) {
       let (writer, stored) = try HostReset.openStore(at: path)
       let contents = try ControlPlane.SavedState(stored, from: path)
-      records.networks = try stored.records(.dockerNetwork, from: path)
-      records.containers = try stored.records(.dockerContainer, from: path)
-      records.labels = try stored.records(.dockerLabels, from: path)
-      records.podmanReplicas = try stored.records(.podmanReplica, from: path)
+      found.records.networks = try stored.records(.dockerNetwork, from: path)
+      found.records.containers = try stored.records(.dockerContainer, from: path)
+      found.records.labels = try stored.records(.dockerLabels, from: path)
+      found.records.podmanReplicas = try stored.records(.podmanReplica, from: path)
+      found.discovery = try stored.records(.discovery, from: path)[SavedDiscovery.recordName]
       if configuration.mesh.name == nil, let derived = options.mesh?.name {
         let known: [String: PersistedPeerName] = try stored.records(.identity, from: path)
         options.mesh?.name = keepName(

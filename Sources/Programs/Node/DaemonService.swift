@@ -3,6 +3,7 @@
 internal import Components
 internal import ControlPlane
 internal import DNSAPI
+internal import Discovery
 internal import DockerPlugin
 internal import ForwardingAPI
 internal import HTTPServer
@@ -23,6 +24,7 @@ struct DaemonService: ObservedService {
     RequestContext.routes.served { $0.context },
     ContainerWatcher.routes.served { try $0.watcher() },
     PodmanWatcher.routes.served { $0.podman },
+    DiscoveryService.routes.served { $0.discovery },
     observingRoutes,
     [.on(API.checkHost) { service, _ in await service.doctor?.findings() ?? [] }],
   ].flatMap { (routes: [APIRoute<Self>]) in routes }
@@ -32,6 +34,7 @@ struct DaemonService: ObservedService {
   let capturer: PacketCapturer
   let podman: PodmanWatcher
   let queries: QueryExchange
+  let discovery: DiscoveryService
   /// Why the configured kernel fast path is unavailable.
   let fastPathBlocker: String?
   /// Nil if the web UI is disabled.
@@ -42,7 +45,7 @@ struct DaemonService: ObservedService {
   let doctor: HostCheckRunner?
   /// The container watcher and the path of daemon.json; nil if Docker integration is disabled.
   let docker: (watcher: ContainerWatcher, settings: String)?
-  let outages = AuxiliaryServerErrors()
+  let outages: AuxiliaryServerErrors
   let limitLog: RecentlyLimitedClients
 
   private func watcher() throws(ServiceError) -> ContainerWatcher {
@@ -61,7 +64,7 @@ struct DaemonService: ObservedService {
     report.problems += outages.problems + (await hostProblems?.current() ?? [])
     report.problems += limitLog.problems + (await recorder.problems)
     if await control.isReset { report.problems.append(ControlPlane.resetNotice) }
-    report.problems += await podman.problems()
+    report.problems += await podman.problems() + discovery.problems
     report.docker = docker != nil
     if let docker { report.problems += await docker.watcher.problems(settings: docker.settings) }
     return report

@@ -56,6 +56,7 @@ struct Weft: ParsableCommand {
         subcommands: [
           ServiceCommand.self, PolicyCommand.self, ExposeCommand.self, HideCommand.self,
           DNSLookupCommand.self, DNSAddCommand.self, DNSRemoveCommand.self, DNSBalanceCommand.self,
+          DiscoveryCommand.self,
         ]),
       CommandGroup(
         name: "Troubleshooting",

@@ -70,6 +70,8 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
   case stream
   /// The client and the server of API requests through the mesh.
   case requests
+  /// Requests to the cluster's Docker socket, and the lists that other hosts send for it.
+  case discovery
 
   package func run(_ bytes: [UInt8]) throws {
     switch self {
@@ -104,6 +106,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case .probes: try FuzzTarget.probes(bytes)
     case .stream: try FuzzTarget.stream(bytes)
     case .requests: try FuzzTarget.requests(bytes)
+    case .discovery: try FuzzTarget.discovery(bytes)
     }
   }
 }

@@ -115,7 +115,7 @@ import Testing
         (completeFile + fileWithPorts + fileWithDPDK + fileWithKeys).contains("\(key.name) = "),
         "\(key.dottedName)")
     }
-    #expect(keys.count == 103)
+    #expect(keys.count == 104)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -159,6 +159,7 @@ import Testing
         docker = { plugin = "/run/plugin.sock", engine = '/run/engine.sock', \
         settings = '/d.json', proxy = false, attach_all = false, set_resolver = false, \
         rewrite_inspect = true }
+        discovery.networks = ['web', '10.40.0.0/24']
         store.path = "/var/lib/other.db"
         [[fault]]
         interface = "weft0"
@@ -314,6 +315,9 @@ let completeFile = """
   attach_all = false
   set_resolver = false
   rewrite_inspect = true
+
+  [discovery]
+  networks = ["web", "10.40.0.0/24"]
 
   [firewall]
   enabled = false

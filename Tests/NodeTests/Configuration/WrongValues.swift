@@ -236,6 +236,7 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   "isolation.ether_types": texts("0x8100", "is not an EtherType") + [
     .init("[\"0x05dc\"]", "is not")
   ],
+  "discovery.networks": texts("web", "is not a network's name or subnet"),
   "api.peer_access": words("capture"),
   "api.address": text + [
     .init("\"0.0.0.0:6784\"", "is not on loopback"), .init("\"192.0.2.1:1\"", "is not on loopback"),

@@ -74,6 +74,9 @@ package actor ContainerWatcher {
   /// Descriptions of Docker's networks, by ID.
   var networkDescriptions: [String: NetworkDescription] = [:]
 
+  /// What the watcher keeps for the cluster's Docker socket.
+  var listing = Listing()
+
   /// The maximum number of concurrent reconciliations.
   private static let lookCountMax: Int = 16
 
@@ -115,7 +118,7 @@ package actor ContainerWatcher {
           }
         }
       }
-      await labels.setEngineUp(false)
+      if await labels.setEngineUp(false) { listing.reset() }
     } while (try? await Task.sleep(for: .milliseconds(500))) != nil
     await retries
   }
@@ -140,7 +143,13 @@ package actor ContainerWatcher {
       await handle(signal: signal, to: Self.short(identifier))
       return []
     }
+    if case .exited(let identifier) = updates {
+      listing.stopping[Self.short(identifier)] = nil
+      // Only the listing needs this event; all else follows the disconnection from the networks.
+      return listing.last == nil ? [] : [Self.short(identifier)]
+    }
     await labels.setEngineUp(true)
+    listing.reset()
     await resolver.readSettings()
     // Docker removes a network even if its driver does not respond.
     for network in await networks.identifiers where try await !engine.hasNetwork(network) {
@@ -358,7 +367,7 @@ package actor ContainerWatcher {
     records[short] = record
   }
 
-  /// Runs `body` under the container's FIFO lock.
+  /// Runs `body`, which may change the container, under the container's FIFO lock.
   func withLock<Value: Sendable>(
     of short: String, _ body: () async throws -> Value
   ) async throws -> Value {
@@ -368,6 +377,7 @@ package actor ContainerWatcher {
       await withCheckedContinuation { lockWaiters[short]?.append($0) }
     }
     defer {
+      listing.noteChange()
       if lockWaiters[short]?.isEmpty == false {
         lockWaiters[short]?.removeFirst().resume()
       } else {

@@ -17,6 +17,7 @@ extension DockerClient {
     /// An event occurred for the container with this ID.
     case changed(String)
     case signalled(String, signal: String)
+    case exited(String)
   }
 
   private struct ContainerSummary: Decodable {
@@ -40,14 +41,17 @@ extension DockerClient {
 
     var update: Update? {
       guard let container, DockerName.isIdentifier(container) else { return nil }
-      return Action == "kill"
-        ? .signalled(container, signal: Actor.Attributes?["signal"] ?? "") : .changed(container)
+      return switch Action {
+      case "kill": .signalled(container, signal: Actor.Attributes?["signal"] ?? "")
+      case "die": .exited(container)
+      default: .changed(container)
+      }
     }
   }
 
   private static let filters: String =
     #"{"type":["container","network"],"event":["create","start","destroy","rename","connect","#
-    + #""disconnect","health_status","kill","pause","unpause"]}"#
+    + #""disconnect","health_status","kill","die","pause","unpause"]}"#
 
   /// Inspects a container by name or ID; nil if it does not exist. Docker blocks this call while
   /// the container is starting.

@@ -63,6 +63,8 @@ struct DockerContainer: Decodable, Sendable {
   struct Endpoint: Decodable {
     let IPAddress: String?
     let IPPrefixLen: UInt8?
+    let GlobalIPv6Address: String?
+    let GlobalIPv6PrefixLen: UInt8?
     let NetworkID: String?
     let GwPriority: Int?
     let Aliases: [String]?
@@ -72,6 +74,7 @@ struct DockerContainer: Decodable, Sendable {
     let DriverOpts: [String: String]?
 
     var prefix: IPv4Prefix? { IPv4Prefix("\(IPAddress ?? "")/\(IPPrefixLen ?? 0)") }
+    var ipv6: IPv6Prefix? { IPv6Prefix("\(GlobalIPv6Address ?? "")/\(GlobalIPv6PrefixLen ?? 0)") }
     var withheldAliases: [String] { ServiceAliases.withheld(in: DriverOpts ?? [:]) }
   }
 

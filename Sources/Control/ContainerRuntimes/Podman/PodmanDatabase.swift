@@ -3,6 +3,7 @@
 internal import ContainerRuntimeAPI
 internal import DockerPlugin
 internal import FoundationEssentials
+internal import HostAPI
 internal import Policy
 
 /// Reads a container from podman's files, because `podman inspect` blocks while it starts.
@@ -28,6 +29,23 @@ struct PodmanDatabase: Sendable {
     let netNsCtr: String?
     /// The values of `--add-host`.
     let hostsAdd: [String]?
+    let rootfsImageName: String?
+    /// In the form of RFC 3339.
+    let createdTime: String?
+    /// The transport protocols, by port.
+    let exposedPorts: [String: [String]]?
+    let newPortMappings: [PortMapping]?
+  }
+
+  private struct PortMapping: Decodable {
+    let number: UInt16
+    /// The protocols, separated by commas.
+    let transports: String
+
+    enum CodingKeys: String, CodingKey {
+      case number = "container_port"
+      case transports = "protocol"
+    }
   }
 
   private struct Pod: Decodable {
@@ -44,6 +62,8 @@ struct PodmanDatabase: Sendable {
     let state: Int
     let pid: Int32?
     let runDir: String?
+    /// By network name; each has its `interfaces` by name.
+    let networkStatus: [String: JSONValue]?
   }
 
   /// The names of the host that podman adds to each container's /etc/hosts.
@@ -95,15 +115,7 @@ struct PodmanDatabase: Sendable {
     let isInfra: Bool = container.pause == true
     let own: ContainerDeclaration? = isInfra ? ofPod : Self.declaration(of: container)
     var others: [ContainerDeclaration?] = isInfra ? [] : [ofPod]
-    var (queue, seen): ([String], Set<String>) = ([request.container], [request.container])
-    while let owner = queue.popLast() {
-      for record in try storage.dependants(of: owner) {
-        let user = try JSONCoding.decode(Configuration.self, from: record)
-        guard user.netNsCtr == owner, seen.insert(user.id).inserted else { continue }
-        others.append(Self.declaration(of: user))
-        queue.append(user.id)
-      }
-    }
+    others += try Self.guests(of: request.container, in: storage).map(Self.declaration(of:))
     let name: String = (isInfra ? pod?.name : nil) ?? container.name
     let combined: ContainerDeclaration? = others.compactMap(\.self).reduce(own) {
       ($0 ?? ContainerDeclaration(name: name)).sharingNamespace(with: $1)
@@ -125,6 +137,20 @@ struct PodmanDatabase: Sendable {
     return result
   }
 
+  /// Returns the other containers that use a container's network namespace.
+  private static func guests(of id: String, in storage: PodmanStorage) throws -> [Configuration] {
+    var (queue, seen, guests): ([String], Set<String>, [Configuration]) = ([id], [id], [])
+    while let owner = queue.popLast() {
+      for record in try storage.dependants(of: owner) {
+        let user = try JSONCoding.decode(Configuration.self, from: record)
+        guard user.netNsCtr == owner, seen.insert(user.id).inserted else { continue }
+        guests.append(user)
+        queue.append(user.id)
+      }
+    }
+    return guests
+  }
+
   /// Returns the interface of a bridge network, from the files of netavark or CNI.
   private static func bridge(ofNetwork name: String) -> String? {
     let netavark: JSONValue? = try? JSONValue(file: "/etc/containers/networks/\(name).json")
@@ -133,41 +159,47 @@ struct PodmanDatabase: Sendable {
   }
 
   private static func declaration(of container: Configuration) -> ContainerDeclaration? {
-    let typed: [String] = container.CreateCommand ?? []
-    let image: [String: String]? = imageLabels(of: container)?.filter {
-      !typed.contains("\($0)=\($1)") && !typed.contains("--label=\($0)=\($1)")
-    }
-    return ContainerDeclaration(name: container.name, labels: container.labels ?? [:], image: image)
+    ContainerDeclaration(
+      name: container.name, labels: container.labels ?? [:], image: imageLabels(of: container))
   }
 
   private func reading(
     _ container: Configuration, _ state: State, _ declaration: ContainerDeclaration?,
     from path: String
   ) -> Reading {
-    var log: String = "\(state.runDir ?? container.staticDir)/../healthcheck.log"
-    if let directory = container.healthLogDestination, directory.hasPrefix("/") {
-      log = "\(directory)/\(request.container)-healthcheck.log"
-    }
-    var isPartial: Bool = false
-    var health: ContainerDeclaration.ReplicaState?
-    switch state.state {
-    case State.stopping: health = .stopping
-    case State.paused: health = .failing
-    case State.running where container.healthcheck?.Test?.first ?? "NONE" == "NONE": break
-    case State.running:
-      let status: String? = (try? JSONValue(file: log))?["Status"].string
-      isPartial = status == nil && FileManager.default.fileExists(atPath: log)
-      health = .init(health: status) ?? .starting
-    default: health = .starting
-    }
+    let log: HealthLog = Self.healthLog(of: container, state)
+    let health: ContainerDeclaration.ReplicaState? =
+      switch state.state {
+      case State.stopping: .stopping
+      case State.paused: .failing
+      case State.running:
+        log.status.map { ContainerDeclaration.ReplicaState(health: $0) ?? .starting }
+      default: .starting
+      }
     return Reading(
       declaration: declaration,
       observation: .init(
         declaration, namespaces: [request.netns], process: state.pid ?? 0, health: health),
-      files: [path, "\(path)-wal", log], isPartial: isPartial)
+      files: [path, "\(path)-wal", log.path], isPartial: log.isPartial)
   }
 
-  /// Returns nil if the image is in another store.
+  /// `status` is nil unless the container runs and has a health check.
+  private typealias HealthLog = (path: String, status: String?, isPartial: Bool)
+
+  private static func healthLog(of container: Configuration, _ state: State) -> HealthLog {
+    var path: String = "\(state.runDir ?? container.staticDir)/../healthcheck.log"
+    if let directory = container.healthLogDestination, directory.hasPrefix("/") {
+      path = "\(directory)/\(container.id)-healthcheck.log"
+    }
+    guard state.state == State.running, container.healthcheck?.Test?.first ?? "NONE" != "NONE"
+    else { return (path, nil, false) }
+    let status: String? = (try? JSONValue(file: path))?["Status"].string
+    return (
+      path, status ?? "starting", status == nil && FileManager.default.fileExists(atPath: path)
+    )
+  }
+
+  /// Omits the labels that the command line repeats. Returns nil if the image is in another store.
   private static func imageLabels(of container: Configuration) -> [String: String]? {
     guard let image = container.rootfsImageID, !image.isEmpty else { return [:] }
     let containers: String = container.staticDir.split(separator: "/").dropLast(2)
@@ -176,6 +208,71 @@ struct PodmanDatabase: Sendable {
     let path: String = "/\(containers.dropLast("containers".count))images/\(image)/=\(key)"
     guard let document = try? JSONValue(file: path), document != .object([:]) else { return nil }
     guard case .object(let labels) = document["config"]["Labels"] else { return [:] }
-    return labels.compactMapValues(\.string)
+    let typed: [String] = container.CreateCommand ?? []
+    return labels.compactMapValues(\.string).filter {
+      !typed.contains("\($0)=\($1)") && !typed.contains("--label=\($0)=\($1)")
+    }
+  }
+}
+
+// MARK: - The cluster's Docker socket
+
+extension PodmanDatabase {
+  /// A running container, and the state of its health log.
+  struct Listed {
+    var container: ListedContainer
+    let healthLog: String
+    /// Whether podman has truncated the health log to rewrite it.
+    let isPartial: Bool
+  }
+
+  /// Returns the running containers in the namespaces of these attachments, which are by path.
+  static func list(
+    _ attachments: [String: [AttachmentReport]], in storage: PodmanStorage
+  ) throws -> [Listed] {
+    var listed: [Listed] = []
+    for (path, id) in try storage.namespaceOwners(onlyShared: false) {
+      guard let interfaces = attachments[path], let records = try storage.container(id) else {
+        continue
+      }
+      let networks = try JSONCoding.decode(State.self, from: records.state).networkStatus ?? [:]
+      let endpoints: [ListedContainer.Endpoint] = interfaces.flatMap { attachment in
+        attachment.listedEndpoints(
+          network: networks.first { $1["interfaces"][attachment.interface] != .null }?.key)
+      }
+      for user in try [id] + guests(of: id, in: storage).map(\.id) {
+        guard var one = try running(user, in: storage) else { continue }
+        one.container.endpoints = endpoints
+        listed.append(one)
+      }
+    }
+    return listed
+  }
+
+  private static func running(_ id: String, in storage: PodmanStorage) throws -> Listed? {
+    guard let records = try storage.container(id) else { return nil }
+    let state = try JSONCoding.decode(State.self, from: records.state)
+    guard state.state == State.running else { return nil }
+    let given = try JSONCoding.decode(Configuration.self, from: records.configuration)
+    let exposed: [(UInt16?, [String])] =
+      (given.exposedPorts ?? [:]).map { (UInt16($0), $1) }
+      + (given.newPortMappings ?? []).map {
+        ($0.number, $0.transports.split(separator: ",").map(String.init))
+      }
+    let created: Date? = try? Date(given.createdTime ?? "", strategy: .iso8601)
+    var container = ListedContainer(
+      id: id, name: given.name, image: given.rootfsImageName ?? "",
+      created: Int64(created?.timeIntervalSince1970 ?? 0),
+      ports: exposed.flatMap { number, transports in
+        transports.compactMap { transport in
+          number.map { ListedContainer.Port($0, transport: transport) }
+        }
+      })
+    let all: [String: String] = given.labels ?? [:]
+    let inherited = ContainerDeclaration.imageKeys(of: all, image: imageLabels(of: given) ?? [:])
+    container.labels = all.filter { !inherited.contains($0.key) }
+    let check: HealthLog = healthLog(of: given, state)
+    container.health = check.status.map { ListedContainer.Health(rawValue: $0) ?? .starting }
+    return Listed(container: container, healthLog: check.path, isPartial: check.isPartial)
   }
 }

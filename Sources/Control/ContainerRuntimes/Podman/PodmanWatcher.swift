@@ -26,6 +26,11 @@ package actor PodmanWatcher {
   private var watchedDatabases: Set<String> = []
   /// The containers that no database has, by namespace path.
   private var unread: [String: PodmanLabelsRequest] = [:]
+  /// The health of the containers that were last listed for the Docker socket, by ID.
+  private var listedHealth: [String: ListedContainer.Health] = [:]
+  private var onListChange: (@Sendable () -> Void)?
+  /// Polls the files of the last list.
+  private var listPoller: Task<Void, Never>?
 
   package init(_ control: ControlPlane, saved: [String: PodmanLabelsRequest]) {
     (self.control, replicas, runningReplicas) = (control, ReplicaTracker(control), saved)
@@ -38,11 +43,13 @@ package actor PodmanWatcher {
     for database in PodmanStorage.usualPaths { await applyAll(in: database, onlyShared: false) }
   }
 
+  /// podman names its namespaces like this.
+  private func attachments() async -> [AttachmentReport] {
+    await control.attachmentReports().filter { $0.netns.contains("/netns/netns-") }
+  }
+
   private func applyAll(in database: String, onlyShared: Bool) async {
-    // podman names its namespaces like this.
-    let paths: [String] = await control.attachmentReports().map(\.netns).filter {
-      $0.contains("/netns/netns-")
-    }
+    let paths: [String] = await attachments().map(\.netns)
     guard !paths.isEmpty else { return }
     let owners: [String: String]? = await onThread {
       try? PodmanStorage(path: database, lockSecondsMax: PodmanLabelsRequest.lockSecondsMax)
@@ -85,6 +92,7 @@ package actor PodmanWatcher {
     if let database = reading?.files.first, watchedDatabases.insert(database).inserted {
       Task { await watch(database) }
     }
+    onListChange.take()?()
     guard let reading, let declaration = reading.declaration else { return [:] }
     do throws(ControlPlaneError) {
       guard try await replicas.record(reading.observation, of: request.container) else {
@@ -153,5 +161,57 @@ package actor PodmanWatcher {
     return try await onThread { () throws(ServiceError) in
       try database.read(lockSecondsMax: lockSecondsMax)
     }
+  }
+}
+
+// Lists podman's containers on Weft networks for the cluster's Docker socket.
+extension PodmanWatcher: ContainerSource {
+  /// Polling ends after 10 minutes with a false alarm, so that it cannot outlast the sockets.
+  private static let listPollCountMax: Int = 3000
+
+  package func listedContainers(
+    onChange: @escaping @Sendable () -> Void
+  ) async throws -> [ListedContainer] {
+    listPoller.take()?.cancel()
+    onListChange = onChange
+    let (began, attached) = (Date(), Dictionary(grouping: await attachments(), by: \.netns))
+    guard !attached.isEmpty else { return [] }
+    let databases: Set<String> = watchedDatabases.union(PodmanStorage.usualPaths)
+      .filter(FileManager.default.fileExists(atPath:))
+    var listed: [PodmanDatabase.Listed] = []
+    for path in databases {
+      listed += try await onThread { () throws(ServiceError) -> [PodmanDatabase.Listed] in
+        do {
+          return try PodmanDatabase.list(attached, in: PodmanStorage(path: path, lockSecondsMax: 5))
+        } catch {
+          throw ServiceError(.unavailable, "cannot read podman's containers from \(path): \(error)")
+        }
+      }
+    }
+    let containers: [ListedContainer] = listed.map {
+      var container: ListedContainer = $0.container
+      if $0.isPartial { container.health = listedHealth[container.id] ?? .starting }
+      return container
+    }
+    listedHealth = containers.reduce(into: [:]) { $0[$1.id] = $1.health }
+    let files: [String] =
+      databases.flatMap { [$0, "\($0)-wal"] }
+      + listed.filter { $0.container.health != nil }.map(\.healthLog)
+    if !files.isEmpty { listPoller = Task { await poll(files, readAt: began) } }
+    return containers
+  }
+
+  private func poll(_ files: [String], readAt began: Date) async {
+    let seen: [Date?] = Self.modificationTimes(of: files)
+    // Timestamps are coarse, so a change just before the reading may hide one during it.
+    let isRecent: Bool = seen.contains { $0.map { $0 > began - 0.1 && $0 <= Date() } == true }
+    for _ in 1...Self.listPollCountMax {
+      guard (try? await Task.sleep(for: Self.interval * 2)) != nil, !Task.isCancelled else {
+        return
+      }
+      if isRecent || Self.modificationTimes(of: files) != seen { break }
+    }
+    listPoller = nil
+    onListChange.take()?()
   }
 }

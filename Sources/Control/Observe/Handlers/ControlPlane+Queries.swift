@@ -15,6 +15,10 @@ package struct ClusterHosts: Sendable {
   package let connected: Set<PeerName>
   /// This host, its connected or restarting peers, and hosts that are members or own addresses.
   package let all: [PeerReference]
+  /// The peers that frames reach, also while their daemons are being replaced.
+  package let forwarding: Set<PeerName>
+  /// The peers that have stopped answering under traffic.
+  package let silent: Set<PeerName>
 }
 
 // The mesh as the transport of cluster queries.
@@ -48,7 +52,10 @@ extension ControlPlane {
       nicknames[peer] = current.isEmpty ? nicknames[peer] ?? "" : current
     }
     nicknames[local] = options.mesh?.nickname ?? options.hostName
+    let paths: [PeerName: PeerPath] = dispatcher.peers?.peerPaths ?? [:]
+    let silent: Set<PeerName> = Set(paths.filter { $1 == .silent }.keys)
     return ClusterHosts(
-      local: local, connected: connected, all: nicknames.map(PeerReference.init(name:nickname:)))
+      local: local, connected: connected, all: nicknames.map(PeerReference.init(name:nickname:)),
+      forwarding: Set(paths.keys).subtracting(silent), silent: silent)
   }
 }

@@ -22,14 +22,17 @@ package struct HostFailure: Error, Codable, Equatable, Sendable {
   package static let openMesh = HostFailure(
     .refused,
     "hosts answer only in a mesh that requires keys or a password; see `weft init --help`")
+  /// Also the answer of an earlier version to a request that it does not know.
+  package static let notServed = HostFailure(
+    .refused, "does not serve this request through the mesh; send it to that host's own socket")
   static let timeout = HostFailure(.timeout, "did not answer; check that weftd runs there")
   static let tooSlow = HostFailure(
     .timeout, "did not finish its answer in 25 s; add a filter, or ask fewer hosts")
-  static let tooOld = HostFailure(.tooOld, "too old to answer; upgrade Weft on that host")
+  package static let tooOld = HostFailure(.tooOld, "too old to answer; upgrade Weft on that host")
   static let tooLarge = HostFailure(
     .tooLarge, "the answer is too large; add a filter, or ask fewer hosts")
   static let busy = HostFailure(.busy, "too many queries are in progress; try again")
-  static let unreadable = HostFailure(
+  package static let unreadable = HostFailure(
     .failed, "the answer cannot be read; run the same version of Weft on both hosts")
 
   package init(_ reason: Reason, _ message: String) {

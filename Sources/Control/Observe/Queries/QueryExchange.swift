@@ -40,6 +40,11 @@ package actor QueryExchange {
 
   package func forget(_ peers: [PeerName]) { update { for peer in peers { $0.forget(peer) } } }
 
+  /// Whether a message is the greeting with which a peer's daemon begins after each connection.
+  package static func isGreeting(_ payload: [UInt8]) -> Bool {
+    payload == QueryMessage.hello(wantsReply: true).payload
+  }
+
   /// Handles a message of a known peer. `respond` runs in a new task if a request is admitted.
   package func receive(
     _ payload: [UInt8], from peer: PeerName,

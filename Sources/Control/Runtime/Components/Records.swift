@@ -28,6 +28,8 @@ package enum StoreRecordKind: String, Sendable {
   case dockerLabels = "docker labels"
   /// The `PodmanLabelsRequest` of a running replica, keyed by container ID.
   case podmanReplica = "podman replica"
+  /// One record, with the `SavedDiscovery` of the cluster's Docker socket.
+  case discovery
   /// `ResolverOptions`, keyed by container MAC address.
   case resolver
   /// An `Interception`, keyed by a container's host interface.

@@ -18,6 +18,7 @@ package final class ConfigurationSchema: Sendable {
   package let ipam = IPAMSchema()
   package let dns = DNSSchema()
   package let docker = DockerSchema()
+  package let discovery = DiscoverySchema()
   package let firewall = FirewallSchema()
   package let isolation = IsolationSchema()
   package let metrics = MetricsSchema()

@@ -52,7 +52,8 @@ package final class APISchema: SectionSchema {
     "peer_access", .choice(), default: .read, reload: .always,
     help: """
       What other hosts may ask through a mesh that requires keys or a password. `read`: status, \
-      containers, flows and diagnoses. `capture`: packet captures too. `off`: nothing.
+      containers with their labels, flows and diagnoses. `capture`: packet captures too. `off`: \
+      nothing.
       """)
 }
 

@@ -24,7 +24,10 @@ extension ContainerWatcher {
 
   /// Covers stops that bypass the proxy. Other signals, as for a reload, change nothing.
   func handle(signal: String, to short: String) async {
-    if signal == "9" || signal == known[short]?.stopSignal { _ = await replicas.drain(short) }
+    // A container without a namespace of its own has no state, and is taken to stop on SIGTERM.
+    guard signal == "9" || signal == known[short]?.stopSignal ?? "15" else { return }
+    unlist(stopping: short)
+    _ = await replicas.drain(short)
   }
 
   func applyLabels(of container: DockerContainer) async throws {

@@ -64,7 +64,12 @@ actor DockerLabelReader {
 
   private var hasPolicies: Bool { labelled.values.contains(where: \.hasPolicy) }
 
-  func setEngineUp(_ isUp: Bool) { isEngineUp = isUp }
+  /// Returns whether that is a change.
+  @discardableResult
+  func setEngineUp(_ isUp: Bool) -> Bool {
+    defer { isEngineUp = isUp }
+    return isEngineUp != isUp
+  }
 
   func declaration(
     of container: DockerContainer
@@ -165,7 +170,7 @@ actor DockerLabelReader {
   }
 
   /// Returns nil if the image has been removed.
-  private func labels(ofImage identifier: String) async throws -> [String: String]? {
+  func labels(ofImage identifier: String) async throws -> [String: String]? {
     if let known = labelsByImageID[identifier] { return known }
     guard !identifier.isEmpty,
       let image: Image = try await engine.fetch("/images/\(identifier)/json")

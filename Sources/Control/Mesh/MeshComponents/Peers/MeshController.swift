@@ -525,6 +525,9 @@ package final class MeshController: Component {
     syncForwarding(&outbox)
   }
 
+  /// How frames reach each peer that they can reach.
+  package var peerPaths: [PeerName: PeerPath] { lastEmitted.peerPaths ?? [:] }
+
   /// Updates the routes through gateways, and tells the replicator which peers have a path.
   private func syncPeerPaths(_ outbox: inout EventOutbox) {
     let known: MeshForwardingState = machine.forwarding

@@ -5,7 +5,7 @@ import APIServer
 import ControlPlane
 import Flows
 import FoundationEssentials
-import Inet
+package import Inet
 package import Logging
 import MeshComponents
 import Policy
@@ -37,14 +37,18 @@ extension ObservedService {
   }
 
   /// Handles the query messages of other hosts until the task is cancelled.
-  package func serveQueries(logger: Logger) async {
+  ///
+  /// `onConnect` is called for a peer that has joined, or whose daemon has started anew.
+  package func serveQueries(logger: Logger, onConnect: (PeerName) async -> Void) async {
     let handler = RemoteRequestHandler(self)
     for await item in await control.queryInbox {
       switch item {
       case .peersFound(let peers):
         if await control.isMeshAuthenticated { await queries.greet(peers) }
+        for peer in peers { await onConnect(peer) }
       case .peersLost(let peers): await queries.forget(peers)
       case .message(let payload, let peer):
+        if QueryExchange.isGreeting(payload) { await onConnect(peer) }
         await queries.receive(payload, from: peer) { [control] request in
           let policy = await RemoteAccessPolicy(
             access: control.peerAccess, isMeshAuthenticated: control.isMeshAuthenticated)

@@ -2,6 +2,7 @@
 
 import APICore
 import Config
+import ContainerRuntimeAPI
 import DNSAPI
 import Flows
 import ForwardingAPI
@@ -14,14 +15,15 @@ import StatusAPI
 
 /// Decides which API requests other hosts may send through the mesh.
 struct RemoteAccessPolicy {
-  /// No response may contain a secret. The only side effect is flow recording, which expires.
+  /// No response may contain a secret other than a container's label. The only side effects are
+  /// flow recording and watching for changes, which both expire.
   static let readRequests: [RequestMetadata] = [
     API.status.metadata, API.listMACs.metadata, API.listConnections.metadata,
     API.listPeers.metadata, API.listTargets.metadata, API.allocation.metadata, API.names.metadata,
     API.listAttachments.metadata, API.listHostAttachments.metadata, API.locate.metadata,
     API.listFlows.metadata, API.summarizeFlows.metadata, API.startRecording.metadata,
     API.diagnose.metadata, API.testPolicies.metadata, API.checkHost.metadata,
-    API.pageSnapshot.metadata, API.listPaths.metadata,
+    API.pageSnapshot.metadata, API.listPaths.metadata, API.listContainers.metadata,
   ]
   private static let captureRequests: [RequestMetadata] = [
     API.startCapture.metadata, API.capture.metadata, API.stopCapture.metadata,
@@ -43,12 +45,12 @@ struct RemoteAccessPolicy {
       "set api.peer_access = \"\(needed.rawValue)\" in its configuration file and reload weftd"
     }
     guard isMeshAuthenticated else { return HostFailure.openMesh.message }
+    // This host has asked for the notice, and its response reveals nothing.
+    if isListed(in: [API.noteContainerChange.metadata]) { return nil }
     if isListed(in: Self.readRequests) {
       return access == .off ? "does not answer other hosts; \(advice(.read))" : nil
     }
-    guard isListed(in: Self.captureRequests) else {
-      return "does not serve this request through the mesh; send it to that host's own socket"
-    }
+    guard isListed(in: Self.captureRequests) else { return HostFailure.notServed.message }
     return access == .capture ? nil : "does not allow captures by other hosts; \(advice(.capture))"
   }
 }

@@ -1,0 +1,199 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import APICore
+import ContainerRuntimeAPI
+import Inet
+import Queries
+
+/// The containers of all hosts as one socket knows them, and the schedule of its requests.
+///
+/// Times count from the daemon's start.
+struct ClusterContainers {
+  private struct Host {
+    var nickname: String = ""
+    var presence: DiscoveryHosts.Presence = .absent
+    /// When the host became absent; nil while it is not.
+    var absentSince: Duration?
+    var containers: [ListedContainer] = []
+    var version: String?
+    /// Whether the host has sent its list, or has refused to.
+    var hasAnswered: Bool = false
+    var failure: HostFailure?
+    /// The number of failures in a row.
+    var failureCount: Int = 0
+    /// When to ask next; nil if the request in progress decides.
+    var due: Duration? = .zero
+    var isBeingAsked: Bool = false
+  }
+
+  /// The interval at which a list is verified although no notice has come.
+  static let renewal: Duration = .seconds(300)
+  /// How long an absent host's containers stay listed. Covers the upgrade of a relayed host.
+  private static let absenceMax: Duration = .seconds(4)
+  /// How long a start waits for the hosts of the last list, and for other hosts to connect.
+  private static let patience: (listed: Duration, other: Duration) = (.seconds(45), .seconds(5))
+  /// Leaves room for the queries of users.
+  private static let requestCountMax: Int = 16
+
+  private var hosts: [PeerName: Host] = [:]
+  private var local: PeerName?
+  /// The hosts of the previous daemon's last list; nil if there was none.
+  private let expected: Set<PeerName>?
+  private(set) var networks: [String] = []
+  /// Whether the list is complete enough to be served. Stays true.
+  private(set) var isReady: Bool = false
+  /// Whether `takeChangedList` has something new.
+  private var hasChanged: Bool = true
+
+  init(expecting expected: [PeerName]?) {
+    self.expected = expected.map(Set.init)
+    for name in expected ?? [] { hosts[name] = Host() }
+  }
+
+  /// The hosts that have containers in the list, sorted.
+  var contributors: [PeerName] { hosts.filter { !$1.containers.isEmpty }.keys.sorted() }
+
+  mutating func setNetworks(_ new: [String]) {
+    guard new != networks else { return }
+    (networks, hasChanged) = (new, true)
+    for (name, host) in hosts where name != local {
+      hosts[name]?.containers = host.containers.compactMap { $0.restricted(to: new) }
+      hosts[name]?.version = nil
+      hosts[name]?.due = .zero
+    }
+  }
+
+  /// Asks a host again as soon as possible. Returns false for an unknown host.
+  mutating func invalidate(_ name: PeerName) -> Bool {
+    hosts[name]?.due = .zero
+    return hosts[name] != nil
+  }
+
+  /// Follows the hosts' presence, and returns the requests to send now.
+  mutating func advance(
+    _ cluster: DiscoveryHosts, at now: Duration
+  ) -> [(host: PeerName, request: ContainerListRequest)] {
+    local = cluster.local
+    let known = Dictionary(cluster.all.map { ($0.name, ($0.nickname, $1)) }) { $1 }
+    for name in Set(hosts.keys).union(known.keys) {
+      var host: Host = hosts[name] ?? Host()
+      if let nickname = known[name]?.0, !nickname.isEmpty, nickname != host.nickname {
+        (host.nickname, hasChanged) = (nickname, true)
+      }
+      host.presence = known[name]?.1 ?? .absent
+      if host.presence != .connected { host.due = .zero }
+      host.absentSince = host.presence == .absent ? host.absentSince ?? now : nil
+      let isGone: Bool = host.absentSince.map { now - $0 >= Self.absenceMax } ?? false
+      if isGone { replace(&host, with: [], version: nil) }
+      let isForgotten: Bool = isGone && isReady && known[name] == nil && !host.isBeingAsked
+      hosts[name] = isForgotten ? nil : host
+    }
+    if !isReady {
+      let knowsHosts: Bool = expected != nil || now >= Self.patience.other
+      isReady = knowsHosts && !hosts.contains { isAwaited($0, $1, at: now) }
+    }
+    let due: [PeerName] = hosts.filter {
+      $1.presence == .connected && !$1.isBeingAsked && $1.due.map { $0 <= now } == true
+    }.keys.sorted()
+    let room: Int = Self.requestCountMax - hosts.values.count(where: \.isBeingAsked)
+    return due.prefix(room).map { name in
+      hosts[name]?.isBeingAsked = true
+      hosts[name]?.due = nil
+      let version: String? = hosts[name]?.version
+      return (name, ContainerListRequest(networks: networks, version: version, watcher: local))
+    }
+  }
+
+  private func isAwaited(_ name: PeerName, _ host: Host, at now: Duration) -> Bool {
+    guard !host.hasAnswered else { return false }
+    if host.presence == .connected, host.failure == nil { return true }
+    if name == local || expected?.contains(name) == true { return now < Self.patience.listed }
+    return host.presence != .connected && now < Self.patience.other
+  }
+
+  /// Takes the result of a request from `advance`. A host that fails keeps its last list.
+  mutating func finish(
+    _ name: PeerName, with result: Result<ContainerList, HostFailure>, at now: Duration
+  ) {
+    guard var host: Host = hosts[name] else { return }
+    var delay: Duration = Self.renewal
+    switch result {
+    case .success(let list):
+      (host.hasAnswered, host.failure, host.failureCount) = (true, nil, 0)
+      guard let containers = list.containers else { break }
+      let usable: [ListedContainer] =
+        name == local
+        ? containers
+        : containers.filter(\.isWellFormed).compactMap { $0.restricted(to: networks) }
+      // If the networks have changed meanwhile, the version describes another selection.
+      replace(&host, with: usable, version: host.due == nil ? list.version : nil)
+    case .failure(let failure):
+      host.failure = failure == .notServed ? .tooOld : failure
+      let delayMax: Duration = host.failure == .tooOld ? Self.renewal : .seconds(60)
+      delay = min(.seconds(1 << min(host.failureCount, 9)), delayMax)
+      host.failureCount += 1
+      guard failure.reason == .refused else { break }
+      host.hasAnswered = true
+      replace(&host, with: [], version: nil)
+    }
+    (host.isBeingAsked, host.due) = (false, host.due ?? now + delay)
+    hosts[name] = host
+  }
+
+  private mutating func replace(_ host: inout Host, with new: [ListedContainer], version: String?) {
+    if new != host.containers { hasChanged = true }
+    (host.containers, host.version) = (new, version)
+  }
+
+  /// Returns all containers, this host's first, if the list is ready and may have changed.
+  mutating func takeChangedList() -> [(host: String, containers: [ListedContainer])]? {
+    guard isReady, hasChanged else { return nil }
+    hasChanged = false
+    return sortedHosts.map { (reference(of: $0).title, $0.value.containers) }
+  }
+
+  private var sortedHosts: [(key: PeerName, value: Host)] {
+    hosts.sorted {
+      ($0.key == local ? 0 : 1, $0.value.nickname, $0.key)
+        < ($1.key == local ? 0 : 1, $1.value.nickname, $1.key)
+    }
+  }
+
+  private func reference(of host: (key: PeerName, value: Host)) -> PeerReference {
+    PeerReference(name: host.key, nickname: host.value.nickname)
+  }
+
+  // MARK: Reports
+
+  func count(on network: String) -> Int {
+    hosts.values.flatMap(\.containers).count { $0.endpoints.contains { $0.isOn(network) } }
+  }
+
+  var reports: [DiscoveryReport.Host] {
+    sortedHosts.map { host in
+      let problem: String? =
+        switch host.value.presence {
+        case .absent: HostFailure.disconnected.message
+        case .restarting: "weftd is restarting"
+        case .connected: host.value.failure?.message ?? (host.value.hasAnswered ? nil : "asked")
+        }
+      return .init(reference(of: host), containers: host.value.containers.count, problem: problem)
+    }
+  }
+
+  /// Names the connected hosts that refuse, or fail repeatedly. The mesh reports absent hosts.
+  var problems: [String] {
+    var titles: [String: [String]] = [:]
+    for host in sortedHosts where host.value.presence == .connected {
+      guard let failure = host.value.failure,
+        host.value.failureCount > 1 || failure.reason == .refused
+      else { continue }
+      titles[failure.message, default: []].append(reference(of: host).title)
+    }
+    return titles.map { message, titles in
+      let more: String = titles.count > 8 ? " and \(titles.count - 8) more" : ""
+      let list: String = titles.prefix(8).joined(separator: ", ") + more
+      return "the Docker socket cannot list the containers of \(list): \(message)"
+    }.sorted()
+  }
+}

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import APICore
+import ContainerRuntimeAPI
+import FoundationEssentials
+import Inet
+import Queries
+import Testing
+
+@testable import Discovery
+
+@Suite struct DiscoveryTests {
+  private let a = PeerName(bits: 1)
+  private let b = PeerName(bits: 2)
+  private var cluster = ClusterContainers(expecting: [PeerName(bits: 2)])
+  private var web = ListedContainer(
+    id: String(repeating: "a", count: 64), name: "web-1", image: "box", created: 1, ports: [])
+
+  init() {
+    cluster.setNetworks(["web"])
+    web.labels = ["tier": "front"]
+    web.endpoints = [
+      .init("web", isWeft: true, address: IPv4Prefix("10.40.0.2/24"), ipv6: nil),
+      .init("bridge", isWeft: false, address: IPv4Prefix("172.17.0.2/16"), ipv6: nil),
+    ]
+  }
+
+  /// Lets host b answer if it is asked. Returns the number of containers; nil before a list.
+  private mutating func step(
+    _ seconds: Int, _ presence: DiscoveryHosts.Presence, failure: HostFailure? = nil
+  ) -> Int? {
+    let hosts = DiscoveryHosts(
+      local: a,
+      all: [.init(name: a, nickname: "a"): .connected, .init(name: b, nickname: "b"): presence])
+    for (host, _) in cluster.advance(hosts, at: .seconds(seconds)) {
+      var result = Result<ContainerList, HostFailure>.success(
+        .init(version: "1", containers: host == b ? [web] : []))
+      if let failure, host == b { result = .failure(failure) }
+      cluster.finish(host, with: result, at: .seconds(seconds))
+    }
+    _ = cluster.advance(hosts, at: .seconds(seconds))
+    return cluster.isReady ? cluster.count(on: "web") : nil
+  }
+
+  @Test mutating func aStartWaitsForTheHostsOfTheLastList() {
+    var late = self
+    let counts = [
+      step(0, .absent), step(30, .connected, failure: .unreadable), step(32, .connected),
+    ]
+    #expect(counts == [nil, nil, 1])
+    let list = cluster.takeChangedList()
+    #expect(list?.last?.containers.first?.endpoints.count == 1)
+    let without = [late.step(44, .absent), late.step(45, .absent)]
+    #expect(without == [nil, 0])
+  }
+
+  @Test mutating func containersOutlastARestartButNotAnAbsenceOrARefusal() {
+    let counts = [
+      step(0, .connected), step(1, .restarting), step(90, .connected, failure: .unreadable),
+      step(91, .absent), step(94, .absent), step(95, .absent), step(96, .connected),
+      step(395, .connected, failure: .notServed), step(396, .connected, failure: .notServed),
+      step(397, .connected, failure: .notServed),
+    ]
+    #expect(counts == [1, 1, 1, 1, 1, 0, 1, 1, 0, 0])
+    #expect(cluster.problems.first?.contains("of b: too old") == true)
+  }
+
+  @Test func eachDifferenceIsAnEventThatProxiesFollow() {
+    var (catalog, sick, moved) = (DockerCatalog(), web, web)
+    sick.health = .unhealthy
+    (moved.health, moved.endpoints) = (.unhealthy, [])
+    let actions = [[web], [web], [sick], [moved], []].map {
+      catalog.replace(by: [("b", $0)], at: 0).map(\.action)
+    }
+    #expect(actions == [["start"], [], ["health_status: unhealthy"], ["start"], ["die", "stop"]])
+  }
+
+  @Test(arguments: [
+    (#"{"label":["tier=front","weft.host=b"]}"#, true), (#"{"label":["tier","other"]}"#, false),
+    (#"{"name":{"db":true,"^/?web-1$":true}}"#, true), (#"{"name":["^eb"]}"#, false),
+    (#"{"health":["none"],"network":["web"]}"#, true), (#"{"status":["exited"]}"#, false),
+  ])
+  func filtersSelectAsDockersDo(json: String, isListed: Bool) throws {
+    let socket = DockerSocket { 0 }
+    let request = try DockerRequest(
+      method: "GET", path: "/containers/json", query: "filters=" + json)
+    #expect(throws: DockerRefusal.self) { try socket.respond(to: request) }
+    socket.publish([("b", [web])])
+    #expect(try (socket.respond(to: request).body.count > 2) == isListed)
+  }
+}
