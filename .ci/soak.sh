@@ -9,7 +9,7 @@ mixed_parts=(
   'clients:package:service,released,keys,runtimes' clients:combinations clients:growth:mixed
   clients:{outsiders,restarts,host-network,ipv6-underlay,queries}:release clients:membership:chain
   clients:nat:renewal:release clients:paths:release clients:bridge-parity:upgrade
-  clients:subnets:released
+  clients:subnets:released clients:discovery:release
 )
 # The parts of CI's scripts that CI leaves out, and clients that are slow to set up.
 slow_parts=(
@@ -22,6 +22,7 @@ slow_parts=(
   'clients:mistakes:udp,mtu' clients:{keyed-mesh:encrypted,restarts:lease,names:compose}
   clients:{drops,firewalls,resolvers,prometheus,page,bench-page}
   'clients:accidents:ruleset,docker29'
+  'clients:discovery:states,prometheus,podman,power'
   'clients:nat:renewal:session,renewal:direct,renewal:relayed'
   'clients:paths:cloud:advertise,policer,unnoticed:b,unnoticed:server,blackhole'
 )
