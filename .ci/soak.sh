@@ -9,7 +9,7 @@ mixed_parts=(
   'clients:package:service,released,keys,runtimes' clients:combinations clients:growth:mixed
   clients:{outsiders,restarts,host-network,ipv6-underlay,queries}:release clients:membership:chain
   clients:nat:renewal:release clients:paths:release clients:bridge-parity:upgrade
-  clients:published-ports:release
+  clients:{published-ports,discovery}:release
   clients:{subnets,imports}:released
 )
 # The parts of CI's scripts that CI leaves out, and clients that are slow to set up.
@@ -24,6 +24,7 @@ slow_parts=(
   clients:{drops,firewalls,resolvers,prometheus,page,bench-page}
   'clients:accidents:ruleset,docker29' 'clients:published-ports:exports,sockets,changes'
   'clients:imports:homes,compose,takeover'
+  'clients:discovery:states,prometheus,podman,power'
   'clients:nat:renewal:session,renewal:direct,renewal:relayed'
   'clients:paths:cloud:advertise,policer,unnoticed:b,unnoticed:server,blackhole'
 )
