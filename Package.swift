@@ -233,10 +233,16 @@ let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let arguments = Target.Dependency.product(
   name: "ArgumentParser", package: "swift-argument-parser")
 
+/// Every library, the indirect ones too, at an exact version: `Package.resolved` is not committed,
+/// and a commit must always build the same programs. `make release` checks that none is missing.
 let libraries: [Package.Dependency] = [
-  .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
-  .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
-  .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
+  .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
+  .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
+  .package(url: "https://github.com/apple/swift-nio", exact: "2.101.2"),
+  // SwiftNIO's dependencies.
+  .package(url: "https://github.com/apple/swift-atomics.git", exact: "1.3.0"),
+  .package(url: "https://github.com/apple/swift-collections.git", exact: "1.6.0"),
+  .package(url: "https://github.com/apple/swift-system.git", exact: "1.8.1"),
 ]
 
 let programs: [String] = ["weftd", "weft", "weft-cni", "weft-kube", "pktbench"]
