@@ -17,6 +17,7 @@ struct InviteCommand: ParsableCommand {
 
       EXAMPLES
         weft invite
+        weft invite --install
         weft invite --reusable --expires 7d --note workers > token
         weft invite --address 203.0.113.7
         weft invite list
@@ -33,11 +34,14 @@ struct InviteCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Create an invitation and print its token.",
       discussion: """
-        The token is a secret, and is the only text on standard output. It contains the cluster's \
-        settings and up to three addresses of members, any of which can admit the new host.
+        The token is a secret. It contains the cluster's settings and up to three addresses of \
+        members, any of which can admit the new host. Standard output has only the token, or with \
+        --install only the line. Paste that line or pipe it into a shell: as an argument of ssh or \
+        'sh -c', other users could see the token.
 
         EXAMPLES
           weft invite | ssh host-b weft join
+          weft invite --install | ssh host-b sudo sh
           weft invite --offline --root-key root.key --address host-a.example.com
 
         \(exitCodes)
@@ -64,6 +68,8 @@ struct InviteCommand: ParsableCommand {
     @Flag(help: "Let hosts start a cluster that has no member yet. Implies --offline --reusable.")
     var bootstrap: Bool = false
 
+    @OptionGroup var installLine: InstallLineOptions
+
     @OptionGroup var root: RootKeyOptions
 
     /// In seconds; nil for `never`.
@@ -89,6 +95,7 @@ struct InviteCommand: ParsableCommand {
 
     func run() throws {
       KeyTask.forbidDumps()
+      let scriptURL: String? = try installLine.scriptURL()
       let isOffline: Bool = offline || bootstrap
       var task: KeyTask = try root.task(.invite, isOffline: isOffline)
       let contacts: [(id: String, address: String)] =
@@ -100,6 +107,10 @@ struct InviteCommand: ParsableCommand {
       let result: KeyTask.Result = try task.run()
       if !isOffline { try root.publish(result) }
       let addresses: String = task.invitation.addresses.joined(separator: ", ")
+      let instruction: String =
+        scriptURL == nil
+        ? "Run 'weft join' there and paste this secret token:"
+        : "Paste this line, which contains a secret token, into root's shell there:"
       StandardError.write(
         "Invitation \(result.invitationID) admits "
           + (task.invitation.isReusable ? "any number of hosts" : "one host")
@@ -107,8 +118,10 @@ struct InviteCommand: ParsableCommand {
           + (contacts.isEmpty
             ? "The token has no address, so the new host must name a peer.\n"
             : "The new host will connect to \(addresses) (--address changes that).\n")
-          + "Run 'weft join' there and paste this secret token:")
-      print(result.token)
+          + instruction)
+      print(
+        scriptURL.map { InstallLineOptions.line(scriptURL: $0, token: result.token) }
+          ?? result.token)
     }
 
     /// Returns this host and then the others that can be dialled, reachable ones first.
