@@ -245,6 +245,13 @@ let libraries: [Package.Dependency] = [
   .package(url: "https://github.com/apple/swift-system.git", exact: "1.8.1"),
 ]
 
+/// SwiftPM warns of a library that no target names. These are named for a platform that Weft is
+/// never built for.
+let indirect: [Target.Dependency] = [
+  ("Atomics", "swift-atomics"), ("DequeModule", "swift-collections"),
+  ("SystemPackage", "swift-system"),
+].map { .product(name: $0, package: $1, condition: .when(platforms: [.windows])) }
+
 let programs: [String] = ["weftd", "weft", "weft-cni", "weft-kube", "pktbench"]
 
 /// libipsec-mb is amd64-only; arm64 uses libsodium.
@@ -325,7 +332,7 @@ let upperLayers: [Target] = [
   module(
     "NameServer", ["CLinux", "DNS", "DNSAPI", "Inet", "Posix", nioCore, nioPosix], settings: quick),
   module("HTTP", ["Posix"]),
-  module("HTTPServer", ["APICore", nioCore, nioPosix, nioHTTP1, logging]),
+  module("HTTPServer", ["APICore", nioCore, nioPosix, nioHTTP1, logging] + indirect),
   module("APICore", ["Inet"]),
   module("MeshAPI", ["APICore", "Inet"]),
   module("IPAMAPI", ["APICore", "Inet"]),
