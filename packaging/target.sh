@@ -34,6 +34,11 @@ fi
 # dpkg-query, about the packages that the libraries are from.
 query_packages() { dpkg-query "--admindir=$sysroot/var/lib/dpkg" "$@"; }
 
+# archive ARGUMENT...: tar, such that the same files give the same bytes.
+archive() {
+  tar -c --sort=name --mtime="@${SOURCE_DATE_EPOCH:-0}" --owner=0 --group=0 --numeric-owner "$@"
+}
+
 # copy_stripped FROM TO
 copy_stripped() {
   mkdir -p "${2%/*}"
