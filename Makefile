@@ -3,7 +3,9 @@
 # The usual targets; what they do is in .ci/run, so that CI and people run the same.
 
 .PHONY: help build quick test check demo bench soak chaos install uninstall deb rpm tarball image
-.PHONY: manifests plugin clean soak-night soak-parts bench-clients
+.PHONY: manifests plugin clean soak-night soak-parts bench-clients release site
+
+FOLDER = public
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' Makefile
@@ -72,6 +74,14 @@ manifests: ## render charts/weft into configs/kubernetes; needs helm
 
 plugin: ## the managed plugin for Docker's swarm, in .build/docker-plugin
 	@packaging/docker-plugin .build/docker-plugin
+
+release: ## add this commit to the signed downloads in FOLDER (public); docs/how-to/release.md
+	@.ci/run install:release
+	@packaging/publish "$(FOLDER)"
+	@files=$$(packaging/release) && packaging/publish "$(FOLDER)" "$$files"
+
+site: ## the manual as a site, in .build/site; needs mkdocs-material
+	@packaging/site .build/site
 
 clean: ## remove everything that was built
 	rm -rf .build .build-*

@@ -1,0 +1,112 @@
+#!/bin/sh
+# SPDX-License-Identifier: Apache-2.0
+#
+# Installs or upgrades Weft, and starts nothing. Run it as root:
+#
+#     curl -fsSL @URL@/install.sh | sh
+#
+# It adds Weft's repository to apt or dnf, or else unpacks the tarball into /usr/local. To choose,
+# end the line with `sh -s apt`, `sh -s dnf` or `sh -s tarball`.
+
+# The shell reads up to the closing brace before it runs anything, so a partial download is inert.
+{
+  set -eu
+  umask 022
+  url=@URL@
+  fingerprint=@FINGERPRINT@
+  version=@VERSION@
+
+  fail() {
+    echo "install.sh: $*" >&2
+    exit 1
+  }
+
+  has() { command -v "$1" >/dev/null; }
+
+  # Some servers read a plus sign as a space.
+  fetch() {
+    curl -fsSL --create-dirs -o "$1" "$url/$(echo "$1" | sed 's/+/%2B/g')" ||
+      fail "cannot download $url/$1"
+  }
+
+  # Debian 13 has sqv instead of gpgv. Both print the fingerprint of the key that has signed.
+  fetch_checksums() {
+    for file in weft.gpg SHA256SUMS SHA256SUMS.sig; do fetch "$file"; done
+    if has gpgv; then
+      signers=$(gpgv -q --status-fd 1 --keyring ./weft.gpg SHA256SUMS.sig SHA256SUMS 2>/dev/null) &&
+        signers=$(echo "$signers" | sed -n 's/^\[GNUPG:\] VALIDSIG .* //p')
+    elif has sqv; then
+      signers=$(sqv --keyring weft.gpg SHA256SUMS.sig SHA256SUMS 2>/dev/null)
+    else
+      fail "install gpgv or sqv, which check the signature"
+    fi && [ "$signers" = "$fingerprint" ] && return
+    fail "$url/SHA256SUMS is not signed by the key $fingerprint"
+  }
+
+  # Keys are checked like this too, because a key file could hold a second key.
+  fetch_checked() {
+    fetch "$1"
+    grep -qxF "$(sha256sum "$1")" SHA256SUMS || fail "$url/$1 does not have its signed checksum"
+  }
+
+  # Writes standard input to a file. A new file is removed again if the installation fails.
+  put() {
+    [ -e "$1" ] || created="$created $1"
+    mkdir -p "${1%/*}"
+    cat >"$1"
+  }
+
+  with_apt() {
+    key=/etc/apt/keyrings/weft.gpg list=/etc/apt/sources.list.d/weft.sources
+    fetch_checked weft.gpg
+    apt-get -qq update || echo "install.sh: continuing, as only Weft's repository must work" >&2
+    put "$key" <weft.gpg
+    printf '%s\n' 'Types: deb' "URIs: $url/apt" 'Suites: stable' 'Components: main' \
+      "Signed-By: $key" >repository
+    put "$list" <repository
+    apt-get -qq update --error-on=any --no-list-cleanup \
+      -o "Dir::Etc::SourceList=$list" -o Dir::Etc::SourceParts=-
+    DEBIAN_FRONTEND=noninteractive apt-get -qy -o DPkg::Lock::Timeout=300 install weft
+  }
+
+  with_dnf() {
+    key=/etc/pki/rpm-gpg/RPM-GPG-KEY-weft
+    fetch_checked weft.asc
+    put "$key" <weft.asc
+    printf '%s\n' '[weft]' name=Weft "baseurl=$url/rpm" gpgcheck=1 repo_gpgcheck=1 \
+      "gpgkey=file://$key" skip_if_unavailable=0 >repository
+    put /etc/yum.repos.d/weft.repo <repository
+    if rpm --quiet -q weft; then action=upgrade; else action=install; fi
+    dnf -y --refresh "$action" weft
+  }
+
+  with_tarball() {
+    name=weft-$version-linux-$architecture
+    fetch_checked "releases/$version/$name.tar.gz"
+    tar -xzf "releases/$version/$name.tar.gz"
+    bash "$name/install"
+  }
+
+  case $(uname -sm) in
+    'Linux x86_64') architecture=amd64 ;;
+    'Linux aarch64') architecture=arm64 ;;
+    *) fail "Weft is for Linux on amd64 and arm64, not for $(uname -sm)" ;;
+  esac
+  method=tarball
+  if [ ! -e /usr/local/share/weft/installed-files ]; then
+    if has apt-get; then method=apt; elif has dnf; then method=dnf; fi
+  fi
+  method=${*:-$method}
+  case $method in apt | dnf | tarball) ;; *) fail "give apt, dnf, tarball or no argument" ;; esac
+  [ "$(id -u)" = 0 ] || fail "run it as root: curl -fsSL $url/install.sh | sudo sh"
+
+  # /tmp often forbids programs, and the tarball's are tried before they are installed.
+  scratch=$(mktemp -d /var/lib/weft-install.XXXXXX) created=
+  trap 'rm -rf "$scratch" $created' EXIT
+  trap 'exit 1' HUP INT TERM
+  cd "$scratch"
+  fetch_checksums
+  "with_$method" </dev/null
+  created=
+  echo "Weft is installed. Run 'weft init' on the first host, and 'weft join' on the others."
+}
