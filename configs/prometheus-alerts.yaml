@@ -1,0 +1,86 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# Alert rules for Prometheus: name this file in `rule_files`. Each host needs a [metrics] section in
+# weft.toml, and the scrape job's name must contain "weft".
+groups:
+  - name: weft
+    rules:
+      - alert: WeftDown
+        expr: up{job=~".*weft.*"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: weftd on {{ $labels.instance }} does not answer.
+          description: Run 'weft doctor' and 'journalctl -u weft' there.
+
+      - alert: WeftRestartsOften
+        expr: resets(weft_uptime_seconds[30m]) >= 3
+        labels: {severity: warning}
+        annotations:
+          summary: weftd on {{ $labels.instance }} has restarted {{ $value }} times in 30 minutes.
+          description: Read 'journalctl -u weft' there, and report crashes with 'weft bugreport'.
+
+      - alert: WeftUnderlayDown
+        expr: weft_underlay_up == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its interface to the other hosts."
+          description: Run 'weft status' there, which names what the interface lacks.
+
+      - alert: WeftProblem
+        expr: weft_problems > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: weftd on {{ $labels.instance }} reports {{ $value }} problems.
+          description: Run 'weft status' there, which names each problem and its remedy.
+
+      - alert: WeftHostUnreachable
+        expr: weft_addresses_unreachable > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach a host that owns container addresses."
+          description: Run 'weft status ipam' there. If the host is gone for good, remove it.
+
+      - alert: WeftPathOverTCP
+        expr: weft_peer_path_info{path="tcp"} == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} sends frames to {{ $labels.peer }} over TCP."
+          description: Streams are slow that way. Open the mesh's UDP ports between the hosts.
+
+      - alert: WeftPathLoss
+        expr: avg_over_time(weft_peer_path_loss_ratio[5m]) > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The path from {{ $labels.instance }} to {{ $labels.peer }} loses
+            {{ $value | humanizePercentage }} of its packets.
+          description: Run 'weft status connections' there, and check the network between them.
+
+      - alert: WeftAddressRequestsWaiting
+        expr: weft_addresses_waiting{for="any"} > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Containers on {{ $labels.instance }} are waiting for an address.
+          description: Run 'weft status ipam' there, which says what the requests wait for.
+
+      - alert: WeftServiceDown
+        expr: max by (job, name) (weft_service_replicas{state="up"}) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The service {{ $labels.name }} has no healthy replica.
+          description: Run 'weft service ls' on any host.
+
+      - alert: WeftConnectionTableFull
+        expr: increase(weft_frames_dropped_total{reason="connectionTableFull"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} drops new connections, as it cannot track more."
+          description: Run 'weft status' there, and find the container that opens so many.
