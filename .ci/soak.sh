@@ -9,7 +9,7 @@ mixed_parts=(
   'clients:package:service,released,keys,runtimes' clients:combinations clients:growth:mixed
   clients:{outsiders,restarts,host-network,ipv6-underlay,queries}:release clients:membership:chain
   clients:nat:renewal:release clients:paths:release clients:bridge-parity:upgrade
-  clients:subnets:released
+  clients:subnets:released clients:release
 )
 # The parts of CI's scripts that CI leaves out, and clients that are slow to set up.
 slow_parts=(
@@ -34,7 +34,7 @@ night_parts=(
   format bpf "${clients[@]/#/clients:}" "${benchmarks[@]/#/speed:}"
   clients:{drops,firewalls,resolvers,prometheus,libmemif,runtimes,package,from-weave,bench-page}
   clients:{newer-dockers,podman,growth,chaos,combinations,page,how-to-containers}
-  clients:kubernetes{,-scale,-services,-dual-stack,-keys}
+  clients:release clients:kubernetes{,-scale,-services,-dual-stack,-keys}
   vm:{default,nics,pair,vhost,weave} vm:{kernel,firewall}:{bullseye,trixie}
   test:{integration,pktbench,unit,mesh,hosts,names,growth} sanitize fuzz hostile bench
 )
