@@ -1,0 +1,28 @@
+# SPDX-License-Identifier: Apache-2.0
+name: soak
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  soak:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    steps:
+      # The last release is built from the history.
+      - uses: actions/checkout@v4
+        with: {fetch-depth: 0, persist-credentials: false}
+      - run: .ci/container make soak
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: fuzzer-findings
+          path: .build-fuzz/findings
+          include-hidden-files: true
+          if-no-files-found: ignore
