@@ -77,10 +77,3 @@ groups:
         annotations:
           summary: The service {{ $labels.name }} has no healthy replica.
           description: Run 'weft service ls' on any host.
-
-      - alert: WeftConnectionTableFull
-        expr: increase(weft_frames_dropped_total{reason="connectionTableFull"}[15m]) > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} drops new connections, as it cannot track more."
-          description: Run 'weft status' there, and find the container that opens so many.
