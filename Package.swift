@@ -233,11 +233,24 @@ let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let arguments = Target.Dependency.product(
   name: "ArgumentParser", package: "swift-argument-parser")
 
+/// Every library, the indirect ones too, at an exact version: `Package.resolved` is not committed,
+/// and a commit must always build the same programs. `make release` checks that none is missing.
 let libraries: [Package.Dependency] = [
-  .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
-  .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
-  .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
+  .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
+  .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
+  .package(url: "https://github.com/apple/swift-nio", exact: "2.101.2"),
+  // SwiftNIO's dependencies.
+  .package(url: "https://github.com/apple/swift-atomics.git", exact: "1.3.0"),
+  .package(url: "https://github.com/apple/swift-collections.git", exact: "1.6.0"),
+  .package(url: "https://github.com/apple/swift-system.git", exact: "1.8.1"),
 ]
+
+/// SwiftPM warns of a library that no target names. These are named for a platform that Weft is
+/// never built for.
+let indirect: [Target.Dependency] = [
+  ("Atomics", "swift-atomics"), ("DequeModule", "swift-collections"),
+  ("SystemPackage", "swift-system"),
+].map { .product(name: $0, package: $1, condition: .when(platforms: [.windows])) }
 
 let programs: [String] = ["weftd", "weft", "weft-cni", "weft-kube", "pktbench"]
 
@@ -319,7 +332,7 @@ let upperLayers: [Target] = [
   module(
     "NameServer", ["CLinux", "DNS", "DNSAPI", "Inet", "Posix", nioCore, nioPosix], settings: quick),
   module("HTTP", ["Posix"]),
-  module("HTTPServer", ["APICore", nioCore, nioPosix, nioHTTP1, logging]),
+  module("HTTPServer", ["APICore", nioCore, nioPosix, nioHTTP1, logging] + indirect),
   module("APICore", ["Inet"]),
   module("MeshAPI", ["APICore", "Inet"]),
   module("IPAMAPI", ["APICore", "Inet"]),
