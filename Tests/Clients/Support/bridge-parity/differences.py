@@ -8,7 +8,7 @@ from dataclasses import dataclass
 import labels
 from deployment import Deployment, Place
 from machine import Failure
-from model import Service
+from model import EXTERNAL_ADDRESS, EXTERNAL_NAME, Service
 from survey import Question
 
 MANUAL, HEADING = "docs/how-to/containers.md", "### Differences from a bridge"
@@ -93,7 +93,9 @@ def service_name(case: Difference) -> bool:
 
 def policy_labels(case: Difference) -> bool:
     if case.on_weft:
-        return False
+        return (case.question.subject == EXTERNAL_NAME and case.client.has_name_server
+                and labels.restricts_names(case.client)
+                and {place.owner for place in case.on_weft} == {EXTERNAL_ADDRESS})
     if case.question.kind == "connect":
         return not labels.may_connect(case.deployment.site, case.question)
     return (case.is_lookup and not any(place.network for place in case.on_bridge)

@@ -15,6 +15,10 @@ def peers(service: Service, key: str) -> set[str]:
             if ports in ("", "80", "79-80")}
 
 
+def restricts_names(client: Service) -> bool:
+    return not may_resolve_external_name(client, "unlisted.example")
+
+
 def may_resolve_external_name(client: Service, name: str) -> bool:
     listed = entries(client, "weft.egress")
     servers = {entry.partition(":")[0] for entry in listed}

@@ -102,13 +102,18 @@ class Service:
     def command(self) -> list[str]:
         if self.owner:
             return ["musl", "wait"]
-        has_name_server = self.options.get("dns") == ["127.0.0.1"]
-        return ["musl", "serve"] + (["127.0.0.1", OWN_SERVER_ANSWER] if has_name_server else [])
+        server = ["127.0.0.1", OWN_SERVER_ANSWER] if self.has_name_server else []
+        return ["musl", "serve", *server]
+
+    @property
+    def has_name_server(self) -> bool:
+        return bool(self.options.get("dns") == ["127.0.0.1"])
 
     def names_in(self, network: str) -> set[str]:
         """The names that labels match."""
+        own = [self.name, self.options.get("hostname", self.name)]
         return {name for endpoint in self.endpoints if endpoint.network.name == network
-                for name in [self.name, *endpoint.aliases]}
+                for name in [*own, *endpoint.aliases]}
 
     def definition(self) -> Json:
         return self.options | without_empty({
