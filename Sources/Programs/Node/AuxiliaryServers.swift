@@ -125,14 +125,12 @@ struct AuxiliaryServer: Sendable {
   let outages: AuxiliaryServerErrors
   let logger: Logger
   let serve: Run
+  var advice: String = "stop the process that uses the address, or choose another"
 
   func run() async {
     while !Task.isCancelled {
       do { try await serve { outages.record(nil, of: key) } } catch {
-        let problem = """
-          cannot listen on \(key): \(error); stop the process that uses the address, or choose \
-          another
-          """
+        let problem: String = "cannot listen on \(key): \(error); \(advice)"
         if outages.record(problem, of: key) {
           logger.error("not served", metadata: ["problem": "\(problem)"])
         }
@@ -148,6 +146,8 @@ final class AuxiliaryServerErrors: Sendable {
   private let reasons: Mutex<[String: String]> = Mutex([:])
 
   var problems: [String] { reasons.withLock { $0.values.sorted() } }
+
+  func problem(of key: String) -> String? { reasons.withLock { $0[key] } }
 
   /// Sets or clears a server's error. Returns whether it changed.
   @discardableResult

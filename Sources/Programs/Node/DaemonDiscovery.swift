@@ -24,6 +24,8 @@ struct DaemonDiscovery: DiscoveryEnvironment {
   let shutdown: ShutdownDeadline
   let logger: Logger
 
+  var outage: String? { outages.problem(of: socketPath) }
+
   func hosts() async -> DiscoveryHosts {
     let cluster: ClusterHosts = await control.clusterHosts()
     func presence(of host: PeerName) -> DiscoveryHosts.Presence {
@@ -50,12 +52,14 @@ struct DaemonDiscovery: DiscoveryEnvironment {
   }
 
   func serve(_ route: @escaping @Sendable (HTTPRequestHead) -> RequestHandler) async {
-    let retrying = AuxiliaryServer(key: socketPath, outages: outages, logger: logger) { onRunning in
+    var retrying = AuxiliaryServer(key: socketPath, outages: outages, logger: logger) { onRunning in
       var server = ControlServer(
         socketPath: socketPath, logger: logger, onRunning: onRunning, route: route)
       (server.limitLog, server.shutdown) = (limitLog, shutdown)
+      server.isDirectoryShared = true
       try await server.run()
     }
+    retrying.advice = "if Docker made a directory there for a mount, delete that directory"
     await retrying.run()
     outages.record(nil, of: socketPath)
   }

@@ -15,7 +15,7 @@ import Posix
 /// file. Request and response bodies are never logged.
 package struct ControlServer: Sendable {
   private let route: @Sendable (HTTPRequestHead) -> RequestHandler
-  private let socket: SocketFile
+  private var socket: SocketFile
   private let logger: Logger
   private let onRunning: @Sendable () async -> Void
 
@@ -24,6 +24,12 @@ package struct ControlServer: Sendable {
   package var shutdown = ShutdownDeadline()
   /// How long a client may stall between or within requests, and so delay shutdown.
   var idleTimeout = TimeAmount.seconds(10)
+
+  /// Whether containers may mount the socket's directory.
+  package var isDirectoryShared: Bool {
+    get { socket.isDirectoryShared }
+    set { socket.isDirectoryShared = newValue }
+  }
 
   /// `onRunning` is called once clients can connect.
   package init(

@@ -12,6 +12,9 @@ import Posix
 struct SocketFile: Sendable {
   /// The public path that clients connect to.
   let path: String
+  /// Whether others can replace files in the directory with symlinks. The socket is then bound and
+  /// given its mode one level up.
+  var isDirectoryShared: Bool = false
 
   /// The length in bytes of the temporary name `.XXXXXX/s`.
   private static let hiddenNameLength = 9
@@ -37,7 +40,9 @@ struct SocketFile: Sendable {
   /// Creates a private temporary directory and returns the path to bind in it.
   func makePrivateDirectory() throws(ControlServerError) -> String {
     let number = UInt32.random(in: 0x10_0000...0xFF_FFFF)
-    let hidden = "\(directory)/.\(String(number, radix: 16))"
+    let parent: String =
+      isDirectoryShared ? String(directory.prefix(upTo: directory.lastIndex(of: "/") ?? directory.endIndex)) : directory
+    let hidden = "\(parent)/.\(String(number, radix: 16))"
     try makeDirectory(hidden, mode: 0o700)
     return "\(hidden)/s"
   }

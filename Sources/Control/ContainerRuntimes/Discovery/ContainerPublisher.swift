@@ -37,20 +37,28 @@ package actor ContainerPublisher {
 
   /// Answers another host.
   package func list(_ request: ContainerListRequest) async throws -> ContainerList {
-    let selected: [ListedContainer] = try await containers().compactMap {
-      $0.restricted(to: request.networks)
+    let selected: [ListedContainer]
+    do {
+      selected = try await containers().compactMap { $0.restricted(to: request.networks) }
+    } catch {
+      // No list has this version, so the runtime's return is announced.
+      try watch(request, version: "")
+      throw error
     }
     let version: String = Self.version(of: selected)
-    if let host = request.watcher {
-      let watcher = Watcher(host: host, networks: request.networks)
-      guard watchers.count < Self.watcherCountMax || watchers[watcher] != nil else {
-        throw ServiceError(.unavailable, "\(Self.watcherCountMax) sockets already watch this host")
-      }
-      watchers[watcher] = (version, .now + Self.watchTime)
-      // A change may have happened during the reading.
-      scheduleComparison()
-    }
+    try watch(request, version: version)
+    // A change may have happened during the reading.
+    scheduleComparison()
     return ContainerList(version: version, containers: version == request.version ? nil : selected)
+  }
+
+  private func watch(_ request: ContainerListRequest, version: String) throws(ServiceError) {
+    guard let host: PeerName = request.watcher else { return }
+    let watcher = Watcher(host: host, networks: request.networks)
+    guard watchers.count < Self.watcherCountMax || watchers[watcher] != nil else {
+      throw ServiceError(.unavailable, "\(Self.watcherCountMax) sockets already watch this host")
+    }
+    watchers[watcher] = (version, .now + Self.watchTime)
   }
 
   /// Makes all watchers ask again, and so learn whether they still may.

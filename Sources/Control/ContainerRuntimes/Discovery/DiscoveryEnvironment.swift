@@ -10,6 +10,8 @@ package import Queries
 /// The mesh, the store and the socket file, as the daemon supplies them.
 package protocol DiscoveryEnvironment: Sendable {
   var socketPath: String { get }
+  /// Why nothing listens at `socketPath` although `serve` runs.
+  var outage: String? { get }
 
   func hosts() async -> DiscoveryHosts
   /// The names of the cluster's named networks, by subnet.

@@ -94,6 +94,7 @@ package actor DiscoveryService {
     wakeups.continuation.yield()
     try await save()
     for _ in 1...150 where !isSettled { try await Task.sleep(for: .milliseconds(20)) }
+    if let outage: String = environment.outage { throw ServiceError(.unavailable, outage) }
     return report
   }
 

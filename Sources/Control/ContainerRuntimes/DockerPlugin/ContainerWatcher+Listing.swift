@@ -3,7 +3,6 @@
 package import ContainerRuntimeAPI
 import ControlPlane
 import DockerClient
-import FoundationEssentials
 package import HostAPI
 import Inet
 import Policy
@@ -72,10 +71,12 @@ extension ContainerWatcher: ContainerSource {
     where summary.State == "running" && listing.stopping[Self.short(summary.Id)] == nil {
       // Legacy links add names like /web/db.
       let name: Substring? = summary.Names?.map { $0.dropFirst() }.first { !$0.contains("/") }
+      // Docker's list omits the ports of a container that has no bridge.
+      let exposed: [ListedContainer.Port] = known[Self.short(summary.Id)]?.exposedPorts ?? []
       var container = ListedContainer(
         id: summary.Id, name: String(name ?? summary.Id[...]), image: summary.Image ?? "",
         created: summary.Created ?? 0,
-        ports: (summary.Ports ?? []).map { .init($0.PrivatePort, transport: $0.`Type`) })
+        ports: exposed + (summary.Ports ?? []).map { .init($0.PrivatePort, transport: $0.`Type`) })
       (container.labels, container.health) = (try await ownLabels(of: summary), summary.health)
       let mode: String = summary.HostConfig?.NetworkMode ?? ""
       let owner: Summary? =
@@ -101,14 +102,19 @@ extension ContainerWatcher: ContainerSource {
     }
   }
 
-  /// Returns the containers that run on while Docker is stopped, as with `live-restore`; nil
-  /// if Docker has a socket, and so should have answered.
+  /// Returns the containers that run on while Docker is stopped, as with `live-restore`; nil if
+  /// Docker should have answered, or if its containers are unknown.
   private func containersWithoutDocker() async -> [ListedContainer]? {
-    guard !FileManager.default.fileExists(atPath: engine.socketPath) else { return nil }
-    let addresses: Set<IPv4Prefix> = Set(await control.attachmentReports().flatMap(\.addresses))
-    return (listing.last ?? []).filter {
-      $0.endpoints.compactMap(\.address).contains(where: addresses.contains)
+    guard await !labels.isEngineUp else { return nil }
+    let attachments: [AttachmentReport] = await control.attachmentReports()
+    guard let last: [ListedContainer] = listing.last else {
+      let hasContainers: Bool = attachments.contains {
+        $0.isDockerEndpoint || DockerName.container(linkedBy: $0.netns) != nil
+      }
+      return hasContainers ? nil : []
     }
+    let addresses = Set(attachments.flatMap(\.addresses))
+    return last.filter { $0.endpoints.compactMap(\.address).contains(where: addresses.contains) }
   }
 
   private func ownLabels(of summary: Summary) async throws -> [String: String] {

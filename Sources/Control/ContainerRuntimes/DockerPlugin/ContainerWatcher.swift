@@ -36,6 +36,7 @@ package actor ContainerWatcher {
     var stopSignal: String?
     /// Nil unless the container is running and belongs to a Compose project.
     var compose: ComposeService?
+    var exposedPorts: [ListedContainer.Port] = []
     /// Whether an endpoint has more names than are registered.
     var hasExcessNames: Bool = false
     /// The keys of the labels that come from the image.
@@ -301,7 +302,8 @@ package actor ContainerWatcher {
     known[short] = ContainerState(
       identifier: container.Id, sandbox: sandbox, names: names,
       needsDefaultResolver: container.servers.isEmpty && !hasWeftNetwork, name: container.name,
-      stopSignal: container.stopSignal, compose: ComposeService(container))
+      stopSignal: container.stopSignal, compose: ComposeService(container),
+      exposedPorts: container.exposedPorts)
     known[short]?.hasExcessNames =
       hasWeftNetwork
       && container.localNames.values.contains {

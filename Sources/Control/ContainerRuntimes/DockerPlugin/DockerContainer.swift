@@ -2,6 +2,7 @@
 
 import ContainerRuntimeAPI
 import DNSAPI
+import DockerClient
 import DockerProxy
 import HostNetwork
 import Inet
@@ -28,6 +29,8 @@ struct DockerContainer: Decodable, Sendable {
     let Env: [String]?
     let Labels: [String: String]?
     let StopSignal: String?
+    /// Keyed by port and protocol, such as `80/tcp`.
+    let ExposedPorts: [String: JSONValue]?
   }
 
   struct HostConfiguration: Decodable {
@@ -147,6 +150,14 @@ struct DockerContainer: Decodable, Sendable {
     // Docker resolves no names on its default bridge.
     return (NetworkSettings.Networks ?? [:]).filter { $0.key != "bridge" }.mapValues { endpoint in
       Set((own + (endpoint.Aliases ?? [])).map { $0.lowercased() })
+    }
+  }
+
+  var exposedPorts: [ListedContainer.Port] {
+    (Config.ExposedPorts ?? [:]).keys.compactMap { key in
+      let parts: [Substring] = key.split(separator: "/")
+      guard parts.count == 2, let number = UInt16(parts[0]) else { return nil }
+      return ListedContainer.Port(number, transport: String(parts[1]))
     }
   }
 

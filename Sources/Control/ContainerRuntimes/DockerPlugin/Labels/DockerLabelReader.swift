@@ -50,7 +50,7 @@ actor DockerLabelReader {
   /// The containers with `NetworkLabels`, including stopped ones, by short ID. Persisted.
   private var labelled: [String: ContainerDeclaration]
   private var labelsByImageID: [String: [String: String]] = [:]
-  private var isEngineUp: Bool = false
+  private(set) var isEngineUp: Bool = false
 
   init(
     _ control: ControlPlane, _ engine: DockerClient, settings: String,
