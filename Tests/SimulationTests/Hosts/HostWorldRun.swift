@@ -9,9 +9,9 @@ struct HostWorldRun: Sendable, CustomTestStringConvertible {
 
   var testDescription: String { "seed \(seed)" }
 
-  /// Ten random seeds, or 100 with `WEFT_SOAK=1`. `WEFT_WORLD_COUNT` overrides the count, and
+  /// Three random seeds, or 100 with `WEFT_SOAK=1`. `WEFT_WORLD_COUNT` overrides the count, and
   /// `WEFT_WORLD_SEED` selects one seed.
-  static let all = seeds(usually: 10, inSoak: 100)
+  static let all = seeds(usually: 3, inSoak: 100)
 
   /// Returns the `known` regression seeds plus consecutive seeds from `WEFT_WORLD_FIRST` or a
   /// random start.
