@@ -158,13 +158,13 @@ import Testing
     var view = ClusterView()
     view.own.gateway = MACAddress(bits: 9)
     host.part.apply(view)
-    #expect(host.part.reconcile(host.attachments) == [PortIndex(3)])
+    #expect(host.part.reconcile(host.attachments)?.map(\.key) == [PortIndex(3)])
     host.allow()
     for _ in 0..<3 { host.pass(.second) }
     #expect(!server.accepts(from: "172.17.0.4"))
     #expect(host.part.problems.map { $0.hasPrefix("10.40.0.2 will see a host") } == [true])
     host.part.apply(ClusterView())
-    #expect(host.part.reconcile(host.attachments) == [])
+    #expect(host.part.reconcile(host.attachments) == [:])
   }
 
   @Test func aBridgeAddressCountsAsItsContainersOverlayAddress() throws {

@@ -9,8 +9,8 @@ struct ServiceCommand: ParsableCommand {
     abstract: "Manage load-balanced services and port forwarding.",
     discussion: """
       'create' defines a cluster-wide service: a DNS name and a virtual IP, load-balanced over \
-      replicas on any host. 'export' and 'import' forward a port of this host to a target. With \
-      a mesh, services persist across restarts.
+      replicas on any host. 'export' forwards a port of this host to a container, and 'import' \
+      gives containers an external machine. With a mesh, services persist across restarts.
 
       EXAMPLES
         weft service create web --port 80:8080 --replica app=web --check http/healthz
@@ -60,32 +60,6 @@ struct ServiceCommand: ParsableCommand {
     }
   }
 
-  /// The options of `export`.
-  struct NewService: ParsableArguments {
-    @OptionGroup var binding: Binding
-
-    @Option(
-      help: """
-        The port on this host (default: the target's port). For an export, wg0:2211 or \
-        10.8.0.1:2211 opens it only at that interface or address.
-        """)
-    var port: HostPort?
-
-    @Flag(help: "Use UDP instead of TCP.")
-    var udp: Bool = false
-
-    @OptionGroup var connection: APIClientOptions
-
-    func add(_ direction: PortForwardRequest.Direction) throws {
-      var request = PortForwardRequest(
-        name: binding.name, direction: direction, transport: udp ? .udp : .tcp,
-        port: port?.number ?? binding.target.port, target: binding.target)
-      request.scope = port?.scope
-      try ArgumentParsers.check(request.check)
-      try connection.show(API.addService, request, as: { TextReport.text(ofServices: [$0]) })
-    }
-  }
-
   struct Export: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Forward a port of this host to a target on the overlay.",
@@ -94,9 +68,28 @@ struct ServiceCommand: ParsableCommand {
         round-robin.
         """)
 
-    @OptionGroup var service: NewService
+    @OptionGroup var binding: Binding
 
-    func run() throws { try service.add(.export) }
+    @Option(
+      help: """
+        The port on this host (default: the target's port). wg0:2211 or 10.8.0.1:2211 \
+        opens it only at that interface or address.
+        """)
+    var port: HostPort?
+
+    @Flag(help: "Use UDP instead of TCP.")
+    var udp: Bool = false
+
+    @OptionGroup var connection: APIClientOptions
+
+    func run() throws {
+      var request = PortForwardRequest(
+        name: binding.name, direction: .export, transport: udp ? .udp : .tcp,
+        port: port?.number ?? binding.target.port, target: binding.target)
+      request.scope = port?.scope
+      try ArgumentParsers.check(request.check)
+      try connection.show(API.addService, request, as: { TextReport.text(ofServices: [$0]) })
+    }
   }
 
   struct Remove: ParsableCommand {

@@ -41,7 +41,9 @@ struct SocketFile: Sendable {
   func makePrivateDirectory() throws(ControlServerError) -> String {
     let number = UInt32.random(in: 0x10_0000...0xFF_FFFF)
     let parent: String =
-      isDirectoryShared ? String(directory.prefix(upTo: directory.lastIndex(of: "/") ?? directory.endIndex)) : directory
+      isDirectoryShared
+      ? String(directory.prefix(upTo: directory.lastIndex(of: "/") ?? directory.endIndex))
+      : directory
     let hidden = "\(parent)/.\(String(number, radix: 16))"
     try makeDirectory(hidden, mode: 0o700)
     return "\(hidden)/s"

@@ -86,7 +86,7 @@ extension Dispatcher {
     let named: [IPv4Prefix] = networks?.reports.map(\.subnet) ?? []
     let gateways: [IPv4Address] = containers.ports.compactMap { containers.report(of: $0)?.gateway }
     var kept: Set<IPv4Address> = Set(gateways).filter { one in named.contains { $0.contains(one) } }
-    for subnet in cluster.balancer.requiredSubnets.union(cluster.imports.requiredSubnets) {
+    for subnet in cluster.balancer.requiredSubnets().union(cluster.imports.requiredSubnets) {
       let inside: [IPv4Prefix] = exposed.filter { subnet.contains($0.address) }
       let needed: IPv4Prefix? = inside.first { $0.length == subnet.length } ?? inside.first
       if let needed { kept.insert(needed.address) }

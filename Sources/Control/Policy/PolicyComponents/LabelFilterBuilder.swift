@@ -149,7 +149,9 @@ struct LabelFilterBuilder {
     let (first, last): (UInt128, UInt128) = (overlay.number, overlay.number | UInt128(UInt32.max))
     var outside: [ClosedRange<IPv6Address>] = []
     if first > 0 { outside.append(IPv6Address.unspecified...IPv6Address(number: first - 1)) }
-    if last < .max { outside.append(IPv6Address(number: last + 1)...IPv6Address(number: .max)) }
+    // A link-local source is a neighbour in the container's network.
+    let end: UInt128 = (0xfe80 << 112) - 1
+    if last < end { outside.append(IPv6Address(number: last + 1)...IPv6Address(number: end)) }
     return [rule, FilterRule(title, admits: true, peers: [], ipv6Peers: outside, ports: ports)]
   }
 

@@ -187,7 +187,7 @@ package actor ControlPlane {
   /// Shuts down in reverse order. Attachments are kept if so configured or if a new daemon is
   /// waiting.
   package func stop(forSuccessor isWaiting: Bool = false) async {
-    if !isWaiting, !isStopping { hideFromImports() }
+    if !isWaiting, !isStopping { hideForDowngrade() }
     let keepsAttachments: Bool =
       (dispatcher.options.config.attachments.onStop == .keep || isWaiting)
       && !(isReset && dispatcher.containers.isEmpty)

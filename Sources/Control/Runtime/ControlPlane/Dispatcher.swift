@@ -208,7 +208,7 @@ final class Dispatcher {
       tables.publish()
       peers?.tablesPublished()
     } while outbox.published()
-    guard let ports: Set<PortIndex> = secondaryInterfaces.reconcile(containers.all) else { return }
+    guard let ports = secondaryInterfaces.reconcile(containers.all) else { return }
     cluster.sources.setReplyPorts(ports, &outbox)
     pass(&outbox)
   }

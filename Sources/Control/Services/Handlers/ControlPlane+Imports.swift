@@ -89,26 +89,6 @@ extension ControlPlane {
     }
   }
 
-  /// Gives back the host addresses that only imports need, for a stop. The next daemon may be a
-  /// version before 0.5.0, which is a gateway wherever it has an address.
-  func hideFromImports() {
-    guard let firewall = dispatcher.firewall, firewall.services.isEmpty else { return }
-    let view: ClusterView = dispatcher.cluster.replicator.currentView
-    let subnets: Set<IPv4Prefix> = dispatcher.cluster.imports.requiredSubnets
-      .filter(view.isExposedOnDemand(in:))
-      .subtracting(dispatcher.cluster.balancer.requiredSubnets)
-      .subtracting(firewall.gatewaySubnets)
-    let routers: [IPv4Address] = dispatcher.attachmentReports().compactMap(\.gateway)
-    let needless: [IPv4Prefix] = dispatcher.hostPort.exposedAddresses.filter {
-      subnets.contains($0.subnet) && !routers.contains($0.address)
-    }
-    guard !needless.isEmpty else { return }
-    do throws(ControlPlaneError) { _ = try dispatcher.hide(needless) } catch {
-      dependencies.logger.warning("not hidden", metadata: ["problem": "\(error)"])
-    }
-    settle()
-  }
-
   /// Sends ARP packets through weft0, whose socket is open while `addresses` is not empty.
   func exchangeARP(_ messages: [ARPMessage], listeningFor addresses: Set<IPv4Address>) {
     let imports: ImportController = dispatcher.cluster.imports

@@ -122,9 +122,30 @@ extension ControlPlane {
     let own: [IPv4Prefix] = dispatcher.hostPort.exposedAddresses.filter {
       $0.network == subnet.network && $0.length == subnet.length
     }
-    // Exports and imports use whichever address the host has.
-    guard !own.isEmpty, !isStopping, dispatcher.firewall?.services.isEmpty != false else { return }
+    guard !own.isEmpty, !isStopping, !dispatcher.mayForwardPorts(through: subnet) else { return }
     _ = try? await hide(own)
+  }
+
+  /// Gives back the host addresses that only imports and private ports need, for a stop. The next
+  /// daemon may be a version before 0.5.0, which is a gateway wherever it has an address.
+  func hideForDowngrade() {
+    guard let firewall = dispatcher.firewall else { return }
+    let view: ClusterView = dispatcher.cluster.replicator.currentView
+    let balancer: LoadBalancerController = dispatcher.cluster.balancer
+    let subnets: Set<IPv4Prefix> = dispatcher.cluster.imports.requiredSubnets
+      .union(balancer.requiredSubnets())
+      .filter { view.isExposedOnDemand(in: $0) && !dispatcher.mayForwardPorts(through: $0) }
+      .subtracting(balancer.requiredSubnets(forPrivatePorts: false))
+      .subtracting(firewall.gatewaySubnets)
+    let routers: [IPv4Address] = dispatcher.attachmentReports().compactMap(\.gateway)
+    let needless: [IPv4Prefix] = dispatcher.hostPort.exposedAddresses.filter {
+      subnets.contains($0.subnet) && !routers.contains($0.address)
+    }
+    guard !needless.isEmpty else { return }
+    do throws(ControlPlaneError) { _ = try dispatcher.hide(needless) } catch {
+      dependencies.logger.warning("not hidden", metadata: ["problem": "\(error)"])
+    }
+    settle()
   }
 }
 
@@ -133,6 +154,14 @@ extension Dispatcher {
     var host: PeerReference = reference(to: peer)
     if host.nickname.isEmpty { host.nickname = addresses?.nickname(of: peer) ?? "" }
     return host.title
+  }
+
+  /// Whether an export or a one-port import may depend on the host's address in a subnet.
+  func mayForwardPorts(through subnet: IPv4Prefix) -> Bool {
+    (firewall?.services ?? []).contains {
+      $0.service.direction == .import || $0.addresses.isEmpty
+        || $0.addresses.contains(where: subnet.contains)
+    }
   }
 
   /// Names the hosts that are too old to open the private ports that are meant for them.

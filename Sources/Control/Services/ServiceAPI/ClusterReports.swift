@@ -32,7 +32,7 @@ package struct BalancedServiceReport: Codable, Equatable, Sendable {
     }
   }
 
-  package let service: BalancedService
+  package var service: BalancedService
   /// Sorted by address.
   package var replicas: [Replica]
   /// The entries of `weft.publish`, if labels declare the service. `service.publish` then has only

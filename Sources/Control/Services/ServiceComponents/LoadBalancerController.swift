@@ -182,10 +182,15 @@ extension LoadBalancerController {
   }
 
   /// The subnets in which services need an address of this host.
-  package var requiredSubnets: Set<IPv4Prefix> {
+  package func requiredSubnets(forPrivatePorts: Bool = true) -> Set<IPv4Prefix> {
     var hidden: ClusterView = catalog.view
     hidden.hostPrefixes = []
-    return Set(reports.compactMap { BalancedServicePlan($0, in: hidden, gateway: nil).unexposed })
+    return Set(
+      reports.compactMap { report in
+        var report: BalancedServiceReport = report
+        if !forPrivatePorts { report.service.publish.removeAll { $0.scope != nil } }
+        return BalancedServicePlan(report, in: hidden, gateway: nil).unexposed
+      })
   }
 
   private var publishers: [BalancedService] {

@@ -3,7 +3,7 @@
 package import Components
 package import Forwarding
 internal import HostNetwork
-internal import Inet
+package import Inet
 package import Mesh
 package import Replication
 internal import Routing
@@ -19,8 +19,9 @@ package final class SourceIPPreserver: Component {
   private var containerAddresses: [PortIndex: [IPv4Prefix]] = [:]
   /// The ports that carry all of their container's traffic.
   private var routed: Set<PortIndex> = []
-  /// The ports whose containers have other interfaces, but reply here to forwarded clients.
-  private var replyPorts: Set<PortIndex> = []
+  /// The ports whose containers have other interfaces, but reply here to forwarded clients, with
+  /// the addresses of those interfaces.
+  private var replyPorts: [PortIndex: [IPv4Address]] = [:]
   private var paths = GatewayReturnPaths()
   /// The backends last sent to the firewall; nil while the feature is inactive.
   private var servers: FirewallRules.NoSNATBackends?
@@ -48,7 +49,7 @@ package final class SourceIPPreserver: Component {
     updateReturnPaths(&outbox)
   }
 
-  package func setReplyPorts(_ ports: Set<PortIndex>, _ outbox: inout EventOutbox) {
+  package func setReplyPorts(_ ports: [PortIndex: [IPv4Address]], _ outbox: inout EventOutbox) {
     replyPorts = ports
     updateReturnPaths(&outbox)
   }
@@ -83,9 +84,10 @@ package final class SourceIPPreserver: Component {
       }
     }
     for (port, prefixes) in containerAddresses {
-      let repliesToAll: Bool = routed.contains(port) || replyPorts.contains(port)
+      let repliesToAll: Bool = routed.contains(port) || replyPorts[port] != nil
       for one in prefixes {
         paths.servers[one.address] = repliesToAll ? IPv4Prefix(one.address, clamping: 0) : one
+        paths.ownAddresses[one.address] = replyPorts[port].map { .init($0, beside: one) }
       }
     }
     return paths

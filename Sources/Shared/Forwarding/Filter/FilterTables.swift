@@ -389,7 +389,12 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   public func visibleClient(of key: ConnectionKey, through gateway: MACAddress) -> IPv4Address? {
     let server = place(of: Self.key(ofServer: key.local.address))
     guard server != 0 else { return nil }
-    let (network, mask) = pair(server)
+    // The record has the visible clients, the server's subnet, and a list of its other addresses.
+    var (network, mask) = pair(server)
+    for index in 0..<pair(server &+ 2).1
+    where pair(server &+ 3 &+ index).1 == Int(key.remote.address.bits) {
+      (network, mask) = pair(server &+ 1)
+    }
     if Int(key.remote.address.bits) & mask == network { return key.remote.address }
     let list = place(of: Self.key(ofGateway: gateway))
     guard list != 0 else { return nil }

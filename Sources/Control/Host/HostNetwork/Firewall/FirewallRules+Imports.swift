@@ -58,20 +58,28 @@ extension FirewallRules {
     }
   }
 
+  var translatedImports: [Import] { translatesImports ? imports : [] }
+
   /// The destination NAT of imports, for containers or else for the host's own connections.
   func importTranslations(forContainers: Bool) -> [NFTRule] {
-    imports.map { forContainers ? $0.fromClients.then(all: $0.translation) : $0.translation }
+    translatedImports.map {
+      forContainers ? $0.fromClients.then(all: $0.translation) : $0.translation
+    }
   }
 
   /// Matches the translated connections, whose replies must return through this host.
   var importedConnections: [NFTRule] {
-    imports.map { NFTRule(.wasDNATed, .match(.originalDestination, .address($0.prefix.address))) }
+    translatedImports.map {
+      NFTRule(.wasDNATed, .match(.originalDestination, .address($0.prefix.address)))
+    }
   }
 
   /// For forwarded connections that were not translated. Without these rules, the address that the
   /// host took for an import would lead the whole network to every machine on the host's LAN.
   var importRefusals: [NFTRule] {
-    var rules: [NFTRule] = imports.map { NFTRule(.fromOverlay, .to([$0.prefix.address]), .reject) }
+    var rules: [NFTRule] = translatedImports.map {
+      NFTRule(.fromOverlay, .to([$0.prefix.address]), .reject)
+    }
     for one in imports where exposure(to: one.prefix.address)?.isGateway != true {
       guard let routed: [NFTValue] = one.routedClients?.map(NFTValue.address) else { continue }
       let rule: NFTRule = one.fromClients.then(

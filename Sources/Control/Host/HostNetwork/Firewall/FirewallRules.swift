@@ -74,6 +74,8 @@ package struct FirewallRules: Equatable, Sendable {
   /// The frontends of cluster-wide services, with unique keys.
   package var hostFrontends: [ServiceFrontend] = []
   package var imports: [Import] = []
+  /// False in IPv6, where an import has no address, but its refusals apply.
+  var translatesImports: Bool = true
   /// The sorted addresses of local pods. They reply through this node, so need no source NAT.
   package var localPods: [IPv4Address] = []
   /// The backends that need no source NAT; nil if client addresses are preserved only for pods.

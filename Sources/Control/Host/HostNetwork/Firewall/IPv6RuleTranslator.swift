@@ -47,7 +47,7 @@ extension FirewallRules {
       exposures.contains { $0.prefix.contains(address) }
     }
     (rules.nameServer, rules.bridgesResolver) = (nil, nil)
-    rules.imports = []
+    rules.translatesImports = false
     rules.redirections.removeAll { $0.isForOverlay || !$0.targets.allSatisfy(isNear) }
     // A binding to an IPv6 address takes precedence over one for all addresses.
     rules.publications =

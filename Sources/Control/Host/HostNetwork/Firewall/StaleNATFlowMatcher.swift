@@ -18,7 +18,7 @@ struct StaleNATFlowMatcher {
     init(_ rules: FirewallRules) {
       (exposures, prefix) = (rules.exposures, rules.prefix)
       // The clients change with every container, and each change would start a sweep.
-      imports = rules.imports.reduce(into: [:]) {
+      imports = rules.translatedImports.reduce(into: [:]) {
         $0[$1.prefix.address] = FirewallRules.Import($1.prefix, to: $1.target, besides: [])
         $0[$1.prefix.address]?.port = $1.port
       }

@@ -13,7 +13,7 @@ extension KernelHost {
     let indices: [InterfaceIndex] = interfaces.compactMap(\.peer?.index)
     return try first.ownNamespace().run { () throws(HostNetworkError) -> ReplyRoutes? in
       var netlink = try NetlinkSocket()
-      if isOn { return try netlink.routeReplies(through: indices) }
+      if isOn, try !netlink.yieldToOwnMarks() { return try netlink.routeReplies(through: indices) }
       // The other rules have no effect without marks, and running connections still need them.
       for family in ReplyFamily.both { try netlink.removeFallbackRule(family) }
       return nil
@@ -37,6 +37,13 @@ private struct ReplyFamily {
   /// A link-local address that no machine has. The port sends replies to the forwarding host, and
   /// drops any other frame for this neighbour.
   let nextHop: UnderlayAddress
+
+  /// With these sysctls an accepted socket inherits the mark, and with it the route's MTU. Resets
+  /// and ICMP errors use the mark too.
+  var inheritanceSettings: [String] {
+    probe.isIPv6
+      ? ["net/ipv6/fwmark_reflect"] : ["net/ipv4/tcp_fwmark_accept", "net/ipv4/fwmark_reflect"]
+  }
 
   /// Also serves as a `fib_rule_hdr`, in which the type means `FR_ACT_TO_TBL`.
   var header: rtmsg {
@@ -91,17 +98,29 @@ extension NetlinkSocket {
     return routes.interfaces.isEmpty ? nil : routes
   }
 
+  /// Returns whether the container has routing rules for marks of its own, as a transparent proxy
+  /// has. Sockets that inherit those marks would send their replies astray, so this ends the
+  /// inheritance.
+  fileprivate mutating func yieldToOwnMarks() throws(HostNetworkError) -> Bool {
+    let call: String = "RTM_GETRULE"
+    let request = NetlinkRequestBuilder(type: RTM_GETRULE, header: rtmsg())
+    let marks: [UInt32] = try dump(request, call: call) {
+      (reply) throws(HostNetworkError) -> UInt32? in
+      try reply.attributes(after: rtmsg.self, call: call)[type: RuleAttribute.mark]?.payload
+        .number(at: 0, size: 4)
+    }
+    guard !marks.allSatisfy(ReplyRoutes.isMark) else { return false }
+    guard marks.contains(where: ReplyRoutes.isMark) else { return true }
+    for path in ReplyFamily.both.flatMap(\.inheritanceSettings) { try Sysctl(path).set("0") }
+    return true
+  }
+
   private mutating func addReplyRoute(
     through link: Link, _ family: ReplyFamily
   ) throws(HostNetworkError) {
     let mark: UInt32 = ReplyRoutes.mark(of: link.index)
-    // An accepted socket inherits the mark, and with it the route's MTU. Resets, ICMP errors and
-    // the reverse path filter use the mark too.
-    let settings: [String] =
-      family.probe.isIPv6
-      ? ["ipv6/fwmark_reflect"]
-      : ["ipv4/tcp_fwmark_accept", "ipv4/fwmark_reflect", "ipv4/conf/\(link.name)/src_valid_mark"]
-    for path in settings { try Sysctl("net/\(path)").set("1") }
+    for path in family.inheritanceSettings { try Sysctl(path).set("1") }
+    if !family.probe.isIPv6 { try Sysctl("net/ipv4/conf/\(link.name)/src_valid_mark").set("1") }
     try setPermanentNeighbour(family.nextHop, at: FilterTables.frontendMAC, on: link.index)
 
     var header: rtmsg = family.header

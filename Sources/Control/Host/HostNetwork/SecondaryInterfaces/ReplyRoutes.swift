@@ -26,6 +26,8 @@ package struct ReplyRoutes: Equatable, Sendable {
     0x7765_0000 | UInt32(bitPattern: interface.rawValue) & 0xffff
   }
 
+  static func isMark(_ value: UInt32) -> Bool { value >> 16 == 0x7765 }
+
   var chains: [NFTChain] {
     let marks: [NFTValue] = interfaces.map { .number(Self.mark(of: $0)) }
     let datagram = NFTRule(.matchAny(.connectionMark, marks), .match(.transport, .udp))

@@ -30,6 +30,9 @@ struct ReplyRoutingState {
     }
   }
 
+  /// The next `update` tries again.
+  mutating func fail(_ error: HostNetworkError) { (routes, self.error) = (nil, error) }
+
   mutating func giveUp(after error: HostNetworkError) {
     (routes, self.error, isUnsupported) = (nil, error, true)
   }

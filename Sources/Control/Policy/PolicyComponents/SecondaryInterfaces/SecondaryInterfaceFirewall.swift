@@ -101,8 +101,8 @@ package final class SecondaryInterfaceFirewall: Component {
   private var hasReconciled: Bool = false
   /// Whether hosts may forward connections here with the client's address.
   private var keepsSource: Bool = false
-  /// The ports whose containers have working `ReplyRoutes`.
-  private var replyPorts: Set<PortIndex> = []
+  /// The ports whose containers have working `ReplyRoutes`, with their secondary addresses.
+  private var replyPorts: [PortIndex: [IPv4Address]] = [:]
   private var filters: [PortIndex: PortFilter] = [:]
   private var isolation = IsolationRules()
   private var hostAddresses: [UnderlayAddress] = []
@@ -173,11 +173,12 @@ package final class SecondaryInterfaceFirewall: Component {
 
   /// Brings all tables up to date with the events so far.
   ///
-  /// Returns the ports whose containers can reply to any forwarded client, if those have changed.
+  /// Returns the ports whose containers can reply to forwarded clients, with their secondary
+  /// addresses, if those have changed.
   @discardableResult
-  package func reconcile(_ attachments: AttachmentTable) -> Set<PortIndex>? {
+  package func reconcile(_ attachments: AttachmentTable) -> [PortIndex: [IPv4Address]]? {
     guard isConfigured else { return nil }
-    let earlierReplyPorts: Set<PortIndex> = replyPorts
+    let earlierReplyPorts: [PortIndex: [IPv4Address]] = replyPorts
     if needsGrouping { group(attachments) }
     if !hasReconciled { removeOrphans(among: hostEnds.inheritedNamespaces()) }
     hasReconciled = true
@@ -345,7 +346,7 @@ package final class SecondaryInterfaceFirewall: Component {
   private func installAll() {
     let multihomed: [Int32: Namespace] = namespaces.filter(\.value.isMultihomed)
     guard !multihomed.isEmpty || !starting.isEmpty else {
-      (containers, replyPorts) = ([], [])
+      (containers, replyPorts) = ([], [:])
       return hostEnds.enforce(HostEndFirewall())
     }
     if let prefixes = try? dependencies.host.underlayAddresses(of: nil) {
@@ -386,7 +387,11 @@ package final class SecondaryInterfaceFirewall: Component {
     containers = host.containers
     hostEnds.enforce(host)
     install(firewalls)
-    replyPorts = Set(namespaces.values.flatMap(\.replyPorts))
+    replyPorts = namespaces.values.reduce(into: [:]) { all, namespace in
+      for port in namespace.replyPorts {
+        all[port] = namespace.secondaryAddresses.compactMap(\.ipv4)
+      }
+    }
     for (port, container) in starting {
       var firewall: ContainerFirewall = compiler.firewall(for: [port], trustsHost: false)
       firewall.dns = egress.redirect(for: [port], from: container.address)
@@ -431,7 +436,7 @@ package final class SecondaryInterfaceFirewall: Component {
         firewall.replies = nil
         let isHarmless: Bool = firewall.isEmpty && namespace.installed?.isEmpty != false
         if isHarmless { namespace.installed = firewall }
-        if isHarmless, namespace.replies.routes != nil { namespace.replies.giveUp(after: error) }
+        if isHarmless, namespace.replies.routes != nil { namespace.replies.fail(error) }
         namespace.error = isHarmless ? nil : error
       }
       if let error = namespace.error, netnsidsToRetry.contains(id), !namespace.isFailing {
