@@ -89,6 +89,19 @@ import Testing
     #expect(world.hosts[0].allocator?.takeovers[lost]?.ranges == [])
   }
 
+  @Test func aTakeoverDoesNotWaitForARemovedHostThatReappears() throws {
+    var world = try world(3)
+    let (removed, late, now) = (world.hosts[1].name, world.hosts[2].name, world.now)
+    for host in 1...2 { try world.lose(host) }
+    try world.act(0) {
+      $0.setRevoked([removed])
+      try $0.takeOver(removed, at: now)
+      $0.peersFound([removed])
+      $0.peersForgotten([removed], at: now)
+    }
+    #expect(world.hosts[0].allocator?.takeovers[removed]?.awaits == [late])
+  }
+
   @Test func aMinorityTakesNothingOverAndStopsGivingOut() throws {
     var world = try world(3, takesOverAfter: .seconds(600))
     world.islands = [0, 0, 1]

@@ -73,6 +73,8 @@ extension AddressAllocator {
       silent.remove(peer)
       for range in asked.keys { asked[range]?.remove(peer) }
       for (address, other) in duplicates where other == peer { duplicates[address] = nil }
+      // A neighbour's outdated topology can make a removed peer seem reachable for a moment.
+      if revoked.contains(peer) { stopAwaiting(peer) }
     }
     settle()
   }
