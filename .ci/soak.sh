@@ -15,17 +15,18 @@ mixed_parts=(
 )
 # The parts of CI's scripts that CI leaves out, and clients that are slow to set up.
 slow_parts=(
-  clients:{newer-dockers,podman,chaos,how-to-containers}
+  clients:{newer-dockers,podman,chaos,how-to-containers,tester,vps-and-home}
   'clients:bridge-parity:plain:2-12,labels:2-12' 'clients:subnets:restart,partition'
   'clients:docker:choices,policies,recipes,restarts,crowd,compose,swarm'
   'clients:articles:subnets,others,proxy,restarts,compose,settings,reset'
-  'clients:labels:names,page,restarts,crash' 'clients:compose:application,restart,partition'
+  'clients:labels:names,page,restarts,crash' clients:observing:ports
+  'clients:compose:settings,application,restart,partition'
   'clients:membership:open,files,clocks' 'clients:ipv6-underlay:narrower,drivers'
   'clients:mistakes:udp,mtu' clients:{keyed-mesh:encrypted,restarts:lease,names:compose}
   clients:{drops,firewalls,resolvers,prometheus,page,bench-page}
-  'clients:accidents:ruleset,docker29' 'clients:published-ports:exports,sockets,changes'
+  'clients:accidents:machines,ruleset,docker29' 'clients:published-ports:exports,sockets,changes'
   'clients:imports:homes,compose,takeover'
-  'clients:discovery:states,prometheus,podman,power'
+  'clients:discovery:states,traefik,prometheus,podman,power'
   'clients:nat:renewal:session,renewal:direct,renewal:relayed'
   'clients:paths:cloud:advertise,policer,unnoticed:b,unnoticed:server,blackhole'
 )
@@ -38,7 +39,8 @@ night_parts=(
   format bpf "${clients[@]/#/clients:}" "${benchmarks[@]/#/speed:}"
   clients:{drops,firewalls,resolvers,prometheus,libmemif,runtimes,package,from-weave,bench-page}
   clients:{newer-dockers,podman,growth,chaos,combinations,page,how-to-containers}
-  clients:release clients:kubernetes{,-scale,-services,-dual-stack,-keys}
+  clients:{tester,vps-and-home,release}
+  clients:kubernetes{,-scale,-services,-dual-stack,-keys}
   vm:{default,nics,pair,vhost,weave} vm:{kernel,firewall}:{bullseye,trixie}
   test:{integration,pktbench,unit,mesh,hosts,names,growth} sanitize fuzz hostile bench
 )
