@@ -52,6 +52,7 @@ groups:
           summary: "{{ $labels.instance }} sends frames to {{ $labels.peer }} over TCP."
           description: Streams are slow that way. Open the mesh's UDP ports between the hosts.
 
+      # Only encrypted paths are measured.
       - alert: WeftPathLoss
         expr: avg_over_time(weft_peer_path_loss_ratio[5m]) > 0.1
         for: 5m
