@@ -133,6 +133,10 @@ extension TextReport {
       hosts.append([title, "\(host.containers)", host.problem ?? "ok"])
     }
     let state: String = report.ready ? "" : " (answers 503 until the hosts have answered)"
-    return paragraphs(lines(["Docker socket: \(socket)\(state)"]), networks.text(), hosts.text())
+    let unused: [String] = report.networks.filter { $0.containers == 0 && report.ready }.map {
+      "No container is on \($0.name) yet; `weft networks` lists the cluster's networks."
+    }
+    return paragraphs(
+      lines(["Docker socket: \(socket)\(state)"] + unused), networks.text(), hosts.text())
   }
 }

@@ -112,7 +112,8 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     }
     // Without a replica that is up, the others get the connections.
     let isServed: Bool = report.replicas.contains { $0.state != .failing && $0.weight > 0 }
-    if upCount > 0, report.service.check == nil {
+    // The runtime reports the health of a service of labels, which is named NAME@SUBNET.
+    if upCount > 0, report.service.check == nil, !report.service.name.contains("@") {
       return add(
         .note, "service",
         "the \(report.replicas.count) replicas of \(name) have no health check, so dead ones also "

@@ -64,8 +64,12 @@ struct ConnectionTracer {
       service = report
     }
     var pairs: [PolicyTestResult] = []
-    let isImport: Bool = !labels.importAddresses(called: to, by: from).isEmpty
-    for server in service == nil && !isExtraHost && !isImport ? await resolve(to) : [to] {
+    var servers: [String] = [to]
+    if service == nil, !isExtraHost {
+      servers = labels.importAddresses(called: to, by: from).map(\.description)
+      if servers.isEmpty { servers = await resolve(to) }
+    }
+    for server in servers {
       for client in forwarder == nil ? await resolve(from) : [from] {
         pairs += try await test(from: client, to: server, port: port)
       }

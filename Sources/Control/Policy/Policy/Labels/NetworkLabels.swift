@@ -101,7 +101,8 @@ package struct NetworkLabels: Equatable, Sendable {
       }
     }
     for one in published where port(behind: one) == nil {
-      throw Key.publish.error("leads to port \(one.target), which weft.service does not have")
+      throw Key.publish.error(
+        "leads to port \(one.target), so the label weft.service must list that port")
     }
     for direction in NetworkPolicy.Direction.allCases {
       guard let value = labels[Key(direction).rawValue]?.lowercased() else { continue }

@@ -20,6 +20,8 @@ struct UnmatchedLabelNames {
 
   private var matched: Set<Reference> = []
   private var secondsUnmatched: [Reference: Int] = [:]
+  /// The networks for which each name is imported.
+  private var importNetworks: [String: [String]] = [:]
   private var hasViewChanged: Bool = true
 
   mutating func viewChanged() { hasViewChanged = true }
@@ -34,6 +36,8 @@ struct UnmatchedLabelNames {
       let networks = ContainerSubnets(view)
       all = Set(view.own.members.flatMap { Self.references(of: $0, in: view, networks) })
     }
+    importNetworks = Dictionary(
+      view.imports.records.map { ($0.request.name, $0.request.networks) }, uniquingKeysWith: +)
     matched.formIntersection(all)
     if matched.count < all.count {
       let index: [ScopedName: [IPv4Address]] = view.addressesByScopedName()
@@ -49,8 +53,11 @@ struct UnmatchedLabelNames {
   var problems: [String] {
     let problems: [String] = secondsUnmatched.filter { $1 >= Self.graceSeconds }.keys.map {
       let subnets: String = $0.subnets.map(\.description).joined(separator: " or ")
+      let remedy: String =
+        importNetworks[$0.name]?.abridged.map { "the import of that name is for \($0)" }
+        ?? "start that container in the same network, or correct the label"
       return "the label \($0.key.rawValue) of \($0.container) names '\($0.name)', which is no "
-        + "container in \(subnets); start that container in the same network, or correct the label"
+        + "container in \(subnets); \(remedy)"
     }
     return Array(problems.sorted().prefix(8))
   }
