@@ -1,4 +1,4 @@
-# An ordinary project behind Traefik. Only the network's driver is Weft's.
+# An ordinary project behind Traefik. Nothing in it is specific to Weft.
 name: blog
 services:
   blog:
@@ -11,4 +11,4 @@ services:
       traefik.enable: "true"
       traefik.http.routers.blog.rule: Host(`blog.example.com`)
 networks:
-  default: {name: web, driver: weft}
+  default: {name: web, external: true}

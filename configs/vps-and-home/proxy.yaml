@@ -23,4 +23,4 @@ services:
 volumes:
   certificates:
 networks:
-  default: {name: web, driver: weft}
+  default: {name: web, external: true}
