@@ -38,7 +38,7 @@
     elif has sqv; then
       signers=$(sqv --keyring weft.gpg SHA256SUMS.sig SHA256SUMS 2>/dev/null)
     else
-      fail "install gpgv or sqv, which check the signature"
+      fail "install gpgv or sqv to check the signature; Amazon Linux: dnf swap gnupg2-minimal gnupg2"
     fi && [ "$signers" = "$fingerprint" ] && return
     fail "$url/SHA256SUMS is not signed by the key $fingerprint"
   }
@@ -66,7 +66,7 @@
     put "$list" <repository
     apt-get -qq update --error-on=any --no-list-cleanup \
       -o "Dir::Etc::SourceList=$list" -o Dir::Etc::SourceParts=-
-    DEBIAN_FRONTEND=noninteractive apt-get -qy -o DPkg::Lock::Timeout=300 install weft
+    DEBIAN_FRONTEND=noninteractive apt-get -qy -o DPkg::Lock::Timeout=300 install "weft=$version"
   }
 
   with_dnf() {
@@ -74,7 +74,7 @@
     fetch_checked weft.asc
     put "$key" <weft.asc
     printf '%s\n' '[weft]' name=Weft "baseurl=$url/rpm" gpgcheck=1 repo_gpgcheck=1 \
-      "gpgkey=file://$key" skip_if_unavailable=0 >repository
+      "gpgkey=file://$key" skip_if_unavailable=0 priority=1 >repository
     put /etc/yum.repos.d/weft.repo <repository
     if rpm --quiet -q weft; then action=upgrade; else action=install; fi
     dnf -y --refresh "$action" weft

@@ -51,5 +51,5 @@ jobs:
       - uses: actions/download-artifact@v4
         with: {name: build}
       - run: sudo tar -xf build.tar.zst && rm build.tar.zst
-      - run: .ci/container .ci/run install ${{ matrix.step }}
+      - run: .ci/container .ci/run install build ${{ matrix.step }}
         env: {WEFT_PREBUILT: "1"}

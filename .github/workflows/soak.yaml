@@ -18,7 +18,12 @@ jobs:
       # The last release is built from the history.
       - uses: actions/checkout@v4
         with: {fetch-depth: 0, persist-credentials: false}
+      - name: Take Traefik from its image
+        run: |
+          mkdir .build-tools
+          docker cp "$(docker create traefik:v3.7):/usr/local/bin/traefik" .build-tools
       - run: .ci/container make soak
+        env: {WEFT_TRAEFIK: /weft/.build-tools/traefik}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

@@ -29,9 +29,10 @@ struct InstallLineOptions: ParsableArguments {
   }
 
   /// `echo` is built into every shell, so no process has the token as an argument. The leading
-  /// space keeps the line out of the history of shells that are set up for that.
+  /// space keeps the line out of the history of shells that are set up for that. In a pipe,
+  /// a failed download would count as a successful installation.
   static func line(scriptURL: String, token: String) -> String {
-    " curl -fsSL \(scriptURL) | sh && echo '\(token)' | weft join"
+    " script=$(curl -fsSL \(scriptURL)) && sh -c \"$script\" && echo '\(token)' | weft join"
   }
 
   /// Reads the URL that `packaging/stage` has installed.

@@ -110,7 +110,7 @@ struct InviteCommand: ParsableCommand {
       let instruction: String =
         scriptURL == nil
         ? "Run 'weft join' there and paste this secret token:"
-        : "Paste this line, which contains a secret token, into root's shell there:"
+        : "Run 'sh' as root there, which keeps no history, and paste this line with a secret token:"
       StandardError.write(
         "Invitation \(result.invitationID) admits "
           + (task.invitation.isReusable ? "any number of hosts" : "one host")
