@@ -11,7 +11,8 @@ services:
       - --entryPoints.https.http.tls.certResolver=acme
       - --certificatesResolvers.acme.acme.tlsChallenge=true
       - --certificatesResolvers.acme.acme.storage=/data/acme.json
-      - --certificatesResolvers.acme.acme.caServer=${ACME_URL:-https://acme-v02.api.letsencrypt.org/directory}
+      - "--certificatesResolvers.acme.acme.caServer=\
+        ${ACME_URL:-https://acme-v02.api.letsencrypt.org/directory}"
       - --api.insecure=true
     ports: ["443:443"]
     volumes: ["/run/weft/discovery:/run/weft/discovery:ro", "certificates:/data"]

@@ -83,7 +83,7 @@ let mistakeTable: [(String, [String])] = [
     [
       "3: worker: is not a known key; did you mean workers?; accepted: log_level, datapath, "
         + "underlay, dpdk, workers, overlay, api, attachments, store, mesh, ipam, dns, docker, "
-        + "firewall, "
+        + "discovery, firewall, "
         + "isolation, metrics, flows, ui, vtep, port and fault"
     ]
   ),
