@@ -38,7 +38,7 @@
     elif has sqv; then
       signers=$(sqv --keyring weft.gpg SHA256SUMS.sig SHA256SUMS 2>/dev/null)
     else
-      fail "install gpgv or sqv to check the signature; Amazon Linux: dnf swap gnupg2-minimal gnupg2"
+      fail "the signature needs gpgv or sqv; on Amazon Linux, run dnf swap gnupg2-minimal gnupg2"
     fi && [ "$signers" = "$fingerprint" ] && return
     fail "$url/SHA256SUMS is not signed by the key $fingerprint"
   }

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Components
 internal import Inet
 internal import Policy
+internal import ServiceAPI
 
 /// Finds the names in local containers' policy labels that have never matched a container.
 ///
