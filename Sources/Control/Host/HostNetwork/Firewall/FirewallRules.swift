@@ -407,7 +407,10 @@ extension FirewallRules {
       let turns: [NFTElement] = one.targets.enumerated().map {
         NFTElement([.number(UInt32($0))], value: .address($1))
       }
-      let target: NFTNATOperand = .map(.counter(modulus: UInt32(turns.count)), turns)
+      // A map expires with its rule, so a packet that is in that rule during an update misses it.
+      let target: NFTNATOperand =
+        turns.count == 1
+        ? .value(.address(one.targets[0])) : .map(.counter(modulus: UInt32(turns.count)), turns)
       return (one.isForOverlay ? toOwn : NFTRule.toHost).then(
         one.transport, .match(.destinationPort, .port(one.port)),
         .dnat(target, port: .value(.port(one.targetPort))))
