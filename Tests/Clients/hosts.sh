@@ -10,12 +10,14 @@
 #   programs that take a host for theirs, such as `weft launch`, Docker and a kubelet.
 #
 # Who reads this file is at the top of the checkout afterwards, with the programs of .build/release
-# or WEFT_BIN_DIR in its PATH.
+# or WEFT_BIN_DIR in its PATH. WEFT_SEED decides all that it draws. If it fails, its hosts' logs
+# are kept in WEFT_LOGS, or else in .build/logs.
 
 # shellcheck source=Tests/Clients/verdict.sh
 source "$(dirname "${BASH_SOURCE[0]}")/verdict.sh"
 
 script=$(realpath "$0")
+script_arguments=("$@")
 top=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
 cd "$top" || exit
 programs=$(realpath -m "${WEFT_BIN_DIR:-.build/release}")
@@ -35,6 +37,25 @@ environment=() # arguments of env for commands on machines
 disk=          # if set, a machine's files are in $scratch/NAME; else in its own memory
 init=(bash -c 'sleep 7200 & wait') # a machine's first process; this one reaps orphans
 more_logs() { :; }                 # shows what else explains a failure
+
+# --- Randomness ----------------------------------------------------------------------------------
+
+# Seeds $RANDOM, though not that of subshells, and exports the seed for the programs of Support.
+use_seed() {
+  export WEFT_SEED=${WEFT_SEED:-1}
+  if [[ ! $WEFT_SEED =~ ^(0|[1-9][0-9]{0,9})$ ]] || ((WEFT_SEED >= 1 << 31)); then
+    fail "WEFT_SEED is '$WEFT_SEED': give a decimal number below 2^31"
+  fi
+  RANDOM=$WEFT_SEED
+}
+
+use_seed
+
+# seeded_bytes COUNT
+seeded_bytes() {
+  python3 -Sc 'import random, sys
+sys.stdout.buffer.write(random.Random(sys.argv[1]).randbytes(int(sys.argv[2])))' "$WEFT_SEED" "$1"
+}
 
 # --- Checking ------------------------------------------------------------------------------------
 
@@ -94,7 +115,7 @@ release_is_before() {
 on() {
   if [[ -v first[$1] ]]; then
     nsenter --target "${first[$1]}" --net --mount --pid --uts --ipc -- \
-      timeout --foreground 300 env "${environment[@]}" "${@:2}"
+      timeout --foreground 300 env "${environment[@]}" "WEFT_SEED=$WEFT_SEED" "${@:2}"
   else
     WEFT_SOCKET=/run/$1.sock nsenter "--net=/run/netns/$1" "${@:2}"
   fi
@@ -125,10 +146,117 @@ own_etc() {
 
 forget_proxies() { unset {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY; }
 
-# show_logs STATUS: after a failure, but not after an interrupt.
+# --- Refusals ------------------------------------------------------------------------------------
+#
+# Silence may also be a slow machine or a broken probe, so a refusal is shown by a counter. COUNTER
+# is a command in one word, which prints lines of "NAME NUMBER": `frame_drops` or `nft_refusals`.
+
+# metrics_of HOST [SECONDS]
+metrics_of() {
+  local socket=/run/$1.sock
+  if [[ -v first[$1] ]]; then socket=/proc/${first[$1]}/root/run/weft/weft.sock; fi
+  curl -sSf -m "${2-$patience}" --unix-socket "$socket" http://weft/metrics
+}
+
+# frame_drops HOST REASON: the frames that its workers have dropped for this reason.
+frame_drops() { metrics_of "$1" | grep -F "weft_frames_dropped_total{reason=\"$2\"}"; }
+
+# nft_refusals PREFIX...: what Weft's tables have refused in the namespace that a prefix like `on a`
+# enters. The number is the milliseconds until the set element expires, which each packet raises.
+nft_refusals() {
+  "$@" nft list sets | awk '
+    function amount(unit) { return match($0, "[0-9]+" unit) ? substr($0, RSTART) + 0 : 0 }
+    BEGIN { RS = "[,{}\n]" }
+    $1 == "set" { set = $2 }
+    set ~ /^refused_/ && split($0, halves, " expires ") == 2 {
+      gsub(/[ \t]/, "", halves[1])
+      $0 = halves[2] " "
+      print halves[1], 60000 * amount("m[^s]") + 1000 * amount("s") + amount("ms")
+    }'
+}
+
+# is_dropped COUNTER PROBE...: whether the probe fails while the counter rises. The probe need not
+# wait long for an answer. Returns 2 if it got one.
+is_dropped() {
+  local before
+  before=$($1) || return 1
+  if "${@:2}"; then return 2; fi
+  $1 | awk 'NR == FNR { before[$1] = $2; next } $2 > before[$1] + 0 { has_risen = 1 }
+    END { exit !has_risen }' <(echo "$before") - || ! echo "'$1' has not risen"
+}
+
+# expect_drop COUNTER PROBE...: probes until the counter rises, and fails at the first answer. For a
+# rule that is still on its way, use `eventually is_dropped`.
+expect_drop() {
+  local end=$((SECONDS + patience)) text
+  until text=$(is_dropped "$@" 2>&1); do
+    (($? != 2)) || fail "'${*:2}' is not refused: $text"
+    ((SECONDS < end)) || fail "'${*:2}' fails for another reason: $text"
+    sleep "$pause"
+  done
+}
+
+# --- Failures ------------------------------------------------------------------------------------
+
+repeating_command() {
+  local name words=()
+  for name in $(compgen -e WEFT_); do
+    case ${name#WEFT_} in
+      *PASSWORD | *TOKEN) [[ ${!name} != 1 ]] || words+=("$name=1") ;;
+      CHECKPOINTS | LOGS | SANDBOX | TOTALS) ;;
+      *) words+=("$name=${!name}") ;;
+    esac
+  done
+  printf ' %q' "${words[@]}" "${script#"$top"/}" "${script_arguments[@]}"
+}
+
+# The nonzero counters of what weftd and the kernel have dropped, for each machine and namespace.
+show_drops() {
+  local name names=("${!first[@]}") namespace metrics
+  if is_in_sandbox; then names+=(/run/netns/*); fi
+  for name in "${names[@]##*/}"; do
+    namespace=/run/netns/$name
+    if [[ -v first[$name] ]]; then namespace=/proc/${first[$name]}/ns/net; fi
+    {
+      metrics=$(metrics_of "$name" 5) || (($? != 28)) || echo "unknown, as weftd does not answer"
+      grep -E '^weft_.*(drop|refused|lost).* [1-9][0-9]*$' <<<"$metrics"
+      nsenter "--net=$namespace" nstat -as | awk '/Drop|Errors|Discards/ { print $1, $2 }'
+      nsenter "--net=$namespace" ip -j -s link | jq -r '.[] | .ifname as $link | .stats64
+        | to_entries[] | select(.value.dropped > 0) | "\($link) \(.key) \(.value.dropped)"'
+    } | sed "s/^/dropped on $name: /"
+  done
+} 2>/dev/null
+
+# keep_logs NAME: copies the logs, but no other files, as those may be keys. Shows the drops.
+keep_logs() (
+  set +e
+  local folder=${WEFT_LOGS:-$top/.build/logs} name file
+  mkdir -p "$folder" && folder=$(mktemp -d "$folder/$1.XXXX") || return 0
+  for file in "$scratch"/*.log; do
+    if [[ -f $file ]]; then redact <"$file" >"$folder/${file##*/}"; fi
+  done
+  for name in "${!first[@]}"; do
+    for file in "/proc/${first[$name]}"/root/var/lib/weft/*.log*; do
+      if [[ -f $file ]]; then redact <"$file" >"$folder/$name.${file##*/}"; fi
+    done
+  done
+  echo "the logs are in $folder"
+  show_drops | tee "$folder/drops.txt"
+  return 0
+)
+
+# show_logs STATUS: explains a failure, but not an interrupt. For an EXIT trap, while hosts run.
 show_logs() {
-  if (($1 == 0 || $1 >= 128)); then return; fi
-  { tail -n 20 "$scratch"/*.log || true; more_logs || true; } 2>/dev/null | cut -c -300 >&2
+  if (($1 == 0 || $1 == 130)); then return; fi
+  # The trap inherits the redirections of a function that has called `fail`.
+  if [[ -z $failure || ! /dev/fd/2 -ef /dev/fd/${console-2} ]]; then
+    redact <<<"${script##*/}: FAIL: ${failure:-exit code $1 of: $BASH_COMMAND}" >&"${console-2}"
+  fi
+  {
+    echo "the seed is $WEFT_SEED; repeat with:$(repeating_command)"
+    keep_logs "${script##*/}"
+    { tail -n 20 "$scratch"/*.log || true; more_logs || true; } 2>/dev/null | cut -c -300
+  } | redact >&"${console-2}"
 }
 
 # --- Hosts ---------------------------------------------------------------------------------------
@@ -145,6 +273,7 @@ enter_sandbox() {
   forget_proxies
   mount -n -t tmpfs tmpfs /run
   scratch=/run
+  exec {console}>&2
   trap 'show_logs $?' EXIT
   trap 'exit 130' INT TERM HUP
   own_etc /run/covers
@@ -182,6 +311,7 @@ begin_machines() {
   need ethtool ip jq pgrep "$@"
   forget_proxies
   scratch=$(mktemp -d -t "weft-$title.XXXXXX")
+  exec {console}>&2
   trap remove_machines EXIT
   trap 'exit 130' INT TERM HUP
 }

@@ -7,9 +7,16 @@
 title=${0##*/}
 skipped_count=0
 too_slow=() # the measurements that missed their bars
+failure=    # the message of `fail`
+
+# A filter for all that a failure shows or keeps.
+redact() {
+  LC_ALL=C sed -E 's/(weft-(token|root-key|host-key)-1-|SWMTKN-|#token=)[[:alnum:]_-]+/\1REDACTED/g'
+}
 
 fail() {
-  echo "$title: FAIL: $*" >&2
+  failure=$*
+  redact <<<"$title: FAIL: $failure" >&2
   exit 1
 }
 
@@ -42,6 +49,8 @@ include() {
 # bar DESCRIPTION FIGURE CONDITION: fails the script at its end, unless the figure meets a condition
 # like '<= 200'. Only for benchmarks, which have an idle machine.
 bar() {
+  [[ $("${WEFT_BIN_DIR:-.build/release}/weftd" --version) != *'quick build'* ]] ||
+    fail "a quick build cannot be measured: run make build, and unset WEFT_BIN_DIR"
   echo "$1: $2 (bar: $3)"
   jq -en "$2 $3" >/dev/null || too_slow+=("$1 is $2, not $3")
 }

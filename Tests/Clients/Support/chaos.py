@@ -31,6 +31,8 @@ PATIENCE = 150
 
 seed, minutes = int(sys.argv[1]), float(sys.argv[2])
 dice = random.Random(seed)
+# For draws whose number depends on timing, and which would put `dice` out of step.
+random.seed(seed)
 began = time.monotonic()
 daemons = {}
 full_disks = set()

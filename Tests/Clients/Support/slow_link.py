@@ -5,6 +5,7 @@ Usage: slow_link.py INTERFACE INTERFACE LOSS_PERCENT. Not every kernel has netem
 """
 
 import collections
+import os
 import random
 import socket
 import sys
@@ -14,6 +15,7 @@ BYTES_PER_SECOND = 100e6 / 8
 DELAY = 0.010
 QUEUE_DELAY_MAX = 0.020
 ETH_P_ALL, SO_RCVBUFFORCE = 3, 33
+random.seed(os.environ["WEFT_SEED"])
 
 
 def open_port(name):

@@ -7,6 +7,7 @@ Prints how many handshakes it began, and in how many seconds.
 import collections
 import contextlib
 import os
+import random
 import socket
 import sys
 import time
@@ -17,6 +18,7 @@ OPENING = b"weave\x03\x03\x00" + (32).to_bytes(4, "big")
 
 
 def main():
+    random.seed(os.environ["WEFT_SEED"])
     count_min, stop_file = int(sys.argv[1]) * RATE, sys.argv[2]
     start, count = time.monotonic(), 0
     held = collections.deque()
@@ -27,7 +29,7 @@ def main():
         connection.bind((f"198.18.{1 + count % 2}.{1 + count // 2 % 128}", 0))
         connection.connect_ex(HOST)
         with contextlib.suppress(OSError):
-            connection.send(OPENING + os.urandom(32))
+            connection.send(OPENING + random.randbytes(32))
         held.append(connection)
         if len(held) > 900:
             held.popleft().close()
