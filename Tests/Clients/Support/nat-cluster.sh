@@ -16,7 +16,7 @@ more_logs() {
 milliseconds() { echo $((${EPOCHREALTIME/./} / 1000)); }
 
 # at_most MILLISECONDS MEASURED DESCRIPTION
-at_most() { [[ -z ${WEFT_SOAK-} ]] || (($2 <= $1)) || fail "$3 took $2 ms, more than $1 ms"; }
+at_most() { [[ -z ${WEFT_SOAK-} ]] || bar "$3, in ms" "$2" "<= $1"; }
 
 box() { on "$1" ip netns exec box "${@:2}"; }
 
