@@ -108,10 +108,13 @@ def main(part: str, given: str, folder: str, *processes: str) -> None:
     run = Run(part, folder, {name: Machine(name, pid)
                              for name, _, pid in (one.partition("=") for one in processes)})
     if part == "upgrade":
-        # The release refuses such subnets.
-        sites = [draw(seed, False, run.omitted | {"outside-range"}) for seed in seeds]
+        release = run.hosts[0].run(os.path.realpath(os.environ["WEFT_EARLIER_WEFTD"]), "--version")
+        is_before_0_5 = version(release) < [0, 5]
+        if is_before_0_5:
+            run.omitted.add("outside-range")
+        sites = [draw(seed, False, run.omitted) for seed in seeds]
         try:
-            return check_upgrade([run.deployments(site) for site in sites])
+            return check_upgrade([run.deployments(site) for site in sites], is_before_0_5)
         except Failure as failure:
             raise Failure(f"{failure}\nrepeat with: {command(part, given)}") from None
     start = time.monotonic()

@@ -56,7 +56,7 @@ def check(cases: list[tuple[Judge, list[Question]]], moment: str) -> None:
     print(f"{moment}: {sum(len(questions) for _, questions in cases):,} answers are still right")
 
 
-def check_upgrade(sites: list[list[Deployment]]) -> None:
+def check_upgrade(sites: list[list[Deployment]], moves_aliases: bool) -> None:
     """Each site's first deployment is the bridge. All sites run at once, for a single upgrade."""
     cases: list[tuple[Judge, list[Question]]] = []
     for bridge, *others in sites:
@@ -67,8 +67,8 @@ def check_upgrade(sites: list[list[Deployment]]) -> None:
     moved = sum(bool(judge.oracle[one].places) for judge, questions in cases
                 for one in set(moved_aliases(judge.deployment)) & set(questions))
     print(f"the release answers {moved} lookups of moved aliases")
-    if moved == 0:
-        raise Failure("no container has a moved alias: choose other seeds, or an older release")
+    if moves_aliases and moved == 0:
+        raise Failure("no container has a moved alias: choose other seeds")
     in_parallel(upgrade, [machine for one in sites[0][1:] for machine in one.machines])
     check(cases, "after the upgrade")
     in_parallel(restart_containers, [judge.deployment for judge, _ in cases])

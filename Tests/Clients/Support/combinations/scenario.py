@@ -6,6 +6,7 @@ Each cluster uses only some ways of attaching, so that containers of one kind me
 
 import itertools
 import random
+import subprocess
 import time
 from typing import NamedTuple
 
@@ -32,6 +33,11 @@ class Features(NamedTuple):
     keeps_source: bool
     ways: list
     starts_on_release: bool
+
+
+def version(programs):
+    text = subprocess.check_output([f"{programs}/weftd", "--version"], text=True)
+    return [int(number) for number in text.split(".")[:2]]
 
 
 class Scenario:
@@ -77,7 +83,8 @@ class Scenario:
         for host in self.hosts.values():
             host.programs = released_programs if upgrades else programs
         self.launch()
-        if self.features.has_named_network and not upgrades:
+        is_before_0_5 = upgrades and version(released_programs) < [0, 5]
+        if self.features.has_named_network and not is_before_0_5:
             self.use_named_network()
         self.expose()
         self.reroute()
@@ -87,7 +94,7 @@ class Scenario:
         if self.chance(0.5):
             self.change_policy()
         if upgrades:
-            self.upgrade_from_release(programs)
+            self.upgrade_from_release(programs, is_before_0_5)
         if self.features.authentication != "none":
             self.judge.check_forged_frames(self.outside)
         self.judge.check()
@@ -134,11 +141,12 @@ class Scenario:
             wait_for(f"host {host.name} is connected to all others",
                      lambda: host.connection_count() == len(others))
 
-    def upgrade_from_release(self, programs):
+    def upgrade_from_release(self, programs, is_before_0_5):
         """The release may differ from the model, but its allowed connections must survive."""
         self.judge.keep_connections(self.judge.expectations())
-        # The upgrade cannot tell who asked for the hosts' addresses.
-        self.model.exposures |= self.model.gateways.keys()
+        if is_before_0_5:
+            # The upgrade cannot tell who asked for the hosts' addresses.
+            self.model.exposures |= self.model.gateways.keys()
         for host in self.hosts.values():
             self.log(f"upgrade {host.name} from the release")
             host.upgrade(programs, lambda: None)
