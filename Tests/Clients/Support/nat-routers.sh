@@ -197,7 +197,7 @@ observed_path() {
   local sites="{ site${site[$1]}, site${site[$2]} }" bytes
   on internet nft "flush chain inet lab detours
     add rule inet lab detours iifname $sites oifname != $sites meta length > 900 counter"
-  if ! "${@:3}" -q -A -c 20 -w 3 -s 900 >/dev/null 2>&1; then
+  if ! "${@:3}" -q -A -c 20 -w "${ping_seconds-3}" -s 900 >/dev/null 2>&1; then
     echo none
     return
   fi
