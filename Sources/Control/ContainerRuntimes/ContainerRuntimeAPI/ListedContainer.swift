@@ -48,7 +48,7 @@ package struct ListedContainer: Codable, Hashable, Sendable {
   package let image: String
   /// In seconds since the Unix epoch.
   package let created: Int64
-  /// Without the labels of the image.
+  /// As the runtime lists them, with those of the image, which may configure a proxy's password.
   package var labels: [String: String] = [:]
   /// Nil without a health check.
   package var health: Health?

@@ -6,7 +6,6 @@ import ControlPlane
 import DockerClient
 package import HostAPI
 import Inet
-import Policy
 
 // Docker's containers for the cluster's Docker socket. They come from Docker's list, which is
 // complete at any moment and, unlike an inspection, does not wait for a start.
@@ -36,7 +35,6 @@ extension ContainerWatcher: ContainerSource {
     let Id: String
     let Names: [String]?
     let Image: String?
-    let ImageID: String?
     let Created: Int64?
     let State: String?
     /// Like `Up 2 minutes (healthy)`.
@@ -78,7 +76,7 @@ extension ContainerWatcher: ContainerSource {
         id: summary.Id, name: String(name ?? summary.Id[...]), image: summary.Image ?? "",
         created: summary.Created ?? 0,
         ports: exposed + (summary.Ports ?? []).map { .init($0.PrivatePort, transport: $0.`Type`) })
-      (container.labels, container.health) = (try await ownLabels(of: summary), summary.health)
+      (container.labels, container.health) = (summary.Labels ?? [:], summary.health)
       let mode: String = summary.HostConfig?.NetworkMode ?? ""
       let owner: Summary? =
         mode.hasPrefix("container:") ? summaries.first { mode == "container:\($0.Id)" } : summary
@@ -116,19 +114,6 @@ extension ContainerWatcher: ContainerSource {
     }
     let addresses = Set(attachments.flatMap(\.addresses))
     return last.filter { $0.endpoints.compactMap(\.address).contains(where: addresses.contains) }
-  }
-
-  private func ownLabels(of summary: Summary) async throws -> [String: String] {
-    let all: [String: String] = summary.Labels ?? [:]
-    guard !all.isEmpty else { return [:] }
-    let image: [String: String]? = try await labels.labels(ofImage: summary.ImageID ?? "")
-    // With containerd's store, rebuilding an image removes that of a running container.
-    if image == nil, let known = listing.last?.first(where: { $0.id == summary.Id }) {
-      return known.labels
-    }
-    let hidden: Set<String> = ContainerDeclaration.imageKeys(of: all, image: image ?? [:])
-      .union([ContainerDeclaration.ownKeysLabel, DockerProxyEndpointOptions.label])
-    return all.filter { !hidden.contains($0.key) }
   }
 
   private func endpoints(

@@ -268,9 +268,7 @@ extension PodmanDatabase {
           number.map { ListedContainer.Port($0, transport: transport) }
         }
       })
-    let all: [String: String] = given.labels ?? [:]
-    let inherited = ContainerDeclaration.imageKeys(of: all, image: imageLabels(of: given) ?? [:])
-    container.labels = all.filter { !inherited.contains($0.key) }
+    container.labels = given.labels ?? [:]
     let check: HealthLog = healthLog(of: given, state)
     container.health = check.status.map { ListedContainer.Health(rawValue: $0) ?? .starting }
     return Listed(container: container, healthLog: check.path, isPartial: check.isPartial)

@@ -170,7 +170,7 @@ actor DockerLabelReader {
   }
 
   /// Returns nil if the image has been removed.
-  func labels(ofImage identifier: String) async throws -> [String: String]? {
+  private func labels(ofImage identifier: String) async throws -> [String: String]? {
     if let known = labelsByImageID[identifier] { return known }
     guard !identifier.isEmpty,
       let image: Image = try await engine.fetch("/images/\(identifier)/json")
