@@ -11,9 +11,18 @@ import HTTP
 package struct DockerClient: Sendable {
   package let socketPath: String
   private let timeout: Duration
+  private let mayStartDocker: Bool
 
-  package init(socketPath: String, timeout: Duration = .seconds(120)) {
-    (self.socketPath, self.timeout) = (socketPath, timeout)
+  /// `mayStartDocker` is for requests on behalf of a user's Docker client. Without it, a request
+  /// fails if systemd would start a stopped Docker for it.
+  package init(
+    socketPath: String, timeout: Duration = .seconds(120), mayStartDocker: Bool = false
+  ) {
+    (self.socketPath, self.timeout, self.mayStartDocker) = (socketPath, timeout, mayStartDocker)
+  }
+
+  package var mayConnect: Bool {
+    mayStartDocker || !SocketActivation.wouldStartService(at: socketPath)
   }
 
   /// Returns nil on status 404.
@@ -31,6 +40,7 @@ package struct DockerClient: Sendable {
 
   /// Streams the events that match `filters`, as `HTTPExchange.track` does with their lines.
   package func events(matching filters: String, _ take: ([[UInt8]]) -> Bool) {
+    guard mayConnect else { return }
     let exchange = HTTPExchange(
       socketPath: socketPath, timeout: .seconds(2), responseLengthMax: 4 << 20)
     try? exchange.track("/events?filters=\(FormParameters.encoded(filters))", take)
@@ -40,6 +50,7 @@ package struct DockerClient: Sendable {
   package func send(
     _ method: String, _ path: String, _ body: JSONValue? = nil
   ) throws(DockerError) -> [UInt8] {
+    guard mayConnect else { throw DockerError(502, "Docker is stopped; start it") }
     let exchange = HTTPExchange(
       socketPath: socketPath, timeout: timeout, responseLengthMax: 64 << 20)
     let answer: HTTPClientResponse

@@ -49,7 +49,7 @@ struct ContainerCreateInterceptor {
   init(_ settings: ProxySettings, lockPath: String) {
     self.settings = settings
     self.lockPath = lockPath
-    docker = DockerClient(socketPath: settings.engineSocket)
+    docker = settings.docker
   }
 
   /// Rewrites a creation request. Returns nil to forward it unchanged.

@@ -65,6 +65,6 @@ extension NetworkCreateInterceptor {
         throw DockerError(503, "\(error)")
       }
     }
-    keepGatewayBridgeOut = DockerClient(socketPath: settings.engineSocket).createGatewayBridge
+    keepGatewayBridgeOut = settings.docker.createGatewayBridge
   }
 }

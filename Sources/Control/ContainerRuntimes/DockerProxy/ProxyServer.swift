@@ -121,6 +121,8 @@ package struct ProxySettings: Sendable {
   /// Whether descriptions of containers show the overlay address.
   package var rewritesInspect: Bool = false
 
+  var docker: DockerClient { DockerClient(socketPath: engineSocket, mayStartDocker: true) }
+
   package init(engineSocket: String, daemonSocket: String) {
     self.engineSocket = engineSocket
     self.daemonSocket = daemonSocket

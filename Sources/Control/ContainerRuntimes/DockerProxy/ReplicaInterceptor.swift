@@ -17,7 +17,7 @@ struct ReplicaInterceptor {
 
   init(_ settings: ProxySettings) {
     self.settings = settings
-    docker = DockerClient(socketPath: settings.engineSocket)
+    docker = settings.docker
   }
 
   static func connectsNetwork(_ head: HTTPMessageHead) -> Bool {

@@ -14,7 +14,7 @@ struct SharedBridgeCheck {
 
   init(_ settings: ProxySettings) {
     self.settings = settings
-    docker = DockerClient(socketPath: settings.engineSocket)
+    docker = settings.docker
   }
 
   /// A failed lookup omits a warning, and never fails the creation.

@@ -2,6 +2,7 @@
 
 import DockerProxy
 import Glibc
+import Posix
 
 /// Starts and stops `weft proxy`, through systemd if available and otherwise directly.
 enum DockerProxyLauncher {
@@ -10,8 +11,29 @@ enum DockerProxyLauncher {
   private static let unit: String = "weft-proxy.service"
   private static let logPath: String = "\(DaemonLauncher.logDirectory)/proxy.log"
 
-  static var isRunning: Bool {
-    HostNetworkQueries.listener(at: ProxyServer.defaultSocketPath) != nil
+  /// Does not connect: the proxy would connect to Docker in turn, which starts a stopped one.
+  static var isRunning: Bool { HostNetworkQueries.isBound(ProxyServer.defaultSocketPath) }
+
+  /// The listening process, found by its lock for the same reason.
+  private static var lockHolder: pid_t? {
+    let lock: String = "\(ProxyServer.defaultSocketPath).lock"
+    for line in (Files.text("/proc/locks", limit: .max) ?? "").split(separator: "\n") {
+      let columns: [Substring] = line.split(separator: " ")
+      guard columns.count > 4, columns[1] == "FLOCK" else { continue }
+      let directory: String = "/proc/\(columns[4])/fd"
+      for name in Files.entries(of: directory)
+      where Files.linkTarget(of: "\(directory)/\(name)") == lock
+        && identity(of: "\(directory)/\(name)") == identity(of: lock)
+      {
+        return pid_t(columns[4])
+      }
+    }
+    return nil
+  }
+
+  /// A proxy in another mount namespace has another file of the same name.
+  private static func identity(of path: String) -> FileIdentity? {
+    (try? Files.status(of: path))?.identity
   }
 
   /// Starts the proxy if needed and waits until it listens.
@@ -46,7 +68,7 @@ enum DockerProxyLauncher {
   /// The socket file stays, so that containers that mount it can still start.
   static func stop() throws {
     _ = try DaemonLauncher.manager(of: unit)?.run(["stop", unit])
-    if let id = HostNetworkQueries.listener(at: ProxyServer.defaultSocketPath) {
+    if let id = lockHolder ?? HostNetworkQueries.listener(at: ProxyServer.defaultSocketPath) {
       // Leave a proxy in another PID namespace alone.
       guard id > 0, kill(id, SIGTERM) == 0 else { return }
       _ = DaemonLauncher.wait(seconds: 20) { !isRunning }

@@ -47,22 +47,36 @@ enum HostNetworkQueries {
   /// Returns the PID listening on a Unix socket: 0 if it cannot be determined, nil if there is no
   /// listener.
   static func listener(at path: String) -> pid_t? {
-    var address = sockaddr_un()
-    address.sun_family = sa_family_t(AF_UNIX)
-    guard path.utf8.count < MemoryLayout.size(ofValue: address.sun_path) else { return nil }
-    unsafe withUnsafeMutableBytes(of: &address.sun_path) { unsafe $0.copyBytes(from: path.utf8) }
     let descriptor = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue), 0)
     defer { close(descriptor) }
+    let failure: Int32 = dial(path, from: descriptor)
+    guard failure == 0 else { return failure == EAGAIN ? 0 : nil }
+    // The PID is the first member of `struct ucred`, and the kernel truncates the rest.
+    var id: pid_t = 0
+    var length = socklen_t(MemoryLayout<pid_t>.size)
+    return unsafe getsockopt(descriptor, SOL_SOCKET, SO_PEERCRED, &id, &length) == 0 ? id : 0
+  }
+
+  /// Whether a process has a stream socket at `path`. It sees no connection, because the kernel
+  /// refuses one of the wrong type.
+  static func isBound(_ path: String) -> Bool {
+    let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue), 0)
+    defer { close(descriptor) }
+    return dial(path, from: descriptor) == EPROTOTYPE
+  }
+
+  /// Returns 0 or an `errno`.
+  private static func dial(_ path: String, from descriptor: Int32) -> Int32 {
+    var address = sockaddr_un()
+    address.sun_family = sa_family_t(AF_UNIX)
+    guard path.utf8.count < MemoryLayout.size(ofValue: address.sun_path) else { return EINVAL }
+    unsafe withUnsafeMutableBytes(of: &address.sun_path) { unsafe $0.copyBytes(from: path.utf8) }
     let result = unsafe withUnsafePointer(to: address) { pointer in
       unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
         unsafe connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_un>.size))
       }
     }
-    guard result == 0 else { return errno == EAGAIN ? 0 : nil }
-    // The PID is the first member of `struct ucred`, and the kernel truncates the rest.
-    var id: pid_t = 0
-    var length = socklen_t(MemoryLayout<pid_t>.size)
-    return unsafe getsockopt(descriptor, SOL_SOCKET, SO_PEERCRED, &id, &length) == 0 ? id : 0
+    return result == 0 ? 0 : errno
   }
 
   private static func read(_ place: UnsafePointer<sockaddr>) -> UnderlayAddress? {

@@ -95,8 +95,9 @@ struct DockerQueries {
 
   /// Returns `.null` if Docker is not running or responds with 404.
   private func get(_ path: String) throws -> JSONValue {
-    guard let socketPath, APIClient(socketPath: socketPath).isServed() else { return .null }
+    guard let socketPath else { return .null }
     let docker = DockerClient(socketPath: socketPath, timeout: .seconds(10))
+    guard docker.mayConnect, APIClient(socketPath: socketPath).isServed() else { return .null }
     do { return try docker.get(path) ?? .null } catch {
       throw LaunchFailure("cannot list Docker's containers: launch again when `docker ps` works")
     }
