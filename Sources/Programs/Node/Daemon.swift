@@ -34,6 +34,7 @@ package struct Daemon: Sendable {
 
   private let configuration: Configuration
   private let file: ConfigurationLoader
+  private let closedMesh: ClosedMeshGuard
   /// The workers' cores.
   private let cores: [Int]
   private let nonWorkerCores: [Int]
@@ -55,6 +56,7 @@ package struct Daemon: Sendable {
   ) {
     self.configuration = configuration
     self.file = file
+    closedMesh = ClosedMeshGuard(configurationPath: file.path, storePath: configuration.storePath)
     self.logger = logger
     self.threshold = threshold
     routes = machine.routes
@@ -92,6 +94,7 @@ package struct Daemon: Sendable {
   package func run(
     replacing predecessor: PreviousDaemon? = nil, isRolling: Bool = false
   ) async throws(DaemonError) -> ExitReason {
+    try closedMesh.check(configuration)
     let readiness: ReadyFile? = isRolling ? ReadyFile() : nil
     configuration.remarks.log(to: logger)
     warnIfNoCoreIsLeft()
@@ -108,11 +111,12 @@ package struct Daemon: Sendable {
       [configuration, cores] in
       HostFacts(configuration, workerCount: cores.count, wallClock: time(nil)).findings
     }
-    var found = StartupResults(hostProblems: hostProblems)
+    var found = StartupResults(hostProblems: hostProblems, closedMesh: closedMesh)
     found.doctor = HostCheckRunner { [file, cores] in
       try HostDiagnostics.findings(inDaemonWith: file, workerCores: cores)
     }
     let control = try await startControlPlane(&found, claim)
+    closedMesh.record(configuration, logger: logger)
     logger.notice("workers", metadata: ["count": "\(cores.count)", "cores": "\(coreList)"])
     let side = AuxiliaryServers(configuration, control, found, logger: logger)
     var server = ControlServer(
@@ -203,6 +207,7 @@ package struct Daemon: Sendable {
         try file.read(whileServing: running.udpPorts)
       },
       apply: {
+        closedMesh.record($0, logger: logger)
         await service.control.reload(controlOptions($0))
         await service.recorder.configure($0.flows)
         await service.discovery.configure(networks: $0.discovery.networks)
@@ -227,6 +232,7 @@ package struct Daemon: Sendable {
     var fastPathBlocker: String?
     var hostProblems: HostProblemMonitor?
     var doctor: HostCheckRunner?
+    var closedMesh: ClosedMeshGuard?
   }
 
   /// Returns the forwarding engine, with the kernel fast path if it is enabled and supported.

@@ -47,6 +47,7 @@ struct DaemonService: ObservedService {
   let docker: (watcher: ContainerWatcher, settings: String)?
   let outages: AuxiliaryServerErrors
   let limitLog: RecentlyLimitedClients
+  let closedMesh: ClosedMeshGuard?
 
   private func watcher() throws(ServiceError) -> ContainerWatcher {
     guard let docker else {
@@ -78,6 +79,7 @@ struct DaemonService: ObservedService {
         throw ControlPlaneError.notSaved("cannot rename \(path)")
       }
     }
+    closedMesh?.forget()
     return heir
   }
 

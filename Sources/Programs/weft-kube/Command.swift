@@ -3,6 +3,7 @@
 import APIClient
 import FoundationEssentials
 import IPAMAPI
+import MeshAPI
 import Posix
 
 /// The weft-kube subcommands.
@@ -80,8 +81,9 @@ enum Command {
       || FileManager.default.fileExists(atPath: "\(Settings.keysDirectory)/membership")
     let usesKeys: Bool =
       try settings.word("WEFT_USE_KEYS", of: ["true", "false"]) == "true" || hasCredentials
-    if usesKeys, !hasCredentials, isRemoving {
-      // Removal needs weftd, which cannot start without a token. A random password admits no peer.
+    let hasLostSecret: Bool = ClosedMeshRecord.read() != nil && !Files.exists("\(secrets)/password")
+    if usesKeys || hasLostSecret, !hasCredentials, isRemoving {
+      // Removal needs weftd, which cannot start without a secret. A random password admits no peer.
       secrets = URL(filePath: settings.daemonFile).deletingLastPathComponent().path
       try SystemCalls.replace("\(secrets)/password", with: Data("\(UUID())".utf8), mode: 0o600)
     } else if usesKeys {

@@ -130,8 +130,8 @@ package final class MeshSchema: SectionSchema {
     "accept_open_peers", .flag, default: false, reload: .always,
     help: """
       Makes a host with keys and no password also accept any host without a key, unencrypted, \
-      while an open cluster migrates. Without this key, `weftd` refuses to run an open mesh from a \
-      file beside a member's `keys` directory.
+      while an open cluster migrates. Without this key, `weftd` refuses to run an open mesh on a \
+      host that last ran with keys or a password.
       """)
 
   package let cipher: Setting<CipherSuite?> = Setting(

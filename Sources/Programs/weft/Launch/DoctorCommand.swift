@@ -118,9 +118,9 @@ struct DoctorCommand: ParsableCommand {
     defer { Files.remove(path) }
     let found: [HostCheckResult] = try DaemonTasks.checkHost.run(path)
     let summary: HostCheckResult =
-      host.isMember
+      host.hasLostConfiguration
       ? HostCheckResult(
-        .configuration, .problem, "this member of a cluster has lost its configuration",
+        .configuration, .problem, "this host has lost its configuration",
         advice: "restore \(GeneratedConfigFile.path), or run: weft stop; weft launch")
       : HostCheckResult(.configuration, .ok, "the defaults for this host")
     return found.map { $0.check == .configuration && $0.level == .ok ? summary : $0 }

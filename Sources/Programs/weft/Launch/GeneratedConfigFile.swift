@@ -25,8 +25,8 @@ struct GeneratedConfigFile: Equatable {
   }
 
   static let directory: String = "/etc/weft"
-  static let path: String = "\(directory)/weft.toml"
-  static let heading: String = "# Written by 'weft launch'."
+  static let path: String = LaunchFiles.configuration
+  static let heading: String = LaunchFiles.heading
   /// `packaging/install` writes the same line.
   private static let mark: String = "# Checksum, by which 'weft launch' knows an edited file: "
 

@@ -21,8 +21,8 @@ struct LaunchCommand: ParsableCommand {
       systemd, enables and starts weft.service. Accepts the flags of 'weave launch'.
 
       The mesh is open, or protected by a shared password. For a new cluster, prefer 'weft init', \
-      which gives each host a key. A host that has a key always uses it, even if its \
-      configuration was lost.
+      which gives each host a key. A host keeps its key or its password even if its \
+      configuration was lost; only --no-password discards a password.
 
       Without peers or settings, the existing configuration is used. With any, the file is \
       regenerated and only the password and the keys are kept. Replacing a file that you have \
@@ -137,12 +137,16 @@ struct LaunchCommand: ParsableCommand {
     {
       return try start(old, draft: nil)
     }
-    let draft = StagedConfiguration(file: file, password: password, old: old)
-    if isRestored { explainRestoration() }
+    let draft = StagedConfiguration(
+      file: file, password: password, old: old, dropsPassword: options.noPassword)
+    if isRestored, move == nil { explainRestoration(isMember: file.usesKeys) }
     try start(file, draft: draft.changesSomething ? draft : nil, move: move)
   }
 
-  private func explainRestoration() {
+  private func explainRestoration(isMember: Bool) {
+    guard isMember else {
+      return print("This host has lost its configuration; its flags must be given again.")
+    }
     print(
       """
       This host has lost its configuration, but is a member of a cluster. It starts with its key
@@ -164,7 +168,8 @@ struct LaunchCommand: ParsableCommand {
     guard !noWeave || weaveData == nil else {
       throw ValidationError("give only one of --weave-data and --no-weave")
     }
-    let isFirst = old?.isPackageDefault != false && !InstalledHost(file: old).isMember
+    let hasRun: Bool = InstalledHost(file: old).isMember || ClosedMeshRecord.read() != nil
+    let isFirst: Bool = old?.isPackageDefault != false && !hasRun
     // Without the migrated configuration, weftd would run those containers without the password.
     if WeaveMigration.hasBegun, isFirst {
       throw LaunchFailure(
@@ -184,10 +189,11 @@ struct LaunchCommand: ParsableCommand {
     _ peers: [PeerTarget], isEncrypted: Bool, old: GeneratedConfigFile?
   ) -> [GeneratedConfigFile.Entry] {
     let peers = (resume ? old?.peers ?? [] : []) + peers
-    // Omitting the password flag must not disable encryption.
-    let kept = options.noPassword ? nil : old?.texts(of: "mesh.password_file").first
-    // Nor must it, or a lost file, open a member's mesh.
+    // Neither an omitted flag nor a lost file may open the mesh. If the keys or the password are
+    // lost too, weftd refuses to start.
     let host = InstalledHost(file: old)
+    let last: String? = old?.texts(of: "mesh.password_file").first ?? host.forgottenPasswordFile
+    let kept: String? = options.noPassword ? nil : last
     let acceptsOpenPeers: String? = old?.texts(of: "mesh.accept_open_peers").first
     return [
       .text("mesh", "keys_directory", host.isMember ? host.keysDirectory : nil),

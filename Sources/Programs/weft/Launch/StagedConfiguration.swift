@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
+import MeshAPI
 
 /// A new configuration file and password, ready to be validated and installed.
 struct StagedConfiguration {
-  static let passwordPath: String = "\(GeneratedConfigFile.directory)/launch.password"
+  static let passwordPath: String = LaunchFiles.password
 
   let file: GeneratedConfigFile
   /// The cluster password to install; nil if there is none or it is unchanged.
@@ -13,10 +14,13 @@ struct StagedConfiguration {
   let old: GeneratedConfigFile?
   /// Whether to omit the list of changes.
   var isQuiet: Bool = false
+  /// Whether the user has asked to discard the password.
+  var dropsPassword: Bool = false
 
   /// Whether the file or password differs from the installed one.
   var changesSomething: Bool {
     file != old || (password != nil && password != (try? FileIO.read(Self.passwordPath)))
+      || (dropsPassword && !file.usesKeys && ClosedMeshRecord.read() != nil)
   }
 
   /// Validates with `weftd --check`, then replaces the files and prints what changed.
@@ -26,6 +30,12 @@ struct StagedConfiguration {
     if old?.isEdited == true { try Self.keepCopy() }
     if let password { try FileIO.replace(Self.passwordPath, by: password, mode: 0o600) }
     try FileIO.replace(GeneratedConfigFile.path, by: Array(file.text.utf8), mode: 0o644)
+    if dropsPassword {
+      try? FileManager.default.removeItem(atPath: Self.passwordPath)
+      if !file.usesKeys {
+        try? FileManager.default.removeItem(atPath: ClosedMeshRecord.defaultPath)
+      }
+    }
     guard !isQuiet else { return }
     print("Wrote \(GeneratedConfigFile.path).")
     let keys = file.values.map(\.key)

@@ -133,7 +133,7 @@ struct WeaveMigration {
   /// configuration.
   static func giveBack(file: String?) throws {
     try DaemonTasks.giveBackToWeave.run(.init(path: journalPath, configuration: file))
-    try? FileManager.default.removeItem(atPath: journalPath)
+    for path in [ClosedMeshRecord.defaultPath, journalPath] { Files.remove(path) }
   }
 
   /// Runs the steps that need a running daemon. Their failure does not trigger a rollback.

@@ -106,6 +106,7 @@ struct HostSetup {
       "\(directory)/\($0)"
     }
     let backups: [String?] = try paths.map(FileIO.setAside)
+    let record: [UInt8]? = try FileIO.read(ClosedMeshRecord.defaultPath)
     var isInstalled: Bool = false
     do {
       try FileIO.replace(paths[0], by: Array(token.utf8), mode: 0o600)
@@ -118,6 +119,11 @@ struct HostSetup {
       for (path, backup) in zip(paths, backups) {
         try? FileManager.default.removeItem(atPath: path)
         if let backup { try FileIO.move(backup, to: path) }
+      }
+      if let record {
+        try? FileIO.replace(ClosedMeshRecord.defaultPath, by: record, mode: 0o600)
+      } else {
+        try? FileManager.default.removeItem(atPath: ClosedMeshRecord.defaultPath)
       }
       if status != nil, !service.client.isServed() { try service.start() }
       throw error

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import APICore
+internal import Config
+internal import FoundationEssentials
+internal import Logging
+internal import MeshAPI
+internal import Posix
+internal import Store
+
+/// Maintains the `ClosedMeshRecord`, and keeps a host that has one from starting an open mesh.
+///
+/// Only a starting daemon can judge this: `weftd --check` does not see a password in the daemon's
+/// environment.
+struct ClosedMeshGuard: Sendable {
+  private let configurationPath: String
+  private let file: PrivateFile
+
+  init(configurationPath: String, storePath: String) {
+    self.configurationPath = configurationPath
+    let stem: Substring = storePath.dropLast(storePath.hasSuffix(".db") ? 3 : 0)
+    let isDefault: Bool = configurationPath == LaunchFiles.configuration
+    file = PrivateFile(isDefault ? ClosedMeshRecord.defaultPath : "\(stem).closed")
+  }
+
+  func check(_ configuration: Configuration) throws(DaemonError) {
+    guard configuration.hasMesh, !configuration.mesh.isEncrypted,
+      !configuration.mesh.acceptsOpenPeers
+    else { return }
+    let isDefault: Bool = configurationPath == LaunchFiles.configuration
+    let record: ClosedMeshRecord? =
+      isDefault
+      ? LaunchFiles.closedMesh(beside: Files.text(configurationPath, limit: 256))
+      : ClosedMeshRecord.read(file.path)
+    guard let record else { return }
+    let keys: String? = record.keysDirectory.map { "the keys in \($0) (mesh.keys_directory)" }
+    let password: String? = record.passwordFile.map { "the password in \($0) (mesh.password_file)" }
+    let lost: String = keys ?? password ?? "a password (WEFT_PASSWORD)"
+    let command: String =
+      isDefault ? " or run 'weft launch --no-password' (on Kubernetes, delete \(file.path))" : ""
+    throw DaemonError(
+      .configuration,
+      """
+      \(configurationPath): this host last ran with \(lost), and now any host could connect: \
+      restore that setting; for an open mesh, set mesh.accept_open_peers = true\(command)
+      """)
+  }
+
+  /// Records the running configuration. A full disk must not keep the network down.
+  func record(_ configuration: Configuration, logger: Logger) {
+    guard configuration.hasMesh else { return }
+    guard configuration.mesh.isEncrypted else { return forget() }
+    let current = ClosedMeshRecord(
+      keysDirectory: configuration.mesh.keysPath, passwordFile: configuration.mesh.passwordFile)
+    guard current != ClosedMeshRecord.read(file.path) else { return }
+    do { try file.write(Array(try JSONCoding.compact(current))) } catch {
+      logger.warning("a lost configuration could open the mesh", metadata: ["problem": "\(error)"])
+    }
+  }
+
+  func forget() { file.remove() }
+}
