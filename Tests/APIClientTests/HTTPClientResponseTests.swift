@@ -62,7 +62,7 @@ import Testing
     #expect(try read([endless], bodyLengthMax: 4)?.body.count == 4)
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func changedAnswersAreReadOrRefused(seed: UInt64) {
     var random = SeededGenerator(seed: seed)
     for _ in 0..<300 {

@@ -3,6 +3,7 @@
 import Foundation
 import Glibc
 import Synchronization
+import TestSupport
 
 /// A Unix socket server that sends a canned response to its first client.
 ///
@@ -15,7 +16,7 @@ enum ScriptedServer {
   static func saying<Value>(
     _ answer: String, isPatient: Bool = false, _ body: (String) throws -> Value
   ) throws -> (Value, request: String) {
-    let path = "/tmp/weft-client-\(String(UInt32.random(in: 0...UInt32.max), radix: 36))"
+    let path = "/tmp/weft-client-\(String(uniqueNumber(), radix: 36))"
     let listener = try listener(at: path)
     defer {
       close(listener)

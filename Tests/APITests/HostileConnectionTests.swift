@@ -5,6 +5,7 @@ import APICore
 import Foundation
 import NIOCore
 import StatusAPI
+import TestSupport
 import Testing
 
 @testable import APIServer
@@ -47,9 +48,9 @@ import Testing
     try await survives((0...bytes.count).map { Array(bytes[..<$0]) })
   }
 
-  @Test(arguments: [UInt64.random(in: 0...UInt64.max), 1, 2])
+  @Test(arguments: testSeeds(3))
   func randomBytesAreSurvived(seed: UInt64) async throws {
-    var random = SplitMix(state: seed)
+    var random = SeededGenerator(seed: seed)
     let inputs = (0..<60).map { _ in
       (0..<Int.random(in: 0...3000, using: &random)).map { _ in
         UInt8.random(in: 0...255, using: &random)
@@ -62,9 +63,9 @@ import Testing
     }
   }
 
-  @Test(arguments: [UInt64.random(in: 0...UInt64.max), 3, 4])
+  @Test(arguments: testSeeds(3, from: 3))
   func damagedRequestsAreSurvived(seed: UInt64) async throws {
-    var random = SplitMix(state: seed)
+    var random = SeededGenerator(seed: seed)
     let inputs = (0..<100).map { _ in
       var bytes = Array(Self.good.utf8)
       for _ in 0...Int.random(in: 0...4, using: &random) {
@@ -169,17 +170,5 @@ import Testing
     connection?.send(Array(text.utf8))
     try await holding(count - 1, of: path, saying: text, body)
     connection?.finish()
-  }
-}
-
-/// A small generator whose whole state is its seed.
-private struct SplitMix: RandomNumberGenerator {
-  var state: UInt64
-
-  mutating func next() -> UInt64 {
-    state &+= 0x9E37_79B9_7F4A_7C15
-    var mixed = (state ^ (state >> 30)) &* 0xBF58_476D_1CE4_E5B9
-    mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
-    return mixed ^ (mixed >> 31)
   }
 }

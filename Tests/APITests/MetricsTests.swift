@@ -191,7 +191,7 @@ import Testing
   }
 
   @Test func whateverStandsInALabelIsReadBack() throws {
-    let seed = UInt64.random(in: .min ... .max)
+    let seed = testSeed()
     var random = SeededGenerator(seed: seed)
     let scalars = Array("a\\\"\n\r\t{}=, #é🧵\u{0}\u{301}\u{2028}".unicodeScalars)
     for _ in 0..<500 {

@@ -4,6 +4,7 @@ import APIClient
 import Foundation
 import Logging
 import NIOCore
+import TestSupport
 
 @testable import APIServer
 @testable import HTTPServer
@@ -83,7 +84,7 @@ extension Logger {
 enum TemporaryDirectory {
   /// Makes a directory with a short path, as a socket's address is short too.
   static func with<Value>(_ body: (String) async throws -> Value) async throws -> Value {
-    let number = String(UInt32.random(in: 0...UInt32.max), radix: 36)
+    let number = String(uniqueNumber(), radix: 36)
     let path = "/tmp/weft-api-\(number)"
     try FileManager.default.createDirectory(
       atPath: path, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o755])

@@ -9,6 +9,7 @@ import Inet
 import Mesh
 import MeshAPI
 import StatusAPI
+import TestSupport
 import Testing
 
 @testable import APIServer
@@ -251,11 +252,11 @@ import Testing
   }
 
   @Test func whatIsEncodedIsReadBack() {
-    var random = SystemRandomNumberGenerator()
+    var random = SeededGenerator(seed: testSeed())
     let scalars = Array("az09-._ +&=%:/é🧵\u{0}\n".unicodeScalars)
     for _ in 0..<500 {
       let pairs = (0..<Int.random(in: 0...4, using: &random)).map { _ in
-        (name: text(of: scalars), value: text(of: scalars))
+        (name: text(of: scalars, &random), value: text(of: scalars, &random))
       }
       let form = FormParameters(pairs)
       let read = FormParameters(encoded: form.encoded)
@@ -263,11 +264,10 @@ import Testing
     }
   }
 
-  private func text(of scalars: [Unicode.Scalar]) -> String {
-    String(
-      String.UnicodeScalarView(
-        (0..<Int.random(in: 0...5)).compactMap { _ in
-          scalars.randomElement()
-        }))
+  private func text(of scalars: [Unicode.Scalar], _ random: inout SeededGenerator) -> String {
+    let chosen = (0..<random.number(below: 6)).map { _ in
+      scalars[random.number(below: scalars.count)]
+    }
+    return String(String.UnicodeScalarView(chosen))
   }
 }

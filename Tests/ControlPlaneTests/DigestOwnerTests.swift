@@ -69,7 +69,7 @@ import Testing
   @Test func namesArePulledInPartsThatBringEachOnce() throws {
     let time: Int64 = 1_700_000_000
     var hosts = (1...3).map {
-      NameRegistry(name: PeerName(bits: $0), random: SeededGenerator(seed: $0))
+      NameRegistry(name: PeerName(bits: $0), random: SeededGenerator(seed: testSeed($0)))
     }
     for index in hosts.indices { hosts[index].peersFound((1...3).map { PeerName(bits: $0) }) }
     for number in 0..<UInt32(24_000) {
@@ -116,9 +116,9 @@ import Testing
   }
 
   @Test func digestThatFollowsChangesOfNamesIsThatOfAllEntries() throws {
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     var hosts = (1...4).map {
-      NameRegistry(name: PeerName(bits: $0), random: SeededGenerator(seed: $0))
+      NameRegistry(name: PeerName(bits: $0), random: SeededGenerator(seed: testSeed($0)))
     }
     var (digests, totals, time) = (DNSGossipDigests(), Set<[UInt64]>(), Int64(1_700_000_000))
     for step in 0..<600 {
@@ -149,8 +149,8 @@ import Testing
 
   @Test func namesAgreeWhileOneHostHasForgottenARemovalAndTheOtherHasNot() throws {
     let begin: Int64 = 1_700_000_000
-    var ours = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: 1))
-    var theirs = NameRegistry(name: PeerName(bits: 2), random: SeededGenerator(seed: 2))
+    var ours = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: testSeed()))
+    var theirs = NameRegistry(name: PeerName(bits: 2), random: SeededGenerator(seed: testSeed(2)))
     var (own, other) = (DNSGossipDigests(), DNSGossipDigests())
     func agree(at time: Int64) -> Bool {
       own.digest(of: .names, in: ours, wallClock: time)

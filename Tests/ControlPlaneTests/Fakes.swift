@@ -57,7 +57,7 @@ extension Dispatcher {
     _ dependencies: Dependencies
   ) throws {
     self.init(
-      options, model: try smallModel(), saved: saved, random: SeededGenerator(seed: 1),
+      options, model: try smallModel(), saved: saved, random: SeededGenerator(seed: testSeed()),
       dependencies)
   }
 }

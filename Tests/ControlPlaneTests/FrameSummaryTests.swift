@@ -110,7 +110,7 @@ struct FrameSummaryTests {
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomBytesHaveAnAnswer(seed: UInt64) {
     var random = SeededGenerator(seed: seed)
     let types: [UInt16] = [0x0800, 0x86DD, 0x0806, 0x8100, 0x88CC]

@@ -96,7 +96,7 @@ import Testing
   }
 
   @Test func anyBodyIsReproducedExactly() throws {
-    var random = SeededGenerator(seed: 67)
+    var random = SeededGenerator(seed: testSeed(67))
     func body() -> String {
       (0..<Int.random(in: 0..<30, using: &random))
         .map { _ in [",", ",", "é", "\"a\"", "\\", "b"].randomElement(using: &random) ?? "" }

@@ -62,7 +62,7 @@ import Testing
   }
 
   /// Services collide in addresses and published ports.
-  @Test(arguments: [UInt64(1), 2]) func changesHaveTheResultOfAFreshStart(seed: UInt64) throws {
+  @Test(arguments: testSeeds(2)) func changesHaveTheResultOfAFreshStart(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let (host, other) = (try ClusterHost(1), try ClusterHost(2))
     try host.write(.policy, "default/p9", policy(9, from: 0))

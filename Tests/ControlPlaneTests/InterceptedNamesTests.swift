@@ -4,6 +4,7 @@ import Components
 import DNS
 import DNSAPI
 import Inet
+import TestSupport
 import Testing
 
 @testable import DNSComponents
@@ -19,7 +20,7 @@ import Testing
     on networks: [DockerNetworking.Network], local: [DockerNetworking.Network],
     addresses: [String], hasResolver: Bool = true, isService: Bool = false
   ) throws -> [String] {
-    var registry = NameRegistry(name: PeerName(bits: 1), random: SystemRandomNumberGenerator())
+    var registry = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: testSeed()))
     for text in addresses {
       try registry.add("db.weave.local", try #require(IPv4Address(text)), for: text)
     }
@@ -69,7 +70,7 @@ import Testing
   }
 
   @Test func aRestartKeepsTheNamesUntilEverythingIsKnownAgain() {
-    let registry = NameRegistry(name: PeerName(bits: 1), random: SystemRandomNumberGenerator())
+    let registry = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: testSeed()))
     let saved = ["veth": Interception(names: ["db"])]
     var (names, outbox) = (InterceptedNames(saved: saved), EventOutbox())
     #expect(names.take(from: registry, &outbox) == saved)
@@ -83,7 +84,7 @@ import Testing
   }
 
   @Test func aNameStaysWithItsNetworkWhileItsHostIsDown() throws {
-    var registry = NameRegistry(name: PeerName(bits: 1), random: SystemRandomNumberGenerator())
+    var registry = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: testSeed()))
     for text in ["10.40.0.2", "10.41.0.2"] {
       try registry.add("db.weave.local", try #require(IPv4Address(text)), for: text)
     }

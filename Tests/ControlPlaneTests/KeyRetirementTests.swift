@@ -40,7 +40,7 @@ import Transport
     return MeshController(
       mesh, name: PeerName(bits: number), vxlanPort: 4789, copiesDSCP: false,
       facts: UnderlayProperties(overlayMTU: 1376), channels: [], transport: session,
-      random: SeededGenerator(seed: number), Dependencies(engine: engine, clock: clock))
+      random: SeededGenerator(seed: testSeed(number)), Dependencies(engine: engine, clock: clock))
   }
 
   @Test func aRetiredKeyIsNotInstalledAgain() throws {

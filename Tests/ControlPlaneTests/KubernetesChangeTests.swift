@@ -51,13 +51,10 @@ import Testing
 
   /// Applies random changes to two nodes. The first node's incremental result must match a full
   /// recomputation from its store.
-  @Test(arguments: 1...4 as ClosedRange<UInt64>)
+  @Test(arguments: testSeeds(4))
   func changesComeToWhatAStartComesTo(seed: UInt64) throws {
-    var bits = seed
-    func draw(_ count: Int) -> Int {
-      bits = bits &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
-      return Int(bits >> 33) % count
-    }
+    var random = SeededGenerator(seed: seed)
+    func draw(_ count: Int) -> Int { random.number(below: count) }
     let peers = [
       "{podSelector: {}}", "{podSelector: {matchLabels: {app: a0}}}",
       "{namespaceSelector: {matchLabels: {team: t0}}}",

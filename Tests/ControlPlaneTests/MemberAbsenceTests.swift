@@ -14,7 +14,7 @@ import Testing
   private struct Engine: IdleEngine {}
 
   @Test func aMemberThatIsUnreachableForTenMinutesIsAProblem() throws {
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     let token = RootKey(settings: ClusterSettings([:]), random: &random)
       .invite(Ticket.Terms(isReusable: true, isFounding: true), random: &random)
     let hosts = try [1, 2].map { number in

@@ -4,13 +4,14 @@ import Components
 import IPAMAPI
 import Inet
 import Mesh
+import TestSupport
 import Testing
 
 @testable import IPAMComponents
 
 @Suite struct NamedNetworkTests {
   @Test func hostsThatProposeDifferentSubnetsForOneNameAgree() throws {
-    for seed: UInt64 in 0..<50 {
+    for seed in testSeeds(50, from: 0) {
       let subnets = try NetworkCluster(seed: seed).create(
         [0: "shop", 1: "shop", 2: "shop"],
         in: [0: "10.33.0.0/16", 1: "10.34.0.0/16", 2: "10.35.0.0/16"])
@@ -20,7 +21,7 @@ import Testing
 
   @Test func concurrentNamesNeverShareASubnet() throws {
     let four: String = "10.32.0.0/22"
-    for seed: UInt64 in 0..<50 {
+    for seed in testSeeds(50, from: 0) {
       let subnets = try NetworkCluster(range: "10.32.0.0/20", seed: seed).create(
         [0: "a\(seed)", 1: "b\(seed)", 2: "c\(seed)"], in: [0: four, 1: four, 2: four])
       #expect(Set(subnets.values).count == 3, "seed \(seed)")

@@ -130,7 +130,7 @@ import Testing
   }
 
   @Test func peersTellOfTheirContainersUntilTheyAreForgotten() throws {
-    var other = NameRegistry(name: peer, random: SeededGenerator(seed: 1))
+    var other = NameRegistry(name: peer, random: SeededGenerator(seed: testSeed()))
     try other.add("c7.weave.local", read("10.32.0.7"), for: "c7")
     let dispatcher = try dispatcher(targets: ["host-b"])
     #expect(dispatcher.namesReport(withRemoved: false)?.isComplete == false)
@@ -151,7 +151,7 @@ import Testing
   }
 
   @Test func wrongClockIsReportedWhileItIsHeardAndChangesNoDigest() throws {
-    var other = NameRegistry(name: peer, random: SeededGenerator(seed: 1))
+    var other = NameRegistry(name: peer, random: SeededGenerator(seed: testSeed()))
     try other.add("c7.weave.local", read("10.32.0.7"), for: "c7")
     let dispatcher = try dispatcher(targets: ["host-b"])
     dispatcher.pass(.attached(try report("10.32.0.1/12")))

@@ -9,6 +9,7 @@ import Inet
 import Logging
 import Mesh
 import Store
+import TestSupport
 import Testing
 
 @testable import IPAMComponents
@@ -34,7 +35,7 @@ final class NetworkCluster {
   private var inFlight: [(host: Int, message: GossipMessage)] = []
   private var random = GossipHash()
 
-  init(range: String = "10.32.0.0/12", seed: UInt64 = 0) throws {
+  init(range: String = "10.32.0.0/12", seed: UInt64 = testSeed(0)) throws {
     self.range = try #require(IPv4Prefix(range))
     random.add(seed)
     hosts = try (0..<3).map(start)

@@ -6,6 +6,7 @@ import IPAMAPI
 import Inet
 import Mesh
 import Store
+import TestSupport
 import Testing
 
 @testable import IPAMComponents
@@ -21,7 +22,7 @@ import Testing
   }
 
   @Test func ofConcurrentHostsOneCreatesTheRing() throws {
-    for seed: UInt64 in 0..<50 {
+    for seed in testSeeds(50, from: 0) {
       let cluster = try NetworkCluster(seed: seed)
       #expect(cluster.create([0: "mail", 1: "mail", 2: "mail"], at: subnet) == [:], "seed \(seed)")
       #expect(cluster.founders.count == 1 && Set(cluster.rings).count == 1, "seed \(seed)")
@@ -30,7 +31,7 @@ import Testing
   }
 
   @Test func ofConcurrentNamesOneGetsTheSubnet() throws {
-    for seed: UInt64 in 0..<50 {
+    for seed in testSeeds(50, from: 0) {
       let failures = try NetworkCluster(seed: seed).create([0: "a", 1: "b", 2: "c"], at: subnet)
       #expect(failures.values.count { $0.contains("overlaps the network") } == 2, "seed \(seed)")
     }

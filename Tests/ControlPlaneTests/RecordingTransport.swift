@@ -37,7 +37,7 @@ extension Dispatcher {
     var mesh = Configuration.Mesh(nickname: "h")
     mesh.name = name
     mesh.setPeers(targets)
-    try openMesh(mesh, name: name, random: SeededGenerator(seed: 1)) { _ in transport }
+    try openMesh(mesh, name: name, random: SeededGenerator(seed: testSeed())) { _ in transport }
     joinMesh(after: StoredPeerTargets(configured: [], wanted: []))
   }
 

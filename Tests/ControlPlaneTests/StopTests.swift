@@ -7,6 +7,7 @@ import Inet
 import Logging
 import Routing
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Components
@@ -19,7 +20,7 @@ import Testing
     options.config.underlay.interface = "absent0"
     let control = try ControlPlane(
       options: options, host: EmptyHost(), engine: StubbornEngine(), model: try smallModel(),
-      logger: Logger(label: "test") { _ in log }, random: SystemRandomNumberGenerator(),
+      logger: Logger(label: "test") { _ in log }, random: SeededGenerator(seed: testSeed()),
       openTransport: noSockets
     ) {
       FakeClock().now

@@ -135,7 +135,7 @@ struct TraceFormatterTests {
     #expect(report.steps.map(\.text).contains("station at endpoint number 9"))
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func recordsOfAnyContentCanBeTold(seed: UInt64) {
     var random = SeededGenerator(seed: seed)
     for _ in 0..<2000 {

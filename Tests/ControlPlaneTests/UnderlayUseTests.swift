@@ -341,7 +341,7 @@ struct UnderlayUseTests {
 
 /// Runs `body` with a temporary network namespace that has a veth `eth0` and a bridge `br0`.
 private func withHost(_ body: (Host) async throws -> Void) async throws {
-  let host = Host(name: "cp-\(String(UInt32.random(in: 0 ... .max), radix: 16))")
+  let host = Host(name: "cp-\(String(uniqueNumber(), radix: 16))")
   defer { host.lab.delete() }
   try host.lab.create()
   try host.addInterface()

@@ -16,8 +16,8 @@ import Testing
         hostname: "web.weave.local.", container: "a", origin: here,
         address: IPv4Address(bits: 0x0A20_0000 + UInt32(index)))
     }
-    var registry = NameRegistry(name: here, saved: saved, random: SeededGenerator(seed: 1))
-    var other = NameRegistry(name: there, random: SeededGenerator(seed: 2))
+    var registry = NameRegistry(name: here, saved: saved, random: SeededGenerator(seed: testSeed()))
+    var other = NameRegistry(name: there, random: SeededGenerator(seed: testSeed(2)))
     registry.peersFound([there])
     for index in 0..<otherCount {
       try other.add("web.weave.local", IPv4Address(bits: 0x0A30_0000 + UInt32(index)), for: "b")
@@ -120,7 +120,7 @@ import Testing
 
   @Test func rulesTravelToOtherHostsAndLeaveWithTheirs() throws {
     var one = try Self.registry(2, .weighted)
-    var two = NameRegistry(name: there, random: SeededGenerator(seed: 3))
+    var two = NameRegistry(name: there, random: SeededGenerator(seed: testSeed(3)))
     two.peersFound([here])
     try one.add("other.weave.local", address("10.32.9.9"), for: "c")
     let gossipPayloads = one.takeGossipPayloads(wallClock: noon)
@@ -150,8 +150,8 @@ import Testing
   @Test func rulesFromBeforeARestartAreTakenBack() throws {
     var before = try Self.registry(1, .weighted)
     let old = before.state(of: .balancing, wallClock: noon)
-    var restarted = NameRegistry(name: here, random: SeededGenerator(seed: 4))
-    var other = NameRegistry(name: there, random: SeededGenerator(seed: 5))
+    var restarted = NameRegistry(name: here, random: SeededGenerator(seed: testSeed(4)))
+    var other = NameRegistry(name: there, random: SeededGenerator(seed: testSeed(5)))
     other.peersFound([here])
     for payload in old {
       _ = try other.handle(payload, on: .balancing, by: .gossip, wallClock: noon)
@@ -167,7 +167,7 @@ import Testing
   }
 
   @Test func otherBytesOnTheChannelAreRefused() {
-    var registry = NameRegistry(name: here, random: SeededGenerator(seed: 1))
+    var registry = NameRegistry(name: here, random: SeededGenerator(seed: testSeed()))
     for payload in [[], [1, 2, 3], [9, 6, 0, 250, 2, 0, 0, 0, 0, 10]] as [[UInt8]] {
       #expect(throws: NameRegistryError.self) {
         try registry.handle(payload, on: .balancing, by: .gossip, wallClock: noon)

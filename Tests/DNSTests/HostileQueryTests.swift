@@ -9,7 +9,7 @@ import Testing
 /// Checks that random and mutated packets cause no crash, no reply to a response and no oversized
 /// reply.
 ///
-/// `WEFT_HOSTILE_QUERIES` sets the count; `WEFT_SEED` reproduces a failure.
+/// `WEFT_HOSTILE_QUERIES` sets the count.
 @Suite struct HostileQueryTests {
   private static let count =
     ProcessInfo.processInfo.environment["WEFT_HOSTILE_QUERIES"].flatMap { Int($0) }
@@ -18,7 +18,7 @@ import Testing
   private static func asking() throws -> QueryFixture {
     var registry = NameRegistry(
       name: here, zone: DNSZone(ranges: [IPv4Prefix("10.32.0.0/12")].compactMap { $0 }),
-      random: SeededGenerator(seed: 1))
+      random: SeededGenerator(seed: testSeed()))
     for index in 0..<200 {
       let address = IPv4Address(bits: 0x0A20_0000 + UInt32(index))
       try registry.add("many.weave.local", address, for: "c\(index)")
@@ -66,7 +66,7 @@ import Testing
 
   @Test func noPacketGetsMoreThanItMayHave() throws {
     var asking = try Self.asking()
-    var generator = SeededGenerator(seed: seedOfRun)
+    var generator = SeededGenerator(seed: testSeed())
     var counts = (answers: 0, forwards: 0, silences: 0)
     for _ in 0..<Self.count {
       let packet = Self.packet(&generator)
@@ -102,7 +102,7 @@ import Testing
   }
 
   @Test func whateverCanBeReadIsWrittenWithTheSameMeaning() throws {
-    var generator = SeededGenerator(seed: seedOfRun)
+    var generator = SeededGenerator(seed: testSeed())
     var readCount = 0
     for _ in 0..<Self.count / 4 {
       let packet = Self.packet(&generator)
@@ -118,7 +118,7 @@ import Testing
 
   /// Mutates upstream responses.
   @Test func noAnswerOfAServerIsTrustedToBeOne() throws {
-    var generator = SeededGenerator(seed: seedOfRun)
+    var generator = SeededGenerator(seed: testSeed())
     let question = DNSQuestion(name("example.org"), .a)
     let query = DNSMessage(identifier: 7, flags: .recursionDesired, questions: [question])
     let forwarded = try ForwardedQuery(query.bytes().span, over: .udp)

@@ -9,7 +9,7 @@ import Testing
   private static func registry(
     _ host: PeerName = here, saved: [GossipedDNSRecord] = []
   ) -> NameRegistry {
-    NameRegistry(name: host, saved: saved, random: SeededGenerator(seed: host.bits))
+    NameRegistry(name: host, saved: saved, random: SeededGenerator(seed: testSeed(host.bits)))
   }
 
   /// Delivers gossip to `registry`; returns the number of payloads to relay.
@@ -195,7 +195,7 @@ import Testing
   }
 
   @Test func registryDoesNotGrowBeyondItsLimit() throws {
-    var registry = NameRegistry(name: here, countMax: 3, random: SeededGenerator(seed: 1))
+    var registry = NameRegistry(name: here, countMax: 3, random: SeededGenerator(seed: testSeed()))
     var other = Self.registry(there)
     registry.peersFound([there])
     for index in 0..<5 {
@@ -217,7 +217,7 @@ import Testing
     try before.add("c1.weave.local", address("10.32.0.1"), for: "c1")
     for hasLostState in [true, false] {
       var after = NameRegistry(
-        name: here, hasLostState: hasLostState, random: SeededGenerator(seed: 1))
+        name: here, hasLostState: hasLostState, random: SeededGenerator(seed: testSeed()))
       _ = try Self.emit(
         before.state(of: .names, wallClock: noon).map {
           NameGossipPayload(channel: .names, payload: $0)

@@ -30,7 +30,7 @@ import Testing
   @Test func withAPrefixContainersHaveAddressesOfIPv6AndMachinesOutsideNone() throws {
     var zone = Self.zone
     zone.ipv6Prefix = testPrefix
-    var registry = NameRegistry(name: here, zone: zone, random: SeededGenerator(seed: 1))
+    var registry = NameRegistry(name: here, zone: zone, random: SeededGenerator(seed: testSeed()))
     let all = (1...60).map { address("10.32.0.\($0)") }
     for one in all { try registry.add("web.weave.local", one, for: "container\(one)") }
     for text in ["web", "far"] {
@@ -121,7 +121,8 @@ import Testing
   }
 
   @Test func unknownNamesMayBeOnTheirWayUntilTheTableIsComplete() throws {
-    var registry = NameRegistry(name: here, zone: Self.zone, random: SeededGenerator(seed: 1))
+    var registry = NameRegistry(
+      name: here, zone: Self.zone, random: SeededGenerator(seed: testSeed()))
     try registry.add("c1.weave.local", address("10.32.0.1"), for: "c")
     registry.isComplete = false
     var asking = QueryFixture(registry.table)

@@ -22,7 +22,7 @@ import Testing
   }
 
   /// Random additions and removals must not affect earlier snapshots of the table.
-  @Test(arguments: fixedSeeds + [seedOfRun])
+  @Test(arguments: testSeeds(9))
   func everyTableHasTheNamesOfItsTime(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     var registry = NameRegistry(name: here, random: generator)
@@ -48,7 +48,7 @@ import Testing
   }
 
   @Test func nameExistsAsLongAsThereAreSomeBelowIt() throws {
-    var registry = NameRegistry(name: here, random: SeededGenerator(seed: 1))
+    var registry = NameRegistry(name: here, random: SeededGenerator(seed: testSeed()))
     try registry.add("a.b.c.weave.local", address("10.32.0.1"), for: "one")
     try registry.add("x.c.weave.local", address("10.32.0.2"), for: "two")
     #expect(registry.table.addresses(of: name("b.c.weave.local")) == [])

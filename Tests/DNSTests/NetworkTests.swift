@@ -14,7 +14,7 @@ import Testing
   private let outsider = "172.17.0.2"
 
   private func registry() throws -> NameRegistry {
-    var registry = NameRegistry(name: here, random: SeededGenerator(seed: 1))
+    var registry = NameRegistry(name: here, random: SeededGenerator(seed: testSeed()))
     for (index, (hostname, text)) in [
       ("cache", "10.40.0.11"), ("cache", "10.41.0.11"), ("proxy", "10.40.0.12"),
       ("proxy", "10.41.0.12"), ("db", "10.41.0.13"), ("api.v2", "10.40.0.14"),
@@ -214,7 +214,7 @@ import Testing
 
   @Test func nameThatIsMadeCommonIsSoOnAllHosts() throws {
     var origin = try registry()
-    var other = NameRegistry(name: there, random: SeededGenerator(seed: 2))
+    var other = NameRegistry(name: there, random: SeededGenerator(seed: testSeed(2)))
     other.peersFound([here])
     for (isCommon, expected) in [(true, "10.41.0.13"), (false, "none")] {
       try origin.setCommon(isCommon, "DB.weave.local", at: address("10.41.0.13"), wallClock: noon)

@@ -6,10 +6,6 @@ import Inet
 import TestSupport
 import Testing
 
-/// A random seed for this run. Set `WEFT_SEED` to reproduce a failure.
-let seedOfRun: UInt64 =
-  ProcessInfo.processInfo.environment["WEFT_SEED"].flatMap { UInt64($0) } ?? .random(in: 0...9999)
-
 /// The Unix time used by most tests.
 let noon: Int64 = 1_700_000_000
 
@@ -36,7 +32,7 @@ struct QueryFixture {
   init(_ table: NameTable) { self.table = table }
 
   init(_ names: KeyValuePairs<String, String>, zone: DNSZone = DNSZone()) throws {
-    var registry = NameRegistry(name: here, zone: zone, random: SeededGenerator(seed: 1))
+    var registry = NameRegistry(name: here, zone: zone, random: SeededGenerator(seed: testSeed()))
     for (index, entry) in names.enumerated() {
       try registry.add(entry.key, address(entry.value), for: "container\(index)")
     }

@@ -8,7 +8,7 @@ import Testing
 /// Checks that registries converge despite loss, duplication, reordering, partitions and restarts.
 /// `WEFT_SEED` reproduces a run.
 @Suite struct RegistrySimulationTests {
-  @Test(arguments: fixedSeeds + [seedOfRun])
+  @Test(arguments: testSeeds(9))
   func allAgreeAfterTheLastChange(seed: UInt64) throws {
     var world = NamedWorld(hostCount: 6, seed: seed)
     for _ in 0..<1500 { try world.step() }

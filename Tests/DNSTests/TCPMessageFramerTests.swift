@@ -5,7 +5,7 @@ import TestSupport
 import Testing
 
 @Suite struct TCPMessageFramerTests {
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func messagesAreTheSameHoweverTheyAreCut(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     let messages = (0..<20).map { _ in

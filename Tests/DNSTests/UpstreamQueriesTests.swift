@@ -12,7 +12,7 @@ import Testing
   /// Drives `UpstreamQueries` with two servers and records its effects.
   private struct Forwarder {
     var questions = UpstreamQueries<Int, SocketAddress>(
-      servers: [one, two], ports: [4001, 4002, 4003], random: SeededGenerator(seed: 1))
+      servers: [one, two], ports: [4001, 4002, 4003], random: SeededGenerator(seed: testSeed()))
     var hogs: Set<IPv4Address> = []
     var sent: [(bytes: [UInt8], server: SocketAddress, port: UInt16)] = []
     var answers: [(client: Int, message: DNSMessage, server: SocketAddress?)] = []
@@ -145,7 +145,8 @@ import Testing
     var options = UpstreamQueries<Int, SocketAddress>.Options()
     options.countMax = 2
     forwarder.questions = UpstreamQueries(
-      servers: [Self.one], ports: [4001], options: options, random: SeededGenerator(seed: 1))
+      servers: [Self.one], ports: [4001], options: options,
+      random: SeededGenerator(seed: testSeed()))
     for client in 1...3 { try forwarder.sendQuery(client) }
     #expect(forwarder.answers.map(\.client) == [3] && forwarder.questions.counts.refused == 1)
     forwarder.questions.servers = []
@@ -167,7 +168,7 @@ import Testing
   }
 
   /// Upstream servers randomly respond, fail or time out.
-  @Test(arguments: fixedSeeds + [seedOfRun])
+  @Test(arguments: testSeeds(9))
   func everyClientGetsOneAnswerInTime(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     var forwarder = Forwarder()

@@ -32,7 +32,7 @@ import Testing
     """)
 
   @Test func messagesAreThoseOfWeave() throws {
-    var registry = NameRegistry(name: here, random: SeededGenerator(seed: 1))
+    var registry = NameRegistry(name: here, random: SeededGenerator(seed: testSeed()))
     try registry.add("c1.weave.local", address("10.32.0.1"), for: "c1")
     #expect(registry.state(of: .names, wallClock: noon) == [Self.definitions + Self.live])
     registry.remove(container: "c1", wallClock: noon + 100)
@@ -40,7 +40,7 @@ import Testing
   }
 
   @Test func messagesOfWeaveAreRead() throws {
-    var registry = NameRegistry(name: there, random: SeededGenerator(seed: 1))
+    var registry = NameRegistry(name: there, random: SeededGenerator(seed: testSeed()))
     registry.peersFound([here])
     _ = try registry.handle(
       Self.definitions + Self.live, on: .names, by: .gossip, wallClock: noon)
@@ -70,7 +70,7 @@ import Testing
   @Test func recordedMessagesLeadToTheNamesThatWereReported() throws {
     let messages = try Self.recorded()
     #expect(messages.count >= 4)
-    var registry = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: 1))
+    var registry = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: testSeed()))
     registry.peersFound([here, there])
     for message in messages {
       var decoder = GobDecoder(message)
@@ -83,7 +83,7 @@ import Testing
     #expect(entries.contains { !$0.isLive && $0.version == 1 } && entries.contains(where: \.isLive))
     #expect(entries.allSatisfy { $0.hostname.hasSuffix(".weave.local.") })
     // Re-encoding preserves the entries.
-    var other = NameRegistry(name: PeerName(bits: 2), random: SeededGenerator(seed: 2))
+    var other = NameRegistry(name: PeerName(bits: 2), random: SeededGenerator(seed: testSeed(2)))
     other.peersFound([here, there])
     let time = try #require(entries.map(\.tombstone).max())
     for message in registry.state(of: .names, wallClock: time) {
@@ -93,7 +93,7 @@ import Testing
   }
 
   /// Weave crashes on unsorted or duplicate entries.
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func whateverComesInIsPassedOnInOrderAndOnce(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     var registry = NameRegistry(name: PeerName(bits: 1), random: generator)
@@ -173,7 +173,7 @@ import Testing
       version: -1),
   ])
   func entriesThatNoHostCanHaveMeantAreRefusedAndCounted(entry: GossipedDNSRecord) throws {
-    var registry = NameRegistry(name: there, random: SeededGenerator(seed: 1))
+    var registry = NameRegistry(name: there, random: SeededGenerator(seed: testSeed()))
     registry.peersFound([here])
     let message = Self.message([entry])
     #expect(try registry.handle(message, on: .names, by: .broadcast, wallClock: noon).isEmpty)
@@ -181,7 +181,7 @@ import Testing
   }
 
   @Test func namesOutsideTheDomainAreKeptForOthersAndNotAnswered() throws {
-    var registry = NameRegistry(name: there, random: SeededGenerator(seed: 1))
+    var registry = NameRegistry(name: there, random: SeededGenerator(seed: testSeed()))
     registry.peersFound([here])
     let entries = ["www.example.org.", "a..weave.local."].map {
       GossipedDNSRecord(hostname: $0, container: "c", origin: here, address: address("10.32.0.1"))
@@ -193,7 +193,7 @@ import Testing
   }
 
   @Test func otherBytesAreRefused() {
-    var registry = NameRegistry(name: here, random: SeededGenerator(seed: 1))
+    var registry = NameRegistry(name: here, random: SeededGenerator(seed: testSeed()))
     let cut = Array((Self.definitions + Self.live).dropLast(3))
     for payload in [[], [1], cut, bytes("0306 0005")] {
       let error = #expect(throws: NameRegistryError.self) {

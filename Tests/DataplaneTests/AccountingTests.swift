@@ -10,7 +10,7 @@ import Testing
 /// Checks that every drop is counted and no chunk leaks under random input.
 struct AccountingTests {
   /// Frames for each seed; 20,000 in all.
-  private static var frameCount: Int { 20_000 / fixedSeeds.count }
+  private static var frameCount: Int { 20_000 / testSeeds().count }
 
   /// Drop reasons that the random frames must trigger for adequate coverage.
   private static let commonReasons = DropReason.allCases.filter {
@@ -23,7 +23,7 @@ struct AccountingTests {
     ].contains($0)
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func accountIsExactAfterEveryBreathAndNoChunkLeaks(seed: UInt64) throws {
     var frames = HostileFrames(seed: seed)
     var random = SeededGenerator(seed: seed)
@@ -52,7 +52,7 @@ struct AccountingTests {
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func everyFrameThatArrivesIsReceivedWhileNoPortIsClosed(seed: UInt64) throws {
     var frames = HostileFrames(seed: seed)
     var random = SeededGenerator(seed: seed)

@@ -14,8 +14,10 @@ import Watching
 @Suite(.enabled(if: cac_is_available(), "a sanitizer replaces the allocator"))
 struct AllocationTests {
   @Test func counterCountsAnAllocation() {
+    // The compiler could put an array of a known length on the stack.
+    let length = 1000 + Int(testSeed() % 1000)
     cac_begin()
-    let bytes = [UInt8](repeating: 1, count: Int.random(in: 1000...2000))
+    let bytes = [UInt8](repeating: 1, count: length)
     let count = cac_end()
     #expect(count >= 1)
     #expect(bytes.count >= 1000)

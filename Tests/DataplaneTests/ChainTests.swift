@@ -97,7 +97,7 @@ struct ChainTests {
   @Test func shortAndLongFramesKeepTheirOrderAndBatchesEndBetweenFrames() throws {
     let bridge = try longSwitch()
     bridge.learn(2, at: behind(port: 1))
-    var random = SeededGenerator(seed: 0xC4A1)
+    var random = SeededGenerator(seed: testSeed(0xC4A1))
     let memory = try #require(bridge.ports[port(0)])
     var count: UInt64 = 0
     for _ in 0..<6 {
@@ -134,7 +134,7 @@ struct ChainTests {
     #expect(try bridge.account.isBalanced)
   }
 
-  @Test(arguments: fixedSeeds) func faultsOfChainsKeepTheBooksAndTheChunks(seed: UInt64) throws {
+  @Test(arguments: testSeeds()) func faultsOfChainsKeepTheBooksAndTheChunks(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let bridge = try longSwitch()
     bridge.learn(2, at: behind(port: 1))

@@ -33,7 +33,7 @@ struct DisposalTests {
     #expect(bridge.knownChunkCount == bridge.options.frameCount)
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func everyReceiverGetsItsFramesInTheirOrder(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let bridge = try bridge()

@@ -12,7 +12,7 @@ private let rates: [UInt32] = [0, 100, 10_000, 100_000, 500_000, 1_000_000]
 struct FaultInjectorTests {
   private let frames = numberedFrames(1500)
 
-  @Test(arguments: rates, fixedSeeds)
+  @Test(arguments: rates, testSeeds())
   func lossTakesItsShareAndLeavesTheRestAsItWas(rate: UInt32, seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let bench = try FaultBench(FaultInjectionRates(seed: seed, loss: rate))
@@ -24,7 +24,7 @@ struct FaultInjectorTests {
     #expect(rest.isEmpty, "\(random): not the frames that came, or not in their order")
   }
 
-  @Test(arguments: rates, fixedSeeds)
+  @Test(arguments: rates, testSeeds())
   func duplicateFollowsItsOriginal(rate: UInt32, seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let bench = try FaultBench(FaultInjectionRates(seed: seed, duplication: rate))
@@ -36,7 +36,7 @@ struct FaultInjectorTests {
     #expect(single == frames, "\(random)")
   }
 
-  @Test(arguments: rates, fixedSeeds)
+  @Test(arguments: rates, testSeeds())
   func reorderedFrameIsOvertakenByAtMostEight(rate: UInt32, seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let bench = try FaultBench(FaultInjectionRates(seed: seed, reordering: rate))
@@ -55,7 +55,7 @@ struct FaultInjectorTests {
     #expect(isPlausible(lateCount, of: frames.count, rate: rate), "\(random): \(lateCount)")
   }
 
-  @Test(arguments: rates, fixedSeeds)
+  @Test(arguments: rates, testSeeds())
   func corruptionChangesOneToThreeBytes(rate: UInt32, seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let bench = try FaultBench(FaultInjectionRates(seed: seed, corruption: rate))
@@ -70,7 +70,7 @@ struct FaultInjectorTests {
     }
   }
 
-  @Test(arguments: rates, fixedSeeds)
+  @Test(arguments: rates, testSeeds())
   func truncationTakesAPartOfTheEnd(rate: UInt32, seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let bench = try FaultBench(FaultInjectionRates(seed: seed, truncation: rate))
@@ -87,7 +87,7 @@ struct FaultInjectorTests {
     seed: 0, loss: 100_000, duplication: 200_000, reordering: 300_000, corruption: 100_000,
     truncation: 100_000)
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func sameSeedAndFramesGiveTheSameResultWhateverTheBatches(seed: UInt64) throws {
     var settings = everything
     settings.seed = seed

@@ -15,7 +15,7 @@ struct FaultTests {
       truncation: 100_000)
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func accountIsExactAfterEveryBreathWithEveryFaultOnEveryPort(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var options = MemorySwitch.Options()
@@ -37,7 +37,7 @@ struct FaultTests {
     #expect(account.dropped(.frameTooShort) > 0 && account.dropped(.outerMalformed) > 0)
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func sameFramesAndSeedsGiveTheSameFrames(seed: UInt64) throws {
     var results: [[PortIndex: [[UInt8]]]] = []
     for _ in 0..<2 {

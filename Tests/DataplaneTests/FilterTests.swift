@@ -187,7 +187,7 @@ struct FilterTests {
   }
 
   @Test func theFirstRuleThatMatchesDecides() throws {
-    var random = SeededGenerator(seed: 21)
+    var random = SeededGenerator(seed: testSeed(21))
     func span() -> ClosedRange<Int> {
       let first = random.number(below: 100)
       return first...(first + random.number(below: 9))
@@ -215,7 +215,7 @@ struct FilterTests {
 
   @Test func damagedFramesAreAccountedFor() throws {
     bed.serve([1: 1, 2: 1, 3: 1])
-    var random = SeededGenerator(seed: 22)
+    var random = SeededGenerator(seed: testSeed(22))
     let builder = Bed.builder(1, Bed.service)
     let samples =
       [nil, 2].map { Bed.frame(client, (Bed.service, 80), $0) } + [

@@ -49,7 +49,7 @@ struct FramePiecesTests {
   }
 
   @Test func bytesAreReadAsTheyWereWrittenAtAnyOffset() throws {
-    var random = SeededGenerator(seed: 0x51)
+    var random = SeededGenerator(seed: testSeed(0x51))
     var memory = try memory(chunks: 20)
     for _ in 0..<25 {
       let length = 1 + random.number(below: 65_549)
@@ -76,7 +76,7 @@ struct FramePiecesTests {
   }
 
   @Test func partOfAFrameIsCopiedWhateverItsPieces() throws {
-    var random = SeededGenerator(seed: 0x52)
+    var random = SeededGenerator(seed: testSeed(0x52))
     var memory = try memory(chunks: 40)
     for _ in 0..<25 {
       let length = 1 + random.number(below: 65_549)
@@ -98,7 +98,7 @@ struct FramePiecesTests {
   }
 
   @Test func frameGrowsAndIsCutWithoutLosingAChunk() throws {
-    var random = SeededGenerator(seed: 0x53)
+    var random = SeededGenerator(seed: testSeed(0x53))
     var memory = try memory(chunks: 30)
     for _ in 0..<20 {
       var frame = try present(memory.allocateFrame(length: 1 + random.number(below: 9000)))

@@ -78,7 +78,7 @@ struct HandOverTests {
 
   @Test func framesKeepTheirOrderOverManyTurnsOfTheRing() throws {
     let pair = try WorkerPair()
-    var generator = SeededGenerator(seed: 7)
+    var generator = SeededGenerator(seed: testSeed(7))
     var expected: [[UInt8]] = []
     var seen: [[UInt8]] = []
     for number in 0..<600 {

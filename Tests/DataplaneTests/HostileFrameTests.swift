@@ -18,7 +18,7 @@ import Testing
 
   private static let seedCount = 4
 
-  @Test(arguments: 1...UInt64(HostileFrameTests.seedCount))
+  @Test(arguments: testSeeds(HostileFrameTests.seedCount))
   func everyHostileFrameHasAnEnd(seed: UInt64) throws {
     var flood = try HostileFlood(seed: seed)
     while flood.arrived < Self.frameCount / Self.seedCount { try flood.pass() }

@@ -97,7 +97,7 @@ struct MeshForgeryTests {
   }
 
   /// Sends random VNIs, half of them built from known short IDs, while the short IDs change.
-  @Test(arguments: 1...4 as ClosedRange<UInt64>)
+  @Test(arguments: testSeeds(4))
   func everyIdentifierHasAnEndThatIsCounted(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let bench = try MeshBench()

@@ -49,7 +49,7 @@ struct MeshTopologyTests {
     try floodFromEverywhere(MemoryMesh(count: count, edges: edges, options: small))
   }
 
-  @Test(arguments: 1...6 as ClosedRange<UInt64>)
+  @Test(arguments: testSeeds(6))
   func everyStationHearsAFloodOnceInARandomMesh(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let count = 3 + random.number(below: 8)

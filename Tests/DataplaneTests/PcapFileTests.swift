@@ -56,7 +56,7 @@ struct PcapFileTests {
   }
 
   @Test func fileLongerThanABufferIsReadWhole() throws {
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     let written = (0..<3000).map { index in
       PcapRecord(nanoseconds: UInt64(index), bytes: random.bytes(random.number(below: 300)))
     }
@@ -140,7 +140,7 @@ struct PcapFileTests {
     #expect(folderItself?.description.contains("reading it failed: Is a directory") == true)
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func mutatedAndRandomFilesAreReadOrRefused(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var refused = 0

@@ -231,7 +231,7 @@ struct SealedForgeryTests {
   }
 
   /// Corrupts up to three bytes and truncates or extends packets, keeping outer checksums valid.
-  @Test(arguments: 1...4 as ClosedRange<UInt64>)
+  @Test(arguments: testSeeds(4))
   func nothingChangedEverLeaves(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let bench = try DecryptBench([1: .sealedVXLAN, 2: .sealedSleeve(.aes256gcm)])

@@ -238,7 +238,7 @@ struct SealedStreamTests {
   }
 
   @Test func recordsWithDamagedHeadersAreAllAccountedFor() throws {
-    var random = SeededGenerator(seed: 31)
+    var random = SeededGenerator(seed: testSeed(31))
     let bench = try receiver()
     for _ in 0..<200 {
       let joined = try ranges().prefix(6).map { range in

@@ -75,7 +75,7 @@ struct SealedVXLANTests {
     8: .sealedSleeve(.chacha20poly1305),
   ]
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func batchesToNeighboursOfAllKindsArriveInTheirOrder(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     let ways = SealedVXLANTests.allWays

@@ -40,7 +40,7 @@ private func pieces(_ frame: [UInt8], mtu: Int) -> [[UInt8]]? {
 }
 
 @Suite struct SegmentationTests {
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func piecesAreRightSegmentsAndMakeTheWhole(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     for round in 0..<40 {
@@ -84,7 +84,7 @@ private func pieces(_ frame: [UInt8], mtu: Int) -> [[UInt8]]? {
     for mtu in [-100, 0, 40] { #expect(pieces(open(payload), mtu: mtu) == nil, "MTU \(mtu)") }
   }
 
-  @Test(arguments: [1])
+  @Test(arguments: testSeeds(1))
   func randomBytesNeverTrap(seed: UInt64) {
     var random = SeededGenerator(seed: seed)
     for _ in 0..<5000 {

@@ -142,7 +142,7 @@ struct SocketPortTests {
     #expect(bench.isAtRest)
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func whatIsSentArrivesInTheOrderOfItsFlow(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var options = SocketBench.Options()
@@ -173,7 +173,7 @@ struct SocketPortTests {
     #expect(bench.isAtRest && bench.losses == (0, 0, 0), "\(random)")
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func whatArrivesIsReceivedInOrder(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var options = SocketBench.Options()

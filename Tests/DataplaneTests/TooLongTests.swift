@@ -294,7 +294,7 @@ struct TooLongTests {
 
   // MARK: Random frames
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func booksBalanceWhateverIsTooLong(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var options = MemorySwitch.Options()
@@ -354,7 +354,7 @@ private func long(
     sourceMAC: stationMAC(source), destinationMAC: stationMAC(destination))
   builder.dontFragment = dontFragment
   builder.identification = 0x1234
-  var generator = SeededGenerator(seed: UInt64(payloadLength))
+  var generator = SeededGenerator(seed: testSeed(UInt64(payloadLength)))
   return builder.udp(
     sourcePort: 1000, destinationPort: 2000, payload: generator.bytes(payloadLength))
 }

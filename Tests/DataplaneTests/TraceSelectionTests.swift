@@ -64,7 +64,7 @@ struct TraceSelectionTests {
     #expect(bridge.takeTrace().isEmpty, "the lost ones were among the 1100")
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func tracedFramesFareAsUntracedOnes(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var frames = HostileFrames(seed: seed)

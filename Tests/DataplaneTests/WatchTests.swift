@@ -170,7 +170,7 @@ struct WatchTests {
   }
 
   @Test func randomProgramsNeitherTrapNorChangeAFrame() throws {
-    var random = SeededGenerator(seed: 38)
+    var random = SeededGenerator(seed: testSeed(38))
     let bytes = frame(from: 1, to: 2)
     var takenCount = 0
     for _ in 0..<300 {

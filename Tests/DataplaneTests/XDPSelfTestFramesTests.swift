@@ -45,7 +45,7 @@ import Testing
   }
 
   @Test func damagedAndCutFramesDoNotCount() {
-    let seed = UInt64.random(in: .min ... .max)
+    let seed = testSeed()
     var generator = SeededGenerator(seed: seed)
     var frames = makeFrames(length: 200)
     for frame in split(frames.next(64), 200) {

@@ -20,13 +20,8 @@ extension LoadedPrograms {
   @Suite struct DifferentialTests {
     @Test(arguments: [false, true], [false, true])
     func generatedFramesLeaveTheKernelAsTheyLeaveAWorker(isOverIPv6: Bool, inIPv6: Bool) throws {
-      let environment = ProcessInfo.processInfo.environment
-      // Soak runs use a random seed.
-      let isSoak = environment["WEFT_SOAK"] != nil
-      let seed =
-        environment["WEFT_SEED"].flatMap { UInt64($0) } ?? (isSoak ? .random(in: 0...999_999) : 6)
-      let again =
-        "\(isSoak ? "WEFT_SOAK=1 " : "")WEFT_SEED=\(seed) .ci/swift test --filter DifferentialTests"
+      let isSoak = ProcessInfo.processInfo.environment["WEFT_SOAK"] != nil
+      let (seed, again) = (testSeed(6), repeatCommand("DifferentialTests"))
       let roundCount = isSoak ? 480 : 24
       try FastPathBench.run(isOverIPv6: isOverIPv6, prefix: inIPv6 ? testPrefix : nil) { bench in
         var traffic = Traffic(seed: seed, isOverIPv6: isOverIPv6, hasPrefix: inIPv6)
@@ -55,7 +50,9 @@ extension LoadedPrograms {
     @Test(arguments: [false, true])
     func kernelCapturesAndCountsWhatItCarriesAsAWorkerDoes(inIPv6: Bool) throws {
       try FastPathBench.run(prefix: inIPv6 ? testPrefix : nil) { bench in
-        var (traffic, comparison) = (Traffic(seed: 9, hasPrefix: inIPv6), try Comparison(bench))
+        var (traffic, comparison) = (
+          Traffic(seed: testSeed(9), hasPrefix: inIPv6), try Comparison(bench)
+        )
         // not ip or len + ip[9] > 70
         let program: [[UInt64]] = [
           [40, 0, 0, 12], [21, 0, 5, 2048], [48, 0, 0, 23], [7, 0, 0, 0], [128, 0, 0, 0],

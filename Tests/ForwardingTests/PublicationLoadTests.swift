@@ -50,7 +50,7 @@ struct PublicationLoadTests {
     let reader = SnapshotReader(memory: memory, worker: 0)
     reader.goOnline()
     let held = reader.refresh()
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     #expect(SnapshotGenerator.problemCount(in: held, random: &random) == 0)
     #expect(PageGenerations.violationCount(in: memory.pages) == 0)
     reader.goOffline()
@@ -86,7 +86,7 @@ private final class ReaderThread: Sendable {
   init(memory: SnapshotMemory, worker: Int, watch: Watch, isSleeper: Bool) {
     Thread { [self] in
       let reader = SnapshotReader(memory: memory, worker: worker)
-      var random = SeededGenerator(seed: UInt64(worker))
+      var random = SeededGenerator(seed: testSeed(UInt64(worker)))
       var last: UInt64 = 0
       reader.goOnline()
       while !isStopping.load(ordering: .relaxed) {

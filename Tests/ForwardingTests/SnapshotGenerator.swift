@@ -12,7 +12,7 @@ import TestSupport
 /// fourth publication also resizes both flood lists.
 struct SnapshotGenerator: ~Copyable {
   private var writer: SnapshotWriter
-  private var random = SeededGenerator(seed: 99)
+  private var random = SeededGenerator(seed: testSeed(99))
   private(set) var publishedCount = 0
 
   static let pairCount = 300

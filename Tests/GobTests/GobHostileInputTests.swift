@@ -44,7 +44,7 @@ import Testing
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomBytesAreHandled(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<500 {
@@ -53,7 +53,7 @@ import Testing
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func damagedMessagesAreHandled(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     let gobs = try CaptureTests.gobs()

@@ -2,6 +2,7 @@
 
 import HostNetwork
 import Inet
+import TestSupport
 import Testing
 
 @Suite struct AttachmentRecordTests {
@@ -105,7 +106,7 @@ import Testing
   }
 
   @Test func truncationsAndNoiseNeverTrapAndNeverChange() {
-    let seed = UInt64.random(in: 0 ... .max)
+    let seed = testSeed()
     var generator = SeededGenerator(seed: seed)
     let bytes = Array(Self.text.utf8)
     for length in 0..<bytes.count { check(Array(bytes.prefix(length)), seed) }
@@ -128,7 +129,7 @@ import Testing
   }
 
   @Test func drawnAddressesAreLocalStations() {
-    var generator = SeededGenerator(seed: 3)
+    var generator = SeededGenerator(seed: testSeed(3))
     for _ in 0..<1000 {
       let address = MACAddress.randomStation(using: &generator)
       #expect(address.isStation && address.bits & 0x0200_0000_0000 != 0)

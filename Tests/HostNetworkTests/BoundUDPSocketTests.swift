@@ -44,7 +44,7 @@ import Testing
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func damagedListingsDoNoHarm(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<500 {

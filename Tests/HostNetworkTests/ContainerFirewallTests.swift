@@ -3,6 +3,7 @@
 import HostNetwork
 import Inet
 import Laboratory
+import TestSupport
 import Testing
 
 @Suite struct IntervalSetTests {
@@ -45,7 +46,7 @@ extension KernelTests {
           namespacePath: pod.path, addresses: [], mtu: 1400, queueCount: 1, hostEnd: "weft-00000001"
         )
         let (kernel, attached) = try host.run { () throws(HostNetworkError) in
-          var generator = SeededGenerator(seed: 5)
+          var generator = SeededGenerator(seed: testSeed(5))
           return (try KernelHost(), try PreparedInterface(wanted, using: &generator).finish())
         }
         let peer = try #require(attached.peer)
@@ -78,7 +79,7 @@ extension KernelTests {
           namespacePath: container.path, addresses: [try prefix("10.78.0.2/24")], mtu: 1400,
           queueCount: 1, hostEnd: "weft-00000001")
         let (kernel, attached) = try host.run { () throws(HostNetworkError) in
-          var generator = SeededGenerator(seed: 5)
+          var generator = SeededGenerator(seed: testSeed(5))
           return (try KernelHost(), try PreparedInterface(wanted, using: &generator).finish())
         }
         let peer = try #require(attached.peer)

@@ -4,6 +4,7 @@ import Foundation
 import HostNetwork
 import Inet
 import Posix
+import TestSupport
 import Testing
 
 /// Attaches a container, with `host` acting as the host namespace.
@@ -11,7 +12,7 @@ private func attach(
   _ specification: AttachSpecification, on host: TestNamespace
 ) throws -> ContainerInterface {
   try host.run { () throws(HostNetworkError) in
-    var generator = SeededGenerator(seed: 7)
+    var generator = SeededGenerator(seed: testSeed(7))
     return try PreparedInterface(specification, using: &generator).finish()
   }
 }
@@ -290,7 +291,7 @@ extension KernelTests {
         let (host, wanted) = (namespaces[0], try specification(namespaces[1].path))
         let round: @Sendable () throws(HostNetworkError) -> Void = {
           () throws(HostNetworkError) in
-          var generator = SeededGenerator(seed: 9)
+          var generator = SeededGenerator(seed: testSeed(9))
           let attached = try PreparedInterface(wanted, using: &generator).finish()
           try attached.announce()
           try attached.detach()

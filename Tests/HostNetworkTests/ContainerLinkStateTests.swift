@@ -2,6 +2,7 @@
 
 import HostNetwork
 import Inet
+import TestSupport
 import Testing
 
 extension KernelTests {
@@ -15,7 +16,7 @@ extension KernelTests {
           namespacePath: namespaces[1].path, addresses: [try prefix("10.32.0.1/12")], mtu: 1400,
           queueCount: 1, hostEnd: "weft-00000001")
         let attached = try namespaces[0].run { () throws(HostNetworkError) in
-          var generator = SeededGenerator(seed: 5)
+          var generator = SeededGenerator(seed: testSeed(5))
           return try PreparedInterface(wanted, using: &generator).finish()
         }
         try test(namespaces[0], namespaces[1], namespaces[2], attached)

@@ -3,6 +3,7 @@
 import Glibc
 import HostNetwork
 import Inet
+import TestSupport
 import Testing
 
 extension KernelTests {
@@ -46,7 +47,7 @@ extension KernelTests {
         let wanted = AttachSpecification(
           namespacePath: path, addresses: [], mtu: 1400, queueCount: 1, hostEnd: "weft-00000001")
         let outcome = try host.run { () throws(HostNetworkError) in
-          var generator = SeededGenerator(seed: 5)
+          var generator = SeededGenerator(seed: testSeed(5))
           let attached = try PreparedInterface(wanted, using: &generator).finish()
           var monitor = try ContainerNetlinkMonitor()
           let before = try monitor.drain()

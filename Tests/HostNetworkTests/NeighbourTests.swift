@@ -3,6 +3,7 @@
 import Foundation
 import HostNetwork
 import Inet
+import TestSupport
 import Testing
 
 extension KernelTests {
@@ -119,7 +120,7 @@ extension KernelTests {
 
     @Test func announcementIsHeardOnTheOtherSide() throws {
       try withHosts { host, peer in
-        let output = NSTemporaryDirectory() + "hn-\(UInt32.random(in: 0 ... .max))"
+        let output = NSTemporaryDirectory() + "hn-\(uniqueNumber())"
         defer { try? FileManager.default.removeItem(atPath: output) }
         let listener = Process()
         listener.executableURL = URL(fileURLWithPath: "/bin/sh")

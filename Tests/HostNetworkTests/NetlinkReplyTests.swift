@@ -3,6 +3,7 @@
 import CLinux
 import HostNetwork
 import Inet
+import TestSupport
 import Testing
 
 /// Sample kernel messages, built with `NetlinkRequestBuilder`.
@@ -171,7 +172,7 @@ private enum Sample: CaseIterable {
     }
   }
 
-  @Test(arguments: [1, 2, UInt64.random(in: 0 ... .max)])
+  @Test(arguments: testSeeds(3))
   func randomBytesNeverTrap(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     var readCount = 0

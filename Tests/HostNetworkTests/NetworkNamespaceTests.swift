@@ -3,6 +3,7 @@
 import Foundation
 import HostNetwork
 import Posix
+import TestSupport
 import Testing
 
 extension KernelTests {
@@ -74,7 +75,7 @@ extension KernelTests {
     }
 
     @Test func pipeDoesNotBlock() throws {
-      let path = NSTemporaryDirectory() + "hn-\(UInt32.random(in: 0 ... .max))"
+      let path = NSTemporaryDirectory() + "hn-\(uniqueNumber())"
       try shell("mkfifo \(path)")
       defer { try? FileManager.default.removeItem(atPath: path) }
       #expect(throws: HostNetworkError.self) { _ = try NetworkNamespace(path: path) }

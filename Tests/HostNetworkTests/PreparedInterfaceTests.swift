@@ -2,6 +2,7 @@
 
 import HostNetwork
 import Inet
+import TestSupport
 import Testing
 
 extension KernelTests {
@@ -17,7 +18,7 @@ extension KernelTests {
         let (host, container) = (namespaces[0], namespaces[1])
         let wanted = try specification(container.path)
         let prepared = try host.run { () throws(HostNetworkError) in
-          var generator = SeededGenerator(seed: 3)
+          var generator = SeededGenerator(seed: testSeed(3))
           let prepared = try PreparedInterface(wanted, using: &generator)
           return prepared.hostEnd
         }
@@ -33,7 +34,7 @@ extension KernelTests {
       try withNamespaces { namespaces in
         let wanted = try specification(namespaces[1].path)
         try namespaces[0].run { () throws(HostNetworkError) in
-          var generator = SeededGenerator(seed: 3)
+          var generator = SeededGenerator(seed: testSeed(3))
           try PreparedInterface(wanted, using: &generator).discard()
         }
         #expect(try namespaces.allSatisfy { try $0.judgedLinks().isEmpty })

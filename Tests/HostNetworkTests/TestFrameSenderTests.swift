@@ -2,6 +2,7 @@
 
 import HostNetwork
 import Inet
+import TestSupport
 import Testing
 
 extension KernelTests {
@@ -30,7 +31,7 @@ extension KernelTests {
           namespacePath: container.path, addresses: [try prefix("10.32.0.1/12")], mtu: 1400,
           queueCount: 2, hostEnd: RecoveredAttachments.hostEndName(0x12AB))
         let sender = try host.run { () throws(HostNetworkError) in
-          var generator = SeededGenerator(seed: 3)
+          var generator = SeededGenerator(seed: testSeed(3))
           return try PreparedInterface(specification, using: &generator).testFrameSender()
         }
         #expect(sender.frameLengthMax == 1414)

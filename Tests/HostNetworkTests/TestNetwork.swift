@@ -122,18 +122,3 @@ func underlay(_ text: String) throws -> UnderlayAddress { try #require(UnderlayA
 func prefix(_ text: String) throws -> IPv4Prefix { try #require(IPv4Prefix(text)) }
 
 func mac(_ text: String) throws -> MACAddress { try #require(MACAddress(text)) }
-
-/// SplitMix64 (Steele, Lea and Flood), for reproducible tests.
-struct SeededGenerator: RandomNumberGenerator {
-  var state: UInt64
-
-  init(seed: UInt64) { state = seed }
-
-  mutating func next() -> UInt64 {
-    state &+= 0x9E37_79B9_7F4A_7C15
-    var value = state
-    value = (value ^ value >> 30) &* 0xBF58_476D_1CE4_E5B9
-    value = (value ^ value >> 27) &* 0x94D0_49BB_1331_11EB
-    return value ^ value >> 31
-  }
-}

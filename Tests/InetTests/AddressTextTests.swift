@@ -52,7 +52,7 @@ private func textLikeAnAddress(_ generator: inout SeededGenerator, atMost count:
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func whatIsReadIsPrintedAsItWas(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     var read = 0
@@ -99,7 +99,7 @@ private func textLikeAnAddress(_ generator: inout SeededGenerator, atMost count:
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomValuesGoThroughDocuments(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     let macs = (0..<100).map { _ in MACAddress(bits: generator.next()) }
@@ -122,7 +122,7 @@ private func textLikeAnAddress(_ generator: inout SeededGenerator, atMost count:
   }
 
   /// Checks the addresses on both sides of each subnet boundary.
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func subnetsEndWhereTheyShould(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     for length in 0...32 {

@@ -36,7 +36,7 @@ import Testing
     #expect(IPv4Prefix(address, length: .min) == nil)
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func everyLengthSplitsTheAddressBitByBit(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     for length in 0...32 {

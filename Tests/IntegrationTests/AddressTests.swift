@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import TestSupport
 import Testing
 
 extension RealHosts {
@@ -67,11 +68,12 @@ extension RealHosts {
       try MeshBed.run { bed in
         let host = try bed.addHost(1)
         var held: [String: String] = [:]
+        var random = SeededGenerator(seed: testSeed())
         for round in 0..<count {
           try host.start()
           try check(held, at: host)
           let burst = try host.namespace.start(Peer.command("allocate", [host.socket, "\(round)"]))
-          Thread.sleep(forTimeInterval: Double.random(in: 0.02...0.3))
+          Thread.sleep(forTimeInterval: Double.random(in: 0.02...0.3, using: &random))
           host.kill()
           _ = burst.wait(.seconds(10))
           for line in burst.output.split(separator: "\n") {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import TestSupport
 import Testing
 
 @testable import Sealing
@@ -28,9 +29,10 @@ import Testing
       let packet = try #require(opened, "scapy opens it")
       #expect(packet[9] == 17 && Array(packet.dropFirst(20)) == datagram)
     }
+    var random = SeededGenerator(seed: testSeed())
     let changed = sealed.map { packet in
       var packet = packet
-      packet[20 + Int.random(in: 16..<packet.count - 20)] ^= 0x10
+      packet[20 + Int.random(in: 16..<packet.count - 20, using: &random)] ^= 0x10
       return packet
     }
     let refused = try Self.sendQuery(

@@ -8,7 +8,6 @@ import Testing
 extension RealHosts {
   /// Sends malformed frames through real veth pairs to container and underlay ports.
   @Suite struct HostileWireTests {
-    private static let seed = UInt64.random(in: 0...UInt64(UInt32.max))
 
     private var frameCount: Int {
       ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1" ? 100_000 : 1000
@@ -23,7 +22,7 @@ extension RealHosts {
         let inner = try send(good.inner, interface, in: pair.0.namespace)
         let outer = try send(good.outer, "eth0", in: kernel.namespace)
         // The kernel rejects a few frames, and keeps underlay frames that are not overlay traffic.
-        try #require(inner > frameCount / 2 && outer > frameCount / 2, "seed \(Self.seed)")
+        try #require(inner > frameCount / 2 && outer > frameCount / 2)
         try eventually("weftd has looked at most frames", within: .seconds(10)) {
           let status = try host.status()
           return status.frames.received >= before + UInt64((inner + outer) / 2)
@@ -31,7 +30,7 @@ extension RealHosts {
         }
         let status = try host.status()
         print("\(inner) and \(outer) hostile frames: \(status.dropsThatHappened)")
-        #expect(status.dropsThatHappened.count >= 5, "seed \(Self.seed): \(status.drops)")
+        #expect(status.dropsThatHappened.count >= 5, "\(status.drops)")
         try pair.0.pingUntilAnswered(pair.1)
         try pair.1.ping(pair.0)
       }
@@ -83,7 +82,7 @@ extension RealHosts {
     ) throws -> Int {
       let words = good.map { frame in frame.map { octet in hexadecimal(octet) }.joined() }
       let output = try namespace.run(
-        Peer.command("damage", [interface, "\(frameCount)", "\(Self.seed)"] + words),
+        Peer.command("damage", [interface, "\(frameCount)", "\(testSeed())"] + words),
         limit: .seconds(35))
       return try #require(Int(output.trimmingCharacters(in: .whitespacesAndNewlines)))
     }

@@ -9,9 +9,7 @@ extension RealHosts {
   @Suite struct KillTests {
     @Test(.timeLimit(.minutes(10)), arguments: TestHost.datapaths)
     func killsAtRandomMomentsLoseNothingThatWasAcknowledged(datapath: String) throws {
-      let environment = ProcessInfo.processInfo.environment
-      let seed = environment["WEFT_SEED"].flatMap { UInt64($0) } ?? .random(in: 0...999_999)
-      let count = environment["WEFT_SOAK"] == nil ? 30 : 300
+      let count = ProcessInfo.processInfo.environment["WEFT_SOAK"] == nil ? 30 : 300
       try Testbed.run(
         containers: 0, datapath: datapath,
         configure: { _ = try $0.a.writeConfig($0.a.config(onStop: "keep")) }
@@ -20,14 +18,14 @@ extension RealHosts {
         try bed.b.attach(remote)
         let ping = try bed.a.namespace.start(
           words("ping -n -i 0.02 -W 10 \(TestHost.Place.b.address)"))
-        var killing = try Killing(bed.a, remote, seed: seed)
+        var killing = try Killing(bed.a, remote, seed: testSeed())
         do {
           for _ in 0..<count { try killing.killOnce() }
           try killing.stopForGood()
         } catch {
-          throw TestbedError("WEFT_SEED=\(seed), \(killing.history.suffix(3)): \(error)")
+          throw TestbedError("\(killing.history.suffix(3)): \(error)")
         }
-        TestContainer.expectNothingLost(ping, "WEFT_SEED=\(seed)")
+        TestContainer.expectNothingLost(ping)
       }
     }
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import TestSupport
 import Testing
 
 extension RealHosts {
@@ -8,7 +9,8 @@ extension RealHosts {
   @Suite struct LargeSegmentTests {
     /// Sends 20 datagrams as one GSO packet (UDP_SEGMENT) until all of them come back unchanged.
     private static let script = """
-      import os, socket, sys
+      import random, socket, sys
+      random.seed(\(testSeed()))
       role, place, size = sys.argv[1], (sys.argv[2], 7), int(sys.argv[3])
       family = socket.AF_INET6 if ":" in place[0] else socket.AF_INET
       if role == "echo":
@@ -20,7 +22,7 @@ extension RealHosts {
           line = socket.socket(family, socket.SOCK_DGRAM)
           line.settimeout(0.2 * attempt)
           line.connect(place)
-          parts = [os.urandom(size) for _ in range(19)] + [os.urandom(333)]
+          parts = [random.randbytes(size) for _ in range(19)] + [random.randbytes(333)]
           try:
               if role == "train":
                   line.sendmsg(parts, [(socket.SOL_UDP, 103, size.to_bytes(2, sys.byteorder))])

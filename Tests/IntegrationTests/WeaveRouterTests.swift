@@ -3,6 +3,7 @@
 import Foundation
 import Inet
 import Mesh
+import TestSupport
 import Testing
 
 extension RealHosts {
@@ -217,7 +218,7 @@ extension RealHosts {
       let own = try #require(descriptions.first { $0.name.description == router.Name })
       let others = descriptions.filter { $0.name != own.name }
       var topology = Topology(own: own)
-      var random = SystemRandomNumberGenerator()
+      var random = SeededGenerator(seed: testSeed())
       _ = topology.merge(TopologyUpdate(peers: others), random: &random)
       for connection in own.connections {
         guard let remote = others.first(where: { $0.name == connection.peer }) else { continue }

@@ -6,6 +6,7 @@ import FoundationEssentials
 import Inet
 import KubernetesAPI
 import Policy
+import TestSupport
 import Testing
 
 @testable import weft_kube
@@ -200,11 +201,8 @@ private func pod(
   @Test func changesAddUpToTheState() throws {
     let (stage, daemon) = (Stage(), Daemon())
     var (mirror, sender) = (try stage.mirror(), ClusterStateSender { stage.now })
-    var bits: UInt64 = 1
-    func draw(_ count: Int) -> Int {
-      bits = bits &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
-      return Int(bits >> 33) % count
-    }
+    var random = SeededGenerator(seed: testSeed())
+    func draw(_ count: Int) -> Int { random.number(below: count) }
     for _ in 0..<600 {
       let (namespace, name) = (["x", "y"][draw(2)], "n\(draw(4))")
       let head = #""metadata":{"name":"\#(name)","namespace":"\#(namespace)","resourceVersion":"2""#

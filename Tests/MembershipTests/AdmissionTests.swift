@@ -88,7 +88,7 @@ import Testing
   }
 
   @Test func otherClustersAndTakenNamesAreRefused() throws {
-    var (cluster, other) = (try TestCluster(), try TestCluster(seed: 2))
+    var (cluster, other) = (try TestCluster(), try TestCluster(seed: testSeed(2)))
     #expect(try cluster.join(other.invite()) == .otherCluster)
     let twin = try cluster.enrol(cluster.invite(), name: cluster.hosts[0].host.name)
     #expect(cluster.meet(0, twin) == .nameTaken)

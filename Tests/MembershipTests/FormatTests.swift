@@ -66,7 +66,7 @@ import Testing
   }
 
   @Test func aTokenCannotAddLinesToTheConfiguration() {
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     for value in ["1\n[api]", "1\u{2028}[api]"] {
       let settings = ClusterSettings(["mesh.port": value])
       let token = cluster.root.invite(Ticket.Terms(), settings: settings, random: &random)
@@ -85,7 +85,7 @@ import Testing
 
   /// These formats are stored and sent. A change needs a new version and a migration.
   @Test func version1IsUnchanged() throws {
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     let texts = Array((cluster.root.text + token.text).utf8)
     let all = cluster.hosts[0].file + texts + HostKeys.generate(random: &random)
     #expect(fingerprint(of: all) == "f6f05db447089615")

@@ -10,14 +10,12 @@ import Testing
 /// and enrol new hosts with their tokens.
 @Suite struct MembershipWorldTests {
   @Test func allMembersAgreeOnceThePartitionsHeal() throws {
-    let environment = ProcessInfo.processInfo.environment
-    let count: UInt64 = environment["WEFT_SOAK"] == "1" ? 1000 : 30
-    let seeds = environment["WEFT_WORLD_SEED"].flatMap { UInt64($0) }.map { $0...$0 } ?? 1...count
+    let seeds = worldSeeds(ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1" ? 1000 : 30)
     for seed in seeds {
       var world = World(cluster: try TestCluster(seed: seed))
       for _ in 0..<40 { try world.step() }
       world.heal()
-      world.check("WEFT_WORLD_SEED=\(seed) .ci/swift test --filter MembershipWorldTests")
+      world.check("\(repeatCommand("MembershipWorldTests", world: seed))")
     }
   }
 

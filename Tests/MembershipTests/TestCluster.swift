@@ -14,7 +14,7 @@ struct TestCluster {
   var hosts: [Enrolment] = []
   var now = 1_000_000
 
-  init(seed: UInt64 = 1) throws {
+  init(seed: UInt64 = testSeed()) throws {
     random = SeededGenerator(seed: seed)
     root = RootKey(settings: ClusterSettings(["ipam.range": "\"10.9.0.0/16\""]), random: &random)
     try enrol(invite(Ticket.Terms(isFounding: true)))

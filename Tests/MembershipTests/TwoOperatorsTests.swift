@@ -10,9 +10,7 @@ import Testing
 /// changing partitions. Removed hosts keep running.
 @Suite struct TwoOperatorsTests {
   @Test func noRemovedHostIsAMemberAgain() throws {
-    let environment = ProcessInfo.processInfo.environment
-    let count: UInt64 = environment["WEFT_SOAK"] == "1" ? 1000 : 40
-    let seeds = environment["WEFT_WORLD_SEED"].flatMap { UInt64($0) }.map { $0...$0 } ?? 1...count
+    let seeds = worldSeeds(ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1" ? 1000 : 40)
     var lateCount = 0
     for seed in seeds {
       var world = try World(seed: seed)
@@ -32,7 +30,7 @@ import Testing
     let command: Comment
 
     init(seed: UInt64) throws {
-      command = "WEFT_WORLD_SEED=\(seed) .ci/swift test --filter TwoOperatorsTests"
+      command = "\(repeatCommand("TwoOperatorsTests", world: seed))"
       cluster = try TestCluster(seed: seed)
       for _ in 1...6 { try cluster.join() }
       for host in 1...6 { cluster.meet(0, host) }

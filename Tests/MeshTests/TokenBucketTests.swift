@@ -44,7 +44,7 @@ import Testing
     #expect(bucket.wait(now: later) == .milliseconds(30))
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func rateIsKeptWhateverComes(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     var bucket = bucket()

@@ -58,7 +58,7 @@ import Testing
 
   @Test func noiseGetsNoAnswerOrARefusalAndNothingStops() throws {
     let station = try ServerFixture()
-    var generator = SeededGenerator(seed: .random(in: 0...9999))
+    var generator = SeededGenerator(seed: testSeed())
     let socket = try TestSocket(.udp, timeout: 200)
     try socket.connect(to: station.place(1))
     let query = ServerFixture.query("web").bytes()

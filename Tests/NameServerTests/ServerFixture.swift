@@ -15,7 +15,7 @@ func name(_ text: String) -> DomainName { DomainName(text) ?? .root }
 
 /// Builds a DNS table from name and address pairs.
 func table(_ names: KeyValuePairs<String, String>) throws -> NameTable {
-  var registry = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: 1))
+  var registry = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: testSeed()))
   for (index, entry) in names.enumerated() {
     try registry.add(entry.key, address(entry.value), for: "container\(index)")
   }
@@ -39,11 +39,11 @@ final class ServerFixture: Sendable {
     servers: [Int] = [], isListening: Bool = true,
     _ configure: (inout NameServer.Options) -> Void = { _ in }
   ) throws {
-    port = .random(in: 20_000...32_000)
-    let base = 0x7F00_0000 | UInt32.random(in: 1...0xFFFE) << 8
+    port = UInt16(uniqueNumber(in: 20_000...32_000))
+    let base = 0x7F00_0000 | uniqueNumber(in: 1...0xFFFE) << 8
     self.base = base
     file = NSTemporaryDirectory() + "resolv-\(UUID().uuidString).conf"
-    var registry = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: 1))
+    var registry = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: testSeed()))
     try registry.add("web.weave.local", address("10.32.0.5"), for: "web")
     for index in 0..<50 as Range<UInt32> {
       try registry.add("big.weave.local", IPv4Address(bits: 0x0A20_0100 + index), for: "b\(index)")

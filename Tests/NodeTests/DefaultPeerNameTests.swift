@@ -18,7 +18,7 @@ import Testing
         at: file.deletingLastPathComponent(), withIntermediateDirectories: true)
       try Data(text.utf8).write(to: file)
     }
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     return DefaultPeerName.derive(root: root.path, bridge: bridge, random: &random)
   }
 

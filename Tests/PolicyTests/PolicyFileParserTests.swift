@@ -162,7 +162,7 @@ import Testing
     #expect(try read(form) == read("metadata: {name: a}\n$S\n---\n$B"))
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func damagedFileIsRefusedOrCanBeWrittenAgain(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let signs = Array("\n\t -:#,[]{}'\"\\|>%.é0a&*!?".utf8)

@@ -103,11 +103,11 @@ let firstExample: String = """
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func aThousandRandomSetsAreAsSpecified(seed: UInt64) throws {
     let author = Author(seed: seed)
     var counts = SIMD2<Int>()
-    for _ in 0..<1000 / fixedSeeds.count {
+    for _ in 0..<1000 / testSeeds().count {
       let cluster = try NinePods(author.file(), on: wiring)
       counts &+= try cluster.probe { [(author.pick(.tcp, .udp, .sctp), author.pick(80, 81, 82))] }
     }

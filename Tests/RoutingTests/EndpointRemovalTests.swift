@@ -150,7 +150,7 @@ struct EndpointRemovalTests {
     #expect(model.vanishedEndpoints == [EndpointIndex(0)])
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func endpointsThatComeAndGoAgreeWithAListAfterEveryCommit(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     let memory = try SnapshotMemory(pageCount: 256, entryCountMax: 1000)

@@ -64,7 +64,7 @@ private struct Mirror {
 struct ForwardingModelRandomTests {
   private static let numbers = 400
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func snapshotAgreesWithADictionaryAfterEveryCommit(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     var options = ForwardingModel.Options()

@@ -39,7 +39,7 @@ import Testing
   }
 
   @Test func changesComeToWhatIsMadeAnew() throws {
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     func draw(_ count: Int) -> Int { Int.random(in: 0..<count, using: &random) }
     var (wanted, kept): ([Int: Frontend], FrontendTableBuilder) = ([:], FrontendTableBuilder())
     for step in 0..<600 {

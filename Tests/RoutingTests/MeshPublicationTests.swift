@@ -87,7 +87,7 @@ struct MeshPublicationTests {
     let peers = try join(&model)
     let reader = SnapshotReader(memory: memory, worker: 0)
     reader.goOnline()
-    var random = SeededGenerator(seed: UInt64(pageCount))
+    var random = SeededGenerator(seed: testSeed(UInt64(pageCount)))
     var pending = 0
     for state in 1...30 {
       set(state, peers, in: &model)

@@ -13,7 +13,7 @@ func roomySnapshotMemory() throws -> SnapshotMemory {
 
 /// A model with ports 0 to 3, which floods reach, and endpoints 0 and 1 behind port 9.
 func model(
-  _ memory: SnapshotMemory, seed: UInt64 = 1,
+  _ memory: SnapshotMemory, seed: UInt64 = testSeed(),
   options: ForwardingModel.Options = ForwardingModel.Options()
 ) throws -> ForwardingModel {
   var model = try ForwardingModel(memory: memory, seed: seed, options: options)

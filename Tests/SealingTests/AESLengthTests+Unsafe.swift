@@ -33,7 +33,7 @@ import Testing
 
   @Test func everyLengthMatchesLibsodium() throws {
     try #require(cciphers_portable_has_aes() && cciphers_has_aes())
-    var generator = SeededGenerator(seed: 3)
+    var generator = SeededGenerator(seed: testSeed(3))
     let buffers = unsafe (0..<4).map { _ in
       unsafe sodium_malloc(capacity).assumingMemoryBound(to: UInt8.self)
     }

@@ -102,7 +102,7 @@ import Testing
 
   /// The portable and optimised implementations interoperate at all lengths.
   @Test func chaCha20IsTheSameWithAESAndWithout() {
-    var generator = SeededGenerator(seed: 2)
+    var generator = SeededGenerator(seed: testSeed(2))
     for length in Array(0...1100) + [1400, 1499, 4096, 9000, 65_477] {
       var cipher = RawCipher(
         suite: .chacha20poly1305, key: generator.bytes(32), nonce: generator.bytes(12),
@@ -119,7 +119,7 @@ import Testing
   /// Compares with libsodium's one-shot API at lengths that may take different code paths.
   @Test(arguments: PacketKind.allCases)
   func everyLengthIsSealedAsByAnotherImplementation(kind: PacketKind) throws {
-    var generator = SeededGenerator(seed: 1)
+    var generator = SeededGenerator(seed: testSeed())
     let ends = try PacketEnds(kind)
     let flag = kind.layout == .sleeve ? unfragmentable : 0
     let lengths = Array(0...2000) + [2015, 2016, 2017, 4096, 9000, 60_000, 65_476, 65_477]

@@ -9,7 +9,7 @@ import Testing
 @Suite struct CryptoBatchTests {
   // MARK: Grouping
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func everyRowIsInOneGroupWithItsMark(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<200 {
@@ -84,7 +84,7 @@ import Testing
 
   // MARK: Mixed batches
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func batchIsSealedAsOneByOne(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     let together = try Mixture(), apart = try Mixture()
@@ -108,7 +108,7 @@ import Testing
     together.expectSameCounts(as: apart, "\(generator)")
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func batchIsOpenedAsOneByOne(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     let together = try Mixture(), apart = try Mixture()

@@ -34,7 +34,7 @@ import Testing
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func everyLowHalfLeadsToANumberThatHasIt(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<10_000 {
@@ -102,7 +102,7 @@ import Testing
   }
 
   /// RFC 4106 lets the sender choose any unique IV.
-  @Test(arguments: PacketKind.esp, fixedSeeds)
+  @Test(arguments: PacketKind.esp, testSeeds())
   func anyVectorOfTheSenderIsTaken(kind: PacketKind, seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     let ends = try PacketEnds(kind)

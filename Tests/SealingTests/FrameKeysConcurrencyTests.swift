@@ -46,7 +46,7 @@ private final class Numbers: @unchecked Sendable {
     let opened = (0..<Self.count).map { _ in AtomicCount() }
     let others = AtomicCount()
     inThreads { thread in
-      var generator = SeededGenerator(seed: UInt64(thread))
+      var generator = SeededGenerator(seed: testSeed(UInt64(thread)))
       let places = (0..<Self.count).map { $0 + generator.number(below: 64) }
       let order = (0..<Self.count).sorted { places[$0] < places[$1] }
       for start in stride(from: 0, to: order.count, by: 16) {

@@ -17,7 +17,7 @@ import Testing
     environment["WEFT_HOSTILE_DATAGRAMS"].flatMap { Int($0) }
     ?? (environment["WEFT_SOAK"] == "1" ? 1_000_000 : 100_000)
 
-  @Test(arguments: PacketKind.allCases, [1, 2] as [UInt64])
+  @Test(arguments: PacketKind.allCases, testSeeds(2))
   func onlyWhatTheSenderSealedIsOpened(kind: PacketKind, seed: UInt64) throws {
     var flood = try PacketFlood(kind, seed: seed)
     for _ in 0..<Self.packetCount / (2 * PacketKind.allCases.count) { try flood.pass() }

@@ -63,7 +63,7 @@ import Testing
 
   @Test(arguments: PacketKind.allCases, [0, 1, 60_000])
   func emptyAndLongTextsAreCarried(kind: PacketKind, length: Int) throws {
-    var generator = SeededGenerator(seed: UInt64(length))
+    var generator = SeededGenerator(seed: testSeed(UInt64(length)))
     let ends = try PacketEnds(kind)
     let text = generator.bytes(length)
     let packet = try #require(ends.seal(text))
@@ -78,7 +78,8 @@ import Testing
   func packetIsOpenedOnce(kind: PacketKind) throws {
     let ends = try PacketEnds(kind)
     let packets = try (0..<100).map { try #require(ends.seal([UInt8($0)])) }
-    for packet in packets.shuffled() {
+    var generator = SeededGenerator(seed: testSeed())
+    for packet in packets.shuffled(using: &generator) {
       #expect(ends.open(packet).outcome == .done && ends.open(packet).outcome == .replayed)
     }
     for packet in packets { #expect(ends.open(packet).outcome == .replayed) }

@@ -73,7 +73,7 @@ import Testing
 
   // MARK: Properties
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func whatIsSealedOpens(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let key = try Self.key(random.bytes(32))
@@ -92,7 +92,7 @@ import Testing
   }
 
   @Test func whatWasChangedDoesNotOpen() throws {
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     let key = try Self.key(random.bytes(32))
     let nonce = random.bytes(24)
     let box = SecretBox.seal([1, 2, 3, 4, 5], nonce: nonce, key: key)

@@ -76,7 +76,7 @@ import Testing
 
   // MARK: Key generation
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func drawnPairsAgreeOnAKey(seed: UInt64) {
     var random = SeededGenerator(seed: seed)
     let (here, there) = (KeyPair(random: &random), KeyPair(random: &random))

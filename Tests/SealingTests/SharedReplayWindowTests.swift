@@ -51,7 +51,7 @@ import Testing
     where number % 3 == 0 { #expect(slot.accept(number), "\(number)") }
   }
 
-  @Test(arguments: 1...4 as ClosedRange<UInt64>)
+  @Test(arguments: testSeeds(4))
   func nothingIsAcceptedTwiceWhateverTheOrder(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     var accepted: Set<UInt64> = []

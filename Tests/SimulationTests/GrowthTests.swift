@@ -100,7 +100,7 @@ import Testing
 extension World {
   /// Starts hosts simultaneously on a low-latency network, with the first two as initial peers.
   fileprivate static func growing(_ count: Int, password: String? = nil) -> World {
-    let world = World(WorldRun(seed: 1, peerCount: count))
+    let world = World(WorldRun(seed: testSeed(), peerCount: count))
     world.conditions.delay = .microseconds(200) ... .milliseconds(2)
     for _ in 0..<count { world.addGrowing(password: password) }
     return world

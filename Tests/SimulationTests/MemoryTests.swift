@@ -35,7 +35,7 @@ import Testing
   private static func machine(_ number: Int) -> MeshStateMachine {
     let options = MeshStateMachine.Options(
       name: World.name(number), uid: UInt64(number), nickname: "host")
-    return MeshStateMachine(options, random: SeededGenerator(seed: UInt64(number)))
+    return MeshStateMachine(options, random: SeededGenerator(seed: testSeed(UInt64(number))))
   }
 
   private static func describe(_ number: Int) -> PeerDescription {

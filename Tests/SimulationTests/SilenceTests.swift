@@ -2,12 +2,13 @@
 
 import Inet
 import Mesh
+import TestSupport
 import Testing
 
 /// Reporting of unresponsive links before they time out.
 @Suite struct SilenceTests {
   private func world(_ count: Int) -> World {
-    let world = World(WorldRun(seed: 1, peerCount: count))
+    let world = World(WorldRun(seed: testSeed(), peerCount: count))
     for number in 0..<count {
       world.add { $0.hasDigests = true }; world.connect(number, to: Array(0..<number))
     }

@@ -2,6 +2,7 @@
 
 import Foundation
 import Mesh
+import TestSupport
 import Testing
 
 /// The parameters that determine a `World` simulation.
@@ -21,25 +22,20 @@ struct WorldRun: Sendable, CustomTestStringConvertible {
   /// Returns `count` small runs and those of the `known` regression seeds, or with `WEFT_SOAK=1`
   /// 100 runs, two of them with `peersInSoak`.
   ///
-  /// `WEFT_WORLD_SEED` selects one seed and `WEFT_WORLD_PEERS` the size. The cost is roughly
-  /// cubic: one test with 50 peers can take minutes.
+  /// `WEFT_WORLD_PEERS` sets the size. The cost is roughly cubic: one test with 50 peers can take
+  /// minutes.
   static func runs(_ count: Int, peersInSoak: Int = 50, known: [UInt64] = []) -> [WorldRun] {
     let size = environment["WEFT_WORLD_PEERS"].flatMap { Int($0) }.map { max(8, $0) }
-    if let seed = environment["WEFT_WORLD_SEED"].flatMap({ UInt64($0) }) {
-      return [WorldRun(seed: seed, peerCount: size ?? 10)]
+    return worldSeeds(isSoak ? 100 : count, known: known).enumerated().map { index, seed in
+      WorldRun(seed: seed, peerCount: size ?? (isSoak && index < 2 ? peersInSoak : 10))
     }
-    guard isSoak else {
-      return (Array(1...UInt64(count)) + known).map { WorldRun(seed: $0, peerCount: size ?? 10) }
-    }
-    return (1...100).map { WorldRun(seed: $0, peerCount: size ?? ($0 <= 2 ? peersInSoak : 10)) }
   }
 
-  static let hasFigures = isSoak || environment["WEFT_WORLD_SEED"] != nil
+  static let hasFigures = isSoak || isSingleWorld
 
   /// Returns the command that reproduces this run.
   func command(_ test: String) -> String {
-    "WEFT_WORLD_SEED=\(seed) WEFT_WORLD_PEERS=\(peerCount)"
-      + " swift test --filter SimulationTests.\(test)"
+    "WEFT_WORLD_PEERS=\(peerCount) " + repeatCommand("SimulationTests.\(test)", world: seed)
   }
 }
 

@@ -11,14 +11,11 @@ import Testing
 @Suite struct StoreCrashTests {
   private let directory: TemporaryFolder
   private let kills: Int
-  private let seed: UInt64
+  private let seed = testSeed()
 
   init() throws {
     directory = try TemporaryFolder()
-    let environment = ProcessInfo.processInfo.environment
-    kills = environment["WEFT_KILLS"].flatMap(Int.init) ?? 4
-    seed = environment["WEFT_SEED"].flatMap(UInt64.init) ?? .random(in: 0...UInt64.max)
-    print("killing \(kills) processes that write to a store, WEFT_SEED=\(seed)")
+    kills = ProcessInfo.processInfo.environment["WEFT_KILLS"].flatMap(Int.init) ?? 4
   }
 
   @Test func nothingAcknowledgedIsLostByKilling() async throws {

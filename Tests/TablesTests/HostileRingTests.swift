@@ -79,7 +79,7 @@ import Testing
     #expect(producer.refreshedFreeCount() == 4)
   }
 
-  @Test(arguments: UInt64(0)..<20)
+  @Test(arguments: testSeeds(20, from: 0))
   func anyCursorKeepsCountsWithinTheRing(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let ring = try BareRing(capacity: 8, cursor: UInt32(truncatingIfNeeded: random.next()))

@@ -94,7 +94,7 @@ import Testing
   }
 
   /// Readers lag by a random number of generations.
-  @Test(arguments: UInt64(0)..<20)
+  @Test(arguments: testSeeds(20, from: 0))
   func noPageIsHandedOutWhileAReaderCanSeeIt(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var arena = try makeArena(pages: 40)

@@ -28,7 +28,7 @@ struct Record: BitwiseCopyable, Equatable {
     #expect(PagedArrayWriter<Record>.capacity == 85 * 128)
   }
 
-  @Test(arguments: UInt64(0)..<12)
+  @Test(arguments: testSeeds(12, from: 0))
   func behavesAsAnArrayAndKeepsOldVersions(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var arena = try makeArena(pages: 200)

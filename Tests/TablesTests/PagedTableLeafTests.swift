@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Tables
+import TestSupport
 import Testing
 
 /// Key distribution over leaves, and leaf overflow.
 @Suite struct PagedTableLeafTests {
   /// Sequential MAC addresses, incremented at various byte positions.
-  @Test(arguments: [UInt64(0), 8, 16, 24, 32], [UInt64(1), 2, 3, 0x9E37_79B9_7F4A_7C15])
+  @Test(arguments: [UInt64(0), 8, 16, 24, 32], testSeeds(3) + [0x9E37_79B9_7F4A_7C15])
   func sequencesOfAddressesFillLeavesEvenly(shift: UInt64, seed: UInt64) {
     let header = PagedTableHeader(seed: seed)
     for leafCount in [512, 2048, 8192] {

@@ -6,7 +6,7 @@ import Testing
 
 /// Snapshot isolation and copy-on-write cost.
 @Suite struct PagedTableSnapshotTests {
-  @Test(arguments: UInt64(0)..<8)
+  @Test(arguments: testSeeds(8, from: 0))
   func oldHeadersReadTheOldContent(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var arena = try makeArena(pages: 2000)

@@ -38,7 +38,7 @@ import Testing
   }
 
   /// Uses few keys, so that operations often hit the same key.
-  @Test(arguments: UInt64(0)..<12)
+  @Test(arguments: testSeeds(12, from: 0))
   func behavesAsADictionary(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var arena = try makeArena(pages: 400)
@@ -93,7 +93,7 @@ import Testing
   }
 
   /// The keys hash to nearby slots, forming one probe run that wraps around the leaf.
-  @Test(arguments: UInt64(0)..<20)
+  @Test(arguments: testSeeds(20, from: 0))
   func removalFromLongRunsLosesNoOther(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var arena = try makeArena(pages: 8)

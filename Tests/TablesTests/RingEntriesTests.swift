@@ -6,7 +6,7 @@ import Testing
 
 /// Bulk ring operations.
 @Suite struct RingEntriesTests {
-  @Test(arguments: fixedSeeds, [UInt32(0), .max, 0x7FFF_FFFE])
+  @Test(arguments: testSeeds(), [UInt32(0), .max, 0x7FFF_FFFE])
   func runsOfEntriesArriveInOrderAcrossTheEndsOfTheRing(seed: UInt64, cursor: UInt32) throws {
     var random = SeededGenerator(seed: seed)
     let ring = try BareRing(capacity: 16, cursor: cursor)

@@ -112,7 +112,7 @@ import Testing
   }
 
   /// Compares random interleavings of producer and consumer with a reference queue.
-  @Test(arguments: UInt64(0)..<20)
+  @Test(arguments: testSeeds(20, from: 0))
   func behavesAsAQueue(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let capacity = UInt32(1) << UInt32(random.number(below: 6))

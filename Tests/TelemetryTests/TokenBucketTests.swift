@@ -5,7 +5,7 @@ import TestSupport
 import Testing
 
 @Suite struct TokenBucketTests {
-  @Test(arguments: [333, 4000, 1_000_000] as [UInt64], fixedSeeds)
+  @Test(arguments: [333, 4000, 1_000_000] as [UInt64], testSeeds())
   func aCallerThatLooksOftenEnoughKeepsTheRate(interval: UInt64, seed: UInt64) {
     var random = SeededGenerator(seed: seed)
     var bucket = TokenBucket(countMax: 32, interval: interval)

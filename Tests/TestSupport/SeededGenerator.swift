@@ -37,5 +37,5 @@ public struct SeededGenerator: RandomNumberGenerator, Sendable, CustomStringConv
   }
 
   /// The seed, for the message of a failing test.
-  public var description: String { "seed \(seed)" }
+  public var description: String { "seed \(seed) of WEFT_SEED=\(testSeed())" }
 }

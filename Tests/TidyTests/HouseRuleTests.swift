@@ -69,6 +69,10 @@ import Testing
     expectTidy(Repository.swift, LayerRules.lowLayersNeverWait)
   }
 
+  @Test func testsTakeTheirSeedsFromOneFunction() {
+    expectTidy(Repository.swift, SeedRules.seedsComeFromOneFunction)
+  }
+
   @Test func openWorkNamesItsIssue() {
     expectTidy(Repository.ownText, TextRules.openWorkHasANumber)
   }

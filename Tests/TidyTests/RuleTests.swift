@@ -107,6 +107,28 @@ import Testing
     #expect(lines(rule, "Sources/C/CXDP/include/layout.h", both) == [1])
   }
 
+  @Test(arguments: [
+    "var a = SystemRandomNumberGenerator()", "struct Mine: RandomNumberGenerator {}",
+    "Int.random(\n  in: 0..<min(a, b))", "a.shuffled()", "a.randomElement()",
+    "SeededGenerator(seed: 7)", "init(seed: UInt64 = 1)", "let seed = 3", "for seed in 1...9 {}",
+    "@Test(arguments: 1...4)\nfunc a(seed: UInt64) {}", "environment[\"WEFT_SEED\"]",
+    "\"os.urandom(9)\"",
+  ])
+  func otherSourcesOfRandomnessAreFound(_ line: String) {
+    let (rule, text) = (SeedRules.seedsComeFromOneFunction, "let a = 1\n\(line)\n")
+    #expect(lines(rule, "Tests/WireTests/A.swift", text) == [2])
+    #expect(lines(rule, "Sources/Shared/Wire/A.swift", text) == [])
+  }
+
+  @Test(arguments: [
+    "SeededGenerator(seed: testSeed(7))", "Int.random(\n  in: 0..<min(a, b), using: &random)",
+    "@Test(arguments: testSeeds())\nfunc a(seed: UInt64) {}", "FaultInjectionRates(seed: 7)",
+    "@Test(arguments: [159])\nfunc a(regressionSeed: UInt64) {}", "// a.shuffled()",
+  ])
+  func seededRandomnessIsAccepted(_ text: String) {
+    #expect(lines(SeedRules.seedsComeFromOneFunction, "Tests/WireTests/A.swift", text) == [])
+  }
+
   private func lines(_ rule: Rule, _ path: String, _ text: String) -> [Int] {
     rule(RepositoryFile(path, text)).map(\.line)
   }

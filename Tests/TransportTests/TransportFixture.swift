@@ -195,6 +195,6 @@ func stream(_ length: Int, from start: Int = 0) -> [UInt8] {
 }
 
 private let streamPeriod: [UInt8] = {
-  var generator = SeededGenerator(seed: 1)
+  var generator = SeededGenerator(seed: testSeed())
   return generator.bytes(65_521)
 }()

@@ -34,7 +34,7 @@ private let golden = hexadecimal(
     #expect(bytes == [0xEE] + golden + [0xEE])
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomValuesRoundTrip(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<200 {
@@ -56,7 +56,7 @@ private let golden = hexadecimal(
     #expect(parse(golden) != nil)
   }
 
-  @Test(arguments: [1])
+  @Test(arguments: testSeeds(1))
   func randomBytesNeverTrap(seed: UInt64) {
     hammer(seed: seed, golden: golden) { _ = parse($0) }
   }

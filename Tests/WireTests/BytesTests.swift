@@ -39,7 +39,7 @@ import Wire
     #expect(bytes == expected)
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func whatIsStoredIsLoaded(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<500 {

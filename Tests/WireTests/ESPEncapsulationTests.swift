@@ -77,7 +77,7 @@ import Wire
       ESPEncapsulation.packetLength(innerLength: ESPEncapsulation.innerLengthMax + 1) > 14 + 65_535)
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomHeadersAgreeWithTheBuilder(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<300 {

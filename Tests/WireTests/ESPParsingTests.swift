@@ -98,7 +98,7 @@ private func resummed(_ frame: [UInt8]) -> [UInt8] {
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomBytesNeverTrap(seed: UInt64) {
     hammer(seed: seed, golden: golden) { frame in
       check(frame, seed: seed)
@@ -173,7 +173,7 @@ private func resummed(_ frame: [UInt8]) -> [UInt8] {
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomBytesNeverTrap(seed: UInt64) {
     let whole = text([1, 2, 3])
     hammer(seed: seed, golden: whole) { text in

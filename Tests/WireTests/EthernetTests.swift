@@ -28,7 +28,7 @@ private let golden = hexadecimal("FFFFFFFFFFFF 02000000000A 0806")
     #expect(bytes == [0xEE, 0xEE, 0xEE] + golden + [0xEE, 0xEE, 0xEE])
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomValuesRoundTrip(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<200 {
@@ -51,7 +51,7 @@ private let golden = hexadecimal("FFFFFFFFFFFF 02000000000A 0806")
     #expect(parse(golden) != nil)
   }
 
-  @Test(arguments: [1])
+  @Test(arguments: testSeeds(1))
   func randomBytesNeverTrap(seed: UInt64) {
     hammer(seed: seed, golden: golden) { _ = parse($0) }
   }

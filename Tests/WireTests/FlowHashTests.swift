@@ -25,7 +25,7 @@ private func expectedPorts(_ flows: Int) -> Double {
   @Test func portsAreInTheDynamicRange() {
     #expect(outerSourcePort(0) == 49_152)
     #expect(outerSourcePort(.max) == 65_535)
-    var generator = SeededGenerator(seed: 1)
+    var generator = SeededGenerator(seed: testSeed())
     for _ in 0..<10_000 {
       let port = outerSourcePort(UInt32(truncatingIfNeeded: generator.next()))
       if port < 49_152 { Issue.record("port \(port)") }
@@ -85,7 +85,7 @@ private func expectedPorts(_ flows: Int) -> Double {
         != hash(back.udp(sourcePort: 2, destinationPort: 1)))
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func fragmentsStayWithTheirSiblings(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<100 {
@@ -134,7 +134,7 @@ private func expectedPorts(_ flows: Int) -> Double {
     }
   }
 
-  @Test(arguments: [1])
+  @Test(arguments: testSeeds(1))
   func randomBytesNeverTrap(seed: UInt64) {
     let ipv6 = ends.ipv6(nextHeader: 17, payload: [0, 1, 0, 2])
     hammer(seed: seed, golden: ipv6) { _ = hash($0) }

@@ -57,7 +57,7 @@ private struct Comparison {
     #expect(HeaderWords(Array(golden.prefix(40)).span) != nil)
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func quickOpeningSaysWhatTheFullOneSays(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     var comparison = Comparison()
@@ -73,7 +73,7 @@ private struct Comparison {
   /// Tries every value of every header byte, with and without fixing the checksum.
   @Test func quickOpeningSaysWhatTheFullOneSaysForEveryByte() {
     var comparison = Comparison()
-    let generator = SeededGenerator(seed: 0)
+    let generator = SeededGenerator(seed: testSeed(0))
     for index in 0..<50 {
       for byte in UInt8.min...UInt8.max {
         var frame = golden
@@ -85,7 +85,7 @@ private struct Comparison {
     #expect(comparison.quickCount > 1000 && comparison.rejectedCount > 1000)
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func quickOpeningChecksEveryBitOfTheHeader(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<1000 {
@@ -100,7 +100,7 @@ private struct Comparison {
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func quickFlowHashIsTheOther(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<5000 {

@@ -92,7 +92,7 @@ private func random(_ generator: inout SeededGenerator, payloadLength: Int) -> [
       ])
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func piecesAreThoseOfTheReferenceAndMakeTheWhole(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     for round in 0..<60 {
@@ -107,7 +107,7 @@ private func random(_ generator: inout SeededGenerator, payloadLength: Int) -> [
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func fragmentsAreCutAgain(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     for round in 0..<30 {
@@ -208,7 +208,7 @@ private func random(_ generator: inout SeededGenerator, payloadLength: Int) -> [
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func mutatedFramesNeverTrapAndAreCutAsTheReferenceDoes(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     var count = 0
@@ -227,7 +227,7 @@ private func random(_ generator: inout SeededGenerator, payloadLength: Int) -> [
     #expect(count > 200, "\(generator)")
   }
 
-  @Test(arguments: [1])
+  @Test(arguments: testSeeds(1))
   func randomBytesNeverTrap(seed: UInt64) {
     let golden = FrameBuilder().udp(sourcePort: 1, destinationPort: 2, payload: [1, 2, 3, 4])
     hammer(seed: seed, golden: golden) { _ = pieces($0, mtu: 28) }

@@ -54,7 +54,7 @@ private func packet(_ frame: [UInt8]) -> [UInt8] { Array(frame.dropFirst(14)) }
     #expect(bytes == [0xEE] + golden.prefix(20) + [0xEE])
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomValuesRoundTrip(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<200 {
@@ -86,7 +86,7 @@ private func packet(_ frame: [UInt8]) -> [UInt8] { Array(frame.dropFirst(14)) }
     #expect(parse(golden + [0, 0]) == parse(golden))
   }
 
-  @Test(arguments: [1])
+  @Test(arguments: testSeeds(1))
   func randomBytesNeverTrap(seed: UInt64) {
     var builder = FrameBuilder()
     builder.options = [UInt8](repeating: 1, count: 8)
@@ -122,7 +122,7 @@ private func packet(_ frame: [UInt8]) -> [UInt8] { Array(frame.dropFirst(14)) }
   }
 
   @Test func optionsAreCoveredByTheChecksum() throws {
-    var generator = SeededGenerator(seed: 1)
+    var generator = SeededGenerator(seed: testSeed())
     for count in stride(from: 0, through: 40, by: 4) {
       var builder = FrameBuilder()
       builder.options = generator.bytes(count)
@@ -193,7 +193,7 @@ private func packet(_ frame: [UInt8]) -> [UInt8] { Array(frame.dropFirst(14)) }
 
 extension SeededGenerator {
   fileprivate static func payload(_ count: Int) -> [UInt8] {
-    var generator = SeededGenerator(seed: 1)
+    var generator = SeededGenerator(seed: testSeed())
     return generator.bytes(count)
   }
 }

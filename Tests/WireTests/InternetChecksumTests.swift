@@ -16,7 +16,7 @@ private func checksum(_ bytes: [UInt8]) -> UInt16 {
     #expect(InternetChecksum.fold(sum) == 0xDDF2)
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func everyLengthAgreesWithTheTextbookLoop(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for length in 0...200 {
@@ -37,7 +37,7 @@ private func checksum(_ bytes: [UInt8]) -> UInt16 {
   }
 
   @Test func foldKeepsEverySumModulo65535() {
-    var generator = SeededGenerator(seed: 1)
+    var generator = SeededGenerator(seed: testSeed())
     var sums: [UInt64] = [0, 1, 0xFFFF, 0x1_0000, 0x1_FFFE, 0xFFFF_FFFF, 0x1_0000_0000, .max]
     sums += (0..<10_000).map { _ in generator.next() >> UInt64(generator.number(below: 64)) }
     for sum in sums {
@@ -46,7 +46,7 @@ private func checksum(_ bytes: [UInt8]) -> UInt16 {
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func incrementalUpdateIsTheChecksumOfTheChangedBytes(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<1000 {

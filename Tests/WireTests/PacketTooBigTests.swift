@@ -228,7 +228,7 @@ private func ipv6Checksum(_ packet: [UInt8]) -> UInt16 {
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func whateverIsAnsweredTheAnswerIsSound(seed: UInt64) {
     var random = SeededGenerator(seed: seed)
     let goldens = [unfragmentable(), ipv6(), tagged(unfragmentable()), tagged(ipv6()), ipv6(58)]
@@ -254,7 +254,7 @@ private func ipv6Checksum(_ packet: [UInt8]) -> UInt16 {
     #expect(answered > 500, "\(random)")
   }
 
-  @Test(arguments: [1])
+  @Test(arguments: testSeeds(1))
   func randomBytesNeverTrap(seed: UInt64) {
     hammer(seed: seed, golden: Array(unfragmentable(payloadLength: 40).prefix(70))) { bytes in
       _ = answer(to: bytes, mtu: 40)

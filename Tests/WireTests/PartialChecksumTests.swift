@@ -32,7 +32,7 @@ private func isSuspected(_ frame: [UInt8]) -> Bool {
     #expect(finish(frame) == hexadecimal(start + "0035 0007 000C E751 01020304"))
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func unfinishedPacketsBecomeWhatTheirSenderWouldHaveMade(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     for round in 0..<300 {
@@ -98,7 +98,7 @@ private func isSuspected(_ frame: [UInt8]) -> Bool {
     #expect(!isSuspected(builder.echoRequest()) && !isSuspected(builder.arpRequest()))
   }
 
-  @Test(arguments: [1])
+  @Test(arguments: testSeeds(1))
   func randomBytesNeverTrap(seed: UInt64) {
     let golden = FrameBuilder().tcp(sourcePort: 1, destinationPort: 2, payload: [1, 2, 3])
     hammer(seed: seed, golden: golden) { _ = finish($0) }

@@ -161,7 +161,7 @@ private func words(_ frame: [UInt8]) -> (HeaderWords, UInt64)? {
   }
 
   @Test func otherFramesDoNotPassTheQuickTest() throws {
-    var generator = SeededGenerator(seed: 1)
+    var generator = SeededGenerator(seed: testSeed())
     let builder = FrameBuilder()
     let others = [
       builder.udp(sourcePort: 1, destinationPort: 2, payload: generator.bytes(50)),
@@ -176,7 +176,7 @@ private func words(_ frame: [UInt8]) -> (HeaderWords, UInt64)? {
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func mutatedFramesNeverTrapAndKeepTheirSums(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var changes = 0
@@ -206,7 +206,7 @@ private func words(_ frame: [UInt8]) -> (HeaderWords, UInt64)? {
     internetChecksum(Array(frame.dropFirst(14))) % 0xFFFF
   }
 
-  @Test(arguments: [1])
+  @Test(arguments: testSeeds(1))
   func randomBytesNeverTrap(seed: UInt64) {
     hammer(seed: seed, golden: ipv4(segment(SegmentSizeTests.mss))) { _ = clamped($0, mtu: 90) }
   }

@@ -58,7 +58,7 @@ private let golden = zeros(14) + hexadecimal("1122 3344 5566 7788")
     #expect(parse(FrameBuilder().arpRequest()) == nil)
   }
 
-  @Test(arguments: [1])
+  @Test(arguments: testSeeds(1))
   func randomBytesNeverTrap(seed: UInt64) {
     hammer(seed: seed, golden: golden) { bytes in
       let isControlFrame = bytes.count >= 14 && bytes.prefix(14).allSatisfy { $0 == 0 }

@@ -60,7 +60,7 @@ import Wire
           """))
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomHeadersAgreeWithTheBuilder(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<300 {

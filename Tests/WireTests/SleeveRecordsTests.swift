@@ -47,7 +47,7 @@ private let golden = record(1, 2, [1, 2, 3]) + record(3, 4, []) + record(5, 6, [
     #expect(records.map(\.frameLength) == [65_535] && !isMalformed)
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomRecordsRoundTrip(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<50 {
@@ -61,7 +61,7 @@ private let golden = record(1, 2, [1, 2, 3]) + record(3, 4, []) + record(5, 6, [
     }
   }
 
-  @Test(arguments: [1])
+  @Test(arguments: testSeeds(1))
   func randomBytesNeverTrap(seed: UInt64) {
     hammer(seed: seed, golden: golden) { bytes in
       var end = 0

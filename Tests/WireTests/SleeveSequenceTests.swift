@@ -33,7 +33,7 @@ private func nonce(_ sequence: SleeveSequence, isOutbound: Bool) -> [UInt8] {
       nonce(sequence, isOutbound: false) == hexadecimal("00 \(zeros) 8000 0000 0000 0102"))
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func everyNumberHasANonceOfItsOwn(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<200 {

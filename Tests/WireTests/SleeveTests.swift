@@ -58,7 +58,7 @@ private let goldenSealedFields = SleeveFields(
     #expect(bytes == [0xEE] + goldenSealed.prefix(6) + [0xEE])
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomValuesRoundTrip(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<200 {
@@ -88,7 +88,7 @@ private let goldenSealedFields = SleeveFields(
     #expect(parse(golden + [0]) != nil)
   }
 
-  @Test(arguments: [1])
+  @Test(arguments: testSeeds(1))
   func randomBytesNeverTrap(seed: UInt64) {
     hammer(seed: seed, golden: golden) { bytes in
       if let fields = parse(bytes) {

@@ -27,7 +27,7 @@ private let golden = hexadecimal("1A7F 1A80 000A BEEF 4142")
     #expect(bytes == [0xEE] + golden.prefix(8) + [0xEE])
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomValuesRoundTrip(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<200 {
@@ -49,7 +49,7 @@ private let golden = hexadecimal("1A7F 1A80 000A BEEF 4142")
     #expect(parse(golden + [0, 0, 0]) != nil)
   }
 
-  @Test(arguments: [1])
+  @Test(arguments: testSeeds(1))
   func randomBytesNeverTrap(seed: UInt64) {
     hammer(seed: seed, golden: golden) { bytes in
       if let fields = parse(bytes) {

@@ -65,7 +65,7 @@ private func template(
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomPeersAgreeWithTheBuilder(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<300 {

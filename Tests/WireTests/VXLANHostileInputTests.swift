@@ -169,7 +169,7 @@ private let everyOptionLength = Array(stride(from: 0, through: 40, by: 4))
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomLengthsAndOptionsStayWithinTheFrame(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     var accepted = 0

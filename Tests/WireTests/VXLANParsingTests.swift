@@ -155,7 +155,7 @@ private func changed(_ index: Int, to byte: UInt8) -> [UInt8] {
     #expect(accepted > 256 * (12 + inner.count))
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomBytesNeverTrap(seed: UInt64) {
     var builder = outer
     builder.options = [1, 1, 1, 0]

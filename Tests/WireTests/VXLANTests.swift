@@ -26,7 +26,7 @@ private let golden = hexadecimal("08 000000 123ABC 00")
     #expect(bytes == [0xEE] + golden + [0xEE])
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomValuesRoundTrip(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<200 {
@@ -46,7 +46,7 @@ private let golden = hexadecimal("08 000000 123ABC 00")
     #expect(parse(golden) != nil)
   }
 
-  @Test(arguments: [1])
+  @Test(arguments: testSeeds(1))
   func randomBytesNeverTrap(seed: UInt64) {
     hammer(seed: seed, golden: golden) { _ = parse($0) }
   }

@@ -27,8 +27,7 @@ import Testing
     let directory = Self.corpora.appending(path: target.rawValue)
     let inputs = try FileManager.default.contentsOfDirectory(atPath: directory.path).sorted()
       .map { try Array(Data(contentsOf: directory.appending(path: $0))) }.filter { !$0.isEmpty }
-    let seed = ProcessInfo.processInfo.environment["WEFT_SEED"].flatMap { UInt64($0) } ?? 1
-    var random = SeededGenerator(seed: seed)
+    var random = SeededGenerator(seed: testSeed())
     for round in 0..<500 {
       var bytes = inputs[random.number(below: inputs.count)]
       let other = inputs[random.number(below: inputs.count)]
@@ -43,7 +42,7 @@ import Testing
       }
       #expect(
         throws: Never.self,
-        "round \(round) of WEFT_SEED=\(seed) .ci/swift test --filter changedInputsAreHandled"
+        "round \(round) of \(repeatCommand("changedInputsAreHandled"))"
       ) { try target.run(bytes) }
     }
   }

@@ -29,7 +29,7 @@ private struct TwoHosts {
     var set = AllocatorSet(
       .init(range: .of("10.32.0.0/12"), start: .observer), name: Self.names[host], uid: 1,
       nickname: "h\(host)", saved: disks[host], subnetRings: rows[host],
-      random: SeededGenerator(seed: 1), now: .zero)
+      random: SeededGenerator(seed: testSeed()), now: .zero)
     set.withEach { $0.peersFound([Self.names[1 - host]]) }
     return set
   }

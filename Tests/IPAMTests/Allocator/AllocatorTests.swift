@@ -23,7 +23,8 @@ private struct Lone {
     allocator = AddressAllocator(
       .init(
         range: .of(range), defaultSubnet: subnet.map { .of($0) }, start: .consensus(peerCount: 1)),
-      name: name, uid: 1, nickname: "host", saved: saved, random: SeededGenerator(seed: 1), now: now
+      name: name, uid: 1, nickname: "host", saved: saved, random: SeededGenerator(seed: testSeed()),
+      now: now
     )
   }
 

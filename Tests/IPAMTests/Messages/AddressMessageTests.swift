@@ -126,7 +126,7 @@ import Testing
   }
 
   @Test func anyBytesAreReadOrRefused() {
-    var random = SeededGenerator(seed: 3)
+    var random = SeededGenerator(seed: testSeed(3))
     var state = state
     state.ring = AddressRing(allocationRange: AddressRange(0, 64), dividedAmong: [Self.a, Self.b])
     let bytes = state.gob(from: Self.a)
@@ -193,7 +193,8 @@ import Testing
     let c = PeerName(bits: 0x0200_0000_000C)
     var allocator = AddressAllocator(
       .init(range: .of("10.32.0.0/12"), start: .consensus(peerCount: 3)), name: c, uid: 7,
-      nickname: "hostC", saved: SavedAllocatorState(), random: SeededGenerator(seed: 1), now: .zero)
+      nickname: "hostC", saved: SavedAllocatorState(), random: SeededGenerator(seed: testSeed()),
+      now: .zero)
     allocator.peersFound([PeerName(bits: 0x0200_0000_000A), PeerName(bits: 0x0200_0000_000B)])
     for (way, source, payload) in try Self.messages() {
       try allocator.handle(payload, way, from: source, at: .seconds(1))
@@ -221,7 +222,8 @@ import Testing
         message.way == .unicast ? nil : try IPAMGossipState(gob: message.payload).ring
       }.first)
     var world = World(
-      .init(range: .of("10.32.0.0/12"), start: .consensus(peerCount: 2)), hosts: 2, seed: 1)
+      .init(range: .of("10.32.0.0/12"), start: .consensus(peerCount: 2)), hosts: 2, seed: testSeed()
+    )
     try world.start(0)
     try world.start(1)
     try world.allocate(0, "c1")

@@ -9,7 +9,7 @@ import Testing
 @Suite struct FreeAddressRangesTests {
   /// Compares random range operations with a bitmap model.
   @Test func itAgreesWithAListOfAddresses() {
-    var random = SeededGenerator(seed: 5)
+    var random = SeededGenerator(seed: testSeed(5))
     for _ in 0..<20 {
       var space = FreeAddressRanges()
       var list = [Bool](repeating: false, count: 2000)
@@ -56,7 +56,7 @@ import Testing
 
 @Suite struct AddressRangeTests {
   @Test func setsOfRangesAgreeWithSetsOfAddresses() {
-    var random = SeededGenerator(seed: 8)
+    var random = SeededGenerator(seed: testSeed(8))
     func ranges() -> ([AddressRange], Set<UInt32>) {
       let ranges = (0..<random.number(below: 8)).map { _ in
         let start = UInt32(random.number(below: 60))

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import TestSupport
 import Testing
 
 @testable import IPAM
@@ -9,7 +10,8 @@ import Testing
 @Suite struct AskingTests {
   private func twoHosts() throws -> World {
     var world = World(
-      .init(range: .of("10.32.0.0/26"), start: .seed((0..<2).map(World.name))), hosts: 2, seed: 1)
+      .init(range: .of("10.32.0.0/26"), start: .seed((0..<2).map(World.name))), hosts: 2,
+      seed: testSeed())
     for host in 0..<2 { try world.start(host) }
     try world.run(for: .seconds(10))
     return world
@@ -31,7 +33,8 @@ import Testing
   /// Returns three hosts, 20 s before the next gossip round. `owners` share the range.
   private func threeHosts(owners: [Int]) throws -> World {
     var world = World(
-      .init(range: .of("10.32.0.0/26"), start: .seed(owners.map(World.name))), hosts: 3, seed: 1)
+      .init(range: .of("10.32.0.0/26"), start: .seed(owners.map(World.name))), hosts: 3,
+      seed: testSeed())
     for host in 0..<3 { try world.start(host) }
     try world.run(for: .seconds(10))
     return world

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import TestSupport
 import Testing
 
 @testable import IPAM
@@ -42,7 +43,8 @@ import Testing
   /// Returns a cluster whose hosts have divided `range` and exchanged state.
   private func hosts(_ count: Int, range: String = "10.32.0.0/29") throws -> World {
     var world = World(
-      .init(range: .of(range), start: .seed((0..<count).map(World.name))), hosts: count, seed: 1)
+      .init(range: .of(range), start: .seed((0..<count).map(World.name))), hosts: count,
+      seed: testSeed())
     world.hasRelays = false
     for host in 0..<count { try world.start(host) }
     try world.run(for: .seconds(20))

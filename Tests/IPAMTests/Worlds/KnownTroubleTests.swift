@@ -15,7 +15,7 @@ import Testing
       .init(
         range: .of(range), start: .seed((0..<count).map(World.name)),
         takesOverAfter: takesOverAfter),
-      hosts: count, seed: 1)
+      hosts: count, seed: testSeed())
     for host in 0..<count { try world.start(host) }
     try world.run(for: .seconds(10))
     return world
@@ -131,7 +131,7 @@ import Testing
     #expect(Set(rings).count == 1 && rings.first?.contains(lost) == false)
   }
 
-  @Test(arguments: UInt64(1)...20)
+  @Test(arguments: testSeeds(20))
   func simultaneousTakeoversFinishWithoutRetries(seed: UInt64) throws {
     var world = try world(7)
     // Messages arrive in order, as in a session.
@@ -187,7 +187,8 @@ import Testing
   /// Weave #3427: merging independently seeded clusters exhausted memory.
   @Test func clustersThatMeetBecomeOne() throws {
     var world = World(
-      .init(range: .of("10.32.0.0/24"), start: .consensus(peerCount: 1)), hosts: 3, seed: 1)
+      .init(range: .of("10.32.0.0/24"), start: .consensus(peerCount: 1)), hosts: 3, seed: testSeed()
+    )
     world.islands = [0, 0, 1]
     try world.start(0)
     try world.act(0) { $0.establish(at: .zero) }

@@ -9,33 +9,30 @@ import Testing
 
 /// Randomised IPAM simulation with crashes, partitions and message loss.
 ///
-/// `WEFT_WORLD_STEPS` sets the total step count (a million with `WEFT_SOAK=1`). `WEFT_SEED` alone
-/// replays one episode; with a step count it is the first seed.
+/// `WEFT_WORLD_STEPS` sets the total step count (a million with `WEFT_SOAK=1`).
 @Suite struct SimulationTests {
   private static let environment = ProcessInfo.processInfo.environment
   private static let stepCount =
     environment["WEFT_WORLD_STEPS"].flatMap { Int($0) }
-    ?? (environment["WEFT_SOAK"] == "1" ? 1_000_000 : nil)
-  private static let firstSeed = environment["WEFT_SEED"].flatMap { UInt64($0) }
+    ?? (environment["WEFT_SOAK"] == "1" ? 1_000_000 : 10_000)
   private static let episodeLength = 250
 
   @Test func noAddressIsGivenTwiceAndNobodyWaitsForever() throws {
-    let isRepeated = Self.firstSeed != nil && Self.stepCount == nil
-    let count = isRepeated ? 1 : max(1, (Self.stepCount ?? 10_000) / Self.episodeLength)
-    for seed in (0..<UInt64(count)).map({ (Self.firstSeed ?? 1) &+ $0 }) {
-      var episode = Episode(seed: seed, isLogging: isRepeated)
+    for seed in worldSeeds(max(1, Self.stepCount / Self.episodeLength)) {
+      var episode = Episode(seed: seed, isLogging: isSingleWorld)
       do {
         try episode.play(steps: Self.episodeLength)
       } catch {
-        Issue.record("WEFT_SEED=\(seed): \(error)")
+        Issue.record("\(repeatCommand("IPAMTests.SimulationTests", world: seed)): \(error)")
         for line in episode.world.log.suffix(3000) { print(line) }
       }
     }
   }
 
   /// A host forgets a donation in a reset, rejoins, and restarts during a second reset.
-  @Test func interruptedResetKeepsUnconfirmedRangesUnused() throws {
-    var episode = Episode(seed: 159, isLogging: false)
+  @Test(arguments: [159])
+  func interruptedResetKeepsUnconfirmedRangesUnused(regressionSeed: UInt64) throws {
+    var episode = Episode(seed: regressionSeed, isLogging: false)
     try episode.play(steps: Self.episodeLength)
   }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import TestSupport
 import Testing
 
 /// Two connected hosts whose containers ping each other, and an attacker on the same underlay.
@@ -37,7 +38,6 @@ final class AttackTestbed {
   private static let descriptorsMax = 64
   private static let logLinesMax = 150
 
-  private static let seed = UInt64.random(in: 0...UInt64(UInt32.max))
 
   /// The attacked host, which `other` has dialled.
   let host: TestHost
@@ -70,13 +70,8 @@ final class AttackTestbed {
   static func run(_ attacks: (AttackTestbed) throws -> Void) throws {
     try MeshBed.run { bed in
       let siege = try AttackTestbed(bed)
-      do {
-        try attacks(siege)
-        try siege.end()
-      } catch {
-        Issue.record("with the seed \(seed)")
-        throw error
-      }
+      try attacks(siege)
+      try siege.end()
     }
   }
 
@@ -97,7 +92,7 @@ final class AttackTestbed {
 
   /// Starts an `Attacker` role.
   func start(_ role: String, _ arguments: String...) throws -> Attack {
-    let words = Attacker.command(role, host.place.address, ["\(Self.seed)"] + arguments)
+    let words = Attacker.command(role, host.place.address, ["\(testSeed())"] + arguments)
     return Attack(role: role, process: try attacker.start(words))
   }
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import TestSupport
+
 /// A Python script with client and server roles that generate test traffic.
 ///
 /// Servers print `ready` once listening. Every role times out after five minutes.
@@ -10,9 +12,10 @@ enum Peer {
   }
 
   private static let source = """
-    import hashlib, os, random, socket, sys, time
+    import hashlib, random, socket, sys, time
 
     role, arguments = sys.argv[1], sys.argv[2:]
+    random.seed(f'\(testSeed()) {sys.argv}')
 
     def datagrams():
         # Without don't-fragment: IP_MTU_DISCOVER is IP_PMTUDISC_DONT.
@@ -35,7 +38,7 @@ enum Peer {
         client.settimeout(10)
         client.connect((address, int(port)))
         for number in range(int(count)):
-            data = os.urandom(int(size))
+            data = random.randbytes(int(size))
             client.send(data)
             if client.recv(65535) != data:
                 sys.exit(f'datagram {number} of {size} bytes came back changed')
@@ -63,7 +66,7 @@ enum Peer {
                     client.setsockopt(socket.IPPROTO_IP, 11, 1)  # IP_RECVERR
                     client.settimeout(0.3 * 2 ** attempt)
                     client.connect((address, int(port)))
-                    data = os.urandom(length - 28)
+                    data = random.randbytes(length - 28)
                     wanted = b'%d %s' % (len(data), hashlib.sha256(data).digest()[:8])
                     try:
                         client.send(data)
@@ -152,7 +155,7 @@ enum Peer {
         connection = socket.create_connection((address, int(port)), timeout=25)
         total, digest = 0, hashlib.sha256()
         while total < int(length):
-            data = os.urandom(min(1 << 18, int(length) - total))
+            data = random.randbytes(min(1 << 18, int(length) - total))
             connection.sendall(data)
             digest.update(data)
             total += len(data)

@@ -58,7 +58,7 @@ import Testing
   }
 
   @Test func damagedMessagesEndAtMostTheirOwnConnection() throws {
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     var bench = MachineBench { $0.channels = [GossipChannel("x")] }
     let bystander = bench.join(3)
     var refusedCount = 0
@@ -77,7 +77,7 @@ import Testing
   }
 
   @Test func changeLeadsFromEveryVersionSinceItsBaseToTheDescription() throws {
-    var random = SeededGenerator(seed: 2)
+    var random = SeededGenerator(seed: testSeed(2))
     var topology = Topology(own: Self.peer(1, with: []))
     _ = topology.takeOwnChange()
     for _ in 0..<200 {

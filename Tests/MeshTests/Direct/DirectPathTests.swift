@@ -12,7 +12,7 @@ import Testing
 
   private func join(
     _ kinds: [SimulatedNAT.Kind] = [.masquerade, .masquerade], hasKeys: Bool = false,
-    onSockets: Set<UInt8> = [], seed: UInt64 = 1,
+    onSockets: Set<UInt8> = [], seed: UInt64 = testSeed(),
     internet change: (inout SimulatedInternet) -> Void = { _ in },
     options: (inout MeshStateMachine.Options) -> Void = { _ in }, seconds: Int = 5
   ) -> MachineNetwork {
@@ -215,7 +215,7 @@ import Testing
     expectDirect(&network, seconds: 40)
   }
 
-  @Test(arguments: UInt64(1)...4)
+  @Test(arguments: testSeeds(4))
   func newPublicAddressIsFollowed(seed: UInt64) {
     var network = join(hasKeys: true, seed: seed)
     let (moved, address) = (UInt8(2 + seed % 2), UnderlayAddress(bits: 0xCB00_7109))

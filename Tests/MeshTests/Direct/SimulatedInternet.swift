@@ -79,7 +79,7 @@ struct SimulatedInternet {
   var siteOfHost: [UInt8: UInt8] = [:]
   /// The MTU between two sites.
   var mtu: Int = 1500
-  var random = SeededGenerator(seed: 1)
+  var random = SeededGenerator(seed: testSeed())
   /// The bytes that each host has sent, with all headers.
   var sentBytes: [UInt8: Int] = [:]
 

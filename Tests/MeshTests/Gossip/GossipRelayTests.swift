@@ -223,7 +223,7 @@ import Testing
     let weights = GossipFanout.weights(of: [names[0], names[1]], unicast)
     #expect(weights.map(\.neighbour) == [names[0], names[1]] && weights.map(\.weight) == [1, 2])
     #expect([1, 2, 3, 4, 100].map { GossipFanout.count(peers: $0) } == [0, 2, 3, 4, 13])
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     var counts: [PeerName: Int] = [:]
     let uneven: GossipFanout.Weights = [(names[1], 1), (names[2], 9), (names[3], 90)]
     for _ in 0..<2000 {

@@ -27,7 +27,7 @@ import Testing
   }
 
   @Test func whoForgetsPeersListensAnew() throws {
-    var network = MachineNetwork(seed: 1)
+    var network = MachineNetwork(seed: testSeed())
     for number: UInt8 in 1...3 {
       network.add(number) { ($0.hasDiscovery, $0.hasDigests) = (false, false) }
     }

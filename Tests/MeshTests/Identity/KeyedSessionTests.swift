@@ -13,7 +13,7 @@ import Testing
 
   /// Starts hosts 1, 2, … with these identities, each of which dials host 1.
   private func network(
-    _ identities: [MeshIdentity?], password: String? = nil, seed: UInt64 = 1
+    _ identities: [MeshIdentity?], password: String? = nil, seed: UInt64 = testSeed()
   ) -> MachineNetwork {
     var network = MachineNetwork(seed: seed)
     for (number, identity) in zip(UInt8(1)..., identities) {
@@ -56,7 +56,7 @@ import Testing
   }
 
   /// Host 3 is of a release that cannot repeat the handshake.
-  @Test(arguments: UInt64(1)...3)
+  @Test(arguments: testSeeds(3))
   func handshakesAreRepeatedWithoutLoss(seed: UInt64) {
     let all: [UInt8] = [1, 2, 3]
     var network = MachineNetwork(seed: seed)
@@ -68,7 +68,7 @@ import Testing
       if number > 1 { network.connect(number, to: 1) }
     }
     network.run(for: .seconds(8))
-    network.keyDelay = .milliseconds(20 * seed)
+    network.keyDelay = .milliseconds(20 + 20 * ((seed + 2) % 3))
     let terminations = all.map { network.report($0).counts.terminations }
     func secret(of peer: UInt8) -> SessionKey? {
       let machine = network.hosts[1]?.machine
@@ -86,7 +86,7 @@ import Testing
   }
 
   @Test func aHandshakeLastsAnHourAtMost() {
-    var network = MachineNetwork(seed: 1)
+    var network = MachineNetwork(seed: testSeed())
     for number: UInt8 in [1, 2] {
       network.add(number) {
         ($0.identity, $0.rekeyInterval) = (ListJudge().identity(number), .seconds(86_400))
@@ -103,7 +103,7 @@ import Testing
     #expect(network.report(2).connections.first?.problem.contains("weft join") == true)
   }
 
-  @Test(arguments: UInt64(1)...3)
+  @Test(arguments: testSeeds(3))
   func passwordClusterMigratesWithoutLoss(seed: UInt64) {
     let all: [UInt8] = [1, 2, 3, 4]
     var network = network(all.map { _ in nil }, password: "old", seed: seed)
@@ -185,7 +185,7 @@ import Testing
   func peerMustUseItsCertifiedName(claimed: UInt8) throws {
     var options = MeshStateMachine.Options(name: MachineNetwork.name(1), uid: 1, nickname: "")
     options.identity = ListJudge().identity(1)
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     var peer = SessionCodec.Options(
       isOutbound: true, password: nil, keyPair: .init(random: &random))
     (peer.identity, peer.name) = (ListJudge().identity(2), MachineNetwork.name(2))

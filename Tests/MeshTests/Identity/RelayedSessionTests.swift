@@ -11,7 +11,7 @@ import Testing
   private static let judge = ListJudge(certified: [1, 3])
 
   private func chain(password: String? = nil, rekey: Duration = .seconds(3600)) -> MachineNetwork {
-    var network = MachineNetwork(seed: 1)
+    var network = MachineNetwork(seed: testSeed())
     network.keyDelay = .milliseconds(20)
     for number: UInt8 in 1...3 {
       network.add(number, password: password) {
@@ -76,7 +76,7 @@ import Testing
   }
 
   /// The relay drops a third of the messages for a while, as gossip may.
-  @Test(arguments: UInt64(1)...3)
+  @Test(arguments: testSeeds(3))
   func sessionRecoversFromLostMessages(seed: UInt64) throws {
     var (network, random) = (chain(rekey: .seconds(1)), SeededGenerator(seed: seed))
     let routes = try #require(network.hosts[2]?.machine.sessionOfPeer)

@@ -179,7 +179,7 @@ import Testing
   // MARK: Session key changes
 
   @Test func keysFollowTheConnectionsKeyWhateverIsOnItsWay() throws {
-    for seed in fixedSeeds {
+    for seed in testSeeds() {
       var generator = SeededGenerator(seed: seed)
       var pair = try pair(.sleeve, rekeyInterval: .seconds(1))
       var generation: UInt8 = 0

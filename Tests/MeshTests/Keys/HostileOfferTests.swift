@@ -30,7 +30,7 @@ import Testing
   }
 
   @Test func offerIsReadAsItIsWritten() throws {
-    for seed in fixedSeeds {
+    for seed in testSeeds() {
       var generator = SeededGenerator(seed: seed)
       let offer = FrameKeyOffer(
         nonce: generator.bytes(32), identifier: UInt32(truncatingIfNeeded: generator.next()),
@@ -117,7 +117,7 @@ import Testing
   }
 
   @Test func garbageNeverTrapsAndHoldsNothing() throws {
-    for seed in fixedSeeds {
+    for seed in testSeeds() {
       var generator = SeededGenerator(seed: seed)
       var exchange = try exchange(generator.number(below: 2) == 0 ? .esp : .sleeve)
       var now = Duration.zero

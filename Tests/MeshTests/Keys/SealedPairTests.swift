@@ -9,7 +9,8 @@ import Testing
 /// Encrypted overlays between two simulated ends, which drop datagrams without a matching key.
 @Suite struct SealedPairTests {
   private func pair(
-    _ suite: CipherSuite = .aes256gcm, overlays: [String] = ["fastdp", "sleeve"], seed: UInt64 = 1,
+    _ suite: CipherSuite = .aes256gcm, overlays: [String] = ["fastdp", "sleeve"],
+    seed: UInt64 = testSeed(),
     _ configure: (inout EncryptionParameters) -> Void = { _ in }
   ) throws -> OverlayPair {
     let terms = try [0, 1].map { end in
@@ -50,7 +51,7 @@ import Testing
     #expect(pair.unopenedCount == 0 && pair.unsealedCount == 0)
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func keysAreRenewedWithoutLoss(seed: UInt64) throws {
     var pair = try pair(seed: seed) { $0.rekeyInterval = .seconds(1) }
     pair.lateMillisecondsMax = 900

@@ -9,7 +9,7 @@ import Testing
 @Suite struct ConnectionTests {
   @Test(arguments: [nil, "secret"])
   func twoPeersConnect(password: String?) throws {
-    var network = MachineNetwork(seed: 1)
+    var network = MachineNetwork(seed: testSeed())
     network.add(1, password: password)
     network.add(2, password: password)
     network.connect(1, to: 2)
@@ -43,7 +43,7 @@ import Testing
 
   @Test(arguments: [("one", "another"), ("one", nil), (nil, "one")] as [(String?, String?)])
   func wrongPasswordIsExplained(ours: String?, theirs: String?) throws {
-    var network = MachineNetwork(seed: 3)
+    var network = MachineNetwork(seed: testSeed(3))
     network.add(1, password: ours)
     network.add(2, password: theirs)
     network.connect(1, to: 2)
@@ -60,7 +60,7 @@ import Testing
     #expect(network.report(1).counts.terminations == 0)
   }
 
-  @Test(arguments: 1...20 as ClosedRange<UInt64>)
+  @Test(arguments: testSeeds(20))
   func ofTwoConnectionsBothEndsKeepTheSame(seed: UInt64) throws {
     var network = MachineNetwork(seed: seed)
     network.add(1)
@@ -82,7 +82,7 @@ import Testing
 
   @Test func lowerNumberSurvivesAndOfEqualOnesNeither() throws {
     var outcomes: Set<Bool> = []
-    for seed: UInt64 in 1...10 {
+    for seed in testSeeds(10) {
       var bench = MachineBench(seed: seed)
       let links = [bench.join(2), bench.join(2)]
       let numbers = try links.map { try #require(bench.players[$0]).connectionUID }
@@ -105,7 +105,7 @@ import Testing
   }
 
   @Test func targetsWithPortsDoNotFightEither() {
-    for seed: UInt64 in 1...10 {
+    for seed in testSeeds(10) {
       var network = MachineNetwork(seed: seed)
       network.add(1)
       network.add(2)
@@ -121,7 +121,7 @@ import Testing
   }
 
   @Test func restartedPeerIsConnectedAnew() throws {
-    var network = MachineNetwork(seed: 5)
+    var network = MachineNetwork(seed: testSeed(5))
     network.add(1)
     network.add(2)
     network.connect(1, to: 2)
@@ -138,7 +138,7 @@ import Testing
   }
 
   @Test func peerThatRestartsWithoutAWordComesBack() {
-    var network = MachineNetwork(seed: 6)
+    var network = MachineNetwork(seed: testSeed(6))
     network.add(1)
     network.add(2)
     network.connect(2, to: 1)
@@ -149,7 +149,7 @@ import Testing
   }
 
   @Test func silentPeerIsDroppedWithinTenSeconds() {
-    var network = MachineNetwork(seed: 7)
+    var network = MachineNetwork(seed: testSeed(7))
     network.add(1)
     network.add(2)
     network.connect(1, to: 2)
@@ -169,7 +169,7 @@ import Testing
   }
 
   @Test func connectionToOurselvesIsNeverTriedAgain() throws {
-    var network = MachineNetwork(seed: 8)
+    var network = MachineNetwork(seed: testSeed(8))
     network.add(1)
     network.connect(1, to: 1)
     network.run(for: .seconds(2000))
@@ -181,7 +181,7 @@ import Testing
   }
 
   @Test func peerWithOurNameIsNeverDialledAgain() throws {
-    var network = MachineNetwork(seed: 9)
+    var network = MachineNetwork(seed: testSeed(9))
     network.add(1)
     network.add(2) { $0.name = MachineNetwork.name(1) }
     network.connect(1, to: 2)
@@ -197,7 +197,7 @@ import Testing
   }
 
   @Test func connectionsBeyondTheLimitAreRefused() throws {
-    var network = MachineNetwork(seed: 10)
+    var network = MachineNetwork(seed: testSeed(10))
     for number: UInt8 in 1...4 {
       network.add(number) {
         $0.connectionCountMax = number == 1 ? 2 : 0
@@ -222,7 +222,7 @@ import Testing
 
   @Test(arguments: [(true, true), (true, false), (false, false)])
   func framesAreClearOnlyOverPathsThatBothEndsTrust(one: Bool, other: Bool) throws {
-    var network = MachineNetwork(seed: 11)
+    var network = MachineNetwork(seed: testSeed(11))
     let subnet = try #require(UnderlayPrefix("10.0.0.0/24"))
     network.add(1, password: "secret") { $0.trustedSubnets = one ? [subnet] : [] }
     network.add(2, password: "secret") { $0.trustedSubnets = other ? [subnet] : [] }

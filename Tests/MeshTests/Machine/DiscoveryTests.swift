@@ -16,7 +16,7 @@ import Testing
   }
 
   @Test func withoutDiscoveryAChainStaysAChain() throws {
-    var network = chain(seed: 1, hasDiscovery: false)
+    var network = chain(seed: testSeed(), hasDiscovery: false)
     network.run(for: .seconds(60))
     let names = (1...3).map { MachineNetwork.name($0) }
     #expect(network.established(1) == [names[1]])
@@ -35,7 +35,7 @@ import Testing
   }
 
   @Test func withDiscoveryAChainBecomesAMesh() {
-    var network = chain(seed: 2, hasDiscovery: true)
+    var network = chain(seed: testSeed(2), hasDiscovery: true)
     #expect(network.run(atMost: .seconds(60)) { $0.isFullMesh([1, 2, 3]) })
     network.run(for: .seconds(60))
     let routes = network.report(1).unicastRoutes.map(\.via)
@@ -47,7 +47,7 @@ import Testing
     for number: UInt8 in 1...3 { #expect(network.report(number).connections.count == 2) }
   }
 
-  @Test(arguments: 1...3 as ClosedRange<UInt64>)
+  @Test(arguments: testSeeds(3))
   func manyPeersFindEachOther(seed: UInt64) {
     var network = MachineNetwork(seed: seed)
     let numbers = Array(1...8 as ClosedRange<UInt8>)
@@ -59,7 +59,7 @@ import Testing
   }
 
   @Test func brokenPathIsGoneAround() {
-    var network = chain(seed: 3, hasDiscovery: true)
+    var network = chain(seed: testSeed(3), hasDiscovery: true)
     #expect(network.run(atMost: .seconds(60)) { $0.isFullMesh([1, 2, 3]) })
     network.setCut(true, 1, 3)
     network.run(for: .seconds(90))
@@ -71,7 +71,7 @@ import Testing
   }
 
   @Test func forgottenTargetStaysConnectedAndIsNotDialledAgain() {
-    var network = chain(seed: 4, hasDiscovery: false)
+    var network = chain(seed: testSeed(4), hasDiscovery: false)
     #expect(network.run(atMost: .seconds(10)) { $0.established(2).count == 2 })
     network.forget(1, 2)
     network.run(for: .seconds(100))
@@ -84,7 +84,7 @@ import Testing
   }
 
   @Test func replacedTargetsAreDialledInsteadOfThoseBefore() {
-    var network = MachineNetwork(seed: 5)
+    var network = MachineNetwork(seed: testSeed(5))
     for number: UInt8 in 1...3 { network.add(number) { $0.hasDiscovery = false } }
     network.stop(2)
     network.connect(1, to: 2)
@@ -99,7 +99,7 @@ import Testing
   }
 
   @Test func waitsGrowByHalfUpToSixMinutes() throws {
-    var network = MachineNetwork(seed: 6)
+    var network = MachineNetwork(seed: testSeed(6))
     network.add(1)
     network.connect(1, to: 2)
     network.run(for: .seconds(20_000))
@@ -119,7 +119,7 @@ import Testing
 
   @Test func connectionThatNeverWorksIsDialledLessAndLess() throws {
     for deafHost: UInt8 in [1, 2] {
-      var network = MachineNetwork(seed: 9)
+      var network = MachineNetwork(seed: testSeed(9))
       network.add(1)
       network.add(2)
       network.deafHosts = [deafHost]
@@ -136,7 +136,7 @@ import Testing
   }
 
   @Test func statesFollowTheAttempts() {
-    var network = MachineNetwork(seed: 7)
+    var network = MachineNetwork(seed: testSeed(7))
     network.add(1)
     network.add(2)
     network.setCut(true, 1, 2)
@@ -151,7 +151,7 @@ import Testing
   }
 
   @Test func nameWithoutAddressIsShownAsFailed() {
-    var network = MachineNetwork(seed: 8)
+    var network = MachineNetwork(seed: testSeed(8))
     network.add(1)
     let target = ConfiguredDialTarget(text: "nowhere", addresses: [], hasPort: false)
     network.give(.connect([target], isReplacing: false), to: 1)

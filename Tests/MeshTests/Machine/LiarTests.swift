@@ -9,13 +9,13 @@ import Testing
 @Suite struct LiarTests {
   /// Returns a network in which host 4 has filled the topologies of hosts 1 and 2 with fake peers.
   private func crowdedNetwork(hasDiscovery: Bool) -> MachineNetwork {
-    var network = MachineNetwork(seed: 1)
+    var network = MachineNetwork(seed: testSeed())
     for number: UInt8 in 1...4 { network.add(number) { $0.hasDiscovery = hasDiscovery } }
     for number: UInt8 in 1...4 { limit(number, in: &network) }
     let crowd = (1...100 as ClosedRange<UInt64>).map { peer($0) }
     network.hosts[4]?.machine.topology.addConnection(
       to: described(peer(1)), address: "", isOutbound: true)
-    var random = SeededGenerator(seed: 2)
+    var random = SeededGenerator(seed: testSeed(2))
     let names = crowd.dropFirst().map { $0 } + [MachineNetwork.name(4)]
     let invented = crowd.map { name in
       var one = described(name, version: 1, connectedWith: name == peer(1) ? names : [peer(1)])
@@ -102,7 +102,7 @@ import Testing
     #expect(try pause(&routes, topology, start) == .milliseconds(100))
     // A ring in which each peer connects to its 60 nearest neighbours.
     let count: UInt64 = 500
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     var crowd: [PeerDescription] = []
     for number in 0..<count {
       var others: [PeerName] = number == 0 ? [peer(1)] : []

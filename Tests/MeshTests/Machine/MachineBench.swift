@@ -42,7 +42,7 @@ struct MachineBench {
   private var acceptedCount: UInt64 = 1 << 63
 
   init(
-    seed: UInt64 = 1, password: String? = nil,
+    seed: UInt64 = testSeed(), password: String? = nil,
     _ configure: (inout MeshStateMachine.Options) -> Void = { _ in }
   ) {
     var options = MeshStateMachine.Options(name: Self.name, uid: 1, nickname: "bench")
@@ -135,7 +135,7 @@ struct MachineBench {
       connectionID: UInt64(number) << 32, shortID: ShortID(number), isTrusting: false,
       overlays: ["sleeve"], extensions: [])
     change(&features)
-    var random = SeededGenerator(seed: UInt64(number))
+    var random = SeededGenerator(seed: testSeed(UInt64(number)))
     let options = SessionCodec.Options(
       isOutbound: isOutbound, password: password, keyPair: KeyPair(random: &random))
     players[link] = Player(

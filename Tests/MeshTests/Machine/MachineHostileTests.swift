@@ -7,7 +7,7 @@ import Testing
 
 /// Hostile input must not trap, affect other connections or flood the log.
 @Suite struct MachineHostileTests {
-  @Test(arguments: 1...40 as ClosedRange<UInt64>)
+  @Test(arguments: testSeeds(40))
   func randomInputsNeverTrap(seed: UInt64) {
     var random = SeededGenerator(seed: seed)
     var bench = MachineBench(seed: seed, password: seed % 2 == 0 ? nil : "secret")
@@ -67,7 +67,7 @@ import Testing
       content: contents[random.number(below: contents.count)])
   }
 
-  @Test(arguments: 1...20 as ClosedRange<UInt64>)
+  @Test(arguments: testSeeds(20))
   func peerThatTalksNonsenseHarmsOnlyItself(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var bench = MachineBench(seed: seed)
@@ -126,7 +126,7 @@ import Testing
     }
   }
 
-  @Test(arguments: 1...6 as ClosedRange<UInt64>)
+  @Test(arguments: testSeeds(6))
   func networkComesToRestAfterTroubles(seed: UInt64) {
     var network = MachineNetwork(seed: seed)
     var random = SeededGenerator(seed: seed)

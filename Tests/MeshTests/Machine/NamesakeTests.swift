@@ -81,7 +81,7 @@ import Testing
   @Test func whatOthersSayOfNamesakesEndsOnlyTheirOwnConnections() throws {
     var bench = MachineBench()
     let links = [bench.join(2), bench.join(3)]
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     for _ in 0..<2000 {
       var payload = (0..<random.number(below: 40)).map { _ in UInt8(random.number(below: 256)) }
       if !payload.isEmpty { payload[0] = UInt8(random.number(below: 6)) }

@@ -10,7 +10,7 @@ import Testing
   private func meshed(
     password: String? = nil, _ configure: (inout MeshStateMachine.Options) -> Void = { _ in }
   ) -> MachineNetwork {
-    var network = MachineNetwork(seed: 2)
+    var network = MachineNetwork(seed: testSeed(2))
     network.add(1, password: password)
     network.add(2, password: password, configure)
     network.connect(1, to: 2)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import TestSupport
 import Testing
 
 @testable import Mesh
@@ -10,7 +11,7 @@ import Testing
   private let start = MeshInstant(nanoseconds: 1)
 
   private func network(timerDelay: Duration) -> MachineNetwork {
-    var network = MachineNetwork(seed: 1)
+    var network = MachineNetwork(seed: testSeed())
     network.timerDelay = timerDelay
     for number in numbers { network.add(number) }
     for number in numbers.dropFirst() { network.connect(number, to: 1) }

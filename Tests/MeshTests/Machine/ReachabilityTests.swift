@@ -2,6 +2,7 @@
 
 import Inet
 import Mesh
+import TestSupport
 import Testing
 
 @Suite struct ReachabilityTests {
@@ -9,7 +10,7 @@ import Testing
   private func pair(
     isBlocked: Bool, password: String? = nil, closed: Set<OverlayKind> = []
   ) -> MachineNetwork {
-    var network = MachineNetwork(seed: 1)
+    var network = MachineNetwork(seed: testSeed())
     network.blockedOverlays = closed
     for number: UInt8 in 1...2 { network.addCurrent(number, password: password) }
     network.deafHosts = isBlocked ? [1, 2] : []
@@ -73,7 +74,7 @@ import Testing
   /// A container whose first ARP request is lost repeats it only after a second.
   @Test(arguments: [false, true])
   func aJoiningHostHasRoutesAndKeysRightAfterItsFirstLink(isBlocked: Bool) {
-    var network = MachineNetwork(seed: 1)
+    var network = MachineNetwork(seed: testSeed())
     for number: UInt8 in 1...3 {
       network.add(number) {
         ($0.hasFrameStreams, $0.hasDiscovery) = (true, false)
@@ -127,7 +128,7 @@ import Testing
   }
 
   @Test func anEarlierReleaseGetsNoStreamButAProblem() {
-    var network = MachineNetwork(seed: 1)
+    var network = MachineNetwork(seed: testSeed())
     network.addCurrent(1)
     network.add(2)
     network.deafHosts = [1, 2]
@@ -138,7 +139,7 @@ import Testing
   }
 
   @Test func aWrongPasswordIsAProblemForAsLongAsThePeerDials() {
-    var network = MachineNetwork(seed: 1)
+    var network = MachineNetwork(seed: testSeed())
     network.addCurrent(1, password: "staple")
     network.addCurrent(2, password: "stapel")
     network.connect(2, to: 1)
@@ -153,7 +154,7 @@ import Testing
 
   @Test(arguments: [1, 4] as [UInt8])
   func aHostDeclinesToRelayOnlyWhileAllPeersAgree(neighbourOfEarlierRelease: UInt8) {
-    var network = MachineNetwork(seed: 1)
+    var network = MachineNetwork(seed: testSeed())
     for number: UInt8 in 1...4 { network.addCurrent(number, relays: number != 1) }
     for number: UInt8 in 2...3 { network.connect(number, to: 1, 4) }
     func relay() -> PeerName? {

@@ -31,8 +31,8 @@ import Testing
   }
 
   @Test func rekeyingEverySecondForTenMinutesLosesNothing() throws {
-    var network = try mesh(seed: 1, rekeyInterval: .seconds(1))
-    var traffic = SealedTraffic(seed: 1)
+    var network = try mesh(seed: testSeed(), rekeyInterval: .seconds(1))
+    var traffic = SealedTraffic(seed: testSeed())
     traffic.run(&network, for: .seconds(600), among: Self.numbers)
     // Six directions of two overlays, about once a second.
     #expect(traffic.keys.count > 6 * 2 * 550)
@@ -46,9 +46,9 @@ import Testing
   }
 
   @Test func nothingIsLostWhileWorkersReadKeysLate() throws {
-    var network = try mesh(seed: 1, rekeyInterval: .seconds(2))
+    var network = try mesh(seed: testSeed(), rekeyInterval: .seconds(2))
     network.keyDelay = .milliseconds(800)
-    var traffic = SealedTraffic(seed: 1)
+    var traffic = SealedTraffic(seed: testSeed())
     traffic.run(&network, for: .seconds(120), among: Self.numbers)
     // Six directions of two overlays, at most every five seconds.
     #expect(traffic.keys.count > 6 * 2 * 20)
@@ -61,7 +61,7 @@ import Testing
   }
 
   /// Covers orders in which every host accepts the new password before any removes the old one.
-  @Test(arguments: 1...24)
+  @Test(arguments: testSeeds(24))
   func passwordChangesInAnyOrderWithoutAGap(seed: UInt64) throws {
     var network = try mesh(seed: seed, rekeyInterval: .seconds(7))
     var traffic = SealedTraffic(seed: seed)
@@ -99,7 +99,7 @@ import Testing
   }
 
   @Test func framesOfANewPasswordHaveKeysOfIt() throws {
-    var network = try mesh(seed: 1)
+    var network = try mesh(seed: testSeed())
     func keys() -> [FrameKey] {
       network.hosts[1]?.machine.forwarding.neighbours.flatMap { neighbour in
         [neighbour.fastdp, neighbour.sleeve].compactMap { $0?.security?.sealing }
@@ -121,7 +121,7 @@ import Testing
   }
 
   @Test func peerThatDoesNotGetTheNewPasswordIsLeftWithAReason() throws {
-    var network = try mesh(seed: 1)
+    var network = try mesh(seed: testSeed())
     network.give(.passwords(try #require(Self.ring("new"))), to: 1)
     network.give(.passwords(try #require(Self.ring("new"))), to: 2)
     network.run(for: .seconds(8))
@@ -134,7 +134,7 @@ import Testing
   }
 
   @Test func sameAndNoNewPasswordsChangeNothing() throws {
-    var network = try mesh(seed: 1)
+    var network = try mesh(seed: testSeed())
     let before = network.hosts[1]?.machine.forwarding
     network.give(.passwords(try #require(Self.ring("old"))), to: 1)
     network.run(for: .milliseconds(100))
@@ -144,7 +144,7 @@ import Testing
   /// The passwords change between the first handshake byte and the feature exchange.
   @Test func passwordsThatChangeDuringAHandshakeAreFollowed() throws {
     for milliseconds in 0..<12 {
-      var network = MachineNetwork(seed: 1)
+      var network = MachineNetwork(seed: testSeed())
       for number: UInt8 in [1, 2] { network.add(number, password: "old") }
       for number: UInt8 in [1, 2] {
         network.give(.passwords(try #require(Self.ring("old", "new"))), to: number)

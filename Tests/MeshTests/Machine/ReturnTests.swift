@@ -9,7 +9,7 @@ import Testing
 @Suite struct ReturnTests {
   /// Returns a network in which each host dials the previous one.
   private func chain(_ count: UInt8, hasDiscovery: Bool = true) -> MachineNetwork {
-    var network = MachineNetwork(seed: 1)
+    var network = MachineNetwork(seed: testSeed())
     for number in 1...count {
       network.add(number, password: "secret") { $0.hasDiscovery = hasDiscovery }
       if number > 1 { network.connect(number, to: number - 1) }

@@ -56,7 +56,7 @@ import Testing
     for password in [nil, "secret"] {
       var machine = MeshStateMachine(
         MeshStateMachine.Options(name: MachineBench.name, uid: 1, nickname: ""),
-        random: SeededGenerator(seed: 1))
+        random: SeededGenerator(seed: testSeed()))
       machine.options.password = password.map { Password(Array($0.utf8)) }
       var handshake = Handshake(password: password)
       handshake.run(&machine)
@@ -90,7 +90,7 @@ import Testing
     // The same ordering holds for the initial offers during the handshake.
     var machine = MeshStateMachine(
       MeshStateMachine.Options(name: MachineBench.name, uid: 1, nickname: ""),
-      random: SeededGenerator(seed: 1))
+      random: SeededGenerator(seed: testSeed()))
     machine.options.password = Password(Array("secret".utf8))
     var handshake = Handshake(password: "secret")
     handshake.run(&machine)
@@ -248,7 +248,7 @@ private struct Handshake {
       name: MachineNetwork.name(7), nickname: "", uid: 7, connectionID: 7, shortID: ShortID(7),
       isTrusting: false, overlays: ["fastdp", "sleeve"], extensions: [])
     if password != nil { features.suites = ["aes256gcm", "chacha20poly1305"] }
-    var random = SeededGenerator(seed: 7)
+    var random = SeededGenerator(seed: testSeed(7))
     session = SessionCodec(
       SessionCodec.Options(
         isOutbound: true, password: password.map { Password(Array($0.utf8)) },

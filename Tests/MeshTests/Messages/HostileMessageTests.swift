@@ -43,7 +43,7 @@ import Testing
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func damagedMessagesAreUnderstoodOrRefused(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     for message in try Self.recorded() + Self.updates() where !message.isEmpty {
@@ -58,7 +58,7 @@ import Testing
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomBytesAreRefusedOrUnderstood(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<300 {

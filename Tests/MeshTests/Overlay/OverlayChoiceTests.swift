@@ -89,7 +89,7 @@ import Testing
     #expect(pair.ends[0].reason == "encrypted fastdp needs AES, which this CPU does not support")
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func someLossChangesNoChoice(seed: UInt64) throws {
     var pair = try OverlayPair(seed: seed, hasFastHeartbeats: true)
     pair.lossPercent = 2

@@ -27,7 +27,7 @@ import Testing
 
   @Test(arguments: [false, true], [false, true])
   func randomInputsLeadToBoundedEffects(isEncrypted: Bool, hasFastHeartbeats: Bool) throws {
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     var options = overlayOptions(isOutbound: false, key: isEncrypted ? testKey : nil)
     options.hasFastHeartbeats = hasFastHeartbeats
     options.terms = isEncrypted ? try sealingTerms() : nil
@@ -64,7 +64,7 @@ import Testing
     #expect(link.frameLengthMax >= 504 && link.frameLengthMax <= 1452)
   }
 
-  @Test(arguments: [1])
+  @Test(arguments: testSeeds(1))
   func randomControlMessagesLeadToNothingBad(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var overlay = try overlaySwitch(isOutbound: true)

@@ -156,7 +156,7 @@ struct OverlayPair {
   private let isEncrypted: Bool
 
   init(
-    key: SessionKey? = nil, seed: UInt64 = 1, hasFastHeartbeats: Bool = false,
+    key: SessionKey? = nil, seed: UInt64 = testSeed(), hasFastHeartbeats: Bool = false,
     overlays: [String] = ["fastdp", "sleeve"], terms: [EncryptionParameters]? = nil,
     _ configure: (inout OverlaySelector.Options) -> Void = { _ in }
   ) throws {

@@ -57,7 +57,7 @@ import Testing
     #expect(!pair.established.contains(nil))
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func halfOfTheDatagramsMayBeLost(seed: UInt64) throws {
     var pair = try OverlayPair(seed: seed)
     pair.lossPercent = 50

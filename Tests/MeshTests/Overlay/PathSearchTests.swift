@@ -21,7 +21,7 @@ import Testing
 
   @Test(arguments: [false, true], [false, true])
   func searchFindsExactlyWhatThePathCarries(isEncrypted: Bool, hasRouters: Bool) throws {
-    for pathMTU in Self.pathMTUs(30, seed: 7) {
+    for pathMTU in Self.pathMTUs(30, seed: testSeed(7)) {
       var pair = try pair(underlayMTU: 9000, isEncrypted: isEncrypted)
       pair.pathMTU = pathMTU
       pair.hasRouters = hasRouters
@@ -55,7 +55,7 @@ import Testing
 
   @Test(arguments: [20, 50])
   func lostTestsAreRepeated(lossPercent: Int) throws {
-    for seed in fixedSeeds {
+    for seed in testSeeds() {
       var pair = try OverlayPair(seed: seed, overlays: ["sleeve"])
       pair.pathMTU = 1400
       pair.confirmBoth()
@@ -208,7 +208,7 @@ import Testing
   }
 
   @Test func checksThatAreLostNowAndThenChangeNothing() throws {
-    for seed in fixedSeeds {
+    for seed in testSeeds() {
       var pair = try OverlayPair(seed: seed, overlays: ["sleeve"])
       pair.pathMTU = 1400
       pair.confirmBoth()

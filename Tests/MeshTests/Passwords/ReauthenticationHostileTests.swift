@@ -94,7 +94,7 @@ import Testing
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func noiseNeitherTrapsNorAgreesOnAnything(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     for expectant in try Self.expectants() {

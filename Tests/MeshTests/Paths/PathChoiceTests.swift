@@ -12,17 +12,11 @@ import Testing
   /// In seconds.
   private static let longRun = isSoak ? 600 : 60
 
-  /// `WEFT_SEED` repeats one world.
-  private static var seeds: [UInt64] {
-    if let seed = ProcessInfo.processInfo.environment["WEFT_SEED"].flatMap({ UInt64($0) }) {
-      return [seed]
-    }
-    return Array(1...(isSoak ? 60 : 2))
-  }
+  private static let again = repeatCommand("PathChoiceTests")
 
   /// Host 1 relays between hosts 2 and 3, which are neighbours or have punched their NATs.
   private func triangle(
-    hasNATs: Bool, seed: UInt64 = 1, direct: Duration = .milliseconds(10),
+    hasNATs: Bool, seed: UInt64 = testSeed(), direct: Duration = .milliseconds(10),
     leg: Duration = .milliseconds(8),
     jitter: Duration = .zero
   ) -> PathWorld {
@@ -45,7 +39,7 @@ import Testing
       && world.way(from: 3, to: 2) == .init(hosts: [3, 1, 2])
   }
 
-  @Test(arguments: [false, true], UInt64(1)...(isSoak ? 20 : 1))
+  @Test(arguments: [false, true], testSeeds(isSoak ? 20 : 1))
   func aLossyPathIsLeftAndTakenAgainOnceItHasHealed(hasNATs: Bool, seed: UInt64) {
     var world = triangle(hasNATs: hasNATs, seed: seed)
     world.network.lines[2, 3].loss = 0.1
@@ -167,7 +161,7 @@ import Testing
   }
 
   /// Draws lines between public hosts and homes, changes them, and compares with the best path.
-  @Test(arguments: seeds)
+  @Test(arguments: testSeeds(isSoak ? 60 : 2))
   func theChosenPathIsCloseToTheBest(seed: UInt64) {
     var random = SeededGenerator(seed: seed)
     let (publics, all): (ClosedRange<UInt8>, ClosedRange<UInt8>) = (1...3, 1...5)
@@ -200,14 +194,14 @@ import Testing
         }
         #expect(
           !chosen.isEmpty && (delay(chosen) <= best * 1.3 + .milliseconds(12) || isBound == true),
-          "\(chosen) takes \(delay(chosen)), the best \(best); repeat with WEFT_SEED=\(seed)")
+          "\(chosen) takes \(delay(chosen)), the best \(best); repeat with \(Self.again)")
       }
     }
   }
 
   /// Draws delays, and loss or a rate limit on the direct line. The routes then change, which
   /// draws everything again.
-  @Test(arguments: Array(seeds.prefix(20)))
+  @Test(arguments: testSeeds(isSoak ? 20 : 2))
   func aDrawnImpairmentIsAvoidedByAGoodPath(seed: UInt64) {
     var random = SeededGenerator(seed: seed)
     var world = PathWorld(publicCount: 2, nats: [.masquerade, .masquerade], seed: seed)
@@ -240,7 +234,7 @@ import Testing
         }
         return delay(way.hosts) <= best * 1.3 + .milliseconds(12)
       }
-      #expect(goodCount >= 15, "a good path in \(goodCount) of 30 s; repeat with WEFT_SEED=\(seed)")
+      #expect(goodCount >= 15, "a good path in \(goodCount) of 30 s; repeat with \(Self.again)")
     }
   }
 }

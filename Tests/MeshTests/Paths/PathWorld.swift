@@ -27,7 +27,7 @@ struct PathWorld {
 
   /// The hosts from 1 to `publicCount` are public. All others dial host 1 from behind their NATs.
   init(
-    publicCount: UInt8, nats: [SimulatedNAT.Kind] = [], seed: UInt64 = 1,
+    publicCount: UInt8, nats: [SimulatedNAT.Kind] = [], seed: UInt64 = testSeed(),
     lines: (inout SimulatedLines) -> Void = { _ in },
     options: (inout MeshStateMachine.Options) -> Void = { _ in }
   ) {

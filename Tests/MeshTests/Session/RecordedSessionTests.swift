@@ -14,7 +14,7 @@ import Testing
   func linkHearsAllThatTheOtherRouterSaid(recorded: RecordedSession, isClient: Bool) throws {
     let session = try recorded.captured()
     let expected = try recorded.bodies(isFromClient: !isClient)
-    for seed in fixedSeeds {
+    for seed in testSeeds() {
       var random = SeededGenerator(seed: seed)
       var link = SessionCodec(
         recorded.options(isClient: isClient), features: HandshakeFeatureMap([:]))

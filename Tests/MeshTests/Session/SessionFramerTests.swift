@@ -65,7 +65,7 @@ import Testing
   // MARK: Two ends
 
   @Test(
-    arguments: fixedSeeds,
+    arguments: testSeeds(),
     [nil, "x", "a password that is longer than a block of the hash function, which has 64 bytes"])
   func twoEndsUnderstandEachOtherInPiecesOfAnySize(seed: UInt64, password: String?) throws {
     var pair = SessionPair((password, password), SeededGenerator(seed: seed))
@@ -96,7 +96,7 @@ import Testing
   }
 
   @Test func directionsHaveNoncesOfTheirOwn() throws {
-    var pair = SessionPair(("x", "x"), SeededGenerator(seed: 1))
+    var pair = SessionPair(("x", "x"), SeededGenerator(seed: testSeed()))
     pair.run()
     let there = try pair.dialler.session.seal([1, 2, 3])
     let back = try pair.acceptor.session.seal([1, 2, 3])
@@ -109,7 +109,7 @@ import Testing
 
   @Test(arguments: [nil, "x"] as [String?])
   func bodiesWithoutBytesAreIgnored(password: String?) throws {
-    var pair = SessionPair((password, password), SeededGenerator(seed: 2))
+    var pair = SessionPair((password, password), SeededGenerator(seed: testSeed(2)))
     pair.run()
     for _ in 0..<3 { pair.acceptor.wire += try pair.dialler.session.seal([]) }
     pair.acceptor.wire += try pair.dialler.session.seal([0])

@@ -26,7 +26,7 @@ import Testing
     return bytes
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func randomStreamsNeitherTrapNorFillMemory(seed: UInt64) {
     var random = SeededGenerator(seed: seed)
     let pair = KeyPair(random: &random)
@@ -71,7 +71,7 @@ import Testing
     return false
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func cutSessionsWaitForTheRest(seed: UInt64) throws {
     var pair = SessionPair(("x", "x"), SeededGenerator(seed: seed))
     let comment = Comment(rawValue: "\(pair.random)")

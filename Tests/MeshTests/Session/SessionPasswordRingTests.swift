@@ -26,7 +26,7 @@ import Testing
   // MARK: Password compatibility
 
   /// The dialler's primary password determines the session key.
-  @Test(arguments: UInt64(1)...2)
+  @Test(arguments: testSeeds(2))
   func endsUnderstandEachOtherIfEachAcceptsTheOthersPrimaryPassword(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let pairs = (KeyPair(random: &random), KeyPair(random: &random))
@@ -83,7 +83,7 @@ import Testing
 
   @Test(arguments: [true, false])
   func ringAtOneEndIsNoticedByBoth(isOutbound: Bool) throws {
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     let ring = try PasswordRing.made(1, [2, 3])
     var pair = SessionPair(
       Self.session(isOutbound ? ring : nil, KeyPair(random: &random), isOutbound: true),
@@ -170,7 +170,7 @@ import Testing
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func noiseOpensWithNoPassword(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let ring = try PasswordRing.made(1, [2, 3, 4])

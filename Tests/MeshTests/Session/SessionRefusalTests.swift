@@ -10,7 +10,7 @@ import Testing
   private static let header = Array("weave".utf8) + [1, 2]
 
   private static func session(_ password: String?) -> SessionFramer {
-    var random = SeededGenerator(seed: 5)
+    var random = SeededGenerator(seed: testSeed(5))
     return .made(isOutbound: false, password, "us", &random)
   }
 
@@ -50,7 +50,7 @@ import Testing
   }
 
   @Test func passwordAtOneEndIsNoticedByBoth() {
-    var pair = SessionPair(("x", nil), SeededGenerator(seed: 1))
+    var pair = SessionPair(("x", nil), SeededGenerator(seed: testSeed()))
     pair.run()
     #expect(pair.dialler.error == .passwordMismatch(isOurs: true))
     #expect(pair.acceptor.error == .passwordMismatch(isOurs: false))
@@ -58,7 +58,7 @@ import Testing
   }
 
   /// Only one end may detect the mismatch, because it closes the session first.
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func wrongPasswordIsNoticed(seed: UInt64) {
     var pair = SessionPair(("x", "y"), SeededGenerator(seed: seed))
     pair.run()
@@ -96,7 +96,7 @@ import Testing
 
   @Test func longestMessageIsCarriedAndALongerOneNotSent() throws {
     for password in [nil, "x"] {
-      var pair = SessionPair((password, password), SeededGenerator(seed: 4))
+      var pair = SessionPair((password, password), SeededGenerator(seed: testSeed(4)))
       pair.run()
       let overhead = password == nil ? 0 : SecretBox.overhead
       let longest = [UInt8](repeating: 7, count: 10 * 1024 * 1024 - overhead)
@@ -114,7 +114,7 @@ import Testing
 
   @Test func changedLostAndRepeatedMessagesAreRefused() throws {
     for fault in 0..<4 {
-      var pair = SessionPair(("x", "x"), SeededGenerator(seed: 3))
+      var pair = SessionPair(("x", "x"), SeededGenerator(seed: testSeed(3)))
       pair.run()
       var frames = [try pair.dialler.session.seal([1]), try pair.dialler.session.seal([2])]
       switch fault {

@@ -21,7 +21,7 @@ struct RoutesRandomTests {
 
   @Test(arguments: 0..<10) func everyWayIsThatOfTheTextbook(part: Int) throws {
     for number in 0..<Self.countOfAPart {
-      var random = SeededGenerator(seed: UInt64(part * Self.countOfAPart + number))
+      var random = SeededGenerator(seed: testSeed(UInt64(part * Self.countOfAPart + number)))
       let picture = Self.randomPicture(&random)
       let problem = try firstDifference(picture)
       #expect(problem == nil, "\(random)")
@@ -50,7 +50,7 @@ struct RoutesRandomTests {
     return nil
   }
 
-  @Test(arguments: fixedSeeds) func floodReachesEverybodyOnce(seed: UInt64) throws {
+  @Test(arguments: testSeeds()) func floodReachesEverybodyOnce(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     for _ in 0..<10 {
       var picture = TestTopology((1...UInt64(2 + random.number(below: 30))).map(peer))

@@ -7,7 +7,7 @@ import Testing
 
 /// Short ID ownership and collision resolution.
 struct ShortIDOwnershipTests {
-  private var random = SeededGenerator(seed: 1)
+  private var random = SeededGenerator(seed: testSeed())
   private let seven = ShortID(truncating: 7)
   private let eight = ShortID(truncating: 8)
 
@@ -64,7 +64,7 @@ struct ShortIDOwnershipTests {
     #expect(topology.own.shortID == nil)
   }
 
-  @Test(arguments: fixedSeeds) func lowestNameNeverDrawsAnother(seed: UInt64) throws {
+  @Test(arguments: testSeeds()) func lowestNameNeverDrawsAnother(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var topology = Topology(own: described(peer(1), shortID: seven))
     for version in 1...40 as ClosedRange<UInt64> {

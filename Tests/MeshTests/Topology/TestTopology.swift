@@ -38,7 +38,7 @@ struct TestTopology {
         isOutbound: connection.isOutbound)
       topology.setEstablished(connection.isEstablished, with: connection.peer)
     }
-    var random = SeededGenerator(seed: 0)
+    var random = SeededGenerator(seed: testSeed(0))
     let others = peers.values.filter { $0.name != name }
     _ = topology.merge(TopologyUpdate(peers: others), random: &random)
     return topology

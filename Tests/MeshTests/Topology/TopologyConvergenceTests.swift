@@ -48,7 +48,7 @@ struct TopologyConvergenceTests {
     return topology
   }
 
-  @Test(arguments: fixedSeeds) func orderAndRepetitionMakeNoDifference(seed: UInt64) throws {
+  @Test(arguments: testSeeds()) func orderAndRepetitionMakeNoDifference(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     for _ in 0..<5 {
       let history = history(&random)
@@ -67,7 +67,7 @@ struct TopologyConvergenceTests {
     }
   }
 
-  @Test(arguments: fixedSeeds) func peersThatGossipComeToKnowTheSame(seed: UInt64) throws {
+  @Test(arguments: testSeeds()) func peersThatGossipComeToKnowTheSame(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let names = (1...10).map(peer)
     var topologies = names.map {
@@ -118,7 +118,7 @@ struct TopologyConvergenceTests {
       connections: connections)
   }
 
-  @Test(arguments: fixedSeeds) func hostileUpdatesDoNoHarm(seed: UInt64) throws {
+  @Test(arguments: testSeeds()) func hostileUpdatesDoNoHarm(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var limits = Topology.Limits()
     limits.peerCount = 24

@@ -7,7 +7,7 @@ import Testing
 
 /// Garbage collection of unreachable peers.
 struct TopologyGarbageTests {
-  private var random = SeededGenerator(seed: 1)
+  private var random = SeededGenerator(seed: testSeed())
 
   /// Returns peer 5's view of the edges 5→1, 1→2, 2→3, 3→1, 3→4, 8↔9 and 8→5.
   private mutating func topology() throws -> Topology {
@@ -60,7 +60,7 @@ struct TopologyGarbageTests {
     #expect(topology.peers[peer(1)] == update)
   }
 
-  @Test(arguments: fixedSeeds) func exactlyTheReachableStay(seed: UInt64) throws {
+  @Test(arguments: testSeeds()) func exactlyTheReachableStay(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     for _ in 0..<20 {
       let picture = TestTopology.random(count: 1 + random.number(below: 30), &random)

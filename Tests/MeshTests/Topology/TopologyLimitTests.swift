@@ -8,7 +8,7 @@ import Testing
 /// Which updates a topology accepts at its size limits, possibly when filled with fake peers.
 struct TopologyLimitTests {
   private let own = described(peer(5), uid: 50, version: 10)
-  private var random = SeededGenerator(seed: 1)
+  private var random = SeededGenerator(seed: testSeed())
 
   private func topology(
     _ change: (inout Topology.Limits) -> Void

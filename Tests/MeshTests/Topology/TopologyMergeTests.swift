@@ -8,7 +8,7 @@ import Testing
 /// The rules for merging a topology update.
 struct TopologyMergeTests {
   private let own = described(peer(5), uid: 50, version: 10)
-  private var random = SeededGenerator(seed: 1)
+  private var random = SeededGenerator(seed: testSeed())
 
   private mutating func merge(
     _ peers: [PeerDescription], into topology: inout Topology

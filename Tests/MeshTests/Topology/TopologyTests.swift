@@ -75,7 +75,7 @@ struct TopologyTests {
 
   @Test func knownRemoteStaysAsItWas() throws {
     var topology = Topology(own: own)
-    var random = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: testSeed())
     let known = described(peer(9), uid: 1, version: 3, connectedWith: [peer(5)])
     _ = topology.merge(TopologyUpdate(peers: [known]), random: &random)
     topology.addConnection(to: described(peer(9), uid: 2), address: "", isOutbound: true)

@@ -4,6 +4,7 @@ import ControlPlane
 import Foundation
 import Inet
 import Sealing
+import TestSupport
 import Testing
 
 @testable import Config
@@ -55,7 +56,7 @@ import Testing
 
   private func withFolder(_ body: (Folder) throws -> Void) throws {
     // Keep the path short, because messages truncate long paths.
-    let number = String(UInt32.random(in: 0 ... .max), radix: 36)
+    let number = String(uniqueNumber(), radix: 36)
     let url = URL(filePath: "/tmp/weft-\(number)")
     try FileManager.default.createDirectory(at: url, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(at: url) }

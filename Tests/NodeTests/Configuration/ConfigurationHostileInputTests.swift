@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import TestSupport
 import Testing
 
 @testable import Config
@@ -16,9 +17,9 @@ import Testing
     }
   }
 
-  @Test(arguments: [seedFromEnvironment ?? UInt64.random(in: 0...UInt64.max)])
+  @Test(arguments: testSeeds(1))
   func mutationsAreReadOrRefused(_ seed: UInt64) {
-    var random = SplitMix(state: seed)
+    var random = SeededGenerator(seed: seed)
     let good = [Array(completeFile.utf8), Array(trickyFile.utf8)]
     let rounds = 20_000
     var accepted = 0
@@ -35,10 +36,6 @@ import Testing
   }
 }
 
-/// `WEFT_SEED=… swift test --filter ConfigurationHostileInputTests` repeats a failure.
-private let seedFromEnvironment = ProcessInfo.processInfo.environment["WEFT_SEED"]
-  .flatMap { UInt64($0) }
-
 /// Checks that the error messages for `text` are bounded and printable. Returns whether it is valid
 /// TOML.
 @discardableResult
@@ -54,7 +51,7 @@ private func check(_ text: String, _ trace: String) -> Bool {
   return isTOML
 }
 
-private func mutate(_ bytes: inout [UInt8], using random: inout SplitMix) {
+private func mutate(_ bytes: inout [UInt8], using random: inout SeededGenerator) {
   let piece: [UInt8] = pieces[Int.random(in: 0..<pieces.count, using: &random)]
   let start = Int.random(in: 0...bytes.count, using: &random)
   let end = min(bytes.count, start + Int.random(in: 0...6, using: &random))
@@ -96,14 +93,3 @@ private let trickyFile = """
   inner.x = 0o17
 
   """
-
-private struct SplitMix: RandomNumberGenerator {
-  var state: UInt64
-
-  mutating func next() -> UInt64 {
-    state &+= 0x9E37_79B9_7F4A_7C15
-    var mixed = (state ^ state >> 30) &* 0xBF58_476D_1CE4_E5B9
-    mixed = (mixed ^ mixed >> 27) &* 0x94D0_49BB_1331_11EB
-    return mixed ^ mixed >> 31
-  }
-}

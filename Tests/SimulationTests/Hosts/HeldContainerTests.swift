@@ -5,6 +5,7 @@ import ControlPlaneTestSupport
 import Inet
 import Mesh
 import Policy
+import TestSupport
 import Testing
 
 @testable import Components
@@ -14,7 +15,7 @@ import Testing
 /// An egress policy is added for a container whose ingress has failed closed after the loss of the
 /// store.
 @Suite struct HeldContainerTests {
-  private let world = HostWorld(seed: 1)
+  private let world = HostWorld(seed: testSeed())
   private let machine: HostWorld.Machine
   /// The disk that was lost.
   private let original: SimulatedDisk

@@ -2,6 +2,7 @@
 
 import Config
 import Inet
+import TestSupport
 import Testing
 
 @testable import Components
@@ -11,7 +12,7 @@ import Testing
 @Suite struct WholeHostTests {
   /// Creates two hosts with one container each, optionally configured as each other's VTEP.
   private func pair(areConfigured: Bool = true, workerCount: Int = 1) -> HostWorld {
-    let world = HostWorld(seed: 1, workerCount: workerCount)
+    let world = HostWorld(seed: testSeed(), workerCount: workerCount)
     for other in [1, 0] {
       world.add { options in
         guard areConfigured else { return }
@@ -63,7 +64,7 @@ import Testing
   }
 
   /// Failures must be reproducible from the seed.
-  @Test(arguments: [1, 3])
+  @Test(arguments: [testSeed(), testSeed(3)])
   func equalSeedsLeadToEqualEvents(seed: UInt64) {
     let hashes = (0..<2).map { _ in
       story(HostWorldRun(seed: seed), test: "equalSeedsLeadToEqualEvents").hash

@@ -107,7 +107,7 @@ import Wire
   }
 
   @Test func randomPacketsAreRefused() {
-    var random = SeededGenerator(seed: .random(in: 0 ... .max))
+    var random = SeededGenerator(seed: testSeed())
     let seed = random
     for _ in 0..<20_000 {
       let packet = Self.repaired(random.bytes(Int.random(in: 0...200, using: &random)))
@@ -129,7 +129,7 @@ import Wire
   }
 
   @Test func mutationsWithARightChecksumKeepWithinTheLimits() {
-    var random = SeededGenerator(seed: .random(in: 0 ... .max))
+    var random = SeededGenerator(seed: testSeed())
     let seed = random
     for _ in 0..<20_000 {
       var packet = RouterMessage().packet

@@ -12,9 +12,9 @@ extension SocketTests {
   @Suite struct FloodTests {
     /// Performs `count` one-byte round trips.
     private func converse(
-      _ first: TransportFixture, _ second: TransportFixture, _ count: Int
+      _ first: TransportFixture, _ second: TransportFixture, _ count: Int, session: UInt64 = 1000
     ) throws {
-      let (ours, theirs) = try first.dial(second, number: UInt64.random(in: 1...1 << 62))
+      let (ours, theirs) = try first.dial(second, number: session)
       for number in 1...count {
         first.transport.send([UInt8(truncatingIfNeeded: number)], on: ours)
         _ = try second.record.need { $0.received[theirs]?.count == number ? number : nil }
@@ -119,7 +119,7 @@ extension SocketTests {
         socket.connect(to: station.address)
         socket.discardAtClose()
       }
-      try converse(station, station, 10)
+      try converse(station, station, 10, session: 1001)
       station.wait { $0.sessions == 0 }
       // Every reported session has ordered events and a close.
       #expect(station.record.read { $0.breaches } == [])

@@ -7,7 +7,7 @@ import Testing
 @testable import Transport
 
 @Suite struct SendBufferTests {
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func bytesComeOutAsTheyWentIn(seed: UInt64) {
     var generator = SeededGenerator(seed: seed)
     var outbox = SendBuffer()

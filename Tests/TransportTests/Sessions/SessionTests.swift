@@ -50,7 +50,7 @@ extension SocketTests {
       #expect(remote.port != first.transport.localPort)
     }
 
-    @Test(arguments: fixedSeeds)
+    @Test(arguments: testSeeds())
     func piecesOfAnyLengthArriveInOrder(seed: UInt64) throws {
       var generator = SeededGenerator(seed: seed)
       let (first, second) = (try TransportFixture(), try TransportFixture())

@@ -111,7 +111,7 @@ import XDP
     }
   }
 
-  @Test(arguments: fixedSeeds)
+  @Test(arguments: testSeeds())
   func changedAnswerIsReadInsideItsBounds(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     let guarded = try GuardedBytes()

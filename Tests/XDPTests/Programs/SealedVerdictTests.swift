@@ -118,7 +118,7 @@ extension UnderlayCase {
     let program = try loaded()
     let socket = try UnboundSocket()
     try program.setSocket(socket.descriptor, queue: 0)
-    var random = SeededGenerator(seed: .random(in: .min ... .max))
+    var random = SeededGenerator(seed: testSeed())
     var redirected = 0
     for round in 0..<10_000 {
       let frame = random.sealedFrame()

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import TestSupport
 import Testing
 import XDP
 
@@ -180,8 +181,8 @@ struct UnderlayCase: CustomTestStringConvertible {
     let program = try loaded()
     let socket = try UnboundSocket()
     try program.setSocket(socket.descriptor, queue: 0)
-    let seed = UInt64.random(in: .min ... .max)
-    var random = FrameRandom(seed: seed)
+    let seed = testSeed()
+    var random = SeededGenerator(seed: seed)
     var redirected = 0
     for round in 0..<10_000 {
       let frame = random.frame()
@@ -218,8 +219,8 @@ struct UnderlayCase: CustomTestStringConvertible {
   @Test func everyRandomFrameIsCountedOnce() throws {
     let program = try XDPProgram(.port)
     let socket = try UnboundSocket()
-    let seed = UInt64.random(in: .min ... .max)
-    var random = FrameRandom(seed: seed)
+    let seed = testSeed()
+    var random = SeededGenerator(seed: seed)
     var missed: UInt64 = 0
     for round in 0..<10_000 {
       let exists = random.next() % 2 == 0
@@ -249,21 +250,9 @@ private func isOurs(_ frame: [UInt8]) -> Bool {
     && ip[(header + 2)..<(header + 4)] == [0x1A, 0x80]
 }
 
-/// Generates random bytes, or mutated and truncated overlay frames, using SplitMix64.
-private struct FrameRandom: RandomNumberGenerator {
-  private var state: UInt64
-
-  init(seed: UInt64) { state = seed }
-
-  mutating func next() -> UInt64 {
-    state &+= 0x9E37_79B9_7F4A_7C15
-    var value = state
-    value = (value ^ value >> 30) &* 0xBF58_476D_1CE4_E5B9
-    value = (value ^ value >> 27) &* 0x94D0_49BB_1331_11EB
-    return value ^ value >> 31
-  }
-
-  mutating func frame() -> [UInt8] {
+extension SeededGenerator {
+  /// Returns random bytes, or a mutated and truncated overlay frame.
+  fileprivate mutating func frame() -> [UInt8] {
     if Int.random(in: 0..<8, using: &self) == 0 {
       let length = Int.random(in: runnableLengthMin...200, using: &self)
       return (0..<length).map { _ in UInt8.random(in: 0...255, using: &self) }

@@ -8,7 +8,7 @@ import XDP
 
 /// Runs the same echo over simulated rings and a real veth pair, to validate the simulation.
 @Suite struct EchoTests {
-  @Test(arguments: UInt64(0)..<10)
+  @Test(arguments: testSeeds(10, from: 0))
   func portWithoutAKernelEchoes(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let memory = try MappedMemory(length: 64 * UMEM.chunkLength, name: "weft-test")
@@ -60,7 +60,7 @@ import XDP
       try programs[0].set([near])
       try programs[1].set([socket.descriptor])
       var port = EchoPort(rings: socket.socketHalf(), chunks: 32..<64)
-      var random = SeededGenerator(seed: 4)
+      var random = SeededGenerator(seed: testSeed(4))
       for _ in 0..<20 {
         let frames = (0..<8).map { _ in random.bytes(14 + random.number(below: 1500)) }
         port.fill()

@@ -68,7 +68,7 @@ import XDP
 
   @Test(.timeLimit(.minutes(5)), arguments: [XDPMode.native, .generic])
   func randomPacketsOfTheProtocolAreNeverLost(requested: XDPMode) async throws {
-    let seed = UInt64.random(in: .min ... .max)
+    let seed = testSeed()
     try await inNewNamespace {
       let lab = try SealedLab(SharedProgram(), requested)
       let sender = try FrameSender("right")

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Glibc
+import TestSupport
 import Testing
 import XDP
 
@@ -54,7 +55,7 @@ struct ZeroCopyTests {
   )
     throws
   {
-    let path = "/tmp/weft-sysfs-\(UInt64.random(in: 0 ... .max))"
+    let path = "/tmp/weft-sysfs-\(uniqueNumber())"
     let made = unsafe mkdir(path, 0o700)
     try #require(made == 0)
     defer {
