@@ -18,9 +18,8 @@ struct ClosedMeshGuard: Sendable {
 
   init(configurationPath: String, storePath: String) {
     self.configurationPath = configurationPath
-    let stem: Substring = storePath.dropLast(storePath.hasSuffix(".db") ? 3 : 0)
     let isDefault: Bool = configurationPath == LaunchFiles.configuration
-    file = PrivateFile(isDefault ? ClosedMeshRecord.defaultPath : "\(stem).closed")
+    file = PrivateFile(isDefault ? ClosedMeshRecord.defaultPath : "\(storePath).closed")
   }
 
   func check(_ configuration: Configuration) throws(DaemonError) {

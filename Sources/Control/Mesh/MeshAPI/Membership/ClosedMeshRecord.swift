@@ -6,7 +6,7 @@ import FoundationEssentials
 /// not open the mesh. It holds no secret. Field names are part of the storage format.
 package struct ClosedMeshRecord: Codable, Equatable, Sendable {
   /// The record of /etc/weft/weft.toml. It ignores `store.path`, which is lost with that file.
-  package static let defaultPath: String = "/var/lib/weft/weft.closed"
+  package static let defaultPath: String = "/var/lib/weft/weft.db.closed"
 
   package let keysDirectory: String?
   /// Nil if the password came from the environment, or if there was none.
