@@ -43,14 +43,19 @@ import Testing
         at: "\(directory)/weft.sock", idleTimeout: .seconds(600),
         shutdown: ShutdownDeadline(gracePeriod: .milliseconds(100))
       ) { server in
+        let (sent, announce) = AsyncStream<Void>.makeStream()
         let client = Task {
           let connection = RawConnection(path: server.path)
           connection?.send(Array("POST /attachments HTTP/1.1\r\nContent-Length: 9\r\n\r\n{".utf8))
+          announce.finish()
           let hasGivenUp = (try? await Task.sleep(for: .seconds(90))) != nil
           connection?.finish()
           return hasGivenUp
         }
-        try await Task.sleep(for: .milliseconds(300))
+        for await _ in sent {}
+        // Connections are accepted in order.
+        _ = await RawConnection.exchange(
+          Array("GET /status HTTP/1.0\r\n\r\n".utf8), path: server.path)
         return client
       }
       client.cancel()

@@ -133,31 +133,32 @@ import Testing
     }
   }
 
-  @Test func aStalledBodyDelaysTheStopNoLongerThanTheIdleTimeout() async throws {
+  @Test(.timeLimit(.minutes(5)))
+  func aStalledBodyDelaysTheStopNoLongerThanTheIdleTimeout() async throws {
     try await TemporaryDirectory.with { directory in
-      let clock = ContinuousClock()
       let path = "\(directory)/weft.sock"
       let half = "POST /attachments HTTP/1.1\r\nHost: weft\r\nContent-Length: 44\r\n\r\n{"
-      try await Self.stopping(at: path, whileSaying: half, clock)
+      try await Self.stopping(at: path, whileSaying: half)
     }
   }
 
   /// The connection outlives the server, so that only the server can end it.
-  private static func stopping(
-    at path: String, whileSaying text: String, _ clock: ContinuousClock
-  ) async throws {
-    let (stopped, announce) = AsyncStream<Void>.makeStream()
-    let start = clock.now
-    async let served: Void = RunningServer.run(at: path, idleTimeout: .seconds(1)) { server in
+  private static func stopping(at path: String, whileSaying text: String) async throws {
+    let (stopped, announceStop) = AsyncStream<Void>.makeStream()
+    let (sent, announceSent) = AsyncStream<Void>.makeStream()
+    defer { announceStop.finish() }
+    try await RunningServer.run(
+      at: path, idleTimeout: .seconds(1), shutdown: ShutdownDeadline(gracePeriod: .seconds(600))
+    ) { server in
       Task {
-        try? await holding(1, of: path, saying: text) { for await _ in stopped { break } }
+        try? await holding(1, of: path, saying: text) {
+          announceSent.finish()
+          for await _ in stopped {}
+        }
       }
-      try await Task.sleep(for: .milliseconds(300))
+      for await _ in sent {}
       _ = try await server.sendQuery { try $0.call(API.status) }
     }
-    try await served
-    announce.finish()
-    #expect(clock.now - start < .seconds(60), "started a stop that a silent client held up")
   }
 
   /// Holds `count` connections open during `body`. Recursive because arrays cannot store

@@ -158,12 +158,11 @@ import Testing
 
   @Test func unansweredFramesAreBoundedAndExpire() throws {
     let bench = try bench(.sealedVXLAN)
+    bench.bridge.worker.simulateTime(nanoseconds: 0)
     for _ in 0..<200 { _ = try bench.pass([frame(from: 1, to: 77)]) }
-    #expect(try bench.bridge.account.held <= 128)
-    for _ in 0..<300 where try bench.bridge.account.held > 0 {
-      Thread.sleep(forTimeInterval: 0.1)
-      #expect(try bench.pass([]).isEmpty)
-    }
+    #expect(try (1...128).contains(bench.bridge.account.held))
+    bench.bridge.worker.simulateTime(nanoseconds: 3_000_000_000)
+    #expect(try bench.pass([]).isEmpty)
     #expect(try bench.bridge.account.dropped(.nobodyToFloodTo) == 200)
     try bench.check()
   }

@@ -61,12 +61,10 @@ extension LoadedPrograms {
         let watches = try [true, false].map { isKernel in
           let capture = try CaptureBuffers.ofAllFrames(program, isForKernel: isKernel)
           capture.choose((4...7).map { behind(port: $0) })
+          // Flow tables infer the client differently during their first 2 s.
           return FlowAndCaptureSinks(
-            flows: try FlowTable(isForKernel: isKernel, seed: 1), capture: capture)
+            flows: try FlowTable(isForKernel: isKernel, seed: 1, at: 0), capture: capture)
         }
-        // Flow tables infer the client differently during their first 2 s, and these two differ in
-        // age.
-        Thread.sleep(forTimeInterval: 2.1)
         try bench.fastPath.watch(watches[0])
         bench.worker.watch(watches[1])
         var (capturedCount, countedCount) = (0, 0)

@@ -43,7 +43,9 @@ extension LoadedPrograms {
         // The flooders' shares return to the pool although they send nothing more.
         let backlogs = PuntBacklogs(bench.programs.backlogs.words)
         for marks in queued.values { backlogs.recordConsumed(try #require(marks.last)) }
-        Thread.sleep(forTimeInterval: 0.02)
+        // The pool is recounted at most once per tick.
+        let tick = coarseTime()
+        while coarseTime() == tick { sched_yield() }
         #expect(try flood(bench, from: 5, count: 1000).count == 1000)
       }
     }

@@ -31,7 +31,7 @@ extension KernelTests {
           try netlink.removeManagedNeighbour(target, on: link.index)
           let pair = try netlink.createVethPair(VethOptions(name: "new", peerName: "wen"))
           try netlink.deleteLink(pair.index)
-          usleep(50_000)
+          // The kernel queues its notifications before it acknowledges a request.
           return try monitor.drain() + monitor.drain()
         }
         var seen: Set<String> = []

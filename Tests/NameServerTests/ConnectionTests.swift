@@ -11,8 +11,10 @@ import Testing
 @Suite struct ConnectionTests {
   @Test func queriesNeedNotWaitForAnswers() throws {
     let station = try ServerFixture(servers: [200])
+    let firstAnswer = DispatchSemaphore(value: 0)
+    defer { firstAnswer.signal() }
     let other = try MockServer(at: station.place(200)) { query, _ in
-      usleep(30_000)
+      firstAnswer.wait()
       return [MockServer.answer(query).bytes()]
     }
     let socket = try TestSocket(.tcp)
@@ -35,6 +37,7 @@ import Testing
       stream.append(piece)
       while let message = try stream.next() {
         identifiers.append(try DNSMessage(message).identifier)
+        firstAnswer.signal()
       }
     }
     #expect(identifiers.sorted() == Array(0...300) && identifiers.first != 0)
@@ -109,9 +112,9 @@ import Testing
       }
     }
     try station.wait("load") { station.server.counts.upstream.asked > 100 }
-    let start = ContinuousClock.now
+    // The clock stands still, so a stop that waited for the open queries would never end.
     station.server.stop()
-    #expect(ContinuousClock.now - start < .seconds(2))
+    #expect(station.server.counts.upstream.unanswered == 0)
     for transport in DNSTransport.allCases {
       let socket = try TestSocket(transport)
       // A child process spawned by another test briefly inherits the sockets.

@@ -19,9 +19,20 @@ import Testing
     { query, _ in [MockServer.answer(query, first: first).bytes()] }
   }
 
+  /// Lets each query time out.
+  private static func silent(_ clock: ManualClock) -> MockServer.Behaviour {
+    { _, _ in
+      clock.advance(by: ServerFixture.timeout)
+      return []
+    }
+  }
+
   @Test func otherNamesAreAskedOfTheServersOfTheFile() throws {
     let station = try ServerFixture(servers: [200])
-    let other = try Self.server(station, 200, Self.honest(9))
+    let other = try Self.server(station, 200) { [clock = station.clock] query, _ in
+      clock.advance(by: .milliseconds(1))
+      return [MockServer.answer(query, first: 9).bytes()]
+    }
     for transport in DNSTransport.allCases {
       let answer = try station.sendQuery("www.example.org", over: transport)
       #expect(answer.addresses == [address("192.0.2.9")])
@@ -40,14 +51,13 @@ import Testing
 
   @Test func serverThatIsSlowOrFailsIsFollowedByTheNext() throws {
     let station = try ServerFixture(servers: [200, 201])
-    let slow = try Self.server(station, 200) { query, _ in
-      usleep(600_000)
-      return [MockServer.answer(query, first: 1).bytes()]
+    let slow = try Self.server(station, 200, Self.silent(station.clock))
+    let deadline = station.clock.now + ServerFixture.timeout
+    let next = try Self.server(station, 201) { [clock = station.clock] query, _ in
+      // A query that comes before the timeout gets another address.
+      [MockServer.answer(query, first: clock.now < deadline ? 1 : 2).bytes()]
     }
-    let next = try Self.server(station, 201, Self.honest(2))
-    let start = ContinuousClock.now
     #expect(try station.sendQuery("www.example.org").addresses == [address("192.0.2.2")])
-    #expect(ContinuousClock.now - start >= .milliseconds(150))
     // The slow server is now tried last.
     #expect(try station.sendQuery("www.example.com").addresses == [address("192.0.2.2")])
     #expect(slow.heard.count == 1 && next.heard.count == 2)
@@ -55,7 +65,6 @@ import Testing
       [MockServer.answer(query, count: 0, code: .serverFailure).bytes()]
     }
     try station.replaceServers([202, 201])
-    usleep(60_000)
     #expect(try station.sendQuery("www.example.net").addresses == [address("192.0.2.2")])
     #expect(failing.heard.count == 1 && station.server.counts.upstream.failures == 1)
   }
@@ -73,7 +82,8 @@ import Testing
   }
 
   @Test func truncatedAnswersAreAskedAgainByTCP() throws {
-    let station = try ServerFixture(servers: [200])
+    // The event loop times a TCP exchange by its own clock.
+    let station = try ServerFixture(servers: [200]) { $0.timeout = .seconds(60) }
     let other = try Self.server(station, 200) { query, transport in
       [MockServer.answer(query, count: 100).bytes(sizeMax: transport == .udp ? 512 : 65_535)]
     }
@@ -85,12 +95,11 @@ import Testing
   }
 
   @Test func clientHearsThatNobodyAnswers() throws {
-    let station = try ServerFixture(servers: [200]) { $0.timeout = .milliseconds(40) }
-    let silent = try Self.server(station, 200) { _, _ in [] }
+    let station = try ServerFixture(servers: [200])
+    let silent = try Self.server(station, 200, Self.silent(station.clock))
     #expect(try station.sendQuery("www.example.org").code == .serverFailure)
     #expect(silent.heard.count == 4 && station.server.counts.upstream.unanswered == 1)
     try station.replaceServers([1])
-    usleep(60_000)
     // The server never uses its own address as an upstream.
     #expect(try station.sendQuery("www.example.org").code == .serverFailure)
     #expect(station.server.counts.upstream.refused == 1)
@@ -113,7 +122,6 @@ import Testing
     }
     for index in [200, 201, 200] {
       try station.replaceServers([index])
-      usleep(60_000)
       let answer = try station.sendQuery("www.example.org")
       #expect(answer.addresses == [address("192.0.2.\(index)")])
       let told = station.notes.last { if case .servers = $0 { true } else { false } }
@@ -122,7 +130,7 @@ import Testing
     #expect(servers.map(\.heard.count) == [2, 1])
     try station.removeFile()
     for _ in 0..<2 {
-      usleep(60_000)
+      station.clock.advance(by: .milliseconds(60))
       #expect(try station.sendQuery("www.example.org").addresses == [address("192.0.2.200")])
     }
     #expect(station.notes.count { if case .resolverFile = $0 { true } else { false } } == 1)

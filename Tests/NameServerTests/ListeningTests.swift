@@ -59,7 +59,7 @@ import Testing
       let outcome = Result { try ListeningTests.answersWhileAddressComesAndGoes() }
       result.withLock { $0 = outcome }
     }
-    for _ in 0..<1000 where result.withLock({ $0 == nil }) { usleep(5000) }
+    for _ in 0..<60_000 where result.withLock({ $0 == nil }) { usleep(5000) }
     let answers = try #require(result.withLock { $0 }, "no result in time").get()
     #expect(answers == [false, true, false, true])
   }

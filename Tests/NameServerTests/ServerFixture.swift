@@ -22,10 +22,23 @@ func table(_ names: KeyValuePairs<String, String>) throws -> NameTable {
   return registry.table
 }
 
+/// A clock that moves only when a test advances it.
+final class ManualClock: Sendable {
+  private let time = Mutex(Duration.seconds(1000))
+
+  var now: Duration { time.withLock { $0 } }
+
+  func advance(by duration: Duration) { time.withLock { $0 += duration } }
+}
+
 /// A `NameServer` with its own loopback /24, port and resolv.conf.
 ///
 /// Upstream servers use the same port on other addresses of that subnet.
 final class ServerFixture: Sendable {
+  /// The timeout of an upstream attempt, by `clock`.
+  static let timeout = Duration.milliseconds(40)
+
+  let clock: ManualClock
   let port: UInt16
   let server: NameServer
   private let base: UInt32
@@ -52,7 +65,10 @@ final class ServerFixture: Sendable {
     var options = NameServer.Options(resolverFile: file)
     options.port = port
     options.upstreamPort = port
-    options.timeout = .milliseconds(150)
+    options.timeout = ServerFixture.timeout
+    let clock = ManualClock()
+    self.clock = clock
+    options.clock = { clock.now }
     options.retryInterval = .milliseconds(100)
     configure(&options)
     let box = Box()
@@ -88,17 +104,18 @@ final class ServerFixture: Sendable {
   }
 
   func wait(_ what: String, until condition: () -> Bool) throws {
-    for _ in 0..<1000 {
+    for _ in 0..<12_000 {
       if condition() { return }
       usleep(5000)
     }
-    throw TestFailure("waited 5 s in vain: \(what); notes: \(notes)")
+    throw TestFailure("waited a minute in vain: \(what); notes: \(notes)")
   }
 
-  /// Replaces resolv.conf atomically, by renaming a new file.
+  /// Replaces resolv.conf atomically, by renaming a new file, and lets its next check fall due.
   func replaceServers(_ servers: [Int]) throws {
     try ServerFixture.write(servers.map(local), to: file + ".new")
     try replace(file, by: file + ".new")
+    clock.advance(by: .milliseconds(60))
   }
 
   func removeFile() throws { try FileManager.default.removeItem(atPath: file) }

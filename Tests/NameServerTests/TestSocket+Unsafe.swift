@@ -19,7 +19,7 @@ struct TestFailure: Error, CustomStringConvertible {
 final class TestSocket: Sendable {
   let descriptor: Int32
 
-  init(_ transport: DNSTransport, timeout: Int = 3000) throws {
+  init(_ transport: DNSTransport, timeout: Int = 60_000) throws {
     let kind = transport == .udp ? SOCK_DGRAM : SOCK_STREAM
     descriptor = socket(AF_INET, Int32(kind.rawValue | SOCK_CLOEXEC.rawValue), 0)
     guard descriptor >= 0 else { throw TestFailure.errno("socket") }

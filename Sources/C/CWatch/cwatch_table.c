@@ -27,7 +27,7 @@ uint64_t cwatch_time(void) {
   return now.tv_sec * SECOND + now.tv_nsec;
 }
 
-struct cwatch_table* cwatch_table_open(bool is_for_kernel, uint64_t seed) {
+struct cwatch_table* cwatch_table_open(bool is_for_kernel, uint64_t seed, uint64_t now) {
   struct cwatch_table* table = calloc(1, sizeof *table);
   if (!table)
     return NULL;
@@ -49,7 +49,7 @@ struct cwatch_table* cwatch_table_open(bool is_for_kernel, uint64_t seed) {
   }
   table->head = (struct cwatch_head*)&table->buckets[CWATCH_BUCKET_COUNT];
   table->head->seed = seed;
-  table->head->settled = cwatch_time() + 2 * SECOND;
+  table->head->settled = now + 2 * SECOND;
   return table;
 }
 

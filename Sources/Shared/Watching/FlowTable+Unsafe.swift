@@ -15,8 +15,8 @@ public final class FlowTable: Sendable {
 
   /// Creates an empty table, shared with BPF programs if `isForKernel`. `seed` prevents hash
   /// flooding.
-  public init(isForKernel: Bool, seed: UInt64) throws(MemoryError) {
-    address = unsafe UInt(bitPattern: cwatch_table_open(isForKernel, seed))
+  public init(isForKernel: Bool, seed: UInt64, at now: UInt64 = FlowTable.now) throws(MemoryError) {
+    address = unsafe UInt(bitPattern: cwatch_table_open(isForKernel, seed, now))
     guard address != 0 else { throw MemoryError(call: "creating the flow table", number: errno) }
   }
 

@@ -20,7 +20,7 @@ uint64_t cwatch_time(void);
 struct cwatch_table;
 
 /// Creates a flow table, as a BPF map if `is_for_kernel`. `seed` keys the hash.
-struct cwatch_table* cwatch_table_open(bool is_for_kernel, uint64_t seed);
+struct cwatch_table* cwatch_table_open(bool is_for_kernel, uint64_t seed, uint64_t now);
 void cwatch_table_close(struct cwatch_table* table);
 /// Returns the BPF map's descriptor, or -1 for a user-space table.
 int cwatch_table_descriptor(const struct cwatch_table* table);

@@ -29,7 +29,7 @@ extension OutputStage {
       io.counters.add(-1, .held)
       io.drop(unresolved.removeFirst().frame, .nobodyToFloodTo)
     }
-    let deadline: UInt64 = cintrinsics_ticks() &+ UnresolvedFrames.timeoutTicks
+    let deadline: UInt64 = (simulatedTicks ?? cintrinsics_ticks()) &+ UnresolvedFrames.timeoutTicks
     unresolved.append(.init(frame: copy, origin: ingress.origin, deadline: deadline))
     io.counters.add(1, .held)
     sendQuery(
@@ -74,7 +74,7 @@ extension OutputStage {
   /// Sends the queued frames whose destinations have been learned, and drops the expired frames.
   @inline(never)
   mutating func sendResolved(_ io: inout StageResources, snapshot: ForwardingSnapshot) {
-    let now: UInt64 = cintrinsics_ticks()
+    let now: UInt64 = simulatedTicks ?? cintrinsics_ticks()
     guard unresolved.isDue(in: snapshot.generation, at: now) else { return }
     io.counters.begin()
     for _ in 0..<unresolved.count {

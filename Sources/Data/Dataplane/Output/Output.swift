@@ -56,7 +56,7 @@ struct OutputStage: ~Copyable {
   private var encrypt: EncryptStage
   private var packer: SleevePacker
   private let loops: FloodLoopDetector
-  /// Replaces the CPU timestamp counter in flood loop detection; nil to use the real one.
+  /// Replaces the CPU timestamp counter for flood loops and unresolved frames; nil in weftd.
   var simulatedTicks: UInt64?
   var endToEnd: EndToEndStage
   var unresolved = UnresolvedFrames()

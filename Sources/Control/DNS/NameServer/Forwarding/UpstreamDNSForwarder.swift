@@ -52,7 +52,7 @@ final class UpstreamDNSForwarder {
   var own: Set<IPv4Address> = [] {
     didSet {
       guard own != oldValue else { return }
-      inspect(at: NIODeadline.time)
+      inspect(at: options.clock())
       chooseServers()
     }
   }
@@ -98,7 +98,7 @@ final class UpstreamDNSForwarder {
       case .query(let query, let client):
         sendQuery(query, for: .datagrams(client), from: client.remote.address)
       case .answer(let answer, let server, let port):
-        perform(questions.handle(answer.span, from: server, to: port, at: NIODeadline.time))
+        perform(questions.handle(answer.span, from: server, to: port, at: options.clock()))
       }
     }
     finish()
@@ -136,7 +136,7 @@ final class UpstreamDNSForwarder {
   private func forward(_ asker: PendingQuery) {
     guard !isClosed else { return }
     let (query, source): (ForwardedQuery, IPv4Address) = (asker.query, asker.source)
-    let now = NIODeadline.time
+    let now: Duration = options.clock()
     inspect(at: now)
     renewPorts(at: now)
     tables.refresh()
@@ -166,7 +166,7 @@ final class UpstreamDNSForwarder {
         guard !ports.send(bytes, to: server, from: port) else { continue }
         // Treat a send failure as SERVFAIL, to avoid waiting for the timeout.
         let failure: [UInt8] = [bytes[0], bytes[1], 0x80, 0x02] + [UInt8](repeating: 0, count: 8)
-        perform(questions.handle(failure.span, from: server, to: port, at: NIODeadline.time))
+        perform(questions.handle(failure.span, from: server, to: port, at: options.clock()))
       case .quotaExceeded(let source): quotaLog.add(source, .questions)
       case .answer(let bytes, let asker, let code, let server, let time):
         if server != nil { counters.count(latency: time) }
@@ -225,9 +225,10 @@ final class UpstreamDNSForwarder {
   private func finish() {
     // Deadlines are added in ascending order, so one timer suffices.
     guard retryTimer == nil, !isClosed, let deadline = questions.deadline else { return }
-    retryTimer = loop.assumeIsolated().scheduleTask(deadline: .at(deadline)) { [self] in
+    let delay = TimeAmount(max(.zero, deadline - options.clock()))
+    retryTimer = loop.assumeIsolated().scheduleTask(in: delay) { [self] in
       retryTimer = nil
-      perform(questions.timePassed(at: NIODeadline.time))
+      perform(questions.timePassed(at: options.clock()))
       finish()
     }
   }
@@ -253,7 +254,7 @@ final class UpstreamDNSForwarder {
     let found = named.map { (name: $0, address: UpstreamAddress($0, port: options.upstreamPort)) }
     let servers = found.filter { $0.address != nil }.map(\.name)
     questions.servers = found.compactMap(\.address)
-    lastInterfaceLookup = named.contains(where: \.isLinkLocal) ? NIODeadline.time : nil
+    lastInterfaceLookup = named.contains(where: \.isLinkLocal) ? options.clock() : nil
     if servers != reportedServers {
       reportedServers = servers
       onEvent(.servers(servers))

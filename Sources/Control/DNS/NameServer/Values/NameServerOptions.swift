@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import Inet
+internal import NIOCore
 
 extension NameServer {
   /// The DNS server's ports, limits and timeouts.
-  public struct Options: Sendable, Equatable {
+  public struct Options: Sendable {
     /// The path of the `resolv.conf` that lists upstream servers. Changes apply immediately.
     public var resolverFile: String
     public var port: UInt16 = 53
@@ -26,6 +27,8 @@ extension NameServer {
     public var idleTime = Duration.seconds(10)
     /// The delay before retrying a failed bind.
     public var retryInterval = Duration.seconds(5)
+    /// The monotonic clock by which upstream queries time out and `resolverFile` is checked.
+    package var clock: @Sendable () -> Duration = { NIODeadline.time }
 
     public init(resolverFile: String = "/etc/resolv.conf") { self.resolverFile = resolverFile }
   }

@@ -13,9 +13,4 @@ extension Inet.SocketAddress {
 extension NIODeadline {
   /// The current monotonic time, as a duration since boot.
   static var time: Duration { .nanoseconds(Int64(clamping: now().uptimeNanoseconds)) }
-
-  /// Converts a value of `time` to a deadline.
-  static func at(_ time: Duration) -> NIODeadline {
-    .uptimeNanoseconds(UInt64(max(0, time / .nanoseconds(1))))
-  }
 }
