@@ -168,7 +168,7 @@ nft_refusals() {
     function amount(unit) { return match($0, "[0-9]+" unit) ? substr($0, RSTART) + 0 : 0 }
     BEGIN { RS = "[,{}\n]" }
     $1 == "set" { set = $2 }
-    set ~ /^refused_/ && split($0, halves, " expires ") == 2 {
+    set ~ /^(refused_|isolated_attempts)/ && split($0, halves, " expires ") == 2 {
       gsub(/[ \t]/, "", halves[1])
       $0 = halves[2] " "
       print halves[1], 60000 * amount("m[^s]") + 1000 * amount("s") + amount("ms")
@@ -228,8 +228,7 @@ show_drops() {
 } 2>/dev/null
 
 # keep_logs NAME: copies the logs, but no other files, as those may be keys. Shows the drops.
-keep_logs() (
-  set +e
+keep_logs() {
   local folder=${WEFT_LOGS:-$top/.build/logs} name file
   mkdir -p "$folder" && folder=$(mktemp -d "$folder/$1.XXXX") || return 0
   for file in "$scratch"/*.log; do
@@ -242,8 +241,7 @@ keep_logs() (
   done
   echo "the logs are in $folder"
   show_drops | tee "$folder/drops.txt"
-  return 0
-)
+}
 
 # show_logs STATUS: explains a failure, but not an interrupt. For an EXIT trap, while hosts run.
 show_logs() {
@@ -254,7 +252,7 @@ show_logs() {
   fi
   {
     echo "the seed is $WEFT_SEED; repeat with:$(repeating_command)"
-    keep_logs "${script##*/}"
+    keep_logs "${script##*/}" || true
     { tail -n 20 "$scratch"/*.log || true; more_logs || true; } 2>/dev/null | cut -c -300
   } | redact >&"${console-2}"
 }
