@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import TestSupport
 
 /// The programs of this package, as they were built with the tests.
 enum BuiltProgram {
   /// Returns the path of a binary next to the test bundle.
-  static func path(_ name: String) -> String {
-    URL(fileURLWithPath: CommandLine.arguments[0]).deletingLastPathComponent()
-      .appendingPathComponent(name).path
-  }
+  static func path(_ name: String) -> String { "\(buildDirectory)/\(name)" }
 
   /// Runs a built binary and returns its standard output.
   static func output(of name: String, _ arguments: [String]) async throws -> Data {

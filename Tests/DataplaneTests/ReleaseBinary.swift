@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import TestSupport
 
 /// Inspects the release build of weftd with nm and objdump.
 final class ReleaseBinary {
@@ -14,14 +15,12 @@ final class ReleaseBinary {
   private var listings: [UInt64: String] = [:]
 
   init() throws {
-    let package = URL(filePath: #filePath).deletingLastPathComponent()
-      .deletingLastPathComponent().deletingLastPathComponent()
     let named = ProcessInfo.processInfo.environment["WEFT_RELEASE_BINARY"]
-    path = named ?? package.appending(path: ".build/release/weftd").path
+    path = named ?? "\(buildDirectory)/weftd"
     guard FileManager.default.isReadableFile(atPath: path) else {
       throw Missing(
-        description: "there is no release binary at \(path); build it with make build, or name"
-          + " one in WEFT_RELEASE_BINARY")
+        description: "there is no release binary at \(path); build it with .ci/swift build, or"
+          + " name one in WEFT_RELEASE_BINARY")
     }
     symbols = try ReleaseBinary.symbols(of: path)
   }

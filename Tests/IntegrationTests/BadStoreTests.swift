@@ -65,13 +65,15 @@ extension RealHosts {
         try host.start()
       }
 
-      /// Expects `answer` from the server. "silence" (a timeout) must occur on the first attempt.
+      /// Expects `answer` from the server. "silence" is a counted refusal of the first attempt.
       func expect(_ answer: String, _ client: TestContainer, _ server: TestContainer) throws {
         let target = "tcp \(server.address) 80"
         guard answer == "silence" else {
           return try TestServers.expect(answer, client.namespace, target)
         }
-        #expect(try TestServers.sendQuery(client.namespace, target, timeout: 0.3) == [answer: 1])
+        try host.expectDrop("policyRefused") {
+          try TestServers.sendQuery(client.namespace, target, timeout: 0.3) == [answer: 1]
+        }
       }
 
       func expectPolicies() throws {

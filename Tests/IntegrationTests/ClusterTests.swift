@@ -50,17 +50,17 @@ extension RealHosts {
       let cut = try scene.talk.start("stream \(db) 80 1 2", in: two)
       try scene.b.apply(policy: "db", toDatabase)
       for kind in ["tcp", "udp"] {
-        try TestServers.expect("silence", two, "\(kind) \(db) 80")
-        try TestServers.expect("silence", web, "\(kind) \(db) 81")
+        try TestServers.expectRefusal(by: scene.a, two, "\(kind) \(db) 80")
+        try TestServers.expectRefusal(by: scene.a, web, "\(kind) \(db) 81")
         try TestServers.expect("db", web, "\(kind) \(db) 80")
         try TestServers.expect("two", scene.db.namespace, "\(kind) \(scene.two.address) 80")
       }
-      try TestServers.expect("silence", scene.one.namespace, "tcp \(db) 80")
+      try TestServers.expectRefusal(by: scene.a, scene.one.namespace, "tcp \(db) 80")
       try scene.a.order("label one app=web")
       #expect(try TestServers.sendQuery(scene.one.namespace, "tcp \(db) 80") == ["db": 1])
       try scene.a.order("expose")
       try TestServers.expect("db", scene.a.namespace, "tcp \(db) 81")
-      try TestServers.expect("silence", scene.b.namespace, "tcp \(db) 81")
+      try TestServers.expectRefusal(by: scene.a, scene.b.namespace, "tcp \(db) 81")
       #expect(try scene.b.order("policy test web db 80/udp").contains("default/db ingress[0]"))
       #expect(try scene.a.sendQuery(words("policy test two db 80")).status == 2)
       #expect(try scene.a.statusText().contains("Policies: 1, restricting 1"))
@@ -69,7 +69,7 @@ extension RealHosts {
         policy: "out",
         "podSelector: {matchSubnets: [\(scene.web.address)/32]}, policyTypes: [Egress],"
           + " egress: [{to: [{ipBlock: {cidr: \(db)/32}}]}]")
-      try TestServers.expect("silence", web, "udp \(scene.two.address) 80")
+      try TestServers.expectRefusal(by: scene.b, web, "udp \(scene.two.address) 80")
       try TestServers.expect("db", web, "tcp db 80")
       try cut.expect("silence")
       try TestServers.expectProgress(kept)
@@ -107,6 +107,7 @@ extension RealHosts {
         for end in ends { end.send(SIGUSR1) }
         try ends[0].expect("heard")
         try ends[1].expect("silence")
+        try eventually("the refusal is counted") { try host.status().dropped("policyRefused") > 0 }
       }
     }
 
@@ -166,12 +167,11 @@ extension RealHosts {
         try host.start()
         try TestServers.expect("far pod", pod.namespace, "tcp 10.96.0.1 8", count: 20)
         // External source addresses are preserved, so the pod's policy applies to them.
-        for (block, answer, count) in [("192.0.2.3/32", "pod", 9), ("192.0.2.4/32", "silence", 1)] {
-          try host.apply(policy: "in", "ingress: [{from: [{ipBlock: {cidr: \(block)}}]}]")
-          for target in ["tcp 192.0.2.1 88", "tcp 10.97.0.1 8"] {
-            try TestServers.expect(answer, outside, target, count: count)
-          }
-        }
+        let targets = ["tcp 192.0.2.1 88", "tcp 10.97.0.1 8"]
+        try host.apply(policy: "in", "ingress: [{from: [{ipBlock: {cidr: 192.0.2.3/32}}]}]")
+        for target in targets { try TestServers.expect("pod", outside, target, count: 9) }
+        try host.apply(policy: "in", "ingress: [{from: [{ipBlock: {cidr: 192.0.2.4/32}}]}]")
+        for target in targets { try TestServers.expectRefusal(by: host, outside, target) }
         withExtendedLifetime(talk) {}
       }
     }

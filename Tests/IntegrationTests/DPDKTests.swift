@@ -132,7 +132,7 @@ extension RealHosts {
           try a.status().dropped("piecesMissing") == 1
         }
         try guest.stack.namespace.ip("link set tap0 address 02:00:00:00:0b:ad")
-        _ = try guest.stack.reaches(near, packetOf: 100, tries: 1)
+        _ = try guest.stack.reaches(near, packetOf: 100)
         #expect(try a.status().dropped("macSpoofed") > 0)
         try guest.stack.namespace.ip("link set tap0 address 02:00:00:00:00:13")
 
@@ -253,7 +253,7 @@ extension RealHosts {
         // Boundary lengths at which a frame needs a different offset in its chunk, or another
         // chunk.
         for length in [2560, 2561, 2820, 3520, 3776, 3777, 8950] {
-          #expect(try one.reaches(two, packetOf: length, tries: 1), "\(length)")
+          #expect(try one.reaches(two, packetOf: length), "\(length)")
         }
         #expect(try a.statusText().contains("zero-copy"))
       }

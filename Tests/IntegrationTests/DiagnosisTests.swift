@@ -109,7 +109,7 @@ extension RealHosts {
       try a.order("service export out --port 8003 open:80")
       try a.order("service import in --port 8004 192.0.2.3:80")
       try TestServers.expect("open", outside, "tcp 192.0.2.1 8003")
-      try TestServers.expect("silence", clients[0].namespace, "tcp \(targets[2].address) 80")
+      try TestServers.expectRefusal(by: b, clients[0].namespace, "tcp \(targets[2].address) 80")
       targets += [("plain", targets[0].address, 82), ("host1", gateway, 80), ("in", gateway, 8004)]
       targets += ["192.0.2.3", "10.32.9.9", "198.51.100.2"].map { ($0, $0, 80) }
       targets += [80, 8001, 8002, 8003, 8005].map { ("192.0.2.1", "192.0.2.1", $0) }

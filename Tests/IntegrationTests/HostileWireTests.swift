@@ -8,7 +8,6 @@ import Testing
 extension RealHosts {
   /// Sends malformed frames through real veth pairs to container and underlay ports.
   @Suite struct HostileWireTests {
-
     private var frameCount: Int {
       ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1" ? 100_000 : 1000
     }

@@ -7,7 +7,7 @@ import Testing
 extension RealHosts {
   /// GSO and GRO for container traffic forwarded by the workers.
   @Suite struct LargeSegmentTests {
-    /// Sends 20 datagrams as one GSO packet (UDP_SEGMENT) until all of them come back unchanged.
+    /// Sends 20 datagrams as one GSO packet (UDP_SEGMENT) and expects them back unchanged.
     private static let script = """
       import random, socket, sys
       random.seed(\(testSeed()))
@@ -18,20 +18,16 @@ extension RealHosts {
           line.bind(place)
           print("ready", flush=True)
           while True: line.sendto(*line.recvfrom(65535))
-      for attempt in range(1, 12):
-          line = socket.socket(family, socket.SOCK_DGRAM)
-          line.settimeout(0.2 * attempt)
-          line.connect(place)
-          parts = [random.randbytes(size) for _ in range(19)] + [random.randbytes(333)]
-          try:
-              if role == "train":
-                  line.sendmsg(parts, [(socket.SOL_UDP, 103, size.to_bytes(2, sys.byteorder))])
-              else:
-                  for part in parts: line.send(part)
-              sys.exit(sorted(line.recv(65535) for _ in parts) != sorted(parts))
-          except OSError as error:
-              print(error)
-      sys.exit(1)
+      line = socket.socket(family, socket.SOCK_DGRAM)
+      line.settimeout(0.5 if role == "probe" else 30)
+      line.connect(place)
+      parts = [random.randbytes(size) for _ in range(19)] + [random.randbytes(333)]
+      if role == "probe": del parts[1:]
+      if role == "train":
+          line.sendmsg(parts, [(socket.SOL_UDP, 103, size.to_bytes(2, sys.byteorder))])
+      else:
+          for part in parts: line.send(part)
+      sys.exit(sorted(line.recv(65535) for _ in parts) != sorted(parts))
       """
 
     /// Configuring a non-AES sleeve cipher selects ESP.
@@ -117,6 +113,10 @@ extension RealHosts {
         let server = try far.namespace.start(["python3", "-c", Self.script, "echo", address, "0"])
         defer { server.stop() }
         try server.expect("ready")
+        try eventually("both ends know the path MTU") {
+          let probe = ["python3", "-c", Self.script, "probe", address, "\(size)"]
+          return try attempt(one.namespace.command(probe)).status == 0
+        }
         try one.namespace.run(["python3", "-c", Self.script, datagrams, address, "\(size)"])
       }
       #expect(try far.count(of: "TcpInCsumErrors") == 0)

@@ -101,14 +101,14 @@ extension RealHosts {
 
         // The port is isolated because its address was allocated automatically.
         try user.namespace.ip("link set inner address 02:00:00:00:0b:ad")
-        #expect(try user.isUnanswered(by: web) && a.status().dropped("macSpoofed") > 0)
+        try a.expectDrop("macSpoofed") { try user.isUnanswered(by: web) }
         try user.namespace.ip("link set inner address \(port.mac)")
         try a.apply(
           policy: "fw",
           "podSelector: {matchLabels: {a: b}}, ingress: [{from: [{podSelector: {matchLabels:"
             + " {app: web}}}]}]")
         try web.pingEventually(user)
-        #expect(try near.isUnanswered(by: user))
+        try a.expectDrop("policyRefused") { try near.isUnanswered(by: user) }
 
         // Kill and restart the client, then weftd, which must keep its state.
         for isDaemon in [false, true] {
@@ -121,7 +121,8 @@ extension RealHosts {
           client = try a.startDPDK(vdev, in: user.namespace, bridgedTo: "outer")
           try web.pingEventually(user)
         }
-        #expect(try near.isUnanswered(by: user) && a.order("dns-lookup fw") == port.address)
+        try a.expectDrop("policyRefused") { try near.isUnanswered(by: user) }
+        #expect(try a.order("dns-lookup fw") == port.address)
 
         // Our socket must not keep the container's namespace alive.
         client.stop(with: SIGKILL)

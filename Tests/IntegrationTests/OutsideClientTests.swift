@@ -46,12 +46,11 @@ extension RealHosts {
           "add table ip others; add chain ip others in { type nat hook prerouting priority -100; };"
             + " add rule ip others in tcp dport { \(ports) } dnat to \(pod.address):80",
         ])
-        for (block, answer) in [("192.0.2.4/32", "silence"), ("192.0.2.3/32", "pod")] {
-          try host.apply(policy: "in", "ingress: [{from: [{ipBlock: {cidr: \(block)}}]}]")
-          for target in ["192.0.2.1 89", "192.0.2.1 90", "\(pod.address) 80"] {
-            try TestServers.expect(answer, outside, "tcp \(target)")
-          }
-        }
+        let targets = ["tcp 192.0.2.1 89", "tcp 192.0.2.1 90", "tcp \(pod.address) 80"]
+        try host.apply(policy: "in", "ingress: [{from: [{ipBlock: {cidr: 192.0.2.4/32}}]}]")
+        for target in targets { try TestServers.expectRefusal(by: host, outside, target) }
+        try host.apply(policy: "in", "ingress: [{from: [{ipBlock: {cidr: 192.0.2.3/32}}]}]")
+        for target in targets { try TestServers.expect("pod", outside, target) }
         // The node is always allowed, including traffic that it masquerades.
         try host.apply(policy: "in", "policyTypes: [Ingress]")
         try TestServers.expect("pod", host.namespace, "tcp \(pod.address) 80")

@@ -76,7 +76,9 @@ extension RealHosts {
         let policy = "src 192.0.2.1 dst 192.0.2.2 proto udp sport 4789 dir out"
         try host.namespace.ip("xfrm policy add \(policy) action block")
         try host.waitForSocket(at: 4789, isTunnel: false)
-        #expect(try !pair.0.reaches(pair.1, packetOf: 100, tries: 1))
+        #expect(try !pair.0.reaches(pair.1, packetOf: 100))
+        let counters = try host.namespace.run("grep XfrmOutPolBlock /proc/net/xfrm_stat")
+        #expect(counters.split(whereSeparator: \.isWhitespace).last != "0")
         try host.namespace.ip("xfrm policy flush")
         try host.waitForSocket(at: 4789, isTunnel: true)
         host.kill()

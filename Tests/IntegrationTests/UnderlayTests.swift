@@ -68,9 +68,7 @@ extension RealHosts {
         try expectProblem(bed.a, "MTU of 1400 leaves 1350 bytes for containers, which have 1450")
         try one.pingEventually(other)
         #expect(try one.reaches(other, packetOf: 1350))
-        let before = try bed.a.status().dropped("tooLongForUnderlay")
-        #expect(try !one.reaches(other, packetOf: 1351, tries: 1))
-        #expect(try bed.a.status().dropped("tooLongForUnderlay") > before)
+        try bed.a.expectDrop("tooLongForUnderlay") { try !one.reaches(other, packetOf: 1351) }
 
         for mtu in [1500, 1600] {
           for host in [bed.a, bed.b] {

@@ -6,5 +6,11 @@
 // - `FrameBuilder`: valid frames, built independently of the production code.
 // - `EthernetWriter`, `IPv4Writer`, `UDPWriter`: modify individual header fields.
 
+/// The directory of the test bundle, which also holds the programs of the same build.
+public let buildDirectory: String = {
+  let bundle = CommandLine.arguments[0]
+  return bundle.lastIndex(of: "/").map { String(bundle[..<$0]) } ?? "."
+}()
+
 /// The usual eight seeds of a parameterised test.
 public let fixedSeeds: [UInt64] = testSeeds()

@@ -38,7 +38,6 @@ final class AttackTestbed {
   private static let descriptorsMax = 64
   private static let logLinesMax = 150
 
-
   /// The attacked host, which `other` has dialled.
   let host: TestHost
   let other: TestHost

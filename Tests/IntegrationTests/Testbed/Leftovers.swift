@@ -34,6 +34,8 @@ enum Leftovers {
     list.withLock { _ = $0.namespaces.insert(namespace) }
   }
 
+  static var namespaces: [String] { list.withLock { $0.namespaces.sorted() } }
+
   static func forget(namespace: String) {
     list.withLock { _ = $0.namespaces.remove(namespace) }
   }

@@ -15,6 +15,7 @@ final class RunningProcess {
   private var ending: Int32?
   private let outputFile: URL
   private let errorFile: URL
+  private let keepsErrorFile: Bool
   let line: String
 
   /// Starts a command, searching `PATH` for the executable.
@@ -23,7 +24,9 @@ final class RunningProcess {
     let number = Self.count.add(1, ordering: .relaxed).newValue
     let directory = try Leftovers.scratch()
     outputFile = directory.appendingPathComponent("\(number).output")
-    errorFile = directory.appendingPathComponent("\(number).errors")
+    let log = try FailureReport.logFile(of: words, number: number)
+    keepsErrorFile = log != nil
+    errorFile = log ?? directory.appendingPathComponent("\(number).errors")
     let files = try [outputFile, errorFile].map { file in
       let flags = O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC
       let descriptor = unsafe open(file.path, flags, 0o644)
@@ -39,7 +42,8 @@ final class RunningProcess {
 
   deinit {
     stop(with: SIGKILL)
-    for file in [outputFile, errorFile] { try? FileManager.default.removeItem(at: file) }
+    try? FileManager.default.removeItem(at: outputFile)
+    if !keepsErrorFile { try? FileManager.default.removeItem(at: errorFile) }
   }
 
   private static let environment: [String: String] = {

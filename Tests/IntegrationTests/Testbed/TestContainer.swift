@@ -70,9 +70,9 @@ final class TestContainer {
     try namespace.run("ping -n -q -c 1 -i 0.1 -w 40 \(other.address)", limit: .seconds(60))
   }
 
-  /// Whether any of `tries` pings with DF set and an IP packet length of `length` gets a reply.
-  func reaches(_ other: TestContainer, packetOf length: Int, tries: Int = 3) throws -> Bool {
-    let line = "ping -n -q -c \(tries) -i 0.2 -W 4 -M do -s \(length - 28) \(other.address)"
+  /// Whether one ping with DF set and an IP packet length of `length` gets a reply.
+  func reaches(_ other: TestContainer, packetOf length: Int) throws -> Bool {
+    let line = "ping -n -q -c 1 -W 4 -M do -s \(length - 28) \(other.address)"
     return try attempt(namespace.command(words(line))).status == 0
   }
 

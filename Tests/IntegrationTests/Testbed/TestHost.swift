@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import TestSupport
 
 /// One host with its own weftd, config file and socket.
 final class TestHost {
@@ -238,13 +239,11 @@ enum Programs {
     .deletingLastPathComponent()
 
   private static func path(_ name: String) throws -> String {
-    let directory = ProcessInfo.processInfo.environment["WEFT_BIN_DIR"].map(
-      URL.init(fileURLWithPath:))
-    let file = (directory ?? root.appendingPathComponent(".build/release"))
-      .appendingPathComponent(name)
+    let directory = ProcessInfo.processInfo.environment["WEFT_BIN_DIR"] ?? buildDirectory
+    let file = URL(fileURLWithPath: directory).appendingPathComponent(name)
     guard FileManager.default.isExecutableFile(atPath: file.path) else {
       throw TestbedError(
-        "there is no \(file.path): build it with `swift build -c release --product \(name)`, "
+        "there is no \(file.path): build it with `.ci/swift build`, "
           + "or set WEFT_BIN_DIR to the folder that has it")
     }
     return file.path

@@ -83,7 +83,7 @@ final class TestServers {
     return lines.split(separator: "\n").reduce(into: [:]) { $0[String($1), default: 0] += 1 }
   }
 
-  /// Retries until the set of replies equals the space-separated `answers`.
+  /// Polls until the set of replies equals the space-separated `answers`.
   static func expect(
     _ answers: String, _ client: TestNamespace, _ target: String, count: Int = 1
   ) throws {
@@ -98,9 +98,25 @@ final class TestServers {
       throw TestbedError("\(error); it answers \(last)")
     }
   }
+
+  /// Polls until a query gets no reply and `host` counts a refusal by a policy meanwhile.
+  static func expectRefusal(by host: TestHost, _ client: TestNamespace, _ target: String) throws {
+    try eventually("host \(host.place.name) refuses \(target)", within: .seconds(30)) {
+      let before = try host.status().dropped("policyRefused")
+      return try sendQuery(client, target, timeout: 0.15) == ["silence": 1]
+        && host.status().dropped("policyRefused") > before
+    }
+  }
 }
 
 extension TestHost {
+  /// Calls `isUnanswered` once, and throws unless it holds and the host counts a drop for `reason`.
+  func expectDrop(_ reason: String, _ isUnanswered: () throws -> Bool) throws {
+    let before = try status().dropped(reason)
+    guard try isUnanswered() else { throw TestbedError("an answer came instead of \(reason)") }
+    try eventually("host \(place.name) counts \(reason)") { try status().dropped(reason) > before }
+  }
+
   /// Runs a `weft` command and returns its output. Throws if it fails.
   @discardableResult
   func order(_ line: String) throws -> String {
