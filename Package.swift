@@ -95,8 +95,20 @@ let notOptimised: Set<String> = [
   "weft", "weft-cni", "weftd",
 ]
 
-/// The optimisation level in a release build. Relative to `-O`, `-Osize` compiles in three quarters
-/// of the time and `-Onone` in one quarter.
+/// The modules that keep their level in the quick build: the data plane, and the protocols that
+/// simulations run for longer than the optimiser takes.
+let optimisedInQuickBuild: Set<String> =
+  optimisedForSpeed.subtracting(["NameServer"]).union(["Gob", "IPAM", "Mesh"])
+
+/// Keeps a target at `level` in the quick build, for which `.ci/swift` passes `-Onone` to all
+/// targets. Only the frontend's own options override that.
+func keeping(_ level: String) -> [SwiftSetting] {
+  guard part == .whole, Context.environment["WEFT_BUILD"] == "quick" else { return [] }
+  let flags: [String] = ["-Xfrontend", level, "-Xfrontend", "-enable-default-cmo"]
+  return [.unsafeFlags(flags, .when(configuration: .release))]
+}
+
+/// The module's optimisation level (docs/internals/decisions/040-optimisation-levels.md).
 func optimisation(of module: String) -> [SwiftSetting] {
   let level: [String] =
     if optimisedForSpeed.contains(module) {
@@ -107,13 +119,17 @@ func optimisation(of module: String) -> [SwiftSetting] {
       ["-Osize"]
     }
   return [.unsafeFlags(level, .when(configuration: .release))]
+    + (optimisedInQuickBuild.contains(module) ? keeping(level.first ?? "-O") : [])
 }
 
 /// For modules that tests keep busy for minutes: optimised in debug builds too, with assertions,
 /// unless `WEFT_HASTY` is set.
-let quick: [SwiftSetting] =
+let busyInTests: [SwiftSetting] =
   part == .threads || Context.environment["WEFT_HASTY"] != nil
   ? [] : [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
+
+/// For test code that takes longer to run than to compile.
+let optimised: [SwiftSetting] = busyInTests + keeping("-O")
 
 /// Disables runtime exclusivity checks on the hot path.
 ///
@@ -283,36 +299,36 @@ let lowerLayers: [Target] = [
   shim("CCiphers", linking: cipherLibraries),
 
   // Layer 1: types and tables shared by both planes.
-  module("Inet", settings: quick),
+  module("Inet", settings: busyInTests),
   module("Posix"),
-  module("Wire", ["Inet"], settings: quick),
-  module("Tables", ["CIntrinsics", "CLinux"], settings: quick),
-  module("Telemetry", ["CIntrinsics"], settings: quick),
-  module("Forwarding", ["CIntrinsics", "Inet", "Tables", "Wire"], settings: quick),
-  module("Watching", ["CWatch", "Forwarding", "Inet", "Tables"], settings: quick),
+  module("Wire", ["Inet"], settings: busyInTests),
+  module("Tables", ["CIntrinsics", "CLinux"], settings: busyInTests),
+  module("Telemetry", ["CIntrinsics"], settings: busyInTests),
+  module("Forwarding", ["CIntrinsics", "Inet", "Tables", "Wire"], settings: busyInTests),
+  module("Watching", ["CWatch", "Forwarding", "Inet", "Tables"], settings: busyInTests),
 
   // Keys and encryption, for both planes.
-  module("Sealing", ["CCiphers", "CIntrinsics", "CSodium", "Tables"], settings: quick),
+  module("Sealing", ["CCiphers", "CIntrinsics", "CSodium", "Tables"], settings: busyInTests),
 
   // Layer 2: pure protocol state machines, and AF_XDP sockets.
-  module("Gob", settings: quick),
-  module("IPAM", ["Gob", "Inet"], settings: quick),
-  module("DNS", ["Gob", "Inet"], settings: quick),
-  module("Nftables", ["Inet"], settings: quick),
-  module("Membership", ["Inet", "Sealing"], settings: quick),
-  module("Mesh", ["Gob", "Inet", "Sealing", "Telemetry", "Wire"], settings: quick),
+  module("Gob", settings: busyInTests),
+  module("IPAM", ["Gob", "Inet"], settings: busyInTests),
+  module("DNS", ["Gob", "Inet"], settings: busyInTests),
+  module("Nftables", ["Inet"], settings: busyInTests),
+  module("Membership", ["Inet", "Sealing"], settings: busyInTests),
+  module("Mesh", ["Gob", "Inet", "Sealing", "Telemetry", "Wire"], settings: busyInTests),
   module(
     "XDP", ["CIntrinsics", "CPrograms", "CXDP", "Forwarding", "Inet", "Tables"],
     settings: []),
 
   // Layer 3: routing and the data plane.
-  module("Routing", ["Forwarding", "Inet", "Tables", "Wire"], settings: quick),
+  module("Routing", ["Forwarding", "Inet", "Tables", "Wire"], settings: busyInTests),
   module(
     "Dataplane",
     [
       "CDPDK", "CIntrinsics", "CLinux", "CWatch", "CXDP", "Forwarding", "Inet", "Sealing", "Tables",
       "Telemetry", "Watching", "Wire", "XDP",
-    ], settings: quick + noAccessChecks),
+    ], settings: busyInTests + noAccessChecks),
 
   // Hosts in network namespaces, for pktbench and the tests.
   module("Laboratory", ["CLinux"]),
@@ -330,7 +346,8 @@ let upperLayers: [Target] = [
     ["CLinux", "Inet", "Mesh", "Posix", "Telemetry", "Wire", nioCore, nioPosix, logging]),
   module("HealthChecks", ["APICore", "HTTPServer", "Inet", nioCore, nioPosix, nioHTTP1, logging]),
   module(
-    "NameServer", ["CLinux", "DNS", "DNSAPI", "Inet", "Posix", nioCore, nioPosix], settings: quick),
+    "NameServer", ["CLinux", "DNS", "DNSAPI", "Inet", "Posix", nioCore, nioPosix],
+    settings: busyInTests),
   module("HTTP", ["Posix"]),
   module("HTTPServer", ["APICore", nioCore, nioPosix, nioHTTP1, logging] + indirect),
   module("APICore", ["Inet"]),
@@ -359,7 +376,7 @@ let upperLayers: [Target] = [
       "TOML", logging,
     ]),
   module("Tuning", ["HostAPI", "HostNetwork"]),
-  module("Store", ["CSQLite", "Inet", "Posix"], settings: quick),
+  module("Store", ["CSQLite", "Inet", "Posix"], settings: busyInTests),
   module(
     "Components",
     [
@@ -458,7 +475,7 @@ let upperLayers: [Target] = [
     [
       "APIClient", "APICore", "CLinux", "ContainerRuntimeAPI", "DNSAPI", "DockerClient", "HTTP",
       "HostAPI", "IPAMAPI", "Inet", "Policy", "Posix", "ServiceAPI",
-    ], settings: quick),
+    ], settings: busyInTests),
   module(
     "DockerPlugin",
     [
@@ -526,13 +543,13 @@ let upperLayers: [Target] = [
 let testSupport: [Target] = [
   .target(
     name: "TestSupport", dependencies: ["Inet", "Wire"], path: "Tests/TestSupport",
-    swiftSettings: common + quick),
+    swiftSettings: common + optimised),
   .target(
     name: "CaptureSupport", dependencies: ["Inet"], path: "Tests/CaptureSupport",
     swiftSettings: common + unoptimised),
   .target(
     name: "MeshTestSupport", dependencies: ["Inet", "Mesh"], path: "Tests/MeshTestSupport",
-    swiftSettings: common + quick),
+    swiftSettings: common + optimised),
   .target(name: "CAllocationCounter", path: "Tests/CAllocationCounter"),
   .target(
     name: "DataplaneTestSupport",
@@ -540,18 +557,18 @@ let testSupport: [Target] = [
       "CLinux", "Dataplane", "Forwarding", "Inet", "Routing", "Sealing", "Tables", "Telemetry",
       "TestSupport", "Watching",
     ],
-    path: "Tests/DataplaneTestSupport", swiftSettings: common + quick),
+    path: "Tests/DataplaneTestSupport", swiftSettings: common + optimised),
 ]
 
 let lowerTests: [Target] = [
   tests("InetTests", ["Inet"]),
-  tests("WireTests", ["Inet", "Wire"], settings: quick),
+  tests("WireTests", ["Inet", "Wire"], settings: optimised),
   tests("TablesTests", ["Tables"]),
   tests("TelemetryTests", ["Telemetry"]),
   tests("SealingTests", ["CCiphers", "CSodium", "CaptureSupport", "Inet", "Sealing"]),
   tests("GobTests", ["CaptureSupport", "Gob", "Inet"]),
-  tests("IPAMTests", ["CaptureSupport", "Gob", "IPAM", "Inet"], settings: quick),
-  tests("DNSTests", ["CaptureSupport", "DNS", "Gob", "Inet"], settings: quick),
+  tests("IPAMTests", ["CaptureSupport", "Gob", "IPAM", "Inet"], settings: optimised),
+  tests("DNSTests", ["CaptureSupport", "DNS", "Gob", "Inet"], settings: optimised),
   tests(
     "MeshTests",
     [
@@ -575,7 +592,7 @@ let lowerTests: [Target] = [
 ]
 
 let houseRules = Target.testTarget(
-  name: "TidyTests", swiftSettings: common + quick + [.unsafeFlags(smallIndex)])
+  name: "TidyTests", swiftSettings: common + optimised + [.unsafeFlags(smallIndex)])
 
 let upperTests: [Target] = [
   .target(
@@ -592,7 +609,7 @@ let upperTests: [Target] = [
       "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet",
       "Mesh", "MeshTestSupport", "Policy", "PolicyComponents", "Replication", "Routing", "Sealing",
       "ServiceAPI", "ServiceComponents", "Store", "Tables", "Telemetry", "Transport", logging,
-    ], settings: quick),
+    ], settings: optimised),
   tests(
     "TransportTests",
     [
@@ -700,7 +717,7 @@ let benchmarks: [Target] = [
       "CCounting", "Dataplane", "Forwarding", "Inet", "Routing", "Sealing", "Tables", "Telemetry",
       "Wire", "XDP",
     ],
-    path: "Benchmarks/Sources/microbenchmarks", swiftSettings: strict),
+    path: "Benchmarks/Sources/microbenchmarks", swiftSettings: strict + keeping("-O")),
 ]
 
 /// Returns `wanted` and its transitive dependencies. A test build compiles every declared target,

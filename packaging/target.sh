@@ -67,7 +67,17 @@ commit() {
   git -c safe.directory="$top" -C "$top" log -1 --no-show-signature --format="$1" 2>/dev/null || :
 }
 
-# What packages of the programs in a folder are called, as 0.5.0~git20261226130328.d86341fc.
+# refuse_quick_build FOLDER PRODUCT...
+refuse_quick_build() {
+  local product
+  for product in "${@:2}"; do
+    [[ $("${emulator[@]}" "$1/$product" --version 2>/dev/null) != *"quick build"* ]] ||
+      fail "$1/$product is a quick build, which is not for packages: unset WEFT_BIN_DIR, or run" \
+        "make build and set WEFT_BIN_DIR=.build/release"
+  done
+}
+
+# What packages of the programs in a folder are called, as 0.6.0~git20261226130328.d86341fc.
 #
 # It is taken from weftd, so it is true of programs that were built elsewhere. A later commit has a
 # higher one. A tag has the bare number, which dpkg and rpm sort after all versions with a tilde.

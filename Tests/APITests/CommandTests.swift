@@ -190,7 +190,7 @@ import Testing
   @Test func theVersionIsPrintedInEveryForm() async throws {
     for arguments in [["version"], ["--version"]] {
       let outcome = try await Self.run(arguments)
-      #expect(outcome.code == 0 && outcome.output == "weft \(Version.text)\n")
+      #expect(outcome.code == 0 && outcome.output == "weft \(Version.withBuildKind)\n")
     }
     let json = try await Self.run(["version", "--json"])
     #expect(json.output == "{\n  \"version\" : \"\(Version.text)\"\n}\n")

@@ -60,6 +60,15 @@ extension LiveScenarioTests {
     #expect(try filled(page) == page)
   }
 
+  @Test(arguments: [
+    ("0.6.0", true), ("0.6.0 (quick build)", false), ("0.6.0, weftd 0.6.0 (quick build)", false),
+  ])
+  func resultsOfAQuickBuildAreNotPublished(version: String, isPublished: Bool) throws {
+    var report = report
+    report.machine.weft = version
+    #expect(((try? report.checkIsPublishable(file: "a.json")) != nil) == isPublished)
+  }
+
   @Test func theWorstRatioOfAGroupComesFirst() throws {
     var report = report
     for (name, ratio) in [("apps.nginx", 3.0), ("apps.redis-1.busy", 1), ("apps.redis-50", 2)] {

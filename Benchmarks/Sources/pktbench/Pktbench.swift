@@ -53,7 +53,7 @@ struct Pktbench: ParsableCommand {
 
       \(ExitStatus.help)
       """,
-    version: Version.text,
+    version: Version.withBuildKind,
     subcommands: [
       AllCommand.self, DoctorCommand.self, CompareCommand.self, ReportCommand.self,
       SendCommand.self, SinkCommand.self, ReflectCommand.self,

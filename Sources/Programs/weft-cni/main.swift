@@ -12,7 +12,7 @@ import FoundationEssentials
 import Glibc
 
 if CommandLine.arguments.dropFirst() == ["--version"] {
-  print("weft-cni \(Version.text)")
+  print("weft-cni \(Version.withBuildKind)")
   exit(0)
 }
 let environment = ProcessInfo.processInfo.environment

@@ -33,7 +33,7 @@ enum Command {
       case ["ready"]: try checkReadiness(settings)
       case ["remove"]: try remove(settings)
       case ["rest"]: while true { SystemCalls.sleep(.seconds(3600)) }
-      case ["--version"]: print(Version.text)
+      case ["--version"]: print(Version.withBuildKind)
       case ["--help"], ["-h"]: print(usage)
       default:
         SystemCalls.logError(usage)

@@ -37,7 +37,7 @@ struct Weft: ParsableCommand {
 
       \(ExitCodeHelp.section())
       """,
-    version: "weft \(Version.text)",
+    version: "weft \(Version.withBuildKind)",
     groupedSubcommands: [
       CommandGroup(
         name: "Getting started",
@@ -123,7 +123,7 @@ struct VersionCommand: ParsableCommand {
   var json = false
 
   func run() throws {
-    print(json ? try JSONCoding.pretty(["version": Version.text]) : "weft \(Version.text)")
+    print(json ? try JSONCoding.pretty(["version": Version.text]) : "weft \(Version.withBuildKind)")
   }
 }
 

@@ -60,8 +60,8 @@ struct Weftd: ParsableCommand {
   /// The version, with the commit and its time if the build recorded them.
   private static var version: String {
     let commit: [UInt8] = (0...UInt8.max).map(ccommit_byte).prefix { $0 != 0 }
-    guard !commit.isEmpty else { return Version.text }
-    return "\(Version.text) (commit \(String(decoding: commit, as: UTF8.self)))"
+    guard !commit.isEmpty else { return Version.withBuildKind }
+    return "\(Version.withBuildKind) (commit \(String(decoding: commit, as: UTF8.self)))"
   }
 
   @Option(help: ArgumentHelp("Run with this configuration file.", valueName: "file"))

@@ -35,6 +35,7 @@ struct ReportCommand: ParsableCommand {
       let output = ReportOutput(json: nil, html: html)
       try output.check()
       let report = try BenchmarkReport(file: file)
+      if svg != nil || !markdown.isEmpty { try report.checkIsPublishable(file: file) }
       if html != nil || (svg == nil && markdown.isEmpty) { try output.write(report) }
       for path in markdown { try MarkdownTableUpdater(path: path).write(report) }
       guard let svg else { return }

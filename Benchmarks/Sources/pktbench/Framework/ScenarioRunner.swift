@@ -4,6 +4,7 @@ import ArgumentParser
 import Foundation
 import HostAPI
 import HostNetwork
+import Laboratory
 import Workloads
 
 /// Runs a benchmark command: checks prerequisites, handles signals, cleans up and writes results.
@@ -20,13 +21,23 @@ struct ScenarioRunner {
   ) throws {
     let description: ScenarioDescription = scenario.description
     try ScenarioRunner(name: description.name, needsRoot: description.needsRoot, results: results)
-      .run { run, report in report.measures = try scenario.measure(plan, in: run) }
+      .run(daemon: plan.streams?.program ?? plan.sharedMemory?.program) { run, report in
+        report.measures = try scenario.measure(plan, in: run)
+      }
   }
 
   /// Calls `measure` to fill a report, then writes it. Throws an `ExitCode` on failure.
-  func run(_ measure: (ScenarioRun, inout BenchmarkReport) throws -> Void) throws {
+  ///
+  /// - Parameter daemon: The path from `--weftd`, whose version then goes into the report too.
+  func run(
+    daemon: String? = nil, _ measure: (ScenarioRun, inout BenchmarkReport) throws -> Void
+  ) throws {
     try perform { run in
-      let report: BenchmarkReport = try measured(measure, in: run)
+      var report: BenchmarkReport = try measured(measure, in: run)
+      if let daemon {
+        let version: String = try Command.run([daemon, "--version"])
+        report.machine.weft += ", weftd " + version.trimmingCharacters(in: .newlines)
+      }
       try output.write(report)
       guard report.lost == 0 else {
         throw ScenarioError(

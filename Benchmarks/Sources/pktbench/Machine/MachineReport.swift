@@ -76,7 +76,7 @@ struct MachineLoadMonitor {
       loadAverage: .init(
         before: load, after: LoadAverage(read("/proc/loadavg")).oneMinute),
       steal: times.flatMap { earlier in now?.since(earlier).stolenShare } ?? 0,
-      seconds: (ContinuousClock.now - started) / .seconds(1), weft: Version.text)
+      seconds: (ContinuousClock.now - started) / .seconds(1), weft: Version.withBuildKind)
   }
 
   private static func times(_ read: (String) -> String) -> ProcessorTimes? {

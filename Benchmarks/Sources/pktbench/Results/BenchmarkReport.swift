@@ -29,6 +29,15 @@ struct BenchmarkReport: Codable, Equatable, Sendable {
   /// The total number of frames unaccounted for.
   var lost: Int { measures.reduce(0) { $0 &+ $1.lost } }
 
+  /// Throws for the results of a quick build, since a table or plot alone does not name its build.
+  func checkIsPublishable(file path: String) throws(ScenarioError) {
+    guard machine.weft.contains(Version.quickBuildSuffix) else { return }
+    throw ScenarioError(
+      .file,
+      "\(path) was measured with a quick build; --markdown and --svg accept only results of "
+        + "programs from make build or a package")
+  }
+
   /// Encodes the report as JSON with a trailing newline.
   func json() throws -> String { try JSONCoding.pretty(self) + "\n" }
 }
