@@ -10,8 +10,8 @@ FOLDER = public
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' Makefile
 
-build: ## install what is missing, build the programs
-	@.ci/run install build
+build: ## install what is missing, build the programs as they ship
+	@WEFT_BUILD=release .ci/run install:build build
 
 quick: ## linters, house rules and unit tests for what has changed
 	@.ci/run lint tidy changed
@@ -23,9 +23,10 @@ check: ## all that CI runs: make test and make demo
 	@.ci/run
 
 demo: ## two hosts with two containers each, on this machine
-	@.ci/run install demo
+	@.ci/run install:demo demo
 
 bench: build ## measure this machine: .build/bench.html and docs/reference/performance.md
+	@.ci/run install
 	@.build/release/pktbench all --full --seconds 0.3 --json .build/bench.json \
 		--html .build/bench.html
 	@.build/release/pktbench report .build/bench.json --svg docs/reference/performance.svg \
@@ -44,29 +45,31 @@ soak-parts: ## list the parts that make soak PARTS="..." takes, and which have p
 	@.ci/run soak list
 
 chaos: build ## random combinations of features, then injected faults, for 30 minutes each
-	@Tests/Clients/combinations
-	@Tests/Clients/chaos
+	@.ci/run install
+	@WEFT_BIN_DIR=.build/release Tests/Clients/combinations
+	@WEFT_BIN_DIR=.build/release Tests/Clients/chaos
 
 install: ## build and install below PREFIX (/usr/local), or into DESTDIR
-	@test -n "$$WEFT_BIN_DIR" || .ci/run install
+	@test -n "$$WEFT_BIN_DIR" || .ci/run install:packaging
 	@packaging/install
 
 uninstall: ## remove what make install has installed
 	@packaging/install --remove
 
 deb: ## packages for Debian and Ubuntu, in .build-package; WEFT_ARCH=arm64 for that
-	@test -n "$$WEFT_BIN_DIR" || .ci/run install
+	@test -n "$$WEFT_BIN_DIR" || .ci/run install:packaging
 	@packaging/deb
 
 rpm: ## the same for RHEL, Amazon Linux and their kin; needs rpmbuild
-	@test -n "$$WEFT_BIN_DIR" || .ci/run install
+	@test -n "$$WEFT_BIN_DIR" || .ci/run install:packaging
 	@packaging/rpm
 
 tarball: ## the same for any system, with a script that installs it
-	@test -n "$$WEFT_BIN_DIR" || .ci/run install
+	@test -n "$$WEFT_BIN_DIR" || .ci/run install:packaging
 	@packaging/tarball
 
 image: $(if $(WEFT_ARCH)$(WEFT_BIN_DIR),,build) ## the image for Kubernetes
+	@test -n "$$WEFT_BIN_DIR" || .ci/run install:packaging
 	@packaging/image
 
 manifests: ## render charts/weft into configs/kubernetes; needs helm

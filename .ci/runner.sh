@@ -23,25 +23,12 @@ export SWIFT_BACKTRACE=${SWIFT_BACKTRACE:-enable=no}
 
 # shellcheck source=.ci/compiler.sh
 source .ci/compiler.sh
+export WEFT_BIN_DIR=${WEFT_BIN_DIR:-$root/$build_folder/release}
+
+# Each step has a directory in here, WEFT_LOGS, which is kept if the step fails.
+logs=$root/.build/logs/$(date +%Y%m%d-%H%M%S)-$$
 
 # --- What steps are made of ----------------------------------------------------------------------
-
-is_debian_12() { grep -qsx VERSION_CODENAME=bookworm /etc/os-release; }
-
-# Docker's programs for tests, unpacked into .build: installed, Docker would change the host's
-# firewall.
-unpack_docker() {
-  local folder=.build/docker package wanted=(docker.io containerd runc)
-  if command -v dockerd >/dev/null || [[ -x $folder/usr/sbin/dockerd ]]; then return; fi
-  mkdir -p "$folder"
-  is_debian_12 || wanted+=(docker-cli)
-  if ! (cd "$folder" && apt-get -q download "${wanted[@]}"); then
-    echo "Docker's packages cannot be had; its tests are skipped"
-    return
-  fi
-  for package in "$folder"/*.deb; do dpkg-deb -x "$package" "$folder"; done
-  rm -f "$folder"/*.deb
-}
 
 # Runs one lane's tests; those of a name have a process of their own.
 lane() {
@@ -60,7 +47,7 @@ step_beside() {
   done
 }
 
-# The package manager locks .build, so the step compile waits here for the background build.
+# The package manager locks its directory, so the step compile waits here for the background build.
 build_compile() {
   .ci/swift build --build-tests
 }
@@ -101,11 +88,9 @@ fuzz() {
   if [[ $target == worker ]]; then length=4096; fi
   if [[ -e $dictionary ]]; then options=(-dict="$dictionary"); fi
   mkdir -p "$findings" "$learned"
-  # What CI tries follows from a seed, and from the seconds; a soak tries something else each time.
-  if [[ -z ${WEFT_SOAK-} ]]; then options+=(-seed=1); fi
   # Seconds to judge an input are for a busy machine; all take milliseconds.
-  SWIFT_DETERMINISTIC_HASHING=1 WEFT_FUZZ_TARGET=$target ASAN_OPTIONS=detect_leaks=0 \
-    .build-fuzz/release/Fuzzer \
+  WEFT_FUZZ_TARGET=$target ASAN_OPTIONS=detect_leaks=0 \
+    .build-fuzz/release/Fuzzer -seed="${WEFT_SEED:-1}" \
     -max_total_time="${WEFT_FUZZ_SECONDS:-$seconds}" -max_len="$length" -rss_limit_mb=1024 \
     -timeout=60 -print_final_stats=1 "${options[@]}" -artifact_prefix="$findings/$target-" \
     "$learned" "$corpus" >"$log" 2>&1 || status=$?
@@ -188,19 +173,19 @@ swift_test() {
   counted "$name" swift test --xunit-output "$scratch/$name.xml" "$@"
 }
 
-# Runs tests of .build by themselves: of the package manager only one can run at a time, and it
+# Runs the built tests by themselves: of the package manager only one can run at a time, and it
 # takes seconds to begin.
 built_tests() {
   local name=$1
   shift
-  NO_COLOR=1 counted "$name" "${bundle:-.build/release}/weftPackageTests.xctest" \
+  NO_COLOR=1 counted "$name" "${bundle:-$build_folder/release}/weftPackageTests.xctest" \
     --testing-library swift-testing --xunit-output "$scratch/$name-swift-testing.xml" "$@"
 }
 
 # Runs a command that tests something, shows its output and notes how many tests there were. A
 # failure shows in the numbers, so that later tests run all the same.
 counted() {
-  local name=$1 log=$scratch/$1.log status=0 shown tee counts
+  local name=$1 log=$WEFT_LOGS/$1.log status=0 shown tee counts
   shift
   # Not a plain pipe, which would wait for whoever inherited it and not only for the tests.
   exec {shown}> >(exec tee "$log")
@@ -232,7 +217,7 @@ no_failures() { awk '{ failed += $3 } END { exit failed > 0 }' "$step_counts"; }
 # counted_script NAME COMMAND...: a script is one test, which has passed only if its last line says
 # so and it has skipped no part (Tests/Clients/verdict.sh).
 counted_script() {
-  local name=$1 log=$step_counts.log counts="0 1 0"
+  local name=$1 log=$WEFT_LOGS/$1.stdout counts="0 1 0"
   if "${@:2}" | tee "$log"; then
     if grep -aq '^[a-z0-9-]*: SKIPPED' "$log"; then
       counts="0 0 1"
@@ -262,6 +247,8 @@ sum() {
 
 counts_of() { echo "$scratch/counts/$1.counts"; }
 
+logs_of() { echo "$logs/${1//[:,]/-}"; }
+
 # Starts the background builds for the given steps that are among `later_steps`.
 build_beside() {
   local step later=()
@@ -281,7 +268,7 @@ build_beside() {
 fingerprint() {
   {
     files | sort -z | xargs -0 sha1sum
-    env | grep '^WEFT_' | grep -v '^WEFT_CHECKPOINTS=' | sort || true
+    env | grep '^WEFT_' | grep -vE "^WEFT_(CHECKPOINTS|LOGS${drawn_seed:+|SEED})=" | sort || true
   } | sha1sum | cut -d ' ' -f 1
 }
 
@@ -303,6 +290,7 @@ was_skipped() { grep -qsx '[^ ]* 0 0 [1-9][0-9]*' "$(counts_of "$1")"; }
 # nothing else. The output of a step that runs beside others is shown when the step ends.
 start_step() {
   local step=$1
+  local -x WEFT_LOGS
   if has_passed "$step"; then
     echo "== $step: passed earlier on this tree"
     cp "$WEFT_CHECKPOINTS/$step" "$(counts_of "$step")"
@@ -310,6 +298,8 @@ start_step() {
   fi
   started[$step]=$SECONDS
   : >"$(counts_of "$step")"
+  WEFT_LOGS=$(logs_of "$step")
+  mkdir -p "$WEFT_LOGS"
   if ! is_shared "$step"; then echo "== $step"; fi
   if [[ -n $beside && $step =~ ^(sanitize|fuzz|speed|vm) ]]; then
     wait "$beside" || true
@@ -317,7 +307,7 @@ start_step() {
   fi
   set -m
   if is_shared "$step"; then
-    "$root/.ci/run" --step "$step" "$scratch" >"$scratch/$step.output" 2>&1 &
+    "$root/.ci/run" --step "$step" "$scratch" >"$WEFT_LOGS/output" 2>&1 &
   else
     "$root/.ci/run" --step "$step" "$scratch" &
   fi
@@ -327,13 +317,13 @@ start_step() {
 
 # end_step STEP STATUS
 end_step() {
-  local step=$1 seconds=$((SECONDS - ${started[$1]})) step_counts
-  step_counts=$(counts_of "$step")
-  if is_shared "$step"; then echo "== $step" && cat "$scratch/$step.output"; fi
+  local step=$1 seconds=$((SECONDS - ${started[$1]})) step_counts step_logs
+  step_counts=$(counts_of "$step") step_logs=$(logs_of "$step")
+  if is_shared "$step"; then echo "== $step" && cat "$step_logs/output"; fi
   if (($2 != 0)); then
     echo "== $step: failed after $seconds s" >&2
     failed_steps+=("$step")
-    if is_shared "$step"; then note_failures "$step" "$scratch/$step.output"; fi
+    if is_shared "$step"; then note_failures "$step" "$step_logs/output"; fi
     # A last line without a failure would look like success.
     if no_failures; then echo "$step 0 1 0" >>"$step_counts"; fi
   elif was_skipped "$step"; then
@@ -344,6 +334,8 @@ end_step() {
       cp "$step_counts" "$WEFT_CHECKPOINTS/$step"
     fi
   fi
+  if (($2 == 0)); then rm -rf "$step_logs"; fi
+  rmdir "$step_logs" "$logs" 2>/dev/null || true
 }
 
 # Waits until at most so many steps run.
@@ -384,8 +376,10 @@ clean_up() {
   done
   wait "${enders[@]}" || true
   for group in "${!running[@]}"; do
-    tail -v -n 200 "$scratch/${running[$group]}.output" 2>/dev/null || true
+    tail -v -n 200 "$(logs_of "${running[$group]}")/output" 2>/dev/null || true
+    rm -rf "$(logs_of "${running[$group]}")"
   done
+  rmdir "$logs" 2>/dev/null || true
   rm -rf "$scratch"
 }
 
@@ -397,6 +391,7 @@ help() {
 }
 
 # Prints the steps, with `clients` and `speed` replaced by their scripts. Fails for an unknown step.
+# The step compile, which ends the background build, moves before the lossless clients.
 expand_steps() {
   local step
   for step in "$@"; do
@@ -407,7 +402,12 @@ expand_steps() {
       return 2
     fi
     case $step in
-      clients) printf 'clients:%s\n' "${clients[@]}" ;;
+      clients)
+        printf 'clients:%s\n' "${clients[@]}"
+        if [[ " $* " == *" compile "* ]]; then echo compile; fi
+        printf 'clients:%s\n' "${lossless_clients[@]}"
+        ;;
+      compile) if [[ " $* " != *" clients "* ]]; then echo compile; fi ;;
       speed) printf 'speed:%s\n' "${benchmarks[@]}" ;;
       *) echo "$step" ;;
     esac
@@ -451,7 +451,10 @@ report() {
     if was_skipped "$step"; then skipped+=("$step"); fi
   done
   if ((${#skipped[@]} > 0)); then echo "== skipped, wholly or in part: ${skipped[*]}"; fi
-  if ((${#failed_steps[@]} > 0)); then echo "== failed: ${failed_steps[*]}" >&2; fi
+  if [[ -d $logs ]]; then echo "== logs: ${logs#"$root"/}" >&2; fi
+  if ((${#failed_steps[@]} > 0)); then
+    echo "== failed${WEFT_SEED:+ with WEFT_SEED=$WEFT_SEED}: ${failed_steps[*]}" >&2
+  fi
   counts=$(sum)
   if [[ -n $totals ]]; then echo "all $counts" >"$totals"; fi
   if [[ $counts != "0 0 0" && ! -v 'started[demo]' ]]; then spelled "$counts"; fi

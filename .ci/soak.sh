@@ -13,30 +13,35 @@ mixed_parts=(
   clients:{subnets,imports}:released
   clients:release
 )
-# The parts of CI's scripts that CI leaves out, and clients that are slow to set up.
+# The parts of CI's scripts that CI leaves out, and clients that are slow to set up. These run while
+# the sanitizers' tests and the fuzzer compile.
 slow_parts=(
-  clients:{newer-dockers,podman,chaos,how-to-containers,tester,vps-and-home}
+  clients:{newer-dockers,podman,how-to-containers,vps-and-home}
   'clients:bridge-parity:plain:2-12,labels:2-12' 'clients:subnets:restart,partition'
   'clients:docker:choices,policies,recipes,restarts,crowd,compose,swarm'
   'clients:articles:subnets,others,proxy,restarts,compose,settings,reset'
-  'clients:labels:names,page,restarts,crash' clients:observing:ports
+  'clients:labels:names,page,restarts,crash' 'clients:membership:open,files,clocks'
+  'clients:ipv6-underlay:narrower,drivers' 'clients:mistakes:udp,mtu'
+  clients:{names:compose,firewalls,resolvers,prometheus,page}
+  'clients:accidents:machines,ruleset,docker29' 'clients:imports:homes,compose,takeover'
+)
+# Likewise, but they count frames or requests, and therefore never run beside a compiler.
+lossless_parts=(
+  clients:{chaos,tester,observing:ports,keyed-mesh:encrypted,restarts:lease,drops,bench-page}
   'clients:compose:settings,application,restart,partition'
-  'clients:membership:open,files,clocks' 'clients:ipv6-underlay:narrower,drivers'
-  'clients:mistakes:udp,mtu' clients:{keyed-mesh:encrypted,restarts:lease,names:compose}
-  clients:{drops,firewalls,resolvers,prometheus,page,bench-page}
-  'clients:accidents:machines,ruleset,docker29' 'clients:published-ports:exports,sockets,changes'
-  'clients:imports:homes,compose,takeover'
+  'clients:published-ports:exports,sockets,changes'
   'clients:discovery:states,traefik,prometheus,podman,power'
   'clients:nat:renewal:session,renewal:direct,renewal:relayed'
   'clients:paths:cloud:advertise,policer,unnoticed:b,unnoticed:server,blackhole'
 )
 release_parts=(
-  "${mixed_parts[@]}" "${slow_parts[@]}" sanitize fuzz hostile test:pktbench
+  "${slow_parts[@]}" sanitize fuzz "${mixed_parts[@]}" "${lossless_parts[@]}" hostile test:pktbench
   vm:{default,nics,kernel:bullseye,firewall:bullseye} speed:launch:speed speed:accidents:floods
 )
 
 night_parts=(
-  format bpf "${clients[@]/#/clients:}" "${benchmarks[@]/#/speed:}"
+  format bpf "${clients[@]/#/clients:}" "${lossless_clients[@]/#/clients:}"
+  "${benchmarks[@]/#/speed:}"
   clients:{drops,firewalls,resolvers,prometheus,libmemif,runtimes,package,from-weave,bench-page}
   clients:{newer-dockers,podman,growth,chaos,combinations,page,how-to-containers}
   clients:{tester,vps-and-home,release}
@@ -63,6 +68,7 @@ run_soak_parts() {
     steps+=(release)
   fi
   mkdir -p "$WEFT_CHECKPOINTS"
+  echo "== WEFT_SEED=$WEFT_SEED"
   lines=$(expand_steps "${steps[@]}" "$@")
   run_steps "$lines" keep-going
 }
@@ -87,8 +93,10 @@ soak() {
     parts=("${night_parts[@]}")
   else
     export WEFT_CHAOS_MINUTES=${WEFT_CHAOS_MINUTES:-5} WEFT_FUZZ_SECONDS=${WEFT_FUZZ_SECONDS:-10}
-    # The packages are linked from this build instead of one of their own.
-    export WEFT_BIN_DIR=$root/.build/release
+  fi
+  if [[ -z ${WEFT_SEED-} ]]; then
+    drawn_seed=$((SRANDOM % 1000000000 + 1))
+    export WEFT_SEED=$drawn_seed
   fi
   export WEFT_EARLIER_WEFTD=${WEFT_EARLIER_WEFTD:-$last_release/weftd}
   export WEFT_RELEASED=${WEFT_RELEASED:-$last_release/weft.deb}

@@ -23,7 +23,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with: {persist-credentials: false}
-      - run: .ci/container .ci/run install format bpf
+      - run: .ci/container .ci/run install:lint format bpf
 
   build:
     runs-on: ubuntu-24.04
@@ -33,7 +33,7 @@ jobs:
         with: {persist-credentials: false}
       - run: .ci/container .ci/run install compile
       # An artifact by itself would lose modes and links.
-      - run: sudo tar --zstd -cf build.tar.zst .build
+      - run: sudo tar --zstd -cf build.tar.zst .build .build-quick
       - uses: actions/upload-artifact@v4
         with: {name: build, path: build.tar.zst, compression-level: 0, retention-days: 1}
 
@@ -62,3 +62,8 @@ jobs:
       - run: sudo tar -xf build.tar.zst && rm build.tar.zst
       - run: .ci/container .ci/run install build ${{ matrix.step }}
         env: {WEFT_PREBUILT: "1"}
+      - if: failure()
+        run: sudo tar --zstd -cf logs.tar.zst -C .build logs
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with: {name: "logs-${{ matrix.step }}", path: logs.tar.zst}

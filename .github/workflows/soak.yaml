@@ -25,9 +25,7 @@ jobs:
       - run: .ci/container make soak
         env: {WEFT_TRAEFIK: /weft/.build-tools/traefik}
       - if: failure()
+        run: sudo tar --zstd --ignore-failed-read -cf logs.tar.zst .build/logs .build-fuzz/findings
+      - if: failure()
         uses: actions/upload-artifact@v4
-        with:
-          name: fuzzer-findings
-          path: .build-fuzz/findings
-          include-hidden-files: true
-          if-no-files-found: ignore
+        with: {name: logs-soak, path: logs.tar.zst}

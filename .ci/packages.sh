@@ -1,0 +1,72 @@
+# SPDX-License-Identifier: Apache-2.0
+# shellcheck shell=bash disable=SC2034
+#
+# The Debian packages for each purpose: `.ci/run install:PURPOSE` installs PURPOSE_packages.
+
+is_debian_12() { grep -qsx VERSION_CODENAME=bookworm /etc/os-release; }
+
+# What weftd, weft and pktbench link.
+libraries=(libbpf-dev libmnl-dev libsodium-dev libsqlite3-dev libxdp-dev libyaml-dev)
+if [[ $(uname -m) == x86_64 ]]; then libraries+=(libipsec-mb-dev); fi
+
+demo_packages=(
+  "${libraries[@]}" busybox-static ethtool iperf3 iproute2 iptables iputils-ping jq
+  libdevmapper1.02.1 procps tcpdump
+)
+build_packages=("${libraries[@]}" gcc libcurl4-openssl-dev libdpdk-dev make pkg-config)
+# The image contains libpcap, which tcpdump brings under the name that each Debian has for it.
+packaging_packages=("${build_packages[@]}" binutils dpkg-dev jq python3 tcpdump)
+lint_packages=(clang-format flake8 libbpf-dev make node-typescript shellcheck)
+test_packages=(
+  "${demo_packages[@]}" "${packaging_packages[@]}" "${lint_packages[@]}"
+  bind9-dnsutils bpftool conntrack curl docker-compose dpdk-dev ipvsadm keepalived musl-tools
+  netcat-openbsd nftables python3-cryptography python3-dissononce python3-scapy
+  redis-tools socat strace tshark valgrind
+  "librte-net-af-xdp$(if is_debian_12; then echo 23; else echo 25; fi)"
+)
+release_packages=(
+  "${packaging_packages[@]}"
+  apt-utils binutils-aarch64-linux-gnu createrepo-c curl gnupg gpgv mkdocs mkdocs-material qemu-user
+  rpm rsync
+)
+soak_packages=(
+  "${test_packages[@]}" "${release_packages[@]}"
+  chromium dbus-daemon debootstrap dnf dnsperf e2fsprogs golang-go kmod knot-dnsutils ldnsutils
+  libc-ares-dev lintian nebula nginx-light pebble polkitd qemu-system-{arm,x86} redis-server
+  rpmlint systemd-container unbound wireguard-go wireguard-tools wrk
+)
+
+# install_packages PACKAGE...: those that are missing.
+install_packages() {
+  local package missing=() apt=(apt-get -o DPkg::Lock::Timeout=500 -q -y)
+  for package in $(printf '%s\n' "$@" | sort -u); do
+    [[ $(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null) == installed ]] ||
+      missing+=("$package")
+  done
+  if ((${#missing[@]} == 0)); then
+    echo "all packages are installed"
+    return
+  fi
+  if ((EUID != 0)); then
+    echo ".ci/run: run as root: apt-get install ${missing[*]}" >&2
+    return 1
+  fi
+  export DEBIAN_FRONTEND=noninteractive
+  "${apt[@]}" update
+  "${apt[@]}" install --no-install-recommends "${missing[@]}"
+}
+
+# Docker's programs for tests, unpacked into .build: installed, Docker would change the host's
+# firewall.
+unpack_docker() {
+  local folder=.build/docker package wanted=(docker.io containerd runc)
+  if command -v dockerd >/dev/null || [[ -x $folder/usr/sbin/dockerd ]]; then return; fi
+  mkdir -p "$folder"
+  is_debian_12 || wanted+=(docker-cli)
+  if ! (cd "$folder" && apt-get -q download "${wanted[@]}"); then
+    echo "Docker's packages cannot be had; its tests are skipped"
+    return
+  fi
+  for package in "$folder"/*.deb; do dpkg-deb -x "$package" "$folder"; done
+  rm -f "$folder"/*.deb
+}
