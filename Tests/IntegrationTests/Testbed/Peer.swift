@@ -60,31 +60,24 @@ enum Peer {
         answered, refused, silent = 0, 0, []
         for length in map(int, lengths):
             for flag in (3, 0):  # IP_PMTUDISC_PROBE, IP_PMTUDISC_DONT
-                for attempt in range(4):
-                    client = datagrams()
+                with datagrams() as client:
                     client.setsockopt(socket.IPPROTO_IP, 10, flag)  # IP_MTU_DISCOVER
                     client.setsockopt(socket.IPPROTO_IP, 11, 1)  # IP_RECVERR
-                    client.settimeout(0.3 * 2 ** attempt)
+                    client.settimeout(10)
                     client.connect((address, int(port)))
                     data = random.randbytes(length - 28)
                     wanted = b'%d %s' % (len(data), hashlib.sha256(data).digest()[:8])
                     try:
                         client.send(data)
-                        if client.recv(64) == wanted:
-                            answered += 1
-                            break
-                        sys.exit(f'{length} bytes came changed')
+                        if client.recv(64) != wanted:
+                            sys.exit(f'{length} bytes came changed')
+                        answered += 1
                     except TimeoutError:
-                        continue
+                        silent.append(f'{length}{" DF" if flag == 3 else ""}')
                     except OSError as error:
-                        if error.errno == 90 and flag == 3:  # EMSGSIZE
-                            refused += 1
-                            break
-                        raise
-                    finally:
-                        client.close()
-                else:
-                    silent.append(f'{length}{" DF" if flag == 3 else ""}')
+                        if error.errno != 90 or flag != 3:  # EMSGSIZE
+                            raise
+                        refused += 1
         print('result', answered, refused, ' '.join(silent))
 
     def listen(address, group, port, *texts):
