@@ -147,6 +147,13 @@ query_everything() {
     request POST /diagnosis '{"from":"10.32.7.2","to":"db","port":"80"}'
     request POST /captures '{"ports":["web"]}'
   fi
+  if has_command discovery; then
+    run_weft service import nas 192.0.2.7 --json
+    eventually prints '10\.' api GET /names/nas
+    eventually prints '"mtu":[0-9]+,"round_trip_ms"' api GET /status/paths
+    for path in /imports /discovery /status/paths; do request GET "$path"; done
+    request DELETE /imports/nas
+  fi
   kill "$pinger"
 }
 

@@ -111,7 +111,7 @@ expect_storage_opens() {
   eventually reply_arrives
   eventually has_state "$1/state.txt"
   eventually on web ping -c 1 -W 1 10.32.7.1
-  if on open ping -c 1 -W 0.5 10.32.7.1 >/dev/null; then fail "the stored policy does not hold"; fi
+  expect_drop 'frame_drops 1 policyRefused' on open ping -c 1 -W 0.2 10.32.7.1
   run_cni DEL ''
   if on pod ip link show eth0 &>/dev/null; then fail "weft-cni does not read its record"; fi
   stop_host 1
