@@ -14,7 +14,7 @@ build: ## install what is missing, build the programs as they ship
 	@WEFT_BUILD=release .ci/run install:build build
 
 quick: ## linters, house rules and unit tests for what has changed
-	@.ci/run lint tidy changed
+	@.ci/run install lint tidy changed
 
 test: ## linters and tests; the last line counts them
 	@.ci/run install format bpf build clients compile test bench
