@@ -149,7 +149,7 @@ forget_proxies() { unset {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY; }
 # --- Refusals ------------------------------------------------------------------------------------
 #
 # Silence may also be a slow machine or a broken probe, so a refusal is shown by a counter. COUNTER
-# is a command in one word, which prints lines of "NAME NUMBER": `frame_drops` or `nft_refusals`.
+# is a command in one word, which prints lines of "NAME NUMBER", such as 'policy_drops a'.
 
 # metrics_of HOST [SECONDS]
 metrics_of() {
@@ -160,6 +160,12 @@ metrics_of() {
 
 # frame_drops HOST REASON: the frames that its workers have dropped for this reason.
 frame_drops() { metrics_of "$1" | grep -F "weft_frames_dropped_total{reason=\"$2\"}"; }
+
+# policy_drops HOST: by rule. The reason policyRefused would also rise for frames of no connection.
+policy_drops() {
+  metrics_of "$1" | awk '/^weft_filter_refused_frames_total/ {
+    count = $NF; $NF = ""; gsub(/ /, "_"); print $0, count }'
+}
 
 # nft_refusals PREFIX...: what Weft's tables have refused in the namespace that a prefix like `on a`
 # enters. The number is the milliseconds until the set element expires, which each packet raises.
@@ -248,7 +254,8 @@ show_logs() {
   if (($1 == 0 || $1 == 130)); then return; fi
   # The trap inherits the redirections of a function that has called `fail`.
   if [[ -z $failure || ! /dev/fd/2 -ef /dev/fd/${console-2} ]]; then
-    redact <<<"${script##*/}: FAIL: ${failure:-exit code $1 of: $BASH_COMMAND}" >&"${console-2}"
+    : "${failure:=exit code $1 of $BASH_COMMAND; in ${FUNCNAME[*]:1}, lines ${BASH_LINENO[*]:1}}"
+    redact <<<"${script##*/}: FAIL: $failure" >&"${console-2}"
   fi
   {
     echo "the seed is $WEFT_SEED; repeat with:$(repeating_command)"

@@ -13,6 +13,11 @@ start_dockerd() {
   eventually on "$1" docker version
 }
 
+# in_container MACHINE CONTAINER COMMAND...: a program of the machine, in the container's network.
+in_container() {
+  on "$1" nsenter --net --target "$(on "$1" docker inspect -f '{{.State.Pid}}' "$2")" "${@:3}"
+}
+
 # Gives a machine's Docker the image `box`, of busybox.
 import_box() {
   if [[ ! -e $scratch/image.tar ]]; then

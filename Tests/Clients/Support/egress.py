@@ -100,7 +100,7 @@ def reach(*addresses):
             assert connection.recv(1) == b"x"
 
 
-def refused(port, *addresses):
+def reaches_any(port, *addresses):
     def connects(address):
         try:
             socket.create_connection((address, int(port)), 0.3).close()
@@ -109,7 +109,8 @@ def refused(port, *addresses):
         return address
 
     reached = list(filter(None, ThreadPoolExecutor(100).map(connects, addresses)))
-    assert not reached, f"reached {reached} at port {port}"
+    print(f"reached {reached} at port {port}")
+    sys.exit(not reached)
 
 
 def rotate(server, count):

@@ -192,7 +192,7 @@ cut_between() {
 mend_internet() { on internet nft flush chain inet lab faults; }
 
 # observed_path HOST HOST PING...: runs the ping command, and prints `direct` if its packets visit
-# no third site, else `relayed` or `none`.
+# no third site, else `relayed` or `none`. A caller that does not poll raises `ping_seconds`.
 observed_path() {
   local sites="{ site${site[$1]}, site${site[$2]} }" bytes
   on internet nft "flush chain inet lab detours
