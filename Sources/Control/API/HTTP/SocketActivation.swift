@@ -57,17 +57,20 @@ package struct SocketActivation: Sendable {
     return true
   }
 
+  /// Returns nil if another process has bound the path too, such as a dockerd started by hand. That
+  /// process has replaced the file, although the kernel still lists systemd's socket by its name.
   private static func listenerOfSystemd(at file: FileStatus) -> String? {
-    let held = Set<String>(descriptors(of: "1").compactMap { Files.linkTarget(of: $0) })
+    var bound: [String] = []
     for line in (Files.text("/proc/1/net/unix", limit: .max) ?? "").split(separator: "\n") {
-      // The last two columns are the inode and the path.
+      // The last columns are the state (01 is unconnected), the inode and the path.
       let columns: [Substring] = line.split(separator: " ", maxSplits: 7)
-      guard columns.count == 8, held.contains("socket:[\(columns[6])]"),
+      guard columns.count == 8, columns[5] == "01",
         (try? Files.status(of: String(columns[7])))?.identity == file.identity
       else { continue }
-      return "socket:[\(columns[6])]"
+      bound.append("socket:[\(columns[6])]")
     }
-    return nil
+    let held = Set<String>(descriptors(of: "1").compactMap { Files.linkTarget(of: $0) })
+    return bound.allSatisfy(held.contains) ? bound.first : nil
   }
 
   /// Returns all processes on a kernel without `CONFIG_PROC_CHILDREN`.
