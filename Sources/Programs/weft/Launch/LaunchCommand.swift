@@ -109,13 +109,13 @@ struct LaunchCommand: ParsableCommand {
       for line in move.lines { print(dryRun ? "# \(line)" : line) }
     }
     let isSet = !peers.isEmpty || !settings.isEmpty || password != nil || options.hasOtherChoices
-    if let old, !old.isPackageDefault, !isSet, !force {
+    let isRestored: Bool = InstalledHost(file: old).hasLostConfiguration
+    if let old, !old.isPackageDefault, old.isEdited || !isRestored, !isSet, !force {
       guard !dryRun else { return print(old.text, terminator: "") }
       return try start(old, draft: nil)
     }
     var all =
       settings + (try options.docker()) + mesh(peers, isEncrypted: password != nil, old: old)
-    let isRestored: Bool = InstalledHost(file: old).hasLostConfiguration
     all += options.firewall(after: isRestored ? nil : old)
     if options.interface == nil {
       let hosts = (resume ? old?.peers ?? [] : peers).map(\.host)

@@ -30,16 +30,17 @@ package enum LaunchFiles {
   package static let configuration: String = "/etc/weft/weft.toml"
   package static let password: String = "/etc/weft/launch.password"
   package static let heading: String = "# Written by 'weft launch'."
+  /// From `packaging/weft.toml`.
+  private static let packageHeading: String = "# The configuration of weftd;"
 
   /// Returns how the host was closed, given the text of a configuration that does not say.
   ///
-  /// Versions up to 0.5.0 wrote no record, so the saved password stands in for one. Beside a file
-  /// that `weft launch` wrote, it is only a leftover of their `--no-password`.
+  /// Versions up to 0.5.0 wrote no record, so the saved password stands in for one. Beside any file
+  /// but the package's, it may be only a leftover of their `--no-password`.
   package static func closedMesh(beside text: String?) -> ClosedMeshRecord? {
     if let record = ClosedMeshRecord.read() { return record }
-    guard text?.hasPrefix(heading) != true, FileManager.default.fileExists(atPath: password) else {
-      return nil
-    }
+    let isLost: Bool = text?.contains(packageHeading) ?? true
+    guard isLost, FileManager.default.fileExists(atPath: password) else { return nil }
     return ClosedMeshRecord(keysDirectory: nil, passwordFile: password)
   }
 }
