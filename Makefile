@@ -46,8 +46,8 @@ soak-parts: ## list the parts that make soak PARTS="..." takes, and which have p
 
 chaos: build ## random combinations of features, then injected faults, for 30 minutes each
 	@.ci/run install
-	@WEFT_BIN_DIR=.build/release Tests/Clients/combinations
-	@WEFT_BIN_DIR=.build/release Tests/Clients/chaos
+	@export WEFT_BIN_DIR=.build/release WEFT_SEED=$${WEFT_SEED:-$$(shuf -n 1 -i 1-1000000000)}; \
+		Tests/Clients/combinations && Tests/Clients/chaos
 
 install: ## build and install below PREFIX (/usr/local), or into DESTDIR
 	@test -n "$$WEFT_BIN_DIR" || .ci/run install:packaging

@@ -9,7 +9,7 @@
 # - `begin_machines`, then `make_machine`: a machine has its own network, mounts and processes, for
 #   programs that take a host for theirs, such as `weft launch`, Docker and a kubelet.
 #
-# Who reads this file is at the top of the checkout afterwards, with the programs of .build/release
+# Who reads this file is at the top of the checkout afterwards, with the programs of the last build
 # or WEFT_BIN_DIR in its PATH. WEFT_SEED decides all that it draws. If it fails, its hosts' logs
 # are kept in WEFT_LOGS, or else in .build/logs.
 
@@ -20,7 +20,7 @@ script=$(realpath "$0")
 script_arguments=("$@")
 top=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
 cd "$top" || exit
-programs=$(realpath -m "${WEFT_BIN_DIR:-.build/release}")
+programs=$(programs_folder)
 PATH=$programs:$PATH:/usr/sbin
 unset WEFT_SOCKET WEFT_PASSWORD WEAVE_PASSWORD WEAVE_HTTP_ADDR DOCKER_HOST DOCKER_CONTEXT
 

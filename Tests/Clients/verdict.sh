@@ -9,6 +9,14 @@ skipped_count=0
 too_slow=() # the measurements that missed their bars
 failure=    # the message of `fail`
 
+# Prints the directory of the programs to test: WEFT_BIN_DIR, or else the newer of the two builds.
+# The working directory is the top of the checkout.
+programs_folder() {
+  local newer=.build/release
+  if [[ .build-quick/release/weftd -nt $newer/weftd ]]; then newer=.build-quick/release; fi
+  realpath -m "${WEFT_BIN_DIR:-$newer}"
+}
+
 # A filter for all that a failure shows or keeps.
 redact() {
   LC_ALL=C sed -E 's/(weft-(token|root-key|host-key)-1-|SWMTKN-|#token=)[[:alnum:]_-]+/\1REDACTED/g'
@@ -49,8 +57,8 @@ include() {
 # bar DESCRIPTION FIGURE CONDITION: fails the script at its end, unless the figure meets a condition
 # like '<= 200'. Only for benchmarks, which have an idle machine.
 bar() {
-  [[ $("${WEFT_BIN_DIR:-.build/release}/weftd" --version) != *'quick build'* ]] ||
-    fail "a quick build cannot be measured: run make build, and unset WEFT_BIN_DIR"
+  [[ $("$(programs_folder)/weftd" --version) != *'quick build'* ]] ||
+    fail "a quick build cannot be measured: run make build, and set WEFT_BIN_DIR=.build/release"
   echo "$1: $2 (bar: $3)"
   jq -en "$2 $3" >/dev/null || too_slow+=("$1 is $2, not $3")
 }
