@@ -24,7 +24,7 @@ struct BugReportCollector {
   private static let hostCommands: KeyValuePairs<String, [String]> = [
     "system.txt": [
       "uname -a", "cat /etc/os-release", "lscpu", "cat /proc/loadavg /proc/meminfo",
-      "docker --version", "podman --version",
+      "docker \(DockerContext.offline) --version", "podman --version",
     ],
     "network.txt": [
       "ip -d -s address", "ip route show table all", "ip rule", "ip -6 rule", "ip neighbour",

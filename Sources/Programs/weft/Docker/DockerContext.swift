@@ -5,6 +5,9 @@ import ArgumentParser
 /// The Docker context that points the current user's docker client at the proxy.
 enum DockerContext {
   private static let name: String = "weft"
+  /// Without this flag, the client of Docker 20.10 pings the daemon for any command, which starts a
+  /// stopped one.
+  static let offline: String = "--host=unix:///dev/null"
 
   /// Creates or updates the context, and makes it the current one.
   static func select() throws {
@@ -12,13 +15,13 @@ enum DockerContext {
     guard let docker = ChildProgram("docker") else {
       throw LaunchFailure("there is no docker command in PATH: install Docker's client")
     }
-    let exists: Bool = try docker.run(["context", "inspect", name]).isSuccess
+    let exists: Bool = try docker.run([offline, "context", "inspect", name]).isSuccess
     let definition: [String] = [
       exists ? "update" : "create", name, "--description", "Docker through Weft's proxy",
       "--docker", "host=\(DockerProxyLauncher.address)",
     ]
     for words in [definition, ["use", name]] {
-      let (isSuccess, output) = try docker.run(["context"] + words)
+      let (isSuccess, output) = try docker.run([offline, "context"] + words)
       guard isSuccess else { throw LaunchFailure("docker context \(words[0]) failed: \(output)") }
     }
     print("docker now uses the context \(name). To undo: docker context use default")
