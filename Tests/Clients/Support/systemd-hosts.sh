@@ -178,12 +178,11 @@ cleanup() {
   trap '' INT TERM HUP
   set +e
   for name in $stream ${client-} ${server-}; do kill "$name" 2>/dev/null; done
+  for host in "${!first[@]}"; do
+    ((result == 0)) || on "$host" journalctl -qu weft -u docker >"$scratch/$host-journal.log" 2>&1
+  done
+  show_logs "$result"
   for host in "${!keeper[@]}"; do
-    if ((result == 1)); then
-      echo "-- the end of the console and of weftd's log on host $host:"
-      tail -n 5 "$scratch/$host.log" && echo
-      if [[ -n ${first[$host]-} ]]; then on "$host" journalctl -qu weft -n 20; fi
-    fi >&2
     for name in $(pgrep -P "${keeper[$host]}"); do kill -KILL "$name"; done
     kill "${keeper[$host]}" 2>/dev/null
   done
