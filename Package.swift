@@ -469,7 +469,7 @@ let upperLayers: [Target] = [
     ]),
   module(
     "Discovery", ["APICore", "ContainerRuntimeAPI", "HTTPServer", "Inet", "Queries", nioHTTP1]),
-  module("DockerClient", ["APICore", "HTTP"]),
+  module("DockerClient", ["APICore", "HTTP", "Posix"]),
   module(
     "DockerProxy",
     [

@@ -2,5 +2,4 @@
 
 // Blocking HTTP/1 for programs that have to start faster than SwiftNIO loads. `HTTPMessageHead` and
 // `HTTPBodyParser` find the boundaries of messages, for the Docker proxy and for `HTTPExchange`,
-// which sends one request over a `UnixConnection`. `SocketActivation` tells whether that would
-// start the server.
+// which sends one request over a `UnixConnection`.

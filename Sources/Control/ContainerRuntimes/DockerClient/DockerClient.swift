@@ -11,18 +11,23 @@ import HTTP
 package struct DockerClient: Sendable {
   package let socketPath: String
   private let timeout: Duration
-  private let mayStartDocker: Bool
+  private let isStopped: @Sendable (_ socketPath: String) -> Bool
 
-  /// `mayStartDocker` is for requests on behalf of a user's Docker client. Without it, a request
-  /// fails if systemd would start a stopped Docker for it.
+  /// Requests fail while `isStopped` holds: by default, while systemd would start Docker for them.
   package init(
-    socketPath: String, timeout: Duration = .seconds(120), mayStartDocker: Bool = false
+    socketPath: String, timeout: Duration = .seconds(120),
+    isStopped: @escaping @Sendable (_ socketPath: String) -> Bool = { path in
+      var activation = SocketActivation()
+      return activation.wouldStartService(at: path)
+    }
   ) {
-    (self.socketPath, self.timeout, self.mayStartDocker) = (socketPath, timeout, mayStartDocker)
+    (self.socketPath, self.timeout, self.isStopped) = (socketPath, timeout, isStopped)
   }
 
-  package var mayConnect: Bool {
-    mayStartDocker || !SocketActivation.wouldStartService(at: socketPath)
+  package var mayConnect: Bool { !isStopped(socketPath) }
+
+  package func with(timeout: Duration) -> DockerClient {
+    DockerClient(socketPath: socketPath, timeout: timeout, isStopped: isStopped)
   }
 
   /// Returns nil on status 404.

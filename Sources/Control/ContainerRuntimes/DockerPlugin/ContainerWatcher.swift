@@ -93,7 +93,7 @@ package actor ContainerWatcher {
     networks = driver.networks
     driverName = name
     resolver = DockerDNSSettingsSync(control, settings: settings, engineSocket: engineSocket)
-    engine = DockerClient(socketPath: engineSocket)
+    engine = DockerClient.forDaemon(socketPath: engineSocket)
     fixed = driver.fixed
     labels = DockerLabelReader(control, engine, settings: settings, saved: records.labels)
     replicas = ReplicaTracker(control)

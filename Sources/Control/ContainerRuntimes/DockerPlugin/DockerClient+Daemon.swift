@@ -10,6 +10,14 @@ import Synchronization
 
 // The daemon's requests to Docker.
 extension DockerClient {
+  /// A client that remembers which process serves the socket, since weftd asks twice a second.
+  static func forDaemon(socketPath: String) -> DockerClient {
+    let activation = Mutex(SocketActivation())
+    return DockerClient(socketPath: socketPath) { path in
+      activation.withLock { $0.wouldStartService(at: path) }
+    }
+  }
+
   /// An item of the Docker event stream.
   enum Update: Sendable {
     /// The stream was opened; earlier events may have been missed.
@@ -134,8 +142,8 @@ extension DockerClient {
 
   private func post(_ path: String, _ members: [String: JSONValue]?) async throws {
     do {
-      _ = try await onThread { [socketPath] () throws(DockerError) in
-        try DockerClient(socketPath: socketPath, timeout: .seconds(10))
+      _ = try await onThread { () throws(DockerError) in
+        try with(timeout: .seconds(10))
           .send("POST", path, members.map(JSONValue.object))
       }
     } catch {
@@ -148,8 +156,8 @@ extension DockerClient {
     _ path: String, timeout: Duration = .seconds(10)
   ) async throws -> Value? {
     do {
-      return try await onThread { [socketPath] () throws(DockerError) -> Value? in
-        try DockerClient(socketPath: socketPath, timeout: timeout).get(path)
+      return try await onThread { () throws(DockerError) -> Value? in
+        try with(timeout: timeout).get(path)
       }
     } catch {
       throw ServiceError(

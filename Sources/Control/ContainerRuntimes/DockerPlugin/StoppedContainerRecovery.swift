@@ -29,7 +29,7 @@ actor StoppedContainerRecovery {
     driverName = name
     networks = driver.networks
     staticIPs = driver.fixed
-    proxyNetwork = ProxyNetwork(DockerClient(socketPath: engine.socketPath), driver: name)
+    proxyNetwork = ProxyNetwork(engine, driver: name)
   }
 
   /// Reconciles against Docker's container list. Concurrent calls coalesce into one extra pass.

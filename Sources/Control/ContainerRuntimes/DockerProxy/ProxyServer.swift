@@ -121,7 +121,8 @@ package struct ProxySettings: Sendable {
   /// Whether descriptions of containers show the overlay address.
   package var rewritesInspect: Bool = false
 
-  var docker: DockerClient { DockerClient(socketPath: engineSocket, mayStartDocker: true) }
+  /// A client of the proxy starts a stopped Docker, as it would on Docker's own socket.
+  var docker: DockerClient { DockerClient(socketPath: engineSocket) { _ in false } }
 
   package init(engineSocket: String, daemonSocket: String) {
     self.engineSocket = engineSocket

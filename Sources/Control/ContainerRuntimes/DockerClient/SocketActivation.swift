@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Posix
-import Synchronization
 
 /// Tells, without connecting, whether a connection would make systemd start a service.
 ///
@@ -9,31 +8,28 @@ import Synchronization
 /// state would not do: dockerd closes its listener at the beginning of a long shutdown, and a
 /// connection that is queued after that starts it again.
 package struct SocketActivation: Sendable {
-  /// By socket path.
-  private static let known = Mutex<[String: SocketActivation]>([:])
   /// A service inherits its listener, but a search can miss a descriptor that is being renumbered.
   private static let searchCountMax: Int = 4
 
-  private let file: FileStatus
+  private var file: FileStatus?
   /// Like `socket:[4711]`; nil unless systemd listens.
-  private let listener: String?
+  private var listener: String?
   /// The path of the service's descriptor.
   private var descriptor: String?
   /// The number of fruitless searches in each of systemd's children.
   private var searchCounts: [String: Int] = [:]
 
-  /// False if systemd's descriptors cannot be read, as in a container or without privileges.
-  package static func wouldStartService(at path: String) -> Bool {
-    guard let file: FileStatus = try? Files.status(of: path) else { return false }
-    return known.withLock { (sockets: inout [String: SocketActivation]) -> Bool in
-      if sockets[path]?.file != file { sockets[path] = SocketActivation(file) }
-      return sockets[path]?.lacksService() == true
-    }
-  }
+  package init() {}
 
-  private init(_ file: FileStatus) {
-    self.file = file
-    listener = Self.name(of: "1") == "systemd" ? Self.listenerOfSystemd(at: file) : nil
+  /// False if systemd's descriptors cannot be read, as in a container or without privileges.
+  /// Only the first call for a socket searches all of systemd's children.
+  package mutating func wouldStartService(at path: String) -> Bool {
+    guard let current: FileStatus = try? Files.status(of: path) else { return false }
+    if current != file {
+      (file, descriptor, searchCounts) = (current, nil, [:])
+      listener = Self.name(of: "1") == "systemd" ? Self.listenerOfSystemd(at: current) : nil
+    }
+    return lacksService()
   }
 
   private mutating func lacksService() -> Bool {
