@@ -154,7 +154,7 @@ forget_proxies() { unset {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY; }
 # metrics_of HOST [SECONDS]
 metrics_of() {
   local socket=/run/$1.sock
-  if [[ -v first[$1] ]]; then socket=/proc/${first[$1]}/root/run/weft/weft.sock; fi
+  if [[ -v first[$1] ]]; then socket="/proc/${first[$1]}/root"/run/weft/weft.sock; fi
   curl -sSf -m "${2-$patience}" --unix-socket "$socket" http://weft/metrics
 }
 
@@ -241,7 +241,7 @@ keep_logs() {
     if [[ -f $file ]]; then redact <"$file" >"$folder/${file##*/}"; fi
   done
   for name in "${!first[@]}"; do
-    for file in "/proc/${first[$name]}"/root/var/lib/weft/*.log*; do
+    for file in "/proc/${first[$name]}/root"/var/lib/weft/*.log*; do
       if [[ -f $file ]]; then redact <"$file" >"$folder/$name.${file##*/}"; fi
     done
   done
