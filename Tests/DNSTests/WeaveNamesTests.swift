@@ -99,7 +99,7 @@ import Testing
     var registry = NameRegistry(name: PeerName(bits: 1), random: generator)
     registry.peersFound([here, there])
     let names = ["a", "A", "b", "B", "c"]
-    let entries = (0..<60).map { _ in
+    let entries = (0..<200).map { _ in
       let version = Int64(generator.number(below: 3))
       return GossipedDNSRecord(
         hostname: names[generator.number(below: 5)] + ".weave.local.", container: "c",

@@ -9,11 +9,14 @@ import Testing
 @testable import Membership
 
 @Suite struct FormatTests {
+  /// The fingerprint of version 1 was taken with this seed.
+  private static let recordedSeed: UInt64 = 1
+
   private let cluster: TestCluster
   private let token: Token
 
   init() throws {
-    var cluster = try TestCluster()
+    var cluster = try TestCluster(seed: Self.recordedSeed)
     token = cluster.invite()
     try cluster.join(token)
     cluster.remove(1)
@@ -85,7 +88,7 @@ import Testing
 
   /// These formats are stored and sent. A change needs a new version and a migration.
   @Test func version1IsUnchanged() throws {
-    var random = SeededGenerator(seed: testSeed())
+    var random = SeededGenerator(seed: Self.recordedSeed)
     let texts = Array((cluster.root.text + token.text).utf8)
     let all = cluster.hosts[0].file + texts + HostKeys.generate(random: &random)
     #expect(fingerprint(of: all) == "f6f05db447089615")
