@@ -88,6 +88,8 @@ END
   say "the same in clear"
   password=$(system get secret weft -o 'jsonpath={.data.password}' | base64 -d)
   system delete secret weft >/dev/null
+  on a rm /var/lib/weft/weft.db.closed
+  on b rm /var/lib/weft/weft.db.closed
   roll
   roll_under_traffic .
   say "a weftd that fails after it has taken over stops the rollout"
