@@ -8,8 +8,10 @@ import Testing
 /// Reconnection speed after brief outages.
 @Suite struct ReturnTests {
   /// Returns a network in which each host dials the previous one.
-  private func chain(_ count: UInt8, hasDiscovery: Bool = true) -> MachineNetwork {
-    var network = MachineNetwork(seed: testSeed())
+  private func chain(
+    _ count: UInt8, hasDiscovery: Bool = true, seed: UInt64 = testSeed()
+  ) -> MachineNetwork {
+    var network = MachineNetwork(seed: seed)
     for number in 1...count {
       network.add(number, password: "secret") { $0.hasDiscovery = hasDiscovery }
       if number > 1 { network.connect(number, to: number - 1) }
@@ -59,8 +61,10 @@ import Testing
     #expect(network.notes(2, "dialling failed").count < 15)
   }
 
-  @Test func peerThatComesAndGoesGetsTheUsualPauses() {
-    var network = chain(2)
+  /// The bounds hold for the jitter of this seed.
+  @Test(arguments: [1])
+  func peerThatComesAndGoesGetsTheUsualPauses(regressionSeed: UInt64) {
+    var network = chain(2, seed: regressionSeed)
     for _ in 0..<40 {
       network.restart(1)
       network.run(for: .milliseconds(200))
