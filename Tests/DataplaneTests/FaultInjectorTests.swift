@@ -55,11 +55,10 @@ struct FaultInjectorTests {
     #expect(isPlausible(lateCount, of: frames.count, rate: rate), "\(random): \(lateCount)")
   }
 
-  /// With some other seeds, two changes to one byte cancel each other.
-  @Test(arguments: rates, UInt64(1)...8)
-  func corruptionChangesOneToThreeBytes(rate: UInt32, regressionSeed: UInt64) throws {
-    var random = SeededGenerator(seed: regressionSeed)
-    let bench = try FaultBench(FaultInjectionRates(seed: regressionSeed, corruption: rate))
+  @Test(arguments: rates, testSeeds())
+  func corruptionChangesOneToThreeBytes(rate: UInt32, seed: UInt64) throws {
+    var random = SeededGenerator(seed: seed)
+    let bench = try FaultBench(FaultInjectionRates(seed: seed, corruption: rate))
     let given = try bench.pass(frames, &random)
     try #require(given.map(\.count) == frames.map(\.count))
     let changes = zip(given, frames).map { zip($0, $1).count { $0 != $1 } }

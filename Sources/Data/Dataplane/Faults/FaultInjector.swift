@@ -105,8 +105,12 @@ struct FaultInjector: BitwiseCopyable {
 
   private mutating func corrupt(_ frame: Frame, _ memory: inout FrameMemory) {
     guard frame.length > 0 else { return }
+    var firstPlace: Int?
     for _ in 0...Int(random.number(below: 3)) {
       let place = Int(random.number(below: frame.length))
+      // A second change could undo the first, and leave the frame intact.
+      if place == firstPlace { continue }
+      firstPlace = firstPlace ?? place
       memory.flip(UInt8(truncatingIfNeeded: 1 &+ random.number(below: 255)), of: frame, at: place)
     }
   }
