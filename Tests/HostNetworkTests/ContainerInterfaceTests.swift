@@ -300,15 +300,20 @@ extension KernelTests {
         let before = try held()
         for _ in 0..<50 { try host.run(round) }
         let after = try held()
-        #expect(after.descriptors == before.descriptors)
+        // Those of earlier tests may close meanwhile.
+        #expect(after.descriptors.subtracting(before.descriptors) == [])
         #expect(after.threads <= before.threads + 2, "the runtime may have started some")
         #expect(try namespaces.allSatisfy { try $0.judgedLinks().isEmpty })
       }
     }
 
-    private func held() throws -> (descriptors: Int, threads: Int) {
-      (
-        try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count,
+    private func held() throws -> (descriptors: Set<String>, threads: Int) {
+      let files = FileManager.default
+      let descriptors = try files.contentsOfDirectory(atPath: "/proc/self/fd").compactMap { name in
+        (try? files.destinationOfSymbolicLink(atPath: "/proc/self/fd/\(name)")).map { name + $0 }
+      }
+      return (
+        Set(descriptors),
         try FileManager.default.contentsOfDirectory(atPath: "/proc/self/task").count
       )
     }
