@@ -151,29 +151,41 @@ extension RealHosts {
       }
     }
 
+    /// Lowers weftd's limit only once it has accepted the connection. A second client has to wait.
+    private static let detachWithoutDescriptors = """
+      import http.client, json, resource, socket, sys
+      path, daemon, netns = sys.argv[1], int(sys.argv[2]), sys.argv[3]
+      def connect():
+          client = http.client.HTTPConnection("localhost")
+          client.sock = socket.socket(socket.AF_UNIX)
+          client.sock.connect(path)
+          return client
+      def ask(client, method, body=None):
+          client.request(method, "/attachments", body)
+          answer = client.getresponse()
+          print(answer.read())
+          return answer.status
+      first = connect()
+      ask(first, "GET")
+      limits = resource.prlimit(daemon, resource.RLIMIT_NOFILE)
+      resource.prlimit(daemon, resource.RLIMIT_NOFILE, (8, limits[1]))
+      second = connect()
+      status = ask(first, "DELETE", json.dumps({"netns": netns}))
+      resource.prlimit(daemon, resource.RLIMIT_NOFILE, limits)
+      sys.exit(status < 400 or ask(second, "GET") != 200)
+      """
+
     /// Makes the detach fail by exhausting weftd's file descriptors.
     @Test(.timeLimit(.minutes(5))) func detachThatFailsLeavesAServedAttachment() throws {
       try Testbed.run(containers: 1) { bed in
         let (container, other) = (bed.containersOfA[0], bed.containersOfB[0])
         let port = try #require(try bed.a.attachments().first?.host_interface)
         let weftd = try #require(bed.a.weftd)
-        let limit = try run("prlimit --noheadings --output SOFT --nofile --pid \(weftd.id)")
-          .trimmingCharacters(in: .whitespacesAndNewlines)
-        let detach = ["detach", "--netns", container.namespace.path]
-        // The API connection takes the last descriptor.
-        var used: [String] = []
-        try eventually("the former requests' connections are closed") {
-          let before = used
-          used = try FileManager.default.contentsOfDirectory(atPath: "/proc/\(weftd.id)/fd")
-            .sorted()
-          if used != before { Thread.sleep(forTimeInterval: 0.2) }
-          return used == before
-        }
-        let free = (0...).first { !used.contains("\($0)") } ?? 0
-        try run("prlimit --pid \(weftd.id) --nofile=\(free + 1):")
-        let refused = try bed.a.sendQuery(detach)
-        try run("prlimit --pid \(weftd.id) --nofile=\(limit):")
-        #expect(refused.status != 0 && refused.errors.contains("ulimit -n"), "\(refused)")
+        let arguments = [bed.a.socket, "\(weftd.id)", container.namespace.path]
+        let refused = try attempt(["python3", "-c", Self.detachWithoutDescriptors] + arguments)
+        #expect(refused.status == 0 && refused.output.contains("ulimit -n"), "\(refused)")
+        let complaints = weftd.errors.split(separator: "\n").filter { $0.contains("cannot accept") }
+        #expect(Set(complaints).count == complaints.count, "weftd accepts twice in one second")
         let link = try bed.a.namespace.links().first { $0["ifname"] as? String == port }
         let filters = try bed.a.namespace.run("tc filter show dev \(port) ingress")
         #expect(

@@ -47,8 +47,8 @@ package struct HTTPServer: Sendable {
       .childChannelOption(.allowRemoteHalfClosure, value: true)
       .serverChannelInitializer { channel in
         loop.makeCompletedFuture {
-          try channel.pipeline.syncOperations.addHandlers(
-            AcceptBackoffHandler(), HTTPListener(server: self, drained: drained))
+          try channel.pipeline.syncOperations.addHandler(
+            HTTPListener(server: self, drained: drained))
         }
       }
       .bind(to: address).get()
@@ -93,6 +93,7 @@ private final class HTTPListener: ChannelDuplexHandler {
   /// The open connections, and closed ones whose request is still being handled.
   private var connections: [ObjectIdentifier: HTTPConnection] = [:]
   private var openSocketCount: Int = 0
+  private var isPaused: Bool = false
   private var abortTimer: Scheduled<Void>?
 
   init(server: HTTPServer, drained: EventLoopPromise<Void>) {
@@ -101,7 +102,7 @@ private final class HTTPListener: ChannelDuplexHandler {
   }
 
   func read(context: ChannelHandlerContext) {
-    if openSocketCount < ConnectionLimiter.countMax { context.read() }
+    if !isPaused, openSocketCount < ConnectionLimiter.countMax { context.read() }
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -131,8 +132,17 @@ private final class HTTPListener: ChannelDuplexHandler {
     }
   }
 
+  /// Pauses for a second, since the socket stays readable after EMFILE. `AcceptBackoffHandler`
+  /// would delay only the next read, while SwiftNIO repeats the one that failed.
   func errorCaught(context: ChannelHandlerContext, error: any Error) {
     server.logger.error("cannot accept an HTTP connection", metadata: ["problem": "\(error)"])
+    let listener: any Channel = context.channel
+    isPaused = true
+    try? listener.syncOptions?.setOption(.autoRead, value: false)
+    context.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { [self] () -> Void in
+      isPaused = false
+      try? listener.syncOptions?.setOption(.autoRead, value: true)
+    }
   }
 
   func channelInactive(context: ChannelHandlerContext) {

@@ -162,9 +162,8 @@ final class DNSListenerManager {
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
       .serverChannelOption(.ipOption(.init(rawValue: IP_FREEBIND)), value: 1)
       .serverChannelInitializer { channel in
-        // Back off on EMFILE, or the socket would stay readable and spin.
         channel.eventLoop.makeCompletedFuture {
-          try channel.pipeline.syncOperations.addHandler(AcceptBackoffHandler())
+          try channel.pipeline.syncOperations.addHandler(AcceptErrorPause())
         }
       }
       .childChannelOption(.autoRead, value: false)
@@ -178,5 +177,19 @@ final class DNSListenerManager {
           try channel.pipeline.syncOperations.addHandler(DNSTCPClientConnection(clients.value))
         }
       }
+  }
+}
+
+/// Pauses a listener for a second after an error such as EMFILE, which leaves the socket readable.
+/// `AcceptBackoffHandler` would delay only the next read, not the one that failed.
+private final class AcceptErrorPause: ChannelInboundHandler {
+  typealias InboundIn = any Channel
+
+  func errorCaught(context: ChannelHandlerContext, error: any Error) {
+    let listener: any Channel = context.channel
+    try? listener.syncOptions?.setOption(.autoRead, value: false)
+    context.eventLoop.scheduleTask(in: .seconds(1)) { () -> Void in
+      try? listener.syncOptions?.setOption(.autoRead, value: true)
+    }
   }
 }
