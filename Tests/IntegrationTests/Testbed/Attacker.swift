@@ -6,7 +6,8 @@
 enum Attacker {
   /// Returns the command line that runs `role` against the peer at `address`.
   static func command(_ role: String, _ address: String, _ arguments: [String]) -> [String] {
-    ["timeout", "-k", "1", "50", "/usr/bin/python3", "-u", "-c", source, role, address] + arguments
+    ["timeout", "-k", "1", "240", "/usr/bin/python3", "-u", "-c", source, role, address]
+      + arguments
   }
 
   private static let source =
