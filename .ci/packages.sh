@@ -5,15 +5,15 @@
 
 is_debian_12() { grep -qsx VERSION_CODENAME=bookworm /etc/os-release; }
 
-# What weftd, weft and pktbench link.
-libraries=(libbpf-dev libmnl-dev libsodium-dev libsqlite3-dev libxdp-dev libyaml-dev)
+# What weftd, weft and pktbench link; gcc brings the linker and the C runtime.
+libraries=(gcc libbpf-dev libmnl-dev libsodium-dev libsqlite3-dev libxdp-dev libyaml-dev)
 if [[ $(uname -m) == x86_64 ]]; then libraries+=(libipsec-mb-dev); fi
 
 demo_packages=(
   "${libraries[@]}" busybox-static ethtool iperf3 iproute2 iptables iputils-ping jq
   libdevmapper1.02.1 procps tcpdump
 )
-build_packages=("${libraries[@]}" gcc libcurl4-openssl-dev libdpdk-dev make pkg-config)
+build_packages=("${libraries[@]}" libcurl4-openssl-dev libdpdk-dev make pkg-config)
 # The image contains libpcap, which tcpdump brings under the name that each Debian has for it.
 packaging_packages=("${build_packages[@]}" binutils dpkg-dev jq python3 tcpdump)
 lint_packages=(clang-format flake8 libbpf-dev make node-typescript shellcheck)
