@@ -3,6 +3,7 @@
 internal import APICore
 internal import Config
 internal import FoundationEssentials
+internal import Inet
 internal import Logging
 internal import MeshAPI
 internal import Posix
@@ -35,13 +36,20 @@ struct ClosedMeshGuard: Sendable {
     let keys: String? = record.keysDirectory.map { "the keys in \($0) (mesh.keys_directory)" }
     let password: String? = record.passwordFile.map { "the password in \($0) (mesh.password_file)" }
     let lost: String = keys ?? password ?? "a password (WEFT_PASSWORD)"
+    var remedy: String = "restore that setting"
+    if let path: String = record.keysDirectory ?? record.passwordFile,
+      !FileManager.default.fileExists(atPath: path)
+    {
+      let other: String = keys == nil ? "weft launch --password-file FILE" : "weft join"
+      remedy = "\(path) is missing too, so restore it from a backup or run '\(other)'"
+    }
     let command: String =
       isDefault ? " or run 'weft launch --no-password' (on Kubernetes, delete \(file.path))" : ""
     throw DaemonError(
       .configuration,
       """
-      \(configurationPath): this host last ran with \(lost), and now any host could connect: \
-      restore that setting; for an open mesh, set mesh.accept_open_peers = true\(command)
+      \(configurationPath): this host last ran with \(lost), and would now accept any host: \
+      \(remedy); for an open mesh, set mesh.accept_open_peers = true\(command)
       """)
   }
 
@@ -49,8 +57,16 @@ struct ClosedMeshGuard: Sendable {
   func record(_ configuration: Configuration, logger: Logger) {
     guard configuration.hasMesh else { return }
     guard configuration.mesh.isEncrypted else { return forget() }
-    let current = ClosedMeshRecord(
+    var current = ClosedMeshRecord(
       keysDirectory: configuration.mesh.keysPath, passwordFile: configuration.mesh.passwordFile)
+    let range: String? = configuration.ipam.range.map {
+      if case .network(let network) = $0 { "\(network)" } else { "" }
+    }
+    let ipam: [String: String?] = [
+      "range": range, "default_subnet": configuration.ipam.defaultSubnet.map { "\($0)" },
+      "ipv6_prefix": configuration.ipam.ipv6Prefix.map { "\($0)" },
+    ]
+    current.ipam = ipam.compactMapValues { $0 }
     guard current != ClosedMeshRecord.read(file.path) else { return }
     do { try file.write(Array(try JSONCoding.compact(current))) } catch {
       logger.warning("a lost configuration could open the mesh", metadata: ["problem": "\(error)"])

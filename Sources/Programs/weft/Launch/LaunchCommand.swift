@@ -116,6 +116,9 @@ struct LaunchCommand: ParsableCommand {
     }
     var all =
       settings + (try options.docker()) + mesh(peers, isEncrypted: password != nil, old: old)
+    if old?.isPackageDefault != false || isRestored, options.ipallocRange == nil {
+      all += lostAddressSettings(besides: all)
+    }
     all += options.firewall(after: isRestored ? nil : old)
     if options.interface == nil {
       let hosts = (resume ? old?.peers ?? [] : peers).map(\.host)
@@ -143,9 +146,22 @@ struct LaunchCommand: ParsableCommand {
     try start(file, draft: draft.changesSomething ? draft : nil, move: move)
   }
 
+  /// What a host with a password last ran with. A member gets these settings from its cluster.
+  private func lostAddressSettings(
+    besides given: [GeneratedConfigFile.Entry]
+  ) -> [GeneratedConfigFile.Entry] {
+    guard let record = ClosedMeshRecord.read(), record.keysDirectory == nil else { return [] }
+    return (record.ipam ?? [:]).sorted { $0.key < $1.key }.compactMap { key, value in
+      let isGiven: Bool = given.contains { $0.section == "ipam" && $0.line.hasPrefix("\(key) ") }
+      return isGiven ? nil : GeneratedConfigFile.Entry.text("ipam", key, value)
+    }
+  }
+
   private func explainRestoration(isMember: Bool) {
     guard isMember else {
-      return print("This host has lost its configuration; its flags must be given again.")
+      return print(
+        "This host has lost its configuration. If it had peers or other flags, run 'weft stop' "
+          + "and launch it with all of them.")
     }
     print(
       """
