@@ -59,8 +59,8 @@ install_packages() {
 # Docker's programs for tests, unpacked into .build: installed, Docker would change the host's
 # firewall.
 unpack_docker() {
-  local folder=.build/docker package wanted=(docker.io containerd runc)
-  if command -v dockerd >/dev/null || [[ -x $folder/usr/sbin/dockerd ]]; then return; fi
+  local folder=.build/docker package wanted=(docker.io containerd runc tini)
+  if command -v dockerd >/dev/null || [[ -x $folder/usr/bin/docker-init ]]; then return; fi
   mkdir -p "$folder"
   is_debian_12 || wanted+=(docker-cli)
   if ! (cd "$folder" && apt-get -q download "${wanted[@]}"); then
