@@ -73,6 +73,12 @@ extension RealHosts {
           try host.start()
           try check(held, at: host)
           let burst = try host.namespace.start(Peer.command("allocate", [host.socket, "\(round)"]))
+          // On a busy machine, the client takes longer to start than the pause below.
+          if round % 5 != 0 {
+            try eventually("the burst has begun", within: .seconds(60)) {
+              burst.output.split(separator: "\n").count > 2
+            }
+          }
           Thread.sleep(forTimeInterval: Double.random(in: 0.02...0.3, using: &random))
           host.kill()
           _ = burst.wait(.seconds(10))
