@@ -119,6 +119,7 @@ extension RealHosts {
             try a.start()
           }
           client = try a.startDPDK(vdev, in: user.namespace, bridgedTo: "outer")
+          try a.waitForClients(1)
           try web.pingEventually(user)
         }
         try a.expectDrop("policyRefused") { try near.isUnanswered(by: user) }
