@@ -400,14 +400,14 @@ let upperLayers: [Target] = [
   module(
     "ServiceComponents",
     [
-      "Components", "Forwarding", "HealthChecks", "HostNetwork", "Inet", "KubernetesAPI", "Mesh",
-      "Policy", "Replication", "Routing", "ServiceAPI", logging,
+      "APICore", "Components", "Forwarding", "HealthChecks", "HostNetwork", "Inet", "KubernetesAPI",
+      "Mesh", "Policy", "Replication", "Routing", "ServiceAPI", logging,
     ]),
   module(
     "DNSComponents",
     [
-      "Components", "Config", "DNS", "DNSAPI", "HostAPI", "HostNetwork", "IPAMAPI", "Inet", "Mesh",
-      "NameServer", "Store", logging,
+      "APICore", "Components", "Config", "DNS", "DNSAPI", "HostAPI", "HostNetwork", "IPAMAPI",
+      "Inet", "Mesh", "NameServer", "Store", logging,
     ]),
   module(
     "IPAMComponents",

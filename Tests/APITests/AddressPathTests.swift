@@ -145,7 +145,7 @@ import Testing
       #expect(try await server.sendQuery { try $0.call(API.takeOver, "hostc") } == report)
       await #expect(
         throws: APIClientError.refused(
-          status: 404, ErrorReport(error: "nobody knows a host a /?%"))
+          status: 404, ErrorReport(error: "nobody knows a host a /?%", code: .notFound))
       ) { try await server.sendQuery { try $0.call(API.takeOver, "a /?%") } }
       #expect(
         try await server.sendQuery { try $0.call(API.leave, false) }
@@ -158,7 +158,7 @@ import Testing
       for (request, answer) in [
         ("POST /ip/c1", #"200 ["10.40.0.1/16"]"#), ("GET /ip/c1", #"200 ["10.40.0.1/16"]"#),
         ("GET /ipinfo/defaultsubnet", #"200 "10.40.0.0/16""#), ("DELETE /ip/c1", "204 "),
-        ("DELETE /ip/c1", #"400 {"error":"Delete: no addresses for c1"}"#),
+        ("DELETE /ip/c1", #"400 {"code":"invalid_request","error":"Delete: no addresses for c1"}"#),
       ] {
         #expect(
           try await sendQuery(request, server, accept: "application/json") == answer, "\(request)")

@@ -58,7 +58,7 @@ import Testing
       await #expect(
         throws: APIClientError.refused(
           status: UInt(kind.rawValue),
-          ErrorReport(error: "no", field: "pid", accepted: "another"))
+          ErrorReport(error: "no", code: refusal.code, field: "pid", accepted: "another"))
       ) {
         try await server.sendQuery {
           try $0.call(API.attach, AttachRequest(pid: 1, addresses: [.address(Samples.prefix)]))
@@ -71,7 +71,7 @@ import Testing
     try await serve { server in
       await #expect(
         throws: APIClientError.refused(
-          status: 404, ErrorReport(error: "pid 1 is not attached"))
+          status: 404, ErrorReport(error: "pid 1 is not attached", code: .notFound))
       ) { try await server.sendQuery { try $0.call(API.detach, DetachRequest(pid: 1)) } }
     }
   }
@@ -128,7 +128,7 @@ import Testing
       #expect(
         try JSONCoding.decode(ErrorReport.self, from: answer)
           == ErrorReport(
-            error: "there is no field 'mac'", field: "mac",
+            error: "there is no field 'mac'", code: .invalidRequest, field: "mac",
             accepted: "only the fields netns, pid, addresses, interface, memif"))
     }
   }

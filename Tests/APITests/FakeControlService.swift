@@ -22,6 +22,7 @@ actor FakeControlService: ControlService {
   private var byNamespace: [String: AttachmentReport] = [:]
   let refusal: ServiceError?
   let delay: Duration
+  nonisolated let refusalCounter = RefusalCounter()
 
   private(set) var requests: [AttachRequest] = []
 

@@ -128,7 +128,7 @@ import Testing
             #expect(status == Samples.status)
           }
         }
-        #expect(limitLog.problems.map { $0.hasPrefix("process \(getpid()) (") } == [true])
+        #expect(limitLog.problems.map { $0.message.hasPrefix("process \(getpid()) (") } == [true])
       }
     }
   }

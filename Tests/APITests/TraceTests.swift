@@ -59,7 +59,7 @@ import Testing
     try await serve(FakeControlService(refusal: refusal)) { server in
       await #expect(
         throws: APIClientError.refused(
-          status: 409, ErrorReport(error: "another trace is under way"))
+          status: 409, ErrorReport(error: "another trace is under way", code: .conflict))
       ) { try await server.sendQuery { try $0.call(API.trace, TraceRequest(count: 1)) } }
     }
   }

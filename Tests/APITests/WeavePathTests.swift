@@ -183,7 +183,7 @@ import Testing
       #expect(try await sendQuery(server, "POST", "/forget", "peer=a") == "503 weftd is stopping\n")
       await #expect(
         throws: APIClientError.refused(
-          status: 503, ErrorReport(error: "weftd is stopping"))
+          status: 503, ErrorReport(error: "weftd is stopping", code: .unavailable))
       ) { try await server.sendQuery { try $0.call(API.connect, ConnectRequest(targets: ["a"])) } }
     }
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Forwarding
 import Testing
 
@@ -15,5 +16,11 @@ import Testing
   func sentenceNamesWhatItIsAbout(error: ControlPlaneError) {
     #expect(error.description.contains("eth9"))
     #expect(!error.description.contains("\n"))
+  }
+
+  @Test func aRefusalKeepsItsCodeAndIsAConflict() {
+    let error = ControlPlaneError.refused(.portTaken, "taken").serviceError
+    #expect(error == ServiceError(.conflict, "taken", code: .portTaken))
+    #expect(ControlPlaneError.noMesh.serviceError.code == .featureDisabled)
   }
 }

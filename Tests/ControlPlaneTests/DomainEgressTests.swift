@@ -140,6 +140,6 @@ import Testing
     }.map(\.verdict.egress)
     #expect(verdicts.map(\.admits) == [false, false])
     #expect(verdicts.last?.rule?.hasSuffix("nothing for pods; use an ipBlock") == true)
-    #expect(egress.problems.first?.hasPrefix("the names in default/web egress") == true)
+    #expect(egress.problems.first?.message.hasPrefix("the names in default/web egress") == true)
   }
 }

@@ -35,7 +35,7 @@ import Testing
   @Test func aNameThatHasNeverMatchedIsReported() {
     func problems() -> [String] {
       for _ in 0..<5 { a.meet(b) }
-      return a.parts.replicator.problems
+      return a.parts.replicator.problems.map(\.message)
     }
     a.start(2, "db", ["weft.allow": "job, 192.0.2.1", "weft.egress": "example.com"])
     b.start(4, "job", length: 24)
@@ -55,7 +55,7 @@ import Testing
     a.start(4, "front", length: 24)
     a.start(5, "db", ["weft.allow": "front"], network: "10.41.0", length: 24)
     for _ in 0..<15 { a.meet(b) }
-    let problems = a.parts.replicator.problems
+    let problems = a.parts.replicator.problems.map(\.message)
     #expect(problems.map { $0.hasPrefix("the label weft.allow of db names 'front'") } == [true])
     #expect(a.admits(4, port: 80), "a secondary interface obeys the filters of both interfaces")
   }
@@ -130,7 +130,8 @@ import Testing
     mistaken.start(3, "web", ["weft.service": "80", "weft.publish": "443:80@typo"])
     a.meet(b)
     #expect(a.hostFrontends.isEmpty && b.hostFrontends.count == 1)
-    #expect(mistaken.parts.replicator.problems.first?.contains("not published at typo") == true)
+    #expect(
+      mistaken.parts.replicator.problems.first?.message.contains("not published at typo") == true)
     a.pass(.attachedContainer(PortIndex(2), nil))
     a.meet(b)
     #expect(b.hostFrontends.isEmpty)
@@ -173,7 +174,7 @@ import Testing
     b.pass(.configured(options))
     a.meet(b)
     #expect(b.hostFrontends.isEmpty)
-    #expect(a.parts.replicator.problems.first?.contains("publish_for_peers") == true)
+    #expect(a.parts.replicator.problems.first?.message.contains("publish_for_peers") == true)
   }
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Config
 import ControlPlaneTestSupport
 import Inet
@@ -33,7 +34,7 @@ import Testing
     var counts: [Int] = []
     for _ in 0...10 {
       members.handle(.minute, at: clock.now, &outbox)
-      counts.append(members.problems.count { $0.contains("10 minutes: h2;") })
+      counts.append(members.problems.count { $0.message.contains("10 minutes: h2;") })
       clock.advance(by: .seconds(60))
     }
     #expect(counts == Array(repeating: 0, count: 10) + [1])

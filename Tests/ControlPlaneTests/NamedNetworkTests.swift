@@ -77,7 +77,9 @@ import Testing
     let older = try cluster.create([0: "shop"], in: [0: "10.34.0.0/16"])[0]
     cluster.setDockerSubnets([try cluster.create([2: "shop"], in: [2: "10.33.0.0/16"])[2]], on: 2)
     cluster.heal()
-    for host in cluster.hosts { #expect(host.problems.first?.contains("on h2, remove") == true) }
+    for host in cluster.hosts {
+      #expect(host.problems.first?.message.contains("on h2, remove") == true)
+    }
     #expect(cluster.blocked == [[], [], []])
     cluster.setDockerSubnets([], on: 2)
     #expect(try cluster.create([2: "shop"])[2] == older)

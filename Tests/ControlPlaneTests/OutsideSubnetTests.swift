@@ -107,9 +107,9 @@ import Testing
     cluster.pass(.peersRestarting([cluster.peers[2]]), to: 0)
     cluster.pass(.peersFound([cluster.peers[2]]), to: 0)
     cluster.pass(seconds: 10)
-    #expect(cluster.hosts[0].problems.first?.contains("all containers on h2,") == true)
+    #expect(cluster.hosts[0].problems.first?.message.contains("all containers on h2,") == true)
     cluster.pass(.routeCollisions([subnet: "a route"]), to: 1)
-    #expect(cluster.hosts[1].problems.first?.contains("mail overlaps a route") == true)
+    #expect(cluster.hosts[1].problems.first?.message.contains("mail overlaps a route") == true)
   }
 
   @Test func theStoredAndSentFormsOfARingAreStable() throws {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ControlPlaneTestSupport
 import Forwarding
 import Inet
@@ -162,7 +163,7 @@ import Testing
     host.allow()
     for _ in 0..<3 { host.pass(.second) }
     #expect(!server.accepts(from: "172.17.0.4"))
-    #expect(host.part.problems.map { $0.hasPrefix("10.40.0.2 will see a host") } == [true])
+    #expect(host.part.problems.map { $0.message.hasPrefix("10.40.0.2 will see a host") } == [true])
     host.part.apply(ClusterView())
     #expect(host.part.reconcile(host.attachments) == [:])
   }
@@ -367,7 +368,7 @@ import Testing
     try host.attach(2)
     #expect(host.part.problems.isEmpty)
     host.allow()
-    #expect(host.part.problems.first?.contains("host's bridges") == true)
+    #expect(host.part.problems.first?.message.contains("host's bridges") == true)
     host.tables.error = nil
     for _ in 0..<2 {
       host.pass(.second)
@@ -395,7 +396,7 @@ import Testing
     #expect(host.part.problems.isEmpty, "nothing restricts the container")
     host.allow()
     host.pass(.second)
-    #expect(host.part.problems.first?.contains("10.40.0.2: nftables") == true)
+    #expect(host.part.problems.first?.message.contains("10.40.0.2: nftables") == true)
     server.error = nil
     host.pass(.second)
     #expect(host.part.problems.isEmpty && !server.firewall.isEmpty)

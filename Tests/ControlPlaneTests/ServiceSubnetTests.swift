@@ -53,7 +53,7 @@ import Testing
 
   @Test func replicasOfANestedSubnetAreReportedOrPassedOver() {
     attach(3, "10.40.0.3/24")
-    let problems = host.parts.balancer.problems(hasFirewall: true)
+    let problems = host.parts.balancer.problems(hasFirewall: true).map(\.message)
     #expect(problems.count == 1 && problems[0].hasSuffix("web with --address net:10.40.0.0/24"))
     attach(5, "10.32.0.5/12")
     #expect(host.replicas == [5] && host.parts.balancer.problems(hasFirewall: true).isEmpty)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Forwarding
 import HostNetwork
 import Inet
@@ -70,21 +71,23 @@ import Testing
   @Test func eachProblemSaysWhatToDo() {
     let down = changed { ($0.isUp, $0.hasCarrier) = (false, false) }
     #expect(
-      down.problems(addresses: addresses, overlayMTU: 1450) == [
+      down.problems(addresses: addresses, overlayMTU: 1450).map(\.message) == [
         "eth0 is down; set it up: ip link set dev eth0 up"
       ])
     let unplugged = changed { $0.hasCarrier = false }
     #expect(
-      unplugged.problems(addresses: [], overlayMTU: 1450) == [
+      unplugged.problems(addresses: [], overlayMTU: 1450).map(\.message) == [
         "eth0 has no carrier; check the cable and the link partner",
         "eth0 has no address; add one so that other hosts can reach it",
       ])
-    let narrow = changed { $0.mtu = 1400 }.problems(addresses: addresses, overlayMTU: 1450)
+    let narrow = changed { $0.mtu = 1400 }.problems(addresses: addresses, overlayMTU: 1450).map(
+      \.message)
     #expect(narrow.count == 1)
     for text in ["MTU of 1400", "1350 bytes", "which have 1450", "set it to 1500", "mtu to 1350"] {
       #expect(narrow.first?.contains(text) == true, "\(text) is not in \(narrow)")
     }
-    let useless = changed { $0.mtu = 20 }.problems(addresses: addresses, overlayMTU: 1450)
+    let useless = changed { $0.mtu = 20 }.problems(addresses: addresses, overlayMTU: 1450).map(
+      \.message)
     #expect(useless.first?.contains("leaves 0 bytes") == true)
   }
 }

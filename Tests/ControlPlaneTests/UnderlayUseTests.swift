@@ -117,7 +117,7 @@ struct UnderlayUseTests {
       try host.ip("link set eth0 mtu 1400")
       lab.track()
       lab.reload(host.options(underlay: "eth0"))
-      let problems = lab.report.problems
+      let problems = lab.report.problems.map(\.message)
       #expect(lab.underlay.overlayMTU == 1450)
       #expect(problems.contains { $0.contains("which have 1450") }, "\(problems)")
       lab.reload(host.options(underlay: "eth0") { $0.config.overlay.mtu = 1350 })
@@ -145,7 +145,7 @@ struct UnderlayUseTests {
       let report = lab.report.underlay
       #expect(report.method == .socket && report.methodReason == reason)
       #expect(report.mode == nil && report.state == .up && report.interface == name)
-      #expect(lab.report.problems.filter { $0.contains(name) } == [])
+      #expect(lab.report.problems.filter { $0.message.contains(name) } == [])
     }
   }
 
@@ -257,7 +257,7 @@ struct UnderlayUseTests {
       var lab = try host.underlay(engine, "eth0", mode: .xdp, mesh: 6783)
       try lab.begin()
       #expect(
-        lab.report.problems == ["interface eth0 is not there yet; waiting for it"]
+        lab.report.problems.map(\.message) == ["interface eth0 is not there yet; waiting for it"]
       )
       lab.track()
       #expect(lab.underlay.refusalReason?.contains("not there yet") == true)
@@ -267,11 +267,11 @@ struct UnderlayUseTests {
       // Rename the interface as udev does.
       try host.ip("link set early0 name eth0")
       lab.track()
-      #expect(lab.report.problems.first?.hasPrefix("eth0 is down") == true)
+      #expect(lab.report.problems.first?.message.hasPrefix("eth0 is down") == true)
       #expect(engine.tries == 0)
       try host.ip("link set eth0 up")
       lab.track()
-      let problems = lab.report.problems
+      let problems = lab.report.problems.map(\.message)
       #expect(problems.count == 1 && problems[0].hasPrefix("eth0 has no address"))
       #expect(engine.opened?.overlayAddresses == [])
 
@@ -298,7 +298,7 @@ struct UnderlayUseTests {
       }
       try lab.begin()
       #expect(engine.opened?.overlayAddresses == [])
-      let problems = lab.report.problems
+      let problems = lab.report.problems.map(\.message)
       #expect(problems.last?.hasPrefix("eth0 has no address") == true)
       #expect(
         problems.first
@@ -331,7 +331,7 @@ struct UnderlayUseTests {
       try host.ip("link set eth0 master br0")
       lab.track()
       #expect(
-        lab.report.problems == [
+        lab.report.problems.map(\.message) == [
           "eth0 is a port of the bridge br0, which has its address and its traffic; give br0 under"
             + " [underlay] interface, and restart weftd"
         ])
@@ -412,7 +412,7 @@ private struct UnderlayLab {
     self.dependencies = dependencies
   }
 
-  var report: (underlay: UnderlayReport, problems: [String]) { underlay.report(longestMTU: 0) }
+  var report: (underlay: UnderlayReport, problems: [Problem]) { underlay.report(longestMTU: 0) }
 
   mutating func begin() throws(ControlPlaneError) {
     var outbox = EventOutbox()

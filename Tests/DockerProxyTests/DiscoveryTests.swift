@@ -62,7 +62,7 @@ import Testing
       step(397, .connected, failure: .notServed),
     ]
     #expect(counts == [1, 1, 1, 1, 1, 0, 1, 1, 0, 0])
-    #expect(cluster.problems.first?.contains("of b: too old") == true)
+    #expect(cluster.problems.first?.message.contains("of b: too old") == true)
   }
 
   @Test func eachDifferenceIsAnEventThatProxiesFollow() {

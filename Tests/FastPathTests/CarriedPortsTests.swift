@@ -38,7 +38,7 @@ extension LoadedPrograms {
         let backlogs = PuntBacklogs(bench.programs.backlogs.words)
         #expect(marks.count >= 1024 && backlogs.refusedCount(of: port(4)) == 3000 - marks.count)
         bench.fastPath.renew()
-        #expect(bench.fastPath.quotaProblems.map { $0.contains("on own4 ") } == [true])
+        #expect(bench.fastPath.quotaProblems.map { $0.message.contains("on own4 ") } == [true])
         let other = Site.builder(from: 1, to: 0).arpRequest()
         #expect(try bench.fate(of: other, at: port(5)) == .punted(other, from: port(5)))
         backlogs.recordConsumed(try #require(marks.last))

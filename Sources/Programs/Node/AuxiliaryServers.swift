@@ -131,7 +131,7 @@ struct AuxiliaryServer: Sendable {
     while !Task.isCancelled {
       do { try await serve { outages.record(nil, of: key) } } catch {
         let problem: String = "cannot listen on \(key): \(error); \(advice)"
-        if outages.record(problem, of: key) {
+        if outages.record(Problem(.listenerFailed, problem), of: key) {
           logger.error("not served", metadata: ["problem": "\(problem)"])
         }
       }
@@ -142,16 +142,16 @@ struct AuxiliaryServer: Sendable {
 
 /// The current errors of the auxiliary servers, for the status report.
 final class AuxiliaryServerErrors: Sendable {
-  /// The error messages by configuration key or other source.
-  private let reasons: Mutex<[String: String]> = Mutex([:])
+  /// The problems by configuration key or other source.
+  private let reasons: Mutex<[String: Problem]> = Mutex([:])
 
-  var problems: [String] { reasons.withLock { $0.values.sorted() } }
+  var problems: [Problem] { reasons.withLock { $0.values.sorted() } }
 
-  func problem(of key: String) -> String? { reasons.withLock { $0[key] } }
+  func problem(of key: String) -> String? { reasons.withLock { $0[key]?.message } }
 
   /// Sets or clears a server's error. Returns whether it changed.
   @discardableResult
-  func record(_ problem: String?, of key: String) -> Bool {
+  func record(_ problem: Problem?, of key: String) -> Bool {
     reasons.withLock { reasons in
       defer { reasons[key] = problem }
       return reasons[key] != problem

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APIServer
 internal import Components
 internal import ControlPlane
 internal import DNSAPI
@@ -48,13 +49,14 @@ struct DaemonService: ObservedService {
   let outages: AuxiliaryServerErrors
   let limitLog: RecentlyLimitedClients
   let closedMesh: ClosedMeshGuard?
+  let refusalCounter = RefusalCounter()
 
   private func watcher() throws(ServiceError) -> ContainerWatcher {
     guard let docker else {
       throw ServiceError(
         .notFound,
         "Docker integration is disabled; add a [docker] section to the configuration and restart "
-          + "weftd, or specify the container with --netns or --pid")
+          + "weftd, or specify the container with --netns or --pid", code: .featureDisabled)
     }
     return docker.watcher
   }
@@ -62,12 +64,12 @@ struct DaemonService: ObservedService {
   func status() async -> StatusReport {
     var report = await control.statusReport()
     if let fastPathBlocker { report.fastPath = FastPathReport(reason: fastPathBlocker) }
-    report.problems += outages.problems + (await hostProblems?.current() ?? [])
-    report.problems += limitLog.problems + (await recorder.problems)
-    if await control.isReset { report.problems.append(ControlPlane.resetNotice) }
-    report.problems += await podman.problems() + discovery.problems
+    report.add(outages.problems + (await hostProblems?.current() ?? []))
+    report.add(limitLog.problems + (await recorder.problems))
+    if await control.isReset { report.add([Problem(.hostReset, ControlPlane.resetNotice)]) }
+    report.add(await podman.problems() + discovery.problems)
     report.docker = docker != nil
-    if let docker { report.problems += await docker.watcher.problems(settings: docker.settings) }
+    if let docker { report.add(await docker.watcher.problems(settings: docker.settings)) }
     return report
   }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import APIServer
 internal import HTTPServer
 internal import Logging
@@ -19,7 +20,7 @@ struct InterimAPI: Sendable {
   func serve<Value>(explaining problem: String, during step: () async -> Value) async -> Value {
     let task = Task {
       try await Task.sleep(for: Self.delay)
-      service.outages.record(problem, of: "handover")
+      service.outages.record(Problem(.upgradeWaiting, problem), of: "handover")
       var server = ControlServer(
         service, refusingChanges: problem, socketPath: socket, logger: logger)
       server.shutdown = ShutdownDeadline(gracePeriod: .milliseconds(200))

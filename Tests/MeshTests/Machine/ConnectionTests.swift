@@ -176,7 +176,7 @@ import Testing
     #expect(network.hosts[1]?.dials.count == 1)
     let line = try #require(network.report(1).connections.first)
     #expect(line.state == .failed && line.retryAfter == nil)
-    #expect(line.problem.contains("ourselves"))
+    #expect(line.problem.contains("ourselves") && line.isSelf)
     #expect(network.report(1).counts.terminations == 0)
   }
 

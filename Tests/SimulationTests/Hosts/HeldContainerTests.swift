@@ -90,6 +90,6 @@ import Testing
     try restrictEgress(to: nil)
     restart(with: original)
     #expect(getsOut())
-    #expect(machine.daemon?.dispatcher.clusterProblems == [])
+    #expect(machine.daemon?.dispatcher.clusterProblems.isEmpty == true)
   }
 }

@@ -22,13 +22,18 @@ package struct RequestValidationError: Error, Equatable, Sendable, CustomStringC
 package struct ErrorReport: Error, Codable, Sendable, Equatable {
   /// One sentence without a full stop.
   package var error: String
+  /// Nil from daemons before 0.6.0, and for an error in plain text.
+  package var code: RefusalCode?
   /// The invalid JSON key, like `addresses[1]`, if any.
   package var field: String?
   /// A description of the valid values; nil if different input would not help.
   package var accepted: String?
 
-  package init(error: String, field: String? = nil, accepted: String? = nil) {
+  package init(
+    error: String, code: RefusalCode? = nil, field: String? = nil, accepted: String? = nil
+  ) {
     self.error = error
+    self.code = code
     self.field = field
     self.accepted = accepted
   }

@@ -14,9 +14,20 @@ package struct ServiceError: Error, Equatable, Sendable {
     case failed = 500
     /// The daemon is starting, stopping or has lost its underlay. A retry may succeed.
     case unavailable = 503
+
+    fileprivate var genericCode: RefusalCode {
+      switch self {
+      case .invalidRequest: .invalidRequest
+      case .notFound: .notFound
+      case .conflict: .conflict
+      case .failed: .failed
+      case .unavailable: .unavailable
+      }
+    }
   }
 
   package let kind: Kind
+  package let code: RefusalCode
   /// One sentence without a full stop.
   package let message: String
   /// The invalid JSON key, if any.
@@ -26,8 +37,13 @@ package struct ServiceError: Error, Equatable, Sendable {
   /// Whether the change took effect but has not been persisted yet.
   package var isDone: Bool = false
 
-  package init(_ kind: Kind, _ message: String, field: String? = nil, accepted: String? = nil) {
+  /// Without a `code`, the error has the generic code of its kind.
+  package init(
+    _ kind: Kind, _ message: String, code: RefusalCode? = nil, field: String? = nil,
+    accepted: String? = nil
+  ) {
     self.kind = kind
+    self.code = code ?? kind.genericCode
     self.message = message
     self.field = field
     self.accepted = accepted
@@ -39,7 +55,7 @@ package struct ServiceError: Error, Equatable, Sendable {
   }
 
   package var report: ErrorReport {
-    ErrorReport(error: message, field: field, accepted: accepted)
+    ErrorReport(error: message, code: code, field: field, accepted: accepted)
   }
 }
 
@@ -60,6 +76,6 @@ extension RequestValidationError: ServiceErrorConvertible {
 
 extension ErrorReport: ServiceErrorConvertible {
   package var serviceError: ServiceError {
-    ServiceError(.invalidRequest, error, field: field, accepted: accepted)
+    ServiceError(.invalidRequest, error, code: code, field: field, accepted: accepted)
   }
 }

@@ -21,6 +21,7 @@ package struct APIRequestRouter: Sendable {
   }
 
   private let routes: [Route]
+  private let counter: RefusalCounter
 
   /// Serves `service`; if `isReadOnly`, only the requests with the trait `readOnly`.
   package init<Service: ControlService>(
@@ -30,6 +31,7 @@ package struct APIRequestRouter: Sendable {
     all += HealthProbes.routes.map { Route($0, HealthProbes(service: service)) }
     all += WeaveAPI.routes.map { Route($0, WeaveAPI(service: service, now: now)) }
     routes = all.filter { !isReadOnly || $0.metadata.traits.contains(.readOnly) }
+    counter = service.refusalCounter
   }
 
   /// Returns the declaration of the route that `handler(for:)` selects.
@@ -58,8 +60,9 @@ package struct APIRequestRouter: Sendable {
     let isCancellable: Bool = route.metadata.traits.contains(.cancellable)
     return RequestHandler(bodyLengthMax: limit, isCancellable: isCancellable) { body in
       guard let body else {
-        let report = ErrorReport(error: "the body is too long", accepted: "at most \(limit) bytes")
-        return try Self.refusal(413, report, isText: isText)
+        let report = ErrorReport(
+          error: "the body is too long", code: .bodyTooLong, accepted: "at most \(limit) bytes")
+        return try refusal(413, report, isText: isText)
       }
       do {
         let parts = RequestParts(
@@ -67,9 +70,10 @@ package struct APIRequestRouter: Sendable {
         return try await route.respond(parts, wantsJSON)
       } catch let failure as any ServiceErrorConvertible {
         let error: ServiceError = failure.serviceError
-        return try Self.refusal(error.kind.rawValue, error.report, isText: isText)
+        return try refusal(error.kind.rawValue, error.report, isText: isText)
       } catch is EncodingError {
-        return try .json(ErrorReport(error: "the report cannot be written as JSON"), status: 500)
+        let report = ErrorReport(error: "the report cannot be written as JSON", code: .failed)
+        return try refusal(500, report, isText: false)
       }
     }
   }
@@ -82,15 +86,17 @@ package struct APIRequestRouter: Sendable {
         let paths = routes.map(\.path.description).reduce(into: [String]()) { paths, path in
           if !paths.contains(path) { paths.append(path) }
         }
-        return try .json(
-          ErrorReport(error: "there is no such path", accepted: paths.joined(separator: ", ")),
-          status: 404)
+        let report = ErrorReport(
+          error: "there is no such path", code: .unsupported,
+          accepted: paths.joined(separator: ", "))
+        return try refusal(404, report, isText: false)
       }
     }
     let names = here.map(\.metadata.method.rawValue).joined(separator: ", ")
-    let report = ErrorReport(error: "\(path) does not support this method", accepted: names)
+    let report = ErrorReport(
+      error: "\(path) does not support this method", code: .unsupported, accepted: names)
     return RequestHandler(headers: ["Allow": names]) { _ in
-      try Self.refusal(405, report, isText: isText)
+      try refusal(405, report, isText: isText)
     }
   }
 
@@ -105,10 +111,9 @@ package struct APIRequestRouter: Sendable {
     return text
   }
 
-  /// Builds a plain-text or JSON error response.
-  private static func refusal(
-    _ status: Int, _ report: ErrorReport, isText: Bool
-  ) throws -> APIResponse {
-    isText ? .text(report.error + "\n", status: status) : try .json(report, status: status)
+  /// Counts a refusal and builds its plain-text or JSON error response.
+  func refusal(_ status: Int, _ report: ErrorReport, isText: Bool) throws -> APIResponse {
+    counter.record(report.code ?? .failed)
+    return isText ? .text(report.error + "\n", status: status) : try .json(report, status: status)
   }
 }

@@ -60,7 +60,8 @@ package struct ControlServer: Sendable {
       socketPath: socketPath, logger: logger, onRunning: {},
       route: { request in
         guard request.method != .GET else { return routes.handler(for: request) }
-        return RequestHandler { _ in try .json(ErrorReport(error: refusal), status: 503) }
+        let report = ErrorReport(error: refusal, code: .unavailable)
+        return RequestHandler { _ in try routes.refusal(503, report, isText: false) }
       })
   }
 

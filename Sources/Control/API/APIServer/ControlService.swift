@@ -18,6 +18,9 @@ package protocol ControlService: Sendable {
   /// The handlers of Weft's own requests, in the order in which a 404 response lists their paths.
   static var routes: [APIRoute<Self>] { get }
 
+  /// Shared by all servers of this service.
+  var refusalCounter: RefusalCounter { get }
+
   func attachments() async -> [AttachmentReport]
 
   func status() async -> StatusReport

@@ -29,7 +29,7 @@ final class HTTPConnection: ChannelDuplexHandler {
   private static let overQuota = RequestHandler { _ in
     let text =
       "this client has \(ConnectionLimiter.quotaMax) requests in flight; wait for them to complete"
-    return try .json(ErrorReport(error: text), status: 503)
+    return try .json(ErrorReport(error: text, code: .busy), status: 503)
   }
 
   private let channel: any Channel

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 import Synchronization
 
 /// Tracks the clients that reached their connection quota in the last minute.
@@ -18,8 +19,9 @@ package final class RecentlyLimitedClients: Sendable {
   package init() {}
 
   /// One message per client.
-  package var problems: [String] {
+  package var problems: [Problem] {
     entries.withLock { $0.values.filter { .now - $0.time < Self.memory }.map(\.problem).sorted() }
+      .coded(.apiClientLimited)
   }
 
   /// Records a quota violation. Returns the message to log, or nil if `key` is already recorded or

@@ -182,7 +182,7 @@ struct ClusterContainers {
   }
 
   /// Names the connected hosts that refuse, or fail repeatedly. The mesh reports absent hosts.
-  var problems: [String] {
+  var problems: [Problem] {
     var titles: [String: [String]] = [:]
     for host in sortedHosts where host.value.presence == .connected {
       guard let failure = host.value.failure,
@@ -194,6 +194,6 @@ struct ClusterContainers {
       let more: String = titles.count > 8 ? " and \(titles.count - 8) more" : ""
       let list: String = titles.prefix(8).joined(separator: ", ") + more
       return "the Docker socket cannot list the containers of \(list): \(message)"
-    }.sorted()
+    }.sorted().coded(.discoveryIncomplete)
   }
 }

@@ -51,7 +51,7 @@ package actor DiscoveryService {
 
   private var networks: [String] { Set(configured + saved.networks).sorted() }
 
-  package var problems: [String] { session?.cluster.problems ?? [] }
+  package var problems: [Problem] { session?.cluster.problems ?? [] }
 
   package func configure(networks: [String]) {
     configured = networks

@@ -34,7 +34,7 @@ extension ContainerWatcher {
   /// Reports a local service with a volume that also runs on another host, if a local service
   /// depends on it. Compose starts the services of `depends_on` on every host, each with its own
   /// data.
-  func duplicatedVolumeProblems() async -> [String] {
+  func duplicatedVolumeProblems() async -> [Problem] {
     let services: [ComposeService] = known.values.compactMap(\.compose)
     let wanted = Set(services.flatMap { one in one.dependencies.map { [one.project, $0] } })
     let suspects = services.filter { $0.isStateful && wanted.contains([$0.project, $0.name]) }
@@ -54,6 +54,6 @@ extension ContainerWatcher {
           + "its own volume, so clients on the two hosts see different data; remove one and start "
           + "its clients with `up --no-deps`, or give \(service.name) the label weft.service")
     }
-    return Array(problems.sorted().prefix(8))
+    return problems.sorted().prefix(8).coded(.volumeDuplicated)
   }
 }

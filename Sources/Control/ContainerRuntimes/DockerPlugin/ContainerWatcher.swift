@@ -530,26 +530,33 @@ extension ContainerWatcher {
   }
 
   /// Returns current problems with containers, networks and the daemon.json at `path`.
-  package func problems(settings path: String) async -> [String] {
-    var found = failures.sorted { $0.key < $1.key }.map { "the container \($0): \($1)" }
+  package func problems(settings path: String) async -> [Problem] {
+    var found: [Problem] = failures.sorted { $0.key < $1.key }.map { "the container \($0): \($1)" }
+      .coded(.containerSetupFailed)
     found += await networks.problems + labelProblems() + duplicatedVolumeProblems()
     if let list = known.values.filter(\.hasExcessNames).compactMap(\.name).sorted().abridged {
       found.append(
-        "only \(DNSRecordRequest.countMax) names of \(list) resolve on other hosts; drop aliases"
+        Problem(
+          .tooManyNames,
+          "only \(DNSRecordRequest.countMax) names of \(list) resolve on other hosts; drop aliases")
       )
     }
     let deaf = known.filter { !$1.names.isEmpty && $1.needsDefaultResolver }.keys.sorted()
     guard let first = deaf.first, let exposed = await control.nameService()?.addresses
     else { return found }
-    do { _ = try JSONValue(file: path) } catch { return found + ["\(error)"] }
+    do { _ = try JSONValue(file: path) } catch {
+      return found + [Problem(.dockerSettingsUnreadable, "\(error)")]
+    }
     let ours = [DNSStatusReport.resolverAddress] + exposed.map(\.address)
     await resolver.readSettings()
     let servers: [IPv4Address] = await resolver.servers.compactMap(\.ipv4)
     guard !ours.contains(where: servers.contains) else { return found }
     return found + [
-      "Docker does not ask weftd for the names of other hosts' containers, as for \(first); create"
-        + " containers after `eval $(weft env)` (with compose: up --force-recreate), or run"
-        + " `weft env --install` and restart Docker"
+      Problem(
+        .dockerResolverMissing,
+        "Docker does not ask weftd for the names of other hosts' containers, as for \(first);"
+          + " create containers after `eval $(weft env)` (with compose: up --force-recreate), or"
+          + " run `weft env --install` and restart Docker")
     ]
   }
 }

@@ -64,12 +64,14 @@ actor NetworkDriver {
   }
 
   /// A warning for each network with restrictive options that Weft does not enforce.
-  var problems: [String] {
+  var problems: [Problem] {
     networks.sorted { $0.key < $1.key }.compactMap { identifier, network in
       network.unenforced.map {
-        "Docker's network \(identifier.prefix(DockerName.shortLength)) has"
-          + " \($0.joined(separator: " and ")), which Weft does not enforce; create it without,"
-          + " and use a policy, --internal or an address with each -p"
+        Problem(
+          .networkOptionIgnored,
+          "Docker's network \(identifier.prefix(DockerName.shortLength)) has"
+            + " \($0.joined(separator: " and ")), which Weft does not enforce; create it without,"
+            + " and use a policy, --internal or an address with each -p")
       }
     }
   }

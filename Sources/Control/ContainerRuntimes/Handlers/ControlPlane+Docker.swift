@@ -80,7 +80,7 @@ extension Dispatcher {
     // There is no namespace yet, so use an ID that matches no container.
     try containers.all.check(request, in: .max)
     if let own = request.addresses.first(where: { hostPort.addresses.contains($0.address) }) {
-      throw .alreadyAttached("\(own.address) is in use: this host has it itself, on weft0")
+      throw .refused(.addressTaken, "\(own.address) is in use: this host has it itself, on weft0")
     }
     let preparation = try containers.prepare(request, for: endpoint, mtu: mtu)
     let port = try finish(preparation, for: request)

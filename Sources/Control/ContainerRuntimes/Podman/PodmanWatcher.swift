@@ -122,20 +122,22 @@ package actor PodmanWatcher {
     return declaration.labels ?? [:]
   }
 
-  package func problems() async -> [String] {
+  package func problems() async -> [Problem] {
     await forgetDetached()
     let names: [String] = unread.values.map { String($0.container.prefix(DockerName.shortLength)) }
-    let unreadable: [String] = readErrors.sorted(by: <).map {
+    let unreadable: [Problem] = readErrors.sorted(by: <).map {
       "the labels of containers that join a pod have no effect until weftd can read \($0): \($1); "
         + "check that file with 'podman ps'"
-    }
+    }.coded(.podmanUnreadable)
     guard let list = names.sorted().abridged else { return unreadable }
     let remedy: String =
       unread.values.compactMap(\.database).min().map { "let weftd read \($0)" }
       ?? "set graphroot in storage.conf and let weftd read that directory"
     return unreadable + [
-      "Weft's labels have no effect on \(list), because podman's database was not found; "
-        + "\(remedy), then restart those containers"
+      Problem(
+        .podmanUnreadable,
+        "Weft's labels have no effect on \(list), because podman's database was not found; "
+          + "\(remedy), then restart those containers")
     ]
   }
 

@@ -3,7 +3,7 @@
 package import Inet
 
 /// The status of the container DNS service.
-package struct DNSStatusReport: Codable, Sendable, Equatable {
+package struct DNSStatusReport: Codable, Sendable, Equatable, ProblemReporting {
   /// The container domain, with a trailing dot.
   package var domain: String
   /// Whether the initial sync with peers has ended, so that unknown names are known not to exist.
@@ -27,6 +27,7 @@ package struct DNSStatusReport: Codable, Sendable, Equatable {
   package var queries = DNSQueryReport()
   /// Current errors with suggested fixes.
   package var problems: [String] = []
+  package var problemDetails: [Problem]?
   /// The sorted records; nil in the overall status report.
   package var entries: [DNSEntryReport]?
 
@@ -51,6 +52,7 @@ package struct DNSStatusReport: Codable, Sendable, Equatable {
   private enum CodingKeys: String, CodingKey {
     case domain, resolver, addresses, port, servers, count, queries, problems, entries
     case isComplete = "complete"
+    case problemDetails = "problem_details"
     case timeToLive = "ttl_seconds"
     case ownCount = "own"
     case ipv6Servers = "ipv6_servers"

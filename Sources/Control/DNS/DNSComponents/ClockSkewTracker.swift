@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import DNS
 internal import Inet
 
@@ -11,7 +12,9 @@ struct ClockSkewTracker {
   /// Each peer's error, and whether the error has recurred in the current minute.
   private var entries: [PeerName: (problem: String, isRenewed: Bool)] = [:]
 
-  var problems: [String] { entries.sorted { $0.key < $1.key }.map(\.value.problem) }
+  var problems: [Problem] {
+    entries.sorted { $0.key < $1.key }.map(\.value.problem).coded(.clockSkew)
+  }
 
   /// Returns true if the peer was not already listed.
   mutating func record(_ error: NameRegistryError, of peer: PeerName) -> Bool {

@@ -583,11 +583,11 @@ extension DNSController {
     report.count = registry.liveCount
     report.ownCount = registry.ownCount
     report.queries = server?.counts ?? DNSQueryReport()
-    report.problems =
-      listeners.problems + serverStatus.problems + clockSkew.problems + interceptedNames.problems
+    report.add(
+      listeners.problems + serverStatus.problems + clockSkew.problems + interceptedNames.problems)
     for share in server?.quotaViolations ?? [] {
       let name = registry.table.name(of: share.client)?.description
-      report.problems.append(share.message(name: name))
+      report.add([Problem(.dnsClientLimited, share.message(name: name))])
     }
     return report
   }

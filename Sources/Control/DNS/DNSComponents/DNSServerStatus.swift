@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import DNS
 internal import HostNetwork
 internal import Inet
@@ -49,8 +50,9 @@ struct DNSServerStatus {
     logger.log(level: note.isProblem ? .warning : .info, "names", metadata: ["what": "\(note)"])
   }
 
-  var problems: [String] {
-    [start].compactMap(\.self) + listenFailure.sorted { $0.key.bits < $1.key.bits }.map(\.value)
-      + [resolverFile, upstreamFailure].compactMap(\.self)
+  var problems: [Problem] {
+    let failures: [String] = listenFailure.sorted { $0.key.bits < $1.key.bits }.map(\.value)
+    return Problem.present([.dnsNotListening: start]) + failures.coded(.dnsNotListening)
+      + Problem.present([.dnsResolverFile: resolverFile, .dnsUpstreamFailed: upstreamFailure])
   }
 }

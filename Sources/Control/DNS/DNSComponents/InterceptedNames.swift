@@ -60,12 +60,14 @@ struct InterceptedNames {
   /// Whether Docker's default servers begin with Weft's resolver.
   var isResolverDefault: Bool = false { didSet { isStale = true } }
 
-  var problems: [String] {
+  var problems: [Problem] {
     guard let first: String = overflowing.min() else { return [] }
     return [
-      "the networks of the container \(first) have more than \(Self.countMax) names that Docker "
-        + "cannot resolve, counting NAME.NETWORK, so some fail or lead to another network; create "
-        + "the container after `eval $(weft env)`, or give it fewer networks"
+      Problem(
+        .tooManyNames,
+        "the networks of the container \(first) have more than \(Self.countMax) names that Docker "
+          + "cannot resolve, counting NAME.NETWORK, so some fail or lead to another network; "
+          + "create the container after `eval $(weft env)`, or give it fewer networks")
     ]
   }
 

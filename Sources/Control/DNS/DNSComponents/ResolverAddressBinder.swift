@@ -103,5 +103,5 @@ struct ResolverAddressBinder {
   /// The resolver address, or nil if containers cannot reach it.
   var servedAddress: IPv4Address? { interface != nil && failure == nil ? Self.address : nil }
 
-  var problems: [String] { [failure].compactMap(\.self) }
+  var problems: [Problem] { Problem.present([.dnsNotListening: failure]) }
 }

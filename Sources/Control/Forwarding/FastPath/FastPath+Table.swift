@@ -104,11 +104,11 @@ extension FastPath: FastPathTable {
     ports.withLock { $0.checkPuntQuotas() }
   }
 
-  package var quotaProblems: [String] {
+  package var quotaProblems: [Problem] {
     ports.withLock { $0.flooding }.prefix(3).map {
       "the container on \($0) sends more than the workers can process, and frames above its queue "
         + "quota are dropped: identify it with `weft ps` and inspect its traffic with `weft trace`"
-    }
+    }.coded(.containerFlooding)
   }
 
   /// Extends the lease on the kernel's monotonic clock, which the BPF programs compare against.
@@ -147,18 +147,23 @@ extension FastPath: FastPathTable {
     }
   }
 
-  package var problems: [String] {
+  package var problems: [Problem] {
     guard var netlink = try? NetlinkSocket() else { return [] }
-    var found: [String] = paths.withLock { $0.tunnelProblems }
+    var found: [Problem] = paths.withLock { $0.tunnelProblems }.coded(.tunnelSocketStuck)
     for (index, name) in ports.withLock({ $0.interfaces }) {
       // Ignore interfaces that have disappeared.
       found += ((try? PrecedingTCProgram.all(at: index, named: name, &netlink)) ?? []).map(
-        \.sentence)
+        \.sentence
+      ).coded(.foreignTCProgram)
     }
     // An agent that attaches to every interface would flood the output.
     guard found.count > Self.problemCountMax else { return found }
     return found.prefix(Self.problemCountMax)
-      + ["\(found.count - Self.problemCountMax) more programs run before Weft's"]
+      + [
+        Problem(
+          .foreignTCProgram, "\(found.count - Self.problemCountMax) more programs run before Weft's"
+        )
+      ]
   }
 
   package var report: FastPathReport {

@@ -7,6 +7,10 @@ package struct MACReport: Codable, Sendable, Equatable {
   package var mac: MACAddress
   /// Where the address was learned: `port NAME`, `peer NAME` or `vtep ADDRESS vni NUMBER`.
   package var location: String
+  /// The interface, if the address is on this host.
+  package var port: String?
+  /// The peer, if the address is on another host of the mesh.
+  package var peer: PeerName?
   /// The time since the address was last seen, with a granularity of up to a minute.
   package var ageSeconds: UInt64
 
@@ -14,6 +18,7 @@ package struct MACReport: Codable, Sendable, Equatable {
   package init(mac: MACAddress, port: String, ageSeconds: UInt64) {
     self.mac = mac
     self.location = "port \(port)"
+    self.port = port
     self.ageSeconds = ageSeconds
   }
 
@@ -21,6 +26,7 @@ package struct MACReport: Codable, Sendable, Equatable {
   package init(mac: MACAddress, peer: PeerName, ageSeconds: UInt64) {
     self.mac = mac
     self.location = "peer \(peer)"
+    self.peer = peer
     self.ageSeconds = ageSeconds
   }
 
@@ -34,7 +40,7 @@ package struct MACReport: Codable, Sendable, Equatable {
   }
 
   private enum CodingKeys: String, CodingKey {
-    case mac, location
+    case mac, location, port, peer
     case ageSeconds = "age_seconds"
   }
 }

@@ -365,7 +365,7 @@ extension ForwardingController {
   }
 
   /// Returns status messages about exhausted table quotas. `place` formats a location.
-  package func problems(place: (Location) -> String) -> [String] {
+  package func problems(place: (Location) -> String) -> [Problem] {
     let counts = model.crowded.map { (count: model.stationCount(at: $0), bits: $0.bits) }
     let full: [String] = counts.filter { $0.count > 0 }.sorted(by: >).map {
       "\($0.count) \(place(Location(bits: $0.bits)))"
@@ -374,15 +374,17 @@ extension ForwardingController {
       "MAC table quota reached, so frames to further addresses are flooded: \($0); stop or isolate "
         + "the source of these addresses"
     }
-    return [stations].compactMap(\.self) + model.tracker.imageProblems
+    return Problem.present([.macQuotaReached: stations])
+      + model.tracker.imageProblems.coded(.filterMemory)
   }
 
   /// Rule names, keyed by the IDs in trace records.
   package var ruleNames: [UInt16: String] { model.tracker.ruleNames }
 
   /// Status messages about exhausted conntrack or punt path quotas.
-  package var quotaProblems: [String] {
-    model.tracker.quotaProblems + (dependencies.engine.kernelTable?.quotaProblems ?? [])
+  package var quotaProblems: [Problem] {
+    model.tracker.quotaProblems.coded(.conntrackQuotaReached)
+      + (dependencies.engine.kernelTable?.quotaProblems ?? [])
   }
 
   /// Nil without a filter or a frontend.

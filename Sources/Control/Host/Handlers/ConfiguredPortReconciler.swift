@@ -150,9 +150,9 @@ struct ConfiguredPortReconciler {
   }
 
   /// An error message for each port that is not attached.
-  var problems: [String] {
+  var problems: [Problem] {
     failures.map { "the [[port]] \(ContainerNamespace.label($0.path)) is not attached: \($1)" }
-      .sorted()
+      .sorted().coded(.portNotAttached)
   }
 }
 

@@ -62,7 +62,7 @@ extension ControlPlane {
             // The reply may have come from a local or remote container that is being removed.
             try? await Task.sleep(for: .milliseconds(250))
             continue
-          case .alreadyAttached, .addressTaken:
+          case .alreadyAttached, .addressTaken, .refused:
             self.dependencies.logger.warning("not attached", metadata: ["problem": "\(error)"])
           default: break
           }

@@ -36,7 +36,8 @@ extension Dispatcher {
     if let known, valid.addresses.isEmpty { return try attached(known) }
     let addresses = valid.addresses.map(\.address)
     if let own = addresses.first(where: own.contains) {
-      throw .alreadyAttached(
+      throw .refused(
+        .addressTaken,
         "\(own) is in use: this host has it itself, on weft0; give another address")
     }
     var outbox = EventOutbox()
@@ -204,7 +205,7 @@ extension Dispatcher {
       port = known
     } else {
       if let mac = request.mac, mac == parent.mac || vlans.has(mac, on: request.vlan) {
-        throw .alreadyAttached("the MAC address \(mac) is in use on \(vlan); give another one")
+        throw .refused(.macTaken, "the MAC address \(mac) is in use on \(vlan); give another one")
       }
       let mtu = min(parent.mtu, dependencies.engine.frameLengthMax - 18)
       let preparation = try containers.prepare(request, for: endpoint, mtu: mtu)

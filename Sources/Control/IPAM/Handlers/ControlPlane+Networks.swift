@@ -78,7 +78,9 @@ extension ControlPlane {
       guard let obstacle else { return }
       notify { $0.addresses?.establish(at: dependencies.clock(), &$1) }
       guard dependencies.clock() < deadline, (try? await Task.sleep(for: .milliseconds(10))) != nil
-      else { throw .alreadyAttached("the network \(name) cannot have \(subnet): \(obstacle)") }
+      else {
+        throw .refused(.subnetUnavailable, "the network \(name) cannot have \(subnet): \(obstacle)")
+      }
     }
   }
 

@@ -3,7 +3,7 @@
 package import Inet
 
 /// The IPAM status: how the allocation range is divided among peers, and the pending requests.
-package struct AllocationReport: Codable, Sendable, Equatable {
+package struct AllocationReport: Codable, Sendable, Equatable, ProblemReporting {
   /// The state of the address allocator.
   package enum Phase: String, Codable, Sendable {
     /// No address has been requested yet.
@@ -130,6 +130,7 @@ package struct AllocationReport: Codable, Sendable, Equatable {
   package var waiting: [PendingRequest]
   /// Current errors with suggested fixes.
   package var problems: [String]
+  package var problemDetails: [Problem]?
 
   package init(
     phase: Phase, range: IPv4Prefix, defaultSubnet: IPv4Prefix, consensus: Consensus? = nil,
@@ -151,6 +152,7 @@ package struct AllocationReport: Codable, Sendable, Equatable {
   private enum CodingKeys: String, CodingKey {
     case phase, range, consensus, parts, shares, waiting, problems
     case defaultSubnet = "default_subnet"
+    case problemDetails = "problem_details"
     case ipv6Prefix = "ipv6_prefix"
     case activeCount = "active"
   }

@@ -21,8 +21,8 @@ extension AllocationReport {
         PendingRequest(
           holder: waiting.holder, wanted: waiting.wanted, isClaim: waiting.isClaim,
           seconds: UInt64(clamping: waiting.time.components.seconds), reason: waiting.explanation)
-      },
-      problems: report.conflicts)
+      })
+    add(report.conflicts.coded(.rangeOwnership))
   }
 }
 

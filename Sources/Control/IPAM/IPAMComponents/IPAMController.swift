@@ -463,7 +463,8 @@ package final class IPAMController: Component {
     }
     for (address, holder) in leases.dismissAll() { release(address, of: holder, at: now) }
     if let held = allocator.held.first {
-      throw .alreadyAttached(
+      throw .refused(
+        .inUse,
         "\(held.prefix.address) is in use: \(held.holder) has it; detach or release it first")
     }
     let heir: PeerName? = allocator.withEach { $0.leave(at: now.time) }[0]
@@ -521,8 +522,9 @@ extension IPAMController {
   package func report(at now: MeshInstant) -> AllocationReport {
     var report = AllocationReport(allocator.report(at: now.time))
     report.ipv6Prefix = dependencies.prefix
-    report.problems += refusals.sorted { $0.key.bits < $1.key.bits }.map(\.value)
-    if let problem = pendingWrites.problem { report.problems.append(problem) }
+    let doubts: [String] = refusals.sorted { $0.key.bits < $1.key.bits }.map(\.value)
+    report.add(doubts.coded(.addressInDoubt))
+    report.add(Problem.present([.storeFailed: pendingWrites.problem]))
     return report
   }
 }
@@ -580,7 +582,8 @@ extension IPAMController {
         && !$0.holder.hasPrefix(AddressOwnerReport.service(""))
     }
     if let other: String = held?.holder {
-      throw .alreadyAttached(
+      throw .refused(
+        .inUse,
         "\(other) still holds addresses on this host; detach it, or release them with DELETE "
           + "/ip/ID; `weft reset --force` does both")
     }
@@ -603,8 +606,11 @@ extension ControlPlaneOptions {
   /// The IPAM status while allocation is disabled. Nil without a mesh or a range.
   package var reportWithoutAllocation: AllocationReport? {
     guard mesh != nil, let allocation else { return nil }
-    return AllocationReport(
+    var report = AllocationReport(
       phase: .off, range: allocation.settings.range,
-      defaultSubnet: allocation.settings.defaultSubnet, problems: [allocationBlocker])
+      defaultSubnet: allocation.settings.defaultSubnet)
+    let code: ProblemCode = allocation.isRangeInDoubt ? .rangeOverlapsRoute : .storeFailed
+    report.add([Problem(code, allocationBlocker)])
+    return report
   }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 package import Components
 package import Forwarding
 import ForwardingComponents
@@ -19,7 +20,7 @@ extension ControlPlane {
   /// Adds to or replaces the peers to dial. Each target is in `PeerTarget` syntax.
   package func connect(_ targets: [String], isReplacing: Bool) throws(ControlPlaneError) {
     if isStopping { throw .stopping }
-    if isReset { throw .alreadyAttached(Self.resetNotice) }
+    if isReset { throw .refused(.hostReset, Self.resetNotice) }
     guard let peers = dispatcher.peers else { throw .noMesh }
     dispatcher.run {
       peers.connect(targets, isReplacing: isReplacing, at: dependencies.clock(), &$0)

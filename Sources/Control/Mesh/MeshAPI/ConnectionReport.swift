@@ -58,6 +58,8 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
   package var retrySeconds: UInt64?
   /// True if heartbeats are overdue (TCP heartbeats for a pending connection); otherwise nil.
   package var silent: Bool?
+  /// True if the target is this host itself; otherwise nil, as from daemons before 0.6.0.
+  package var isSelf: Bool?
   /// How the peer is authenticated: `key`, `password` or `unauthenticated`. Nil in an open mesh.
   package var authentication: String?
   /// How unicast frames to the peer travel: `encrypted`, `end_to_end` or `hop_by_hop` through
@@ -91,6 +93,7 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
   private enum CodingKeys: String, CodingKey {
     case direction, address, state, peer, overlay, underlay, encrypted, security, mtu, via, problem
     case silent, authentication, protection, path
+    case isSelf = "is_self"
     case overlayReason = "overlay_reason"
     case underlayReason = "underlay_reason"
     case retrySeconds = "retry_seconds"

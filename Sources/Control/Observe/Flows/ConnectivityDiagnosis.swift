@@ -21,15 +21,13 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     package let sentence: String
     /// The host that made the check; nil for the host that was asked.
     package var host: String?
-  }
+    /// Set if another host's findings can supersede this one, or the reverse.
+    package var code: FindingCode?
 
-  // Sentences that the findings of another host supersede.
-  private static let otherHosts: String =
-    "neither is on this host; run this on one of their hosts to check subnets and traffic"
-  private static let tryAgain: String = "; try to connect, then run this again"
-  private static let notListening: String = "was reset: nothing is listening on that port"
-  private static let listensNow: String =
-    "was reset, but a socket listens now; if that recurs, check its firewall"
+    fileprivate var effectiveCode: FindingCode {
+      code ?? ReleasedMessages.code(ofFinding: sentence)
+    }
+  }
 
   /// The results of the checks, ordered along the connection's path.
   package private(set) var findings: [Finding] = []
@@ -50,19 +48,21 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     return table.text()
   }
 
-  package mutating func add(_ level: Finding.Level, _ topic: String, _ sentence: String) {
-    let finding = Finding(level: level, topic: topic, sentence: sentence)
+  package mutating func add(
+    _ level: Finding.Level, _ topic: String, _ sentence: String, code: FindingCode? = nil
+  ) {
+    let finding = Finding(level: level, topic: topic, sentence: sentence, code: code)
     if !findings.contains(finding) { findings.append(finding) }
   }
 
   /// Adds the new findings of the host of one end.
   package mutating func merge(_ other: Self, from host: String, onlyTopic: String? = nil) {
     let added: [Finding] = other.findings.filter {
-      $0.sentence != Self.otherHosts && onlyTopic ?? $0.topic == $0.topic
+      $0.effectiveCode != .otherHosts && onlyTopic ?? $0.topic == $0.topic
     }
-    if onlyTopic == nil, findings.contains(where: { $0.sentence == Self.otherHosts }) {
+    if onlyTopic == nil, findings.contains(where: { $0.effectiveCode == .otherHosts }) {
       // A host with neither end has seen no traffic.
-      findings.removeAll { $0.sentence == Self.otherHosts || $0.sentence.hasSuffix(Self.tryAgain) }
+      findings.removeAll { $0.effectiveCode == .otherHosts || $0.effectiveCode == .noTraffic }
     }
     for var finding in added where !findings.contains(where: { $0.sentence == finding.sentence }) {
       finding.host = host
@@ -71,9 +71,9 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     // The client's host infers a closed port from an earlier reset; the server's host has looked.
     let ports: [Finding] = findings.filter { $0.topic == "port" }
     if !ports.isEmpty, ports.allSatisfy({ $0.level == .ok }),
-      findings.contains(where: { $0.sentence.hasSuffix(Self.listensNow) })
+      findings.contains(where: { $0.effectiveCode == .listensNow })
     {
-      findings.removeAll { $0.sentence.hasSuffix(Self.notListening) }
+      findings.removeAll { $0.effectiveCode == .notListening }
     }
   }
 
@@ -150,7 +150,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
   package mutating func record(_ answer: PolicyTestResult, from client: String, to server: String) {
     let ends = [(client, answer.verdict.egress), (server, answer.verdict.ingress)]
     for (name, end) in ends where !end.admits {
-      if let rule = end.rule, rule.hasPrefix("invalid labels") {
+      if let rule = end.rule, LabelRuleName.isInvalidLabels(rule) {
         let advice: String = "recreate the container; `weft status` on its host names the mistake"
         add(.problem, "policy", "refused at \(name): \(rule); \(advice)")
         continue
@@ -228,7 +228,10 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
 
   /// Adds a note that neither endpoint is local.
   package mutating func recordOtherHosts() {
-    add(.note, "host", Self.otherHosts)
+    add(
+      .note, "host",
+      "neither is on this host; run this on one of their hosts to check subnets and traffic",
+      code: .otherHosts)
   }
 
   /// Records the outcome of the most recent flow to each server. `listening` are the servers that
@@ -242,7 +245,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
         .note, "traffic",
         (wasRecording
           ? "no matching connection was seen recently" : "connections are recorded from now on")
-          + Self.tryAgain)
+          + "; try to connect, then run this again", code: .noTraffic)
     }
     for flow in flows {
       let start: String =
@@ -255,9 +258,14 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
       case (.dropped, _):
         add(.problem, "traffic", "\(start) was dropped as \(flow.dropReason ?? "")")
       case (_, .rejected) where listening.contains(flow.server.address):
-        add(.note, "traffic", "\(start) \(Self.listensNow)")
+        add(
+          .note, "traffic",
+          "\(start) was reset, but a socket listens now; if that recurs, check its firewall",
+          code: .listensNow)
       case (_, .rejected):
-        add(.problem, "traffic", "\(start) \(Self.notListening)")
+        add(
+          .problem, "traffic", "\(start) was reset: nothing is listening on that port",
+          code: .notListening)
       case (_, .unanswered):
         add(flow.transport == "tcp" ? .problem : .note, "traffic", "\(start) got no answer")
       default:
@@ -270,7 +278,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
 
 extension ConnectionReport {
   /// Whether the target is this host itself, which is common when all hosts share one peer list.
-  package var isSelfConnection: Bool { problem.hasPrefix("this is ourselves") }
+  package var isSelfConnection: Bool { isSelf ?? ReleasedMessages.isSelfConnection(problem) }
 
   /// The peer's address without the port, while the connection is established.
   package var underlayAddress: UnderlayAddress? {

@@ -27,20 +27,21 @@ extension Dispatcher {
     let sum = account.dropFirst().reduce(account.first ?? .none) { $0 + $1 }
     let (underlayReport, underlayProblems) = underlay.report(longestMTU: containers.longestMTU)
     let lossCounts = containers.lossCounts
-    var problems: [String] =
-      underlayProblems + [hostPort.report, hostPort.ipv6Problem].compactMap(\.self)
+    var problems: [Problem] = underlayProblems
+    problems += Problem.present([
+      .hostPortFailed: hostPort.report, .ipv6Disabled: hostPort.ipv6Problem,
+    ])
     problems += addressProblems
     let mesh: MeshSummaryReport? = meshSummary()
     problems += members?.problems ?? []
     problems += peers?.problems(at: now) ?? []
-    problems += allocationReport()?.problems ?? []
+    problems += allocationReport()?.codedProblems ?? []
     problems += networks?.problems ?? []
-    problems += names?.report.problems ?? []
+    problems += names?.report.codedProblems ?? []
     problems += firewall?.problems ?? []
     var report = StatusReport(
       version: Version.text, hostName: options.hostName,
       uptimeSeconds: UInt64(start.duration(to: now).components.seconds),
-      problems: problems,
       underlay: underlayReport, overlayMTU: UInt32(clamping: underlay.overlayMTU),
       workers: workers.enumerated().map { index, worker in
         WorkerReport(index, worker, loadPercent: loads.percent(of: index))
@@ -56,18 +57,19 @@ extension Dispatcher {
       drops: DropReason.allCases.map {
         DropReport(reason: $0.identifier, sentence: $0.sentence, frames: sum.dropped($0))
       })
-    report.problems += vlans.problems + (dependencies.engine.kernelTable?.problems ?? [])
-    report.problems += tables.problems { place(at: $0) }
+    report.add(problems)
+    report.add(vlans.problems + (dependencies.engine.kernelTable?.problems ?? []))
+    report.add(tables.problems { place(at: $0) })
     report.fastPath = dependencies.engine.kernelTable?.report
     if let subnets = firewall?.gatewaySubnets, !subnets.isEmpty { report.gateways = subnets }
     report.frames.received += report.fastPath?.carried ?? 0
     report.frames.sent += report.fastPath?.carried ?? 0
     report.nat = peers?.natReport
     report.filter = tables.filterReport
-    report.problems += tables.quotaProblems
+    report.add(tables.quotaProblems)
     report.cluster = cluster.report
-    report.problems += secondaryInterfaces.problems + bridgeIsolationProblems
-    report.problems += clusterProblems
+    report.add(secondaryInterfaces.problems + bridgeIsolationProblems)
+    report.add(clusterProblems)
     report.mesh?.relayedBytes = workers.reduce(0) {
       $0 &+ $1.counters[WorkerCounter.relayedBytes.rawValue]
     }
@@ -187,11 +189,11 @@ extension Dispatcher {
     return names.endpoints[location.endpoint].map { "on host \($0.address)" } ?? "on another host"
   }
 
-  private var addressProblems: [String] {
+  private var addressProblems: [Problem] {
     containers.addressConflicts.map { address, holder, mac in
       "\(address) is used twice: \(holder) has it, and \(mac), \(place(of: mac)):"
         + " detach one of the two"
-    }
+    }.coded(.addressDuplicated)
   }
 
   private func pod(at port: PortIndex) -> String? { cluster.replicator.pod(at: port) }
@@ -220,7 +222,7 @@ extension Dispatcher {
 extension ControlPlane {
   package func statusReport() -> StatusReport {
     var report = dispatcher.statusReport(startedAt: startedAt)
-    report.problems += ports.problems + storeState.problems
+    report.add(ports.problems + storeState.problems)
     return report
   }
 

@@ -12,7 +12,7 @@ extension FlowDisplayNames {
       (.egress, verdict.egress, flow.client), (.allow, verdict.ingress, flow.server),
     ]
     return ends.compactMap { key, decision, subject in
-      guard !decision.admits, decision.rule?.contains("label \(key.rawValue) of") == true,
+      guard !decision.admits, let rule = decision.rule, LabelRuleName.isDerived(rule, from: key),
         let declaration = declaration(at: subject.address),
         let value = declaration.labels?[key.rawValue],
         let entry = entry(for: flow, isEgress: key == .egress, in: declaration)

@@ -58,7 +58,9 @@ package actor FlowRecorder {
   }
 
   /// Current errors, for `weft status`.
-  package var problems: [String] { [startFailure, fileFailure].compactMap(\.self) }
+  package var problems: [Problem] {
+    Problem.present([.flowsNotRecorded: startFailure, .flowFileFailed: fileFailure])
+  }
 
   package var counts: FlowCounts {
     var counts = FlowCounts()

@@ -106,7 +106,7 @@ extension RemoteResponse {
   }
 
   package init(refusal reason: String) {
-    let body: Data? = try? JSONCoding.compact(ErrorReport(error: reason))
+    let body: Data? = try? JSONCoding.compact(ErrorReport(error: reason, code: .forbidden))
     self.init(status: 403, body: Array(body ?? Data()))
   }
 

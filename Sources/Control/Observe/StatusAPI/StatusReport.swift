@@ -9,12 +9,13 @@ package import MeshAPI
 package import ServiceAPI
 
 /// The response to `GET /status`.
-package struct StatusReport: Codable, Sendable, Equatable {
+package struct StatusReport: Codable, Sendable, Equatable, ProblemReporting {
   package var version: String
   package var hostName: String
   package var uptimeSeconds: UInt64
   /// Current errors with suggested fixes.
   package var problems: [String]
+  package var problemDetails: [Problem]?
   package var underlay: UnderlayReport
   /// The container MTU in bytes: by default the underlay MTU minus encapsulation overhead.
   package var overlayMTU: UInt32
@@ -81,6 +82,7 @@ package struct StatusReport: Codable, Sendable, Equatable {
     case version, problems, underlay, workers, ports, endpoints, macs, budget, mesh, nat
     case allocation, names, losses, frames, drops, tables, filter, cluster, docker, gateways
     case fastPath = "fast_path"
+    case problemDetails = "problem_details"
     case hostName = "host_name"
     case uptimeSeconds = "uptime_seconds"
     case overlayMTU = "overlay_mtu"

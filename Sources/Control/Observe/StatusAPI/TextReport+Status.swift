@@ -48,6 +48,15 @@ extension TextReport {
     status.problems.map { ("Problem", $0) }
   }
 
+  private static func problemsWithCodes(_ status: StatusReport) -> [(String, String)] {
+    var rows: [(String, String)] = []
+    for problem in status.codedProblems {
+      rows.append(("Problem", problem.message))
+      if problem.code != .unknown { rows.append(("Code", problem.code.rawValue)) }
+    }
+    return rows
+  }
+
   private static func gateways(_ status: StatusReport) -> [(String, String)] {
     (status.gateways ?? []).map {
       ("Gateway", "other machines can route into \($0) through this host")
@@ -70,7 +79,7 @@ extension TextReport {
   }
 
   private static func daemon(_ status: StatusReport) -> [(String, String)] {
-    let head: [(String, String)] = problems(status) + hosts(status)
+    let head: [(String, String)] = problemsWithCodes(status) + hosts(status)
     let facts: [(String, String)] = [
       ("Version", status.version), ("Host", status.hostName),
       ("Uptime", duration(status.uptimeSeconds)),

@@ -115,12 +115,12 @@ extension ControlPlane {
 }
 
 extension Dispatcher {
-  var clusterProblems: [String] {
+  var clusterProblems: [Problem] {
     cluster.problems(at: dependencies.clock(), hasFirewall: firewall != nil) + privatePortProblems
       + cluster.imports.problems(title: hostName(of:))
   }
 
-  var bridgeIsolationProblems: [String] {
+  var bridgeIsolationProblems: [Problem] {
     func name(_ address: IPv4Address) -> String {
       let member = cluster.replicator.members.values.first { $0.addresses.contains(address) }
       return member?.declaration?.names.last ?? member?.names.first ?? "\(address)"
@@ -128,8 +128,10 @@ extension Dispatcher {
     let groups = Dictionary(grouping: secondaryInterfaces.isolatedAttempts, by: \.network)
     return groups.sorted { $0.key < $1.key }.prefix(8).map { network, attempts in
       let pairs: [String] = attempts.map { "\(name($0.client)) to \(name($0.server))" }.sorted()
-      return "isolation drops connections on the bridge \(network) from \(pairs.abridged ?? ""), "
-        + "which are in different Weft networks; \(NetworkLabels.advice(toOpen: network))"
+      return Problem(
+        .bridgeIsolated,
+        "isolation drops connections on the bridge \(network) from \(pairs.abridged ?? ""), "
+          + "which are in different Weft networks; \(NetworkLabels.advice(toOpen: network))")
     }
   }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
 internal import Forwarding
 internal import HostAPI
@@ -313,17 +314,17 @@ package final class FailClosedController: Component {
 // MARK: - Reports
 
 extension FailClosedController {
-  package var problems: [String] {
+  package var problems: [Problem] {
     let failed = subjects.values.filter { $0.failure != nil }.min { $0.key < $1.key }
     let unmarked = failed.map {
       "the container \($0.address) would be unprotected if the store were lost, because its "
         + "interface cannot be marked: \($0.failure ?? "")"
     }
-    return [storeFailure.map { "state is not persisted: \($0)" }, unmarked].compactMap(\.self)
-      + heldProblems
+    let unsaved: String? = storeFailure.map { "state is not persisted: \($0)" }
+    return Problem.present([.storeFailed: unsaved, .containerUnmarked: unmarked]) + heldProblems
   }
 
-  private var heldProblems: [String] {
+  private var heldProblems: [Problem] {
     let lost = Self.list(subjects.values.filter { !$0.lost.isEmpty }).map {
       "containers restricted by policies stay blocked because their rules are missing from the "
         + "store: \($0); restart weftd with its previous store, reapply their policies, labels "
@@ -340,7 +341,7 @@ extension FailClosedController {
           + "traffic, because a policy cannot be read or does not fit: \($0); apply it again or "
           + "remove it"
     }
-    return [lost, doubted].compactMap(\.self)
+    return Problem.present([.policiesLost: lost, .policiesInDoubt: doubted])
   }
 
   /// Formats container addresses for a message. Returns nil if there are none.

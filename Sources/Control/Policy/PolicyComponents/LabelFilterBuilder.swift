@@ -38,7 +38,8 @@ struct LabelFilterBuilder {
     guard let labels = declaration.parsed else {
       let isPending: Bool = declaration == .unknown
       let denial = FilterRule(
-        isPending ? "labels not yet known" : "invalid labels of \(declaration.title)", admits: false
+        isPending ? "labels not yet known" : LabelRuleName.invalidLabels(of: declaration.title),
+        admits: false
       )
       var closed = PortFilter(ingress: [denial], egress: [denial])
       closed.externalNames = isPending ? .pending : .listed
@@ -49,7 +50,7 @@ struct LabelFilterBuilder {
     let subnets: [IPv4Prefix] = networks?.subnets(of: member) ?? []
     var lists: [NetworkPolicy.Direction: [FilterRule]] = [:]
     for (direction, entries) in labels.rules {
-      let origin: String = "label \(NetworkLabels.Key(direction).rawValue) of \(declaration.title)"
+      let origin: String = LabelRuleName.origin(NetworkLabels.Key(direction), of: declaration.title)
       var list: [FilterRule] = entries.flatMap {
         rules(
           of: $0, called: "\(origin) (\($0.text))", in: subnets,

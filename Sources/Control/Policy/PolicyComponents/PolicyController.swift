@@ -163,7 +163,7 @@ extension PolicyController {
     reports.filter { $0.source == source && names.contains($0.policy.fullName) }
   }
 
-  package func problems(at now: MeshInstant) -> [String] {
+  package func problems(at now: MeshInstant) -> [Problem] {
     func title(_ port: PortIndex) -> String {
       "the container \(view.ports[port]?.addresses.first?.description ?? "without an address")"
     }
@@ -181,10 +181,13 @@ extension PolicyController {
         + "\(limits.entryCountMax) in total"
     }
     let byName = view.policies.first { namePort == nil && $0.spec.podSelector?.matchNames != nil }
-    let blind = byName.map {
-      ["\($0.fullName) selects by name, but DNS is disabled on this host; set dns.domain"]
+    let blind: String? = byName.map {
+      "\($0.fullName) selects by name, but DNS is disabled on this host; set dns.domain"
     }
-    return (closed + [long, large].compactMap(\.self) + (blind ?? [])).sorted()
+    let others: [Problem] = Problem.present([
+      .ruleLimitReached: long, .policyTooLarge: large, .policyNeedsDNS: blind,
+    ])
+    return (closed.coded(.labelsPending) + others).sorted()
   }
 
   /// Evaluates the policies for each connection that a test request matches.

@@ -613,18 +613,22 @@ extension ClusterStateReplicator {
     return Dictionary(grouping: records, by: \.writer).mapValues { $0.map(\.key).sorted() }
   }
 
-  package var problems: [String] {
-    let full = "the cluster has too many policies, services or labels; remove some"
-    let labels: [String] =
+  package var problems: [Problem] {
+    let full = Problem(
+      .clusterStateFull, "the cluster has too many policies, services or labels; remove some")
+    let labels: [Problem] =
       hasLabels
       ? labelServices.problems(in: view) + view.labelProblems + unmatchedNames.problems : []
-    return (pendingWork.overflow > 0 ? [full] + labels : labels)
-      + localContainers.unknownLabelProblems
-      + [kubernetesReport?.problem].compactMap(\.self)
-      + (pendingWork.refusal.seconds > 0 ? [pendingWork.refusal.problem] : [])
-      + documents.unreadable.sorted().prefix(8).map {
-        "the \($0) cannot be read and is ignored here; run the same Weft version on all hosts"
-      }
+    var found: [Problem] = pendingWork.overflow > 0 ? [full] : []
+    found += labels + localContainers.unknownLabelProblems
+    found += Problem.present([.kubernetesStale: kubernetesReport?.problem])
+    if pendingWork.refusal.seconds > 0 {
+      found.append(Problem(.recordUnreadable, pendingWork.refusal.problem))
+    }
+    let unreadable: [String] = documents.unreadable.sorted().prefix(8).map {
+      "the \($0) cannot be read and is ignored here; run the same Weft version on all hosts"
+    }
+    return found + unreadable.coded(.recordUnreadable)
   }
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
 internal import DNS
 internal import Forwarding
@@ -128,12 +129,12 @@ struct LocalContainers {
     containerIdentities[port] ?? ContainerIdentity()
   }
 
-  var unknownLabelProblems: [String] {
+  var unknownLabelProblems: [Problem] {
     let problems: [String] = members.values.compactMap { member in
       let name: String? = member.declaration?.names.last ?? member.addresses.first?.description
       return member.declaration?.unknownKeysWarning.map { "the container \(name ?? ""): \($0)" }
     }
-    return Array(Set(problems).sorted().prefix(8))
+    return Set(problems).sorted().prefix(8).coded(.labelUnknown)
   }
 
   private mutating func updateMember(at port: PortIndex) {

@@ -13,8 +13,10 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   case request(RequestValidationError)
   /// The container or interface that the string describes is not attached.
   case notAttached(String)
-  /// The request conflicts with an attachment, address or network. The string is the message.
+  /// The request conflicts with how the container is attached. The string is the message.
   case alreadyAttached(String)
+  /// The request conflicts with the current state (HTTP 409). The string is the message.
+  case refused(RefusalCode, String)
   /// The address is already in use on the overlay. The string is the error message.
   case addressTaken(ARPClaim, String)
   /// IPAM is disabled, for the given reason.
@@ -67,7 +69,7 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
         + "configuration"
     case .noService(let name): "there is no service \(name); `weft service ls` lists them"
     case .noPolicy(let name): "no policy \(name) was applied by weft; `weft policy ls` lists them"
-    case .serviceConflict(let what), .noFirewall(let what): what
+    case .serviceConflict(let what), .noFirewall(let what), .refused(_, let what): what
     case .notSaved(let problem):
       "the change is applied but not stored yet, and would be lost if weftd stopped now: \(problem)"
     case .host(let error): error.description
@@ -96,10 +98,43 @@ extension [String] {
 extension ControlPlaneError: ServiceErrorConvertible {
   package var serviceError: ServiceError {
     if case .request(let request) = self { return ServiceError(request) }
-    if case .name = self { return ServiceError(kind, description, field: "hostname") }
-    var error = ServiceError(kind, description)
+    if case .name = self { return ServiceError(kind, description, code: code, field: "hostname") }
+    var error = ServiceError(kind, description, code: code)
     if case .notSaved = self { error.isDone = true }
     return error
+  }
+
+  private var code: RefusalCode {
+    switch self {
+    case .refused(let code, _): code
+    case .request, .host(.notANetworkNamespace), .host(.hostNamespace): .invalidRequest
+    case .name: .nameRejected
+    case .notAttached: .notAttached
+    case .alreadyAttached: .alreadyAttached
+    case .addressTaken, .host(.addressExists): .addressTaken
+    case .host(.interfaceExists), .host(.socketInUse), .host(.notASocket): .nameTaken
+    case .noService, .noPolicy, .host(.namespaceMissing): .notFound
+    case .noAllocation, .noNames, .noFirewall, .noMesh, .noMembership: .featureDisabled
+    case .address(let error): Self.code(of: error)
+    case .addressAwaited: .addressPending
+    case .serviceConflict: .conflict
+    case .notSaved: .notSaved
+    case .tablesFull: .limitReached
+    case .tracing: .busy
+    case .stopping: .stopping
+    case .underlayUnfit, .host, .engine, .mesh: .failed
+    }
+  }
+
+  private static func code(of error: AddressError) -> RefusalCode {
+    switch error {
+    case .malformed, .subnet, .ambiguousPeer: .invalidRequest
+    case .unknownPeer: .notFound
+    case .held, .owned: .addressTaken
+    case .connected: .inUse
+    case .hasLeft: .hostReset
+    case .unreachable: .addressPending
+    }
   }
 
   private var kind: ServiceError.Kind {
@@ -107,8 +142,8 @@ extension ControlPlaneError: ServiceErrorConvertible {
     case .notAttached, .noMesh, .noMembership, .noNames, .noService, .noPolicy, .noAllocation,
       .host(.namespaceMissing):
       .notFound
-    case .tracing, .serviceConflict, .alreadyAttached, .addressTaken, .host(.interfaceExists),
-      .host(.addressExists), .host(.socketInUse), .host(.notASocket):
+    case .refused, .tracing, .serviceConflict, .alreadyAttached, .addressTaken,
+      .host(.interfaceExists), .host(.addressExists), .host(.socketInUse), .host(.notASocket):
       .conflict
     case .request, .name, .host(.notANetworkNamespace), .host(.hostNamespace): .invalidRequest
     case .notSaved, .noFirewall, .addressAwaited, .stopping: .unavailable

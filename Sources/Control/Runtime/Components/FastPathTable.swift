@@ -42,9 +42,9 @@ package protocol FastPathTable: Sendable {
   /// stops.
   func retire()
   /// Status messages, such as about third-party tc programs that run before Weft's.
-  var problems: [String] { get }
+  var problems: [Problem] { get }
   /// Status messages about containers that exceed their punt path quota.
-  var quotaProblems: [String] { get }
+  var quotaProblems: [Problem] { get }
   var report: FastPathReport { get }
 }
 

@@ -53,6 +53,7 @@ extension ConnectionReport {
       problem: connection.problem,
       retrySeconds: connection.retryAfter.map { UInt64(clamping: $0.components.seconds) })
     silent = connection.isSilent ? true : nil
+    isSelf = connection.isSelf ? true : nil
     path = connection.peer.flatMap(underlayPaths.path)
   }
 

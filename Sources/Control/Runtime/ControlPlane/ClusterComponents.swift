@@ -77,7 +77,7 @@ final class ClusterComponents {
     return report
   }
 
-  func problems(at now: MeshInstant, hasFirewall: Bool) -> [String] {
+  func problems(at now: MeshInstant, hasFirewall: Bool) -> [Problem] {
     failClosed.problems + replicator.problems + policies.problems(at: now)
       + balancer.problems(hasFirewall: hasFirewall) + health.problems + egress.problems
   }

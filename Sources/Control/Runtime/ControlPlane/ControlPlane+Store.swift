@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 package import Components
 internal import Dispatch
 internal import IPAMComponents
@@ -23,7 +24,7 @@ struct StoreWriterState {
 
   init(_ writer: StoreWriter?) { self.writer = writer }
 
-  var problems: [String] {
+  var problems: [Problem] {
     guard let condition = writer?.condition else { return [] }
     let behind = condition.failure.map {
       "changes are not stored and would be lost if weftd stopped now; retrying: \($0)"
@@ -31,7 +32,9 @@ struct StoreWriterState {
     let lost =
       "\(condition.backlog.lostCount) removals were not stored because the write queue was full; "
       + "after the next start, remove any names or services that reappear"
-    return [behind, condition.backlog.lostCount > 0 ? lost : nil].compactMap(\.self)
+    return Problem.present([
+      .storeFailed: behind, .removalsLost: condition.backlog.lostCount > 0 ? lost : nil,
+    ])
   }
 }
 

@@ -165,11 +165,13 @@ extension Dispatcher {
   }
 
   /// Names the hosts that are too old to open the private ports that are meant for them.
-  var privatePortProblems: [String] {
+  var privatePortProblems: [Problem] {
     cluster.replicator.hostsWithoutPrivatePorts.compactMap { host in
       cluster.balancer.privateServices(at: host.isNamed).abridged.map {
-        "the private ports of \($0) are closed at \(reference(to: host.peer).title), which runs "
-          + "Weft before 0.5.0; upgrade that host"
+        Problem(
+          .peerOutdated,
+          "the private ports of \($0) are closed at \(reference(to: host.peer).title), which runs "
+            + "Weft before 0.5.0; upgrade that host")
       }
     }
   }

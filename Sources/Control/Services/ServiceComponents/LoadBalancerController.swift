@@ -150,7 +150,7 @@ extension LoadBalancerController {
     }
   }
 
-  package func problems(hasFirewall: Bool) -> [String] {
+  package func problems(hasFirewall: Bool) -> [Problem] {
     let unexposed = plan.unexposed.map {
       "the service \($0) needs a host address in \($1); add one with `weft expose`"
     }
@@ -160,14 +160,17 @@ extension LoadBalancerController {
       them
       """
     }
-    let closed = "services are not published on this host; set firewall.enabled = true"
+    let closed = Problem(
+      .firewallDisabled, "services are not published on this host; set firewall.enabled = true")
     let large: String? = plan.omitted.abridged.map {
       """
       services are inactive on this host because the limit of \(ServiceFrontendPlan.entryCountMax) \
       ports and replicas is exceeded: \($0); remove some
       """
     }
-    return (unexposed + conflictLosers + [large, subnetProblem].compactMap(\.self)).sorted()
+    var found: [Problem] = unexposed.coded(.hostNotExposed) + conflictLosers.coded(.serviceConflict)
+    found += Problem.present([.serviceLimitReached: large, .serviceOutsideSubnet: subnetProblem])
+    return found.sorted()
       + (hasFirewall || plan.hostFrontends.allSatisfy { $0.clients != .all } ? [] : [closed])
   }
 }

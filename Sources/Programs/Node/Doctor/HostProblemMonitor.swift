@@ -8,7 +8,7 @@ actor HostProblemMonitor {
   private let logger: Logger
   private let clock: @Sendable () -> ContinuousClock.Instant
   private let check: @Sendable () -> [HostCheckResult]
-  private var problems: [String] = []
+  private var problems: [Problem] = []
   private var checkedAt: ContinuousClock.Instant?
 
   init(
@@ -22,9 +22,10 @@ actor HostProblemMonitor {
 
   /// Returns the current problems, rechecking at most once a second. A healthy host is not
   /// rechecked.
-  func current() -> [String] {
+  func current() -> [Problem] {
     if let checkedAt, problems.isEmpty || clock() < checkedAt + .seconds(1) { return problems }
-    let found: [String] = check().filter { $0.level == .problem }.map(\.sentence)
+    let found: [Problem] = check().filter { $0.level == .problem }.map(\.sentence)
+      .coded(.hostCheckFailed)
     for problem in found where !problems.contains(problem) {
       logger.warning("host", metadata: ["problem": "\(problem)"])
     }

@@ -15,7 +15,7 @@ enum RangeOverlapWarning {
   /// Prints the warning if it applies, and returns whether it did.
   static func warn(of allocation: AllocationReport?) -> Bool {
     guard let allocation, allocation.phase == .off,
-      allocation.problems.contains(where: { $0.firstRange(of: "overlaps with existing") != nil })
+      allocation.codedProblems.contains(where: { $0.code == .rangeOverlapsRoute })
     else { return false }
     let taken: [IPv4Prefix] = routes()
     let free: IPv4Prefix? = others.first { range in

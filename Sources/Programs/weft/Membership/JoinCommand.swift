@@ -200,16 +200,18 @@ struct JoinCommand: ParsableCommand {
   private func awaitAdmission(of host: HostSetup, hadCertificate: Bool, isCopy: Bool) throws -> Bool
   {
     var refusal: String?
+    var code: RefusalCode?
     func isAdmitted() -> Bool {
       let report: MembershipReport? = host.membership
       refusal = report?.refusal
+      code = report?.refusalCode
       return report?.state == .member
     }
     _ = DaemonLauncher.wait(seconds: Int(timeout)) { isAdmitted() || refusal != nil }
     // One member's clock may be wrong, so give the other members time to answer.
     if DaemonLauncher.wait(seconds: refusal == nil ? 0 : 1, until: isAdmitted) { return true }
     guard let refusal else { return false }
-    let isNameTaken: Bool = refusal.contains("--name")
+    let isNameTaken: Bool = (code ?? ReleasedMessages.code(ofJoinRefusal: refusal)) == .nameTaken
     // Another --name would make a clone take over the original's addresses.
     guard !isNameTaken || !hadCertificate else {
       throw LaunchFailure(

@@ -127,7 +127,7 @@ extension WeaveAPI {
     try request.check()
     do { _ = try await service.expose(request) } catch {
       let error = ServiceError(error)
-      throw ServiceError(error.kind, "unable to expose: \(error.message)")
+      throw ServiceError(error.kind, "unable to expose: \(error.message)", code: error.code)
     }
   }
 
@@ -144,7 +144,8 @@ extension WeaveAPI {
       throw ServiceError(
         .notFound,
         allocation.problems.isEmpty
-          ? "this host gives out no addresses" : allocation.problems.joined(separator: "; "))
+          ? "this host gives out no addresses" : allocation.problems.joined(separator: "; "),
+        code: .featureDisabled)
     }
     return allocation
   }
@@ -154,7 +155,8 @@ extension WeaveAPI {
       .notFound,
       await service.meshReport() == nil
         ? ControlPlaneError.noMesh.description
-        : "this weftd gives out no addresses; its configuration says so under [ipam]")
+        : "this weftd gives out no addresses; its configuration says so under [ipam]",
+      code: .featureDisabled)
   }
 }
 
@@ -163,6 +165,7 @@ extension ServiceError {
   fileprivate func weaveCompatible(_ beginning: String = "") -> ServiceError {
     let isRefusal = [.notFound, .conflict].contains(kind)
     return ServiceError(
-      isRefusal ? .invalidRequest : kind, beginning + message, field: field, accepted: accepted)
+      isRefusal ? .invalidRequest : kind, beginning + message, code: code, field: field,
+      accepted: accepted)
   }
 }

@@ -28,7 +28,7 @@ extension WeaveAPI {
 
   private func names(withRemoved: Bool = false) async throws(ServiceError) -> DNSStatusReport {
     guard let report = await service.names(withRemoved: withRemoved) else {
-      throw ServiceError(.notFound, ControlPlaneError.noNames.description)
+      throw ServiceError(.notFound, ControlPlaneError.noNames.description, code: .featureDisabled)
     }
     return report
   }

@@ -64,9 +64,7 @@ struct WeaveRouterReport: Sendable {
 
   /// The peer that hosts a MAC address; `.unknown` behind a static VTEP.
   func host(of entry: MACReport) -> PeerName {
-    if entry.location.hasPrefix("port ") { return name }
-    guard entry.location.hasPrefix("peer ") else { return .unknown }
-    return PeerName(String(entry.location.dropFirst(5))) ?? .unknown
+    entry.port != nil ? name : entry.peer ?? .unknown
   }
 
   /// Formats a peer as `name(nickname)`.

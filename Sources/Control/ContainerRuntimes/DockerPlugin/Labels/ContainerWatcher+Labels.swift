@@ -51,7 +51,7 @@ extension ContainerWatcher {
     await control.nameBridges(Dictionary(names) { $1 })
   }
 
-  func labelProblems() async -> [String] {
+  func labelProblems() async -> [Problem] {
     var admitted: [String] = []
     for (short, state) in known where !state.imageKeys.isEmpty {
       let paths: [String] = [state.sandbox, links.path(short)].compactMap(\.self)
@@ -59,17 +59,16 @@ extension ContainerWatcher {
       if let policy { admitted.append("\(state.name ?? short) by \(policy)") }
     }
     let running = unattached.values.filter { NamespaceSymlinks.lives($0.process) }
-    let problems: [String?] = [
-      running.map(\.name).sorted().abridged.map {
+    return Problem.present([
+      .labelsIgnored: running.map(\.name).sorted().abridged.map {
         "Weft's labels have no effect on \($0); use a network with `driver: weft`, or label the "
           + "container whose network they share"
       },
-      admitted.sorted().abridged.map {
+      .admittedByImageLabel: admitted.sorted().abridged.map {
         "containers are admitted because of a label of their image: \($0); select a label that "
           + "images do not set, or use weft.allow"
       },
-    ]
-    return problems.compactMap(\.self)
+    ])
   }
 }
 

@@ -558,7 +558,8 @@ extension AttachmentController {
   /// Throws if any container is attached to the overlay rather than a VLAN.
   package func checkNoneIsOnOverlay() throws(ControlPlaneError) {
     guard all.byPort.values.allSatisfy({ $0.vlan != nil }) else {
-      throw .alreadyAttached(
+      throw .refused(
+        .inUse,
         "containers on this host still have addresses; detach them first (see `weft ps`), or run "
           + "`weft reset --force`")
     }
@@ -568,7 +569,7 @@ extension AttachmentController {
   package func checkNoneHas(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
     for prefix in prefixes {
       if let holder = all.holder(of: prefix.address) {
-        throw .alreadyAttached("\(prefix.address) is in use: \(holder.place) has it")
+        throw .refused(.addressTaken, "\(prefix.address) is in use: \(holder.place) has it")
       }
     }
   }

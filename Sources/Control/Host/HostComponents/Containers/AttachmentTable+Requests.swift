@@ -37,13 +37,15 @@ extension AttachmentTable {
     }
     for address in request.addresses.map(\.address) {
       if let holder = other(with: .address(address)) {
-        throw .alreadyAttached(
+        throw .refused(
+          .addressTaken,
           "\(address) is in use: \(holder.place) has it; give another address, or detach that one")
       }
     }
     guard let mac = request.mac else { return }
     if let twin = other(with: .mac(mac)) {
-      throw .alreadyAttached(
+      throw .refused(
+        .macTaken,
         "the MAC address \(mac) is in use: \(twin.place) has it; give another one, or none")
     }
   }
@@ -97,7 +99,8 @@ extension AttachmentTable {
   /// Throws if the port is managed by the configuration file.
   package func checkChangeable(_ port: PortIndex) throws(ControlPlaneError) {
     guard let known = self[port], known.interface.record.isConfigured else { return }
-    throw .alreadyAttached(
+    throw .refused(
+      .configuredPort,
       "\(known.place) is a [[port]] of the configuration; change it there, and reload weftd")
   }
 

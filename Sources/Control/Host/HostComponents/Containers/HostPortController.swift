@@ -174,7 +174,8 @@ package final class HostPortController: Component {
     guard let end = pair?.host else { throw .host(.interfaceMissing(name: "weft0")) }
     for prefix in prefixes {
       guard let route: String = collision(with: prefix) else { continue }
-      throw .alreadyAttached(
+      throw .refused(
+        .subnetUnavailable,
         "this host takes no address in \(prefix.subnet), which overlaps \(route): remove the "
           + "route, or create the network again with another subnet")
     }

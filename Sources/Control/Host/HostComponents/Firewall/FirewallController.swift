@@ -373,7 +373,7 @@ extension FirewallController {
     }
   }
 
-  package var problems: [String] {
+  package var problems: [Problem] {
     let unreached = services.compactMap { report -> String? in
       let service = report.service
       guard lastEmitted != nil else { return nil }
@@ -385,8 +385,9 @@ extension FirewallController {
       return "the service \(service.name) forwards to \(far), and this host has no address in its "
         + "subnet; run `weft expose net:SUBNET`"
     }
-    return [failure].compactMap(\.self) + findings.blockers + unreached
-      + privatePorts.problems(of: frontends)
+    var found: [Problem] = Problem.present([.firewallFailed: failure])
+    found += findings.blockers.coded(.firewallBlocked) + unreached.coded(.hostNotExposed)
+    return found + privatePorts.problems(of: frontends)
       + (lastEmitted == nil ? [] : published.problems(from: exposed, hasIPv6: ipv6Prefix != nil))
   }
 }

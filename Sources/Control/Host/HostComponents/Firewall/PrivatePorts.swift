@@ -32,8 +32,12 @@ struct PrivatePorts {
     frontends.bound(to: interfaces ?? [:], prefix: prefix)
   }
 
-  func problems(of frontends: [ServiceFrontend]) -> [String] {
-    if let error { return ["cannot read the host's addresses for private ports: \(error)"] }
+  func problems(of frontends: [ServiceFrontend]) -> [Problem] {
+    if let error {
+      return [
+        Problem(.privatePortClosed, "cannot read the host's addresses for private ports: \(error)")
+      ]
+    }
     guard let interfaces else { return [] }
     return frontends.filter(\.isScopeExpected).compactMap { frontend in
       guard let scope = frontend.scope, frontend.bound(to: interfaces, prefix: prefix).isEmpty
@@ -46,7 +50,9 @@ struct PrivatePorts {
         case .address(let address) where address.isIPv6 && prefix == nil: "ipam.ipv6_prefix is set"
         case .address(let address): "an interface has the address \(address)"
         }
-      return "the private port \(frontend.key.port) is closed until \(condition) on this host"
+      return Problem(
+        .privatePortClosed,
+        "the private port \(frontend.key.port) is closed until \(condition) on this host")
     }
   }
 }

@@ -113,16 +113,18 @@ package struct PublishedPorts {
   }
 
   /// Returns a status message for each container with ports that cannot be served.
-  func problems(from exposed: [IPv4Prefix], hasIPv6: Bool) -> [String] {
+  func problems(from exposed: [IPv4Prefix], hasIPv6: Bool) -> [Problem] {
     let unserved: [String] = served.compactMap { record, address in
       guard !hasIPv6, let binding = record.ipv6Bindings?.first else { return nil }
       return "\(binding) is not published for \(address), because containers have no IPv6; set "
         + "ipam.ipv6_prefix on all hosts"
     }
-    return unserved
+    return unserved.coded(.ipv6Disabled)
       + served.filter { one in !exposed.contains { $0.contains(one.address) } }.map {
-        "ports are published for \($0.address), and this host has no address in its subnet; run"
-          + " `weft expose net:SUBNET`"
+        Problem(
+          .hostNotExposed,
+          "ports are published for \($0.address), and this host has no address in its subnet; run"
+            + " `weft expose net:SUBNET`")
       }
   }
 }

@@ -260,8 +260,8 @@ extension UnderlayController {
   var refusalReason: String? { interface.refusalReason }
 
   /// Returns the underlay status and problems. `longestMTU` is the largest container MTU.
-  package func report(longestMTU: Int) -> (underlay: UnderlayReport, problems: [String]) {
+  package func report(longestMTU: Int) -> (underlay: UnderlayReport, problems: [Problem]) {
     let (report, problems) = interface.report(longestMTU: longestMTU)
-    return (report, problems + [underlayPaths.ipsec.failure].compactMap(\.self))
+    return (report, problems + Problem.present([.ipsecUnreadable: underlayPaths.ipsec.failure]))
   }
 }

@@ -440,7 +440,7 @@ extension UnderlayInterface {
   }
 
   /// Returns the underlay status and problems. `longestMTU` is the largest container MTU.
-  func report(longestMTU: Int) -> (underlay: UnderlayReport, problems: [String]) {
+  func report(longestMTU: Int) -> (underlay: UnderlayReport, problems: [Problem]) {
     let found = configuredLink
     let status = dependencies.engine.status(of: .underlay)
     let isServed = status != nil || refusal.socketReason != nil
@@ -469,7 +469,7 @@ extension UnderlayInterface {
     return (report, problems(found, longestMTU: longestMTU))
   }
 
-  private func problems(_ found: Link?, longestMTU: Int) -> [String] {
+  private func problems(_ found: Link?, longestMTU: Int) -> [Problem] {
     let present = found.map {
       var condition = condition($0)
       condition.owner = owner(of: $0)
@@ -477,9 +477,12 @@ extension UnderlayInterface {
         addresses: addresses.prefixes, overlayMTU: max(mtu.value, longestMTU),
         isEncrypted: settings.isEncrypted, isIPv6: mtu.isForIPv6(settings))
     }
-    let own = [refusal.problem, addresses.problem, settings.listenProblem(dependencies.host)]
     let link: String? = lacksLink ? settings.tapped?.linkProblem : nil
-    return (own + [link]).compactMap(\.self) + (present ?? [])
+    let own: [Problem] = Problem.present([
+      .underlayUnusable: refusal.problem, .underlayAddress: addresses.problem,
+      .listenAddressMissing: settings.listenProblem(dependencies.host), .underlayDown: link,
+    ])
+    return own + (present ?? [])
   }
 
   /// Returns the link's master, such as a bridge or bond, if it has one.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
 internal import Config
 internal import Forwarding
@@ -41,26 +42,32 @@ struct UnderlayLinkState: Equatable {
   /// `overlayMTU` is the largest container MTU. `isEncrypted` and `isIPv6` determine the overhead.
   func problems(
     addresses: [UnderlayPrefix], overlayMTU: Int, isEncrypted: Bool = false, isIPv6: Bool = false
-  ) -> [String] {
-    var problems: [String] = []
+  ) -> [Problem] {
+    var problems: [Problem] = []
     if !isUp {
-      problems.append("\(name) is down; set it up: ip link set dev \(name) up")
+      problems.append(
+        Problem(.underlayDown, "\(name) is down; set it up: ip link set dev \(name) up"))
     } else if !hasCarrier {
-      problems.append("\(name) has no carrier; check the cable and the link partner")
+      problems.append(
+        Problem(.underlayDown, "\(name) has no carrier; check the cable and the link partner"))
     }
     if addresses.isEmpty {
       problems.append(
-        owner?.problem(of: name)
-          ?? "\(name) has no address; add one so that other hosts can reach it")
+        Problem(
+          .underlayAddress,
+          owner?.problem(of: name)
+            ?? "\(name) has no address; add one so that other hosts can reach it"))
     }
     let extra: Int = isIPv6 ? OuterIPv6Addresses.extraLength : 0
     let room = UnderlayLinkState.room(in: mtu - extra, isEncrypted: isEncrypted)
     if room < overlayMTU {
       let enough = overlayMTU + extra + UnderlayLinkState.outerLength(isEncrypted: isEncrypted)
       problems.append(
-        "\(name)'s MTU of \(mtu) leaves \(room) bytes for containers, which have \(overlayMTU): "
-          + "larger frames are fragmented or dropped; set it to \(enough), or set overlay.mtu to "
-          + "\(room), reload weftd and reattach containers")
+        Problem(
+          .underlayMTU,
+          "\(name)'s MTU of \(mtu) leaves \(room) bytes for containers, which have \(overlayMTU): "
+            + "larger frames are fragmented or dropped; set it to \(enough), or set overlay.mtu to "
+            + "\(room), reload weftd and reattach containers"))
     }
     return problems
   }

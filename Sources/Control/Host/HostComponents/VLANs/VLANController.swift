@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
 package import Forwarding
 internal import HostNetwork
@@ -66,7 +67,8 @@ package final class VLANController: Component {
     let link = try VLANUplink.parent(of: vlan, dependencies)
     let isKnown = uplinks.keys.contains { $0.number == vlan.number && $0.parent == link.name }
     guard isKnown || freePort != nil else {
-      throw .alreadyAttached(
+      throw .refused(
+        .limitReached,
         "the limit of \(uplinks.count) VLANs is reached; detach all containers of one VLAN first")
     }
     return link
@@ -84,16 +86,20 @@ package final class VLANController: Component {
     uplinks.first { $1.port == port }?.key.description
   }
 
-  package var problems: [String] {
-    var texts: Set<String> = []
+  package var problems: [Problem] {
+    var found: Set<Problem> = []
     for (vlan, uplink) in uplinks {
-      if let problem = uplink.problem { texts.insert("VLAN \(vlan.number): \(problem)") }
+      if let problem = uplink.problem {
+        found.insert(Problem(.vlanUnusable, "VLAN \(vlan.number): \(problem)"))
+      }
       for (_, mac) in uplink.waiting {
-        texts.insert(
-          "VLAN \(vlan.number): several containers have the MAC address \(mac), and only one gets "
-            + "traffic; give each a unique address (see `weft ps`)")
+        found.insert(
+          Problem(
+            .macDuplicated,
+            "VLAN \(vlan.number): several containers have the MAC address \(mac), and only one "
+              + "gets traffic; give each a unique address (see `weft ps`)"))
       }
     }
-    return texts.sorted()
+    return found.sorted()
   }
 }

@@ -346,7 +346,8 @@ package final class NetworkController: Component {
       return proposed
     }
     guard let subnet = chooser.subnet(for: name, in: space, taken: taken) else {
-      throw .alreadyAttached(
+      throw .refused(
+        .limitReached,
         "the reachable hosts have no free subnet of \(chooser.range) for the network \(name): "
           + "remove unused networks (`weft networks`), or bring hosts back (`weft status ipam`)")
     }
@@ -399,7 +400,8 @@ package final class NetworkController: Component {
     if !exists, table.network(of: claim)?.report.state ?? .blocked == .blocked,
       let other = reports.first(where: { $0.name != name && $0.subnet.intersects(subnet) })
     {
-      throw .alreadyAttached(
+      throw .refused(
+        .subnetUnavailable,
         "\(subnet) overlaps the network \(other.name): create the network \(name) again with "
           + "another subnet, or with none")
     }
@@ -410,7 +412,8 @@ package final class NetworkController: Component {
     let kept: [NetworkClaim] = own.claims.filter { $0.name != claim.name || $0.created != nil }
     let total: Int = others.values.reduce(kept.count + 1) { $0 + 1 + $1.claims.count }
     guard kept.count < HostNetworkClaims.countMax, total < Self.itemCountMax else {
-      throw .alreadyAttached("there are too many named networks; remove one (`weft networks`)")
+      throw .refused(
+        .limitReached, "there are too many named networks; remove one (`weft networks`)")
     }
     publish(kept + [claim], &outbox)
   }
@@ -477,7 +480,7 @@ package final class NetworkController: Component {
   }
 
   private func refusal(of claim: NetworkClaim, _ reason: String) -> ControlPlaneError {
-    .alreadyAttached("the network \(claim.name) cannot have \(claim.subnet): \(reason)")
+    .refused(.subnetUnavailable, "the network \(claim.name) cannot have \(claim.subnet): \(reason)")
   }
 
   private static func objection(route: String, on host: String) -> String {
@@ -632,22 +635,26 @@ package final class NetworkController: Component {
     ([own] + others.values).flatMap(\.claims).map(\.subnet)
   }
 
-  package var problems: [String] {
-    var problems: [String] = table.problems
+  package var problems: [Problem] {
+    var problems: [Problem] = table.problems
     for network in collisions.isEmpty ? [] : reports {
       guard let route = collisions[network.subnet] else { continue }
       problems.append(
-        "the subnet \(network.subnet) of the network \(network.name) overlaps \(route) on this "
-          + "host, which keeps the route and takes no address in the network: remove the route, or "
-          + "create the network again with another subnet")
+        Problem(
+          .networkOverlapsRoute,
+          "the subnet \(network.subnet) of the network \(network.name) overlaps \(route) on this "
+            + "host, which keeps the route and takes no address in the network: remove the route, "
+            + "or create the network again with another subnet"))
     }
     if let hosts = confirmations.overdue.map(title).abridged,
       let subnets = ownRings.map({ "\($0.subnet)" }).abridged
     {
       problems.append(
-        "containers in \(subnets) can reach all containers on \(hosts), where subnets outside "
-          + "\(chooser.range) are not isolated: run weftd 0.5.0 or newer there, with an allocation "
-          + "range")
+        Problem(
+          .peerOutdated,
+          "containers in \(subnets) can reach all containers on \(hosts), where subnets outside "
+            + "\(chooser.range) are not isolated: run weftd 0.5.0 or newer there, with an "
+            + "allocation range"))
     }
     return problems
   }

@@ -92,7 +92,7 @@ struct NetworkTable {
     networks.first { $0.report.subnet == claim.subnet && $0.report.name == claim.name }
   }
 
-  var problems: [String] {
+  var problems: [Problem] {
     networks.compactMap { network in
       guard let winner = network.winner else { return nil }
       let (own, hosts) = (network.report, network.report.hosts.abridged ?? "")
@@ -101,8 +101,10 @@ struct NetworkTable {
         ? "has \(winner.subnet) on \(winner.hosts.abridged ?? "") but \(own.subnet) on \(hosts), "
           + "and the two parts cannot reach each other"
         : "is blocked, because its subnet \(own.subnet) overlaps the network \(winner.name)"
-      return "the network \(own.name) \(fault): on \(hosts), remove the network and create it "
-        + "again (compose down, then compose up)"
+      return Problem(
+        .networkConflict,
+        "the network \(own.name) \(fault): on \(hosts), remove the network and create it "
+          + "again (compose down, then compose up)")
     }
   }
 }

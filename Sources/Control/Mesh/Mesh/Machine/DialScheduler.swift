@@ -70,6 +70,8 @@ struct DialScheduler: Sendable {
   private(set) var targets: [ConfiguredDialTarget] = []
   /// The state of every configured or discovered address.
   private(set) var candidates: [UnderlaySocketAddress: Candidate] = [:]
+  /// The addresses at which the last session reached this daemon itself.
+  var ownAddresses: Set<UnderlaySocketAddress> = []
 
   init(port: UInt16) { self.port = port }
 

@@ -37,6 +37,8 @@ public struct MeshReport: Sendable, Equatable {
     public var isBehindNAT: Bool = false
     /// The error message; empty if there was no failure.
     public var problem = ""
+    /// Whether the target is this daemon itself.
+    public var isSelf: Bool = false
     /// The time until the next attempt, if one is scheduled.
     public var retryAfter: Duration?
     /// Overlay attributes: `name`, `mtu` and `encrypted`.

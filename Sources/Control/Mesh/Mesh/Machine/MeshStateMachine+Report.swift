@@ -147,6 +147,7 @@ extension DialScheduler {
     var line = MeshReport.Connection(
       address: address.description, isOutbound: true, state: .waiting)
     line.problem = candidate.problem ?? ""
+    line.isSelf = ownAddresses.contains(address) && !line.problem.isEmpty
     switch candidate.phase {
     case .connected: return nil
     case .dialing:

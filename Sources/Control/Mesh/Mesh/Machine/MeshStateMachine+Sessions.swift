@@ -286,6 +286,8 @@ extension MeshStateMachine {
     if ending.isClosed, hasWorked { dialScheduler.expectBack(target, now: now) }
     // An exiting process may still accept a TCP connection.
     let isGone = ending.isClosed && (hasWorked || !connection.hasGreeted)
+    dialScheduler.ownAddresses.remove(target)
+    if ending.refusal == .selfConnection { dialScheduler.ownAddresses.insert(target) }
     if isGone, dialScheduler.retrySoon(target, problem: problem, now: now) { return }
     dialScheduler.ended(
       target, problem: problem, isFinal: ending.refusal.isFinal,

@@ -17,6 +17,8 @@ package struct MembershipReport: Codable, Sendable, Equatable {
   package var members: Int
   /// Why members refuse this host; nil if none does.
   package var refusal: String?
+  /// The cause of `refusal`; nil from daemons before 0.6.0.
+  package var refusalCode: RefusalCode?
   /// What remains to be done while this host accepts peers without a key.
   package var migration: String?
   /// True if peers refuse this host because a running host has its name, as after cloning a disk.
@@ -27,6 +29,11 @@ package struct MembershipReport: Codable, Sendable, Equatable {
     self.state = state
     self.members = members
     self.refusal = refusal
+  }
+
+  private enum CodingKeys: String, CodingKey {
+    case cluster, state, members, refusal, migration, duplicate
+    case refusalCode = "refusal_code"
   }
 }
 

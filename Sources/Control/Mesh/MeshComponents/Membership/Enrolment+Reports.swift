@@ -6,9 +6,14 @@ internal import MeshAPI
 
 extension Enrolment {
   func report(refusal: PeerRefusal?) -> MembershipReport {
-    MembershipReport(
+    var report = MembershipReport(
       cluster: fingerprint(of: roster.cluster), state: state(refusal: refusal),
       members: roster.members.count, refusal: refusal?.reason)
+    if let refusal {
+      let isNameTaken: Bool = Refusal.Cause(rawValue: refusal.code) == .nameTaken
+      report.refusalCode = isNameTaken ? .nameTaken : .forbidden
+    }
+    return report
   }
 
   private func state(refusal: PeerRefusal?) -> MembershipReport.State {
@@ -31,19 +36,24 @@ extension Enrolment {
     return "\(state): run 'weft join' on \(names.prefix(8).joined(separator: ", "))\(more)"
   }
 
-  func problems(refusal: PeerRefusal?) -> [String] {
+  func problems(refusal: PeerRefusal?) -> [Problem] {
     let remedy: String = "run 'weft join --force' with a new token from 'weft invite'"
     if state(refusal: refusal) == .removed {
-      return ["this host was removed from the cluster: to return, \(remedy)"]
+      return [Problem(.hostRemoved, "this host was removed from the cluster: to return, \(remedy)")]
     }
     if let refusal {
       let needsToken: Bool = Refusal.remedy(for: Refusal.Cause(rawValue: refusal.code)) != nil
       return [
-        "the cluster refuses this host: \(refusal.reason)" + (needsToken ? "; \(remedy)" : "")
+        Problem(
+          .hostRefused,
+          "the cluster refuses this host: \(refusal.reason)" + (needsToken ? "; \(remedy)" : ""))
       ]
     }
     guard isMember else {
-      return ["no member has admitted this host yet: see 'weft status connections'"]
+      return [
+        Problem(
+          .hostNotAdmitted, "no member has admitted this host yet: see 'weft status connections'")
+      ]
     }
     return roster.problems
   }
@@ -78,34 +88,45 @@ extension Enrolment {
 }
 
 extension Roster {
-  fileprivate var problems: [String] {
+  fileprivate var problems: [Problem] {
     func list(_ hosts: [HostIdentity]) -> String {
       hosts.map { "\($0.nickname) (ID \($0.id))" }.sorted().joined(separator: " and ")
     }
-    var problems: [String] = []
+    var problems: [Problem] = []
     for ticket in tickets where !ticket.terms.isReusable {
       let users: [HostIdentity] = users(of: ticket).filter(isMember)
       guard users.count > 1 else { continue }
       problems.append(
-        "invitation \(ticket.id) is for one host, but \(list(users)) have used it: run "
-          + "'weft remove ID' for the host that you did not invite")
+        Problem(
+          .invitationReused,
+          "invitation \(ticket.id) is for one host, but \(list(users)) have used it: run "
+            + "'weft remove ID' for the host that you did not invite"))
     }
     for name in Set(members.map(\.name)) where members(named: name).count > 1 {
       problems.append(
-        "\(list(members(named: name))) have the same peer name \(name): run 'weft remove ID' for "
-          + "one of these hosts")
+        Problem(
+          .memberDuplicated,
+          "\(list(members(named: name))) have the same peer name \(name): run 'weft remove ID' for "
+            + "one of these hosts"))
     }
     if hasSeenFork {
       problems.append(
-        "a replaced root key has signed a second replacement: run 'weft join --force' on the hosts "
-          + "that 'weft hosts' shows as not in sync, and then 'weft root replace'")
+        Problem(
+          .rootKeyForked,
+          "a replaced root key has signed a second replacement: run 'weft join --force' on the "
+            + "hosts that 'weft hosts' shows as not in sync, and then 'weft root replace'"))
     }
     for host in removedLate {
       problems.append(
-        "\(list([host])) was removed with a root key that another host has replaced meanwhile, and "
-          + "stays out: confirm that with the new key and 'weft remove \(host.id)'")
+        Problem(
+          .removalUnconfirmed,
+          "\(list([host])) was removed with a root key that another host has replaced meanwhile, "
+            + "and stays out: confirm that with the new key and 'weft remove \(host.id)'"))
     }
-    if isFull { problems.append("no more hosts can join: run 'weft root replace' to make room") }
+    if isFull {
+      problems.append(
+        Problem(.rosterFull, "no more hosts can join: run 'weft root replace' to make room"))
+    }
     return problems.sorted()
   }
 

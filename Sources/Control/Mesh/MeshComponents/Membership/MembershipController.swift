@@ -357,9 +357,11 @@ package final class MembershipController: Component {
     return report
   }
 
-  package var problems: [String] {
-    [storageProblem, tokenProblem, absenceProblem].compactMap(\.self)
-      + (enrolment?.problems(refusal: refusal) ?? [])
+  package var problems: [Problem] {
+    let own: [Problem] = Problem.present([
+      .keysNotStored: storageProblem, .tokenMismatch: tokenProblem, .memberAbsent: absenceProblem,
+    ])
+    return own + (enrolment?.problems(refusal: refusal) ?? [])
   }
 
   private var absenceProblem: String? {

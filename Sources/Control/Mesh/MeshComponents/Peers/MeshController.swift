@@ -696,9 +696,10 @@ extension MeshController {
   /// Whether there are no neighbours.
   package var isAlone: Bool { machine.forwarding.neighbours.isEmpty }
 
-  package func problems(at now: MeshInstant) -> [String] {
-    machine.problems(now: now) + machine.reachabilityProblems(now: now)
-      + [restarting.problem, loopProblem].compactMap(\.self)
+  package func problems(at now: MeshInstant) -> [Problem] {
+    machine.problems(now: now).coded(.meshInconsistent)
+      + machine.reachabilityProblems(now: now).coded(.peerPathBlocked)
+      + Problem.present([.peerDaemonStopped: restarting.problem, .routeLoop: loopProblem])
   }
 
   private var loopProblem: String? {

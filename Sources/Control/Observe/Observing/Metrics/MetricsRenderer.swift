@@ -22,10 +22,12 @@ struct MetricsRenderer {
   /// Renders all metrics. `connections` is empty if the mesh is disabled.
   static func text(
     _ status: StatusReport, _ connections: [ConnectionReport], gossip: MeshReport.Counts? = nil,
-    services: [KubernetesServiceReport] = [], flows: FlowCounts? = nil
+    services: [KubernetesServiceReport] = [], flows: FlowCounts? = nil,
+    refusals: [RefusalCode: UInt64] = [:]
   ) -> String {
     var metrics = MetricsRenderer()
     metrics.write(status)
+    metrics.writeCodes(of: status.codedProblems, refusals: refusals)
     metrics.write(status.frames, status.drops, of: status.workers)
     metrics.write(status.workers)
     metrics.write(status.ports)
@@ -84,6 +86,21 @@ struct MetricsRenderer {
         Sample(status.losses.addresses, [("what", "addresses")]),
         Sample(status.losses.underlay, [("what", "underlay")]),
       ])
+  }
+
+  private mutating func writeCodes(of problems: [Problem], refusals: [RefusalCode: UInt64]) {
+    var current: [Sample] = []
+    for code in ProblemCode.allCases where code != .unknown {
+      let count: Int = problems.count { $0.code == code }
+      current.append(Sample(UInt64(count), [("code", code.rawValue)]))
+    }
+    gauge("weft_problems_by_code", "Current problems, by cause.", current)
+    var refused: [Sample] = []
+    for code in RefusalCode.allCases where code != .unknown {
+      let count: UInt64 = refusals[code] ?? 0
+      refused.append(Sample(count, [("code", code.rawValue)]))
+    }
+    counter("weft_requests_refused_total", "API requests that were refused, by cause.", refused)
   }
 
   private mutating func write(
@@ -295,7 +312,7 @@ extension APIRoute where Service: ControlService {
       let text: String = MetricsRenderer.text(
         status, connections, gossip: mesh?.counts,
         services: await observed?.control.kubernetesServices() ?? [],
-        flows: await observed?.recorder.counts)
+        flows: await observed?.recorder.counts, refusals: service.refusalCounter.counts)
       return Data(text.utf8)
     }
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
 internal import Config
 package import DNS
@@ -331,7 +332,7 @@ package final class DomainEgressController: Component {
     return result
   }
 
-  package var problems: [String] {
+  package var problems: [Problem] {
     func list(_ ports: some Sequence<PortIndex>) -> String? {
       ports.compactMap { view.ports[$0]?.addresses.first }.sorted().map(\.description).abridged
     }
@@ -344,7 +345,9 @@ package final class DomainEgressController: Component {
         ? "this host has no resolver; set dns.domain"
         : "pods use the cluster's DNS, whose responses Weft does not read; use an ipBlock"
       return [
-        "the names in \(rules.sorted().abridged ?? "") allow nothing for \(names): \(reason)"
+        Problem(
+          .policyNeedsDNS,
+          "the names in \(rules.sorted().abridged ?? "") allow nothing for \(names): \(reason)")
       ]
     }
     let since: Int = dependencies.wallClock() - Self.problemSeconds
@@ -352,8 +355,10 @@ package final class DomainEgressController: Component {
       return []
     }
     return [
-      "egress by name is at its limit of \(ResolvedNameCache.capacity) addresses for \(names),"
-        + " so the oldest expire early; lower dns.egress_grace_seconds, or use an ipBlock"
+      Problem(
+        .egressLimitReached,
+        "egress by name is at its limit of \(ResolvedNameCache.capacity) addresses for \(names),"
+          + " so the oldest expire early; lower dns.egress_grace_seconds, or use an ipBlock")
     ]
   }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
 internal import Config
 package import Forwarding
@@ -203,22 +204,26 @@ package final class SecondaryInterfaceFirewall: Component {
   /// The containers that have a secondary interface, as of the last `reconcile`.
   package var multihomedContainers: [HostEndFirewall.Container] { containers }
 
-  package var problems: [String] {
+  package var problems: [Problem] {
     guard let error = hostEnds.error else { return containerProblems + replyProblems }
     return containerProblems + replyProblems + [
-      "cannot enforce policies and isolation on the host's bridges and published ports: \(error);"
-        + " weftd needs nftables with the inet and bridge families"
+      Problem(
+        .policiesNotEnforced,
+        "cannot enforce policies and isolation on the host's bridges and published ports: \(error);"
+          + " weftd needs nftables with the inet and bridge families")
     ]
   }
 
-  private var containerProblems: [String] {
+  private var containerProblems: [Problem] {
     let failing: [Namespace] = namespaces.filter(\.value.isFailing).sorted { $0.key < $1.key }
       .map(\.value)
     let names: [String] = failing.map { $0.overlayAddresses.first?.description ?? "(no address)" }
     guard let error = failing.first?.error, let list = names.abridged else { return [] }
     return [
-      "cannot enforce policies and isolation on the non-Weft interfaces of \(list): \(error);"
-        + " weftd needs nftables with conntrack, and access to the container's namespace path"
+      Problem(
+        .policiesNotEnforced,
+        "cannot enforce policies and isolation on the non-Weft interfaces of \(list): \(error);"
+          + " weftd needs nftables with conntrack, and access to the container's namespace path")
     ]
   }
 
@@ -495,7 +500,7 @@ extension SecondaryInterfaceFirewall {
     if namespaces[id]?.replies.routes != namespace.replies.routes { needsCompiling = true }
   }
 
-  private var replyProblems: [String] {
+  private var replyProblems: [Problem] {
     let failing: [Namespace] = namespaces.sorted { $0.key < $1.key }.map(\.value)
       .filter { $0.replies.lastingError != nil }
     let names: [String] = failing.compactMap { $0.overlayAddresses.first?.description }
@@ -503,8 +508,11 @@ extension SecondaryInterfaceFirewall {
       return []
     }
     return [
-      "\(list) will see a host in place of the clients of published ports: \(error); weftd needs"
-        + " policy routing, nftables with nft_socket, and access to the container's namespace path"
+      Problem(
+        .clientAddressHidden,
+        "\(list) will see a host in place of the clients of published ports: \(error); weftd needs"
+          + " policy routing, nftables with nft_socket, and access to the container's namespace"
+          + " path")
     ]
   }
 }

@@ -26,13 +26,16 @@ extension ClusterView {
       .map { PolicyReport($0, source: .labels, subjects: $1) }
   }
 
-  var labelProblems: [String] {
-    let problems: [String] = own.members.compactMap { member in
+  var labelProblems: [Problem] {
+    let problems: [Problem] = own.members.compactMap { member in
       guard let declaration = member.declaration, let error = declaration.error else { return nil }
       let name: String = declaration.names.last ?? member.addresses.first?.description ?? ""
       return declaration == .unknown
-        ? "the container \(name) is closed until Docker's API reports its labels"
-        : "the container \(name) is closed until it is created with valid labels; \(error)"
+        ? Problem(
+          .labelsPending, "the container \(name) is closed until Docker's API reports its labels")
+        : Problem(
+          .labelsInvalid,
+          "the container \(name) is closed until it is created with valid labels; \(error)")
     }
     return Array(Set(problems).sorted().prefix(8))
   }

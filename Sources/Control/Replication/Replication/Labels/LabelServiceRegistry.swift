@@ -259,19 +259,22 @@ struct LabelServiceRegistry {
 
   // MARK: Reports
 
-  func problems(in view: ClusterView) -> [String] {
-    var problems: [String] = portConflictMessages
+  func problems(in view: ClusterView) -> [Problem] {
+    var problems: [Problem] = portConflictMessages.coded(.serviceConflict)
     for (id, allocation) in allocations {
       switch allocation {
       case .failed(let error, _), .pending(let error?):
-        problems.append("the service \(id) has no address: \(error)")
+        problems.append(
+          Problem(.serviceWithoutAddress, "the service \(id) has no address: \(error)"))
       case .granted, .pending: break
       }
     }
     for (id, service) in own where declaredServices[id] != nil {
       for name in Set(service.published.compactMap(\.host)) {
         guard let obstacle = Self.obstacle(toPublishing: id, at: name, in: view) else { continue }
-        problems.append("the service \(id) is not published at \(name): \(obstacle)")
+        problems.append(
+          Problem(
+            .serviceNotPublished, "the service \(id) is not published at \(name): \(obstacle)"))
       }
     }
     return Array(problems.sorted().prefix(8))

@@ -52,7 +52,7 @@ struct UnmatchedLabelNames {
       uniqueKeysWithValues: all.subtracting(matched).map { ($0, secondsUnmatched[$0] ?? 0) })
   }
 
-  var problems: [String] {
+  var problems: [Problem] {
     let problems: [String] = secondsUnmatched.filter { $1 >= Self.graceSeconds }.keys.map {
       let subnets: String = $0.subnets.map(\.description).joined(separator: " or ")
       let remedy: String =
@@ -61,7 +61,7 @@ struct UnmatchedLabelNames {
       return "the label \($0.key.rawValue) of \($0.container) names '\($0.name)', which is no "
         + "container in \(subnets); \(remedy)"
     }
-    return Array(problems.sorted().prefix(8))
+    return problems.sorted().prefix(8).coded(.labelNameUnmatched)
   }
 
   private static func references(

@@ -90,5 +90,7 @@ struct ImportAddressKeeper {
     }
   }
 
-  var problems: [String] { errors.map { "the import \($0) has no address: \($1)" } }
+  var problems: [Problem] {
+    errors.map { Problem(.serviceWithoutAddress, "the import \($0) has no address: \($1)") }
+  }
 }

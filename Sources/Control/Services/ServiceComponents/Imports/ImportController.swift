@@ -273,7 +273,7 @@ extension ImportController {
   }
 
   /// `title` returns a host's name.
-  package func problems(title: (PeerName) -> String) -> [String] {
+  package func problems(title: (PeerName) -> String) -> [Problem] {
     guard let names = Set(view.imports.records.map(\.request.name)).sorted().abridged else {
       return []
     }
@@ -284,18 +284,20 @@ extension ImportController {
       case .unserved(let id): unserved.append(id)
       }
     }
-    let problems: [String?] = [
-      outdated.sorted().abridged.map {
+    let problems: [Problem] = Problem.present([
+      .peerOutdated: outdated.sorted().abridged.map {
         "hosts with an older version neither serve nor resolve the imports \(names): \($0); "
           + "upgrade those hosts"
       },
-      unserved.sorted().abridged.map {
+      .importUnserved: unserved.sorted().abridged.map {
         "no host serves the imports \($0); see `weft service ls`, and `weft status` on their hosts"
       },
-      socketProblem.map { "this host cannot answer ARP for its imports: \($0)" },
-      hasFirewall || ownRecords.isEmpty
+      .importSocketFailed: socketProblem.map {
+        "this host cannot answer ARP for its imports: \($0)"
+      },
+      .firewallDisabled: hasFirewall || ownRecords.isEmpty
         ? nil : "this host serves no imports; set firewall.enabled = true",
-    ]
-    return problems.compactMap(\.self) + keeper.problems.sorted().prefix(8)
+    ])
+    return problems + keeper.problems.sorted().prefix(8)
   }
 }

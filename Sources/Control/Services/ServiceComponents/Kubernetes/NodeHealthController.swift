@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
 import HealthChecks
 import HostNetwork
@@ -87,11 +88,12 @@ package final class NodeHealthController: Component {
     return all
   }
 
-  package var problems: [String] {
+  package var problems: [Problem] {
     let ports: String? = taken.map(\.description).abridged
-    return [ports].compactMap(\.self).map {
+    let message: String? = ports.map {
       "load balancer health checks are not answered because their ports are in use: \($0); find "
         + "the owner with `ss -lntp`, and stop kube-proxy if it is running"
     }
+    return Problem.present([.healthPortTaken: message])
   }
 }
