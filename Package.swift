@@ -150,27 +150,23 @@ let folders: [String: [String]] = [
     "DNS", "DNSAPI", "DNSComponents", "Handlers", "Messages", "NameServer", "Settings",
   ],
   "Control/Forwarding": [
-    "FastPath", "ForwardingAPI", "ForwardingComponents", "Handlers", "Messages", "Routing",
-    "Settings",
+    "FastPath", "ForwardingAPI", "ForwardingComponents", "Handlers", "Messages", "Settings",
   ],
-  "Control/Host": [
-    "Handlers", "HostAPI", "HostComponents", "HostNetwork", "Messages", "Nftables", "Settings",
-    "Tuning",
-  ],
+  "Control/Host": ["Handlers", "HostAPI", "HostComponents", "Messages", "Settings", "Tuning"],
   "Control/IPAM": ["Handlers", "IPAM", "IPAMAPI", "IPAMComponents", "Messages", "Settings"],
+  "Control/Kernel": ["HostNetwork", "Nftables"],
   "Control/Mesh": [
     "Gob", "Handlers", "Membership", "Mesh", "MeshAPI", "MeshComponents", "Messages", "Settings",
     "Transport",
   ],
-  "Control/Observe": [
-    "Flows", "Handlers", "LivePage", "Observing", "Queries", "Settings", "StatusAPI",
-  ],
-  "Control/Policy": [
-    "Handlers", "Messages", "Policy", "PolicyComponents", "PolicyRules", "Settings",
-  ],
-  "Control/Replication": ["Handlers", "KubernetesAPI", "Messages", "Replication"],
+  "Control/Model": ["KubernetesAPI", "Policy", "PolicyRules", "ServiceAPI"],
+  "Control/Observe": ["Flows", "Handlers", "LivePage", "Observing", "Settings", "StatusAPI"],
+  "Control/Policy": ["Handlers", "Messages", "PolicyComponents", "Settings"],
+  "Control/Queries": ["Queries"],
+  "Control/Replication": ["Handlers", "Messages", "Replication"],
+  "Control/Routing": ["Routing"],
   "Control/Runtime": ["Components", "Config", "ControlPlane", "Store", "TOML"],
-  "Control/Services": ["Handlers", "HealthChecks", "ServiceAPI", "ServiceComponents"],
+  "Control/Services": ["Handlers", "HealthChecks", "ServiceComponents"],
   "Data": ["Dataplane", "XDP"],
   "Programs": ["Node", "weft", "weft-cni", "weft-kube", "weftd"],
   "Shared": ["Forwarding", "Inet", "Posix", "Sealing", "Tables", "Telemetry", "Watching", "Wire"],
@@ -354,7 +350,7 @@ let upperLayers: [Target] = [
   module("MeshAPI", ["APICore", "Inet"]),
   module("IPAMAPI", ["APICore", "Inet"]),
   module("DNSAPI", ["APICore", "Inet"]),
-  module("HostAPI", ["APICore", "DNSAPI", "ForwardingAPI", "IPAMAPI", "Inet", "MeshAPI"]),
+  module("HostAPI", ["APICore", "ForwardingAPI", "Inet", "MeshAPI"]),
   module("ServiceAPI", ["APICore", "Inet"]),
   module("ContainerRuntimeAPI", ["APICore", "HostAPI", "Inet", "Posix"]),
   module("ForwardingAPI", ["APICore", "Inet"]),
@@ -430,8 +426,8 @@ let upperLayers: [Target] = [
   module(
     "HostComponents",
     [
-      "APICore", "Components", "Config", "DNSAPI", "Forwarding", "ForwardingAPI", "HostAPI",
-      "HostNetwork", "Inet", "Mesh", "MeshAPI", "Routing", "ServiceAPI", "Store", "Wire", logging,
+      "APICore", "Components", "Config", "Forwarding", "ForwardingAPI", "HostAPI", "HostNetwork",
+      "Inet", "Mesh", "MeshAPI", "Routing", "ServiceAPI", "Store", "Wire", logging,
     ]),
   module(
     "ControlPlane",

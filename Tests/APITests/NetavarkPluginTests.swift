@@ -147,9 +147,9 @@ import Testing
 
   @Test func eachOfFourInterfacesHasAServerOfItsOwn() {
     var names = DNSStatusReport(domain: "weave.local.", isComplete: true, timeToLive: 1, port: 53)
-    names.resolver = DNSStatusReport.resolverAddress
+    names.resolver = OverlayDNS.resolverAddress
     let servers = ["eth0", "eth1", "eth2", "eth3", "net"].compactMap(names.server)
     #expect(
-      Set(servers).count == 4 && servers.allSatisfy(DNSStatusReport.resolverAddresses.contains))
+      Set(servers).count == 4 && servers.allSatisfy(OverlayDNS.resolverAddresses.contains))
   }
 }

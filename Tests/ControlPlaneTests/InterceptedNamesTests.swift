@@ -13,7 +13,7 @@ import Testing
   private let own = DockerNetworking.Network("blog", subnet: IPv4Prefix("10.40.0.0/24"))
   private let shared = DockerNetworking.Network("proxy", subnet: IPv4Prefix("10.41.0.0/24"))
   private let bridge = DockerNetworking.Network("traefik", subnet: nil)
-  private let resolver = [UnderlayAddress(DNSStatusReport.resolverAddress)]
+  private let resolver = [UnderlayAddress(OverlayDNS.resolverAddress)]
 
   /// `local` are the networks in which this host has a `db`, and `addresses` those of any `db`.
   private func intercepted(

@@ -18,7 +18,7 @@ import Testing
   @Test func resolverGoesFirstAndAllElseStays() throws {
     var one = try request(
       #"{"hostconfig":{"dns":["192.0.2.53"],"Memory":9223372036854775807},"Cmd":null}"#)
-    one.put(resolver: DNSStatusReport.resolverAddress)
+    one.put(resolver: OverlayDNS.resolverAddress)
     one.putHostName(in: "weave.local")
     let expected = try request(
       #"{"hostconfig":{"dns":["169.254.87.53","192.0.2.53"],"Memory":9223372036854775807},"#

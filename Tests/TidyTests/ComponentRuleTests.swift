@@ -23,6 +23,15 @@ import Testing
     }
   }
 
+  @Test func featuresImportEachOtherInOneDirection() {
+    expectNone(FeatureRules.findings(in: Repository.swift))
+    let cycle = [
+      RepositoryFile("Sources/Control/Host/HostAPI/A.swift", "import DNSAPI\n"),
+      RepositoryFile("Sources/Control/DNS/DNSAPI/B.swift", "import HostAPI\n"),
+    ]
+    #expect(FeatureRules.findings(in: cycle).map(\.path) == [cycle[0].path])
+  }
+
   @Test func partsKeepTheirStateAndDoNotKnowEachOther() {
     let parts = controlPlane.flatMap(ComponentRules.parts)
     #expect(parts.count > 4 && parts.contains("ForwardingController"), "\(parts)")

@@ -58,7 +58,7 @@ struct HideCommand: ParsableCommand {
     for prefix in hidden where servers.contains(.text("\(prefix.address)")) {
       StandardError.write(
         "weft: \(path) sets Docker's DNS server to \(prefix.address), which was removed; put "
-          + "\(DNSStatusReport.resolverAddress) in its place and restart Docker, or run 'weft "
+          + "\(OverlayDNS.resolverAddress) in its place and restart Docker, or run 'weft "
           + "expose \(prefix)'")
     }
   }

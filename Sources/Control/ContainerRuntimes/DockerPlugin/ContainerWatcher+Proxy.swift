@@ -125,7 +125,7 @@ extension ContainerWatcher {
       isolated: records[short]?.isolated ?? (isFound ? true : nil),
       multicastRoute: records[short]?.multicastRoute)
     let upstreams: [IPv4Address] = arrival.servers.compactMap(\.ipv4)
-      .filter { $0.isUnicast && $0 != DNSStatusReport.resolverAddress }
+      .filter { $0.isUnicast && $0 != OverlayDNS.resolverAddress }
     wanted.resolver = ResolverOptions(
       servers: Array(upstreams.prefix(ResolverOptions.serverCountMax)))
     let declaration: ContainerDeclaration? = await labels.declaration(
@@ -144,7 +144,7 @@ extension ContainerWatcher {
   /// Returns the static routes that Docker should add in the container.
   private func routes(of short: String) -> [DockerPluginResponse.Join.Route] {
     let multicast: [String] = records[short]?.multicastRoute == false ? [] : ["224.0.0.0/4"]
-    return (multicast + ["\(DNSStatusReport.resolverAddress)/32"]).map { .init(Destination: $0) }
+    return (multicast + ["\(OverlayDNS.resolverAddress)/32"]).map { .init(Destination: $0) }
   }
 
   private func name(_ arrival: PendingEndpoint, in sandbox: String) async {

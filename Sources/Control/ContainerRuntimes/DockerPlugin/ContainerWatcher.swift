@@ -547,7 +547,7 @@ extension ContainerWatcher {
     do { _ = try JSONValue(file: path) } catch {
       return found + [Problem(.dockerSettingsUnreadable, "\(error)")]
     }
-    let ours = [DNSStatusReport.resolverAddress] + exposed.map(\.address)
+    let ours = [OverlayDNS.resolverAddress] + exposed.map(\.address)
     await resolver.readSettings()
     let servers: [IPv4Address] = await resolver.servers.compactMap(\.ipv4)
     guard !ours.contains(where: servers.contains) else { return found }

@@ -167,7 +167,7 @@ struct DockerContainer: Decodable, Sendable {
     let isJoining: Bool = State.Pid == 0 && Config.Labels?[DockerProxyEndpointOptions.label] != nil
     guard !isJoining, proxyEndpoint == nil || isDetached else { return false }
     let networks: [String: Endpoint] = NetworkSettings.Networks ?? [:]
-    return servers.contains(UnderlayAddress(DNSStatusReport.resolverAddress))
+    return servers.contains(UnderlayAddress(OverlayDNS.resolverAddress))
       && networks.allSatisfy { name, endpoint in
         // Before the first start, a network may be referenced by name only.
         guard let identifier = endpoint.NetworkID, !identifier.isEmpty else {

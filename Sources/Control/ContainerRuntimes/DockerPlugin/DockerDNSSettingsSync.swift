@@ -48,7 +48,7 @@ actor DockerDNSSettingsSync {
   }
 
   private func emit() async {
-    let isDefault: Bool = servers.contains(UnderlayAddress(DNSStatusReport.resolverAddress))
+    let isDefault: Bool = servers.contains(UnderlayAddress(OverlayDNS.resolverAddress))
     let now = (servers, !resolverClients.isEmpty || isDefault)
     guard now != lastReported else { return }
     lastReported = now

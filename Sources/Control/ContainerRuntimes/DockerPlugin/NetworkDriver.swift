@@ -417,7 +417,7 @@ actor NetworkDriver {
   ) async throws -> [String] {
     let multicast = network?.hasMulticast ?? true ? ["224.0.0.0/4"] : []
     guard let own = await control.nameService()?.addresses else { return multicast }
-    let usual = multicast + ["\(DNSStatusReport.resolverAddress)/32"]
+    let usual = multicast + ["\(OverlayDNS.resolverAddress)/32"]
     guard let network, network.isInternal, !own.isEmpty else { return usual }
     if !own.contains(where: { $0.covers(network.subnet) }),
       await control.allocationRanges.contains(where: { $0.covers(network.subnet) })

@@ -105,7 +105,7 @@ struct ContainerCreateInterceptor {
     }
     request.markOwnLabels(nonce: .random(in: .min ... .max))
     if let domain = try domain(), settings.setsResolver {
-      request.put(resolver: DNSStatusReport.resolverAddress)
+      request.put(resolver: OverlayDNS.resolverAddress)
       request.withholdServiceAliases(where: ReplicaInterceptor(settings).withholds)
       request.rewriteEndpoints(ReplicaInterceptor(settings).removingServiceLinks)
       let resolvConf: Data = FileManager.default.contents(atPath: "/etc/resolv.conf") ?? Data()

@@ -54,7 +54,7 @@ struct ReplicaInterceptor {
       let name = body["Container"].string,
       let container: JSONValue = try? docker.get(
         "/containers/\(FormParameters.encoded(name))/json"),
-      container["HostConfig"]["Dns"].elements.first == .text("\(DNSStatusReport.resolverAddress)"),
+      container["HostConfig"]["Dns"].elements.first == .text("\(OverlayDNS.resolverAddress)"),
       case .object(let labels) = container["Config"]["Labels"]
     else { return nil }
     let aliases = ServiceAliases(labels: labels.compactMapValues(\.string))

@@ -19,10 +19,10 @@ package struct DNSRecordRequest: StrictRequest {
   }
 
   /// The per-request limit on names and on addresses.
-  package static let countMax = 64
+  package static let countMax: Int = OverlayDNS.countMax
 
   package static let fields = [
-    (name: "hostname", accepted: "a name like c1, or c1.weave.local"),
+    (name: "hostname", accepted: OverlayDNS.acceptedHostname),
     (name: "container", accepted: "an identifier, or the name of a network namespace"),
     (name: "addresses", accepted: "up to \(countMax) addresses like 10.32.0.1"),
   ]
@@ -78,7 +78,7 @@ package struct DNSBalanceRequest: StrictRequest {
   }
 
   package static let fields = [
-    (name: "hostname", accepted: "a name like c1, or c1.weave.local"),
+    (name: "hostname", accepted: OverlayDNS.acceptedHostname),
     (
       name: "balancing",
       accepted: DNSBalancingMode.allCases.map(\.rawValue).joined(separator: ", ")

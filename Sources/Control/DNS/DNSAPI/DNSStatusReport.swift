@@ -31,14 +31,6 @@ package struct DNSStatusReport: Codable, Sendable, Equatable, ProblemReporting {
   /// The sorted records; nil in the overall status report.
   package var entries: [DNSEntryReport]?
 
-  /// 169.254.87.53, the resolver address on every host. It is link-local (RFC 3927) and not used by
-  /// cloud providers.
-  package static let resolverAddress = IPv4Address(bits: 0xA9FE_5735)
-  /// The four addresses on which the resolver answers on the overlay, for runtimes that need one
-  /// per network.
-  package static let resolverAddresses = IPv4Prefix(
-    IPv4Address(bits: 0xA9FE_5734), clamping: 30)
-
   package init(domain: String, isComplete: Bool, timeToLive: UInt32, port: UInt16) {
     self.domain = domain
     self.isComplete = isComplete
@@ -198,7 +190,7 @@ extension DNSStatusReport {
   package func server(behind interface: String) -> IPv4Address? {
     guard let resolver else { return nil }
     let number: UInt32 = UInt32(interface.drop { !$0.isNumber }) ?? 0
-    let all: IPv4Prefix = Self.resolverAddresses
+    let all: IPv4Prefix = OverlayDNS.resolverAddresses
     return IPv4Address(bits: all.network.bits | (resolver.bits &+ number) & ~all.mask)
   }
 

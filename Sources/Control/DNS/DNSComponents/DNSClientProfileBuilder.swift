@@ -165,7 +165,7 @@ struct DNSClientProfileBuilder {
     guard hasChanged else { return nil }
     hasChanged = false
     var clients = DNSClientProfiles()
-    let own = Set(options.config.addresses).union([DNSStatusReport.resolverAddress])
+    let own = Set(options.config.addresses).union([OverlayDNS.resolverAddress])
     clients.overlay =
       options.zone.ranges + outsideSubnets + exposed + own.map { IPv4Prefix($0, clamping: 32) }
       + [IPv4Prefix(IPv4Address(bits: 0x7F00_0000), clamping: 8)]
@@ -254,7 +254,7 @@ struct DNSClientProfileBuilder {
   private func foreign(_ servers: [UnderlayAddress]) -> [UpstreamServerAddress] {
     servers.filter { address in
       guard let server: IPv4Address = address.ipv4 else { return !address.isLoopback }
-      return server.isReachableFromContainers && !DNSStatusReport.resolverAddresses.contains(server)
+      return server.isReachableFromContainers && !OverlayDNS.resolverAddresses.contains(server)
         && !options.config.addresses.contains(server) && !exposed.contains { $0.address == server }
     }.map { UpstreamServerAddress(bits: $0.mapped.number) }
   }

@@ -370,7 +370,7 @@ package final class DNSController: Component {
 
   private func listen() {
     let more: [IPv4Address] =
-      overlayAddresses + (listeners.isOnHost ? [DNSStatusReport.resolverAddress] : [])
+      overlayAddresses + (listeners.isOnHost ? [OverlayDNS.resolverAddress] : [])
     let wanted =
       isEverywhere ? [DNSController.anyAddress] : Set(options.config.addresses).union(more)
     serverStatus.expect(wanted)
@@ -464,12 +464,12 @@ package final class DNSController: Component {
     servers: [UnderlayAddress], isAskedOnHost: Bool, _ outbox: inout EventOutbox
   ) {
     resolverClients.dockerServers = servers
-    interceptedNames.isResolverDefault = servers.first?.ipv4 == DNSStatusReport.resolverAddress
+    interceptedNames.isResolverDefault = servers.first?.ipv4 == OverlayDNS.resolverAddress
     publish()
     guard isAskedOnHost != listeners.isOnHost else { return }
     listeners.setOnHost(isAskedOnHost)
     listen()
-    outbox.send(.firewall(.bridgesResolver(isAskedOnHost ? DNSStatusReport.resolverAddress : nil)))
+    outbox.send(.firewall(.bridgesResolver(isAskedOnHost ? OverlayDNS.resolverAddress : nil)))
   }
 
   /// Adds a record for each address and returns the entries.
@@ -573,7 +573,7 @@ extension DNSController {
       domain: "\(options.zone.domain)", isComplete: registry.isComplete,
       timeToLive: options.zone.timeToLive, port: options.config.port)
     report.resolver = listeners.servedAddress
-    report.addresses = serverStatus.addresses.filter { $0 != DNSStatusReport.resolverAddress }
+    report.addresses = serverStatus.addresses.filter { $0 != OverlayDNS.resolverAddress }
     if serverStatus.addresses == [DNSController.anyAddress], !overlayAddresses.isEmpty {
       report.addresses = overlayAddresses
     }

@@ -108,7 +108,7 @@ struct InterceptedNames {
         intendedOrder: container.networking.intendedOrder,
         actualOrder: container.networking.actualOrder,
         hasResolver: servers.isEmpty
-          ? isResolverDefault : servers[0].ipv4 == DNSStatusReport.resolverAddress,
+          ? isResolverDefault : servers[0].ipv4 == OverlayDNS.resolverAddress,
         pins: container.interfaces.compactMap { current[$0]?.pins }.first ?? [:])
       var result: Interception = resultOfClient[client] ?? interception(for: client, in: registry)
       resultOfClient[client] = result

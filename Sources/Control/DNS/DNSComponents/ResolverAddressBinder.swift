@@ -11,7 +11,7 @@ internal import NameServer
 ///
 /// The host binding exists only while needed, because it prevents wildcard binds to port 53.
 struct ResolverAddressBinder {
-  private static let address: IPv4Address = DNSStatusReport.resolverAddress
+  private static let address: IPv4Address = OverlayDNS.resolverAddress
 
   private let dependencies: Dependencies
   private var interface: DNSMacvlanInterface?
@@ -26,7 +26,7 @@ struct ResolverAddressBinder {
 
   /// Makes the server listen on the overlay, reusing the old daemon's interface if there is one.
   mutating func begin(_ server: NameServer, after inherited: DNSSockets?) {
-    let (addresses, sockets) = (DNSStatusReport.resolverAddresses, inherited?.ofResolver ?? [])
+    let (addresses, sockets) = (OverlayDNS.resolverAddresses, inherited?.ofResolver ?? [])
     do throws(HostNetworkError) {
       let found: DNSMacvlanInterface? =
         if let inherited, let namespace = inherited.namespace {

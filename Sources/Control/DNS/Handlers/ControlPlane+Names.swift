@@ -53,7 +53,7 @@ extension ControlPlane {
       let ports = containers.ports(inNamespaces: paths)
       dispatcher.names?.record(
         networking, of: container, behind: ports.map(containers.interfaceName(of:)))
-      guard networking?.servers.first?.ipv4 == DNSStatusReport.resolverAddress else { return }
+      guard networking?.servers.first?.ipv4 == OverlayDNS.resolverAddress else { return }
       for port in ports { dispatcher.secondaryInterfaces.addResolverClient(at: port) }
     }
   }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import DNSAPI
 package import Inet
 
 /// The body of `POST /attachments`, which gives a container an overlay interface and addresses.
@@ -50,7 +49,7 @@ package struct AttachRequest: StrictRequest, Hashable {
   package static let defaultWaitSeconds: Int32 = 20
   package static let waitSecondsMax: Int32 = 3600
 
-  package static let nameCountMax = DNSRecordRequest.countMax
+  package static let nameCountMax: Int = OverlayDNS.countMax
 
   package static let addressCountMax = 8
 

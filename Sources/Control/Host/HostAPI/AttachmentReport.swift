@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import IPAMAPI
 package import Inet
 
 /// A container's interface on the overlay or a VLAN.

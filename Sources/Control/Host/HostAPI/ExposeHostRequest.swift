@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import DNSAPI
 package import Inet
 
 /// The body of `POST /expose`, which assigns overlay addresses to the host.
@@ -34,7 +33,7 @@ package struct ExposeHostRequest: StrictRequest {
 
   package static let fields = [
     (name: "addresses", accepted: AttachRequest.accepted("addresses")),
-    (name: "hostname", accepted: DNSRecordRequest.accepted("hostname")),
+    (name: "hostname", accepted: OverlayDNS.acceptedHostname),
     (name: "masquerade", accepted: "true or false"),
     (name: "gateway", accepted: "true or false"),
   ]

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import IPAMAPI
 @_exported public import APICore
 
 // The requests, reports and text of this host's interfaces: `AttachRequest` and `DetachRequest` for

@@ -82,7 +82,7 @@ package struct ContainerFilterBuilder {
       let ports = [PolicyPortProtocol.udp, .tcp].map {
         FilterRule.Ports(transport: $0.number, range: dnsPort...dnsPort)
       }
-      let resolver: IPv4Prefix = DNSStatusReport.resolverAddresses
+      let resolver: IPv4Prefix = OverlayDNS.resolverAddresses
       let servers = (peers + [resolver.network...resolver.broadcast]).sorted {
         $0.lowerBound < $1.lowerBound
       }

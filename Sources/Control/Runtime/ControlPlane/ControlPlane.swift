@@ -169,7 +169,7 @@ package actor ControlPlane {
     var server = NameServer.Options(resolverFile: options.config.resolverFile)
     server.port = options.config.port
     if packetFilter != nil {
-      server.redirects = [DNSStatusReport.resolverAddress: HostRules.resolverBackend]
+      server.redirects = [OverlayDNS.resolverAddress: HostRules.resolverBackend]
     }
     server.inheritedSockets = inherited?.ofHost ?? []
     let egress = ControlPlaneEgressDelegate(

@@ -33,7 +33,7 @@ struct ResolverCheck {
       attachment.pod == nil, attachment.memif == nil, attachment.dpdk == nil,
       attachment.vlan == nil, let used: [IPv4Address] = nameservers(of: attachment),
       !used.contains(where: {
-        weftNameServers.contains($0) || DNSStatusReport.resolverAddresses.contains($0)
+        weftNameServers.contains($0) || OverlayDNS.resolverAddresses.contains($0)
       })
     else { return nil }
     let namespace: String =

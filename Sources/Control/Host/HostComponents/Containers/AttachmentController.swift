@@ -2,7 +2,6 @@
 
 package import Components
 internal import Config
-internal import DNSAPI
 package import Forwarding
 package import HostAPI
 internal import HostNetwork
@@ -42,7 +41,7 @@ package final class AttachmentController: Component {
   ) {
     self.dependencies = dependencies
     devices = options.config.ports.compactMap(\.dpdk)
-    resolver = options.names.map { _ in DNSStatusReport.resolverAddresses }
+    resolver = options.names.map { _ in OverlayDNS.resolverAddresses }
     factory = InterfaceFactory(
       random: random, isEncrypted: options.mesh?.isEncrypted == true, dependencies)
     faults = PortFaultInjection(options.config.faults, dependencies)

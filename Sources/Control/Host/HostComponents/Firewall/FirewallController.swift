@@ -2,7 +2,6 @@
 
 package import Components
 internal import Config
-internal import DNSAPI
 package import Forwarding
 package import HostNetwork
 package import Inet
@@ -319,7 +318,7 @@ extension HostRules {
     underlay = options.config.underlay.interface
     trustedSubnets = options.mesh?.trustedSubnets ?? []
     resolver = options.names.map {
-      SocketAddress(DNSStatusReport.resolverAddress, port: $0.config.port)
+      SocketAddress(OverlayDNS.resolverAddress, port: $0.config.port)
     }
     if let mesh = options.mesh, mesh.password == nil, !mesh.requiresKeys {
       guardedTCPPorts = [mesh.port]

@@ -58,7 +58,7 @@ struct SecondaryEgressState {
   }
 
   func redirect(for ports: [PortIndex], from source: IPv4Address?) -> DNSRedirect? {
-    let resolver = SocketAddress(DNSStatusReport.resolverAddress, port: resolverPort)
+    let resolver = SocketAddress(OverlayDNS.resolverAddress, port: resolverPort)
     var redirect = DNSRedirect(.responses, to: resolver, from: source)
     redirect.names = ports.compactMap { interceptedNames[$0] }.first ?? []
     guard !portsWithDNSRedirect.isDisjoint(with: ports) else {

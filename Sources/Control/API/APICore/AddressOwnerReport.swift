@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+
+/// The addresses allocated to one owner on this host.
+package struct AddressOwnerReport: Codable, Sendable, Equatable {
+  /// Weave Net's name for the owner `host`.
+  package static let hostInWeave: String = "weave:expose"
+  /// The owner ID: a container ID, a network namespace path or `weft:expose`.
+  package var holder: String
+  package var addresses: [IPv4Prefix]
+
+  package init(holder: String, addresses: [IPv4Prefix]) {
+    self.holder = holder
+    self.addresses = addresses
+  }
+
+  /// The owner ID of the host's own overlay addresses.
+  package static let host = "weft:expose"
+  /// The anonymous owner ID. Each allocation is stored under its own address, so every request gets
+  /// a new one.
+  package static let nameless = "_"
+
+  /// Returns an attachment's owner ID: its namespace path, plus the interface name unless that is
+  /// the default or chosen by Docker.
+  package static func attachment(netns: String, interface: String) -> String {
+    interface == APIDefaults.interfaceName || DockerName.container(linkedBy: netns) != nil
+      ? netns : "\(netns) \(interface)"
+  }
+
+  /// Returns the owner ID of the Docker endpoint with this MAC address.
+  package static func docker(_ mac: MACAddress) -> String { "docker \(mac)" }
+
+  /// Whether an owner ID denotes a Docker endpoint (not a Docker network).
+  package static func isDockerEndpoint(_ holder: String) -> Bool {
+    holder.hasPrefix("docker ") && MACAddress(String(holder.dropFirst(7))) != nil
+  }
+
+  /// Returns the ID under which an allocation is stored, resolving the anonymous owner.
+  package static func holder(_ holder: String, of address: IPv4Prefix) -> String {
+    holder == nameless ? address.address.description : holder
+  }
+}
