@@ -159,13 +159,13 @@ let folders: [String: [String]] = [
     "Gob", "Handlers", "Membership", "Mesh", "MeshAPI", "MeshComponents", "Messages", "Settings",
     "Transport",
   ],
-  "Control/Model": ["KubernetesAPI", "Policy", "PolicyRules", "ServiceAPI"],
+  "Control/Model": ["Claims", "KubernetesAPI", "Policy", "PolicyRules", "ServiceAPI"],
   "Control/Observe": ["Flows", "Handlers", "LivePage", "Observing", "Settings", "StatusAPI"],
   "Control/Policy": ["Handlers", "Messages", "PolicyComponents", "Settings"],
   "Control/Queries": ["Queries"],
   "Control/Replication": ["Handlers", "Messages", "Replication"],
   "Control/Routing": ["Routing"],
-  "Control/Runtime": ["Components", "Config", "ControlPlane", "Store", "TOML"],
+  "Control/Runtime": ["Components", "Config", "ControlPlane", "Store", "TOML", "Waiting"],
   "Control/Services": ["Handlers", "HealthChecks", "ServiceComponents"],
   "Data": ["Dataplane", "XDP"],
   "Programs": ["Node", "weft", "weft-cni", "weft-kube", "weftd"],
@@ -360,11 +360,13 @@ let upperLayers: [Target] = [
       "APICore", "DNSAPI", "ForwardingAPI", "HostAPI", "IPAMAPI", "Inet", "MeshAPI", "ServiceAPI",
     ]),
   module("KubernetesAPI", ["APICore", "Inet", "Policy"]),
+  module("Claims", ["APICore", "Inet"]),
   module("Policy", ["APICore", "CYAML", "Inet", "TOML"]),
   module("Flows", ["APICore", "DNSAPI", "HostAPI", "Inet", "MeshAPI", "Policy", "ServiceAPI"]),
   module("Queries", ["APICore", "HostAPI", "Inet"]),
   module("PolicyRules", ["APICore", "Inet", "Policy", "Routing"]),
   module("TOML"),
+  module("Waiting"),
   module(
     "Config",
     [
@@ -376,15 +378,15 @@ let upperLayers: [Target] = [
   module(
     "Components",
     [
-      "APICore", "Config", "DNS", "Forwarding", "ForwardingAPI", "HealthChecks", "HostAPI",
-      "HostNetwork", "IPAM", "Inet", "KubernetesAPI", "Membership", "Mesh", "MeshAPI", "Policy",
-      "Routing", "Sealing", "Store", "Watching", logging,
+      "APICore", "Claims", "Config", "DNS", "Forwarding", "ForwardingAPI", "HealthChecks",
+      "HostAPI", "HostNetwork", "IPAM", "Inet", "KubernetesAPI", "Membership", "Mesh", "MeshAPI",
+      "Policy", "Routing", "Sealing", "Store", "Watching", logging,
     ]),
   module(
     "Replication",
     [
-      "APICore", "Components", "Config", "DNS", "Forwarding", "HostAPI", "Inet", "KubernetesAPI",
-      "Mesh", "Policy", "PolicyRules", "Routing", "ServiceAPI", "Store", logging,
+      "APICore", "Claims", "Components", "Config", "DNS", "Forwarding", "HostAPI", "Inet",
+      "KubernetesAPI", "Mesh", "Policy", "PolicyRules", "Routing", "ServiceAPI", "Store", logging,
     ]),
   module(
     "PolicyComponents",
@@ -396,14 +398,15 @@ let upperLayers: [Target] = [
   module(
     "ServiceComponents",
     [
-      "APICore", "Components", "Forwarding", "HealthChecks", "HostNetwork", "Inet", "KubernetesAPI",
-      "Mesh", "Policy", "Replication", "Routing", "ServiceAPI", logging,
+      "APICore", "Claims", "Components", "Config", "Forwarding", "HealthChecks", "HostNetwork",
+      "Inet", "KubernetesAPI", "Mesh", "Policy", "Replication", "Routing", "ServiceAPI", "Store",
+      logging,
     ]),
   module(
     "DNSComponents",
     [
-      "APICore", "Components", "Config", "DNS", "DNSAPI", "HostAPI", "HostNetwork", "IPAMAPI",
-      "Inet", "Mesh", "NameServer", "Store", logging,
+      "APICore", "Claims", "Components", "Config", "DNS", "DNSAPI", "HostAPI", "HostNetwork",
+      "IPAMAPI", "Inet", "Mesh", "NameServer", "Store", logging,
     ]),
   module(
     "IPAMComponents",
@@ -426,18 +429,18 @@ let upperLayers: [Target] = [
   module(
     "HostComponents",
     [
-      "APICore", "Components", "Config", "Forwarding", "ForwardingAPI", "HostAPI", "HostNetwork",
-      "Inet", "Mesh", "MeshAPI", "Routing", "ServiceAPI", "Store", "Wire", logging,
+      "APICore", "Claims", "Components", "Config", "Forwarding", "ForwardingAPI", "HostAPI",
+      "HostNetwork", "Inet", "Mesh", "MeshAPI", "Routing", "Store", "Wire", logging,
     ]),
   module(
     "ControlPlane",
     [
-      "APICore", "Components", "Config", "DNS", "DNSAPI", "DNSComponents", "Flows", "Forwarding",
-      "ForwardingAPI", "ForwardingComponents", "HealthChecks", "HostAPI", "HostComponents",
-      "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet", "KubernetesAPI", "Membership",
-      "Mesh", "MeshAPI", "MeshComponents", "NameServer", "Policy", "PolicyComponents",
+      "APICore", "Claims", "Components", "Config", "DNS", "DNSAPI", "DNSComponents", "Flows",
+      "Forwarding", "ForwardingAPI", "ForwardingComponents", "HealthChecks", "HostAPI",
+      "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet", "KubernetesAPI",
+      "Membership", "Mesh", "MeshAPI", "MeshComponents", "NameServer", "Policy", "PolicyComponents",
       "Replication", "Routing", "ServiceAPI", "ServiceComponents", "StatusAPI", "Store",
-      "Transport", "Watching", "Wire", logging,
+      "Transport", "Waiting", "Watching", "Wire", logging,
     ]),
 
   // Layer 5: both ends of the API, and composition.
@@ -450,10 +453,10 @@ let upperLayers: [Target] = [
   module(
     "Observing",
     [
-      "APICore", "APIServer", "CPage", "Components", "Config", "ContainerRuntimeAPI",
+      "APICore", "APIServer", "CPage", "Claims", "Components", "Config", "ContainerRuntimeAPI",
       "ControlPlane", "DNSAPI", "Flows", "Forwarding", "ForwardingAPI", "HTTPServer", "HostAPI",
       "IPAMAPI", "Inet", "KubernetesAPI", "Mesh", "MeshAPI", "MeshComponents", "Policy", "Posix",
-      "Queries", "ServiceAPI", "StatusAPI", "Watching", nioCore, nioHTTP1, logging,
+      "Queries", "ServiceAPI", "StatusAPI", "Waiting", "Watching", nioCore, nioHTTP1, logging,
     ]),
   module("APIClient", ["APICore", "HTTP", "Posix"]),
   module(
@@ -464,7 +467,8 @@ let upperLayers: [Target] = [
       nioHTTP1, logging,
     ]),
   module(
-    "Discovery", ["APICore", "ContainerRuntimeAPI", "HTTPServer", "Inet", "Queries", nioHTTP1]),
+    "Discovery",
+    ["APICore", "ContainerRuntimeAPI", "HTTPServer", "Inet", "Queries", "Waiting", nioHTTP1]),
   module("DockerClient", ["APICore", "HTTP", "Posix"]),
   module(
     "DockerProxy",
@@ -621,12 +625,12 @@ let upperTests: [Target] = [
   tests(
     "ControlPlaneTests",
     [
-      "APICore", "Components", "Config", "ControlPlane", "ControlPlaneTestSupport", "DNS", "DNSAPI",
-      "DNSComponents", "Forwarding", "ForwardingAPI", "ForwardingComponents", "HostAPI",
+      "APICore", "Claims", "Components", "Config", "ControlPlane", "ControlPlaneTestSupport", "DNS",
+      "DNSAPI", "DNSComponents", "Forwarding", "ForwardingAPI", "ForwardingComponents", "HostAPI",
       "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet", "KubernetesAPI",
       "Laboratory", "Membership", "Mesh", "MeshAPI", "MeshComponents", "Policy", "PolicyComponents",
       "PolicyRules", "Replication", "Routing", "Sealing", "ServiceAPI", "ServiceComponents",
-      "StatusAPI", "Store", "Transport", logging,
+      "StatusAPI", "Store", "Transport", "Waiting", logging,
     ]),
   tests("StoreTests", ["Inet", "Store"], resources: [.copy("Fixtures")]),
   tests(
@@ -693,7 +697,7 @@ let upperTests: [Target] = [
 let fuzzTargets = Target.target(
   name: "FuzzTargets",
   dependencies: [
-    "APICore", "CLinux", "Config", "ContainerRuntimeAPI", "DNS", "Dataplane",
+    "APICore", "CLinux", "Claims", "Config", "ContainerRuntimeAPI", "DNS", "Dataplane",
     "DataplaneTestSupport", "Discovery", "Forwarding", "Gob", "HostNetwork", "Inet", "Membership",
     "Mesh", "MeshAPI", "Policy", "PolicyComponents", "Queries", "Replication", "Routing", "Sealing",
     "ServiceComponents", "TOML", "TestSupport", "Transport", "Wire", nioCore,

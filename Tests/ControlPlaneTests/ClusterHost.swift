@@ -48,7 +48,7 @@ final class ClusterHost {
     options.config.ipam.ipv6 = prefix.map { .prefix($0) }
     let saved = try ControlPlane.SavedState(disk, from: "disk")
     parts = ClusterComponents(
-      options, saved: saved.cluster, names: saved.names.names,
+      options, saved: saved,
       Dependencies(engine: Engine(), clock: clock, log: log))
     pass(.hostMAC(MACAddress(bits: 0xFF)), .overlayAddresses([read("10.32.9.\(number)/12")]))
     for number in finding { arrive(number) }
@@ -76,7 +76,10 @@ final class ClusterHost {
       case .tables(.frontends(let all)): frontends.append(all)
       case .firewall(.hostFrontends(let all)): hostFrontends = all
       case .event(.filters(let all)): filters.append(all)
-      case .event(let event): parts.handle(event, at: clock.now, &outbox)
+      case .event(let event):
+        for part in parts.deliveryOrder { part.handle(event, at: clock.now, &outbox) }
+      case .claimsChanged:
+        parts.resolveClaims(of: parts.deliveryOrder.compactMap { $0 as? any ClaimSource }, &outbox)
       case .failClosed(let request): parts.failClosed.handle(request, &outbox)
       case .replicator(let request): parts.replicator.handle(request, at: clock.now, &outbox)
       case .clusterViewChanged: parts.applyView(at: clock.now, &outbox)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Claims
 import Forwarding
 import HostNetwork
 import Inet
@@ -45,9 +46,9 @@ import Testing
   @Test func aPublishedServiceRequiresTheAddressThatTheHostAlreadyHas() throws {
     let host = try ClusterHost(1)
     try host.write(.service, "s1", service(1, at: 1, app: 1))
-    #expect(host.parts.balancer.requiredSubnets().isEmpty)
+    #expect(host.parts.balancer.hostAddressClaims.isEmpty)
     try host.write(.service, "s2", service(2, at: 2, app: 1, #","publish":["88:80"]"#))
-    #expect(host.parts.balancer.requiredSubnets().map(\.description) == ["10.32.0.0/12"])
+    #expect(host.parts.balancer.hostAddressClaims == [.take(in: read("10.32.0.0/12"))])
   }
 
   @Test func containersUnderOnePolicyShareAFilterAndKeepTheirEntries() throws {

@@ -39,14 +39,20 @@ import Testing
     let (cluster, only) = (try NetworkCluster(), "10.33.0.0/24")
     let subnet = try cluster.create([0: "shop", 1: "shop"], in: [0: only, 1: only])[0]
     let exposed = try #require(IPv4Prefix("10.33.0.9/24"))
+    func ended() -> Set<IPv4Prefix> {
+      var outbox = EventOutbox()
+      cluster.hosts[2].announceEndedNetworks(&outbox)
+      guard case .hostAddresses(.networksEnded(let subnets)) = outbox.next() else { return [] }
+      return subnets
+    }
     cluster.pass(.hostAddresses([exposed]), to: 2)
     for host in 0...1 { cluster.setDockerSubnets([subnet], on: host) }
     cluster.setDockerSubnets([], on: 0)
     #expect(cluster.hosts[2].reports.map(\.hosts) == [["h1"]])
-    #expect(cluster.hosts[2].takeObsoleteHostAddresses().isEmpty)
+    #expect(ended().isEmpty)
     #expect(throws: ControlPlaneError.self) { try cluster.create([0: "blog"], in: [0: only]) }
     cluster.setDockerSubnets([], on: 1)
-    #expect(cluster.hosts[2].takeObsoleteHostAddresses() == [exposed])
+    #expect(ended() == [exposed.subnet])
     cluster.pass(.hostAddresses([]), to: 2)
     #expect(try cluster.create([0: "blog"], in: [0: only])[0] == subnet)
   }

@@ -38,11 +38,11 @@ import Testing
     engine.see(station, behind: port)
     dispatcher.pass(.workersReported)
     #expect(dispatcher.macReports().map(\.mac) == [station])
-    var outbox = EventOutbox()
-    outbox.send(.tables(.portLeft(port)))
-    outbox.sendOncePublished(.event(.portClosing(port)))
-    engine.see(station, behind: port)
-    dispatcher.pass(&outbox)
+    dispatcher.run { outbox in
+      outbox.send(.tables(.portLeft(port)))
+      outbox.sendOncePublished(.event(.portClosing(port)))
+      engine.see(station, behind: port)
+    }
     // Another container gets the port.
     dispatcher.pass(.portOpened(port, receivesFloods: true))
     dispatcher.pass(.workersReported)

@@ -38,6 +38,29 @@ import Testing
     expectNone(controlPlane.flatMap { ComponentRules.findings($0, allParts: parts) })
   }
 
+  @Test func everyComponentIsWired() {
+    let wiring = controlPlane.filter { $0.module == "ControlPlane" }.compactMap(\.text).joined()
+    func findings(_ wiring: String) -> [Finding] {
+      controlPlane.flatMap { ComponentRules.unwired($0, in: wiring) }
+    }
+    expectNone(findings(wiring))
+    let omissions = [" vlans,", "health.problems", "imports.apply("]
+    #expect(findings(omissions.reduce(wiring) { $0.replacing($1, with: "") }).count == 3)
+  }
+
+  @Test func handlersNeitherPollNorBypassTheWaysToChangeState() {
+    expectNone(controlPlane.flatMap(ComponentRules.bypasses))
+    let file = RepositoryFile("Sources/Control/DNS/Handlers/A.swift", "await Task.sleep(for: a)\n")
+    #expect(ComponentRules.bypasses(file).count == 1)
+  }
+
+  @Test func onlyOneComponentChangesTheAddressesOfTheHost() {
+    let files = controlPlane.filter { file in
+      file.lines.contains { $0.contains("host.give(") || $0.contains("host.take(") }
+    }
+    #expect(files.flatMap(ComponentRules.parts) == ["HostAddressController"] && files.count == 1)
+  }
+
   @Test func openStateAndOtherPartsAreFound() {
     let text = """
       final class Names: Component {

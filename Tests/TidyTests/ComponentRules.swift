@@ -59,6 +59,44 @@ enum ComponentRules {
     return String(words[keyword + 1])
   }
 
+  /// Reports the components of a file that `wiring`, the text of `ControlPlane`, leaves out of the
+  /// delivery order, the cluster view or the status. The compiler checks the delivery of requests.
+  static func unwired(_ file: RepositoryFile, in wiring: String) -> [Finding] {
+    let order = wiring.components(separatedBy: "var deliveryOrder").dropFirst()
+      .flatMap { $0.components(separatedBy: "\n  }")[0].split { !$0.isLetter } }
+    let calls = [
+      "var problems": "problems", "func problems(": "problems", ": ClusterView, _": "apply(",
+    ]
+    return parts(in: file).compactMap { part in
+      let names = [": \(part)", " = \(part)("].flatMap {
+        wiring.components(separatedBy: $0).dropLast().compactMap {
+          $0.suffix(40).split(separator: " ").last
+        }
+      }
+      guard let name = names.first(where: order.contains) else {
+        return Finding(path: file.path, line: 1, advice: "add \(part) to a deliveryOrder")
+      }
+      let unused = calls.first { declaration, call in
+        file.lines.contains { $0.hasPrefix("  package ") && $0.contains(declaration) }
+          && !wiring.contains("\(name).\(call)") && !wiring.contains("\(name)?.\(call)")
+      }
+      return unused.map {
+        Finding(path: file.path, line: 1, advice: "ControlPlane never calls \(name).\($0.value)")
+      }
+    }
+  }
+
+  /// Reports handlers that poll, or that bypass the three ways to change state.
+  static func bypasses(_ file: RepositoryFile) -> [Finding] {
+    let banned = [".sleep(", "settle()", "runEffects()", "dispatcher.run", "dispatcher.send("]
+    guard file.folders.contains("Handlers") else { return [] }
+    return file.lines.enumerated().filter { _, line in banned.contains { line.contains($0) } }.map {
+      Finding(
+        path: file.path, line: $0.offset + 1,
+        advice: "use wait, change, changeAndSave or changeUnlessStopping")
+    }
+  }
+
   /// Reports a component's non-private state and references to other components.
   static func findings(_ file: RepositoryFile, allParts: [String]) -> [Finding] {
     let own = parts(in: file)

@@ -32,7 +32,7 @@ enum LayerRules {
       (2, .data, ["XDP"]),
       (3, .control, ["Routing"]),
       (3, .data, ["Dataplane"]),
-      (4, .control, ["Config", "TOML", "Tuning"]),
+      (4, .control, ["Config", "TOML", "Tuning", "Waiting"]),
       (
         4, .control,
         [
@@ -43,7 +43,7 @@ enum LayerRules {
           "MeshAPI", "IPAMAPI", "DNSAPI", "HostAPI", "ServiceAPI", "ContainerRuntimeAPI",
           "ForwardingAPI", "StatusAPI", "KubernetesAPI",
           "Transport", "HostNetwork", "NameServer", "Store", "Policy",
-          "PolicyRules", "Flows", "APICore", "Queries",
+          "PolicyRules", "Claims", "Flows", "APICore", "Queries",
         ]
       ),
       (

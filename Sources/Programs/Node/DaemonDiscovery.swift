@@ -48,7 +48,7 @@ struct DaemonDiscovery: DiscoveryEnvironment {
   }
 
   func save(_ record: SavedDiscovery?) async throws {
-    try await control.keep(record: StoreChange(.discovery, SavedDiscovery.recordName, record))
+    try await control.save(record: StoreChange(.discovery, SavedDiscovery.recordName, record))
   }
 
   func serve(_ route: @escaping @Sendable (HTTPRequestHead) -> RequestHandler) async {

@@ -75,7 +75,7 @@ struct DaemonService: ObservedService {
 
   func leave(isForced: Bool) async throws -> PeerReference? {
     let heir: PeerReference? = try await control.reset(isForced: isForced)
-    try await control.keep(record: PersistedPeerName.removal)
+    try await control.save(record: PersistedPeerName.removal)
     for path in await control.releaseKeyFiles() {
       do { try HostReset.setAside(path) } catch {
         throw ControlPlaneError.notSaved("cannot rename \(path)")

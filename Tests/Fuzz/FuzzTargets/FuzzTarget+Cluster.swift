@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Claims
 import APICore
 import FoundationEssentials
 import Inet
@@ -87,6 +88,9 @@ extension FuzzTarget {
     var (catalog, plan) = (ServiceCatalog(), ServiceFrontendPlan())
     let names = catalog.track(view)
     plan.update(names, in: catalog, gateway: MACAddress(bits: 4))
+    var claims = ClaimCatalog()
+    plan.updateClaims(in: &claims)
+    plan.apply(claims.plan())
     let frontends = plan.frontends
     let places = Set(frontends.map { "\($0.address) \($0.isUDP)" })
     try hold(places.count == frontends.count, "an address and port has one frontend")

@@ -37,8 +37,8 @@ extension HostWorld {
   /// Performs a control plane effect.
   func run(_ effect: Effect, on machine: Machine, of daemon: Daemon) {
     switch effect {
-    case .lookUp, .watchPathMTU, .enforce, .check, .answerChecks, .expose: break
-    case .hide, .allocateService, .allocateImport, .exchangeARP: break
+    case .lookUp, .watchPathMTU, .enforce, .check, .answerChecks: break
+    case .allocateHostAddress, .allocateService, .allocateImport, .exchangeARP: break
     case .save(let changes, let isAwaited):
       save(changes, areLasting: !isAwaited, on: machine, of: daemon) { [unowned self] problem in
         guard isAwaited else { return }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Waiting
 package import APICore
 import ContainerRuntimeAPI
 import FoundationEssentials
@@ -40,6 +41,7 @@ package actor DiscoveryService {
   private var configured: [String]
   private var saved: SavedDiscovery
   private var session: Session?
+  private let waiters = WaitQueue()
 
   package init(
     networks: [String], saved: SavedDiscovery?, publisher: ContainerPublisher,
@@ -93,7 +95,8 @@ package actor DiscoveryService {
     saved.networks = commanded
     wakeups.continuation.yield()
     try await save()
-    for _ in 1...150 where !isSettled { try await Task.sleep(for: .milliseconds(20)) }
+    // After a timeout, the report says that the socket is not ready, and for which hosts it waits.
+    _ = await waiters.wait(timeout: .seconds(3)) { self.isSettled }
     if let outage: String = environment.outage { throw ServiceError(.unavailable, outage) }
     return report
   }
@@ -125,6 +128,7 @@ package actor DiscoveryService {
     wakeups.continuation.yield()
     for await _ in wakeups.stream {
       if networks.isEmpty { await stop() } else { await advance() }
+      waiters.recheck()
       // The socket may be off, or on and not ready, in which case the stored hosts still count.
       let hosts: [PeerName]? =
         session.flatMap { $0.cluster.isReady ? $0.cluster.contributors : saved.hosts }

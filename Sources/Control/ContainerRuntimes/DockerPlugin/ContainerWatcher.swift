@@ -364,7 +364,7 @@ package actor ContainerWatcher {
   ) async throws {
     guard records[short] != record else { return }
     try await ignoringUnsaved {
-      try await control.keep(record: StoreChange(.dockerContainer, short, record))
+      try await control.save(record: StoreChange(.dockerContainer, short, record))
     }
     records[short] = record
   }

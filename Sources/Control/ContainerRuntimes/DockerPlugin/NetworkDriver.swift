@@ -151,7 +151,7 @@ actor NetworkDriver {
     _ network: SavedDockerPluginState.Network?, as name: String
   ) async throws {
     try await ignoringUnsaved {
-      try await control.keep(record: StoreChange(.dockerNetwork, name, network))
+      try await control.save(record: StoreChange(.dockerNetwork, name, network))
     }
     networks[name] = network
     await reportSubnets()
@@ -342,13 +342,8 @@ actor NetworkDriver {
     _ request: DockerPluginRequest.Endpoint, in scope: DockerPluginDispatcher.Scope,
     after hostEnd: String
   ) async {
-    while await control.attachmentReports().contains(where: {
-      $0.hostInterface == hostEnd && Self.isAwaitingDockerMove($0)
-    }) {
-      // Docker deletes the endpoint if the start fails.
-      guard interfacesByEndpoint[request.EndpointID] != nil else { return }
-      try? await Task.sleep(for: .milliseconds(2))
-    }
+    // If the start fails, Docker deletes both endpoints. If weftd stops, the join is refused.
+    try? await control.waitForAttachment(behind: hostEnd) { !Self.isAwaitingDockerMove($0) }
     lateJoin = Task { [earlier = lateJoin] in
       await earlier?.value
       guard interfacesByEndpoint[request.EndpointID] != nil else { return }

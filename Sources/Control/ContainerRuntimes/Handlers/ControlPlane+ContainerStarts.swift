@@ -47,7 +47,7 @@ extension ControlPlane {
     try FileOpenGate { [weak self] resume in
       guard let self else { return resume() }
       enqueue { control in
-        control.notify { dispatcher, _ in
+        control.changeUnlessStopping { dispatcher, _ in
           dispatcher.secondaryInterfaces.findNewNamespaces(dispatcher.containers.all)
         }
         resume()

@@ -17,19 +17,18 @@ extension ControlPlane {
   package func join(
     _ endpoint: DockerEndpoint, _ request: AttachRequest, mtu: Int? = nil
   ) throws(ControlPlaneError) {
-    if isStopping { throw .stopping }
-    defer { settle() }
     let valid: AttachRequest.Validated
     do { valid = try request.validated() } catch { throw .request(error) }
-    try dispatcher.join(endpoint, valid, mtu: mtu)
-    if let mac = valid.mac, let options = request.resolver {
-      dispatcher.run { dispatcher.names?.choose(options, for: mac, &$0) }
+    try change { dispatcher, outbox throws(ControlPlaneError) in
+      try dispatcher.join(endpoint, valid, mtu: mtu)
+      guard let mac = valid.mac, let options = request.resolver else { return }
+      dispatcher.names?.choose(options, for: mac, &outbox)
     }
   }
 
   /// Returns the host's overlay addresses and the DNS domain, or nil if DNS is disabled.
   package func nameService() -> (addresses: [IPv4Prefix], domain: String)? {
-    dispatcher.options.names.map { (dispatcher.hostPort.exposedAddresses, "\($0.zone.domain)") }
+    dispatcher.options.names.map { (dispatcher.hostAddresses.addresses, "\($0.zone.domain)") }
   }
 
   /// Throws for the first invalid hostname.
@@ -50,20 +49,28 @@ extension ControlPlane {
 
   /// Records the ports that Docker publishes for the container with these namespace paths.
   package func setBindings(_ bindings: [RuntimePortBinding], inNamespaces paths: [String]) {
-    guard !isStopping else { return }
-    dispatcher.run { _ in
+    changeUnlessStopping { dispatcher, _ in
       for port in dispatcher.containers.ports(inNamespaces: paths) {
         dispatcher.secondaryInterfaces.setBindings(bindings, at: port)
       }
     }
-    settle()
+  }
+
+  /// Waits until an attachment meets a condition or is gone.
+  package func waitForAttachment(
+    behind hostEnd: String, until isDone: @escaping @Sendable (AttachmentReport) -> Bool
+  ) async throws(ControlPlaneError) {
+    try await wait(for: "Docker to move an interface", timeout: nil) {
+      $0.containers.port(behind: hostEnd).flatMap($0.containers.report(of:)).map(isDone) ?? true
+    }
   }
 
   /// Deletes the interface of an endpoint.
   package func leave(_ endpoint: DockerEndpoint) throws(ControlPlaneError) {
-    defer { settle() }
     guard let port = dispatcher.containers.port(behind: endpoint.hostEnd) else { return }
-    _ = try dispatcher.detach([], at: port)
+    _ = try change { dispatcher, _ throws(ControlPlaneError) in
+      try dispatcher.detach([], at: port)
+    }
   }
 }
 

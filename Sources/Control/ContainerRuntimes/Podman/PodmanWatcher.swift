@@ -170,7 +170,7 @@ package actor PodmanWatcher {
   private func remember(_ request: PodmanLabelsRequest?, as container: String) async {
     runningReplicas[container] = request
     // The store retries a failed write and reports it in the status.
-    try? await control.keep(record: StoreChange(.podmanReplica, container, request))
+    try? await control.save(record: StoreChange(.podmanReplica, container, request))
   }
 
   private func read(

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Claims
 package import Components
 internal import Config
 package import DNS
@@ -16,7 +17,7 @@ internal import Store
 ///
 /// It feeds events to `NameRegistry`, which replicates the records. The server answers from the
 /// last published table and never blocks on this component.
-package final class DNSController: Component {
+package final class DNSController: Component, ClaimSource {
   package static let channels = NameGossipChannel.allCases.map { GossipChannel($0.rawValue) }
 
   private let dependencies: Dependencies
@@ -228,7 +229,7 @@ package final class DNSController: Component {
       exposeToServers(&outbox)
     case .namesWanted(let names):
       let known = names.map { ($0, addresses(ofName: $0).sorted { $0.bits < $1.bits }) }
-      outbox.send(.firewall(.namesKnown(Dictionary(uniqueKeysWithValues: known))))
+      outbox.send(.targetsResolved(Dictionary(uniqueKeysWithValues: known)))
     }
   }
 
@@ -239,9 +240,15 @@ package final class DNSController: Component {
       egressPolicies.compactMap { address, policy in
         policy.allowed == nil ? nil : clients.containers[address]?.unreachableServerSubnet
       })
-    for subnet in needed.subtracting(serverSubnets) { outbox.perform(.expose(subnet)) }
+    if needed != serverSubnets { outbox.send(.claimsChanged) }
     serverSubnets = needed
   }
+
+  package var hostAddressClaims: [HostAddressClaim] { serverSubnets.map { .take(in: $0) } }
+
+  /// Containers may share a name, so their names are no claims.
+  package func updateClaims(in catalog: inout ClaimCatalog) {}
+  package func apply(_ plan: ClaimPlan, _ outbox: inout EventOutbox) {}
 
   package func serverReported(_ note: NameServerEvent, _ outbox: inout EventOutbox) {
     serverStatus.record(note, dependencies.logger)

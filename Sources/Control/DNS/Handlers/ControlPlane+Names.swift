@@ -16,10 +16,7 @@ extension ControlPlane {
   /// attach.
   func setIdentity(_ report: AttachmentReport, as request: AttachRequest) async {
     do throws(ControlPlaneError) {
-      try await keep { () throws(ControlPlaneError) in
-        if let options = request.resolver {
-          dispatcher.run { dispatcher.names?.choose(options, for: report.mac, &$0) }
-        }
+      try await changeAndSave { dispatcher, _ throws(ControlPlaneError) in
         try dispatcher.setIdentity(report, as: request)
       }
     } catch .notSaved {
@@ -28,7 +25,7 @@ extension ControlPlane {
       dependencies.logger.warning(
         "no name", metadata: ["interface": "\(report.hostInterface)", "problem": "\(error)"])
     }
-    await awaitPacketFilter(for: report)
+    try? await waitForFirewall(toKnow: report)
   }
 
   /// Adds DNS records for a container or external machine and returns them.
@@ -37,7 +34,7 @@ extension ControlPlane {
   package func addNames(
     _ request: DNSRecordRequest, isCommon: Bool = true
   ) async throws(ControlPlaneError) -> [DNSEntryReport] {
-    try await keep { () throws(ControlPlaneError) in
+    try await changeAndSave { dispatcher, _ throws(ControlPlaneError) in
       try dispatcher.addNames(request, isCommon: isCommon)
     }
   }
@@ -49,7 +46,7 @@ extension ControlPlane {
   ) {
     guard !isStopping else { return }
     let containers: AttachmentController = dispatcher.containers
-    notify { dispatcher, _ in
+    changeUnlessStopping { dispatcher, _ in
       let ports = containers.ports(inNamespaces: paths)
       dispatcher.names?.record(
         networking, of: container, behind: ports.map(containers.interfaceName(of:)))
@@ -60,19 +57,21 @@ extension ControlPlane {
 
   /// Records Docker's configured DNS servers, and whether containers on its bridges query weftd.
   package func recordDocker(servers: [UnderlayAddress], isAskedOnHost: Bool) {
-    notify { $0.names?.recordDocker(servers: servers, isAskedOnHost: isAskedOnHost, &$1) }
+    changeUnlessStopping {
+      $0.names?.recordDocker(servers: servers, isAskedOnHost: isAskedOnHost, &$1)
+    }
   }
 
   /// Removes the local DNS records that match the request and returns their count.
   package func removeNames(_ request: DNSRecordRequest) async throws(ControlPlaneError) -> Int {
-    try await commit { outbox throws(ControlPlaneError) in
+    try await changeAndSave { dispatcher, outbox throws(ControlPlaneError) in
       try dispatcher.requireNames().remove(request, &outbox)
     }
   }
 
   /// Sets a name's DNS load-balancing mode on all hosts.
   package func balance(_ request: DNSBalanceRequest) async throws(ControlPlaneError) {
-    try await commit { outbox throws(ControlPlaneError) in
+    try await changeAndSave { dispatcher, outbox throws(ControlPlaneError) in
       try dispatcher.requireNames().balance(request, &outbox)
     }
   }

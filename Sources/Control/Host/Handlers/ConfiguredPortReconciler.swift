@@ -170,7 +170,9 @@ extension ControlPlane {
     for index in plan.detach {
       let name = dispatcher.containers.interfaceName(of: index)
       do throws(ControlPlaneError) {
-        _ = try dispatcher.detach([], at: index)
+        _ = try change { dispatcher, _ throws(ControlPlaneError) in
+          try dispatcher.detach([], at: index)
+        }
         dependencies.logger.info("detached", metadata: ["interface": "\(name)"])
       } catch {
         dependencies.logger.error(
@@ -178,14 +180,12 @@ extension ControlPlane {
       }
     }
     for (index, port) in plan.setIdentity { setIdentity(port, at: index) }
-    settle()
     for port in plan.attach where (mayWait || !port.mayWait) && ports.wants(port) {
       do throws(ControlPlaneError) {
         let report = try await attach(port.valid, asked: port.request.addresses)
         if let index = dispatcher.containers.port(behind: report.hostInterface) {
           setIdentity(port, at: index)
         }
-        settle()
       } catch {
         guard !isStopping else { return }
         guard ports.record(port, failure: error) else { continue }
@@ -211,11 +211,15 @@ extension ControlPlane {
     guard !isStopping, port.valid.vlan == nil, let report = dispatcher.containers.report(of: index)
     else { return }
     do throws(ControlPlaneError) {
-      try dispatcher.giveNames(port.request.names, to: report, isReplacing: true)
+      try change { dispatcher, _ throws(ControlPlaneError) in
+        try dispatcher.giveNames(port.request.names, to: report, isReplacing: true)
+      }
     } catch {
       dependencies.logger.warning(
         "no name", metadata: ["interface": "\(report.hostInterface)", "problem": "\(error)"])
     }
-    dispatcher.pass(.identitySet(index, ContainerIdentity(labels: port.request.labels ?? [:])))
+    changeUnlessStopping {
+      $1.emit(.identitySet(index, ContainerIdentity(labels: port.request.labels ?? [:])))
+    }
   }
 }

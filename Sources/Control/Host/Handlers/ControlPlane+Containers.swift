@@ -35,12 +35,15 @@ extension ControlPlane {
     if !valid.isConfigured { await waitForDeletedContainers(conflictingWith: valid) }
     if isStopping { throw .stopping }
     if let vlan = valid.vlan {
-      defer { settle() }
-      return try dispatcher.addInterface(valid, to: vlan)
+      return try change { dispatcher, _ throws(ControlPlaneError) in
+        try dispatcher.addInterface(valid, to: vlan)
+      }
     }
     // Check that the namespace exists before allocating and persisting an address.
     if valid.isConfigured { _ = try dependencies.container(of: valid) }
-    dispatcher.checkHolders(of: valid)
+    if !valid.addresses.isEmpty {
+      try change { dispatcher, _ in dispatcher.checkHolders(of: valid) }
+    }
     let holder = dispatcher.holder(of: valid)
     return try await use(
       valid.addresses, valid.subnets, for: holder, timeout: valid.timeout
@@ -48,10 +51,10 @@ extension ControlPlane {
       var wanted = valid
       wanted.addresses = addresses
       for trial in 0... {
-        if self.isStopping { throw .stopping }
-        defer { self.settle() }
         do throws(ControlPlaneError) {
-          var report = try self.dispatcher.attach(wanted, allocated: allocated, isRetry: trial > 0)
+          var report = try self.change { dispatcher, _ throws(ControlPlaneError) in
+            try dispatcher.attach(wanted, allocated: allocated, isRetry: trial > 0)
+          }
           report.granted = AddressListValidator.arranged(valid.addresses, allocated, as: asked)
           return report
         } catch {
@@ -60,7 +63,7 @@ extension ControlPlane {
           where trial < ControlPlane.answerTrialCount
             && !allocated.contains { $0.address == claim.address }:
             // The reply may have come from a local or remote container that is being removed.
-            try? await Task.sleep(for: .milliseconds(250))
+            await self.wait(.milliseconds(250))
             continue
           case .alreadyAttached, .addressTaken, .refused:
             self.dependencies.logger.warning("not attached", metadata: ["problem": "\(error)"])
@@ -76,18 +79,18 @@ extension ControlPlane {
   /// Waits up to 5 seconds for deleted containers to release the requested addresses. The kernel
   /// frees a namespace some time after its path, and not before its last process has exited.
   private func waitForDeletedContainers(conflictingWith request: AttachRequest.Validated) async {
-    for _ in 0..<100 {
-      guard !isStopping, dispatcher.hasDeletedContainer(conflictingWith: request) else { return }
-      settle()
-      try? await Task.sleep(for: .milliseconds(50))
+    // After a timeout, the attach names the container that has the address.
+    try? await wait(for: "a deleted container to disappear", timeout: .seconds(5)) {
+      !$0.hasDeletedContainer(conflictingWith: request)
     }
   }
 
   /// Removes addresses from a container, and the interface with the last one. Returns the removed
   /// attachments.
   package func detach(_ request: DetachRequest) throws(ControlPlaneError) -> [AttachmentReport] {
-    defer { settle() }
-    let taken = try dispatcher.detach(request)
+    let taken: [AttachmentReport] = try change { dispatcher, _ throws(ControlPlaneError) in
+      try dispatcher.detach(request)
+    }
     for report in taken {
       dependencies.logger.info("detached", metadata: ["interface": "\(report.hostInterface)"])
     }

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Components
-internal import Dispatch
 internal import HostAPI
 internal import HostComponents
 internal import Inet
 internal import Logging
 
 extension ControlPlane {
+  private static let firewallTimeout: Duration = .seconds(20)
+
   func requireFirewall() throws(ControlPlaneError) -> FirewallController {
     guard let firewall = dispatcher.firewall else {
       throw .noFirewall(
@@ -16,36 +17,23 @@ extension ControlPlane {
     return firewall
   }
 
-  /// Changes the desired firewall state and waits until it has been applied or has failed.
-  func changeFirewall(
-    _ body: (FirewallController, inout EventOutbox) throws(ControlPlaneError) -> Void
-  ) async throws(ControlPlaneError) {
-    if isStopping { throw .stopping }
-    let firewall: FirewallController = try requireFirewall()
-    try dispatcher.run { outbox throws(ControlPlaneError) in try body(firewall, &outbox) }
-    if !firewall.isReported { dispatcher.run { firewall.reconcile(&$0) } }
-    settle()
-    await awaitPacketFilter()
-  }
-
-  /// Waits up to 10 s for the running firewall sync to finish.
-  func awaitPacketFilter() async {
-    for _ in 0..<2000 {
-      guard dispatcher.firewall?.isChecking == true, !isStopping,
-        (try? await Task.sleep(for: .milliseconds(5))) != nil
-      else { return }
+  /// Waits until the changes so far are installed in nftables, or have failed.
+  ///
+  /// `isUrgent` also replaces the rules of a previous daemon, which otherwise stay for a while.
+  func waitForFirewall(isUrgent: Bool = false) async throws(ControlPlaneError) {
+    if isUrgent { try change { $0.firewall?.flush(&$1) } }
+    guard let sync: Int = dispatcher.firewall?.nextSync else { return }
+    try await wait(for: "nftables to take the rules", timeout: Self.firewallTimeout) {
+      $0.firewall?.hasFinished(sync: sync) != false
     }
   }
 
-  /// Waits up to 10 s until the firewall stops masquerading external clients of a new pod. Until
-  /// then policies would mistake them for the node.
-  func awaitPacketFilter(for report: AttachmentReport) async {
-    for _ in 0..<2000 {
-      let isPending = report.addresses.contains {
-        dispatcher.firewall?.isPending(pod: $0.address) == true
-      }
-      guard isPending, !isStopping, (try? await Task.sleep(for: .milliseconds(5))) != nil
-      else { return }
+  /// Waits until the firewall stops masquerading external clients of a new pod. Until then policies
+  /// would mistake them for the node.
+  func waitForFirewall(toKnow pod: AttachmentReport) async throws(ControlPlaneError) {
+    try await wait(for: "nftables to take a pod's rules", timeout: Self.firewallTimeout) {
+      dispatcher in
+      !pod.addresses.contains { dispatcher.firewall?.isPending(pod: $0.address) == true }
     }
   }
 }

@@ -2,105 +2,109 @@
 
 package import Components
 internal import DNSAPI
-internal import Dispatch
 package import HostAPI
 internal import HostComponents
 internal import IPAMAPI
 internal import IPAMComponents
 package import Inet
-internal import ServiceComponents
 
 extension ControlPlane {
   /// Assigns overlay addresses and an optional DNS name to the host. Returns the requested
   /// addresses, including any that it already had.
   package func expose(_ request: ExposeHostRequest) async throws(ControlPlaneError) -> [IPv4Prefix]
   {
-    let exposed: [IPv4Prefix] = try await assignHostAddresses(request)
-    return try await keep { exposed }
+    if let hostname = request.hostname { try dispatcher.checkNames([hostname]) }
+    let exposed: [IPv4Prefix] = try await takeHostAddresses(request.addresses, isPinned: true)
+    try change { dispatcher, outbox in
+      if let isOn = request.masquerade {
+        dispatcher.firewall?.setMasquerade(isOn, of: exposed, &outbox)
+      }
+      if request.isGateway { dispatcher.firewall?.setGateway(true, of: exposed, &outbox) }
+    }
+    if let hostname = request.hostname {
+      let name = DNSRecordRequest(
+        hostname: hostname, container: AddressOwnerReport.host, addresses: exposed.map(\.address))
+      _ = try change { dispatcher, _ throws(ControlPlaneError) in try dispatcher.addNames(name) }
+    }
+    try await waitForFirewall(isUrgent: request.isGateway || request.masquerade != nil)
+    try await waitUntilSaved()
+    return exposed
   }
 
-  /// Like `expose(_:)`, without waiting for the disk.
-  func assignHostAddresses(
-    _ request: ExposeHostRequest
+  /// Runs `Effect.allocateHostAddress`.
+  func allocateHostAddress(in subnet: IPv4Prefix) async {
+    var failure: ControlPlaneError?
+    do { _ = try await takeHostAddresses([.subnet(subnet)], isPinned: false) } catch {
+      failure = error
+    }
+    changeUnlessStopping { dispatcher, _ in
+      dispatcher.hostAddresses.finishAllocation(in: subnet, error: failure)
+    }
+  }
+
+  /// Allocates addresses for `HostAddressController.add`; without arguments, one in the default
+  /// subnet.
+  func takeHostAddresses(
+    _ arguments: [AddressArgument], isPinned: Bool
   ) async throws(ControlPlaneError) -> [IPv4Prefix] {
-    let (arguments, hostname) = (request.addresses, request.hostname)
     let wanted: (addresses: [IPv4Prefix], subnets: [IPv4Prefix?])
     do { wanted = try AddressListValidator.sorted(arguments) } catch { throw .request(error) }
-    if let hostname { try dispatcher.checkNames([hostname]) }
-    let exposed = try await use(
+    let taken: [IPv4Prefix] = try await use(
       wanted.addresses, wanted.subnets, for: AddressOwnerReport.host,
       timeout: .seconds(AttachRequest.defaultWaitSeconds)
     ) { (addresses, found) throws(ControlPlaneError) in
-      defer { self.settle() }
-      try self.dispatcher.expose(addresses)
+      try self.change { dispatcher, outbox throws(ControlPlaneError) in
+        try dispatcher.checkFreeForHost(addresses)
+        try dispatcher.hostAddresses.add(addresses, isPinned: isPinned, &outbox)
+      }
       return AddressListValidator.arranged(wanted.addresses, found, as: arguments)
     }
-    if request.isGateway || request.masquerade != nil, dispatcher.firewall != nil {
-      try await changeFirewall { firewall, outbox in
-        if let isOn = request.masquerade { firewall.setMasquerade(isOn, of: exposed, &outbox) }
-        if request.isGateway { firewall.setGateway(true, of: exposed, &outbox) }
-      }
-    }
-    await awaitPacketFilter()
     try nameImports()
-    guard let hostname else { return exposed }
-    let name = DNSRecordRequest(
-      hostname: hostname, container: AddressOwnerReport.host, addresses: exposed.map(\.address))
-    _ = try change { () throws(ControlPlaneError) in try dispatcher.addNames(name) }
-    return exposed
+    return taken
   }
 
   /// Removes the given overlay addresses from the host, or if empty all that nothing depends on.
   /// Returns those removed. The addresses that then remain no longer route for other machines.
   package func hide(_ given: [IPv4Prefix]) async throws(ControlPlaneError) -> [IPv4Prefix] {
-    if given.isEmpty, dispatcher.firewall != nil {
-      let exposed: [IPv4Prefix] = dispatcher.hostPort.exposedAddresses
-      try await changeFirewall { $0.setGateway(false, of: exposed, &$1) }
+    let hidden: [IPv4Prefix] = try change { dispatcher, outbox throws(ControlPlaneError) in
+      guard given.isEmpty else { return try dispatcher.hostAddresses.remove(given, &outbox) }
+      dispatcher.firewall?.setGateway(false, of: dispatcher.hostAddresses.addresses, &outbox)
+      let named: [IPv4Prefix] = dispatcher.networks?.reports.map(\.subnet) ?? []
+      return try dispatcher.hostAddresses.removeUnclaimed(
+        keeping: dispatcher.routers.filter { one in named.contains { $0.contains(one) } }, &outbox)
     }
-    let addresses: [IPv4Prefix] = given.isEmpty ? dispatcher.dispensableHostAddresses : given
-    guard !addresses.isEmpty else { return [] }
-    let hidden = Result { () throws(ControlPlaneError) in try dispatcher.hide(addresses) }
-    settle()
-    await awaitPacketFilter()
-    return try hidden.get()
+    try await waitForFirewall(isUrgent: given.isEmpty)
+    return hidden
+  }
+
+  func prepareForDowngrade() {
+    changeUnlessStopping { dispatcher, outbox in
+      guard let gateways: [IPv4Prefix] = dispatcher.firewall?.gatewaySubnets else { return }
+      dispatcher.hostAddresses.prepareForDowngrade(
+        gateways: gateways, routers: dispatcher.routers, &outbox)
+    }
   }
 
   /// Describes weft0 as an attachment. Returns nil while weft0 is missing.
-  package func hostAttachment() -> AttachmentReport? { dispatcher.hostPort.attachment }
+  package func hostAttachment() -> AttachmentReport? {
+    dispatcher.hostPort.attachment(with: dispatcher.hostAddresses.addresses)
+  }
 }
 
 extension Dispatcher {
-  /// Adds overlay addresses to weft0 after checking for conflicts.
-  func expose(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
-    let wanted = prefixes.filter { !hostPort.addresses.contains($0.address) }
-    try containers.checkNoneHas(wanted)
-    if !wanted.isEmpty { try checkAnswers(to: sendQuery(wanted.map(\.address)), except: nil) }
-    defer { pass(.hostAddresses(hostPort.exposedAddresses)) }
-    // Include addresses that weft0 already has, so that they are managed from now on.
-    try hostPort.expose(prefixes)
+  /// Throws if a local container has one of the addresses, or another station answers for it.
+  fileprivate func checkFreeForHost(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
+    let new: [IPv4Prefix] = prefixes.filter { !hostPort.addresses.contains($0.address) }
+    try containers.checkNoneHas(new)
+    if !new.isEmpty { try checkAnswers(to: sendQuery(new.map(\.address)), except: nil) }
   }
 
-  /// The host's addresses, without those of services and the gateways of named networks.
-  fileprivate var dispensableHostAddresses: [IPv4Prefix] {
-    let exposed: [IPv4Prefix] = hostPort.exposedAddresses
-    let named: [IPv4Prefix] = networks?.reports.map(\.subnet) ?? []
-    let gateways: [IPv4Address] = containers.ports.compactMap { containers.report(of: $0)?.gateway }
-    var kept: Set<IPv4Address> = Set(gateways).filter { one in named.contains { $0.contains(one) } }
-    for subnet in cluster.balancer.requiredSubnets().union(cluster.imports.requiredSubnets) {
-      let inside: [IPv4Prefix] = exposed.filter { subnet.contains($0.address) }
-      let needed: IPv4Prefix? = inside.first { $0.length == subnet.length } ?? inside.first
-      if let needed { kept.insert(needed.address) }
-    }
-    return exposed.filter { !kept.contains($0.address) }
+  /// The next hops of local containers' default routes.
+  fileprivate var routers: Set<IPv4Address> {
+    Set(containers.ports.compactMap { containers.report(of: $0)?.gateway })
   }
 
-  /// Removes the given overlay addresses from the host, or all if empty. Returns those removed.
-  func hide(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) -> [IPv4Prefix] {
-    let hidden = try hostPort.hide(prefixes)
-    pass(.hostAddresses(hostPort.exposedAddresses))
-    for prefix in hidden where addresses != nil {
-      _ = try release(prefix.address, of: AddressOwnerReport.host)
-    }
-    return hidden
+  func removeHostAddresses() throws(ControlPlaneError) {
+    _ = try run { outbox throws(ControlPlaneError) in try hostAddresses.remove([], &outbox) }
   }
 }

@@ -40,12 +40,10 @@ extension Dispatcher {
         .addressTaken,
         "\(own) is in use: this host has it itself, on weft0; give another address")
     }
-    var outbox = EventOutbox()
     if let port = known {
       try containers.all.check(valid.addresses, areNewAt: port)
       try checkAnswers(to: sendQuery(addresses), except: containers.report(of: port)?.mac)
-      try containers.add(valid.addresses, at: port, &outbox)
-      pass(&outbox)
+      try add(valid.addresses, at: port)
       // Isolation now allows the gratuitous ARP. Best effort: neighbours can resolve the address
       // later.
       try? containers.announce(port)
@@ -67,8 +65,7 @@ extension Dispatcher {
     do throws(ControlPlaneError) {
       try containers.announce(port)
     } catch {
-      _ = try? containers.detach([], at: port, &outbox)
-      pass(&outbox)
+      run { _ = try? containers.detach([], at: port, &$0) }
       throw error
     }
     return try attached(port)
@@ -83,14 +80,18 @@ extension Dispatcher {
     if let vlan = request.vlan {
       send(.onVLAN(preparation.port, VLANMember(vlan: vlan, mac: preparation.mac)))
     } else {
-      pass(.attachedContainer(preparation.port, attachedContainer))
+      send(.event(.attachedContainer(preparation.port, attachedContainer)))
     }
-    var outbox = EventOutbox()
-    defer { pass(&outbox) }
-    do throws(ControlPlaneError) { return try containers.finish(preparation, &outbox) } catch {
-      outbox.emit(.attachedContainer(preparation.port, nil))
-      throw error
+    return try run { outbox throws(ControlPlaneError) in
+      do throws(ControlPlaneError) { return try containers.finish(preparation, &outbox) } catch {
+        outbox.emit(.attachedContainer(preparation.port, nil))
+        throw error
+      }
     }
+  }
+
+  private func add(_ addresses: [IPv4Prefix], at port: PortIndex) throws(ControlPlaneError) {
+    try run { outbox throws(ControlPlaneError) in try containers.add(addresses, at: port, &outbox) }
   }
 
   func attached(_ port: PortIndex) throws(ControlPlaneError) -> AttachmentReport {
@@ -126,9 +127,9 @@ extension Dispatcher {
   func detach(
     _ addresses: [IPv4Prefix], at port: PortIndex
   ) throws(ControlPlaneError) -> AttachmentReport? {
-    var outbox = EventOutbox()
-    let report = try containers.detach(addresses, at: port, &outbox)
-    pass(&outbox)
+    let report: AttachmentReport? = try run { outbox throws(ControlPlaneError) in
+      try containers.detach(addresses, at: port, &outbox)
+    }
     try containers.confirmDetached(port)
     return report
   }
@@ -164,7 +165,7 @@ extension Dispatcher {
   ) throws(ControlPlaneError) {
     guard let claim = hostPort.answer(to: question, except: mac) else { return }
     // Process learning events first, as the responder's location may only just have been seen.
-    pass(.workersReported)
+    send(.event(.workersReported))
     throw .addressTaken(
       claim,
       "\(claim.address) is in use: \(claim.mac) answers for it, \(place(of: claim.mac));"
@@ -198,10 +199,8 @@ extension Dispatcher {
       in: namespace, interface: request.interface, on: request.vlan)
     {
       try containers.all.check(request, fits: known, isIsolated: false)
-      var outbox = EventOutbox()
       try containers.all.check(request.addresses, areNewAt: known)
-      try containers.add(request.addresses, at: known, &outbox)
-      pass(&outbox)
+      try add(request.addresses, at: known)
       port = known
     } else {
       if let mac = request.mac, mac == parent.mac || vlans.has(mac, on: request.vlan) {

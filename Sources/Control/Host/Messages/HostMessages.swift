@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Claims
 package import Forwarding
 package import HostNetwork
 package import Inet
@@ -26,10 +27,17 @@ package enum NextHopClient: Hashable {
 }
 
 package indirect enum HostPortRequest {
-  /// Restores the host's overlay addresses from the previous run.
-  case exposed([IPv4Prefix])
   /// Sends ARP probes for these addresses.
   case askFor([IPv4Address])
+}
+
+package indirect enum HostAddressRequest {
+  /// weft0 was created or adopted, and its port forwards.
+  case linkReady(Link)
+  /// Replaces the claims of all sources.
+  case claimed(Set<HostAddressClaim>)
+  /// No host has the named networks with these subnets any more.
+  case networksEnded(Set<IPv4Prefix>)
 }
 
 package indirect enum AttachmentsRequest {
@@ -54,8 +62,16 @@ package indirect enum FirewallRequest {
   case servers(FirewallRules.NoSNATBackends?)
   /// Replaces the sorted pod addresses for which external clients are not masqueraded.
   case localPods([IPv4Address])
-  /// The sorted addresses of each overlay DNS name that the firewall has subscribed to.
-  case namesKnown([String: [IPv4Address]])
+  case portForwards(PortForwardRules)
+}
+
+/// The ports that only this host forwards.
+package struct PortForwardRules: Equatable {
+  package var redirections: [FirewallRules.PortForward] = []
+  package var privateExports: [ServiceFrontend] = []
+  package var publications: [PublishedPort] = []
+
+  package init() {}
 }
 
 /// The underlay properties that other components depend on.

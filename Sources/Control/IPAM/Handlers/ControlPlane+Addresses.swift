@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Store
 package import Components
-internal import Dispatch
 internal import HostAPI
 internal import HostComponents
 internal import HostNetwork
@@ -14,11 +14,6 @@ internal import Mesh
 // Address allocation requests. A request that needs another host suspends without blocking the
 // actor.
 extension ControlPlane {
-  /// The continuations of pending allocation requests, keyed by request ID.
-  typealias AllocationWaiters = [UInt64: CheckedContinuation<
-    Result<AddressGrant, ControlPlaneError>, Never
-  >]
-
   /// How long a claim for a specific address waits for the peer that owns its range.
   private static let claimTimeout = Duration.seconds(2)
   /// How many allocated addresses may turn out to be in use before a request fails.
@@ -35,56 +30,31 @@ extension ControlPlane {
   ) async throws(ControlPlaneError) -> AddressGrant {
     if isStopping { throw .stopping }
     try IPAMController.check(holder: holder)
-    guard waiting.count < Self.waitingCountMax else {
-      throw .addressAwaited("\(waiting.count) other requests are already waiting")
+    guard grants.count < Self.waitingCountMax else {
+      throw .addressAwaited("\(grants.count) other requests are already waiting")
     }
-    return try await answer(to: try dispatcher.nextAllocationID()) { number in
-      begin(number, argument, for: holder, timeout: timeout)
+    let number: UInt64 = try dispatcher.nextAllocationID()
+    grants.updateValue(nil, forKey: number)
+    defer { grants[number] = nil }
+    try change { $0.addresses?.order(number, argument, for: holder, at: dependencies.clock(), &$1) }
+    if result(of: number) == nil, timeout == nil || canBeGranted(number, argument) {
+      // After a timeout, the allocator gives the reason.
+      try? await wait(for: "an address", timeout: timeout) { _ in self.result(of: number) != nil }
     }
+    if let result = result(of: number) { return try result.get() }
+    throw .addressAwaited(try change { dispatcher, _ in dispatcher.cancel(number) })
   }
 
-  /// Suspends until the request that `body` submits is completed.
-  private func answer(
-    to number: UInt64, _ body: (UInt64) -> Void
-  ) async throws(ControlPlaneError) -> AddressGrant {
-    let result = await withTaskCancellationHandler {
-      await withCheckedContinuation { continuation in
-        waiting[number] = continuation
-        body(number)
-      }
-    } onCancel: {
-      enqueue { $0.giveUp(number) }
-    }
-    return try result.get()
+  private func result(of number: UInt64) -> Result<AddressGrant, ControlPlaneError>? {
+    grants[number] ?? nil
   }
 
-  private func begin(
-    _ number: UInt64, _ argument: AddressArgument, for holder: String, timeout: Duration?
-  ) {
-    do throws(ControlPlaneError) {
-      try dispatcher.withAddresses { $0.order(number, argument, for: holder, at: $1, &$2) }
-    } catch {
-      waiting.removeValue(forKey: number)?.resume(returning: .failure(error))
-    }
-    settle()
-    guard waiting[number] != nil, let timeout else { return }
-    if case .address(let prefix) = argument, !isInOutsideSubnet(prefix.address),
-      let addresses = dispatcher.addresses,
-      !addresses.awaitsPeer(number, at: dependencies.clock()), !addresses.isSaving
-    {
-      return giveUp(number)
-    }
-    let nanoseconds = Int(timeout.nanoseconds)
-    executor.queue.asyncAfter(deadline: .now() + .nanoseconds(nanoseconds)) {
-      self.enter { $0.giveUp(number) }
-    }
-  }
-
-  private func giveUp(_ number: UInt64) {
-    guard let continuation = waiting.removeValue(forKey: number) else { return }
-    let reason = dispatcher.cancel(number)
-    settle()
-    continuation.resume(returning: .failure(.addressAwaited(reason)))
+  /// False for a claim in the allocation range that waits for neither a peer nor the disk.
+  private func canBeGranted(_ number: UInt64, _ argument: AddressArgument) -> Bool {
+    guard case .address(let prefix) = argument, !isInOutsideSubnet(prefix.address),
+      let addresses = dispatcher.addresses
+    else { return true }
+    return addresses.awaitsPeer(number, at: dependencies.clock()) || addresses.isSaving
   }
 
   /// Claims `addresses` and allocates one address from each subnet. Rolls back if any fails.
@@ -135,9 +105,10 @@ extension ControlPlane {
 
   private func giveBack(_ grants: [AddressGrant], of holder: String) {
     for grant in grants where grant.isNew {
-      _ = try? dispatcher.release(grant.address.address, of: holder)
+      changeUnlessStopping {
+        _ = $0.addresses?.release(grant.address.address, of: holder, at: dependencies.clock(), &$1)
+      }
     }
-    settle()
   }
 
   /// Obtains addresses and calls `body` with all of them and with the dynamically allocated subset.
@@ -158,10 +129,10 @@ extension ControlPlane {
         guard case .addressTaken(let claim, _) = error, trial < Self.conflictRetryCountMax,
           let taken = found.first(where: { $0.address == claim.address })
         else { throw error }
-        try dispatcher.withAddresses {
-          $0.setAside(taken, of: holder, usedBy: claim.mac, at: $1, &$2)
+        try change {
+          $0.addresses?.setAside(
+            taken, of: holder, usedBy: claim.mac, at: dependencies.clock(), &$1)
         }
-        settle()
       }
     }
     throw .stopping
@@ -201,28 +172,29 @@ extension ControlPlane {
   package func release(
     _ address: IPv4Address?, of holder: String
   ) async throws(ControlPlaneError) -> [IPv4Prefix] {
-    var released: [IPv4Prefix] = []
     let number = try dispatcher.nextAllocationID()
     guard dispatcher.addresses?.isHeld(address, by: holder) == true else { return [] }
-    storeState.waiters.insert(number)
-    defer { storeState.waiters.remove(number) }
-    _ = try await answer(to: number) { number in
-      released = (try? dispatcher.release(address, of: holder, telling: number)) ?? []
-      settle()
+    grants.updateValue(nil, forKey: number)
+    defer { grants[number] = nil }
+    let released: [IPv4Prefix]? = try change {
+      $0.addresses?.release(address, of: holder, telling: number, at: dependencies.clock(), &$1)
     }
-    return released
+    let failureCount: Int = storeState.failedCheckCount
+    try await wait(for: "the store", timeout: nil) { _ in
+      self.result(of: number) != nil || self.storeState.failedCheckCount != failureCount
+    }
+    guard try result(of: number)?.get() != nil else {
+      throw .notSaved(storeState.failure?.description ?? "a write has failed")
+    }
+    return released ?? []
   }
 
   /// Waits until the IPAM ring has been established.
   package func prime() async throws(ControlPlaneError) {
-    try dispatcher.withAddresses { $0.establish(at: $1, &$2) }
-    settle()
-    while dispatcher.addresses?.hasRing == false {
-      guard !isStopping else { throw .stopping }
-      guard (try? await Task.sleep(for: .milliseconds(50))) != nil else {
-        throw .addressAwaited("the client disconnected")
-      }
+    try change { dispatcher, outbox throws(ControlPlaneError) in
+      try dispatcher.requireAddresses().establish(at: dependencies.clock(), &outbox)
     }
+    try await wait(for: "the address ring", timeout: nil) { $0.addresses?.hasRing != false }
   }
 
   /// Transfers this host's address ranges to a peer and stops allocating.
@@ -230,22 +202,21 @@ extension ControlPlane {
   /// Returns that peer, or nil if there is none, after waiting up to 5 s for the transfer to
   /// propagate. `isForced` detaches all containers first.
   func leaveRing(isForced: Bool) async throws(ControlPlaneError) -> PeerReference? {
-    let heir = try change { () throws(ControlPlaneError) in
+    let heir = try change { dispatcher, _ throws(ControlPlaneError) in
       if isForced { try dispatcher.releaseAllAddresses() }
       return try dispatcher.leaveRing()
     }
-    for _ in 0..<100 where dispatcher.addresses?.isHandedOver == false {
-      guard (try? await Task.sleep(for: .milliseconds(50))) != nil else { break }
+    // After a timeout, the mesh stays open until the transfer has propagated.
+    try? await wait(for: "a peer to take the address ranges", timeout: .seconds(5)) {
+      $0.addresses?.isHandedOver != false
     }
     return heir
   }
 
   /// Takes over the address ranges of a permanently removed peer, given its name or nickname.
   package func takeOver(_ peer: String) throws(ControlPlaneError) -> RangeTakeoverReport {
-    defer { settle() }
-    let (name, count) = try dispatcher.withAddresses {
-      (addresses, now, outbox) throws(ControlPlaneError) in
-      try addresses.takeOver(peer, at: now, &outbox)
+    let (name, count) = try change { dispatcher, outbox throws(ControlPlaneError) in
+      try dispatcher.requireAddresses().takeOver(peer, at: dependencies.clock(), &outbox)
     }
     return RangeTakeoverReport(peer: dispatcher.reference(to: name), count: count)
   }
@@ -270,36 +241,26 @@ extension ControlPlane {
 extension Dispatcher {
   /// Returns a new allocation request ID. Throws if IPAM is disabled.
   func nextAllocationID() throws(ControlPlaneError) -> UInt64 {
-    guard let number = addresses?.nextNumber() else {
-      throw .noAllocation(options.allocationBlocker)
-    }
-    return number
+    try requireAddresses().nextNumber()
   }
 
-  /// Like `run`, but throws if this host allocates no addresses.
-  func withAddresses<Value>(
-    _ body: (IPAMController, MeshInstant, inout EventOutbox) throws(ControlPlaneError) -> Value
-  ) throws(ControlPlaneError) -> Value {
+  func requireAddresses() throws(ControlPlaneError) -> IPAMController {
     guard let addresses else { throw .noAllocation(options.allocationBlocker) }
-    return try run { outbox throws(ControlPlaneError) in
-      try body(addresses, dependencies.clock(), &outbox)
-    }
+    return addresses
   }
 
   /// Cancels an allocation request and returns the reason why it was waiting.
   func cancel(_ number: UInt64) -> String {
-    let reason = try? withAddresses { (addresses, now, outbox) in
-      addresses.cancel(number, at: now, &outbox)
-    }
-    return reason.flatMap(\.self) ?? "weftd is stopping"
+    run { addresses?.cancel(number, at: dependencies.clock(), &$0) } ?? "weftd is stopping"
   }
 
   /// Releases one address, or all of the holder's if nil, and returns those released.
   func release(
     _ address: IPv4Address?, of holder: String, telling number: UInt64? = nil
   ) throws(ControlPlaneError) -> [IPv4Prefix] {
-    try withAddresses { (addresses, now, outbox) in
-      addresses.release(address, of: holder, telling: number, at: now, &outbox)
+    try run { outbox throws(ControlPlaneError) in
+      try requireAddresses()
+        .release(address, of: holder, telling: number, at: dependencies.clock(), &outbox)
     }
   }
 
@@ -325,9 +286,9 @@ extension Dispatcher {
   func leaveRing() throws(ControlPlaneError) -> PeerReference? {
     try containers.checkNoneIsOnOverlay()
     try addresses?.checkOnlyHostHolds()
-    if addresses != nil { _ = try hide([]) }
-    let heir = try withAddresses { (addresses, now, outbox) throws(ControlPlaneError) in
-      try addresses.handOver(at: now, &outbox)
+    if addresses != nil { try removeHostAddresses() }
+    let heir = try run { outbox throws(ControlPlaneError) in
+      try requireAddresses().handOver(at: dependencies.clock(), &outbox)
     }
     guard let heir else { return nil }
     return reference(to: heir)

@@ -23,12 +23,12 @@ extension ControlPlane {
     _ request: NetworkRequest, exists: Bool = false
   ) async throws(ControlPlaneError) -> IPv4Prefix {
     do { try request.check() } catch { throw .request(error) }
-    guard let networks = dispatcher.networks else {
+    guard dispatcher.networks != nil else {
       throw .noAllocation(dispatcher.options.allocationBlocker)
     }
     cleanUpNetworks()
     let subnet: IPv4Prefix
-    defer { notify { $0.networks?.abandon(request.name, &$1) } }
+    defer { changeUnlessStopping { $0.networks?.abandon(request.name, &$1) } }
     if let given = request.subnet {
       subnet = given
       if !exists { try await agree(on: given, of: request.name) }
@@ -37,11 +37,12 @@ extension ControlPlane {
     }
     let now: MeshInstant = dependencies.clock()
     do throws(ControlPlaneError) {
-      try await commit { outbox throws(ControlPlaneError) in
-        _ = try networks.claim(request.name, at: subnet, exists: exists, at: now, &outbox)
+      try await changeAndSave { dispatcher, outbox throws(ControlPlaneError) in
+        _ = try dispatcher.networks?.claim(
+          request.name, at: subnet, exists: exists, at: now, &outbox)
         guard let name = request.podman else { return }
         unstoredPodmanNetworks[name] = now.advanced(by: Self.podmanTimeout)
-        networks.setPodmanSubnet(subnet, of: name, at: now, &outbox)
+        dispatcher.networks?.setPodmanSubnet(subnet, of: name, at: now, &outbox)
       }
     } catch {
       // The store retries, and the runtime's own record restores the claim.
@@ -51,42 +52,34 @@ extension ControlPlane {
   }
 
   private func agreeOnSubnet(of name: String) async throws(ControlPlaneError) -> IPv4Prefix {
-    let deadline: MeshInstant = dependencies.clock().advanced(by: NetworkRequest.timeout)
-    notify { $0.addresses?.establish(at: dependencies.clock(), &$1) }
-    repeat {
-      guard let space: [AddressRange] = dispatcher.addresses?.reachableSpace else { continue }
-      let subnet: IPv4Prefix? = try change { () throws(ControlPlaneError) in
-        try dispatcher.run { outbox throws(ControlPlaneError) in
-          try dispatcher.networks?.claim(name, in: space, at: dependencies.clock(), &outbox)
-        }
-      }
-      if let subnet { return subnet }
-    } while (try? await Task.sleep(for: .milliseconds(10))) != nil
-      && dependencies.clock() < deadline
+    try change { $0.addresses?.establish(at: dependencies.clock(), &$1) }
+    var subnet: Result<IPv4Prefix?, ControlPlaneError> = .success(nil)
+    try? await wait(for: "a subnet for the network \(name)", timeout: NetworkRequest.timeout) {
+      subnet = $0.advanceClaim(ofNetwork: name)
+      return subnet != .success(nil)
+    }
+    if let subnet = try subnet.get() { return subnet }
+    if isStopping { throw .stopping }
     throw .addressAwaited("too few hosts have answered to choose a subnet for the network \(name)")
   }
 
   /// Waits until the other hosts accept a subnet outside the allocation range.
   private func agree(on subnet: IPv4Prefix, of name: String) async throws(ControlPlaneError) {
-    let deadline: MeshInstant = dependencies.clock().advanced(by: Self.agreementTimeout)
-    while true {
-      let obstacle: String? = try change { () throws(ControlPlaneError) in
-        try dispatcher.run { outbox throws(ControlPlaneError) in
-          try dispatcher.networks?.propose(name, at: subnet, at: dependencies.clock(), &outbox)
-        }
-      }
-      guard let obstacle else { return }
-      notify { $0.addresses?.establish(at: dependencies.clock(), &$1) }
-      guard dependencies.clock() < deadline, (try? await Task.sleep(for: .milliseconds(10))) != nil
-      else {
-        throw .refused(.subnetUnavailable, "the network \(name) cannot have \(subnet): \(obstacle)")
-      }
+    var obstacle = try change { dispatcher, _ in dispatcher.advanceProposal(of: subnet, for: name) }
+    guard try obstacle.get() != nil else { return }
+    try change { $0.addresses?.establish(at: dependencies.clock(), &$1) }
+    try? await wait(for: "the hosts to accept \(subnet)", timeout: Self.agreementTimeout) {
+      obstacle = $0.advanceProposal(of: subnet, for: name)
+      return (try? obstacle.get()) == nil
     }
+    guard let reason = try obstacle.get() else { return }
+    if isStopping { throw .stopping }
+    throw .refused(.subnetUnavailable, "the network \(name) cannot have \(subnet): \(reason)")
   }
 
   /// Replaces the subnets of Docker's Weft networks, named or not.
   package func setDockerSubnets(_ subnets: [IPv4Prefix]) {
-    notify { $0.networks?.setDockerSubnets(subnets, at: dependencies.clock(), &$1) }
+    changeUnlessStopping { $0.networks?.setDockerSubnets(subnets, at: dependencies.clock(), &$1) }
     cleanUpNetworks()
   }
 
@@ -100,12 +93,33 @@ extension ControlPlane {
         unstoredPodmanNetworks[name] = nil
       } else if unstoredPodmanNetworks[name] ?? now <= now {
         unstoredPodmanNetworks[name] = nil
-        notify { networks.setPodmanSubnet(nil, of: name, at: now, &$1) }
+        changeUnlessStopping { $0.networks?.setPodmanSubnet(nil, of: name, at: now, &$1) }
       }
     }
-    let obsolete: [IPv4Prefix] = networks.takeObsoleteHostAddresses()
-    guard !obsolete.isEmpty else { return }
-    _ = try? dispatcher.hide(obsolete)
-    settle()
+    guard networks.hasReleasedNetworks else { return }
+    changeUnlessStopping { $0.networks?.announceEndedNetworks(&$1) }
+  }
+}
+
+extension Dispatcher {
+  /// Returns the network's subnet, or nil until the hosts agree on one.
+  fileprivate func advanceClaim(ofNetwork name: String) -> Result<IPv4Prefix?, ControlPlaneError> {
+    guard let space: [AddressRange] = addresses?.reachableSpace else { return .success(nil) }
+    return run { outbox in
+      Result { () throws(ControlPlaneError) in
+        try networks?.claim(name, in: space, at: dependencies.clock(), &outbox)
+      }
+    }
+  }
+
+  /// Returns what the proposal waits for, or nil once it is accepted.
+  fileprivate func advanceProposal(
+    of subnet: IPv4Prefix, for name: String
+  ) -> Result<String?, ControlPlaneError> {
+    run { outbox in
+      Result { () throws(ControlPlaneError) in
+        try networks?.propose(name, at: subnet, at: dependencies.clock(), &outbox)
+      }
+    }
   }
 }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import IPAMAPI
 internal import Components
 package import HostAPI
 package import IPAM
-package import IPAMAPI
 internal import Inet
 package import Mesh
 

@@ -28,8 +28,6 @@ package final class IPAMController: Component {
   private var lastRequestID: UInt64 = 0
   /// Container addresses whose claim was rejected, with the reason.
   private var refusals: [IPv4Address: String] = [:]
-  /// The host's saved overlay addresses. Nil once they have been restored.
-  private var exposed: [IPv4Prefix]?
   /// The addresses of cluster-wide services, keyed by name.
   private var services: [String: IPv4Prefix] = [:]
   /// Whether containers' static addresses are claimed in the ring. Claiming starts with the first
@@ -64,7 +62,6 @@ package final class IPAMController: Component {
       options.settings, name: name, uid: uid, nickname: nickname, saved: saved,
       subnetRings: subnetRings, random: random, now: now.time)
     leases = AddressLeases(allocator.held, at: now)
-    exposed = allocator.addresses(of: AddressOwnerReport.host)
     if let range = saved.allocationRange, range != AddressRange(options.settings.range) {
       dependencies.logger.warning(
         "allocation range changed: reinitialising IPAM; containers keep their addresses",
@@ -129,10 +126,6 @@ package final class IPAMController: Component {
         _ = release(previous.address, of: AddressOwnerReport.service(name), at: now, &outbox)
       }
     case .second:
-      if let exposed {
-        self.exposed = nil
-        if !exposed.isEmpty { outbox.send(.hostPort(.exposed(exposed))) }
-      }
       for (address, holder) in leases.due(at: now) { release(address, of: holder, at: now) }
       pendingWrites.tryAgain(at: now)
       let owners = Set<PeerName>(allocator.all.flatMap(\.rangeOwners))

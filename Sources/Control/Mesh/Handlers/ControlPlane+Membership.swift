@@ -18,9 +18,10 @@ extension ControlPlane {
   /// Polls the members for up to 1 s.
   package func hostReports() async throws(ControlPlaneError) -> [HostReport] {
     let members: MembershipController = try membership()
-    notify { members.poll(&$1) }
-    for _ in 0..<100 where !members.isPollComplete {
-      try? await Task.sleep(for: .milliseconds(10))
+    try change { $0.members?.poll(&$1) }
+    // The report shows which members have not answered.
+    try? await wait(for: "all members to answer", timeout: .seconds(1)) {
+      $0.members?.isPollComplete != false
     }
     guard !isStopping, let mesh = dispatcher.meshReport() else { throw .stopping }
     members.learnAddresses(from: mesh)
@@ -43,12 +44,7 @@ extension ControlPlane {
   }
 
   package func publish(records: [UInt8]) throws(ControlPlaneError) {
-    let members: MembershipController = try membership()
-    try change { () throws(ControlPlaneError) in
-      try dispatcher.run { outbox throws(ControlPlaneError) in
-        try members.publish(records, &outbox)
-      }
-    }
+    try change { _, outbox throws(ControlPlaneError) in try membership().publish(records, &outbox) }
   }
 
   /// Stops maintaining the membership after a reset, and returns the files to set aside.

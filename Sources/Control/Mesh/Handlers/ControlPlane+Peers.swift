@@ -15,24 +15,24 @@ extension ControlPlane {
   }
 
   /// Asks neighbours which of their links miss heartbeats. Replies appear in subsequent reports.
-  package func requestSilentLinks() { send(.peers(.mesh(.silentLinksWanted))) }
+  package func requestSilentLinks() {
+    changeUnlessStopping { $1.send(.peers(.mesh(.silentLinksWanted))) }
+  }
 
   /// Adds to or replaces the peers to dial. Each target is in `PeerTarget` syntax.
   package func connect(_ targets: [String], isReplacing: Bool) throws(ControlPlaneError) {
     if isStopping { throw .stopping }
     if isReset { throw .refused(.hostReset, Self.resetNotice) }
-    guard let peers = dispatcher.peers else { throw .noMesh }
-    dispatcher.run {
-      peers.connect(targets, isReplacing: isReplacing, at: dependencies.clock(), &$0)
+    guard dispatcher.peers != nil else { throw .noMesh }
+    try change {
+      $0.peers?.connect(targets, isReplacing: isReplacing, at: dependencies.clock(), &$1)
     }
-    settle()
   }
 
   /// Stops dialling these peers. Existing connections stay open.
   package func forget(_ targets: [String]) throws(ControlPlaneError) {
     if isStopping { throw .stopping }
-    guard let peers = dispatcher.peers else { throw .noMesh }
-    dispatcher.run { peers.forget(targets, at: dependencies.clock(), &$0) }
-    settle()
+    guard dispatcher.peers != nil else { throw .noMesh }
+    try change { $0.peers?.forget(targets, at: dependencies.clock(), &$1) }
   }
 }

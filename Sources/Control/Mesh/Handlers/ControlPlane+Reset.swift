@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Inet
+internal import Replication
 package import APICore
 package import Components
 internal import IPAMComponents
@@ -18,25 +20,29 @@ extension ControlPlane {
   package func reset(isForced: Bool) async throws(ControlPlaneError) -> PeerReference? {
     var heir: PeerReference?
     if dispatcher.addresses == nil, isForced {
-      try change { () throws(ControlPlaneError) in
+      try change { dispatcher, _ throws(ControlPlaneError) in
         try dispatcher.releaseAllAddresses()
-        _ = try dispatcher.hide([])
+        try dispatcher.removeHostAddresses()
       }
     } else {
       heir = try await leaveRing(isForced: isForced)
     }
-    try await keep(record: StoreChange(.reset, "host", true))
+    try await changeAndSave { dispatcher, outbox in
+      dispatcher.cluster.replicator.removeImports(of: [dispatcher.options.peerName], &outbox)
+      outbox.save([StoreChange(.reset, "host", true)])
+    }
     isReset = true
     Task { await closeMeshOnceHandedOver() }
     return heir
   }
 
   private func closeMeshOnceHandedOver() async {
-    // Closing a session discards unsent gossip, hence the delay even after the transfer.
-    repeat {
-      try? await Task.sleep(for: .seconds(1))
-    } while dispatcher.addresses?.isHandedOver == false && !isStopping
-    notify { dispatcher, _ in
+    try? await wait(for: "a peer to take the address ranges", timeout: nil) {
+      $0.addresses?.isHandedOver != false
+    }
+    // Closing a session discards unsent gossip.
+    await wait(.seconds(1))
+    changeUnlessStopping { dispatcher, _ in
       dispatcher.peers?.sendGoodbye()
       dispatcher.leaveMesh()
     }

@@ -270,14 +270,3 @@ extension PortMapping {
     self.init(rawValue: "\(scope):\(parts[0]):\(parts[1])/\(parts[2])")
   }
 }
-
-extension BalancedService {
-  /// Whether the service's name or a published port conflicts with an export or import.
-  package func collides(with other: PortForwardRequest) -> Bool {
-    name == other.name
-      || publish.contains {
-        $0.port == other.port && $0.isUDP == (other.transport == .udp)
-          && $0.scope.overlaps(other.scope)
-      }
-  }
-}

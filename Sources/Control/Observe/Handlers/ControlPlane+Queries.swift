@@ -32,7 +32,9 @@ extension ControlPlane {
   package var peerAccess: PeerAccess { dispatcher.options.config.api.peerAccess }
 
   package nonisolated func sendQueryMessage(_ payload: [UInt8], to peer: PeerName) {
-    enqueue { $0.send(.peers(.sendGossip(.queries, payload, to: .peer(peer)))) }
+    enqueue {
+      $0.changeUnlessStopping { $1.send(.peers(.sendGossip(.queries, payload, to: .peer(peer)))) }
+    }
   }
 
   package func clusterHosts() -> ClusterHosts {

@@ -32,7 +32,7 @@ extension ControlPlane {
 
   /// Returns the current labels for flows. Each call keeps hosts announcing their containers.
   package func flowLabels() -> FlowDisplayNames {
-    send(.replicator(.membersWanted))
+    changeUnlessStopping { $1.send(.replicator(.membersWanted)) }
     let view: ClusterView = dispatcher.cluster.replicator.currentView
     let located: [EndpointIndex: PeerName] = dispatcher.tables.names.peers
     var nicknames: [PeerName: String] = [:]

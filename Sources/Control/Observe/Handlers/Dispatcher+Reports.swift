@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import ServiceComponents
 internal import Components
 internal import DNSAPI
 internal import DNSComponents
@@ -39,6 +40,7 @@ extension Dispatcher {
     problems += networks?.problems ?? []
     problems += names?.report.codedProblems ?? []
     problems += firewall?.problems ?? []
+    if firewall?.isTakingOver == false { problems += cluster.portForwards.problems }
     var report = StatusReport(
       version: Version.text, hostName: options.hostName,
       uptimeSeconds: UInt64(start.duration(to: now).components.seconds),

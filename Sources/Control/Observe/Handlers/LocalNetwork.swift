@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import ServiceComponents
+package import Claims
 internal import Components
 internal import Config
 package import HostAPI
@@ -36,6 +38,20 @@ package struct LocalNetwork: Sendable {
   fileprivate let multihomed: [HostEndFirewall.Container]
   /// The names of the runtimes' networks, by bridge interface.
   fileprivate let networkNames: [String: String]
+  fileprivate let conflicts: [ClaimConflict]
+
+  /// Returns the conflicts that a service has lost.
+  package func conflicts(ofService name: String) -> [ClaimConflict] {
+    conflicts.filter { $0.loser.owner == ClaimOwner(service: name) }
+  }
+
+  /// Returns the conflicts about a port of this host.
+  package func conflicts(atPort port: UInt16, transport: String) -> [ClaimConflict] {
+    conflicts.filter {
+      guard case .hostPorts(let ports) = $0.loser.resource else { return false }
+      return ports.range.contains(port) && ports.transport.rawValue == transport
+    }
+  }
 
   /// Returns all interfaces of the local container that has an address.
   package func interfaces(ofContainerAt address: IPv4Address) -> [AttachmentReport] {
@@ -263,6 +279,7 @@ extension ControlPlane {
         }
       }, rules: dispatcher.firewall?.currentRules ?? FirewallRules(),
       multihomed: dispatcher.secondaryInterfaces.multihomedContainers,
-      networkNames: dispatcher.secondaryInterfaces.networkNames)
+      networkNames: dispatcher.secondaryInterfaces.networkNames,
+      conflicts: dispatcher.cluster.claimPlan.conflicts.filter { !$0.isWithinGroup })
   }
 }

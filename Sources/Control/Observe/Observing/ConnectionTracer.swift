@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Claims
 import Components
 import ControlPlane
 import DNSAPI
@@ -61,6 +62,7 @@ struct ConnectionTracer {
       diagnosis.record(report, port: port, transport: transport) { [labels] in
         labels.distinctName(of: labels.party(at: $0)) ?? "\($0)"
       }
+      record(local.conflicts(ofService: name), port: port)
       service = report
     }
     var pairs: [PolicyTestResult] = []
@@ -113,6 +115,18 @@ struct ConnectionTracer {
     }
   }
 
+  /// A conflict is a problem if it gives the traced port of a service to another service.
+  private mutating func record(_ conflicts: [ClaimConflict], port: UInt16) {
+    let byReason: [String: [ClaimConflict]] = Dictionary(grouping: conflicts, by: \.reason)
+    for (reason, same) in byReason.sorted(by: { $0.key < $1.key }).prefix(Self.pairCountMax) {
+      let isDiverted: Bool = same.contains {
+        guard case .virtualPort(let socket, let lost, _) = $0.loser.resource else { return false }
+        return socket.port == port && lost.rawValue == FlowReport.transport(transport)
+      }
+      diagnosis.add(isDiverted ? .problem : .note, "service", reason)
+    }
+  }
+
   /// Leaves out the servers whose name an earlier network of the client hides.
   private func answered(_ pairs: [PolicyTestResult], for name: String) async -> [PolicyTestResult] {
     var kept: [PolicyTestResult] = []
@@ -144,6 +158,10 @@ struct ConnectionTracer {
     let result: PolicyTestResult = effective(
       pair, from: client, to: server, isForwarded: forwarder != nil)
     let verdict: PolicyVerdict = result.verdict
+    if isToHost {
+      let port: UInt16 = pair.to.port
+      record(local.conflicts(atPort: port, transport: FlowReport.transport(transport)), port: port)
+    }
     let onward: Forwarding? =
       isToHost ? forwarding(ofPort: pair.to.port, at: server, from: apparent ?? client) : nil
     if onward == nil || verdict.egress.rule != nil { record(result, from: client, to: server) }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Waiting
 package import APICore
 package import Config
 import ControlPlane
@@ -29,14 +30,15 @@ package actor FlowRecorder {
   private var options: Configuration.Flows
   private var recording: Recording?
   /// Whether recording is starting or stopping.
-  private var isChanging: Bool = false
+  private var isChanging: Bool = false { didSet { waiters.recheck() } }
   /// The end of client-requested recording in monotonic nanoseconds; 0 without a request.
   private var askedUntil: UInt64 = 0
   /// The first sequence number of the next recording.
   private var nextNumber: UInt64 = 0
   /// The next record to write to the flow file, and the loss count already written.
   private var written: (next: UInt64, lost: UInt64) = (0, 0)
-  private var isWriting: Bool = false
+  private var isWriting: Bool = false { didSet { waiters.recheck() } }
+  private let waiters = WaitQueue()
   /// Flows lost by the tables of earlier recordings, and records lost by the flow file.
   private var losses: (tables: UInt64, file: UInt64) = (0, 0)
   private var startFailure: String?
@@ -107,7 +109,7 @@ package actor FlowRecorder {
   // MARK: Start and stop
 
   private func awaitChange() async {
-    while isChanging, (try? await Task.sleep(for: .milliseconds(10))) != nil {}
+    while isChanging, await waiters.wait(timeout: nil, until: { !self.isChanging }) == .done {}
   }
 
   private func begin() async throws(ServiceError) {
@@ -141,7 +143,9 @@ package actor FlowRecorder {
     try? await monitorSettings.change { $0.flows = nil }
     await sweep(isLast: true)
     // Wait at most 1 s, so that a hung disk cannot block shutdown.
-    for _ in 0..<100 where isWriting { try? await Task.sleep(for: .milliseconds(10)) }
+    if await waiters.wait(timeout: .seconds(1), until: { !self.isWriting }) == .timedOut {
+      logger.warning("the last flows are not written to the file yet")
+    }
     nextNumber = recording?.journal.next ?? nextNumber
     losses.tables += recording?.table.lostCount ?? 0
     (recording, logged) = (nil, [:])

@@ -50,13 +50,10 @@ extension ControlPlane {
   /// delay other clients.
   fileprivate func allowInPlace(_ resolved: ResolvedName, for client: IPv4Address) -> Bool {
     let egress: DomainEgressController = dispatcher.cluster.egress
-    guard !isStopping, egress.canAllowInPlace(resolved, for: client) else { return false }
-    var outbox = EventOutbox()
-    egress.allow(resolved, for: client, dispatcher, &outbox)
-    dispatcher.drain(&outbox, at: dependencies.clock())
-    guard dispatcher.secondaryInterfaces.isUpToDate else { return false }
+    guard !isStopping, dispatcher.allowInPlace(resolved, for: client) else { return false }
     egress.confirm(resolved, for: client)
-    if egress.isSaveDue { enqueue { if !$0.isStopping { $0.settle() } } }
+    // Any change also stores the resolved names.
+    if egress.isSaveDue { enqueue { $0.changeUnlessStopping { _, _ in } } }
     return true
   }
 
@@ -65,10 +62,9 @@ extension ControlPlane {
   ) {
     let egress: DomainEgressController = dispatcher.cluster.egress
     guard !isStopping else { return completion(egress.isKnown(resolved, to: client)) }
-    dispatcher.run { dispatcher.cluster.egress.allow(resolved, for: client, dispatcher, &$0) }
+    changeUnlessStopping { $0.cluster.egress.allow(resolved, for: client, $0, &$1) }
     egress.confirm(resolved, for: client)
     completion(true)
-    settle()
   }
 }
 

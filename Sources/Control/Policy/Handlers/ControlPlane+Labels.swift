@@ -18,10 +18,9 @@ extension ControlPlane {
   package func declare(
     _ declaration: ContainerDeclaration?, inNamespaces paths: [String]
   ) throws(ControlPlaneError) -> Bool {
-    if isStopping { throw .stopping }
     let ports: [PortIndex] = dispatcher.containers.ports(inNamespaces: paths)
       .filter { dispatcher.containers.all[$0]?.vlan == nil }
-    send(.replicator(.declared(ports, declaration)))
+    try change { $1.send(.replicator(.declared(ports, declaration))) }
     return !ports.isEmpty
   }
 

@@ -31,7 +31,7 @@ extension ControlPlane {
     do { try dispatcher.cluster.policies.checkRoom(for: policies) } catch { throw .request(error) }
     let bodies = Dictionary(policies.map { ($0.fullName, ReplicatedRecord.body($0)) }) { $1 }
     let names: Set<String> = Set(bodies.keys)
-    try await keep { () throws(ControlPlaneError) in
+    try await changeAndSave { dispatcher, _ throws(ControlPlaneError) in
       try dispatcher.write(reportOnly ? .reportOnly : .policy, bodies)
       // Enforcing a policy removes its report-only version.
       let tried: [PolicyReport] = dispatcher.cluster.policies.reports(
@@ -39,7 +39,7 @@ extension ControlPlane {
       guard !reportOnly, !tried.isEmpty else { return }
       try dispatcher.write(.reportOnly, Dictionary(tried.map { ($0.policy.fullName, "") }) { $1 })
     }
-    await awaitPacketFilter()
+    try await waitForFirewall()
     return dispatcher.cluster.policies.reports(of: reportOnly ? .reportOnly : .weft, called: names)
   }
 
@@ -52,7 +52,7 @@ extension ControlPlane {
     let sources: [PolicyReport.Source] = reportOnly ? [.reportOnly] : [.weft, .reportOnly]
     let all = sources.flatMap { dispatcher.cluster.policies.reports(of: $0, called: [name]) }
     guard let found = all.first else { throw .noPolicy(name) }
-    try await keep { () throws(ControlPlaneError) in
+    try await changeAndSave { dispatcher, _ throws(ControlPlaneError) in
       try dispatcher.write(found.source == .weft ? .policy : .reportOnly, [name: ""])
     }
     return found
@@ -101,16 +101,18 @@ extension ControlPlane {
   /// Updates a container's labels and returns the resulting set.
   package func label(_ request: LabelRequest) async throws(ControlPlaneError) -> [String: String] {
     if request.labels.isEmpty, request.remove.isEmpty { return try dispatcher.label(request) }
-    return try await keep { () throws(ControlPlaneError) in try dispatcher.label(request) }
+    return try await changeAndSave { dispatcher, _ throws(ControlPlaneError) in
+      try dispatcher.label(request)
+    }
   }
 
   /// Sets the labels of the Docker container with these namespace paths.
   package func setIdentity(_ namespaces: [String], labels: [String: String]) {
-    guard !isStopping else { return }
-    for port in dispatcher.containers.ports(inNamespaces: namespaces) {
-      dispatcher.pass(.identitySet(port, ContainerIdentity(labels: labels)))
+    changeUnlessStopping { dispatcher, outbox in
+      for port in dispatcher.containers.ports(inNamespaces: namespaces) {
+        outbox.emit(.identitySet(port, ContainerIdentity(labels: labels)))
+      }
     }
-    settle()
   }
 }
 
@@ -140,6 +142,7 @@ extension Dispatcher {
   {
     // One pass, so that the filters are computed once for names and labels.
     try run { outbox throws(ControlPlaneError) in
+      if let options = request.resolver { names?.choose(options, for: report.mac, &outbox) }
       try names?.give(request.names, to: report, isReplacing: false, &outbox)
       guard !report.isDockerEndpoint else { return }
       // All interfaces share the labels; otherwise an extra interface could bypass policies.
@@ -159,11 +162,9 @@ extension Dispatcher {
     let isDockerEndpoint: Bool = ports.contains {
       containers.report(of: $0)?.isDockerEndpoint == true
     }
-    var outbox = EventOutbox()
-    let labels = try cluster.replicator.label(
-      request, at: ports, isDockerEndpoint: isDockerEndpoint, &outbox)
-    pass(&outbox)
-    return labels
+    return try run { outbox throws(ControlPlaneError) in
+      try cluster.replicator.label(request, at: ports, isDockerEndpoint: isDockerEndpoint, &outbox)
+    }
   }
 }
 

@@ -13,23 +13,23 @@ extension ControlPlane {
     if isStopping { throw .stopping }
     guard dispatcher.options.mesh != nil else { throw .noMesh }
     guard dispatcher.cluster.replicator.needsWaking else { return }
-    notify { $0.cluster.replicator.wake(.everybody, &$1) }
-    for _ in 0..<50 where !dispatcher.cluster.replicator.hasAllHostRecords {
-      try? await Task.sleep(for: .milliseconds(20))
+    changeUnlessStopping { $0.cluster.replicator.wake(.everybody, &$1) }
+    try? await wait(for: "the containers of all hosts", timeout: .seconds(1)) {
+      $0.cluster.replicator.hasAllHostRecords
     }
-    try change { dispatcher.send(.replicator(.viewDue)) }
+    try change { $1.send(.replicator(.viewDue)) }
   }
 
   /// Replaces the cached Kubernetes state.
   package func set(_ state: KubernetesState) async throws(ControlPlaneError) {
-    try await keep { dispatcher.send(.replicator(.kubernetes(state))) }
+    try await changeAndSave { $1.send(.replicator(.kubernetes(state))) }
   }
 
   /// Applies a Kubernetes delta of `length` bytes. Returns false on a revision mismatch.
   package func apply(_ change: KubernetesDelta, length: Int) async throws(ControlPlaneError) -> Bool
   {
     guard dispatcher.cluster.replicator.kubernetesRevision == change.revision else { return false }
-    try await keep { dispatcher.send(.replicator(.kubernetesChanged(change, length: length))) }
+    try await changeAndSave { $1.send(.replicator(.kubernetesChanged(change, length: length))) }
     return true
   }
 

@@ -17,6 +17,8 @@ package indirect enum ReplicatorRequest {
   case serviceAllocated(String, Result<IPv4Prefix, ControlPlaneError>)
   /// New bodies for this host's `ImportRecord`s, by record name.
   case importsChanged([String: String])
+  /// Replaces `HostLabelRecord.exposedSubnets`.
+  case exposedOnDemand([IPv4Prefix])
   /// Replaces `HostRecord.imports`.
   case importStates([String: Bool])
   /// The full state from the Kubernetes API server.

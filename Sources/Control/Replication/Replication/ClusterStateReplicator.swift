@@ -144,6 +144,7 @@ package final class ClusterStateReplicator: Component {
       let changed: [Bool] = ports.map { localContainers.declare(declaration, at: $0, &outbox) }
       guard changed.contains(true) else { return }
     case .serviceAllocated(let id, let result): labelServices.finishAllocation(of: id, result)
+    case .exposedOnDemand(let subnets): labelServices.exposedSubnets = subnets
     case .importStates(let states): importStates = states
     case .importsChanged(let bodies):
       do { try write(.import, bodies, &outbox) } catch { pendingWork.overflow = 60 }
@@ -380,6 +381,14 @@ package final class ClusterStateReplicator: Component {
     }
     if !changes.isEmpty { outbox.save(changes) }
     if !gone.isEmpty { renew(&outbox) }
+    removeImports(of: membership.removed.subtracting(membership.present.union([name])), &outbox)
+  }
+
+  /// Ends the imports of hosts that have left the cluster for good.
+  package func removeImports(of hosts: Set<PeerName>, _ outbox: inout EventOutbox) {
+    let ended: [String: ImportRecord] = documents.imports.filter { hosts.contains($1.host) }
+    // Cannot fail: a tombstone needs no room, and may exceed the highest version.
+    if !ended.isEmpty { try? write(.import, ended.mapValues { _ in "" }, &outbox) }
   }
 
   // MARK: Cluster view
@@ -419,13 +428,11 @@ package final class ClusterStateReplicator: Component {
     base.own.members = localContainers.identifiedMembers
     base.own.imports = documents.imports.isEmpty ? nil : importStates
     base.imports = documents.imports.isEmpty ? ClusterImports() : imports
-    let importSubnets: Set<IPv4Prefix> = base.imports.subnets(servedBy: name)
     base.own.labels = nil
-    if hasLabels || !importSubnets.isEmpty {
+    if hasLabels {
       base.own.labels = labelServices.update(
         labelled: Array(localContainers.labelledMembers.values), hosts: hostEntries,
-        hostPrefixes: base.hostPrefixes, importSubnets: importSubnets,
-        created: documents.services, wallClock: dependencies.wallClock(), &outbox)
+        wallClock: dependencies.wallClock(), &outbox)
     }
     pendingWork.hostRecord.isWanted =
       base.own != documents.hostRecords[name] || pendingWork.isWholeRecordWanted
@@ -500,11 +507,13 @@ package final class ClusterStateReplicator: Component {
     let drafts = bodies.sorted { $0.key < $1.key }
       .map { documents.draft(kind, $0, $1, by: name, wallClock: dependencies.wallClock()) }
     if let stuck = drafts.first(where: { !$0.hasPossibleVersion }) {
-      throw .serviceConflict(
+      throw .refused(
+        .limitReached,
         "the \(stuck.key) has reached the maximum version; remove it and use another name")
     }
     guard drafts.map(documents.growth).reduce(0, +) <= documents.room(for: kind) else {
-      throw .serviceConflict(
+      throw .refused(
+        .limitReached,
         """
         policies and services are limited to \(ReplicatedRecords.ruleSizeMax >> 20) MiB in \
         total; remove \
@@ -578,6 +587,9 @@ extension ClusterStateReplicator {
   }
 
   package var members: [PortIndex: ContainerRecord] { localContainers.members }
+
+  /// See `HostLabelRecord.exposedSubnets`.
+  package var exposedOnDemand: [IPv4Prefix] { labelServices.exposedSubnets }
 
   package var currentView: ClusterView { view }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Claims
 package import Components
 package import Forwarding
 package import Inet
@@ -154,13 +155,5 @@ package struct ClusterView: Equatable {
       hostEntries.map(\.summary), other.hostEntries.map(\.summary)
     )
     return this == other
-  }
-}
-
-extension [IPv4Prefix] {
-  /// Whether a host with these addresses is in `subnet`. An address in a smaller subnet, such as a
-  /// named network, gives no route to the rest.
-  package func reaches(_ subnet: IPv4Prefix) -> Bool {
-    contains { subnet.contains($0.address) && $0.length <= subnet.length }
   }
 }

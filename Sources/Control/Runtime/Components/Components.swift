@@ -16,11 +16,14 @@ package protocol Component: AnyObject {
   func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox)
   /// When the component next needs `Event.due`, if at all.
   var deadline: MeshInstant? { get }
+  /// The gossip channels whose state the component keeps.
+  static var channels: [GossipChannel] { get }
 }
 
 extension Component {
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {}
   package var deadline: MeshInstant? { nil }
+  package static var channels: [GossipChannel] { [] }
 }
 
 extension MeshInstant {

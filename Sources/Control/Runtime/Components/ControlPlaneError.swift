@@ -32,8 +32,6 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   case noService(String)
   /// The policy does not exist or is managed by Kubernetes.
   case noPolicy(String)
-  /// A service's name, address or port is taken, or a size limit is exceeded.
-  case serviceConflict(String)
   /// The firewall is disabled or not working, for the given reason.
   case noFirewall(String)
   /// The change was applied but could not be persisted.
@@ -48,6 +46,8 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   case noMesh
   /// The host has no key, because it has not created or joined a cluster.
   case noMembership
+  /// A wait timed out or was cancelled. The earlier steps of the request stay in effect.
+  case gaveUp(waitingFor: String)
   case stopping
 
   package var description: String {
@@ -69,7 +69,7 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
         + "configuration"
     case .noService(let name): "there is no service \(name); `weft service ls` lists them"
     case .noPolicy(let name): "no policy \(name) was applied by weft; `weft policy ls` lists them"
-    case .serviceConflict(let what), .noFirewall(let what), .refused(_, let what): what
+    case .noFirewall(let what), .refused(_, let what): what
     case .notSaved(let problem):
       "the change is applied but not stored yet, and would be lost if weftd stopped now: \(problem)"
     case .host(let error): error.description
@@ -81,6 +81,8 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
     case .tracing: "another trace is under way; wait until it ends, which takes a minute at most"
     case .noMesh:
       "this weftd has no mesh; add a [mesh] section to its configuration and restart it"
+    case .gaveUp(let subject):
+      "weftd stopped waiting for \(subject); see `weft status`, and repeat the request"
     case .stopping: "weftd is stopping"
     }
   }
@@ -117,10 +119,10 @@ extension ControlPlaneError: ServiceErrorConvertible {
     case .noAllocation, .noNames, .noFirewall, .noMesh, .noMembership: .featureDisabled
     case .address(let error): Self.code(of: error)
     case .addressAwaited: .addressPending
-    case .serviceConflict: .conflict
     case .notSaved: .notSaved
     case .tablesFull: .limitReached
     case .tracing: .busy
+    case .gaveUp: .timedOut
     case .stopping: .stopping
     case .underlayUnfit, .host, .engine, .mesh: .failed
     }
@@ -142,11 +144,11 @@ extension ControlPlaneError: ServiceErrorConvertible {
     case .notAttached, .noMesh, .noMembership, .noNames, .noService, .noPolicy, .noAllocation,
       .host(.namespaceMissing):
       .notFound
-    case .refused, .tracing, .serviceConflict, .alreadyAttached, .addressTaken,
+    case .refused, .tracing, .alreadyAttached, .addressTaken,
       .host(.interfaceExists), .host(.addressExists), .host(.socketInUse), .host(.notASocket):
       .conflict
     case .request, .name, .host(.notANetworkNamespace), .host(.hostNamespace): .invalidRequest
-    case .notSaved, .noFirewall, .addressAwaited, .stopping: .unavailable
+    case .notSaved, .noFirewall, .addressAwaited, .gaveUp, .stopping: .unavailable
     case .address(let address): Self.kind(of: address)
     default: .failed
     }

@@ -91,3 +91,8 @@ package struct DNSOptions: Sendable, Equatable {
     zone.ranges = whole.ipam.range == .nothing ? [] : [whole.ipam.network]
   }
 }
+
+extension ControlPlaneOptions {
+  /// This host's peer name, or `unknown` without a mesh.
+  package var peerName: PeerName { mesh?.name ?? .unknown }
+}

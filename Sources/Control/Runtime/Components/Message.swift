@@ -17,6 +17,7 @@ package indirect enum Message {
   // Each of the following is delivered to one component.
   case underlay(UnderlayRequest)
   case hostPort(HostPortRequest)
+  case hostAddresses(HostAddressRequest)
   case containers(AttachmentsRequest)
   case peers(MeshRequest)
   case names(DNSControlRequest)
@@ -38,10 +39,16 @@ package indirect enum Message {
   case ringWanted(SubnetRingID, isNew: Bool)
   /// For `IPAMController`: the subnets of all named networks.
   case reservedSubnets(Set<IPv4Prefix>)
+  /// For `IPAMController`: the host has given up this address.
+  case hostAddressFreed(IPv4Address)
   /// For `NetworkController`: the hosts that own a part of any address ring.
   case rangeOwners(Set<PeerName>)
   /// For `ClusterComponents`: the replicator has built a new view.
   case clusterViewChanged
+  /// From a `ClaimSource`: the claims must be resolved again.
+  case claimsChanged
+  /// For `PortForwardController`: the sorted addresses of the names that it has subscribed to.
+  case targetsResolved([String: [IPv4Address]])
   /// For `SourceIPPreserver`: whether all of a container's traffic uses the port; false at first.
   case soleEgress(PortIndex, Bool)
   /// For `LoadBalancerController`: the addresses of this Kubernetes node's interfaces.
@@ -64,10 +71,8 @@ package indirect enum Effect {
   case check(String, HealthProbe)
   /// Serves health check responses. Bind failures go to `NodeHealthController.setTakenPorts`.
   case answerChecks([UInt16: HealthResponse])
-  /// Assigns the host an address in a subnet.
-  case expose(IPv4Prefix)
-  /// Removes the host's address in a subnet, undoing `expose`.
-  case hide(IPv4Prefix)
+  /// Allocates an address in a subnet for `HostAddressController.add`.
+  case allocateHostAddress(in: IPv4Prefix)
   /// Allocates the address of a service that labels declare.
   case allocateService(String, in: IPv4Prefix)
   /// Allocates the address of an import. The result goes to `ImportController.finishAllocation`.

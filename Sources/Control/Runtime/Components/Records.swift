@@ -14,6 +14,8 @@ package enum StoreRecordKind: String, Sendable {
   case masquerade
   /// One record, with the host addresses that route for other machines.
   case gateways
+  /// A `HostAddressLease`, keyed by subnet.
+  case hostAddressLease = "host address lease"
   /// A `PublishedPorts.Record`, keyed by container MAC address.
   case publishedPorts = "published ports"
   /// A Docker network, keyed by ID.

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
+internal import DNSComponents
+internal import Claims
 internal import Components
 internal import Config
 internal import Inet
@@ -11,7 +14,7 @@ internal import ServiceAPI
 internal import ServiceComponents
 internal import Store
 
-/// The policy and service components, in event delivery order.
+/// The policy and service components, and the catalogue of their claims.
 final class ClusterComponents {
   let failClosed: FailClosedController
   let replicator: ClusterStateReplicator
@@ -23,32 +26,32 @@ final class ClusterComponents {
   let health = NodeHealthController()
   let checks: HealthChecker
   let imports: ImportController
+  let portForwards: PortForwardController
+  private var catalog = ClaimCatalog()
 
   init(
-    _ options: ControlPlaneOptions, saved: SavedCluster, names: [StoredDNSRecord],
+    _ options: ControlPlaneOptions, saved state: ControlPlane.SavedState,
     _ dependencies: Dependencies
   ) {
+    let saved: SavedCluster = state.cluster
     failClosed = FailClosedController(options, saved: saved, dependencies)
-    replicator = ClusterStateReplicator(options, saved: saved, names: names, dependencies)
+    replicator = ClusterStateReplicator(
+      options, saved: saved, names: state.names.names, dependencies)
     policies = PolicyController(options)
     egress = DomainEgressController(options, saved: saved, dependencies)
     addresses = NodeAddressMonitor(dependencies)
     checks = HealthChecker(dependencies)
     imports = ImportController(
-      name: options.mesh?.name ?? .unknown, nickname: options.mesh?.nickname ?? "",
+      name: options.peerName, nickname: options.mesh?.nickname ?? "",
       hasFirewall: options.hasFirewall, dependencies)
+    portForwards = PortForwardController(options, saved: state.portForwards)
   }
 
-  func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
-    failClosed.handle(event, at: now, &outbox)
-    replicator.handle(event, at: now, &outbox)
-    egress.handle(event, at: now, &outbox)
-    sources.handle(event, at: now, &outbox)
-    addresses.handle(event, at: now, &outbox)
-    balancer.handle(event, at: now, &outbox)
-    health.handle(event, at: now, &outbox)
-    checks.handle(event, at: now, &outbox)
-    imports.handle(event, at: now, &outbox)
+  var deliveryOrder: [any Component] {
+    [
+      failClosed, replicator, policies, egress, sources, addresses, balancer, health, checks,
+      imports, portForwards,
+    ]
   }
 
   /// Passes the current cluster view to the components that derive their state from it.
@@ -65,6 +68,21 @@ final class ClusterComponents {
     imports.apply(view, &outbox)
   }
 
+  var claimPlan: ClaimPlan { catalog.plan() }
+
+  func resolveClaims(of sources: [any ClaimSource], _ outbox: inout EventOutbox) {
+    for source in sources { source.updateClaims(in: &catalog) }
+    let plan: ClaimPlan = claimPlan
+    for source in sources { source.apply(plan, &outbox) }
+    outbox.send(.hostAddresses(.claimed(Set(sources.flatMap { $0.hostAddressClaims }))))
+  }
+
+  /// Throws if another owner has something that a request would claim.
+  func admit(_ claims: [Claim]) throws(ControlPlaneError) {
+    guard let refusal = catalog.obstacle(to: claims)?.refusal else { return }
+    throw .refused(refusal.code, refusal.message)
+  }
+
   /// Nil if there are no policies or services and this host is not a Kubernetes node.
   var report: ClusterReport? {
     let kubernetes: ClusterReport.Kubernetes? = replicator.kubernetesReport
@@ -78,8 +96,10 @@ final class ClusterComponents {
   }
 
   func problems(at now: MeshInstant, hasFirewall: Bool) -> [Problem] {
-    failClosed.problems + replicator.problems + policies.problems(at: now)
-      + balancer.problems(hasFirewall: hasFirewall) + health.problems + egress.problems
+    [
+      failClosed.problems, replicator.problems, policies.problems(at: now), claimPlan.problems,
+      balancer.problems(hasFirewall: hasFirewall), health.problems, egress.problems,
+    ].flatMap(\.self)
   }
 
   /// Evaluates a hypothetical connection against the policies.

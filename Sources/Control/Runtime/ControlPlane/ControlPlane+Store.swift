@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Waiting
 internal import APICore
 package import Components
 internal import Dispatch
@@ -12,10 +13,10 @@ package import Store
 struct StoreWriterState {
   /// Nil without a mesh, or if the store cannot be read.
   let writer: StoreWriter?
-  /// IDs of the requests in `ControlPlane.waiting` that wait only for a disk write.
-  var waiters: Set<UInt64> = []
   /// The last logged error.
-  fileprivate var failure: StoreError?
+  fileprivate(set) var failure: StoreError?
+  /// How often the store was found failing, by which a request notices a new failure.
+  fileprivate(set) var failedCheckCount: Int = 0
   /// Whether a policy change is unsaved, as last reported to `FailClosedController`.
   fileprivate var lacksPolicies: Bool = false
   /// Whether changes were discarded because there is no writer.
@@ -38,64 +39,33 @@ struct StoreWriterState {
   }
 }
 
-// Changes take effect even if they cannot be persisted: a full disk must not leave a container
-// unprotected. A request therefore applies all of its steps with `change` and waits for the disk
-// last.
 extension ControlPlane {
   /// The delay before a failed write is retried.
   private static let retrySeconds: Int = 2
 
-  /// Applies a change and runs its effects without waiting for the disk.
-  func change<Value>(
-    _ body: () throws(ControlPlaneError) -> Value
-  ) throws(ControlPlaneError)
-    -> Value
-  {
+  /// Returns once all changes so far are durable. Use it as a request's last step, because
+  /// `ControlPlaneError.notSaved` implies that the request was applied.
+  func waitUntilSaved(including changes: [StoreChange] = []) async throws(ControlPlaneError) {
     if isStopping { throw .stopping }
-    defer { settle() }
-    return try body()
-  }
-
-  /// Like `change`, but waits until this and all earlier changes are durable. Use it as a request's
-  /// last step, because `ControlPlaneError.notSaved` implies that the change was applied.
-  func keep<Value: Sendable>(
-    _ body: () throws(ControlPlaneError) -> Value
-  ) async throws(ControlPlaneError) -> Value {
-    let (value, changes) = try change { () throws(ControlPlaneError) in
-      (try body(), takeChanges())
-    }
     guard let writer = storeState.writer else {
       drop(changes)
-      guard storeState.hasDropped else { return value }
+      settle()
+      guard storeState.hasDropped else { return }
       throw .notSaved("the store could not be opened; `weft status` says why")
     }
     // Flush even without changes: an identical earlier request may not have been written yet.
     let result = await withCheckedContinuation { continuation in
       writer.save(changes, areLasting: true) { continuation.resume(returning: $0) }
+      settle()
     }
-    guard case .failure(let error) = result else { return value }
+    guard case .failure(let error) = result else { return }
     checkStore()
     throw .notSaved(error.description)
   }
 
-  /// Like `keep`, for a single call into a component.
-  func commit<Value: Sendable>(
-    _ body: (inout EventOutbox) throws(ControlPlaneError) -> Value
-  ) async throws(ControlPlaneError) -> Value {
-    try await keep { () throws(ControlPlaneError) in try dispatcher.run(body) }
-  }
-
   /// Persists a record on behalf of code outside the control plane.
-  package func keep(record: StoreChange) async throws(ControlPlaneError) {
-    try await commit { $0.save([record]) }
-  }
-
-  private func takeChanges() -> [StoreChange] {
-    var changes: [StoreChange] = []
-    for effect in dispatcher.takeEffects() {
-      if case .save(let more, isAwaited: false) = effect { changes += more } else { run(effect) }
-    }
-    return changes
+  package func save(record: StoreChange) async throws(ControlPlaneError) {
+    try await waitUntilSaved(including: [record])
   }
 
   /// Queues changes for the store writer.
@@ -122,7 +92,9 @@ extension ControlPlane {
   }
 
   private func saveFinished(problem: String?) {
-    notify { $0.addresses?.saveFinished(problem: problem, at: dependencies.clock(), &$1) }
+    changeUnlessStopping {
+      $0.addresses?.saveFinished(problem: problem, at: dependencies.clock(), &$1)
+    }
   }
 
   /// Discards changes when there is no writer. Without a mesh, persistence is not expected.
@@ -154,15 +126,14 @@ extension ControlPlane {
       }
     }
     record(lacksPolicies: condition.backlog.hasRecord(where: \.isOfPolicies))
-    guard let error = condition.failure else { return }
-    for number in storeState.waiters {
-      waiting.removeValue(forKey: number)?.resume(returning: .failure(.notSaved("\(error)")))
-    }
+    guard condition.failure != nil else { return }
+    storeState.failedCheckCount += 1
+    waiters.recheck()
   }
 
   private func record(lacksPolicies: Bool) {
     guard lacksPolicies != storeState.lacksPolicies else { return }
     storeState.lacksPolicies = lacksPolicies
-    send(.failClosed(.policiesUnsaved(lacksPolicies)))
+    changeUnlessStopping { $1.send(.failClosed(.policiesUnsaved(lacksPolicies))) }
   }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Waiting
 package import Components
 internal import Config
 internal import DNSAPI
@@ -48,8 +49,9 @@ package actor ControlPlane {
   var isTracing = false
   /// Whether the host has left its cluster with `weft reset`.
   package internal(set) var isReset: Bool = false
-  /// Requests waiting for an address allocation.
-  var waiting: AllocationWaiters = [:]
+  let waiters = WaitQueue()
+  /// The allocator's requests that a handler waits for, by ID, with their results once known.
+  var grants: [UInt64: Result<AddressGrant, ControlPlaneError>?] = [:]
   var ports = ConfiguredPortReconciler()
   /// The deadline for podman to finish creating each network, after which it counts as removed.
   var unstoredPodmanNetworks: [String: MeshInstant] = [:]
@@ -136,7 +138,7 @@ package actor ControlPlane {
     await syncPorts(mayWait: false)
     guard let predecessor, dispatcher.names != nil else { return }
     // Let the old daemon serve DNS until we have received the other hosts' records.
-    while dispatcher.names?.isComplete == false { try? await Task.sleep(for: .milliseconds(10)) }
+    try await wait(for: "the names of other hosts", timeout: nil) { $0.names?.isComplete != false }
     answerNames(at: predecessor.takeNameSockets())
     settle()
   }
@@ -158,7 +160,7 @@ package actor ControlPlane {
     guard dispatcher.addresses?.addresses(of: AddressOwnerReport.host).isEmpty == true,
       dispatcher.hostPort.wasReused, packetFilter?.hasTable == true
     else { return }
-    dispatcher.send(.hostPort(.exposed(dispatcher.hostPort.prefixes)))
+    dispatcher.run { dispatcher.hostAddresses.restore(dispatcher.hostPort.prefixes, &$0) }
   }
 
   /// Starts the DNS server. Failure is not fatal.
@@ -177,7 +179,7 @@ package actor ControlPlane {
     do throws(NameServerError) {
       dispatcher.names?.begin(
         try NameServer(server, table: table, egress: egress) { [weak self] note in
-          self?.enqueue { $0.notify { $0.names?.serverReported(note, &$1) } }
+          self?.enqueue { $0.changeUnlessStopping { $0.names?.serverReported(note, &$1) } }
         }, after: inherited)
     } catch {
       dispatcher.names?.recordFailure(error)
@@ -187,16 +189,15 @@ package actor ControlPlane {
   /// Shuts down in reverse order. Attachments are kept if so configured or if a new daemon is
   /// waiting.
   package func stop(forSuccessor isWaiting: Bool = false) async {
-    if !isWaiting, !isStopping { hideForDowngrade() }
+    if !isWaiting { prepareForDowngrade() }
     let keepsAttachments: Bool =
       (dispatcher.options.config.attachments.onStop == .keep || isWaiting)
       && !(isReset && dispatcher.containers.isEmpty)
     // The connections that this host translates depend on weft0, which holds the conntrack table,
     // and on the NAT rules.
     let forwardsToServices: Bool =
-      !dispatcher.hostPort.exposedAddresses.isEmpty
-      && (dispatcher.cluster.balancer.count > 0 || dispatcher.firewall?.services.isEmpty == false
-        || !dispatcher.cluster.imports.requiredSubnets.isEmpty)
+      !dispatcher.hostAddresses.addresses.isEmpty
+      && (dispatcher.cluster.balancer.count > 0 || dispatcher.hostAddresses.hasClaims)
     await end(
       keepsAttachments: keepsAttachments,
       keepsHostPair: keepsAttachments
@@ -229,8 +230,7 @@ package actor ControlPlane {
     listening.watcher?.stop()
     arpSocket = nil
     listening.health?.serve([:]) { _ in }
-    for continuation in waiting.values { continuation.resume(returning: .failure(.stopping)) }
-    waiting = [:]
+    waiters.recheck()
   }
 
   private func stopListening() {
@@ -348,10 +348,10 @@ package actor ControlPlane {
     retryStore()
   }
 
-  func pass(_ event: Event) { send(.event(event)) }
+  private func pass(_ event: Event) { send(.event(event)) }
 
   /// Delivers a message unless the daemon is stopping. A retired daemon still serves the mesh.
-  func send(_ message: Message) {
+  private func send(_ message: Message) {
     switch message {
     case .peers(.mesh), .event(.due), .event(.workersReported):
       guard !isStopping || isRetired else { return }
@@ -369,15 +369,14 @@ package actor ControlPlane {
     settle()
   }
 
-  /// Calls into a component unless the daemon is stopping.
-  func notify(_ body: (Dispatcher, inout EventOutbox) -> Void) {
-    guard !isStopping else { return }
-    dispatcher.run { body(dispatcher, &$0) }
-    settle()
+  /// Ends the handling of an event or a change.
+  func settle() {
+    runEffects()
+    waiters.recheck()
   }
 
   /// Runs pending effects and rearms the deadline timer.
-  func settle() {
+  func runEffects() {
     for effect in dispatcher.takeEffects() { run(effect) }
     removeUnusedStartGate()
     listening.timer?.set(dispatcher.deadline, now: dependencies.clock())
@@ -396,7 +395,9 @@ package actor ControlPlane {
     case .check(let key, let probe):
       probe.run { [weak self] hasPassed in
         self?.enqueue {
-          $0.notify { $0.cluster.checks.checkFinished(key, hasPassed: hasPassed, &$1) }
+          $0.changeUnlessStopping {
+            $0.cluster.checks.checkFinished(key, hasPassed: hasPassed, &$1)
+          }
         }
       }
     case .answerChecks(let answers):
@@ -407,13 +408,12 @@ package actor ControlPlane {
       listening.health?.serve(answers) { [weak self] taken in
         self?.enqueue { $0.dispatcher.cluster.health.setTakenPorts(taken) }
       }
-    case .expose(let subnet): Task { await expose(forServicesIn: subnet) }
-    case .hide(let subnet): Task { await hide(forServicesIn: subnet) }
+    case .allocateHostAddress(let subnet): Task { await allocateHostAddress(in: subnet) }
     case .allocateService(let id, let subnet): Task { await allocate(service: id, in: subnet) }
     case .allocateImport(let owner, let subnet): Task { await allocate(import: owner, in: subnet) }
     case .exchangeARP(let messages, let addresses): exchangeARP(messages, listeningFor: addresses)
     case .grant(let number, let result):
-      waiting.removeValue(forKey: number)?.resume(returning: result)
+      if grants[number] != nil { grants[number] = result }
     }
   }
 

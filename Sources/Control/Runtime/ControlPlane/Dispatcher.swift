@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import DNS
+internal import APICore
 internal import Components
 internal import Config
 internal import DNSComponents
@@ -29,22 +31,28 @@ final class Dispatcher {
   /// The startup options, with reloadable settings updated.
   private(set) var options: ControlPlaneOptions
   private(set) var loads = WorkerLoads()
+  /// How often messages have been delivered, which may have caused effects or moved a deadline.
+  private(set) var roundCount: Int = 0
   private let savedPeers: SavedPeers
   private var effects: [Effect] = []
   /// Whether a new daemon has taken over and only the mesh sessions are kept alive.
   private var isRetired: Bool = false
 
-  // The components, in event delivery order. `tables` is last because it publishes.
+  /// The current value of `deliveryOrder`.
+  private var components: [any Component] = []
+  private var claimSources: [any ClaimSource] = []
+
   let underlay: UnderlayController
   let hostPort: HostPortController
+  let hostAddresses: HostAddressController
   let containers: AttachmentController
   let vlans: VLANController
   let isolation: IsolationController
   let endpoints: VTEPController
   /// Nil without a mesh in the configuration.
-  private(set) var peers: MeshController?
+  private(set) var peers: MeshController? { didSet { listComponents() } }
   /// Manages host keys and cluster membership; nil without keys or a password.
-  var members: MembershipController?
+  var members: MembershipController? { didSet { listComponents() } }
   let queries = QueryInbox()
   /// Nil if IPAM is disabled.
   private(set) var addresses: IPAMController?
@@ -97,47 +105,51 @@ final class Dispatcher {
         defaultSubnet: options.allocation?.settings.defaultSubnet, saved: saved.names,
         random: random, dependencies)
     }
-    cluster = ClusterComponents(
-      options, saved: saved.cluster, names: saved.names.names, dependencies)
+    cluster = ClusterComponents(options, saved: saved, dependencies)
+    let stored: [IPv4Prefix] = addresses?.addresses(of: AddressOwnerReport.host) ?? []
+    var leases: HostAddressLeases = saved.hostAddressLeases
+    leases.merge(
+      announced: cluster.replicator.exposedOnDemand,
+      gateways: stored.filter { saved.firewall.gateways?.contains($0.address) == true })
+    hostAddresses = HostAddressController(stored: stored, leases: leases, dependencies)
     if options.hasFirewall {
       firewall = FirewallController(saved: saved.firewall, options, dependencies)
     }
     secondaryInterfaces = SecondaryInterfaceFirewall(dependencies)
     tables = ForwardingController(model, dependencies)
+    listComponents()
   }
 
-  private func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
-    guard !isRetired else {
-      peers?.handle(event, at: now, &outbox)
-      return tables.handle(event, at: now, &outbox)
-    }
-    underlay.handle(event, at: now, &outbox)
-    hostPort.handle(event, at: now, &outbox)
-    containers.handle(event, at: now, &outbox)
-    vlans.handle(event, at: now, &outbox)
-    isolation.handle(event, at: now, &outbox)
-    endpoints.handle(event, at: now, &outbox)
-    peers?.handle(event, at: now, &outbox)
-    members?.handle(event, at: now, &outbox)
-    queries.handle(event, at: now, &outbox)
-    addresses?.handle(event, at: now, &outbox)
-    networks?.handle(event, at: now, &outbox)
-    names?.handle(event, at: now, &outbox)
-    cluster.handle(event, at: now, &outbox)
-    firewall?.handle(event, at: now, &outbox)
-    secondaryInterfaces.handle(event, at: now, &outbox)
-    tables.handle(event, at: now, &outbox)
+  /// Events, deadlines, gossip channels and claims all follow from this list. `tables` is last
+  /// because it publishes.
+  private var deliveryOrder: [(any Component)?] {
+    guard !isRetired else { return [peers, tables] }
+    var order: [(any Component)?] = [
+      underlay, hostPort, hostAddresses, containers, vlans, isolation, endpoints, peers, members,
+      queries, addresses, networks, names,
+    ]
+    for component in cluster.deliveryOrder { order.append(component) }
+    return order + [firewall, secondaryInterfaces, tables]
+  }
+
+  private func listComponents() {
+    components = deliveryOrder.compactMap { $0 }
+    claimSources = components.compactMap { $0 as? any ClaimSource }
   }
 
   private func deliver(_ message: Message, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch message {
-    case .event(let event): handle(event, at: now, &outbox)
+    case .event(let event):
+      for component in components { component.handle(event, at: now, &outbox) }
     case .effect(let effect): effects.append(effect)
     case .peers(let request): peers?.handle(request, at: now, &outbox)
     case .tables(let request): tables.handle(request, at: now, &outbox)
     case _ where isRetired: break
     case .underlay(let request): underlay.handle(request, &outbox)
     case .hostPort(let request): hostPort.handle(request, &outbox)
+    case .hostAddresses(let request): hostAddresses.handle(request, &outbox)
+    case .hostAddressFreed(let address):
+      _ = addresses?.release(address, of: AddressOwnerReport.host, at: now, &outbox)
     case .containers(let request): containers.handle(request, at: now, &outbox)
     case .onVLAN(let port, let member):
       vlans.add(member, at: port, &outbox)
@@ -158,6 +170,8 @@ final class Dispatcher {
     case .clusterViewChanged:
       cluster.applyView(at: now, &outbox)
       secondaryInterfaces.apply(cluster.replicator.currentView)
+    case .claimsChanged: cluster.resolveClaims(of: claimSources, &outbox)
+    case .targetsResolved(let known): cluster.portForwards.setTargets(known, &outbox)
     case .soleEgress(let port, let isSoleEgress):
       cluster.sources.setSoleEgress(isSoleEgress, at: port, &outbox)
     case .localAddresses(let addresses): cluster.balancer.setLocalAddresses(addresses, &outbox)
@@ -165,24 +179,12 @@ final class Dispatcher {
     }
   }
 
-  private var channels: Set<GossipChannel> {
-    var channels = Set(ClusterStateReplicator.channels)
-    if members != nil { channels.formUnion(MembershipController.channels) }
-    if addresses != nil { channels.formUnion(IPAMController.channels + NetworkController.channels) }
-    if names != nil { channels.formUnion(DNSController.channels) }
-    return channels
-  }
+  private var channels: Set<GossipChannel> { Set(components.flatMap { type(of: $0).channels }) }
 
   /// The earliest time at which a component needs `Event.due`.
-  var deadline: MeshInstant? {
-    guard !isRetired else { return peers?.deadline }
-    return [peers?.deadline, addresses?.deadline, names?.deadline, cluster.replicator.deadline]
-      .compactMap(\.self).min()
-  }
+  var deadline: MeshInstant? { components.compactMap { $0.deadline }.min() }
 
-  /// Broadcasts an event, and delivers all messages that result from it.
-  func pass(_ event: Event) { send(.event(event)) }
-
+  /// Delivers a message, and all messages that result from it.
   func send(_ message: Message) { run { $0.send(message) } }
 
   /// Calls into components and then delivers their messages, even if `body` throws.
@@ -190,13 +192,14 @@ final class Dispatcher {
     _ body: (inout EventOutbox) throws(Failure) -> Value
   ) throws(Failure) -> Value {
     var outbox = EventOutbox()
-    defer { pass(&outbox) }
+    defer { deliverAll(&outbox) }
     return try body(&outbox)
   }
 
   /// Delivers messages and publishes snapshots until the outbox is empty.
-  func pass(_ outbox: inout EventOutbox) {
+  private func deliverAll(_ outbox: inout EventOutbox) {
     let now = dependencies.clock()
+    roundCount += 1
     repeat {
       drain(&outbox, at: now)
       cluster.egress.reconcile(self, &outbox)
@@ -207,12 +210,22 @@ final class Dispatcher {
     } while outbox.published()
     guard let ports = secondaryInterfaces.reconcile(containers.all) else { return }
     cluster.sources.setReplyPorts(ports, &outbox)
-    pass(&outbox)
+    deliverAll(&outbox)
   }
 
   /// Delivers messages until the outbox is empty, without publishing a snapshot.
-  func drain(_ outbox: inout EventOutbox, at now: MeshInstant) {
+  private func drain(_ outbox: inout EventOutbox, at now: MeshInstant) {
     while let message = outbox.next() { deliver(message, at: now, &outbox) }
+  }
+
+  /// Lets a container reach a resolved name without a new snapshot. Returns false if that does not
+  /// suffice, because a filter has to be rebuilt.
+  func allowInPlace(_ resolved: ResolvedName, for client: IPv4Address) -> Bool {
+    guard cluster.egress.canAllowInPlace(resolved, for: client) else { return false }
+    var outbox = EventOutbox()
+    cluster.egress.allow(resolved, for: client, self, &outbox)
+    drain(&outbox, at: dependencies.clock())
+    return secondaryInterfaces.isUpToDate
   }
 
   /// Delivers inputs of the mesh transport and publishes the forwarding tables once, so that the
@@ -226,7 +239,7 @@ final class Dispatcher {
       drain(&outbox, at: now)
     }
     peers?.endBatch(&outbox)
-    pass(&outbox)
+    deliverAll(&outbox)
   }
 
   /// Returns and clears the pending effects.
@@ -257,10 +270,10 @@ final class Dispatcher {
     try hostPort.open(overlayMTU: underlay.overlayMTU, &outbox)
     if hostPort.wasReused { firewall?.takeOver() }
     try underlay.begin(on: found, at: now, &outbox)
-    pass(&outbox)
+    deliverAll(&outbox)
     try containers.takeOver(&outbox)
     outbox.emit(.configured(options))
-    pass(&outbox)
+    deliverAll(&outbox)
     guard !tables.isShortOfEndpoints else { throw .tablesFull }
     if let mesh = options.mesh, let name = mesh.name {
       try openMesh(mesh, name: name, random: random, openTransport)
@@ -273,7 +286,7 @@ final class Dispatcher {
     predecessor?.endSessions()
     joinMesh(after: targets)
     // Release the neighbour entries that the old daemon requested.
-    pass(.minute)
+    send(.event(.minute))
   }
 
   /// Opens the mesh sockets without dialling any peer.
@@ -322,7 +335,7 @@ final class Dispatcher {
     var outbox = EventOutbox()
     outbox.emit(.faults(wanted.config.faults))
     outbox.emit(.configured(wanted))
-    pass(&outbox)
+    deliverAll(&outbox)
   }
 
   /// Releases exclusive resources to the new daemon.
@@ -330,6 +343,7 @@ final class Dispatcher {
   /// Workers, mesh sessions and the DNS server continue with their current state.
   func retire() {
     isRetired = true
+    listComponents()
     run { peers?.retire(&$0) }
     dependencies.engine.kernelTable?.retire()
     containers.closeExclusivePorts()

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import ServiceComponents
 internal import DNSComponents
 package import HostAPI
 internal import HostComponents
@@ -22,7 +23,9 @@ extension ControlPlane {
     var networks = SavedNetworks()
     var peers = SavedPeers()
     var names = SavedDNSState()
-    /// Exports, imports, published ports and masquerade exemptions.
+    var portForwards = SavedPortForwards()
+    var hostAddressLeases = HostAddressLeases()
+    /// Gateways and masquerade exemptions.
     var firewall = SavedFirewall()
     /// Policies, labels and cluster-wide services.
     var cluster = SavedCluster()
@@ -41,6 +44,8 @@ extension ControlPlane {
       targets = stored.targets
       peers = SavedPeers(stored, from: path)
       names = try SavedDNSState(stored, from: path)
+      portForwards = try SavedPortForwards(stored, from: path)
+      hostAddressLeases = try HostAddressLeases(stored, from: path)
       firewall = try SavedFirewall(stored, from: path)
       cluster = try SavedCluster(stored, from: path)
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Claims
 package import Components
 internal import Dispatch
 internal import HostComponents
@@ -23,7 +24,7 @@ extension ControlPlane {
 
   /// Adds an import of this host, or replaces the one of that name.
   package func set(_ request: ImportRequest) async throws(ControlPlaneError) -> ImportReport {
-    let firewall: FirewallController = try requireFirewall()
+    _ = try requireFirewall()
     try await activateReplication()
     guard dispatcher.addresses != nil else {
       throw .noAllocation(dispatcher.options.allocationBlocker)
@@ -33,26 +34,21 @@ extension ControlPlane {
     guard !allocationRanges.contains(where: { $0.contains(target) }) else {
       throw .request(ImportRequest.invalid("target", "\(target) is an address of the overlay"))
     }
-    guard !firewall.services.contains(where: { $0.service.name == request.name }),
-      (try? balancedService(request.name)) == nil
-    else {
-      throw .serviceConflict(
-        "the service \(request.name) already exists; remove it with `weft service rm`")
-    }
     var resolved: ImportRequest = request
     resolved.host = "\(target)"
-    let imports: ImportController = dispatcher.cluster.imports
-    let record: ImportRecord = try imports.record(for: resolved)
-    try await keep { () throws(ControlPlaneError) in
+    try change { dispatcher, _ throws(ControlPlaneError) in
+      let record: ImportRecord = try dispatcher.cluster.imports.record(for: resolved)
+      try dispatcher.cluster.admit([record.claim])
       try dispatcher.write(.import, [record.recordName: ReplicatedRecord.body(record)])
     }
-    let deadline: MeshInstant = dependencies.clock().advanced(by: Self.importTimeout)
-    while imports.isPending(resolved), dependencies.clock() < deadline,
-      (try? await Task.sleep(for: .milliseconds(10))) != nil
-    {}
-    await awaitPacketFilter()
-    try await keep {}
-    try firewall.checkWorks(for: request.name)
+    // After a timeout, the report shows the import as waiting.
+    try? await wait(for: "the addresses of an import", timeout: Self.importTimeout) {
+      !$0.cluster.imports.isPending(request)
+    }
+    try await waitForFirewall()
+    try await waitUntilSaved()
+    try dispatcher.firewall?.checkWorks(for: request.name)
+    let imports: ImportController = dispatcher.cluster.imports
     return imports.report(of: try imports.record(called: request.name, on: nil))
   }
 
@@ -62,10 +58,10 @@ extension ControlPlane {
   ) async throws(ControlPlaneError) -> ImportReport {
     let record: ImportRecord = try dispatcher.cluster.imports.record(called: name, on: host)
     let report: ImportReport = dispatcher.cluster.imports.report(of: record)
-    try await keep { () throws(ControlPlaneError) in
+    try await changeAndSave { dispatcher, _ throws(ControlPlaneError) in
       try dispatcher.write(.import, [record.recordName: ""])
     }
-    await awaitPacketFilter()
+    try await waitForFirewall()
     return report
   }
 
@@ -75,16 +71,17 @@ extension ControlPlane {
       try await use([], [subnet], for: holder, timeout: .seconds(AttachRequest.defaultWaitSeconds))
       {
         (addresses, _) throws(ControlPlaneError) in
-        defer { self.settle() }
-        try self.dispatcher.checkUnused(addresses[0].address)
-        if !self.dispatcher.run({
-          self.dispatcher.cluster.imports.finishAllocation(for: owner, .success(addresses[0]), &$0)
-        }) {
-          _ = try self.dispatcher.release(addresses[0].address, of: holder)
+        try self.change { dispatcher, outbox throws(ControlPlaneError) in
+          try dispatcher.checkUnused(addresses[0].address)
+          let isWanted: Bool = dispatcher.cluster.imports.finishAllocation(
+            for: owner, .success(addresses[0]), &outbox)
+          if !isWanted { _ = try dispatcher.release(addresses[0].address, of: holder) }
         }
       }
     } catch {
-      notify { _ = $0.cluster.imports.finishAllocation(for: owner, .failure(error), &$1) }
+      changeUnlessStopping {
+        _ = $0.cluster.imports.finishAllocation(for: owner, .failure(error), &$1)
+      }
     }
   }
 
@@ -99,7 +96,7 @@ extension ControlPlane {
     do throws(HostNetworkError) {
       if arpSocket?.interface != link.index {
         arpSocket = try ARPSocket(on: link, queue: executor.queue) { [weak self] received in
-          self?.enter { $0.notify { $0.cluster.imports.receive(received, &$1) } }
+          self?.enter { $0.changeUnlessStopping { $0.cluster.imports.receive(received, &$1) } }
         }
       }
       try arpSocket?.listen(for: addresses)

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Claims
+internal import DNSComponents
 package import Components
 internal import DNSAPI
 internal import HostAPI
@@ -13,29 +15,27 @@ internal import ServiceComponents
 // Exported and imported services. Changes are persisted and installed in the firewall before
 // returning.
 extension ControlPlane {
-  package func serviceReports() -> [PortForwardReport] { dispatcher.firewall?.services ?? [] }
+  package func serviceReports() -> [PortForwardReport] { dispatcher.cluster.portForwards.services }
 
   /// Forwards a host port to a target. Assigns the host an overlay address if it has none.
   package func add(
     _ request: PortForwardRequest
   ) async throws(ControlPlaneError) -> PortForwardReport {
     let service = try await resolved(request)
-    try requireFirewall().check(service)
-    try dispatcher.cluster.balancer.checkRoom(for: service)
-    try dispatcher.cluster.imports.checkRoom(forName: service.name, isLocal: true)
+    _ = try requireFirewall()
+    try dispatcher.check(service)
     if service.scope == nil {
       try checkPortUnbound(port: service.port, isUDP: service.transport == .udp)
     }
-    if dispatcher.hostPort.exposedAddresses.isEmpty {
-      _ = try await assignHostAddresses(.forOwnUse())
+    if dispatcher.hostAddresses.addresses.isEmpty {
+      _ = try await takeHostAddresses([], isPinned: false)
     }
-    try await changeFirewall { (firewall, outbox) throws(ControlPlaneError) in
-      try firewall.check(service)
-      firewall.set(service, called: service.name, &outbox)
+    try change { dispatcher, outbox throws(ControlPlaneError) in
+      try dispatcher.check(service)
+      dispatcher.cluster.portForwards.set(service, called: service.name, &outbox)
     }
     try nameImports()
-    try await keep {}
-    return try working(service.name)
+    return try await installed(service.name)
   }
 
   /// Redirects a service's new connections to another target. Existing connections are unaffected.
@@ -48,29 +48,32 @@ extension ControlPlane {
     // The service may have been removed during name resolution.
     var service = try service(called: name).service
     service.target = target
-    try await changeFirewall { firewall, outbox in firewall.set(service, called: name, &outbox) }
-    try await keep {}
-    return try working(name)
+    try change { $0.cluster.portForwards.set(service, called: name, &$1) }
+    return try await installed(name)
   }
 
   /// Removes an export or import and returns it.
   package func removeService(_ name: String) async throws(ControlPlaneError) -> PortForwardReport {
     let report = try service(called: name)
-    try await changeFirewall { firewall, outbox in firewall.set(nil, called: name, &outbox) }
-    if report.service.direction == .import, dispatcher.names != nil {
-      _ = try await removeNames(
-        DNSRecordRequest(hostname: name, container: AddressOwnerReport.host))
+    try change { dispatcher, outbox throws(ControlPlaneError) in
+      dispatcher.cluster.portForwards.set(nil, called: name, &outbox)
+      guard report.service.direction == .import else { return }
+      _ = try dispatcher.names?.remove(
+        DNSRecordRequest(hostname: name, container: AddressOwnerReport.host), &outbox)
     }
-    try await keep {}
+    try await waitForFirewall(isUrgent: true)
+    try await waitUntilSaved()
     return report
   }
 
   private func service(called name: String) throws(ControlPlaneError) -> PortForwardReport {
-    guard let firewall = dispatcher.firewall else { throw .noService(name) }
-    return try firewall.service(called: name)
+    try dispatcher.cluster.portForwards.service(called: name)
   }
 
-  private func working(_ name: String) throws(ControlPlaneError) -> PortForwardReport {
+  /// Returns a service once it is in the firewall and in the store.
+  private func installed(_ name: String) async throws(ControlPlaneError) -> PortForwardReport {
+    try await waitForFirewall(isUrgent: true)
+    try await waitUntilSaved()
     try dispatcher.firewall?.checkWorks(for: name)
     return try service(called: name)
   }
@@ -78,7 +81,8 @@ extension ControlPlane {
   /// Throws if a host process, such as sshd, uses the port: a NAT rule would divert its clients.
   func checkPortUnbound(port: UInt16, isUDP: Bool) throws(ControlPlaneError) {
     guard packetFilter?.isTaken(port: port, isUDP: isUDP) == true else { return }
-    throw .serviceConflict(
+    throw .refused(
+      .portTaken,
       "another process is using port \(port) on this host (see `ss -lntup`); choose another port")
   }
 
@@ -112,9 +116,9 @@ extension ControlPlane {
 
   /// Registers each import's name in DNS with the host's overlay addresses.
   func nameImports() throws(ControlPlaneError) {
-    let names = dispatcher.firewall?.importNames ?? []
+    let names: [String] = dispatcher.cluster.portForwards.importNames
     guard dispatcher.names != nil, !names.isEmpty else { return }
-    try change { () throws(ControlPlaneError) in
+    try change { dispatcher, _ throws(ControlPlaneError) in
       for name in names {
         _ = try dispatcher.addNames(
           DNSRecordRequest(hostname: name, container: AddressOwnerReport.host))
@@ -135,8 +139,11 @@ extension ControlPlane {
     throws(ControlPlaneError)
   {
     guard let bindings = request.ports, !bindings.isEmpty else { return }
-    try requireFirewall().check(bindings, for: namespace.networkNamespacePath)
-    try dispatcher.cluster.balancer.checkRoom(for: bindings)
+    _ = try requireFirewall()
+    let record = PublishedPorts.Record(
+      netns: namespace.networkNamespacePath, bindings: bindings, keepsSource: false)
+    try dispatcher.cluster.admit(record.claims)
+    try dispatcher.cluster.portForwards.checkLimit(adding: record)
   }
 
   /// Publishes a newly attached container's ports and waits for the rules.
@@ -148,7 +155,15 @@ extension ControlPlane {
     else { return }
     let record = PublishedPorts.Record(
       netns: report.netns, bindings: bindings,
-      keepsSource: dispatcher.hostPort.exposedAddresses.contains { $0.address == request.gateway })
-    try? await changeFirewall { firewall, outbox in firewall.publish(record, at: port, &outbox) }
+      keepsSource: dispatcher.hostAddresses.addresses.contains { $0.address == request.gateway })
+    changeUnlessStopping { $0.cluster.portForwards.publish(record, at: port, &$1) }
+    try? await waitForFirewall(isUrgent: true)
+  }
+}
+
+extension Dispatcher {
+  fileprivate func check(_ service: PortForwardRequest) throws(ControlPlaneError) {
+    try cluster.portForwards.check(service)
+    try cluster.admit(service.claims(on: options.peerName))
   }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Claims
 package import Components
 internal import Config
 internal import HostAPI
@@ -37,20 +38,20 @@ extension ControlPlane {
     _ service: BalancedService, isNew: Bool
   ) async throws(ControlPlaneError) -> BalancedServiceReport {
     try await activateReplication()
+    if !isNew { _ = try balancedService(service.name) }
     try dispatcher.check(service)
-    if isNew { try dispatcher.cluster.imports.checkRoom(forName: service.name) }
     for one in service.publish where one.scope == nil {
       try checkPortUnbound(port: one.port, isUDP: one.isUDP)
     }
     if isNew, (try? balancedService(service.name)) == nil {
       try await create(service)
     } else {
-      try change { () throws(ControlPlaneError) in
+      try change { dispatcher, _ throws(ControlPlaneError) in
         try dispatcher.replace(service, mayDiffer: !isNew)
       }
     }
-    await awaitPacketFilter()
-    try await keep {}
+    try await waitForFirewall()
+    try await waitUntilSaved()
     return try balancedService(service.name)
   }
 
@@ -69,8 +70,9 @@ extension ControlPlane {
       wanted.addresses, wanted.subnets, for: AddressOwnerReport.service(service.name),
       timeout: .seconds(AttachRequest.defaultWaitSeconds)
     ) { (addresses, _) throws(ControlPlaneError) in
-      defer { self.settle() }
-      try self.dispatcher.create(service, at: addresses[0])
+      try self.change { dispatcher, _ throws(ControlPlaneError) in
+        try dispatcher.create(service, at: addresses[0])
+      }
     }
   }
 
@@ -80,21 +82,15 @@ extension ControlPlane {
   ) async throws(ControlPlaneError) -> BalancedServiceReport {
     let report = try balancedService(name)
     guard report.published == nil else {
-      throw .serviceConflict("the label weft.service declares \(name); stop its containers instead")
+      throw .refused(
+        .conflict, "the label weft.service declares \(name); stop its containers instead")
     }
-    try change { () throws(ControlPlaneError) in try dispatcher.write(.service, [name: ""]) }
-    await awaitPacketFilter()
-    try await keep {}
+    try change { dispatcher, _ throws(ControlPlaneError) in
+      try dispatcher.write(.service, [name: ""])
+    }
+    try await waitForFirewall()
+    try await waitUntilSaved()
     return report
-  }
-
-  /// Assigns the host an address in a service's subnet. The status reports it as missing until
-  /// then.
-  func expose(forServicesIn subnet: IPv4Prefix) async {
-    guard !isStopping else { return }
-    do { _ = try await assignHostAddresses(.forOwnUse([.subnet(subnet)])) } catch {
-      dependencies.logger.warning("not exposed", metadata: ["problem": "\(error)"])
-    }
   }
 
   func allocate(service id: String, in subnet: IPv4Prefix) async {
@@ -103,49 +99,13 @@ extension ControlPlane {
       try await use([], [subnet], for: holder, timeout: .seconds(AttachRequest.defaultWaitSeconds))
       {
         (addresses, _) throws(ControlPlaneError) in
-        defer { self.settle() }
-        // Another host may have announced the service meanwhile, or the replica may have stopped.
-        if (try? self.balancedService(id)) == nil {
-          try self.dispatcher.checkUnused(addresses[0].address)
-        }
-        self.send(.replicator(.serviceAllocated(id, .success(addresses[0]))))
-        if (try? self.balancedService(id))?.service.prefix != addresses[0] {
-          _ = try self.dispatcher.release(addresses[0].address, of: holder)
+        try self.change { dispatcher, _ throws(ControlPlaneError) in
+          try dispatcher.assign(addresses[0], toLabelService: id)
         }
       }
     } catch {
-      send(.replicator(.serviceAllocated(id, .failure(error))))
+      changeUnlessStopping { $1.send(.replicator(.serviceAllocated(id, .failure(error)))) }
     }
-  }
-
-  func hide(forServicesIn subnet: IPv4Prefix) async {
-    let own: [IPv4Prefix] = dispatcher.hostPort.exposedAddresses.filter {
-      $0.network == subnet.network && $0.length == subnet.length
-    }
-    guard !own.isEmpty, !isStopping, !dispatcher.mayForwardPorts(through: subnet) else { return }
-    _ = try? await hide(own)
-  }
-
-  /// Gives back the host addresses that only imports and private ports need, for a stop. The next
-  /// daemon may be a version before 0.5.0, which is a gateway wherever it has an address.
-  func hideForDowngrade() {
-    guard let firewall = dispatcher.firewall else { return }
-    let view: ClusterView = dispatcher.cluster.replicator.currentView
-    let balancer: LoadBalancerController = dispatcher.cluster.balancer
-    let subnets: Set<IPv4Prefix> = dispatcher.cluster.imports.requiredSubnets
-      .union(balancer.requiredSubnets())
-      .filter { view.isExposedOnDemand(in: $0) && !dispatcher.mayForwardPorts(through: $0) }
-      .subtracting(balancer.requiredSubnets(forPrivatePorts: false))
-      .subtracting(firewall.gatewaySubnets)
-    let routers: [IPv4Address] = dispatcher.attachmentReports().compactMap(\.gateway)
-    let needless: [IPv4Prefix] = dispatcher.hostPort.exposedAddresses.filter {
-      subnets.contains($0.subnet) && !routers.contains($0.address)
-    }
-    guard !needless.isEmpty else { return }
-    do throws(ControlPlaneError) { _ = try dispatcher.hide(needless) } catch {
-      dependencies.logger.warning("not hidden", metadata: ["problem": "\(error)"])
-    }
-    settle()
   }
 }
 
@@ -154,14 +114,6 @@ extension Dispatcher {
     var host: PeerReference = reference(to: peer)
     if host.nickname.isEmpty { host.nickname = addresses?.nickname(of: peer) ?? "" }
     return host.title
-  }
-
-  /// Whether an export or a one-port import may depend on the host's address in a subnet.
-  func mayForwardPorts(through subnet: IPv4Prefix) -> Bool {
-    (firewall?.services ?? []).contains {
-      $0.service.direction == .import || $0.addresses.isEmpty
-        || $0.addresses.contains(where: subnet.contains)
-    }
   }
 
   /// Names the hosts that are too old to open the private ports that are meant for them.
@@ -176,10 +128,21 @@ extension Dispatcher {
     }
   }
 
-  /// Throws if the service conflicts with a cluster-wide or host-local service.
+  /// Throws if the service exceeds a limit, or wants what another owner has.
   func check(_ service: BalancedService) throws(ControlPlaneError) {
-    try cluster.balancer.check(service)
-    try firewall?.checkRoom(for: service)
+    try cluster.balancer.checkEntries(of: service)
+    try cluster.admit(service.claims)
+  }
+
+  /// Releases the address if another host has announced the service meanwhile, or if the replica
+  /// has stopped.
+  fileprivate func assign(_ prefix: IPv4Prefix, toLabelService id: String) throws(ControlPlaneError)
+  {
+    if (try? cluster.balancer.service(called: id)) == nil { try checkUnused(prefix.address) }
+    send(.replicator(.serviceAllocated(id, .success(prefix))))
+    if (try? cluster.balancer.service(called: id))?.service.prefix != prefix {
+      _ = try release(prefix.address, of: AddressOwnerReport.service(id))
+    }
   }
 
   /// Creates a service at its allocated address.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Claims
 internal import Components
 internal import HostNetwork
 internal import Inet
@@ -12,11 +13,27 @@ internal import ServiceAPI
 struct BalancedServicePlan {
   private typealias Weights = [IPv4Address: UInt16]
 
+  /// What the service would use an address of this host for.
+  struct HostAddressUse {
+    let subnet: IPv4Prefix
+    let forPublishedPorts: Bool
+    /// For health checks or external replicas.
+    let forReplicas: Bool
+
+    /// `granted` are the service's frontends in nftables that no conflict excludes.
+    func claim(of service: ClaimOwner, with granted: [ServiceFrontend]) -> HostAddressClaim? {
+      let ports: [ServiceFrontend] = granted.filter { forPublishedPorts && $0.key.address == nil }
+      guard forReplicas || !ports.isEmpty else { return nil }
+      return .take(
+        in: subnet, isRestricted: service.kind == .labelService,
+        isPrivate: !forReplicas && ports.allSatisfy { $0.scope != nil })
+    }
+  }
+
   private(set) var frontends: [Frontend] = []
   /// Frontends implemented in nftables rather than in the data plane.
   private(set) var hostFrontends: [ServiceFrontend] = []
-  /// The service's subnet, if the host needs an address there and has none.
-  private(set) var unexposed: IPv4Prefix?
+  private(set) var hostAddress: HostAddressUse?
 
   private let view: ClusterView
 
@@ -151,11 +168,9 @@ struct BalancedServicePlan {
       }
       hostFrontends.append(entrance)
     }
-    let publishes = !service.publish.isEmpty && (service.mode == .ingress || !local.isEmpty)
-    let checks = service.check != nil && !local.isEmpty
-    if publishes || checks || hasOutsider, !view.isExposed(to: service) {
-      unexposed = prefix.subnet
-    }
+    hostAddress = HostAddressUse(
+      subnet: prefix.subnet, forPublishedPorts: service.mode == .ingress || !local.isEmpty,
+      forReplicas: hasOutsider || service.check != nil && !local.isEmpty)
   }
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Claims
 package import Components
 import HostNetwork
 package import Inet
@@ -11,7 +12,7 @@ package import ServiceAPI
 
 /// Computes the service frontends for the data plane and the firewall from the cluster view (see
 /// `ServiceFrontendPlan`).
-package final class LoadBalancerController: Component {
+package final class LoadBalancerController: Component, ClaimSource {
   private var catalog = ServiceCatalog()
   /// The MAC address of weft0; nil until known.
   private var gateway: MACAddress?
@@ -22,17 +23,12 @@ package final class LoadBalancerController: Component {
   private var addresses: [String: IPv4Prefix] = [:]
   /// The names of the services that publish a port.
   private var publishing: Set<String> = []
-  /// Subnets in which a host address was already requested this minute.
-  private var asked: Set<IPv4Prefix> = []
 
   package init() {}
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
-    switch event {
-    case .hostMAC(let mac): gateway = mac
-    case .minute: asked = []
-    default: return
-    }
+    guard case .hostMAC(let mac) = event else { return }
+    gateway = mac
     updatePlan(&outbox)
   }
 
@@ -49,8 +45,6 @@ package final class LoadBalancerController: Component {
         service.name, in: service.subnet, address: view.labelServices[id]?.address.address,
         replicas: catalog.reports[id]?.replicas.map(\.address) ?? [])
       outbox.sendOncePublished(.names(request))
-      // The host may give its address back, and need another within the minute.
-      if !plan.unexposed.values.contains(service.subnet) { asked.remove(service.subnet) }
     }
     let pods: [IPv4Address] = view.localPods
     if pods != localPods { outbox.send(.firewall(.localPods(pods))) }
@@ -72,16 +66,24 @@ package final class LoadBalancerController: Component {
   }
 
   private func updatePlan(of names: Set<String> = [], _ outbox: inout EventOutbox) {
-    let before = (frontends: plan.frontends, hostFrontends: plan.hostFrontends)
     plan.update(names, in: catalog, gateway: gateway, localAddresses: localAddresses)
+    if !plan.pending.isEmpty { outbox.send(.claimsChanged) }
+  }
+
+  // MARK: Claims
+
+  package func updateClaims(in catalog: inout ClaimCatalog) { plan.updateClaims(in: &catalog) }
+
+  package func apply(_ outcome: ClaimPlan, _ outbox: inout EventOutbox) {
+    let before = (frontends: plan.frontends, hostFrontends: plan.hostFrontends)
+    plan.apply(outcome)
     if plan.frontends != before.frontends { outbox.send(.tables(.frontends(plan.frontends))) }
     if plan.hostFrontends != before.hostFrontends {
       outbox.send(.firewall(.hostFrontends(plan.hostFrontends)))
     }
-    for subnet in plan.unexposed.values where asked.insert(subnet).inserted {
-      outbox.perform(.expose(subnet))
-    }
   }
+
+  package var hostAddressClaims: [HostAddressClaim] { Array(plan.hostAddressClaims.values) }
 }
 
 extension ClusterView {
@@ -101,16 +103,17 @@ extension ClusterView {
 
 extension LoadBalancerController {
   /// Throws if adding or replacing the service would exceed `ServiceFrontendPlan.entryCountMax`.
-  func checkEntries(of service: BalancedService) throws(ControlPlaneError) {
+  package func checkEntries(of service: BalancedService) throws(ControlPlaneError) {
     let known: BalancedServiceReport? = catalog.reports[service.name]
     var next: BalancedService = service
     if let known { next.address = known.service.address }
     let (wanted, had) = (catalog.preview(next).entryCount, known?.entryCount ?? 0)
-    let freed: Int = plan.omitted.contains(service.name) ? 0 : had
+    let freed: Int = plan.omitted.contains(ClaimOwner(service: service.name)) ? 0 : had
     guard wanted > had, plan.entryCount - freed + wanted > ServiceFrontendPlan.entryCountMax else {
       return
     }
-    throw .serviceConflict(
+    throw .refused(
+      .limitReached,
       """
       services are limited to \(ServiceFrontendPlan.entryCountMax) ports and replicas in total, \
       and \(service.name) would add \(wanted - freed) to \(plan.entryCount); reduce its ports or \
@@ -151,24 +154,21 @@ extension LoadBalancerController {
   }
 
   package func problems(hasFirewall: Bool) -> [Problem] {
-    let unexposed = plan.unexposed.map {
-      "the service \($0) needs a host address in \($1); add one with `weft expose`"
-    }
-    let conflictLosers = plan.conflictLosers.map {
-      """
-      the service \($0) has the same address or published port as another service; remove one of \
-      them
-      """
+    let unexposed: [String] = plan.hostAddressClaims.compactMap { service, claim in
+      guard let subnet = claim.requiredSubnet, !catalog.view.hostPrefixes.reaches(subnet) else {
+        return nil
+      }
+      return "\(service) needs a host address in \(subnet); add one with `weft expose`"
     }
     let closed = Problem(
       .firewallDisabled, "services are not published on this host; set firewall.enabled = true")
-    let large: String? = plan.omitted.abridged.map {
+    let large: String? = plan.omitted.map(\.name).abridged.map {
       """
       services are inactive on this host because the limit of \(ServiceFrontendPlan.entryCountMax) \
       ports and replicas is exceeded: \($0); remove some
       """
     }
-    var found: [Problem] = unexposed.coded(.hostNotExposed) + conflictLosers.coded(.serviceConflict)
+    var found: [Problem] = unexposed.coded(.hostNotExposed)
     found += Problem.present([.serviceLimitReached: large, .serviceOutsideSubnet: subnetProblem])
     return found.sorted()
       + (hasFirewall || plan.hostFrontends.allSatisfy { $0.clients != .all } ? [] : [closed])
@@ -180,20 +180,12 @@ extension LoadBalancerController {
 extension LoadBalancerController {
   package func service(called name: String) throws(ControlPlaneError) -> BalancedServiceReport {
     guard var found = catalog.reports[name] else { throw .noService(name) }
-    found.published = catalog.view.labelServices[name]?.published.map(\.description)
+    guard let labels = catalog.view.labelServices[name] else { return found }
+    found.published = labels.published.map(\.description)
+    found.service.publish.removeAll {
+      plan.outcome.denies($0.hostPort, to: ClaimOwner(service: name))
+    }
     return found
-  }
-
-  /// The subnets in which services need an address of this host.
-  package func requiredSubnets(forPrivatePorts: Bool = true) -> Set<IPv4Prefix> {
-    var hidden: ClusterView = catalog.view
-    hidden.hostPrefixes = []
-    return Set(
-      reports.compactMap { report in
-        var report: BalancedServiceReport = report
-        if !forPrivatePorts { report.service.publish.removeAll { $0.scope != nil } }
-        return BalancedServicePlan(report, in: hidden, gateway: nil).unexposed
-      })
   }
 
   private var publishers: [BalancedService] {
@@ -224,45 +216,9 @@ extension LoadBalancerController {
     guard subnets.count > 1, let list = subnets.map({ "net:\($0)" }).abridged else {
       return subnets.first
     }
-    throw .serviceConflict(
+    throw .refused(
+      .conflict,
       "the replicas of \(service.name) are in several subnets; choose one with --address: \(list)")
-  }
-
-  /// Throws if the service's address or a published port is taken, or the entry limit is exceeded.
-  package func check(_ service: BalancedService) throws(ControlPlaneError) {
-    try checkEntries(of: service)
-    if let address = service.prefix?.address,
-      let other = addresses.first(where: { $1.address == address && $0 != service.name })?.key
-    {
-      throw .serviceConflict("the service \(other) has \(address); choose another address")
-    }
-    for other in service.publish.isEmpty ? [] : publishers where other.name != service.name {
-      for one in service.publish where other.publish.contains(where: one.collides) {
-        throw .serviceConflict(
-          "the service \(other.name) has port \(one.port); choose another port")
-      }
-    }
-  }
-
-  /// Throws if an export or import conflicts with the name or port of a load-balanced service.
-  package func checkRoom(for service: PortForwardRequest) throws(ControlPlaneError) {
-    for other in reports.map(\.service) where other.collides(with: service) {
-      throw .serviceConflict(
-        "the cluster-wide service \(other.name) already uses that name or port")
-    }
-  }
-
-  /// Throws if a container's port binding conflicts with a port published by a service.
-  package func checkRoom(for bindings: [PortBinding]) throws(ControlPlaneError) {
-    for other in publishers {
-      for one in other.publish {
-        let taken = PortBinding(
-          hostPort: one.port, port: one.port, transport: one.isUDP ? .udp : .tcp)
-        guard bindings.contains(where: taken.overlaps) else { continue }
-        throw .serviceConflict(
-          "the service \(other.name) has port \(one.port); choose another port")
-      }
-    }
   }
 
   /// Returns the updated definition of an existing service, keeping its address.
@@ -276,7 +232,8 @@ extension LoadBalancerController {
     let fits: Bool = known.prefix.map { service.address.means($0, defaultSubnet: nil) } == true
     if fits || service.address == .defaultSubnet { next.address = known.address }
     guard next.address == known.address, mayDiffer || next == known else {
-      throw .serviceConflict(
+      throw .refused(
+        .nameTaken,
         """
         the service \(known.name) already exists; `weft service update` changes anything but its \
         address

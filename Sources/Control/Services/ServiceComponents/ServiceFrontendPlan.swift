@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Claims
 internal import HostNetwork
 internal import Inet
 internal import Replication
@@ -7,43 +8,40 @@ internal import Routing
 internal import ServiceAPI
 
 /// The frontends that one host needs for all services, updated one service at a time.
+///
+/// `update` computes what services want, `updateClaims` claims that, and `apply` adopts the rest.
 struct ServiceFrontendPlan {
   /// The limit across all services, counting each frontend and each replica behind it.
   static let entryCountMax: Int = 1 << 19
 
-  /// The lesser service wins a conflict.
-  private enum ServiceID: Hashable, Comparable {
-    case weft(String)
-    case kubernetes(String)
-
-    var name: String {
-      switch self {
-      case .weft(let name), .kubernetes(let name): name
-      }
-    }
+  /// What a service wants before conflicts are resolved.
+  private struct Demand {
+    var frontends: [Frontend] = []
+    var hostFrontends: [ServiceFrontend] = []
+    /// The claims of the service's definition.
+    var claims: [Claim] = []
+    var hostAddress: BalancedServicePlan.HostAddressUse?
   }
 
   /// Conflict-free frontends, ordered by service.
-  private struct FrontendList<Element: PortClaiming> {
+  private struct FrontendList<Element: ClaimingFrontend> {
     private(set) var elements: [Element] = []
     /// The service of each element.
-    private var owners: [ServiceID] = []
-    private var taken: Set<PortClaim> = []
+    private var owners: [ClaimOwner] = []
 
-    /// Replaces a service's frontends. Returns false if a conflict excluded one of them.
-    mutating func set(_ wanted: [Element], of service: ServiceID) -> Bool {
+    /// Replaces a service's frontends, and returns those that are neither denied nor repeated.
+    mutating func set(_ wanted: [Element], of service: ClaimOwner, in plan: ClaimPlan) -> [Element]
+    {
+      var excluded: Set<ClaimedResource> = plan.denied[service] ?? []
+      let granted: [Element] = wanted.filter {
+        $0.resources.allSatisfy { excluded.insert($0).inserted }
+      }
       let start: Int = owners.partitionPoint { $0 < service }
       let range: Range<Int> = start..<owners.partitionPoint { $0 <= service }
-      guard !elements[range].elementsEqual(wanted) else { return true }
-      taken.subtract(elements[range].flatMap(\.claims))
-      var accepted: [Element] = []
-      for element in wanted where taken.isDisjoint(with: element.claims) {
-        taken.formUnion(element.claims)
-        accepted.append(element)
-      }
-      elements.replaceSubrange(range, with: accepted)
-      owners.replaceSubrange(range, with: repeatElement(service, count: accepted.count))
-      return accepted.count == wanted.count
+      guard !elements[range].elementsEqual(granted) else { return granted }
+      elements.replaceSubrange(range, with: granted)
+      owners.replaceSubrange(range, with: repeatElement(service, count: granted.count))
+      return granted
     }
   }
 
@@ -51,20 +49,21 @@ struct ServiceFrontendPlan {
   var frontends: [Frontend] { dataPlane.elements }
   /// Frontends implemented in nftables.
   var hostFrontends: [ServiceFrontend] { firewall.elements }
-  /// The services that need a host address that is missing, with their subnets.
-  private(set) var unexposed: [String: IPv4Prefix] = [:]
-  /// The services that lost an address or port conflict with a concurrently created service.
-  private(set) var conflictLosers: Set<String> = []
+  private(set) var hostAddressClaims: [ClaimOwner: HostAddressClaim] = [:]
+  /// The outcome that the frontends follow.
+  private(set) var outcome = ClaimPlan()
   /// The services left inactive to stay within `entryCountMax`, largest first.
-  private(set) var omitted: [String] = []
+  private(set) var omitted: [ClaimOwner] = []
   /// The size of the active services: one entry per frontend, plus one per backend of each.
   private(set) var entryCount: Int = 0
   /// How often a service has been planned, as a measure of cost.
   private(set) var stepCount: Int = 0
-
+  /// The services whose demand has changed since `apply`.
+  private(set) var pending: Set<ClaimOwner> = []
+  private var demands: [ClaimOwner: Demand] = [:]
   private var dataPlane = FrontendList<Frontend>()
   private var firewall = FrontendList<ServiceFrontend>()
-  private var entryCounts: [ServiceID: Int] = [:]
+  private var entryCounts: [ClaimOwner: Int] = [:]
   private var kubernetes = KubernetesPlanCache()
   /// The MAC address of weft0; nil until known.
   private var gateway: MACAddress?
@@ -78,81 +77,77 @@ struct ServiceFrontendPlan {
   ) {
     let own: Set<String> = gateway == self.gateway ? names : names.union(catalog.reports.keys)
     self.gateway = gateway
-    var changed: [(service: ServiceID, entryCount: Int?)] = own.map {
-      (.weft($0), catalog.reports[$0]?.entryCount)
+    var changed: [(service: ClaimOwner, entryCount: Int?)] = own.map {
+      (ClaimOwner(service: $0), catalog.reports[$0]?.entryCount)
     }
     for name in kubernetes.track(catalog.view, gateway: gateway, localAddresses: localAddresses) {
-      changed.append((.kubernetes(name), catalog.view.kubernetes?.services[name]?.entryCount))
+      let count: Int? = catalog.view.kubernetes?.services[name]?.entryCount
+      changed.append((ClaimOwner(.kubernetesService, name), count))
     }
     guard !changed.isEmpty else { return }
     for (service, count) in changed {
       entryCount += (count ?? 0) - (entryCounts[service] ?? 0)
       entryCounts[service] = count
     }
-    // With a conflict or beyond the limit, a change to one service can affect any other.
-    guard conflictLosers.isEmpty, omitted.isEmpty, entryCount <= Self.entryCountMax else {
-      return rebuild(catalog)
+    let omittedBefore: [ClaimOwner] = omitted
+    if !omitted.isEmpty || entryCount > Self.entryCountMax { omitLargest() }
+    let inactive = Set<ClaimOwner>(omitted)
+    let due = inactive.symmetricDifference(omittedBefore).union(changed.map(\.service))
+    for service in due.sorted() {
+      demands[service] = demand(of: service, isActive: !inactive.contains(service), in: catalog)
     }
-    for service in changed.map(\.service).sorted() { plan(service, catalog) }
-    if !conflictLosers.isEmpty { rebuild(catalog) }
+    stepCount += due.count
+    pending.formUnion(due)
   }
 
-  private mutating func rebuild(_ catalog: ServiceCatalog) {
-    (dataPlane, firewall) = (FrontendList(), FrontendList())
-    (unexposed, conflictLosers, omitted) = ([:], [], [])
+  func updateClaims(in catalog: inout ClaimCatalog) {
+    for service in pending {
+      let demand: Demand = demands[service] ?? Demand()
+      let others: Set<ClaimedResource> = Set(demand.frontends.flatMap(\.resources))
+        .union(demand.hostFrontends.flatMap(\.resources)).subtracting(demand.claims.map(\.resource))
+      catalog.set(demand.claims + others.map { Claim($0, of: service) }, of: service)
+    }
+  }
+
+  mutating func apply(_ plan: ClaimPlan) {
+    for service in [plan, outcome].flatMap(\.denied.keys)
+    where plan.denied[service] != outcome.denied[service] {
+      pending.insert(service)
+    }
+    for service in pending.sorted() {
+      let demand: Demand = demands[service] ?? Demand()
+      _ = dataPlane.set(demand.frontends, of: service, in: plan)
+      let granted: [ServiceFrontend] = firewall.set(demand.hostFrontends, of: service, in: plan)
+      hostAddressClaims[service] = demand.hostAddress?.claim(of: service, with: granted)
+    }
+    (outcome, pending) = (plan, [])
+  }
+
+  private mutating func omitLargest() {
+    omitted = []
     entryCount = entryCounts.values.reduce(0, +)
     var active = entryCounts.sorted { ($0.value, $0.key.name) < ($1.value, $1.key.name) }
     while entryCount > Self.entryCountMax, let largest = active.popLast() {
-      omitted.append(largest.key.name)
+      omitted.append(largest.key)
       entryCount -= largest.value
     }
-    for service in active.map(\.key).sorted() { plan(service, catalog) }
   }
 
-  private mutating func plan(_ service: ServiceID, _ catalog: ServiceCatalog) {
-    stepCount += 1
-    let wanted: (frontends: [Frontend]?, hostFrontends: [ServiceFrontend]?)
-    switch service {
-    case .weft(let name):
-      let plan: BalancedServicePlan? = catalog.reports[name].map {
-        BalancedServicePlan($0, in: catalog.view, gateway: gateway)
-      }
-      unexposed[name] = plan?.unexposed
-      wanted = (plan?.frontends, plan?.hostFrontends)
-    case .kubernetes(let name):
-      let plan: KubernetesServicePlan? = kubernetes.plan(of: name)
-      wanted = (plan?.frontends, plan?.hostFrontends)
+  private mutating func demand(
+    of service: ClaimOwner, isActive: Bool, in catalog: ServiceCatalog
+  ) -> Demand? {
+    if service.kind == .kubernetesService {
+      guard isActive, let plan = kubernetes.plan(of: service.name) else { return nil }
+      return Demand(frontends: plan.frontends, hostFrontends: plan.hostFrontends)
     }
-    if !dataPlane.set(wanted.frontends ?? [], of: service) { conflictLosers.insert(service.name) }
-    if !firewall.set(wanted.hostFrontends ?? [], of: service) {
-      conflictLosers.insert(service.name)
-    }
-  }
-}
-
-/// An address and port that only one frontend can have.
-private struct PortClaim: Hashable {
-  let key: ServiceFrontend.Key
-  let isIPv6: Bool
-  var scope: PortScope?
-}
-
-private protocol PortClaiming: Equatable {
-  var claims: [PortClaim] { get }
-}
-
-extension Frontend: PortClaiming {
-  fileprivate var claims: [PortClaim] {
-    let key = ServiceFrontend.Key(address.address, port: address.port, isUDP ? .udp : .tcp)
-    return [PortClaim(key: key, isIPv6: ipv6 != nil)]
-  }
-}
-
-extension ServiceFrontend: PortClaiming {
-  /// Non-Kubernetes services occupy the port in both address families.
-  fileprivate var claims: [PortClaim] {
-    (isOfKubernetes ? [ipv6 != nil] : [false, true]).map {
-      PortClaim(key: key, isIPv6: $0, scope: scope)
-    }
+    guard let report = catalog.reports[service.name] else { return nil }
+    let claims: [Claim] =
+      catalog.view.labelServices[service.name].map(report.service.claims(declaredBy:))
+      ?? report.service.claims
+    guard isActive else { return Demand(claims: claims) }
+    let plan = BalancedServicePlan(report, in: catalog.view, gateway: gateway)
+    return Demand(
+      frontends: plan.frontends, hostFrontends: plan.hostFrontends, claims: claims,
+      hostAddress: plan.hostAddress)
   }
 }

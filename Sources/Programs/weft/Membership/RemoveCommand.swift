@@ -60,9 +60,11 @@ struct RemoveCommand: ParsableCommand {
     }
     for host in removed where !remaining.contains(where: { $0.name == host.name }) {
       reclaimAddresses(of: host)
-      guard !host.authored.isEmpty else { continue }
+      // The entries are keys of records. An import ends with its host.
+      let lasting: [String] = host.authored.filter { !$0.hasPrefix("import ") }
+      guard !lasting.isEmpty else { continue }
       print("Last written by \([host].nicknames), and still in force:")
-      for record in host.authored { print("  \(TextTable.printable(record))") }
+      for record in lasting { print("  \(TextTable.printable(record))") }
     }
     let open: [String] = try openInvitations()
     let closed: [String] = wasOpen.filter { !open.contains($0) }

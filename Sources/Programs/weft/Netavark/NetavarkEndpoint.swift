@@ -132,7 +132,8 @@ struct NetavarkEndpoint {
     let held: IPv4Prefix? = try client.call(API.listHostAttachments).flatMap(\.addresses).first {
       whole.means($0, defaultSubnet: nil)
     }
-    return try held?.address ?? expose([any(of: subnet, for: AddressOwnerReport.host)])
+    // Asking for a held address keeps it after the services for which the host has taken it.
+    return try expose([held.map { .address($0) } ?? any(of: subnet, for: AddressOwnerReport.host)])
   }
 
   private func expose(_ addresses: [AddressArgument]) throws -> IPv4Address? {

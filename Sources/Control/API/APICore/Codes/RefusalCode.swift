@@ -24,6 +24,7 @@ package enum RefusalCode: String, CaseIterable, Codable, Sendable {
   case addressPending = "address_pending"
   case notSaved = "not_saved"
   case busy
+  case timedOut = "timed_out"
   case stopping
   case unavailable
   case failed

@@ -184,6 +184,6 @@ actor DockerLabelReader {
     guard labelled[short] != declaration else { return }
     labelled[short] = declaration
     // The store retries a failed write and reports it in the status.
-    try? await control.keep(record: StoreChange(.dockerLabels, short, declaration))
+    try? await control.save(record: StoreChange(.dockerLabels, short, declaration))
   }
 }

@@ -32,16 +32,6 @@ package final class HostPortController: Component {
   private var pair: HostVethPair?
   /// Why the port is not open; nil if it is.
   private var problem: String?
-  /// The addresses assigned by Weft, restored whenever weft0 is recreated.
-  private var exposed: [IPv4Prefix] = []
-  /// The subnets of named networks outside the allocation range.
-  private var outsideSubnets: [IPv4Prefix] = []
-  /// The last value sent in `Event.routeCollisions`.
-  private var collisions: [IPv4Prefix: String] = [:]
-  /// The addresses that are kept off weft0 because of `collisions`.
-  private var withdrawn: [IPv4Prefix] = []
-  /// The last value sent in `Event.overlayAddresses`.
-  private var reportedAddresses: [IPv4Prefix] = []
   /// The ARP socket on weft0; nil while weft0 is missing or the socket cannot be opened.
   private var listener: (any ARPListener)?
 
@@ -75,13 +65,6 @@ package final class HostPortController: Component {
     case .portOpened(.host, _): applyFaults()
     case .hostChanged(let events):
       if events.contains(where: isConcern) { track(&outbox) }
-      if events.contains(where: mayChangeCollisions) { yieldToRoutes(&outbox) }
-      emitAddresses(&outbox)
-    case .outsideSubnets(let subnets):
-      let former: [IPv4Prefix] = outsideSubnets
-      outsideSubnets = subnets
-      yieldToRoutes(leaving: former.filter { !outsideSubnets.contains($0) }, &outbox)
-    case .minute: yieldToRoutes(&outbox)
     case .portClosing(.host):
       dependencies.closePort(.host)
       track(&outbox)
@@ -96,10 +79,6 @@ package final class HostPortController: Component {
 
   package func handle(_ request: HostPortRequest, _ outbox: inout EventOutbox) {
     switch request {
-    case .exposed(let prefixes):
-      exposeAgain(prefixes)
-      outbox.emit(.hostAddresses(exposed))
-      emitAddresses(&outbox)
     case .askFor(let addresses): for address in addresses { try? listener?.sendQuery(address) }
     }
   }
@@ -160,132 +139,14 @@ package final class HostPortController: Component {
     problem = nil
     outbox.emit(.portOpened(.host, receivesFloods: true))
     outbox.emit(.hostMAC(mac))
-    outbox.sendOncePublished(.hostPort(.exposed(exposed)))
+    outbox.sendOncePublished(.hostAddresses(.linkReady(found.host)))
   }
 
   private func applyFaults() {
     faults.apply(to: .host, configuredAs: FaultInjectionRule.host, interface: interfaceName)
   }
 
-  // MARK: Addresses
-
-  /// Adds addresses to weft0 and keeps them assigned.
-  package func expose(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
-    guard let end = pair?.host else { throw .host(.interfaceMissing(name: "weft0")) }
-    for prefix in prefixes {
-      guard let route: String = collision(with: prefix) else { continue }
-      throw .refused(
-        .subnetUnavailable,
-        "this host takes no address in \(prefix.subnet), which overlaps \(route): remove the "
-          + "route, or create the network again with another subnet")
-    }
-    for prefix in prefixes where !addresses.contains(prefix.address) {
-      let isOutside: Bool = outsideSubnets.contains { $0.contains(prefix.address) }
-      do { try dependencies.host.give(prefix, to: end, isFallback: isOutside) } catch {
-        throw .host(error)
-      }
-      dependencies.logger.info("exposed", metadata: ["address": "\(prefix)"])
-    }
-    exposed += prefixes.filter { !exposed.contains($0) }
-  }
-
-  /// Removes exposed addresses from weft0, or all of them if empty. Returns those removed.
-  package func hide(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) -> [IPv4Prefix] {
-    let hidden: [IPv4Prefix] = (exposed + withdrawn).filter { one in
-      prefixes.isEmpty || prefixes.contains { $0.address == one.address }
-    }
-    guard !hidden.isEmpty || prefixes.isEmpty else {
-      throw .request(
-        RequestValidationError(
-          "\(prefixes[0].address) was not given to this host by `weft expose`",
-          accepted: "an exposed address, or none for all"))
-    }
-    for prefix in hidden {
-      if let end = pair?.host {
-        do { try dependencies.host.take(prefix, from: end) } catch { throw .host(error) }
-      }
-      exposed.removeAll { $0 == prefix }
-      withdrawn.removeAll { $0 == prefix }
-    }
-    return hidden
-  }
-
-  /// weft0 described as an attachment, or nil while it is missing.
-  package var attachment: AttachmentReport? {
-    guard let pair, let mac = pair.host.mac else { return nil }
-    var report = AttachmentReport(
-      hostInterface: pair.switchEnd.name, interface: pair.host.name, netns: AttachmentReport.host,
-      mac: mac, addresses: exposed, state: .attached)
-    report.mirror(in: dependencies.prefix)
-    return report
-  }
-
-  /// Restores previously exposed addresses and logs any failure.
-  private func exposeAgain(_ prefixes: [IPv4Prefix]) {
-    let colliding: [IPv4Prefix] = prefixes.filter { collision(with: $0) != nil }
-    withdrawn += colliding.filter { !withdrawn.contains($0) }
-    remove(colliding)
-    do throws(ControlPlaneError) { try expose(prefixes.filter { !colliding.contains($0) }) } catch {
-      dependencies.logger.error("not exposed", metadata: ["problem": "\(error)"])
-    }
-  }
-
-  /// Removes addresses from weft0 and logs any failure.
-  private func remove(_ prefixes: [IPv4Prefix]) {
-    exposed.removeAll(where: prefixes.contains)
-    guard let end = pair?.host else { return }
-    for prefix in prefixes {
-      do { try dependencies.host.take(prefix, from: end) } catch {
-        dependencies.logger.error("not hidden", metadata: ["problem": "\(error)"])
-      }
-    }
-  }
-
-  // MARK: Subnets outside the allocation range
-
-  private func collision(with prefix: IPv4Prefix) -> String? {
-    collisions.first { $0.key.contains(prefix.address) }?.value
-  }
-
-  private func mayChangeCollisions(_ event: NetworkEvent) -> Bool {
-    switch event {
-    case .routeChanged(let route, _): outsideSubnets.contains(where: route.overlaps)
-    // The kernel does not report the routes that it removes with a link or an address.
-    case .linkChanged, .linkRemoved, .addressChanged: !collisions.isEmpty
-    case .overflow: true
-    case .neighbourChanged, .ruleChanged, .ipv6Changed: false
-    }
-  }
-
-  /// Withdraws the addresses whose route would hide another route of the host, and restores those
-  /// whose route no longer would. Addresses in the `former` subnets are removed for good.
-  private func yieldToRoutes(leaving former: [IPv4Prefix] = [], _ outbox: inout EventOutbox) {
-    var found: [IPv4Prefix: String] = collisions.filter { outsideSubnets.contains($0.key) }
-    do throws(HostNetworkError) {
-      if !outsideSubnets.isEmpty {
-        found = try dependencies.host.routes(overlapping: outsideSubnets)
-      }
-    } catch {
-      dependencies.logger.error("cannot read routes", metadata: ["problem": "\(error)"])
-    }
-    guard found != collisions || !former.isEmpty else { return }
-    if found != collisions { outbox.emit(.routeCollisions(found)) }
-    collisions = found
-    let all: [IPv4Prefix] = exposed + withdrawn
-    guard !all.isEmpty else { return }
-    let obsolete: [IPv4Prefix] = all.filter { one in former.contains { $0.contains(one.address) } }
-    withdrawn = []
-    remove(obsolete)
-    handle(.exposed(all.filter { !obsolete.contains($0) }), &outbox)
-  }
-
-  /// Emits `Event.overlayAddresses` if the addresses of weft0 changed.
-  private func emitAddresses(_ outbox: inout EventOutbox) {
-    let addresses: [IPv4Prefix] = prefixes
-    guard addresses != reportedAddresses else { return }
-    reportedAddresses = addresses
-    outbox.emit(.overlayAddresses(addresses))
-  }
+  // MARK: Address conflicts
 
   private func listen() {
     guard let end = pair?.host, listener?.interface != end.index else { return }
@@ -348,8 +209,15 @@ extension HostPortController {
   /// Whether weft0 existed before this daemon started.
   package var wasReused: Bool { pair?.wasReused == true }
 
-  /// The addresses that Weft has assigned to weft0.
-  package var exposedAddresses: [IPv4Prefix] { exposed }
+  /// Describes weft0 as an attachment. Returns nil while it is missing.
+  package func attachment(with exposed: [IPv4Prefix]) -> AttachmentReport? {
+    guard let pair, let mac = pair.host.mac else { return nil }
+    var report = AttachmentReport(
+      hostInterface: pair.switchEnd.name, interface: pair.host.name, netns: AttachmentReport.host,
+      mac: mac, addresses: exposed, state: .attached)
+    report.mirror(in: dependencies.prefix)
+    return report
+  }
 
   package var mac: MACAddress? { pair?.host.mac }
 

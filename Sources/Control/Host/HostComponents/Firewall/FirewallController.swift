@@ -1,36 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
 internal import Config
-package import Forwarding
 package import HostNetwork
 package import Inet
 internal import Logging
 package import Mesh
 internal import Routing
-package import ServiceAPI
 package import Store
 
 /// The firewall settings that persist across restarts.
 package struct SavedFirewall {
   static let gatewaysName: String = "addresses"
 
-  /// Port forwards, by name.
-  var services: [String: PortForwardRequest] = [:]
   /// Whether to masquerade, by host overlay address; true if absent.
   var masquerades: [String: Bool] = [:]
   /// The host addresses that route for other machines. Nil in a store from before version 0.5.0.
-  var gateways: Set<IPv4Address>?
-  /// The published ports of each container, by MAC address.
-  var published: [String: PublishedPorts.Record] = [:]
+  package internal(set) var gateways: Set<IPv4Address>?
 
   package init() {}
 
   package init(_ stored: StoredState, from path: String) throws(StoreError) {
-    services = try stored.records(.service, from: path)
-    services.merge(try stored.records(.privateExport, from: path)) { later, _ in later }
     masquerades = try stored.records(.masquerade, from: path)
-    published = try stored.records(.publishedPorts, from: path)
     gateways = try stored.records(.gateways, from: path)[Self.gatewaysName]
   }
 }
@@ -52,7 +44,6 @@ package final class FirewallController: Component {
   /// Additional UDP ports used by peers.
   private var meshPorts: [UInt16] = []
   private var wanted: SavedFirewall
-  private var published: PublishedPorts
   private var privatePorts: PrivatePorts
   /// The host's own overlay addresses.
   private var exposed: [IPv4Prefix] = []
@@ -60,8 +51,7 @@ package final class FirewallController: Component {
   private var bridgesResolver: IPv4Address?
   /// The subnets that may contain isolated containers.
   private var isolated: [IPv4Prefix] = []
-  /// The resolved addresses of service target names.
-  private var targets: [String: [IPv4Address]] = [:]
+  private var portForwards = PortForwardRules()
   /// The frontends of cluster-wide services.
   private var hostFrontends: [ServiceFrontend] = []
   private var imports: [FirewallRules.Import] = []
@@ -72,6 +62,7 @@ package final class FirewallController: Component {
   private var lastEmitted: FirewallRules? = FirewallRules()
   /// The number of syncs in progress.
   private var openCount: Int = 0
+  private var startedCount: Int = 0
   private var secondsToResync: Int = FirewallController.checkSeconds
   private var findings = FirewallSyncResult()
 
@@ -82,7 +73,6 @@ package final class FirewallController: Component {
     (keepsSource, ipv6Prefix) = (options.config.firewall.keepsSource, options.ipv6Prefix)
     logger = dependencies.logger
     wanted = saved
-    published = PublishedPorts(saved: saved.published)
     privatePorts = PrivatePorts(dependencies.host, prefix: options.ipv6Prefix)
     configuredHostRules = HostRules(options)
     lastEmitted?.host = configuredHostRules
@@ -101,12 +91,7 @@ package final class FirewallController: Component {
       setGateway(false, of: exposed.filter { !prefixes.contains($0) }, &outbox)
       exposed = prefixes
     case .isolation(let rules): isolated = rules.subnets
-    case .attachedContainer(let port, let attachedContainer):
-      guard published.record(attachedContainer, at: port, &outbox) else { return }
-    // This event follows the restoration of existing attachments.
-    case .configured(let options):
-      published.forgetAbsent(&outbox)
-      configuredHostRules = HostRules(options)
+    case .configured(let options): configuredHostRules = HostRules(options)
     case .hostChanged(let events)
     where privatePorts.isActive && events.contains(where: \.changesAddresses):
       if lastEmitted != nil, openCount < 2 { return reconcile(&outbox) }
@@ -120,7 +105,6 @@ package final class FirewallController: Component {
       }
       return
     case .second:
-      requestTargets(&outbox)
       secondsToResync -= 1
       if secondsToResync <= 0, openCount == 0, hasRules { reconcile(&outbox) }
       return
@@ -149,29 +133,28 @@ package final class FirewallController: Component {
     case .imports(let all):
       imports = all
       guard openCount == 0 else { return }
-    case .namesKnown(let known): targets = known
+    case .portForwards(let all):
+      portForwards = all
+      privatePorts.readInterfaces(for: frontends)
     case .meshPorts(let ports): meshPorts = ports
     }
     if let lastEmitted, lastEmitted != rules { reconcile(&outbox) }
   }
 
+  /// Starts a sync unless the desired rules have been submitted.
+  package func flush(_ outbox: inout EventOutbox) {
+    if lastEmitted != rules { reconcile(&outbox) }
+  }
+
   /// Starts a sync of nftables with the desired rules.
-  package func reconcile(_ outbox: inout EventOutbox) {
+  private func reconcile(_ outbox: inout EventOutbox) {
     privatePorts.readInterfaces(for: frontends)
     let rules = rules
     lastEmitted = rules
     openCount += 1
+    startedCount += 1
     secondsToResync = Self.checkSeconds
     outbox.perform(.enforce(rules))
-  }
-
-  private func requestTargets(_ outbox: inout EventOutbox) {
-    let names = Set(wanted.services.values.map(\.target.host)).filter { IPv4Address($0) == nil }
-    if !names.isEmpty { outbox.send(.names(.namesWanted(names))) }
-    // Host records are needed to know whether targets can reply without source NAT.
-    if keepsSource, wanted.services.values.contains(where: { $0.direction == .export }) {
-      outbox.send(.replicator(.membersWanted))
-    }
   }
 
   private func record(_ found: FirewallSyncResult) {
@@ -196,8 +179,8 @@ package final class FirewallController: Component {
 
   /// The private exports and the frontends of cluster-wide services.
   private var frontends: [ServiceFrontend] {
-    guard wanted.services.values.contains(where: { $0.scope != nil }) else { return hostFrontends }
-    return services.compactMap(ServiceFrontend.init(privateExport:)) + hostFrontends
+    portForwards.privateExports.isEmpty
+      ? hostFrontends : portForwards.privateExports + hostFrontends
   }
 
   private var rules: FirewallRules {
@@ -218,14 +201,9 @@ package final class FirewallController: Component {
       let exposure = frontend.key.address.flatMap(rules.exposure(to:))
       return exposure?.isGateway == true && exposure?.masquerades == true ? [] : .routed
     }
-    rules.publications = published.publications(from: exposed)
+    rules.publications = portForwards.publications
     (rules.localPods, rules.servers) = (pods.wanted, servers)
-    rules.redirections = services.filter { $0.service.scope == nil }.map { report in
-      FirewallRules.PortForward(
-        port: report.service.port, isUDP: report.service.transport == .udp,
-        isForOverlay: report.service.direction == .import, targets: report.addresses,
-        targetPort: report.service.target.port)
-    }
+    rules.redirections = portForwards.redirections
     return rules
   }
 
@@ -257,59 +235,6 @@ package final class FirewallController: Component {
     wanted.gateways = addresses
     outbox.save([StoreChange(.gateways, SavedFirewall.gatewaysName, addresses.sorted())])
   }
-
-  /// Throws if a service conflicts with another or exceeds the limit. An identical one is accepted.
-  package func check(_ service: PortForwardRequest) throws(ControlPlaneError) {
-    guard wanted.services[service.name] != service else { return }
-    guard wanted.services[service.name] == nil else {
-      throw .serviceConflict(
-        "the service \(service.name) already exists; change its target with `weft service bind`, "
-          + "or remove it with `weft service rm`")
-    }
-    let rival = wanted.services.values.first {
-      $0.port == service.port && $0.transport == service.transport
-        && $0.scope.overlaps(service.scope)
-    }
-    if let rival {
-      throw .serviceConflict(
-        "the service \(rival.name) has port \(service.port); choose another port")
-    }
-    guard wanted.services.count < PortForwardRequest.countMax else {
-      throw .serviceConflict(
-        "this host has \(PortForwardRequest.countMax) services; remove one first")
-    }
-    try published.check([PortBinding(service)], for: nil)
-  }
-
-  /// Throws if a service, or a container other than that of `netns`, has one of these ports.
-  package func check(_ bindings: [PortBinding], for netns: String) throws(ControlPlaneError) {
-    for rival in wanted.services.values where bindings.contains(where: PortBinding(rival).overlaps)
-    {
-      throw .serviceConflict(
-        "the service \(rival.name) has port \(rival.port); choose another port")
-    }
-    try published.check(bindings, for: netns)
-  }
-
-  /// Publishes a container's ports from the next sync until it is detached.
-  package func publish(
-    _ record: PublishedPorts.Record, at port: PortIndex, _ outbox: inout EventOutbox
-  ) {
-    published.set(record, at: port, &outbox)
-  }
-
-  /// Sets a service, or removes it if nil, effective at the next sync.
-  package func set(_ service: PortForwardRequest?, called name: String, _ outbox: inout EventOutbox)
-  {
-    wanted.services[name] = service
-    let isPrivate: Bool = service?.scope != nil
-    outbox.save([
-      StoreChange(.service, name, isPrivate ? nil : service),
-      StoreChange(.privateExport, name, isPrivate ? service : nil),
-    ])
-    privatePorts.readInterfaces(for: frontends)
-    requestTargets(&outbox)
-  }
 }
 
 extension HostRules {
@@ -336,11 +261,19 @@ extension FirewallController {
   /// Whether Weft may have rules installed.
   package var hasRules: Bool { lastEmitted != FirewallRules() }
 
-  /// Whether the current rules have been submitted for installation.
-  package var isReported: Bool { lastEmitted == rules }
+  /// Whether the rules of the previous daemon are still in place.
+  package var isTakingOver: Bool { lastEmitted == nil }
 
   /// Whether a sync is in progress.
   package var isChecking: Bool { openCount > 0 }
+
+  /// The number of the next sync, which will include all changes so far.
+  package var nextSync: Int { startedCount + 1 }
+
+  /// Whether a sync has finished, or has turned out to be needless.
+  package func hasFinished(sync number: Int) -> Bool {
+    openCount == 0 || startedCount - openCount >= number
+  }
 
   /// The subnets into which other machines may route.
   package var gatewaySubnets: [IPv4Prefix] {
@@ -363,60 +296,14 @@ extension FirewallController {
     }
   }
 
-  /// All exports and imports, sorted by name.
-  package var services: [PortForwardReport] {
-    wanted.services.values.sorted { $0.name < $1.name }.map { service in
-      let host = service.target.host
-      return PortForwardReport(
-        service, addresses: IPv4Address(host).map { [$0] } ?? targets[host] ?? [])
-    }
-  }
-
   package var problems: [Problem] {
-    let unreached = services.compactMap { report -> String? in
-      let service = report.service
-      guard lastEmitted != nil else { return nil }
-      if exposed.isEmpty {
-        return "the service \(service.name) needs this host on the overlay; run `weft expose`"
-      }
-      let far = report.addresses.first { address in !exposed.contains { $0.contains(address) } }
-      guard service.direction == .export, let far else { return nil }
-      return "the service \(service.name) forwards to \(far), and this host has no address in its "
-        + "subnet; run `weft expose net:SUBNET`"
-    }
-    var found: [Problem] = Problem.present([.firewallFailed: failure])
-    found += findings.blockers.coded(.firewallBlocked) + unreached.coded(.hostNotExposed)
-    return found + privatePorts.problems(of: frontends)
-      + (lastEmitted == nil ? [] : published.problems(from: exposed, hasIPv6: ipv6Prefix != nil))
-  }
-}
-
-// MARK: - Requests
-
-extension FirewallController {
-  /// The sorted names of all imported services.
-  package var importNames: [String] {
-    services.map(\.service).filter { $0.direction == .import }.map(\.name)
-  }
-
-  package func service(called name: String) throws(ControlPlaneError) -> PortForwardReport {
-    guard let report = services.first(where: { $0.service.name == name }) else {
-      throw .noService(name)
-    }
-    return report
+    Problem.present([.firewallFailed: failure]) + findings.blockers.coded(.firewallBlocked)
+      + privatePorts.problems(of: frontends)
   }
 
   /// Throws an error about the named service if the rules could not be installed.
   package func checkWorks(for name: String) throws(ControlPlaneError) {
     guard let failure else { return }
     throw .noFirewall("\(failure). The service is kept until `weft service rm \(name)`")
-  }
-
-  /// Throws if a cluster-wide service conflicts with the name or port of an export or import.
-  package func checkRoom(for service: BalancedService) throws(ControlPlaneError) {
-    for other in services where service.collides(with: other.service) {
-      throw .serviceConflict(
-        "the local service \(other.service.name) already uses that name or port")
-    }
   }
 }

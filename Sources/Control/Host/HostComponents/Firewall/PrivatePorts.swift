@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import HostNetwork
 internal import Inet
-internal import ServiceAPI
 
 /// Follows the host's interfaces for the ports that are open at one address or interface only.
 struct PrivatePorts {
@@ -53,19 +53,6 @@ struct PrivatePorts {
       return Problem(
         .privatePortClosed,
         "the private port \(frontend.key.port) is closed until \(condition) on this host")
-    }
-  }
-}
-
-extension ServiceFrontend {
-  /// Returns nil for an import or a public export.
-  init?(privateExport report: PortForwardReport) {
-    let export: PortForwardRequest = report.service
-    guard export.scope != nil else { return nil }
-    self.init(nil, port: export.port, isUDP: export.transport == .udp)
-    (scope, isScopeExpected) = (export.scope, true)
-    for address in report.addresses {
-      targets[SocketAddress(address, port: export.target.port)] = 1
     }
   }
 }

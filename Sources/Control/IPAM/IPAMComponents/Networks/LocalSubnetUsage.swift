@@ -34,10 +34,6 @@ struct LocalSubnetUsage {
 
   func hasService(in subnet: IPv4Prefix) -> Bool { services.values.contains(where: subnet.covers) }
 
-  func hostAddresses(in subnets: Set<IPv4Prefix>) -> [IPv4Prefix] {
-    hostIPs.filter { subnets.contains(Self.subnet(of: $0)) }
-  }
-
   /// The addresses that a new network must avoid. The default subnet may contain named networks, so
   /// only its single addresses count.
   func occupied(defaultSubnet: IPv4Prefix) -> [IPv4Prefix] {

@@ -70,9 +70,11 @@ package final class NetworkController: Component {
   private var table = NetworkTable()
   private var usage = LocalSubnetUsage()
   private var claimAttempts: [String: Attempt] = [:]
+  /// When a waiting request must advance its attempt even if no peer has answered.
+  private var nextPoll: MeshInstant?
   /// The subnets claimed here that nothing uses yet, each with the expiry of the claim.
   private var awaited: [IPv4Prefix: MeshInstant] = [:]
-  /// The subnets that the last host has released since `takeObsoleteHostAddresses`.
+  /// The subnets that the last host has released since `announceEndedNetworks`.
   private var released: Set<IPv4Prefix> = []
   /// As last announced to other components; nil before the first time.
   private var rings: [SubnetRingID]?
@@ -100,6 +102,8 @@ package final class NetworkController: Component {
 
   // MARK: Events
 
+  package var deadline: MeshInstant? { nextPoll }
+
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     usage.handle(event)
     switch event {
@@ -120,6 +124,7 @@ package final class NetworkController: Component {
       if case .peersRestarting = event { restarting.formUnion(peers) }
       confirmations.forget(peers)
       if peers.contains(where: { others[$0] != nil }) { rebuild(&outbox) }
+    case .due where nextPoll ?? now <= now: nextPoll = nil
     case .configured: rebuild(&outbox)
     case .routeCollisions(let routes): collisions = routes
     case .second:
@@ -330,6 +335,7 @@ package final class NetworkController: Component {
       }
     }
     claimAttempts[wanted.name] = attempt
+    nextPoll = min(nextPoll ?? attempt.nextQuery, attempt.nextQuery)
     return pending
   }
 
@@ -616,12 +622,14 @@ package final class NetworkController: Component {
     publish(kept, &outbox)
   }
 
-  /// Returns, once, the host's addresses in networks that no host has any more.
-  package func takeObsoleteHostAddresses() -> [IPv4Prefix] {
-    // A published service would expose the host again.
+  /// Whether `announceEndedNetworks` may have work.
+  package var hasReleasedNetworks: Bool { !released.isEmpty }
+
+  /// Announces, once, the networks that neither a host nor a service uses any more.
+  package func announceEndedNetworks(_ outbox: inout EventOutbox) {
     let due: Set<IPv4Prefix> = released.filter { !usage.hasService(in: $0) }
     released.subtract(due)
-    return due.isEmpty ? [] : usage.hostAddresses(in: due.subtracting(usage.subnets))
+    if !due.isEmpty { outbox.send(.hostAddresses(.networksEnded(due.subtracting(usage.subnets)))) }
   }
 
   // MARK: Reports

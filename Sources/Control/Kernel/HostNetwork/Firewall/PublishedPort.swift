@@ -89,7 +89,7 @@ extension PublishedPort {
   }
 
   private var transport: NFTStatement {
-    .match(.transport, binding.transport == .tcp ? .tcp : binding.transport == .udp ? .udp : .sctp)
+    .match(.transport, binding.transport.value)
   }
 
   var range: NFTValue {

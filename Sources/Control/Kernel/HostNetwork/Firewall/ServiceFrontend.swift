@@ -16,13 +16,7 @@ package struct ServiceFrontend: Equatable, Sendable {
     case clientHash
   }
 
-  package enum Transport: String, Sendable {
-    case tcp
-    case udp
-    case sctp
-
-    var value: NFTValue { self == .tcp ? .tcp : self == .udp ? .udp : .sctp }
-  }
+  package typealias Transport = PortBinding.Transport
 
   /// The destination that clients connect to, unique among frontends.
   package struct Key: Hashable, Sendable {
@@ -128,6 +122,10 @@ extension [ServiceFrontend] {
 }
 
 // MARK: - nftables rules
+
+extension PortBinding.Transport {
+  var value: NFTValue { self == .tcp ? .tcp : self == .udp ? .udp : .sctp }
+}
 
 extension ServiceFrontend.Key {
   /// The name of the frontend's chain.

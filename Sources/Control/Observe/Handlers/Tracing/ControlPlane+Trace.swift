@@ -37,8 +37,9 @@ extension ControlPlane {
     dependencies.logger.info(
       "trace", metadata: ["frames": "\(order.count)", "seconds": "\(order.seconds)"])
     let end = began + .seconds(order.seconds)
-    while !recording.isComplete, clock.now < end {
-      guard (try? await clock.sleep(for: .milliseconds(20))) != nil else { break }
+    while !recording.isComplete, clock.now < end, !Task.isCancelled {
+      // Workers fill their rings without a system call, so no event announces a record.
+      await wait(.milliseconds(20))
       // The engine may have been stopped during the sleep and would not accept commands.
       guard !isStopping else { throw .stopping }
       takeTrace(into: &recording)

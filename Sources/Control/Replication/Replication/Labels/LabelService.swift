@@ -19,9 +19,9 @@ package struct LabelService: Codable, Equatable {
   /// The values of `weft.service` and `weft.publish`; see `labels(announcing:)`.
   package var labels: [String: String] = [:]
   /// When `labels` first appeared, in Unix seconds. The newest labels of a replica win.
-  var changedAt: Int = 0
+  package internal(set) var changedAt: Int = 0
   /// The Docker Compose project, if any.
-  var project: String?
+  package internal(set) var project: String?
   /// The entries of `weft.publish` of all replicas. Nil while the service has no replica.
   var replicaEntries: [String]?
 

@@ -45,8 +45,6 @@ struct LabelServiceRegistry {
   private var vacantSince: [String: Int] = [:]
   /// The merged announcements of all hosts.
   private var all: [String: LabelService] = [:]
-  private var balancedServices: [BalancedService] = []
-  private var portConflictMessages: [String] = []
   /// The seconds since startup, as counted by `tick`.
   private var time: Int = 0
 
@@ -82,10 +80,15 @@ struct LabelServiceRegistry {
     }
   }
 
-  /// Returns this host's record. `created` are the services of `weft service create`.
+  /// See `HostLabelRecord.exposedSubnets`.
+  var exposedSubnets: [IPv4Prefix] {
+    get { record.exposedSubnets }
+    set { record.exposedSubnets = newValue }
+  }
+
+  /// Returns this host's record.
   mutating func update(
-    labelled: [ContainerRecord], hosts: [ClusterView.HostEntry], hostPrefixes: [IPv4Prefix],
-    importSubnets: Set<IPv4Prefix> = [], created: some Sequence<BalancedService>, wallClock: Int,
+    labelled: [ContainerRecord], hosts: [ClusterView.HostEntry], wallClock: Int,
     _ outbox: inout EventOutbox
   ) -> HostLabelRecord {
     let (earlier, announced): ([String: DeclaredService], [LabelService]) =
@@ -121,21 +124,16 @@ struct LabelServiceRegistry {
     allocations = allocations.filter { declaredServices[$0.key] != nil && own[$0.key] == nil }
     all = own.merging(announced.map { ($0.id, $0) }) { $0.merged(with: $1) }
     collectReplicaEntries(of: hosts)
-    planServices(beside: created)
-    if let local = hosts.first(where: \.isLocal) {
-      trackExposure(
-        of: local.hostRecord, at: hostPrefixes, importSubnets: importSubnets, beside: created,
-        &outbox)
-    }
     record.services = own.sorted { $0.key < $1.key }.map(\.value)
     record.isActive = !labelled.isEmpty || !own.isEmpty
     return record
   }
 
   func addServices(to view: inout ClusterView) {
-    for service in balancedServices {
-      view.services[service.name] = service
-      view.labelServices[service.name] = all[service.name]
+    for (id, announced) in all {
+      guard let service = definition(of: announced) else { continue }
+      view.services[id] = service
+      view.labelServices[id] = announced
     }
   }
 
@@ -201,35 +199,21 @@ struct LabelServiceRegistry {
     }
   }
 
-  /// A host port goes to a created service, or else to the service that asked first.
-  private mutating func planServices(beside created: some Sequence<BalancedService>) {
-    var taken: [(port: PortMapping, owner: String)] = created.flatMap { service in
-      service.publish.map { ($0, service.name) }
+  /// Returns the service with the ports that it wants on this host, or nil if it is invalid.
+  private func definition(of announced: LabelService) -> BalancedService? {
+    guard NetworkLabels.isName(announced.name), let labels = try? NetworkLabels(announced.labels)
+    else { return nil }
+    var service = BalancedService(name: announced.id)
+    service.address = .address(announced.address)
+    service.ports = labels.ports.compactMap { PortMapping(rawValue: $0.mapping) }
+    for entry in announced.published where publishes(entry, of: service.name) {
+      // If replicas map a port differently, the entry of the newest comes first.
+      guard let port = PortMapping(rawValue: entry.mapping),
+        !service.publish.contains(where: port.collides)
+      else { continue }
+      service.publish.append(port)
     }
-    (balancedServices, portConflictMessages) = ([], [])
-    for (id, one) in all.sorted(by: { ($0.value.changedAt, $0.key) < ($1.value.changedAt, $1.key) })
-    {
-      guard NetworkLabels.isName(one.name), let labels = try? NetworkLabels(one.labels) else {
-        continue
-      }
-      var service = BalancedService(name: id)
-      service.address = .address(one.address)
-      service.ports = labels.ports.compactMap { PortMapping(rawValue: $0.mapping) }
-      for entry in one.published where publishes(entry, of: id) {
-        guard let port = PortMapping(rawValue: entry.mapping) else { continue }
-        guard let rival = taken.first(where: { $0.port.collides(with: port) })?.owner else {
-          taken.append((port, id))
-          service.publish.append(port)
-          continue
-        }
-        // Replicas in several networks have a service in each, and one of them publishes.
-        if all[rival]?.name == one.name, all[rival]?.project == one.project { continue }
-        portConflictMessages.append(
-          "the service \(id) is not published on port \(port.port), which \(rival) has; choose "
-            + "another port in weft.publish")
-      }
-      balancedServices.append(service)
-    }
+    return service
   }
 
   private func publishes(_ entry: NetworkLabels.Port, of id: String) -> Bool {
@@ -237,30 +221,10 @@ struct LabelServiceRegistry {
       && (record.publishesForPeers || own[id]?.published.contains(entry) == true)
   }
 
-  /// A host that publishes or imports is exposed on demand. This gives the address back.
-  private mutating func trackExposure(
-    of host: HostRecord, at prefixes: [IPv4Prefix], importSubnets: Set<IPv4Prefix>,
-    beside created: some Sequence<BalancedService>, _ outbox: inout EventOutbox
-  ) {
-    var needed: Set<IPv4Prefix> = importSubnets.union(
-      balancedServices.filter { !$0.publish.isEmpty }.compactMap { $0.prefix?.subnet })
-    record.exposedSubnets += needed.subtracting(record.exposedSubnets).filter {
-      !prefixes.reaches($0)
-    }
-    guard !needed.isSuperset(of: record.exposedSubnets) else { return }
-    // Containers may have taken the address as their gateway.
-    needed.formUnion(host.members.flatMap(\.subnets))
-    needed.formUnion(created.compactMap { $0.prefix?.subnet })
-    for subnet in record.exposedSubnets where !needed.contains(subnet) {
-      outbox.perform(.hide(subnet))
-    }
-    record.exposedSubnets.removeAll { !needed.contains($0) }
-  }
-
   // MARK: Reports
 
   func problems(in view: ClusterView) -> [Problem] {
-    var problems: [Problem] = portConflictMessages.coded(.serviceConflict)
+    var problems: [Problem] = []
     for (id, allocation) in allocations {
       switch allocation {
       case .failed(let error, _), .pending(let error?):

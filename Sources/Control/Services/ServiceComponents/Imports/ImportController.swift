@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Claims
 package import Components
 package import HostNetwork
 package import Inet
@@ -12,8 +13,8 @@ package import ServiceAPI
 ///
 /// Every host resolves their names and reserves their addresses. An importing host also translates
 /// an address in nftables, and answers ARP for it while it is the active one.
-package final class ImportController: Component {
-  /// How long a fault lasts before the status reports it, and between requests for a host address.
+package final class ImportController: Component, ClaimSource {
+  /// How long a fault lasts before the status reports it.
   private static let graceSeconds: Int = 5
 
   private enum Fault: Hashable {
@@ -27,6 +28,7 @@ package final class ImportController: Component {
   private let nickname: String
   private let hasFirewall: Bool
   private var view = ClusterView()
+  private var haveClaimsChanged: Bool = false
   private var keeper = ImportAddressKeeper()
   /// The MAC address of weft0; nil until known.
   private var mac: MACAddress?
@@ -34,8 +36,6 @@ package final class ImportController: Component {
   private var socketProblem: String?
   /// One for each address that this host is able to serve.
   private var elections: [IPv4Address: AddressElection] = [:]
-  /// The seconds until a host address may be requested again in each subnet.
-  private var exposing: [IPv4Prefix: Int] = [:]
   private var faultSeconds: [Fault: Int] = [:]
   /// The rules last sent to the firewall.
   private var rules: [FirewallRules.Import] = []
@@ -61,6 +61,10 @@ package final class ImportController: Component {
     let old: ClusterImports = view.imports
     guard !new.imports.records.isEmpty || !old.records.isEmpty else { return }
     view = new.imports.records.isEmpty ? ClusterView() : new
+    if (new.imports.records, new.imports.names) != (old.records, old.names) {
+      haveClaimsChanged = true
+      outbox.send(.claimsChanged)
+    }
     var moved: [String: IPv4Prefix?] = [:]
     for id in Set(old.names.keys).union(new.imports.names.keys) {
       let address: IPv4Prefix? = new.imports.names[id]?.address.prefix
@@ -99,11 +103,9 @@ package final class ImportController: Component {
   package func setSocketProblem(_ problem: String?) { socketProblem = problem }
 
   private func tick(_ outbox: inout EventOutbox) {
-    exposing = exposing.compactMapValues { $0 > 1 ? $0 - 1 : nil }
     faultSeconds = Dictionary(
       uniqueKeysWithValues: faults.map { ($0, faultSeconds[$0, default: 0] + 1) })
     if keeper.tick() { updateRecords(&outbox) }
-    expose(&outbox)
     guard let mac, !elections.isEmpty else { return }
     exchange(Array(elections.keys).flatMap { elections[$0]?.tick(from: mac) ?? [] }, &outbox)
     announceStates(&outbox)
@@ -113,13 +115,31 @@ package final class ImportController: Component {
     outbox.perform(.exchangeARP(messages, listeningFor: Set(elections.keys)))
   }
 
+  // MARK: Claims
+
+  package func updateClaims(in catalog: inout ClaimCatalog) {
+    guard haveClaimsChanged else { return }
+    haveClaimsChanged = false
+    catalog.set(view.imports.records.map(\.claim), ofAll: .importRecord)
+    catalog.set(view.imports.names.values.flatMap(\.claims), ofAll: .importedName)
+  }
+
+  /// A plan denies only ports, and imports claim none.
+  package func apply(_ plan: ClaimPlan, _ outbox: inout EventOutbox) {}
+
+  /// The host routes replies to the clients, and so needs an address in their subnet.
+  package var hostAddressClaims: [HostAddressClaim] {
+    view.imports.subnets(servedBy: localPeer).map {
+      .take(in: $0, isRestricted: true, isPrivate: true)
+    }
+  }
+
   // MARK: This host's imports
 
   private var ownRecords: [ImportRecord] { view.imports.records.filter { $0.host == localPeer } }
 
   private func reconcile(_ outbox: inout EventOutbox) {
     updateRecords(&outbox)
-    expose(&outbox)
     let before = (rules: rules, elections: elections)
     (rules, elections) = ([], [:])
     for (_, name) in view.imports.names.sorted(by: { $0.key < $1.key }) {
@@ -148,15 +168,6 @@ package final class ImportController: Component {
       if new != old { bodies[new.recordName] = ReplicatedRecord.body(new) }
     }
     if !bodies.isEmpty { outbox.send(.replicator(.importsChanged(bodies))) }
-  }
-
-  /// The host routes replies to the clients, and so needs an address in their subnet.
-  private func expose(_ outbox: inout EventOutbox) {
-    for subnet in requiredSubnets
-    where !view.hostPrefixes.reaches(subnet) && exposing[subnet] == nil {
-      exposing[subnet] = Self.graceSeconds
-      outbox.perform(.expose(subnet))
-    }
   }
 
   private func rule(_ request: ImportRequest, at prefix: IPv4Prefix) -> FirewallRules.Import? {
@@ -202,7 +213,8 @@ extension ImportController {
       return known
     }
     guard ownRecords.count < ImportRequest.countMax else {
-      throw .serviceConflict(
+      throw .refused(
+        .limitReached,
         "this host has \(ImportRequest.countMax) imports for networks; remove one first")
     }
     // A later import is a standby, whatever this host's clock says.
@@ -223,19 +235,9 @@ extension ImportController {
     }
     guard found.count == 1 else {
       let hosts: String = all.map { "\($0.nickname) (\($0.host))" }.joined(separator: ", ")
-      throw .serviceConflict("\(name) is imported by \(hosts); name one with --host")
+      throw .refused(.conflict, "\(name) is imported by \(hosts); name one with --host")
     }
     return found[0]
-  }
-
-  /// Throws if a new service would take the name of an import. With `isLocal`, as for a port
-  /// forward, only this host's imports count.
-  package func checkRoom(forName name: String, isLocal: Bool = false) throws(ControlPlaneError) {
-    guard let other = records(called: name).first(where: { !isLocal || $0.host == localPeer })
-    else { return }
-    throw .serviceConflict(
-      "\(other.nickname) imports \(name) for \(other.request.networks.joined(separator: ", ")); "
-        + "choose another name, or remove that import with `weft service rm`")
   }
 
   private func records(called name: String) -> [ImportRecord] {
@@ -246,9 +248,6 @@ extension ImportController {
 // MARK: - Reports
 
 extension ImportController {
-  /// The subnets in which imports need an address of this host.
-  package var requiredSubnets: Set<IPv4Prefix> { view.imports.subnets(servedBy: localPeer) }
-
   /// Whether an import of this host is not ready yet in a network that exists.
   package func isPending(_ request: ImportRequest) -> Bool {
     request.networks.flatMap(view.imports.subnets(of:)).contains {

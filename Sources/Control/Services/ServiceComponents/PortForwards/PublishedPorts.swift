@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Claims
 package import APICore
 internal import Components
 internal import Forwarding
 internal import HostNetwork
 internal import Inet
 internal import Routing
-internal import ServiceAPI
 internal import Store
 
 /// The host ports forwarded to local containers. They are removed with the attachment.
@@ -80,16 +80,13 @@ package struct PublishedPorts {
     outbox.save([StoreChange(.publishedPorts, key, record)])
   }
 
-  /// Throws if a container outside `netns` publishes one of these ports, or the limit is exceeded.
-  func check(_ bindings: [PortBinding], for netns: String?) throws(ControlPlaneError) {
-    for record in records.values where record.netns != netns {
-      for taken in record.allBindings where bindings.contains(where: taken.overlaps) {
-        throw .serviceConflict("\(record.netns) has published \(taken); give another port")
-      }
-    }
-    let count: Int = records.values.reduce(bindings.count) { $0 + $1.allBindings.count }
-    guard netns == nil || count <= Self.countMax else {
-      throw .serviceConflict("this host supports at most \(Self.countMax) published port ranges")
+  var claims: [Claim] { records.values.flatMap(\.claims) }
+
+  func checkLimit(adding new: Record) throws(ControlPlaneError) {
+    let count: Int = records.values.reduce(new.allBindings.count) { $0 + $1.allBindings.count }
+    guard count <= Self.countMax else {
+      throw .refused(
+        .limitReached, "this host supports at most \(Self.countMax) published port ranges")
     }
   }
 
@@ -126,14 +123,5 @@ package struct PublishedPorts {
           "ports are published for \($0.address), and this host has no address in its subnet; run"
             + " `weft expose net:SUBNET`")
       }
-  }
-}
-
-extension PortBinding {
-  /// The binding occupied by an export or import.
-  init(_ service: PortForwardRequest) {
-    self.init(
-      hostPort: service.port, port: service.target.port,
-      transport: service.transport == .udp ? .udp : .tcp)
   }
 }
