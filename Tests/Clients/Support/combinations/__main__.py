@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs one cluster of Tests/Clients/combinations.
 
-Arguments: the seed, the directory of Weft's programs, the cgroup for Docker's containers, and the
-first process of the external machine and of each host.
+Arguments: the seed, the directory of Weft's programs, the cgroup for containers, and the first
+process of the external machine and of each host.
 """
 
 import os
@@ -11,6 +11,19 @@ import sys
 from host import Failure, Host
 from scenario import Scenario
 from traffic import Traffic
+
+
+def listed(counts):
+    return ", ".join(f"{count:,} {name}" for name, count in sorted(counts.items()))
+
+
+def show_coverage(scenario):
+    print("drawn:", listed(scenario.drawn))
+    titles = ["must succeed", "must fail", "may do either", "verdicts"]
+    print("probed:".ljust(32) + "".join(one.rjust(14) for one in titles))
+    for kind, counts in sorted(scenario.judge.probed.items()):
+        columns = [f"{counts[one]:>14,}" for one in ("open", "closed", "either", "verdicts")]
+        print(f"  {kind:<30}{''.join(columns)}")
 
 
 def main(seed, programs, cgroup, *pids):
@@ -30,8 +43,9 @@ def main(seed, programs, cgroup, *pids):
             state = host.attempt("weft service ls; weft ps; weft status | grep Problem")
             print(f"--- the state of host {host.name}\n{state.stdout}", end="")
         sys.exit(1)
-    counts = sorted(scenario.judge.counts.items())
-    print(f"== seed {seed} passed:", ", ".join(f"{count:,} {name}" for name, count in counts))
+    finally:
+        show_coverage(scenario)
+    print(f"== seed {seed} passed:", listed(scenario.judge.counts))
 
 
 main(*sys.argv[1:])

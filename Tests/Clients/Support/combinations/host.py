@@ -4,16 +4,20 @@
 import itertools
 import json
 import os
+import re
 import subprocess
 import time
 from ipaddress import ip_interface, ip_network
 
-from model import ADDRESS_RANGE, DOMAIN_NAMES, PORTS, REPLICA_PORT, SERVICE_PORT, dual_stack
+from model import (
+    ADDRESS_RANGE, DOMAIN_NAMES, LAN_INTERFACE, PORTS, REPLICA_PORT, SERVICE_PORT, dual_stack)
 
 PATIENCE = int(os.environ.get("WEFT_CHAOS_PATIENCE", 120))
 SUPPORT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 NAMESPACE_WAYS = ["namespace", "namespace with bridge", "cni"]
 DOCKER_WAYS = ["docker proxy", "docker network", "docker attach"]
+# The program that runs the containers of each way, if there is one.
+RUNTIMES = dict.fromkeys(DOCKER_WAYS, "docker") | {"podman": "podman"}
 
 
 class Failure(Exception):
@@ -62,8 +66,10 @@ class Host:
     def __init__(self, name, pid, programs, cgroup):
         self.name, self.pid, self.programs, self.cgroup = name, pid, programs, cgroup
         self.root = f"/proc/{pid}/root"
-        self.has_docker = False
+        self.has_docker = self.has_podman_image = self.has_ipv6 = False
         self.docker_networks = set()
+        # By subnet.
+        self.podman_networks = {}
         # The subnet of the network `shop`.
         self.named_subnet = None
         self.docker_ports = itertools.count(9000)
@@ -91,11 +97,28 @@ class Host:
         return {str(ip_interface((one["local"], one["prefixlen"])).network): one["local"]
                 for link in links for one in link["addr_info"]}
 
+    def connect_device(self, own, device):
+        """Gives the host a LAN with one machine, and returns the path of its namespace."""
+        name = device.name
+        self.run(f"""ip netns add {name}
+            ip link add {LAN_INTERFACE} up type veth peer name eth0 netns {name}
+            ip -n {name} link set eth0 up
+            ip netns exec {name} ethtool -K eth0 tx off tso off gso off""")
+        for family, suffix in (4, "/24"), (6, "/64 nodad"):
+            self.run(f"""ip address add {own[family]}{suffix} dev {LAN_INTERFACE}
+                ip -n {name} address add {device.addresses[family]}{suffix} dev eth0
+                ip -n {name} route add default via {own[family]}""")
+        return f"{self.root}/run/netns/{name}"
+
     # --- The daemon ------------------------------------------------------------------------------
 
     def launch(self, command="weft launch", given=""):
+        self.install_netavark_plugin()
         self.run(command, given)
         self.daemon = self.run("pgrep --newest --exact weftd")
+
+    def install_netavark_plugin(self):
+        self.run(f"ln -sf {self.programs}/weft /run/netavark/weft")
 
     def connection_count(self):
         return self.run("weft status connections").count("established")
@@ -110,6 +133,7 @@ class Host:
 
     def upgrade(self, programs, meanwhile):
         old, self.programs = self.daemon, programs
+        self.install_netavark_plugin()
         self.daemon = self.run(f"""setsid weftd --config /etc/weft/weft.toml --replace {old} \
             >>/var/lib/weft/weftd.log 2>&1 & echo $!""")
         meanwhile()
@@ -124,6 +148,9 @@ class Host:
         wanted = f"{address}/{ip_network(subnet).prefixlen}" if address else f"net:{subnet}"
         if container.way in DOCKER_WAYS:
             self.run_in_docker(container, wanted)
+            return self.inspect(container)
+        if container.way == "podman":
+            self.run_in_podman(container)
             return self.inspect(container)
         self.run(f"ip netns add {name}; ip -n {name} link set lo up")
         if container.way == "cni":
@@ -144,8 +171,8 @@ class Host:
 
     def inspect(self, container):
         namespace = f"/run/netns/{container.name}"
-        if container.way in DOCKER_WAYS:
-            pid = self.run(f"docker inspect -f '{{{{.State.Pid}}}}' {container.name}")
+        if runtime := RUNTIMES.get(container.way):
+            pid = self.run(f"{runtime} inspect -f '{{{{.State.Pid}}}}' {container.name}")
             namespace = f"/proc/{pid}/ns/net"
         container.namespace = namespace
         container.addresses = dual_stack(wait_for(
@@ -172,19 +199,16 @@ class Host:
             f" /busybox nslookup -type=a {name}. || true" for name in DOMAIN_NAMES))
 
     def create_named_network(self):
-        """Does what podman and its driver do, and returns the subnet that the cluster has chosen.
-
-        Without podman's file, weftd would take the network for removed, and release it.
-        """
-        self.run("mkdir -p /etc/containers/networks; echo {} >/etc/containers/networks/shop.json")
-        self.named_subnet = json.loads(self.run(
-            "curl -fsS --unix-socket /run/weft/weft.sock weft/networks -d @-",
-            json.dumps({"name": "shop", "podman": "shop"})))
+        """Returns the subnet that the cluster has chosen."""
+        self.named_subnet = self.create_podman_network("shop", "-o name=shop")
         return self.named_subnet
 
     def remove(self, container):
         if container.way in DOCKER_WAYS:
             self.run(f"docker rm -f {container.name}")
+            return
+        if container.way == "podman":
+            self.run(f"podman rm -f -t 0 {container.name}")
             return
         if container.way == "cni":
             self.call_cni("DEL", container)
@@ -246,6 +270,25 @@ class Host:
             self.run(f"docker run --network {network} {arguments}")
             container.bridge = "docker_gwbridge"
 
+    def create_podman_network(self, name, options):
+        self.run(f"podman network create -d weft {options} --ipv6={self.has_ipv6} {name}")
+        subnet = json.loads(self.run(f"podman network inspect {name}"))[0]["subnets"][0]["subnet"]
+        self.podman_networks[subnet] = name
+        return subnet
+
+    def run_in_podman(self, container):
+        subnet, port = container.subnet, container.podman_port
+        if not self.has_podman_image:
+            self.run("tar -c -C /bin busybox | podman import -q - box")
+            self.has_podman_image = True
+        if subnet not in self.podman_networks:
+            self.create_podman_network(f"net-{ip_network(subnet)[0]}", f"--subnet {subnet}")
+        ports = f"-p {port}:{REPLICA_PORT} -p {port}:{REPLICA_PORT}/udp" if port else ""
+        self.run(f"podman run -d --pull never --cgroup-parent {self.cgroup} --name {container.name}"
+                 f" --network {self.podman_networks[subnet]}:label.app={container.app}"
+                 f"{label_options(container)} {ports} box /busybox sleep 7200")
+        container.routed_families = (4, 6)
+
     # --- Policies and services -------------------------------------------------------------------
 
     def apply_policy(self, name, policy):
@@ -266,9 +309,26 @@ class Host:
                    f" --check {'tcp --interval 1' if service.is_checked else 'none'}")
         for suffix in ("", "/udp"):
             options += f" --port {SERVICE_PORT}:{REPLICA_PORT}{suffix}"
-            if service.published_port:
-                options += f" --publish {service.published_port}:{SERVICE_PORT}{suffix}"
+            for port in filter(None, [service.published_port, service.private_port]):
+                options += f" --publish '{port}:{SERVICE_PORT}{suffix}'"
         self.run(f"weft service create {service.name} {options}")
         service.addresses = dual_stack(wait_for(
             f"{service.name} resolves",
             lambda: self.attempt(f"weft dns-lookup {service.name}").stdout.strip()))
+
+    def create_export(self, export, address):
+        self.run(f"weft service export {export.name} --port '{export.private_port}'"
+                 f"{' --udp' if export.protocol == 'udp' else ''} {address}:{REPLICA_PORT}")
+
+    def create_import(self, one, address, network):
+        command = f"weft service import {one.name} {address}"
+        if one.port:
+            number, protocol = one.port
+            command += f":{REPLICA_PORT} --port {number}{' --udp' if protocol == 'udp' else ''}"
+        if not network:
+            self.run(command)
+            return
+        self.run(f"{command} --network {network}")
+        row = re.compile(rf"^{one.name} +\S+ +([0-9.]+).* active", re.MULTILINE)
+        one.addresses = {4: wait_for(f"{one.name} is active",
+                                     lambda: row.search(self.run("weft service ls")))[1]}

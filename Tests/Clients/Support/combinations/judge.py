@@ -15,7 +15,7 @@ from host import PATIENCE, SUPPORT, Failure, wait_for
 from model import ADDRESS_RANGE, Endpoint, dual_stack
 from traffic import SILENCE, Attempt
 
-BALANCED_PATHS = ("service", "published", "published to Docker")
+BALANCED_PATHS = ("service", "published", "published to Docker", "private port")
 ATTEMPTS_PER_SERVICE = 4
 # For each path: connections kept open across the next change, and questions for each command.
 KEPT_COUNT, QUESTION_COUNT = 6, 2
@@ -33,6 +33,10 @@ def difference(title, attempts, expected):
     return Failure("\n".join([f"{title} ({len(lines)}):", *lines[:12]]))
 
 
+class StaleAddresses(Exception):
+    """A host has taken or given back an address since the expectations were computed."""
+
+
 class Judge:
     def __init__(self, model, hosts, traffic, seed):
         self.model, self.hosts, self.traffic = model, hosts, traffic
@@ -42,33 +46,60 @@ class Judge:
         # Pairs of a command and a path. A wrong verdict changes no state, so the scenario goes on.
         self.wrong_verdicts = set()
         self.counts = collections.Counter()
+        # By kind of probe, and then by what was expected.
+        self.probed = collections.defaultdict(collections.Counter)
 
     def check(self, after_restart=False):
-        expected = self.expectations()
+        for rounds_left in reversed(range(10)):
+            try:
+                return self.compare(self.expectations(), after_restart)
+            except StaleAddresses as host:
+                if not rounds_left:
+                    raise Failure(f"the addresses of host {host} keep changing")
+
+    def compare(self, expected, after_restart):
         if not after_restart:
             # Alone at first, because other traffic would fill the hosts' neighbour caches.
             published = {probe: expected[probe] for probe in expected if probe.path == "published"}
             self.check_new_connections(published, after_restart)
         self.check_new_connections(expected, after_restart)
+        self.confirm_gateways()
         self.check_kept_connections(expected)
         self.check_commands(expected)
         self.keep_connections(expected)
+        for probe, one in expected.items():
+            self.count(probe, "open" if one.must_succeed else "either" if one.servers else "closed")
+
+    def count(self, probe, column):
+        self.probed[probe.path][column] += 1
+        ends = [self.model.containers.get(name) for name in (probe.client, probe.target)]
+        if any(end and end.way == "podman" for end in ends):
+            self.probed["any path, from or to podman"][column] += 1
 
     def expectations(self):
         for name in self.model.running_hosts():
-            published = self.model.published_subnets(name)
-            wait_for(f"host {name} exposes itself in {published}",
-                     lambda: published <= self.find_gateways(name))
+            required = self.model.required_subnets(name)
+            wait_for(f"host {name} exposes itself in {required}",
+                     lambda: required <= self.find_gateways(name))
         return self.model.expectations()
 
     def find_gateways(self, name):
         """Records the overlay addresses that a host's kernel shows, and returns their subnets."""
         addresses = self.hosts[name].addresses()
         subnets = {one for one in addresses if ip_network(one).subnet_of(ip_network(ADDRESS_RANGE))}
+        self.model.gateways = {key: one for key, one in self.model.gateways.items()
+                               if one.host != name or one.subnet in subnets}
         for subnet in sorted(subnets):
             self.model.gateways[name, subnet] = Endpoint(
                 name, name, subnet, dual_stack(addresses[subnet]))
         return subnets
+
+    def confirm_gateways(self):
+        before = dict(self.model.gateways)
+        for name in self.model.running_hosts():
+            self.find_gateways(name)
+            if self.model.gateways != before:
+                raise StaleAddresses(name)
 
     def sample(self, probes, count):
         """Draws up to `count` probes of each path."""
@@ -99,10 +130,11 @@ class Judge:
         return ([one for one in required if not one.is_answered]
                 + [one for one in required + others if is_leak(one, expected)])
 
-    def check_denied_connections(self):
+    def check_denied_connections(self, ignored_client=None):
         """The only check that also holds while a daemon is down or being replaced."""
         expected = self.model.expectations()
-        denied = [probe for probe in expected if not expected[probe].servers]
+        denied = [probe for probe in expected
+                  if not expected[probe].servers and probe.client != ignored_client]
         self.reject_leaks(self.connect(denied, expected, 0), expected)
 
     def reject_leaks(self, attempts, expected):
@@ -115,6 +147,7 @@ class Judge:
         denied = {probe for probe in expected if not expected[probe].must_succeed}
         pending, suspects = set(expected), set()
         while wrong := self.connect(sorted(pending | denied), expected, seconds):
+            self.confirm_gateways()
             pending = {one.probe for one in wrong}
             if after_restart:
                 self.reject_leaks(wrong, expected)
@@ -179,6 +212,7 @@ class Judge:
         wrong = [one for one in allowed if not one.is_answered]
         wrong += [one for one in denied if one.server]
         if wrong:
+            self.confirm_gateways()
             raise difference("established connections differ from the model", wrong, expected)
         self.counts["kept across a change"] += len(allowed)
         self.close_connections(lambda one: one not in allowed or self.random.random() < 0.5)
@@ -194,6 +228,8 @@ class Judge:
                 client = probe.client if probe.client in named else client
                 if probe.path in ("overlay", "service") and probe.target in named:
                     target = probe.target
+                if probe.path in ("import of a device", "import of a port"):
+                    target = probe.target
             host = self.hosts[self.random.choice(expectation.hosts)]
             for name, verdict in ("policy test", expectation.policy_test), ("why", expectation.why):
                 if verdict is not None and (name, probe.path) not in self.wrong_verdicts:
@@ -204,6 +240,7 @@ class Judge:
     def exits_with(self, status, host, command, probe, expected):
         deadline = time.monotonic() + PATIENCE
         while (result := host.attempt(command)).returncode != status:
+            self.confirm_gateways()
             if time.monotonic() > deadline:
                 print(f"WRONG: `{command}` on {host.name} exits with {result.returncode} instead"
                       f" of {status} ({probe}):\n{result.stdout}{result.stderr}", end="")
@@ -212,4 +249,5 @@ class Judge:
             self.connect([probe], expected, 3)
             time.sleep(1)
         self.counts["verdicts"] += 1
+        self.count(probe, "verdicts")
         return True

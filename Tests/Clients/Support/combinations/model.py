@@ -11,6 +11,8 @@ SUBNETS = ["10.32.20.0/24", "10.32.200.0/24"]
 IPV6_PREFIX = "fd00:77::/64"
 PORTS = [(80, "tcp"), (81, "tcp"), (80, "udp")]
 SERVICE_PORT, REPLICA_PORT = 8080, 80
+# The interface of each host that leads to its device, which no other host reaches.
+LAN_INTERFACE = "lan"
 # The DNS server of the external machine takes the address from the name. Only the first is its own.
 DOMAIN_NAMES = ["192-0-2-254.example.com", "192-0-2-253.example.com"]
 
@@ -22,7 +24,7 @@ def dual_stack(address):
 
 @dataclass
 class Endpoint:
-    """A container, a host in one subnet, or the external machine. Only containers have an `app`."""
+    """A container, a host in one subnet, or an external machine. Only containers have an `app`."""
 
     name: str
     host: str = None
@@ -40,6 +42,8 @@ class Endpoint:
     routed_families: tuple = ()
     # The host's port that `docker run -p` forwards to the first of `PORTS`.
     docker_port: int = None
+    # The host's port that `podman run -p` forwards to `REPLICA_PORT`, for TCP and UDP.
+    podman_port: int = None
     # The rules of `weft.allow` and `weft.egress`, by direction; each has at most one peer and port.
     label_rules: dict = field(default_factory=dict)
 
@@ -63,6 +67,9 @@ class Selector(NamedTuple):
             return (self.value, endpoint.name, family) == (DOMAIN_NAMES[0], "outside", 4)
         if self.subnet not in (None, endpoint.subnet):
             return False
+        if isinstance(endpoint, Import):
+            # Only a label can name an import.
+            return self.subnet is not None and endpoint.name == self.value
         return endpoint.app is not None and {
             "all": True,
             "app": endpoint.app == self.value,
@@ -91,6 +98,16 @@ class Policy(NamedTuple):
     rules: list
 
 
+class PrivatePort(NamedTuple):
+    number: int
+    # `LAN_INTERFACE`, or one host's address on it.
+    scope: str
+
+    def __str__(self):
+        scope = f"[{self.scope}]" if ":" in self.scope else self.scope
+        return f"{scope}:{self.number}"
+
+
 @dataclass
 class Service:
     name: str
@@ -100,7 +117,35 @@ class Service:
     is_checked: bool
     published_port: int
     mode: str
+    private_port: PrivatePort = None
     addresses: dict = field(default_factory=dict)
+
+
+class Export(NamedTuple):
+    name: str
+    host: str
+    private_port: PrivatePort
+    protocol: str
+    # The name of a container.
+    target: str
+
+
+@dataclass
+class Import:
+    """The device of a host, for a subnet or, without one, at the host's own addresses."""
+
+    name: str
+    host: str
+    subnet: str
+    # The clients' port and protocol, which lead to `REPLICA_PORT`; None for the whole device.
+    port: tuple
+    addresses: dict = field(default_factory=dict)
+
+    @property
+    def kind(self):
+        if not self.subnet:
+            return "import at a host"
+        return "import of a port" if self.port else "import of a device"
 
 
 class Probe(NamedTuple):
@@ -130,6 +175,9 @@ class Expectation(NamedTuple):
     hosts: tuple = ()
 
 
+REFUSED = Expectation(frozenset(), False)
+
+
 class Model:
     def __init__(self, hosts, families, keeps_source, underlay_family):
         self.families, self.underlay_family = families, underlay_family
@@ -138,6 +186,15 @@ class Model:
                          for number, host in enumerate(hosts, 1)}
         self.outside = Endpoint("outside", addresses={4: "192.0.2.254", 6: "2001:db8::254"})
         self.containers, self.policies, self.services = {}, {}, {}
+        self.exports, self.imports = {}, {}
+        # By host: its addresses on `LAN_INTERFACE`, and the machine at the other end.
+        self.lan, self.devices = {}, {}
+        for number, host in enumerate(hosts, 1):
+            self.lan[host] = {4: f"192.168.{number}.1", 6: f"fd08:{number}::1"}
+            self.devices[host] = Endpoint(
+                f"device-{host}", addresses={4: f"192.168.{number}.10", 6: f"fd08:{number}::10"})
+        # Probes that succeeded until their import or port was removed.
+        self.withdrawn = set()
         # The hosts' overlay addresses, by host and subnet.
         self.gateways = {}
         # The pairs of a host and a subnet that `weft expose` has named.
@@ -151,6 +208,9 @@ class Model:
 
     def running_hosts(self):
         return [host for host in self.underlay if host != self.failed_host]
+
+    def running_containers(self):
+        return [one for one in self.containers.values() if one.host != self.failed_host]
 
     def end_admits(self, direction, endpoint, peer, family, port):
         rules = endpoint.label_rules.get(direction)
@@ -180,13 +240,21 @@ class Model:
                 result.update(self.external(end, family, port))
                 result.update(self.routed(end, family, port))
                 result.update(self.removed(end, family, port))
+                result.update(self.podman_port(end, family, port))
             if port == PORTS[0]:
                 for client, server in permutations([self.outside, *ends], 2):
                     result.update(self.docker_port(client, server, family, port))
+                result.update(self.routed_from_devices(family, port))
             if port[0] == REPLICA_PORT:
                 for service in self.services.values():
                     result.update(self.virtual_ip(ends, service, family, port))
                     result.update(self.published(service, family, port))
+                    result.update(self.private_service(service, family, port))
+                for export in self.exports.values():
+                    result.update(self.private_export(export, family, port))
+        for one in self.imports.values():
+            result.update(self.network_import(one) if one.subnet else self.host_import(one))
+        result.update(self.withdrawals())
         return result
 
     def direct(self, client, server, family, port, has_path):
@@ -232,6 +300,19 @@ class Model:
                    Expectation(frozenset([server.name] if works else []), works and is_certain,
                                admits, works, client.addresses[family],
                                (server.host,) if is_certain else ()))
+
+    def podman_port(self, server, family, port):
+        """Policies see the client's address, whatever `keep_source` says."""
+        if not server.podman_port or port[0] != REPLICA_PORT:
+            return
+        probe = Probe("podman -p", "outside", server.name, None, server.podman_port, port[1])
+        direct = self.direct(self.outside, server, family, port, True)
+        for host in self.running_hosts():
+            yield (probe._replace(address=self.underlay[host][family]),
+                   direct._replace(hosts=(host,)) if host == server.host else REFUSED)
+        if family == 4:
+            yield (probe._replace(client=server.host, address="127.0.0.1"),
+                   Expectation(frozenset([server.name]), True) if server.is_listening else REFUSED)
 
     def external(self, client, family, port):
         if client.app:
@@ -311,9 +392,16 @@ class Model:
 
     def published_subnets(self, host):
         """A host needs no address for a service in mode `host` while it has no replica."""
-        return {service.subnet for service in self.services.values() if service.published_port
+        return {service.subnet for service in self.services.values()
+                if (service.published_port or self.open_families(service.private_port, host))
                 and (service.mode == "ingress"
                      or any(one.host == host for one in self.replicas(service)))}
+
+    def required_subnets(self, host):
+        """Returns the subnets in which a host must have an address."""
+        return (self.published_subnets(host)
+                | {one.subnet for one in self.imports.values() if one.host == host and one.subnet}
+                | {subnet for name, subnet in self.exposures if name == host})
 
     def published(self, service, family, port):
         for host in self.running_hosts() if service.published_port else []:
@@ -345,3 +433,125 @@ class Model:
             return client
         addresses = client.bridge_addresses if client.host == host else self.underlay[client.host]
         return Endpoint("bridged", addresses=addresses)
+
+    # --- Private ports ---------------------------------------------------------------------------
+
+    def open_families(self, private_port, host):
+        return [family for family in self.families
+                if private_port and private_port.scope in (LAN_INTERFACE, self.lan[host][family])]
+
+    def private(self, path, owner, host, subnet, family, protocol, reach):
+        """`reach` gives the expectation for a client as policies see it, or is None if closed."""
+        device, lan, public = self.devices[host], self.lan[host], self.underlay[host]
+
+        def probe(client, addresses):
+            return Probe(path, client, owner.name, addresses[family], owner.private_port.number,
+                         protocol)
+
+        if reach and family in self.open_families(owner.private_port, host):
+            # A host may lack the address only while it has no replica to forward to.
+            gateway = self.gateways.get((host, subnet), device)
+            yield probe(device.name, lan), reach(device if self.keeps_source else gateway)._replace(
+                source=device.addresses[family], hosts=(host,))
+            yield probe(host, lan), reach(gateway)._replace(hosts=())
+        else:
+            yield probe(device.name, lan), REFUSED
+        yield probe(device.name, public), REFUSED
+        for addresses in lan, public:
+            yield probe("outside", addresses), REFUSED._replace(
+                why=False, source=self.outside.addresses[family], hosts=(host,))
+        for client in self.containers.values():
+            if client.host == host and family in client.routed_families:
+                yield probe(client.name, lan), REFUSED
+
+    def private_service(self, service, family, port):
+        for host in self.running_hosts() if service.private_port else []:
+            replicas = [one for one in self.replicas(service)
+                        if service.mode == "ingress" or one.host == host]
+            yield from self.private(
+                "private port", service, host, service.subnet, family, port[1],
+                lambda client: self.balanced(client, service, replicas, family, port))
+
+    def private_export(self, export, family, port):
+        server = self.containers[export.target]
+
+        def reach(client):
+            if server.host == self.failed_host:
+                return self.through_failed_host(server)
+            return self.direct(client, server, family, port, True)
+
+        for host in self.running_hosts():
+            is_exported = (host, port[1]) == (export.host, export.protocol)
+            yield from self.private("private export", export, host, server.subnet, family, port[1],
+                                    reach if is_exported else None)
+
+    # --- Imports ---------------------------------------------------------------------------------
+
+    def through_failed_host(self, server):
+        """A kernel that is still on the network may keep forwarding."""
+        return Expectation(frozenset([server.name] if self.failed_host_is_connected else []), False)
+
+    def imported(self, client, one, peer, port):
+        """The client's policies see `peer`, which has the address that it connects to."""
+        admits, device = self.end_admits("egress", client, peer, 4, port), self.devices[one.host]
+        is_imported = one.port in (None, port)
+        works = admits and is_imported
+        if one.host == self.failed_host:
+            return self.through_failed_host(device) if works else REFUSED
+        return Expectation(frozenset([device.name] if works else []), works,
+                           admits if is_imported else None, works, client.addresses[4],
+                           (client.host, one.host))
+
+    def network_import(self, one):
+        ports = PORTS + [(one.port[0], protocol) for protocol in ("tcp", "udp") if one.port]
+        for client, port in product(self.running_containers(), ports):
+            probe = Probe(one.kind, client.name, one.name, one.addresses[4], *port)
+            if client.subnet == one.subnet:
+                yield probe, self.imported(client, one, one, port)
+            elif ip_address(client.addresses[4]) not in ip_network(one.subnet):
+                # Nested subnets are not separate.
+                yield probe, REFUSED._replace(
+                    why=False, source=client.addresses[4], hosts=(client.host,))
+
+    def host_import(self, one):
+        gateways = [gateway for gateway in self.gateways.values() if gateway.host == one.host]
+        for client, gateway in product(self.running_containers(), gateways):
+            probe = Probe(one.kind, client.name, one.name, gateway.addresses[4], *one.port)
+            if client.subnet == gateway.subnet:
+                # Only its own host lists the import.
+                expected = self.imported(client, one, gateway, one.port)
+                yield probe, expected._replace(hosts=expected.hosts[1:])
+            elif not any(ip_address(client.addresses[4]) in ip_network(other.subnet)
+                         for other in gateways):
+                yield probe, REFUSED
+        yield Probe(one.kind, "outside", one.name, self.underlay[one.host][4], *one.port), REFUSED
+
+    def routed_from_devices(self, family, port):
+        """Neither an import nor a private port makes a host a gateway for its LAN."""
+        for host, server in product(self.running_hosts(), self.running_containers()):
+            if (host, server.subnet) in self.gateways and not any(
+                    name == host and ip_address(server.addresses[4]) in ip_network(subnet)
+                    for name, subnet in self.exposures):
+                yield Probe("routed from a device", self.devices[host].name, server.name,
+                            server.addresses[family], *port), REFUSED
+
+    # --- Removals --------------------------------------------------------------------------------
+
+    def withdraw(self, name):
+        """Call this before removing an import, or something with a private or podman's port."""
+        self.withdrawn |= {
+            probe._replace(path=f"removed {probe.path}")
+            for probe, expected in self.expectations().items()
+            if probe.target == name and expected.must_succeed
+            and probe.path.startswith(("import", "private", "podman"))}
+
+    def withdrawals(self):
+        clients = {"outside", *(one.name for one in self.running_containers())}
+        for host in self.running_hosts():
+            clients |= {host, self.devices[host].name}
+        # An import's address may have a new owner. Ports other than `PORTS` are never drawn again.
+        owners = [*self.containers.values(), *self.gateways.values(), *self.imports.values()]
+        reused = set(product([one.addresses.get(4) for one in owners], dict(PORTS)))
+        for probe in sorted(self.withdrawn):
+            if probe.client in clients and (probe.address, probe.port) not in reused:
+                yield probe, REFUSED
