@@ -10,7 +10,7 @@ mixed_parts=(
   clients:{outsiders,restarts,host-network,ipv6-underlay,queries}:release clients:membership:chain
   clients:nat:renewal:release clients:paths:release clients:bridge-parity:upgrade
   clients:{published-ports,discovery}:release
-  clients:{subnets,imports}:released
+  clients:{subnets,imports}:released clients:claims
   clients:release
 )
 # The parts of CI's scripts that CI leaves out, and clients that are slow to set up. These run while
@@ -44,7 +44,7 @@ night_parts=(
   "${benchmarks[@]/#/speed:}"
   clients:{drops,firewalls,resolvers,prometheus,libmemif,runtimes,package,from-weave,bench-page}
   clients:{newer-dockers,podman,growth,chaos,combinations,page,how-to-containers}
-  clients:{tester,vps-and-home,release}
+  clients:{tester,vps-and-home,release,claims}
   clients:kubernetes{,-scale,-services,-dual-stack,-keys}
   vm:{default,nics,pair,vhost,weave} vm:{kernel,firewall}:{bullseye,trixie}
   test:{integration,pktbench,unit,mesh,hosts,names,growth} sanitize fuzz hostile bench
