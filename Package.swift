@@ -91,14 +91,14 @@ let optimisedForSpeed: Set<String> = [
 let notOptimised: Set<String> = [
   "APIClient", "APIServer", "Config", "ContainerRuntimeAPI", "DNSAPI", "DockerClient",
   "DockerPlugin", "Flows", "ForwardingAPI", "HealthChecks", "HostAPI", "IPAMAPI", "Laboratory",
-  "MeshAPI", "Node", "Podman", "Queries", "ServiceAPI", "StatusAPI", "TOML", "Tuning", "pktbench",
+  "MeshAPI", "Node", "Podman", "Queries", "ServiceAPI", "StatusAPI", "Tuning", "pktbench",
   "weft", "weft-cni", "weftd",
 ]
 
-/// The modules that keep their level in the quick build: the data plane, and the protocols that
-/// simulations run for longer than the optimiser takes.
+/// The modules that keep their level in the quick build: the data plane, and the modules that
+/// tests run for longer than the optimiser takes.
 let optimisedInQuickBuild: Set<String> =
-  optimisedForSpeed.subtracting(["NameServer"]).union(["Gob", "IPAM", "Mesh"])
+  optimisedForSpeed.subtracting(["NameServer"]).union(["Gob", "IPAM", "Mesh", "TOML"])
 
 /// Keeps a target at `level` in the quick build, for which `.ci/swift` passes `-Onone` to all
 /// targets. Only the frontend's own options override that.

@@ -5,6 +5,7 @@ package func nearestWord(to text: String, among words: [String]) -> String? {
   guard text.utf8.count <= 64 else { return nil }
   let written = Array(text.lowercased().utf8)
   let distanceMax = max(1, min(3, written.count / 3))
+  let words: [String] = words.filter { abs($0.utf8.count - written.count) <= distanceMax }
   let distances = words.map { editDistance(written, Array($0.lowercased().utf8)) }
   guard let least = distances.min(), least <= distanceMax,
     let index = distances.firstIndex(of: least)
