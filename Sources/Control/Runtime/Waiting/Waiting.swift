@@ -55,7 +55,8 @@ package final class WaitQueue {
       }
     }
     return await withTaskCancellationHandler {
-      await withCheckedContinuation { signal.attach($0) }
+      // Capturing `isolation` keeps this closure on the actor, without two changes of thread.
+      await withCheckedContinuation(isolation: isolation) { signal.attach($0) }
     } onCancel: {
       signal.fire(.cancelled)
     }
