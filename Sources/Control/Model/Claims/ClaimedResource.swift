@@ -15,7 +15,8 @@ package enum ClaimedResource: Hashable, Sendable, CustomStringConvertible {
   case virtualPort(SocketAddress, PortBinding.Transport, isIPv6: Bool)
   case hostPorts(HostPorts)
 
-  /// With `orMight`, an overlap that depends on the host's interfaces counts too.
+  /// With `orMight`, a container's port at an address also overlaps a private port at any
+  /// interface, because that interface may have the address.
   func overlaps(_ other: ClaimedResource, orMight: Bool = false) -> Bool {
     switch (self, other) {
     case (.name(let name, let host), .name(let otherName, let otherHost)):

@@ -5,7 +5,7 @@
 // A `Claim` says which `ClaimedResource` an owner wants. `ClaimPlan.resolve` decides among claims,
 // and `ClaimCatalog` keeps that plan current while owners come and go.
 
-/// One owner's demand for a resource. The lesser of two claims wins.
+/// One owner's demand for a name, address or port. In a conflict, the claim that sorts first wins.
 package struct Claim: Hashable, Sendable {
   package let resource: ClaimedResource
   package let owner: ClaimOwner

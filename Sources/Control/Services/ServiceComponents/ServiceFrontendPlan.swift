@@ -9,7 +9,8 @@ internal import ServiceAPI
 
 /// The frontends that one host needs for all services, updated one service at a time.
 ///
-/// `update` computes what services want, `updateClaims` claims that, and `apply` adopts the rest.
+/// `update` computes the frontends that services want, `updateClaims` claims their ports, and
+/// `apply` adopts the frontends that no conflict excludes.
 struct ServiceFrontendPlan {
   /// The limit across all services, counting each frontend and each replica behind it.
   static let entryCountMax: Int = 1 << 19

@@ -272,7 +272,7 @@ package final class HostAddressController: Component {
     exposed.removeAll { $0 == prefix }
   }
 
-  /// Takes addresses off weft0 without freeing them, and logs any failure.
+  /// Removes addresses from weft0 but keeps them allocated in IPAM. Logs any failure.
   private func withdraw(_ prefixes: [IPv4Prefix]) {
     exposed.removeAll(where: prefixes.contains)
     for prefix in prefixes {

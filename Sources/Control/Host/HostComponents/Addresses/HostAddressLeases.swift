@@ -4,7 +4,8 @@ internal import Components
 package import Inet
 package import Store
 
-/// Marks a subnet in which the host took an address for claims. The field names are persisted.
+/// Marks a subnet in which Weft gave the host an address for a service, export or import, and may
+/// remove that address again. The field names are persisted.
 struct HostAddressLease: Codable, Equatable {
   /// See `HostAddressClaim.take`.
   var isRestricted: Bool = false
