@@ -21,6 +21,8 @@ package struct APIRequestRouter: Sendable {
   }
 
   private let routes: [Route]
+  /// No path begins with a placeholder.
+  private let routesByFirstSegment: [Substring?: [Route]]
   private let counter: RefusalCounter
 
   /// Serves `service`; if `isReadOnly`, only the requests with the trait `readOnly`.
@@ -31,6 +33,7 @@ package struct APIRequestRouter: Sendable {
     all += HealthProbes.routes.map { Route($0, HealthProbes(service: service)) }
     all += WeaveAPI.routes.map { Route($0, WeaveAPI(service: service, now: now)) }
     routes = all.filter { !isReadOnly || $0.metadata.traits.contains(.readOnly) }
+    routesByFirstSegment = Dictionary(grouping: routes) { PathPattern.Path($0.metadata.path).first }
     counter = service.refusalCounter
   }
 
@@ -46,7 +49,7 @@ package struct APIRequestRouter: Sendable {
   /// error.
   package func handler(for request: HTTPRequestHead) -> RequestHandler {
     let path = PathPattern.Path(request.path)
-    let here = routes.compactMap { route in
+    let here = routesByFirstSegment[path.first, default: []].compactMap { route in
       route.path.parts(of: path).map { (route: route, parts: $0) }
     }
     // A client that accepts anything gets Weave's text.

@@ -7,6 +7,8 @@ struct PathPattern: Sendable, Equatable, CustomStringConvertible {
     fileprivate let parts: [Substring]
     fileprivate let hasEmptyPart: Bool
 
+    var first: Substring? { parts.first }
+
     init(_ text: String) {
       let all: [Substring] = text.split(separator: "/", omittingEmptySubsequences: false)
       parts = all.filter { !$0.isEmpty }
