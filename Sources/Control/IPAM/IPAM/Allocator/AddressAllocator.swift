@@ -51,6 +51,7 @@ public struct AddressAllocator: Sendable {
   var usable: [AddressRange] = []
   /// The unallocated part of `usable`.
   var free = FreeAddressRanges()
+  var used = UsedAddresses()
   /// Subnets whose addresses are never allocated for an enclosing subnet.
   public var reservedSubnets: Set<IPv4Prefix> = []
 
@@ -63,6 +64,10 @@ public struct AddressAllocator: Sendable {
   var refused: [AddressRange: Set<PeerName>] = [:]
   /// For each peer that refused space, the donations it had missed and was informed of.
   var resentDonations: [PeerName: [AddressRange]] = [:]
+  /// When each peer was first refused a range in which only reserved addresses are free.
+  var withheldSince: [PeerName: (range: AddressRange, time: Duration)] = [:]
+  /// The subnets for which `prefetchSpace` has recently asked a peer, with the time.
+  var prefetchedAt: [IPv4Prefix: Duration] = [:]
   /// Whether we refused space to a peer since the last address release.
   var hasRefused = false
   /// Peers that have not responded since a request timed out, for example with a full disk.

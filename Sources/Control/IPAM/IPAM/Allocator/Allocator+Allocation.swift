@@ -11,12 +11,13 @@ extension AddressAllocator {
 
   mutating func attempt(_ request: inout AddressRequest) -> Outcome {
     switch request.wanted {
-    case .any(let subnet): allocate(from: subnet, for: request.holder)
+    case .any(let subnet): allocate(from: subnet, request)
     case .one(let prefix): claim(prefix, &request)
     }
   }
 
-  private mutating func allocate(from subnet: IPv4Prefix, for holder: String) -> Outcome {
+  private mutating func allocate(from subnet: IPv4Prefix, _ request: AddressRequest) -> Outcome {
+    let holder: String = request.holder
     let isNamed = holder != Self.nameless
     if isNamed, let known = allocations.address(of: holder, in: subnet) {
       return .done(.success(known))
@@ -27,13 +28,35 @@ extension AddressAllocator {
     let hosts = AddressRange(hostsOf: subnet)
     let open: [AddressRange] = [hosts.intersection(allocationRange)].subtracting(
       reservedSubnets.filter { $0.length > subnet.length }.map { AddressRange($0) }.joined())
-    // Prefer addresses outside nested subnets, which belong to other networks.
-    let apart: [AddressRange] = open.subtracting(allocations.subnets(within: subnet))
-    guard let address = (apart + open).lazy.compactMap(free.lowest).first,
-      let prefix = IPv4Prefix(IPv4Address(bits: address), length: Int(subnet.length))
-    else { return .wait(seekSpace(inAnyOf: open)) }
+    let address: UInt32
+    if let local = availableAddress(in: open, of: subnet, preferring: request.preferred) {
+      address = local
+    } else {
+      let reason: AllocationWaitReason = seekSpace(inAnyOf: open)
+      guard reason.isLackOfSpace, let reserved = used.oldest(in: open, of: free, isReserved: true)
+      else { return .wait(reason) }
+      address = reserved
+    }
+    let prefix = IPv4Prefix(IPv4Address(bits: address), clamping: subnet.length)
     hold(prefix, for: isNamed ? holder : prefix.address.description)
     return .done(.success(prefix))
+  }
+
+  /// Returns a local free address that is not reserved for another container.
+  func availableAddress(
+    in open: [AddressRange], of subnet: IPv4Prefix, preferring preferred: IPv4Address?
+  ) -> UInt32? {
+    if let address = preferred?.bits, free.contains(address), open.contains(address) {
+      return address
+    }
+    // Prefer addresses outside nested subnets, which belong to other networks.
+    for ranges in [open.subtracting(allocations.subnets(within: subnet)), open] {
+      for range in ranges {
+        if let address = used.lowestUnused(in: range, of: free) { return address }
+      }
+      if let address = used.oldest(in: ranges, of: free, isReserved: false) { return address }
+    }
+    return nil
   }
 
   private mutating func claim(_ prefix: IPv4Prefix, _ request: inout AddressRequest) -> Outcome {

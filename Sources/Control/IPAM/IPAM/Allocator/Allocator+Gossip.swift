@@ -291,29 +291,6 @@ extension AddressAllocator {
 
   // MARK: Space
 
-  /// Donates space to a peer or refuses, and sends our ring in either case.
-  private mutating func donate(_ wanted: AddressRange, to peer: PeerName) {
-    guard !ring.isEmpty else { return }
-    if wanted.count == 1, duplicates[wanted.start] == peer { duplicates[wanted.start] = nil }
-    updateSpace()
-    // A host that has left may be about to delete its record of donations.
-    let mayGive =
-      restartWaitDeadline == nil && !isCutOff && !hasLeft
-      && (claimsOnlyDeadline == nil || wanted.count == 1)
-      && ring.entries.count < IPAMMessageLimits.entryCount
-    if mayGive, isHere(peer) || takeovers[peer] == nil, let range = free.donation(in: wanted) {
-      free.remove(range)
-      let free = free
-      ring.grant(range, to: peer) { free.count(in: $0) }
-      usable = usable.subtracting([range])
-      outbox.isNew = true
-    } else {
-      outbox.add(.refusal(peer, wanted))
-      if !wanted.intersection(allocationRange).isEmpty { hasRefused = true }
-    }
-    outbox.add(.state(peer))
-  }
-
   /// Records that a peer has no free space in `range`.
   private mutating func handleRefusal(_ range: AddressRange, from source: PeerName) {
     for (wanted, peers) in asked

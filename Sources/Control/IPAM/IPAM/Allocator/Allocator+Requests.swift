@@ -16,6 +16,8 @@ struct AddressRequest: Sendable {
   let wanted: RequestedAddress
   /// When the request was submitted, in the allocator's monotonic time.
   let since: Duration
+  /// The address to return if it is free, because the same container had it before.
+  var preferred: IPv4Address?
   var reason = AllocationWaitReason.ring(known: 0, quorum: 0)
   /// How many times the owner of the claimed address was unreachable.
   var failures = 0
@@ -41,6 +43,11 @@ public enum AllocationWaitReason: Hashable, Sendable, Codable {
   case space
   /// This peer belongs to a larger group with an incompatible ring.
   case stranger(PeerName)
+
+  /// Whether no reachable host has an address to give.
+  var isLackOfSpace: Bool {
+    if case .unreachable = self { true } else { self == .space }
+  }
 }
 
 /// Pending address requests in arrival order.
@@ -76,10 +83,14 @@ struct AddressRequestQueue: Sendable {
 extension AddressAllocator {
   // MARK: Requests
 
-  /// Allocates the lowest free address of `subnet` (nil for the default), or reuses the holder's
-  /// existing address there. The result is delivered as an `answer` effect.
+  /// Allocates an address of `subnet` (nil for the default), or reuses the holder's existing address
+  /// there. The result is delivered as an `answer` effect.
+  ///
+  /// After `preferred` comes the lowest unused address, then the least recently used one, then space
+  /// from a peer. A reserved address is allocated only if no reachable host has another.
   public mutating func allocate(
-    _ subnet: IPv4Prefix?, for holder: String, request: UInt64, at now: Duration
+    _ subnet: IPv4Prefix?, for holder: String, preferring preferred: IPv4Address? = nil,
+    request: UInt64, at now: Duration
   ) {
     advance(to: now)
     let subnet = subnet ?? settings.defaultSubnet
@@ -90,7 +101,10 @@ extension AddressAllocator {
       let problem = "it is outside of the range \(settings.range)"
       return answer(request, .failure(.subnet(subnet, problem: problem)))
     }
-    submit(AddressRequest(number: request, holder: holder, wanted: .any(of: subnet), since: now))
+    submit(
+      AddressRequest(
+        number: request, holder: holder, wanted: .any(of: subnet), since: now, preferred: preferred)
+    )
   }
 
   /// Claims a specific address, which the holder may already be using. Addresses outside the
@@ -118,6 +132,11 @@ extension AddressAllocator {
     drop(address.bits)
     if !requests.isEmpty { settle() }
     return true
+  }
+
+  /// Postpones the reuse of an address. Nil makes the address count as unused.
+  public mutating func setRank(_ rank: ReuseRank?, of address: IPv4Address) {
+    used.set(rank, of: address.bits)
   }
 
   /// All local allocations, sorted by address.
@@ -151,7 +170,7 @@ extension AddressAllocator {
     var fruitless: [AddressRequest.RequestedAddress: AllocationWaitReason] = [:]
     for number in requests.numbers {
       guard var request = requests[number] else { continue }
-      if let reason = fruitless[request.wanted] {
+      if let reason = fruitless[request.wanted], request.preferred == nil {
         requests[number]?.reason = reason
         continue
       }

@@ -121,12 +121,14 @@ public struct AllocatorSet: Sendable {
 
   /// See `AddressAllocator.allocate`.
   public mutating func allocate(
-    _ subnet: IPv4Prefix?, for holder: String, request: UInt64, at now: Duration
+    _ subnet: IPv4Prefix?, for holder: String, preferring preferred: IPv4Address? = nil,
+    request: UInt64, at now: Duration
   ) {
     let index: Int? = subnet.flatMap { subnet in
       members.firstIndex { $0.ring?.subnet.covers(subnet) == true }
     }
-    members[index ?? 0].allocator.allocate(subnet, for: holder, request: request, at: now)
+    members[index ?? 0].allocator.allocate(
+      subnet, for: holder, preferring: preferred, request: request, at: now)
   }
 
   /// See `AddressAllocator.claim`.
@@ -139,6 +141,30 @@ public struct AllocatorSet: Sendable {
 
   public mutating func release(_ address: IPv4Address, of holder: String, at now: Duration) {
     members[index(of: address)].allocator.release(address, of: holder, at: now)
+  }
+
+  /// See `AddressAllocator.setRank`. Repeat it for all addresses after `setRings`.
+  public mutating func setRank(_ rank: ReuseRank?, of address: IPv4Address) {
+    members[index(of: address)].allocator.setRank(rank, of: address)
+  }
+
+  /// See `AddressAllocator.prefetchSpace`.
+  public mutating func prefetchSpace(in subnet: IPv4Prefix, at now: Duration) {
+    members[index(of: subnet.address)].allocator.prefetchSpace(in: subnet, at: now)
+  }
+
+  public func hasSpareAddress(in subnet: IPv4Prefix) -> Bool {
+    members[index(of: subnet.address)].allocator.availableAddress(
+      in: [AddressRange(hostsOf: subnet)], of: subnet, preferring: nil) != nil
+  }
+
+  public func holder(of address: IPv4Address) -> String? {
+    members[index(of: address)].allocator.allocations[address.bits]?.holder
+  }
+
+  /// Whether a ring assigns an address to another host.
+  public func belongsToPeer(_ address: IPv4Address) -> Bool {
+    members[index(of: address)].allocator.ring.owner(of: address.bits) ?? main.name != main.name
   }
 
   public func isFree(_ address: IPv4Address) -> Bool {
@@ -157,7 +183,9 @@ public struct AllocatorSet: Sendable {
 
   // MARK: Output
 
-  public var deadline: Duration? { members.lazy.compactMap(\.allocator.deadline).min() }
+  public var deadline: Duration? {
+    members.indices.compactMap { members[$0].allocator.deadline }.min()
+  }
 
   /// Removes and returns the pending effects, in execution order.
   public mutating func takeEffects() -> [Effect] {

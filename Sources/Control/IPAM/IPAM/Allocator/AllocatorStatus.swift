@@ -158,7 +158,7 @@ extension AddressAllocator {
       "\(title(of: peer)) claims the same addresses; waiting for it to agree"
     case .unreachable(let peers):
       "all free addresses are owned by unreachable hosts: \(list(peers)); if one is permanently "
-        + "gone, run 'weft rmpeer' for it"
+        + "gone, run 'weft remove' or 'weft rmpeer' for it"
     case .space: "all addresses are in use; release some"
     case .stranger(let peer):
       "this host and \(title(of: peer)) divide the range differently; see 'weft status ipam'"

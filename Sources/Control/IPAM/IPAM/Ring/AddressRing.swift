@@ -70,6 +70,17 @@ struct AddressRing: Sendable, Equatable {
     return ranges
   }
 
+  /// Returns how many addresses of a range each of its owners has.
+  func shares(of range: AddressRange) -> [PeerName: UInt64] {
+    var shares: [PeerName: UInt64] = [:]
+    for index in (index(covering: range.start) ?? 0)..<entries.count {
+      guard entries[index].token < range.end else { break }
+      let count: UInt32 = self.range(at: index).intersection(range).count
+      if count > 0 { shares[entries[index].peer, default: 0] += UInt64(count) }
+    }
+    return shares
+  }
+
   var owners: Set<PeerName> { Set(entries.map(\.peer)) }
 
   /// The number of addresses in use, as last advertised by their owners.

@@ -15,7 +15,6 @@ struct FreeAddressRanges: Sendable {
     var index: Int
   }
 
-  /// All ranges, for tests and reports.
   var ranges: [AddressRange] { Array(pieces.joined()) }
 
   // MARK: Queries
@@ -27,9 +26,13 @@ struct FreeAddressRanges: Sendable {
     return Position(piece: piece, index: pieces[piece].partitionPoint { $0.end <= address })
   }
 
-  func contains(_ address: UInt32) -> Bool {
+  func contains(_ address: UInt32) -> Bool { range(containing: address) != nil }
+
+  func range(containing address: UInt32) -> AddressRange? {
     let place = place(endingAfter: address)
-    return place.piece < pieces.count && pieces[place.piece][place.index].start <= address
+    guard place.piece < pieces.count else { return nil }
+    let range: AddressRange = pieces[place.piece][place.index]
+    return range.start <= address ? range : nil
   }
 
   func lowest(in range: AddressRange) -> UInt32? {
@@ -41,7 +44,7 @@ struct FreeAddressRanges: Sendable {
   }
 
   /// Calls `body` with each free part of `range`, in ascending order.
-  private func forEach(in range: AddressRange, _ body: (AddressRange) -> Void) {
+  func forEach(in range: AddressRange, _ body: (AddressRange) -> Void) {
     guard !range.isEmpty else { return }
     var place = place(endingAfter: range.start)
     while place.piece < pieces.count {
