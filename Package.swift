@@ -480,14 +480,14 @@ let upperLayers: [Target] = [
     "DockerPlugin",
     [
       "APICore", "Components", "ContainerRuntimeAPI", "ControlPlane", "DNSAPI", "DockerClient",
-      "DockerProxy", "HostAPI", "HostNetwork", "IPAMAPI", "Inet", "Policy", "ServiceAPI", "Store",
-      logging,
+      "DockerProxy", "HostAPI", "HostNetwork", "IPAMAPI", "IPAMComponents", "Inet", "Policy",
+      "ServiceAPI", "Store", logging,
     ]),
   module(
     "Podman",
     [
       "APICore", "Components", "ContainerRuntimeAPI", "ControlPlane", "DockerPlugin", "HostAPI",
-      "IPAM", "Policy", "Store",
+      "IPAM", "Inet", "Policy", "Store",
     ]),
   module(
     "Node",

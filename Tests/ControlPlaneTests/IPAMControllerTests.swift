@@ -82,9 +82,53 @@ import Testing
     dispatcher.pass(.serviceAddressesChanged(["web": IPv4Prefix("10.32.0.2/12")]))
     #expect(try obtain(for: "two", dispatcher) == "10.32.0.3/12")
     dispatcher.pass(.serviceAddressesChanged(["web": nil]))
-    #expect(try obtain(for: "three", dispatcher) == "10.32.0.2/12")
+    #expect(dispatcher.addresses?.holders.map(\.holder) == ["one", "two"])
+    #expect(try obtain(for: "three", dispatcher) == "10.32.0.4/12", "clients may remember .2")
   }
 
+  /// Runs a container in a /29, and returns the last byte of its address.
+  private func runOnce(
+    _ name: String, isKept: Bool = false, _ dispatcher: Dispatcher
+  ) throws -> UInt32 {
+    let holder = "/run/netns/\(try dispatcher.nextAllocationID())"
+    dispatcher.addresses?.expect(ContainerStartRequest(owner: holder, container: nil, name: name))
+    let text = try obtain(
+      .subnet(try #require(IPv4Prefix("10.40.0.0/29"))), for: holder, dispatcher)
+    let prefix = try #require(IPv4Prefix(text ?? ""))
+    let own = ContainerAddress(id: name, name: name, prefix: prefix, recognition: .mark)
+    try dispatcher.withAddresses {
+      $0.assign(isKept ? [own] : [], to: name, areAll: true, at: $1, &$2)
+    }
+    _ = try dispatcher.release(nil, of: holder)
+    _ = settle(dispatcher)
+    return prefix.address.bits & 0xFF
+  }
+
+  @Test func aFreedAddressIsGivenLastExceptToItsContainer() throws {
+    let dispatcher = try dispatcher(try options())
+    #expect(
+      try "abacdefgh".map { try runOnce("\($0)", dispatcher) } == [1, 2, 1, 3, 4, 5, 6, 2, 1])
+  }
+
+  @Test func aStoppedContainerLosesItsAddressOnlyInAFullSubnet() throws {
+    let dispatcher = try dispatcher(try options())
+    for name in "abcde" { _ = try runOnce("\(name)", isKept: true, dispatcher) }
+    #expect(try "xyz".map { try runOnce("\($0)", isKept: $0 == "z", dispatcher) } == [6, 6, 6])
+    #expect(try runOnce("new", dispatcher) == 1)
+    #expect(dispatcher.run { dispatcher.addresses?.takeDisplaced(at: clock.now, &$0) } == ["a"])
+  }
+
+  @Test func theStoredHistoryOfTheFirstVersionIsRead() throws {
+    var stored = StoredState()
+    stored.records[RecordKey(kind: "address history", name: "10.40.0.5")] = """
+      {"prefix":"10.40.0.5/24","holder":"docker 02:42:00:00:00:01","name":"web","sequence":7,
+      "isMarked":true,"container":{"id":"0123456789ab","name":"web","prefix":"10.40.0.5/24",
+      "recognition":"mark","service":"web","hostnames":["web.weave.local."]}}
+      """
+    let entries = try AddressHistory(stored, from: "weft.db").entries.values
+    #expect(entries.map(\.rank) == [ReuseRank(isReserved: true, sequence: 1 << 63 | 7)])
+    #expect(entries.first?.container?.service == "web" && entries.first?.name == "web")
+  }
   @Test func nobodySeesAnAddressBeforeItIsWrittenDown() throws {
     let dispatcher = try dispatcher(try options())
     let number = try dispatcher.nextAllocationID()

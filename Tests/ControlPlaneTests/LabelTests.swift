@@ -94,6 +94,36 @@ import Testing
     #expect(!next.admits(3, port: 80) && next.services == a.services && a.services.count == 1)
   }
 
+  @Test func aServiceKeepsItsAddressButNoHostPortWhileAReplicaIsStopped() {
+    var replica = ContainerAddress(
+      id: "1", name: "web", prefix: read("10.32.0.2/12"), recognition: .mark)
+    replica.service = "web"
+    a.start(2, "web", ["weft.service": "80", "weft.publish": "80"])
+    a.grant(100)
+    a.pass(
+      .containerAddressesChanged([replica.prefix.address: replica]),
+      .attachedContainer(PortIndex(2), nil))
+    for _ in 0..<40 { a.meet(b) }
+    #expect(b.services.map(\.prefix) == [read("10.32.0.100/12") as IPv4Prefix])
+    #expect(b.services.flatMap(\.publish).isEmpty)
+    a.pass(.containerAddressesChanged([replica.prefix.address: nil]))
+    for _ in 0..<4 { a.meet(b) }
+    #expect(b.services.isEmpty)
+  }
+
+  @Test func aServiceKeepsItsAddressUntilItsAbsentHostIsTakenOver() throws {
+    a.start(2, "web", ["weft.service": "80"])
+    a.grant(100)
+    a.meet(b)
+    let peer = try #require(b.parts.replicator.currentView.hostEntries.last?.peer)
+    b.pass(.rangeOwners([peer]), .peersForgotten([peer]), .minute)
+    b.wait(700)
+    b.pass(.minute)
+    #expect(b.services.count == 1 && b.parts.replicator.currentView.containerEntries.count == 0)
+    b.pass(.rangeOwners([]))
+    #expect(b.services.isEmpty)
+  }
+
   @Test func hostsAgreeOnOneAddressAndTheServiceEndsWithItsReplicas() {
     for (host, number) in [(a, UInt16(2)), (b, 3)] {
       host.start(number, "web", ["weft.service": "80"])

@@ -37,6 +37,15 @@ import Testing
     }
   }
 
+  @Test func theProposalOfADeadHostExpires() throws {
+    cluster.on(2) { _ = try? $0.propose("lost", at: subnet, at: cluster.now, &$1) }
+    cluster.deliver()
+    cluster.cutOff(2)
+    #expect(cluster.isolated[0] == [subnet])
+    cluster.pass(seconds: 31)
+    #expect(cluster.isolated[0].isEmpty && cluster.create([0: "mail"], at: subnet) == [:])
+  }
+
   @Test func aRouteOfAnyHostIsARefusalThatLeavesNothingIsolated() {
     for (host, title) in [(0, "this host"), (2, "h2")] {
       cluster.routes = [host: "a route"]

@@ -54,6 +54,55 @@ import Testing
       ? "none" : answer.addresses.sorted().map(\.description).joined(separator: " ")
   }
 
+  /// Adds another host with a Docker container `db` and a namespace `tool` in the shop's network.
+  private func registryWithPeer(isStopped: Bool = false) throws -> NameRegistry {
+    var (registry, peer) = (
+      try registry(), NameRegistry(name: there, random: SeededGenerator(seed: testSeed()))
+    )
+    try peer.add("tool.weave.local", address("10.40.0.21"), for: "/run/netns/tool")
+    if isStopped {
+      try peer.setStopped(
+        "db.weave.local.", at: address("10.40.0.20"), keepsAddress: true, wallClock: noon)
+    } else {
+      try peer.add("db.weave.local", address("10.40.0.20"), for: String(repeating: "a", count: 64))
+    }
+    registry.peersFound([there])
+    for one in peer.takeGossipPayloads(wallClock: noon) {
+      _ = try registry.handle(one.payload, on: one.channel, by: .broadcast, wallClock: noon)
+    }
+    return registry
+  }
+
+  @Test(arguments: [false, true])
+  func anUnreachableHostsNameIsTheLastResortOfItsNetwork(isStopped: Bool) throws {
+    var registry = try registryWithPeer(isStopped: isStopped)
+    #expect(try hears("db", from: shop, in: registry) == (isStopped ? "none" : "10.40.0.20"))
+    let names = registry.namesToRetain(of: there)
+    registry.peersForgotten([there])
+    registry.retain(names, of: there)
+    #expect(try hears("db", from: shop, in: registry) == "10.40.0.20")
+    #expect(try hears("db", from: blog, in: registry) == "10.41.0.13")
+    #expect(try hears("db.weave.local", from: shop, in: registry) == "10.41.0.13")
+    #expect(try hears("tool", from: shop, in: registry) == "none")
+    var reused = registry
+    try reused.add("stranger.weave.local", address("10.40.0.20"), for: "stranger")
+    #expect(try hears("db", from: shop, in: reused) == "none")
+    try registry.add("db.weave.local", address("10.40.0.30"), for: "standby")
+    #expect(try hears("db", from: shop, in: registry) == "10.40.0.30")
+  }
+
+  @Test func aReverseNameLeadsBackToOneContainer() throws {
+    var registry = try registryWithPeer()
+    let (docker, podman) = (address("10.40.0.20"), address("10.40.0.31"))
+    try registry.add("db.weave.local", podman, for: "/run/netns/netns-1 eth0")
+    #expect(registry.table.name(of: docker) == name("aaaaaaaaaaaa.weave.local"))
+    #expect(registry.table.name(of: podman) == name("ip-10-40-0-31.weave.local"))
+    #expect(try hears("ip-10-40-0-31", from: shop, in: registry) == "\(podman)")
+    registry.remove(hostname: "db.weave.local", wallClock: noon)
+    #expect(registry.table.name(of: docker) == name("db.weave.local"))
+    #expect(try hears("ip-10-40-0-31", from: shop, in: registry) == "none")
+  }
+
   @Test func aServiceOfOneNetworkLeavesTheOthersTheirContainers() throws {
     var registry = try registry()
     let subnet = try #require(IPv4Prefix("10.40.0.0/24"))

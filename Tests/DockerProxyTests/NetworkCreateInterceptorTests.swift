@@ -12,9 +12,11 @@ import Testing
     let subnet = try #require(IPv4Prefix("10.41.77.0/24"))
     let body: String = #"{"Name":"shop","Driver":"\#(driver)"\#(fields)}"#
     let range = try #require(IPv4Prefix("10.32.0.0/12"))
-    return try NetworkCreateInterceptor(driver: "weft", range: { range }, claim: { _ in subnet })
-      .rewrite(Array(body.utf8))
-      .map { try JSONCoding.decode(JSONValue.self, from: Data($0))["IPAM"] }
+    return try NetworkCreateInterceptor(
+      driver: "weft", ranges: { (range, range) }, claim: { _ in subnet }
+    )
+    .rewrite(Array(body.utf8))
+    .map { try JSONCoding.decode(JSONValue.self, from: Data($0))["IPAM"] }
   }
 
   @Test(arguments: ["", #","IPAM":null"#, #","IPAM":{"Driver":"default","Config":[]}"#])
@@ -40,9 +42,17 @@ import Testing
     #expect(ipam["Config"].elements.map { $0["Subnet"].string } == ["fd00::/64", "172.22.1.0/24"])
   }
 
+  @Test func weftsOwnIPAMDriverGetsTheSubnetThatItWouldChoose() throws {
+    for (options, subnet) in [("{}", "10.32.0.0/12"), (#"{"name":"mail"}"#, "10.41.77.0/24")] {
+      let ipam = try #require(try ipam(after: #","IPAM":{"Driver":"weft","Options":\#(options)}"#))
+      #expect(ipam["Config"].elements.map { $0["Subnet"].string } == [subnet])
+      #expect(ipam["Options"]["name"].string != "shop")
+    }
+  }
+
   @Test func otherNetworksAreForwardedUnchanged() throws {
     #expect(try ipam(after: "", driver: "bridge") == nil)
-    for fields in [#","IPAM":{"Driver":"weft"}"#, #","Options":{"parent":"eth1.7"}"#, ",,"] {
+    for fields in [#","Options":{"parent":"eth1.7"}"#, ",,"] {
       #expect(try ipam(after: fields) == nil)
     }
   }

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import IPAMAPI
 import APIClient
 import ContainerRuntimeAPI
 import DNSAPI
 import HostAPI
-import IPAMAPI
 import Inet
 
 /// The main CNI role: creates and deletes a container's overlay interface.
@@ -63,6 +63,7 @@ struct NetworkPlugin {
         "\($0)/\(invocation.arguments["K8S_POD_NAME"] ?? "")"
       }
       (request.memif, request.bandwidth) = (memif, invocation.bandwidth)
+      announceStart()
       mayBeAttached = true
       let report = try client.ask(API.attach, request)
       cacheEntry.mac = report.mac
@@ -77,6 +78,18 @@ struct NetworkPlugin {
       }
       throw error
     }
+  }
+
+  /// Kubernetes expects a new pod to get a new address, so only podman's names count.
+  private func announceStart() {
+    let isPod: Bool = invocation.arguments["K8S_POD_NAMESPACE"] != nil
+    let request = ContainerStartRequest(
+      owner: AddressOwnerReport.attachment(
+        netns: invocation.namespace, interface: invocation.interface),
+      container: invocation.containerID,
+      name: (isPod ? nil : invocation.arguments["K8S_POD_NAME"]) ?? invocation.containerID)
+    // An older weftd does not know the request, and any other error recurs in the attach.
+    try? client.call(API.announceStart, request)
   }
 
   /// Appends this attachment to `prevResult`.

@@ -18,8 +18,9 @@ struct PsCommand: ParsableCommand {
       MAC address and IP addresses, and a Docker container's name as name:NAME. \
       A namespace in /run/netns is shown by name. If the container \
       cannot pass traffic, the line ends with 'down' and the reason. A memif port shows its \
-      socket, and '(no client)' while disconnected. Containers whose interface is gone are not \
-      listed. With --all-hosts, each line begins with the container's host. On a terminal the \
+      socket, and '(no client)' while disconnected. With --all, stopped containers of Docker and \
+      podman follow, with the addresses that they will get back. \
+      With --all-hosts, each line begins with the container's host. On a terminal the \
       output is a table with a header.
 
       'weft ps weave:expose' lists the host itself, if it is exposed. When invoked as 'weave' \
@@ -48,9 +49,16 @@ struct PsCommand: ParsableCommand {
     help: "Show Docker's names. The default, unless selected containers are printed to a script.")
   var names: Bool?
 
+  @Flag(name: [.customShort("a"), .customLong("all")], help: "Also show stopped containers.")
+  var showsStopped: Bool = false
+
   @OptionGroup var hosts: HostSelection
 
   @OptionGroup var connection: APIClientOptions
+
+  private var listing: APIRequest<Void, [AttachmentReport]> {
+    showsStopped ? API.listAllAttachments : API.listAttachments
+  }
 
   func run() throws {
     guard !hosts.allHosts else { return try listCluster() }
@@ -64,7 +72,7 @@ struct PsCommand: ParsableCommand {
 
   private func listCluster() throws {
     var answer: ClusterAnswer<[AttachmentReport]> = try connection.daemon.ask(
-      containers == [AttachmentReport.host] ? API.listHostAttachments : API.listAttachments, ())
+      containers == [AttachmentReport.host] ? API.listHostAttachments : listing, ())
     let matches: [[AttachmentReport]] = matches(among: answer.hosts.flatMap { $0.response ?? [] })
     for index in answer.hosts.indices where !containers.isEmpty {
       answer.hosts[index].response?.removeAll { !matches.joined().contains($0) }
@@ -90,7 +98,7 @@ struct PsCommand: ParsableCommand {
   }
 
   private func candidates(of client: HostClient) throws(APIClientError) -> [AttachmentReport] {
-    var all: [AttachmentReport] = try client.call(API.listAttachments)
+    var all: [AttachmentReport] = try client.call(listing)
     guard !containers.isEmpty else {
       return WeaveCompatibility.isUsed && !connection.json
         ? try client.call(API.listHostAttachments) + all : all

@@ -36,6 +36,21 @@ package struct AddressOwnerReport: Codable, Sendable, Equatable {
     holder.hasPrefix("docker ") && MACAddress(String(holder.dropFirst(7))) != nil
   }
 
+  /// The owner ID of the `--ip` addresses of stopped Docker containers.
+  package static let staticAddresses: String = "docker, for stopped containers"
+
+  /// Returns the owner ID of an address for a Docker container that is being created. It looks like
+  /// a path, so that any version releases the address after a restart.
+  package static func reservation(_ name: String) -> String { "/reserved/\(name)" }
+
+  /// Whether the form of an owner ID shows that it belongs to Docker, podman or containerd.
+  package static func isOfRuntime(_ holder: String) -> Bool {
+    guard holder.hasPrefix("/") else { return isDockerEndpoint(holder) || holder.hasPrefix("cni ") }
+    let name: Substring = holder.split(separator: "/").last ?? ""
+    return name.hasPrefix("netns-") || name.hasPrefix("cni-")
+      || DockerName.container(linkedBy: holder) != nil
+  }
+
   /// Returns the ID under which an allocation is stored, resolving the anonymous owner.
   package static func holder(_ holder: String, of address: IPv4Prefix) -> String {
     holder == nameless ? address.address.description : holder

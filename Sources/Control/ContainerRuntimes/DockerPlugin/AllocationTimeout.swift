@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import APICore
-
 /// Runs an address allocation, which may wait for other peers, with a timeout. The default is
 /// slightly shorter than Docker's own.
 func withAllocationTimeout<Value: Sendable>(
@@ -14,10 +12,10 @@ func withAllocationTimeout<Value: Sendable>(
       return nil
     }
     defer { group.cancelAll() }
-    guard let first = try await group.next(), let value = first else {
-      throw ServiceError(
-        .unavailable, "no address yet; see `weft status ipam`")
-    }
+    if let value = try await group.next() ?? nil { return value }
+    // The cancelled allocation throws an error that says what it was waiting for.
+    group.cancelAll()
+    guard let value = try await group.next() ?? nil else { throw CancellationError() }
     return value
   }
 }

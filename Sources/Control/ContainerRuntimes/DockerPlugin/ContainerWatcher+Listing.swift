@@ -13,6 +13,8 @@ extension ContainerWatcher: ContainerSource {
   struct Listing {
     /// The latest result; nil if nobody has asked.
     var last: [ListedContainer]?
+    /// The host interfaces at the time of `last`. A newer one may belong to another container.
+    var interfaces: Set<String> = []
     /// When each container that is being stopped got its signal, by short ID.
     var stopping: [String: ContinuousClock.Instant] = [:]
     fileprivate var onChange: (@Sendable () -> Void)?
@@ -60,11 +62,14 @@ extension ContainerWatcher: ContainerSource {
   ) async throws -> [ListedContainer] {
     listing.onChange = onChange
     let summaries: [Summary]
+    // Under socket activation, a restarting Docker accepts the request but does not answer.
+    if listing.last != nil, let survivors = await containersWithoutDocker() { return survivors }
     do { summaries = try await engine.fetch("/containers/json") ?? [] } catch {
       guard let survivors = await containersWithoutDocker() else { throw error }
       return survivors
     }
     let attachments = Dictionary(grouping: await control.attachmentReports(), by: \.netns)
+    let macs = Set(attachments.values.joined().map(\.mac))
     var listed: [ListedContainer] = []
     for summary in summaries
     where summary.State == "running" && listing.stopping[Self.short(summary.Id)] == nil {
@@ -80,12 +85,16 @@ extension ContainerWatcher: ContainerSource {
       let mode: String = summary.HostConfig?.NetworkMode ?? ""
       let owner: Summary? =
         mode.hasPrefix("container:") ? summaries.first { mode == "container:\($0.Id)" } : summary
-      if let owner { container.endpoints = await endpoints(of: owner, attachments) }
+      if let owner { container.endpoints = await endpoints(of: owner, attachments, macs: macs) }
       listed.append(container)
     }
     listing.last = listed
+    listing.interfaces = Set(attachments.values.joined().map(\.hostInterface))
     return listed
   }
+
+  /// Docker sends no events while it shuts down.
+  func noteEndpointDeleted() { listing.noteChange() }
 
   /// Lets proxies avoid a container from its stop signal on, while it still answers.
   func unlist(stopping short: String) {
@@ -112,17 +121,20 @@ extension ContainerWatcher: ContainerSource {
       }
       return hasContainers ? nil : []
     }
-    let addresses = Set(attachments.flatMap(\.addresses))
+    let addresses = Set(
+      attachments.filter { listing.interfaces.contains($0.hostInterface) }.flatMap(\.addresses))
     return last.filter { $0.endpoints.compactMap(\.address).contains(where: addresses.contains) }
   }
 
   private func endpoints(
-    of summary: Summary, _ attachments: [String: [AttachmentReport]]
+    of summary: Summary, _ attachments: [String: [AttachmentReport]], macs: Set<MACAddress>
   ) async -> [ListedContainer.Endpoint] {
     var found: [ListedContainer.Endpoint] = []
     for (name, endpoint) in summary.NetworkSettings?.Networks ?? [:]
     where name != DockerProxyEndpointOptions.network {
       let isWeft: Bool = await networks.subnet(of: endpoint.NetworkID ?? "") != nil
+      // Docker lists a container as running for a while after its interface is gone.
+      if isWeft, let mac = MACAddress(endpoint.MacAddress ?? ""), !macs.contains(mac) { continue }
       found.append(.init(name, isWeft: isWeft, address: endpoint.prefix, ipv6: endpoint.ipv6))
     }
     // Docker does not know the addresses from the proxy and from `weft attach`.

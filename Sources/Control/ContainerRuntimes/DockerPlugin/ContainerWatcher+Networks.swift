@@ -8,11 +8,12 @@ import Inet
 
 // Tells the resolver which networks each container is on.
 extension ContainerWatcher {
-  /// The fields of `docker network inspect` that affect how Docker resolves names.
+  /// The fields of `docker network inspect` that affect names and addresses.
   struct NetworkDescription: Decodable {
     let Id: String
     let Internal: Bool?
-    let EnableIPv6: Bool?
+    var EnableIPv6: Bool?
+    var IPAM: JSONValue?
   }
 
   private static let cachedNetworkCountMax: Int = 1024
@@ -46,9 +47,14 @@ extension ContainerWatcher {
     var described: [DockerNetworking.Network] = []
     for (name, endpoint) in endpoints.sorted(by: { $0.key < $1.key })
     where name != DockerProxyEndpointOptions.network {
-      guard let found = try await description(of: name, id: endpoint.NetworkID ?? "") else {
-        continue
-      }
+      let id: String = endpoint.NetworkID ?? ""
+      // A starting Docker answers only after its containers have started.
+      let assumed = await NetworkDescription(Id: id, Internal: networks.internals[id])
+      let isAnswering: Bool = await labels.isEngineUp || id.isEmpty
+      guard
+        let found = isAnswering
+          ? try await description(of: name, id: id) : networkDescriptions[id] ?? assumed
+      else { continue }
       var network = DockerNetworking.Network(
         name, subnet: await networks.subnet(of: found.Id)?.subnet)
       network.priority = endpoint.GwPriority ?? 0
@@ -63,7 +69,7 @@ extension ContainerWatcher {
   }
 
   /// Before a container's first start, `id` may be empty.
-  private func description(of name: String, id: String) async throws -> NetworkDescription? {
+  func description(of name: String, id: String) async throws -> NetworkDescription? {
     if let cached: NetworkDescription = networkDescriptions[id] { return cached }
     let path: String = "/networks/\(FormParameters.encoded(id.isEmpty ? name : id))"
     guard let found: NetworkDescription = try await engine.fetch(path) else { return nil }

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Components
+import IPAMAPI
 import ContainerRuntimeAPI
 import ControlPlane
 import DNSAPI
 import FoundationEssentials
 import HostAPI
-import IPAMAPI
 import Inet
 import Policy
 
@@ -14,8 +15,6 @@ import Policy
 extension ContainerWatcher {
   /// The maximum number of pending endpoints.
   private static let pendingEndpointCountMax: Int = 4096
-  /// The number of polls, 5 s apart, for which a stopped container keeps its addresses.
-  private static let absenceCountMax: Int = 7
 
   /// An endpoint on the proxy's network between `CreateEndpoint` and `Join`.
   struct PendingEndpoint {
@@ -47,6 +46,10 @@ extension ContainerWatcher {
     var arrival = PendingEndpoint(endpoint: endpoint, servers: request.dnsServers)
     // A restart undoes a manual detach: `WEAVE_CIDR` applies again.
     if records[short]?.addresses.isEmpty == true { try await record(nil, of: short) }
+    await control.expect(
+      ContainerStartRequest(
+        owner: links.path(short), container: short,
+        name: DockerName.permanent(known[short]?.name ?? endpoint.name)))
     for wish in wishes(of: short, endpoint.addresses) ?? [] {
       let address: IPv4Prefix = try await obtain(wish, for: links.path(short))
       if !arrival.addresses.contains(address) { arrival.addresses.append(address) }
@@ -210,31 +213,18 @@ extension ContainerWatcher {
     rewrite(arrival.endpoint.hosts, of: arrival.endpoint.container, arrival.addresses)
   }
 
-  /// Releases the addresses of containers that stopped about 30 s ago, except those attached
-  /// manually.
-  ///
-  /// Nothing is released while Docker is down, so containers keep their addresses across its
-  /// restart.
-  func releaseEnded() async {
-    let holders: [String] = await control.holderReports().map(\.holder)
-    let linked: Set<String> = Set(holders.compactMap { DockerName.container(linkedBy: $0) })
-    let present: [String] = linked.isEmpty ? [] : await control.attachmentReports().map(\.netns)
-    let absent: Set<String> = linked.subtracting(records.keys)
-      .subtracting(present.compactMap { DockerName.container(linkedBy: $0) })
-    missedPolls = Dictionary(
-      uniqueKeysWithValues: absent.map { ($0, missedPolls[$0, default: 0] + 1) })
-    for (short, count) in missedPolls where count % Self.absenceCountMax == 0 {
-      guard let container = try? await engine.container(short), container.State.Pid == 0,
-        container.State.Restarting != true,
-        container.NetworkSettings.Networks?[DockerProxyEndpointOptions.network] != nil
-      else { continue }
-      // A later poll retries on failure.
-      try? await withLock(of: short) {
-        guard await attachment(of: short) == nil,
-          !arrivals.values.contains(where: { $0.endpoint.container == container.Id })
-        else { return }
-        try await control.takeBack(nil, of: links.path(short))
-      }
+  /// Leaves the addresses of a stopped container to the `AddressHistory`, unless they come from
+  /// `weft attach`. Call with the container's lock.
+  func releaseAddresses(ofStopped container: DockerContainer) async throws {
+    let short: String = container.shortIdentifier
+    let held: [IPv4Prefix] = await control.addresses(of: links.path(short))
+    guard !held.isEmpty, records[short] == nil, await attachment(of: short) == nil,
+      !arrivals.values.contains(where: { $0.endpoint.container == container.Id })
+    else { return }
+    let service: String? = try await labels.declaration(of: container)?.service
+    for prefix in held {
+      await control.assign(container.address(prefix, recognition: .runtime, service: service))
     }
+    try await control.takeBack(nil, of: links.path(short))
   }
 }

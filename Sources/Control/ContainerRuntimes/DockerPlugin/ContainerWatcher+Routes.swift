@@ -9,5 +9,6 @@ extension ContainerWatcher: ContainerRuntime {
     .on(API.attachDocker) { try await $0.attach($1) },
     .on(API.detachDocker) { try await $0.detach($1) },
     .on(API.drainDocker) { try await $0.drain($1) },
+    .on(API.reserveDockerAddress) { try await $0.reserve($1) },
   ]
 }

@@ -46,7 +46,7 @@ package actor ContainerWatcher {
   let control: ControlPlane
   let engine: DockerClient
   let networks: NetworkDriver
-  private let driverName: String
+  let driverName: String
   let resolver: DockerDNSSettingsSync
   let fixed: StaticIPReservations
   private let recovery: StoppedContainerRecovery
@@ -63,14 +63,14 @@ package actor ContainerWatcher {
   private var failures: [String: String] = [:]
   /// The containers that have Weft's labels but are not on the overlay.
   var unattached: [String: (name: String, process: Int32)] = [:]
-  /// When the last inspection that was applied to each container began.
-  private var inspectedAt: [String: ContinuousClock.Instant] = [:]
+  /// The containers that are being reconciled, with whether another event has arrived since.
+  private var isReconcileDue: [String: Bool] = [:]
   /// Per-container locks. An entry means locked and holds the waiters.
   private var lockWaiters: [String: [CheckedContinuation<Void, Never>]] = [:]
   /// The proxy's endpoints that are being attached, by endpoint ID.
   var arrivals: [String: PendingEndpoint] = [:]
-  /// The number of consecutive polls in which each container had addresses but no interface.
-  var missedPolls: [String: Int] = [:]
+  /// The numbers of Docker's version; nil until needed.
+  var engineVersion: [Int]?
 
   /// Descriptions of Docker's networks, by ID.
   var networkDescriptions: [String: NetworkDescription] = [:]
@@ -131,7 +131,7 @@ package actor ContainerWatcher {
       for identifier in failures.keys { await reconcile(at: identifier) }
       await resolver.readSettings()
       if await fixed.isInUse { await recovery.reconcile() }
-      await releaseEnded()
+      await reconcileDisplaced()
       await swarm.reconcile(control, engine)
     }
   }
@@ -150,6 +150,7 @@ package actor ContainerWatcher {
       return listing.last == nil ? [] : [Self.short(identifier)]
     }
     await labels.setEngineUp(true)
+    engineVersion = nil
     listing.reset()
     await resolver.readSettings()
     // Docker removes a network even if its driver does not respond.
@@ -170,14 +171,21 @@ package actor ContainerWatcher {
     }
     return Set(try await engine.running().map(Self.short) + holding)
       .union(records.keys).union(known.keys).union(await labels.labelledContainers)
+      .union(await control.containerAddresses().filter { $0.database == nil }.map(\.id))
   }
 
-  private func reconcile(at short: String) async {
+  func reconcile(at short: String) async {
     guard !Task.isCancelled else { return }
+    // One at a time, or an old inspection could restore the records of a removed container.
+    guard isReconcileDue.updateValue(true, forKey: short) == nil else { return }
+    while isReconcileDue.updateValue(false, forKey: short) == true { await inspectAndApply(short) }
+    isReconcileDue[short] = nil
+  }
+
+  private func inspectAndApply(_ short: String) async {
     do {
       // Inspect outside the lock to avoid deadlock: inspection waits for a start, which needs the
       // lock.
-      let began: ContinuousClock.Instant = .now
       let container = try await inspect(short)
       let ours: [String: Bool] = await networks.internals
       let isDetached: Bool = records[short]?.addresses.isEmpty == true
@@ -186,13 +194,11 @@ package actor ContainerWatcher {
         resolvesViaHost: container?.resolvesViaHost(among: ours, isDetached: isDetached) ?? false)
       try await withLock(of: short) {
         guard let container else { return try await forget(short) }
-        // An older result must not overwrite a newer health status.
-        guard began >= inspectedAt[short] ?? began else { return }
-        inspectedAt[short] = began
         guard NamespaceSymlinks.lives(container.State.Pid) else {
           await control.record(nil, of: short)
           known[short]?.compose = nil
           known[short]?.hasExcessNames = false
+          try await releaseAddresses(ofStopped: container)
           // Remembers policy labels for a start during which Docker does not answer.
           return _ = try await labels.declaration(of: container)
         }
@@ -207,6 +213,7 @@ package actor ContainerWatcher {
         }
         try await name(container)
       }
+      if let container, container.State.Pid == 0 { try await checkMarks(of: container) }
       failures[short] = nil
       // The event may have been for a removed network.
       if container == nil { await recovery.reconcile() }
@@ -336,6 +343,7 @@ package actor ContainerWatcher {
     await control.setIdentity(namespaces, labels: Labels.usable(labels))
     let imageKeys: Set<String> = await self.labels.imageKeys(of: container)
     known[short]?.imageKeys = imageKeys
+    try await recordAddresses(of: container)
   }
 
   /// Releases the interface, addresses and stored record of a removed container.
@@ -353,8 +361,9 @@ package actor ContainerWatcher {
     for holder in [links.path(short)] + named {
       try await control.takeBack(nil, of: holder)
     }
+    await control.setAddresses([], of: short)
     try await record(nil, of: short)
-    (known[short], unattached[short], inspectedAt[short]) = (nil, nil, nil)
+    (known[short], unattached[short]) = (nil, nil)
     await labels.forget(short)
     await replicas.forget(short)
   }
@@ -483,6 +492,7 @@ extension ContainerWatcher {
           DNSRecordRequest(container: container.Id, addresses: [prefix.address]))
         try await control.takeBack(prefix.address, of: path)
       }
+      try await recordAddresses(of: container)
       return taken
     }
   }
@@ -534,6 +544,7 @@ extension ContainerWatcher {
     var found: [Problem] = failures.sorted { $0.key < $1.key }.map { "the container \($0): \($1)" }
       .coded(.containerSetupFailed)
     found += await networks.problems + labelProblems() + duplicatedVolumeProblems()
+    found += await outdatedMarkProblems()
     if let list = known.values.filter(\.hasExcessNames).compactMap(\.name).sorted().abridged {
       found.append(
         Problem(

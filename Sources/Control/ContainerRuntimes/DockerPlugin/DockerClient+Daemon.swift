@@ -136,6 +136,31 @@ extension DockerClient {
       "/networks/\(network)/connect", ["Container": .text(container), "EndpointConfig": endpoint])
   }
 
+  /// Changes the settings of a stopped container's endpoint. Returns false for a running container.
+  func rewriteEndpoint(
+    of container: String, in network: String, _ change: @Sendable (JSONValue) -> JSONValue
+  ) async throws -> Bool {
+    guard let facts: JSONValue = try await fetch("/containers/\(container)/json"),
+      facts["State"]["Running"] == .flag(false), facts["State"]["Status"] != .text("removing"),
+      case let endpoint = facts["NetworkSettings"]["Networks"][network], endpoint != .null
+    else { return false }
+    let network: String = FormParameters.encoded(network)
+    func connect(_ settings: JSONValue) async throws {
+      try await post(
+        "/networks/\(network)/connect", ["Container": .text(container), "EndpointConfig": settings])
+    }
+    // Docker ignores new settings for an existing endpoint.
+    try await disconnect(container, from: network)
+    guard (try? await connect(change(endpoint))) == nil else { return true }
+    // A start in between gives the container an endpoint without its aliases.
+    try? await disconnect(container, from: network)
+    do { try await connect(change(endpoint)) } catch {
+      try await connect(endpoint)
+      throw error
+    }
+    return true
+  }
+
   func disconnect(_ container: String, from network: String) async throws {
     try await post("/networks/\(network)/disconnect", ["Container": .text(container)])
   }

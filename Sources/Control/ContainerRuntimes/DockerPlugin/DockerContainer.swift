@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import FoundationEssentials
 import ContainerRuntimeAPI
 import DNSAPI
 import DockerClient
@@ -28,6 +29,8 @@ struct DockerContainer: Decodable, Sendable {
     let Domainname: String?
     let Env: [String]?
     let Labels: [String: String]?
+    /// The value of `--mac-address`.
+    let MacAddress: String?
     let StopSignal: String?
     /// Keyed by port and protocol, such as `80/tcp`.
     let ExposedPorts: [String: JSONValue]?
@@ -41,6 +44,7 @@ struct DockerContainer: Decodable, Sendable {
     /// The value of `--dns`.
     let Dns: [String]?
     let ExtraHosts: [String]?
+    let AutoRemove: Bool?
   }
 
   struct Settings: Decodable {
@@ -65,6 +69,7 @@ struct DockerContainer: Decodable, Sendable {
 
   struct Endpoint: Decodable {
     let IPAddress: String?
+    let MacAddress: String?
     let IPPrefixLen: UInt8?
     let GlobalIPv6Address: String?
     let GlobalIPv6PrefixLen: UInt8?
@@ -184,6 +189,10 @@ struct DockerContainer: Decodable, Sendable {
     let network: (key: String, value: Endpoint)? = NetworkSettings.Networks?.first {
       $0.key != DockerProxyEndpointOptions.network && $0.value.IPAddress == "\(address)"
     }
+    return names(on: network, in: domain)
+  }
+
+  func names(on network: (key: String, value: Endpoint)?, in domain: String) -> [String] {
     let aliases: [String] = network.map { self.aliases(of: $0.value, in: $0.key) } ?? []
     let labelled = Config.Labels?[Self.label]?.split { $0 == "," || $0.isWhitespace } ?? []
     var hostname = [Config.Hostname, Config.Domainname].compactMap(\.self).filter { !$0.isEmpty }
@@ -216,5 +225,30 @@ struct DockerContainer: Decodable, Sendable {
       let name = $0.hasSuffix(".") ? $0 : $0 + "."
       return name.lowercased().hasSuffix("." + domain.lowercased()) ? name : name + domain
     }
+  }
+}
+
+extension DockerContainer {
+  private struct ConfigurationFile: Decodable {
+    let ID: String
+    let Name: String
+    let State: RunState
+    let Config: Configuration
+    let NetworkSettings: Settings
+  }
+
+  /// Reads the files in a container's directory, because a start blocks the container's inspection.
+  init?(directory: String) {
+    func read<Value: Decodable>(_ name: String) -> Value? {
+      FileManager.default.contents(atPath: "\(directory)/\(name)").flatMap {
+        try? JSONCoding.decode(Value.self, from: $0)
+      }
+    }
+    guard let file: ConfigurationFile = read("config.v2.json"),
+      let host: HostConfiguration = read("hostconfig.json")
+    else { return nil }
+    self.init(
+      Id: file.ID, Name: file.Name, Image: nil, HostsPath: nil, Mounts: nil, State: file.State,
+      Config: file.Config, HostConfig: host, NetworkSettings: file.NetworkSettings)
   }
 }

@@ -64,6 +64,7 @@ package struct DockerPluginDispatcher: Sendable {
       try await networks.forget(request.NetworkID)
     case "NetworkDriver.CreateEndpoint":
       if let answer = try await watcher?.prepare(endpoint: read()) { return answer }
+      try await fixed.checkSubstitution(of: read())
       return try await networks.create(endpoint: read())
     case "NetworkDriver.EndpointOperInfo":
       // Docker asks after it has written /etc/hosts, and before it starts the process.
@@ -77,6 +78,7 @@ package struct DockerPluginDispatcher: Sendable {
     case "NetworkDriver.DeleteEndpoint":
       try await watcher?.drop(endpoint: read())
       try await networks.delete(endpoint: read())
+      await watcher?.noteEndpointDeleted()
     case "NetworkDriver.FreeNetwork", "NetworkDriver.Leave", "NetworkDriver.DiscoverNew",
       "NetworkDriver.DiscoverDelete", "NetworkDriver.ProgramExternalConnectivity",
       "NetworkDriver.RevokeExternalConnectivity", "IpamDriver.ReleasePool":
@@ -96,11 +98,12 @@ package struct DockerPluginDispatcher: Sendable {
   private func join(
     _ request: DockerPluginRequest.Endpoint, in scope: Scope
   ) async throws -> DockerPluginResponse.Join {
-    let container: DockerLabelReader.StartingContainer? = await watcher?.labels.container(
+    let container: DockerLabelReader.StartingContainer? = try await watcher?.identify(
       joining: request)
     await networks.identify(request, as: container)
     let response: DockerPluginResponse.Join = try await networks.join(request, in: scope)
     if let container, let sandbox = request.SandboxKey {
+      await watcher?.announce(container, joining: request)
       await watcher?.recordNetworks(
         ofStarting: container, servers: networks.servers(of: request), in: sandbox)
     }

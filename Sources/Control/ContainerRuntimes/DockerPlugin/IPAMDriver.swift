@@ -91,7 +91,8 @@ struct IPAMDriver: Sendable {
     }
     let wanted = pool.prefix(of: address)
     if pool.requester == .engine, let holder {
-      try await fixed.give(wanted, to: holder)
+      let given: IPv4Address = try await fixed.give(wanted, orAnyOf: pool.range, to: holder)
+      return DockerPluginResponse.Address(Address: "\(pool.prefix(of: given))")
     } else if pool.requester != .node, address != pool.subnet.network {
       // Conflicts are expected: every host claims the same gateway and auxiliary addresses, and a
       // new manager reclaims the old one's addresses. The first claim keeps them reserved.
@@ -118,10 +119,7 @@ struct IPAMDriver: Sendable {
     let pool = try AddressPool(identifier: request.PoolID)
     guard pool.requester != .node, let address = request.Address.flatMap({ IPv4Address($0) })
     else { return }
-    let holder = await control.holderReports().first {
-      $0.addresses.contains { $0.address == address }
-    }
-    guard let holder = holder?.holder else { return }
+    guard let holder = await control.holder(of: address) else { return }
     if pool.requester == .manager {
       guard SwarmAddressReclaimer.subnet(of: holder) == pool.subnet else { return }
     } else if holder != keeper(pool) {

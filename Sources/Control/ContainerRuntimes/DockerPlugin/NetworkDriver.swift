@@ -63,6 +63,11 @@ actor NetworkDriver {
     networks[identifier].flatMap { $0.vlan == nil ? $0.subnet : nil }
   }
 
+  /// Whether this host allocates the addresses of a network's containers.
+  func isAllocatedHere(_ identifier: String) -> Bool {
+    networks[identifier].map { $0.vlan == nil && !$0.isSwarms } ?? false
+  }
+
   /// A warning for each network with restrictive options that Weft does not enforce.
   var problems: [Problem] {
     networks.sorted { $0.key < $1.key }.compactMap { identifier, network in
@@ -239,6 +244,12 @@ actor NetworkDriver {
   ) {
     interfacesByEndpoint[request.EndpointID]?.container = container
     interfacesByEndpoint[request.EndpointID]?.hasJustJoined = true
+  }
+
+  /// Nil on a VLAN.
+  func address(of request: DockerPluginRequest.Endpoint) -> IPv4Prefix? {
+    networks[request.NetworkID ?? ""]?.vlan == nil
+      ? interfacesByEndpoint[request.EndpointID]?.address : nil
   }
 
   func servers(of request: DockerPluginRequest.Endpoint) -> [UnderlayAddress] {

@@ -71,7 +71,7 @@ actor StoppedContainerRecovery {
   private func holdAddresses(of endpoints: [DockerContainer.Endpoint], listedAt: Int) async {
     var (wanted, starting): (Set<IPv4Prefix>, Set<IPv4Address>) = ([], [])
     for endpoint in endpoints {
-      guard let address = IPv4Address(endpoint.IPAMConfig?.IPv4Address ?? "") else { continue }
+      guard let address = endpoint.requestedAddress else { continue }
       if let subnet = await networks.subnet(of: endpoint.NetworkID ?? "") {
         wanted.insert(IPv4Prefix(address, clamping: subnet.length))
       } else if endpoint.NetworkID?.isEmpty != false {

@@ -119,6 +119,10 @@ struct ContainerCreateInterceptor {
         request.put(label: DockerProxyEndpointOptions.label)
       }
     }
+    if isOnOverlay {
+      warnings += request.markEndpoints(
+        with: EndpointMarker(settings), nonce: .random(in: .min ... .max))
+    }
     return (try? JSONCoding.compact(request.body)).map {
       RewrittenRequest(body: Array($0), isJoining: isJoining, warnings: warnings)
     }

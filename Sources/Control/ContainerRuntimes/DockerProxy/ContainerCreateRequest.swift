@@ -113,6 +113,30 @@ struct ContainerCreateRequest {
     }
   }
 
+  /// Returns warnings for the user. `nonce` stands in for a name that Docker has yet to generate.
+  mutating func markEndpoints(with marker: EndpointMarker, nonce: UInt64) -> [String] {
+    var endpoints: [String: JSONValue] = [:]
+    if case .object(let given) = body[anyCase: "NetworkingConfig"][anyCase: "EndpointsConfig"] {
+      endpoints = given
+    }
+    // Under a short ID, Docker would join the network twice at the second start.
+    if endpoints.isEmpty, let mode = host[anyCase: "NetworkMode"].string {
+      endpoints[marker.networkName(mode)] = .null
+    }
+    let own: String =
+      name.flatMap { DockerName.isName($0) ? DockerName.permanent($0) : nil }
+      ?? String(nonce, radix: 16)
+    var warnings: [String] = []
+    for (network, endpoint) in endpoints.sorted(by: { $0.key < $1.key }) {
+      let request = AddressReservationRequest(network: network, name: own, container: nil)
+      let marked: JSONValue = marker.mark(endpoint, request, warnings: &warnings)
+      if marked != endpoint {
+        body[anyCase: "NetworkingConfig"][anyCase: "EndpointsConfig"][network] = marked
+      }
+    }
+    return warnings
+  }
+
   mutating func rewriteEndpoints(_ rewrite: (JSONValue) -> JSONValue) {
     guard case .object(let endpoints) = body["NetworkingConfig"]["EndpointsConfig"] else { return }
     body["NetworkingConfig"]["EndpointsConfig"] = .object(endpoints.mapValues(rewrite))
@@ -165,12 +189,7 @@ struct ContainerCreateRequest {
     guard isUnset, let name, DockerName.isName(name), name.utf8.count < 64, domain.utf8.count < 64,
       host[anyCase: "UTSMode"].string != "host"
     else { return }
-    // Compose creates a replacement container as ID_NAME and then renames it.
-    let head: Substring = name.prefix(while: \.isHexDigit)
-    let rest: Substring = name[head.endIndex...]
-    let isSuccessor: Bool =
-      head.count == DockerName.shortLength && rest.first == "_" && rest.count > 1
-    body[anyCase: "Hostname"] = .text(isSuccessor ? String(rest.dropFirst()) : name)
+    body[anyCase: "Hostname"] = .text(DockerName.permanent(name))
     if remapsUsers, host[anyCase: "UsernsMode"].string != "host" { return }
     body[anyCase: "Domainname"] = .text(domain)
   }

@@ -7,13 +7,13 @@ import HTTP
 import IPAMAPI
 import Inet
 
-/// Completes a request for a Weft network that names no IPAM driver. Docker does not tell drivers a
+/// Completes a request for a Weft network with an IPAM driver and a subnet. Drivers never learn a
 /// network's name, so the proxy obtains the subnet for that name. A subnet outside the allocation
 /// range gets the name as an option, with which the IPAM driver claims it.
 struct NetworkCreateInterceptor {
   let driver: String
-  /// Asks weftd for the allocation range.
-  let range: () throws(DockerError) -> IPv4Prefix
+  /// Asks weftd for the allocation range and the default subnet.
+  let ranges: () throws(DockerError) -> (all: IPv4Prefix, defaultSubnet: IPv4Prefix)
   /// Asks weftd for the subnet of a named network.
   let claim: (NetworkRequest) throws(DockerError) -> IPv4Prefix
   /// Makes sure that Docker will not choose this subnet for its gateway bridge.
@@ -38,15 +38,19 @@ struct NetworkCreateInterceptor {
     let pools: [JSONValue] = ipam[anyCase: "Config"].elements
     // Compose 1 rejects a network whose driver options differ from the file, but not this option.
     let clusterName: String = ipam[anyCase: "Options"][NetworkRequest.option].string ?? name
-    if let fixed: IPv4Prefix = ipam.subnets.first, try !range().covers(fixed) {
+    if let fixed: IPv4Prefix = ipam.subnets.first, try !ranges().all.covers(fixed) {
       try keepGatewayBridgeOut(fixed)
       ipam[anyCase: "Options"][NetworkRequest.option] = .text(clusterName)
+    } else if pools.allSatisfy({ $0[anyCase: "Subnet"].string?.contains(":") == true }) {
+      // Before 29.1, Docker accepts an `AddressMark` only if the request has the network's subnet.
+      let isNamed: Bool =
+        givenDriver != driver || ipam[anyCase: "Options"][NetworkRequest.option] != .null
+      let subnet: IPv4Prefix =
+        try isNamed ? claim(NetworkRequest(name: clusterName)) : ranges().defaultSubnet
+      if isNamed { ipam[anyCase: "Options"][NetworkRequest.option] = .text(clusterName) }
+      ipam[anyCase: "Config"] = .list([.object(["Subnet": .text("\(subnet)")])] + pools)
     } else if givenDriver == driver {
       return nil
-    } else if pools.allSatisfy({ $0[anyCase: "Subnet"].string?.contains(":") == true }) {
-      let subnet: IPv4Prefix = try claim(NetworkRequest(name: clusterName))
-      ipam[anyCase: "Options"][NetworkRequest.option] = .text(clusterName)
-      ipam[anyCase: "Config"] = .list([.object(["Subnet": .text("\(subnet)")])] + pools)
     }
     body[anyCase: "IPAM"] = ipam
     return try? Array(JSONCoding.compact(body))
@@ -57,7 +61,10 @@ extension NetworkCreateInterceptor {
   init(_ settings: ProxySettings) {
     let client = APIClient(socketPath: settings.daemonSocket)
     self.init(driver: settings.driver) { () throws(DockerError) in
-      do { return try client.call(API.allocation).range } catch {
+      do {
+        let report: AllocationReport = try client.call(API.allocation)
+        return (report.range, report.defaultSubnet)
+      } catch {
         throw DockerError(503, "\(error)")
       }
     } claim: { (request) throws(DockerError) in

@@ -91,6 +91,7 @@ package struct ProxyNetwork: Sendable {
 extension DockerClient {
   /// The fields of `docker network inspect` that the proxy uses.
   struct Network: Decodable {
+    let Name: String?
     let Driver: String
     let Options: [String: String]?
     let Labels: [String: String]?

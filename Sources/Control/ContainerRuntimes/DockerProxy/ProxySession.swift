@@ -177,6 +177,10 @@ final class ProxySession {
       body = try NetworkCreateInterceptor(creation.settings).rewrite(message.content)
     } else if ReplicaInterceptor.connectsNetwork(message.head) {
       body = ReplicaInterceptor(creation.settings).rewrite(connect: message)
+      body =
+        EndpointMarker(creation.settings).rewrite(
+          connect: body ?? message.content, to: String(message.head.route[1]), creation.settings)
+        ?? body
     } else if let change = try creation.change(message) {
       body = change.body
       pending.isJoining = change.isJoining

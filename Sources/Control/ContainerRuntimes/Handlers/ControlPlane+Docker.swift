@@ -84,6 +84,7 @@ extension Dispatcher {
   ) throws(ControlPlaneError) {
     guard containers.port(behind: endpoint.hostEnd) == nil else { return }
     if let vlan = request.vlan { return _ = try addInterface(request, to: vlan, for: endpoint) }
+    try checkNotRemoved()
     // There is no namespace yet, so use an ID that matches no container.
     try containers.all.check(request, in: .max)
     if let own = request.addresses.first(where: { hostPort.addresses.contains($0.address) }) {

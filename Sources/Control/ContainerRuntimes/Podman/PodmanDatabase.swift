@@ -75,6 +75,8 @@ struct PodmanDatabase: Sendable {
 
   /// A container, and the files that change with its state.
   struct Reading {
+    /// The name of the container or, for an infra container, of its pod.
+    let name: String
     let declaration: ContainerDeclaration?
     let observation: ReplicaTracker.Observation
     /// The paths of the database, its write-ahead log and the health log.
@@ -91,8 +93,12 @@ struct PodmanDatabase: Sendable {
         let storage = try PodmanStorage(path: path, lockSecondsMax: lockSecondsMax)
         guard let records = try storage.container(request.container) else { continue }
         let container = try JSONCoding.decode(Configuration.self, from: records.configuration)
+        let pod: Data? =
+          container.pause == true ? try container.pod.flatMap(storage.podConfiguration) : nil
         return reading(
-          container, try JSONCoding.decode(State.self, from: records.state),
+          container,
+          called: try pod.map { try JSONCoding.decode(Pod.self, from: $0).name } ?? container.name,
+          try JSONCoding.decode(State.self, from: records.state),
           try declaration(sharedWith: container, in: storage), from: path)
       } catch {
         throw ServiceError(.failed, "cannot read the container's labels from \(path): \(error)")
@@ -164,7 +170,8 @@ struct PodmanDatabase: Sendable {
   }
 
   private func reading(
-    _ container: Configuration, _ state: State, _ declaration: ContainerDeclaration?,
+    _ container: Configuration, called name: String, _ state: State,
+    _ declaration: ContainerDeclaration?,
     from path: String
   ) -> Reading {
     let log: HealthLog = Self.healthLog(of: container, state)
@@ -177,6 +184,7 @@ struct PodmanDatabase: Sendable {
       default: .starting
       }
     return Reading(
+      name: name,
       declaration: declaration,
       observation: .init(
         declaration, namespaces: [request.netns], process: state.pid ?? 0, health: health),

@@ -48,6 +48,11 @@ struct PodmanStorage {
     return values.count == 2 ? (values[0], values[1]) : nil
   }
 
+  func containerIDs() throws -> [String] {
+    try bolt.map { Array(try $0.values(in: "ctr").keys) }
+      ?? query("SELECT ID FROM ContainerConfig").map { String(decoding: $0, as: UTF8.self) }
+  }
+
   func podConfiguration(_ id: String) throws -> Data? {
     try
       (bolt.map { try records(["config"], of: id, in: "pod", $0) }

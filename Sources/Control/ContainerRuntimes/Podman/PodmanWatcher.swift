@@ -42,6 +42,9 @@ package actor PodmanWatcher {
   /// containers again, because the store may have lost those labels.
   package func resume() async {
     for request in runningReplicas.values { Task { await follow(request) } }
+    for database in await control.containerAddresses().compactMap(\.database) {
+      startWatching(database)
+    }
     for database in PodmanStorage.usualPaths { await applyAll(in: database, onlyShared: false) }
   }
 
@@ -81,8 +84,45 @@ package actor PodmanWatcher {
     while (try? await Task.sleep(for: .seconds(1))) != nil {
       let times: [Date?] = Self.modificationTimes(of: [database, "\(database)-wal"])
       let hasFailed: Bool = readErrors[database] != nil
-      if hasFailed || times != seen { await applyAll(in: database, onlyShared: !hasFailed) }
+      if hasFailed || times != seen {
+        await applyAll(in: database, onlyShared: !hasFailed)
+        await forgetRemovedContainers(in: database)
+      }
       seen = Self.areSettled(times) ? times : nil
+    }
+  }
+
+  /// podman calls no plugin when it removes a stopped container.
+  private func forgetRemovedContainers(in database: String) async {
+    var removed = Set(
+      await control.containerAddresses().filter { $0.database == database }.map(\.id))
+    if !removed.isEmpty, FileManager.default.fileExists(atPath: database) {
+      do {
+        let existing: [String] = try await onThread {
+          try PodmanStorage(path: database, lockSecondsMax: 5).containerIDs()
+        }
+        removed.subtract(existing.map { String($0.prefix(DockerName.shortLength)) })
+      } catch {
+        readErrors[database] = "\(error)"
+        return
+      }
+    }
+    for id in removed.sorted() { await control.setAddresses([], of: id) }
+  }
+
+  private func recordAddresses(
+    of request: PodmanLabelsRequest, _ reading: PodmanDatabase.Reading
+  ) async {
+    let id = String(request.container.prefix(DockerName.shortLength))
+    let reports: [AttachmentReport] = await control.attachmentReports().filter {
+      $0.netns == request.netns && $0.vlan == nil
+    }
+    // podman connects one network at a time, so the other networks' addresses must stay reserved.
+    for prefix in reports.flatMap(\.addresses) {
+      var address = ContainerAddress(
+        id: id, name: reading.name, prefix: prefix, recognition: .runtime)
+      (address.service, address.database) = (reading.declaration?.service, reading.files.first)
+      await control.assign(address, keepsNames: true)
     }
   }
 
@@ -106,6 +146,7 @@ package actor PodmanWatcher {
     unread[request.netns] = reading == nil && !isVisible ? request : nil
     if let database = reading?.files.first { startWatching(database) }
     onListChange.take()?()
+    if let reading { await recordAddresses(of: request, reading) }
     guard let reading, let declaration = reading.declaration else { return [:] }
     do throws(ControlPlaneError) {
       guard try await replicas.record(reading.observation, of: request.container) else {

@@ -40,6 +40,8 @@ package final class DNSController: Component, ClaimSource {
   /// The subnets in which `exposeToServers` has asked for a host address.
   private var serverSubnets: Set<IPv4Prefix> = []
   private var interceptedNames: InterceptedNames
+  private var remoteNames: RemoteNameKeeper
+  private var stoppedNames = StoppedNameAnnouncer()
   private var listeners: ResolverAddressBinder
   private var globalNames: Set<GlobalDNSName> = []
   private var clockSkew = ClockSkewTracker()
@@ -68,6 +70,7 @@ package final class DNSController: Component, ClaimSource {
         GossipedDNSRecord(
           hostname: $0.hostname, container: $0.container, origin: name, address: $0.address)
       }, hasLostState: !saved.isKnown, random: random)
+    remoteNames = RemoteNameKeeper(saved: saved.remote, &registry)
     let now = dependencies.clock().time
     syncTimer = InitialSyncTimer(at: now, hasNeighbours: hasNeighbours)
     registry.isComplete = syncTimer.isOver(at: now)
@@ -159,6 +162,9 @@ package final class DNSController: Component, ClaimSource {
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     resolverClients.handle(event, &outbox)
+    let serial: UInt32 = registry.table.serial
+    remoteNames.handle(event, &registry, &outbox)
+    if serial != registry.table.serial { publish() }
     switch event {
     case .second:
       hasTicked = true
@@ -181,14 +187,15 @@ package final class DNSController: Component, ClaimSource {
       guard let channel = NameGossipChannel(wanted) else { return }
       let digest: GossipDigest = digests.digest(of: channel, in: registry, wallClock: wallClock)
       return outbox.send(.peers(.digest(wanted, digest)))
-    case .peersFound(let peers), .peersRestarting(let peers): registry.peersFound(peers)
+    case .peersFound, .peersRestarting: break
     case .peersForgotten(let peers):
-      registry.peersForgotten(peers)
       digests.forget(peers)
       for peer in peers { clockSkew.forget(peer) }
     case .attached(let report):
       track(container(of: report), report.addresses, behind: report.hostInterface)
     case .detached(let report, _): forget(report)
+    case .containerAddressesChanged(let changes):
+      stoppedNames.record(changes, &registry, wallClock: wallClock)
     case .hostAddresses(let prefixes):
       resolverClients.exposed = prefixes
       track(AddressOwnerReport.host, prefixes, behind: "weft0")
@@ -292,6 +299,7 @@ package final class DNSController: Component, ClaimSource {
       }
       try? setCommon(false, name, &outbox)
     }
+    stoppedNames.update(news.entries.map(\.address), &registry, wallClock: wallClock)
     if !news.entries.isEmpty { gossipPayloads += registry.takeGossipPayloads(wallClock: wallClock) }
     for saying in gossipPayloads {
       outbox.send(
@@ -428,6 +436,11 @@ package final class DNSController: Component, ClaimSource {
   }
 
   package func hostnames(of container: String) -> [String] { registry.hostnames(of: container) }
+
+  package func hostnames(at address: IPv4Address) -> [String] { registry.hostnames(at: address) }
+
+  /// The addresses of containers on unreachable hosts.
+  package var retainedAddresses: [IPv4Address] { registry.addressesOfUnreachableHosts }
 
   /// Sets the resolver options that the runtime requested for a container interface.
   package func choose(_ options: ResolverOptions, for mac: MACAddress, _ outbox: inout EventOutbox)

@@ -51,6 +51,8 @@ struct InterceptedNames {
   /// The previous daemon's names by host interface. They stay until Docker and the other hosts have
   /// reported their names again.
   private var inherited: [String: Interception]
+  /// Caches `NameRegistry.stoppedNames` during one `take`.
+  private var stoppedNames: [IPv4Prefix: Set<String>] = [:]
   private var inheritedSecondsLeft: Int = 10
 
   init(saved: [String: Interception] = [:]) {
@@ -99,7 +101,7 @@ struct InterceptedNames {
     from registry: NameRegistry, _ outbox: inout EventOutbox
   ) -> [String: Interception]? {
     guard isStale || !containers.isEmpty && serial != registry.table.serial else { return nil }
-    (isStale, serial, overflowing) = (false, registry.table.serial, [])
+    (isStale, serial, overflowing, stoppedNames) = (false, registry.table.serial, [], [:])
     var resultOfClient: [Client: Interception] = [:]
     var results: [String: Interception] = [:]
     for (id, container) in containers where !container.interfaces.isEmpty {
@@ -133,7 +135,8 @@ struct InterceptedNames {
   }
 
   /// Lists the names that Docker gets wrong first, and then those that it does not know.
-  private func interception(for client: Client, in registry: NameRegistry) -> Interception {
+  private mutating func interception(for client: Client, in registry: NameRegistry) -> Interception
+  {
     let order: [DockerNetworking.Network] = client.intendedOrder
     let services: [Set<String>] = order.map { $0.subnet.map(registry.serviceNames) ?? [] }
     let isSimple: Bool = client.hasResolver && order.count == 1
@@ -150,16 +153,27 @@ struct InterceptedNames {
     var (wrong, unknown, pins): ([String], [String], [String: IPv4Prefix]) = ([], [], [:])
     var shadowed = Set(order.flatMap(\.links.keys)).subtracting(services.joined())
     for (index, network) in order.enumerated() {
-      let (own, names): (Set<String>, Set<String>) = (local[network.name] ?? [], known[index])
+      let own: Set<String> = local[network.name] ?? []
       let later = Set(
         order.indices.dropFirst(index + 1).flatMap { known[$0].union(local[order[$0].name] ?? []) })
+      // The whole range contains other networks, so no name is pinned to it.
+      let subnet: IPv4Prefix? = network.subnet.flatMap {
+        registry.table.zone.ranges.contains(where: $0.covers) ? nil : $0
+      }
+      var names: Set<String> = known[index]
+      // A container that is stopped on another host keeps its name from the later networks.
+      if let subnet, !later.isEmpty {
+        let stopped: Set<String> = stoppedNames[subnet] ?? registry.stoppedNames(in: subnet)
+        stoppedNames[subnet] = stopped
+        names.formUnion(stopped.intersection(later))
+      }
       for name in names {
         let needsWeft: Bool = services[index].contains(name) || !own.contains(name)
         if needsWeft, own.contains(name) { wrong.append("\(name).\(network.name)") }
         if !own.contains(name), !client.hasResolver { unknown.append("\(name).\(network.name)") }
         guard !shadowed.contains(name) else { continue }
         if needsWeft, later.contains(name) || client.pins[name] != nil, pins.count < Self.countMax,
-          let subnet = network.subnet, !registry.table.zone.ranges.contains(where: subnet.covers)
+          let subnet
         {
           pins[name] = subnet
         }

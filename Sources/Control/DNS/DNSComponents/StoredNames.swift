@@ -18,6 +18,7 @@ package struct SavedDNSState {
   var resolvers: [String: ResolverOptions] = [:]
   /// See `InterceptedNames`.
   var intercepted: [String: Interception] = [:]
+  var remote: [PeerName: [RetainedNames]] = [:]
   /// False if the store could not be read.
   package var isKnown = true
 
@@ -28,6 +29,8 @@ package struct SavedDNSState {
     common = try stored.records(.commonName, from: path)
     resolvers = try stored.records(.resolver, from: path)
     intercepted = try stored.records(.interceptedNames, from: path)
+    let byName: [String: [RetainedNames]] = try stored.records(.remoteNames, from: path)
+    for (name, names) in byName { if let peer = PeerName(name) { remote[peer] = names } }
   }
 }
 

@@ -39,6 +39,18 @@ extension ControlPlane {
     }
   }
 
+  /// Registers the names of a starting container without waiting for the disk. The reconciliation
+  /// after the start repeats that, and logs a name that is rejected.
+  package func registerEarly(_ hostnames: [String], of container: String, at address: IPv4Address) {
+    changeUnlessStopping { dispatcher, outbox in
+      for hostname in hostnames {
+        let request = DNSRecordRequest(
+          hostname: hostname, container: container, addresses: [address])
+        _ = try? dispatcher.names?.add(request, isCommon: false, &outbox)
+      }
+    }
+  }
+
   /// Records Docker's settings for the container with this short ID and these namespace paths. Nil
   /// means that the container is not running.
   package func record(

@@ -19,6 +19,7 @@ extension Dispatcher {
   func attach(
     _ request: AttachRequest.Validated, allocated: [IPv4Prefix] = [], isRetry: Bool
   ) throws(ControlPlaneError) -> AttachmentReport {
+    try checkNotRemoved()
     var valid = request
     let namespace = try dependencies.container(of: valid)
     send(.containers(.recheck(containers.all.ports(concernedBy: valid, in: namespace))))

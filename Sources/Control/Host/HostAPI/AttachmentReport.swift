@@ -9,6 +9,8 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
     case attached
     /// The interface exists but cannot forward; `detail` has the reason.
     case down
+    /// Only the address is reserved. Only `API.listAllAttachments` has such reports.
+    case stopped
   }
 
   /// The `netns` value of the host's own attachment, as in Weave Net.

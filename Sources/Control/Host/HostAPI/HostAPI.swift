@@ -20,6 +20,10 @@ extension API {
     .get, "/attachments", input: .empty, output: .json,
     summary: "Lists the attached containers, as `weft ps --json` does.")
 
+  package static let listAllAttachments = APIRequest<Void, [AttachmentReport]>(
+    .get, "/attachments/all", input: .empty, output: .json,
+    summary: "Lists the attached containers, and the addresses that stopped ones will get back.")
+
   package static let listHostAttachments = APIRequest<Void, [AttachmentReport]>(
     .get, "/attachments/host", input: .empty, output: .json,
     summary: "Lists the host's own attachment; the list is empty without `weft0`.")

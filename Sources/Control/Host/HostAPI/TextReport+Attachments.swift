@@ -10,7 +10,7 @@ extension TextReport {
     for one in attachments {
       let name: [String] = one.containerName.map { ["name:\($0)"] } ?? []
       let last: [String] = one.addressTexts + one.portRemarks + name + one.stateRemarks
-      table.append([one.identifier, one.mac.description, last.joined(separator: " ")])
+      table.append([one.identifier, one.macText, last.joined(separator: " ")])
     }
     return table.text()
   }
@@ -20,7 +20,7 @@ extension TextReport {
     var table = TextTable(titles: "CONTAINER", "NAME", "MAC", "ADDRESSES", "REMARK")
     for one in attachments {
       table.append([
-        one.identifier, one.containerName ?? "-", one.mac.description,
+        one.identifier, one.containerName ?? "-", one.macText,
         one.addressTexts.joined(separator: " "),
         (one.portRemarks + one.stateRemarks).joined(separator: " "),
       ])
@@ -79,7 +79,9 @@ extension AttachmentReport {
     return remarks
   }
 
+  fileprivate var macText: String { state == .stopped ? "-" : mac.description }
+
   fileprivate var stateRemarks: [String] {
-    state != .down ? [] : [detail.isEmpty ? "down" : "down: \(detail)"]
+    state == .attached ? [] : [detail.isEmpty ? state.rawValue : "\(state.rawValue): \(detail)"]
   }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import DNSComponents
+internal import MeshComponents
 internal import Store
 package import Components
 internal import HostAPI
@@ -30,6 +32,7 @@ extension ControlPlane {
   ) async throws(ControlPlaneError) -> AddressGrant {
     if isStopping { throw .stopping }
     try IPAMController.check(holder: holder)
+    try dispatcher.checkNotRemoved()
     guard grants.count < Self.waitingCountMax else {
       throw .addressAwaited("\(grants.count) other requests are already waiting")
     }
@@ -215,6 +218,8 @@ extension ControlPlane {
 
   /// Takes over the address ranges of a permanently removed peer, given its name or nickname.
   package func takeOver(_ peer: String) throws(ControlPlaneError) -> RangeTakeoverReport {
+    // Waiting requests are served at once, and must not get what clients still resolve to.
+    try change { $1.send(.addressesVacated($0.names?.retainedAddresses ?? [])) }
     let (name, count) = try change { dispatcher, outbox throws(ControlPlaneError) in
       try dispatcher.requireAddresses().takeOver(peer, at: dependencies.clock(), &outbox)
     }
@@ -242,6 +247,15 @@ extension Dispatcher {
   /// Returns a new allocation request ID. Throws if IPAM is disabled.
   func nextAllocationID() throws(ControlPlaneError) -> UInt64 {
     try requireAddresses().nextNumber()
+  }
+
+  /// The cluster has given the addresses of a removed host to its members.
+  func checkNotRemoved() throws(ControlPlaneError) {
+    guard members?.isRemoved == true else { return }
+    throw .refused(
+      .hostRemoved,
+      "this host was removed from the cluster and starts nothing on the overlay; `weft status` "
+        + "says how to return")
   }
 
   func requireAddresses() throws(ControlPlaneError) -> IPAMController {

@@ -102,6 +102,12 @@ package struct AddressLeases {
     }
   }
 
+  /// Releases the address of a new Docker container unless the container starts soon. Until then,
+  /// no other container gets the address even if the subnet is full.
+  mutating func awaitStart(at address: IPv4Address, of holder: String, at now: MeshInstant) {
+    pendingReleases[address] = PendingRelease(holder: holder, end: now.advanced(by: .seconds(5)))
+  }
+
   /// Ends the grace period of an address that `holder` claims. Returns the previous owner, if any.
   mutating func dismiss(_ address: IPv4Address, for holder: String) -> String? {
     guard let pendingRelease = pendingReleases[address], pendingRelease.holder != holder else {

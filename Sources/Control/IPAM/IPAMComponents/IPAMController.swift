@@ -13,16 +13,20 @@ internal import Store
 ///
 /// It feeds events to `AllocatorSet`, which coordinates with other hosts, and withholds the
 /// results until they are durable (`AllocatorWriteBarrier`). A container keeps its addresses while
-/// attached, and for a grace period after it exits (`AddressLeases`).
+/// attached, and for a grace period after it exits (`AddressLeases`). Afterwards, `AddressHistory`
+/// decides who gets them.
 package final class IPAMController: Component {
   /// Weave Net's channel name, so that its routers share the same ring.
   static let channel = GossipChannel("IPallocation")
   package static let channels = [channel, SubnetRingGossip.channel]
 
   private let dependencies: Dependencies
+  private let defaultSubnet: IPv4Prefix
   private var allocator: AllocatorSet
   private var pendingWrites = AllocatorWriteBarrier()
   private var leases: AddressLeases
+  private var history: AddressHistory
+  private var subnetUsers: [IPv4Prefix: SubnetUsers] = [:]
   /// Pending requests, keyed by request ID.
   private var orders: [UInt64: PendingAllocation] = [:]
   private var lastRequestID: UInt64 = 0
@@ -34,7 +38,7 @@ package final class IPAMController: Component {
   /// allocation on any host, as no ring is needed before then.
   private var isClaiming = false
   /// The peers that own address ranges, as last announced to other components.
-  private var rangeOwners: Set<PeerName> = []
+  private var rangeOwners: Set<PeerName>?
   /// The subnets in which the host keeps its addresses allocated although weft0 lacks them.
   private var colliding: [IPv4Prefix] = []
 
@@ -52,9 +56,11 @@ package final class IPAMController: Component {
   package init(
     _ options: AllocationOptions, name: PeerName, nickname: String,
     saved: SavedAllocatorState, subnetRings: [SubnetRingID: [String: PersistedRingRow]],
+    history: AddressHistory,
     random: any RandomNumberGenerator & Sendable, _ dependencies: Dependencies
   ) {
     self.dependencies = dependencies
+    defaultSubnet = options.settings.defaultSubnet
     var random = random
     let now = dependencies.clock()
     let uid = UInt64.random(in: 1 ... .max, using: &random)
@@ -62,6 +68,12 @@ package final class IPAMController: Component {
       options.settings, name: name, uid: uid, nickname: nickname, saved: saved,
       subnetRings: subnetRings, random: random, now: now.time)
     leases = AddressLeases(allocator.held, at: now)
+    self.history = history
+    // An earlier version may have allocated addresses without a history.
+    for held in allocator.held where history.entries[held.prefix.address]?.holder != held.holder {
+      self.history.recordAllocation(held.prefix, to: held.holder, wasRequested: true)
+    }
+    rankAddresses()
     if let range = saved.allocationRange, range != AddressRange(options.settings.range) {
       dependencies.logger.warning(
         "allocation range changed: reinitialising IPAM; containers keep their addresses",
@@ -128,15 +140,24 @@ package final class IPAMController: Component {
     case .second:
       for (address, holder) in leases.due(at: now) { release(address, of: holder, at: now) }
       pendingWrites.tryAgain(at: now)
-      let owners = Set<PeerName>(allocator.all.flatMap(\.rangeOwners))
-      if owners != rangeOwners { outbox.send(.rangeOwners(owners)) }
-      rangeOwners = owners
-    case .minute: claimAgain(at: now)
+      announceRangeOwners(at: now, &outbox)
+    case .minute:
+      claimAgain(at: now)
+      history.trim { allocator.holder(of: $0) != nil }
+      distribute(subnetUsers, at: now)
     case .due:
       allocator.withEach { if let due = $0.deadline, due <= now.time { $0.tick(at: now.time) } }
     default: return
     }
     claimServiceAddresses(at: now, &outbox)
+  }
+
+  private func announceRangeOwners(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    let owners = Set<PeerName>(allocator.all.flatMap(\.rangeOwners))
+    guard owners != rangeOwners else { return }
+    rangeOwners = owners
+    outbox.emit(.rangeOwners(owners))
+    distribute(subnetUsers, at: now)
   }
 
   /// Takes the result of an awaited `Effect.save`. `problem` is nil on success.
@@ -220,7 +241,9 @@ package final class IPAMController: Component {
 
   /// Moves the allocator's effects into `pendingWrites`.
   private func collect() {
-    for (ring, effect) in allocator.takeEffects() {
+    let effects: [AllocatorSet.Effect] = allocator.takeEffects()
+    updateHistory(for: effects)
+    for (ring, effect) in effects {
       switch effect {
       case .save(let change): pendingWrites.add(StoreChange(change, of: ring))
       case .sendToAll(let payload):
@@ -239,6 +262,9 @@ package final class IPAMController: Component {
       collect()
       for deed in pendingWrites.takeDeferredEffects() { execute(deed, at: now, &outbox) }
     } while pendingWrites.hasReadyEffects
+    if let changes = history.takeChangedContainers() {
+      outbox.emit(.containerAddressesChanged(changes))
+    }
     if let changes = pendingWrites.takeChanges() { outbox.perform(.save(changes, isAwaited: true)) }
   }
 
@@ -254,6 +280,11 @@ package final class IPAMController: Component {
     case .answer(let number, let result):
       guard let order = orders.removeValue(forKey: number) else { return }
       if order.isPresent { return record(result, for: order) }
+      if case .success(let prefix) = result,
+        order.holder.hasPrefix(AddressOwnerReport.reservation(""))
+      {
+        leases.awaitStart(at: prefix.address, of: order.holder, at: now)
+      }
       outbox.perform(
         .grant(
           number,
@@ -345,15 +376,29 @@ package final class IPAMController: Component {
       holder: holder, before: allocator.addresses(of: holder), isPresent: false)
     switch wanted {
     case .address(let prefix):
-      if let gone = leases.dismiss(prefix.address, for: holder) {
-        release(prefix.address, of: gone, at: now)
-      }
+      orders[number]?.claimed = prefix.address
+      endGracePeriod(of: prefix.address, for: holder, at: now)
       allocator.claim(prefix, for: holder, request: number, at: now.time)
-    case .subnet(let subnet):
-      allocator.allocate(subnet, for: holder, request: number, at: now.time)
-    case .defaultSubnet: allocator.allocate(nil, for: holder, request: number, at: now.time)
+    case .subnet(let subnet): allocate(number, in: subnet, for: holder, at: now)
+    case .defaultSubnet: allocate(number, in: defaultSubnet, for: holder, at: now)
     }
     settle(at: now, &outbox)
+  }
+
+  private func allocate(
+    _ number: UInt64, in subnet: IPv4Prefix, for holder: String, at now: MeshInstant
+  ) {
+    let last: IPv4Address? = history.lastAddress(of: holder, in: subnet)
+    if let last { endGracePeriod(of: last, for: holder, at: now) }
+    allocator.allocate(subnet, for: holder, preferring: last, request: number, at: now.time)
+    // A request that is still waiting has asked the peers itself.
+    if history.isTracked(holder), addresses(of: holder).contains(where: subnet.covers) {
+      allocator.prefetchSpace(in: subnet, at: now.time)
+    }
+  }
+
+  private func endGracePeriod(of address: IPv4Address, for holder: String, at now: MeshInstant) {
+    if let gone = leases.dismiss(address, for: holder) { release(address, of: gone, at: now) }
   }
 
   /// Whether a request is waiting for a reachable peer's response.
@@ -419,6 +464,24 @@ package final class IPAMController: Component {
     allocator.with(nil) { $0.reservedSubnets = subnets }
   }
 
+  package func setSubnetUsers(
+    _ users: [IPv4Prefix: SubnetUsers], at now: MeshInstant, _ outbox: inout EventOutbox
+  ) {
+    distribute(users.filter { subnetUsers[$0] != $1 }, at: now)
+    let ended: Set<IPv4Prefix> = Set(subnetUsers.keys).subtracting(users.keys)
+    if !ended.isEmpty { history.endReservations { ended.contains($0.prefix.subnet) } }
+    subnetUsers = users
+    settle(at: now, &outbox)
+  }
+
+  private func distribute(_ subnets: [IPv4Prefix: SubnetUsers], at now: MeshInstant) {
+    for (subnet, users) in subnets.sorted(by: { $0.key.address < $1.key.address }) {
+      allocator.with(nil) {
+        $0.distribute(subnet, among: users.hosts, hasReserves: users.isChosen, at: now.time)
+      }
+    }
+  }
+
   /// Starts establishing the IPAM ring, unless it exists.
   package func establish(at now: MeshInstant, _ outbox: inout EventOutbox) {
     allocator.with(nil) { $0.establish(at: now.time) }
@@ -430,6 +493,7 @@ package final class IPAMController: Component {
     for held in allocator.setRings(rings, at: now.time) {
       claim([held.prefix], of: held.holder, at: now)
     }
+    rankAddresses()
     settle(at: now, &outbox)
   }
 
@@ -474,11 +538,97 @@ package final class IPAMController: Component {
       let count: UInt64 = try allocator.withEach { (one) throws(AddressError) in
         try one.takeOver(peer, at: now.time)
       }.reduce(0, +)
+      announceRangeOwners(at: now, &outbox)
       settle(at: now, &outbox)
       return (peer, count)
     } catch {
       throw .address(error)
     }
+  }
+}
+
+// MARK: - History
+
+extension IPAMController {
+  /// Queues the history's changes for the transaction that has the allocations.
+  private func updateHistory(for effects: [AllocatorSet.Effect]) {
+    for case (_, .save(let change)) in effects {
+      switch change {
+      case .held(let prefix, let holder):
+        let wasRequested: Bool =
+          history.entries[prefix.address] != nil
+          && orders.values.contains { $0.claimed == prefix.address && $0.holder == holder }
+        history.recordAllocation(prefix, to: holder, wasRequested: wasRequested)
+      case .released(let address): history.recordRelease(of: address)
+      case .ring: break
+      }
+    }
+    for address in history.takeChanged() {
+      allocator.setRank(history.entries[address]?.rank, of: address)
+      pendingWrites.add(StoreChange(.addressHistory, "\(address)", history.entries[address]))
+    }
+  }
+
+  private func rankAddresses() {
+    for (address, entry) in history.entries { allocator.setRank(entry.rank, of: address) }
+  }
+
+  package func expect(_ request: ContainerStartRequest) { history.expect(request) }
+
+  package func recordRemoteUse(
+    of addresses: [IPv4Address], at now: MeshInstant, _ outbox: inout EventOutbox
+  ) {
+    for address in addresses { history.recordRemoteUse(of: address) }
+    settle(at: now, &outbox)
+  }
+
+  /// Records addresses of a container. If `areAll`, its other reservations end.
+  package func assign(
+    _ addresses: [ContainerAddress], to id: String, areAll: Bool, at now: MeshInstant,
+    _ outbox: inout EventOutbox
+  ) {
+    if areAll {
+      history.endReservations { $0.id == id && !addresses.map(\.prefix).contains($0.prefix) }
+    }
+    for address in addresses { history.assign(address) }
+    settle(at: now, &outbox)
+  }
+
+  /// Ends the reservations that another host has obtained, and returns the containers whose mark has
+  /// become wrong since the last call.
+  package func takeDisplaced(at now: MeshInstant, _ outbox: inout EventOutbox) -> [String] {
+    for address in stoppedContainers.map(\.prefix.address) where allocator.belongsToPeer(address) {
+      history.evict(address)
+    }
+    settle(at: now, &outbox)
+    return history.takeDisplaced()
+  }
+
+  package func historyEntry(at address: IPv4Address) -> AddressHistory.Entry? {
+    history.entries[address]
+  }
+
+  /// Returns the address that an announced container would get back if it were not in use.
+  package func addressInUse(awaitedBy holder: String, in range: IPv4Prefix) -> IPv4Address? {
+    history.lastAddress(of: holder, in: range).flatMap {
+      allocator.holder(of: $0) == nil ? nil : $0
+    }
+  }
+
+  package func isFree(_ address: IPv4Address) -> Bool { allocator.isFree(address) }
+
+  package func hasSpareAddress(in range: IPv4Prefix) -> Bool {
+    allocator.hasSpareAddress(in: range)
+  }
+
+  package func holder(of address: IPv4Address) -> String? { allocator.holder(of: address) }
+
+  package var containerAddresses: [ContainerAddress] {
+    history.entries.values.compactMap(\.container)
+  }
+
+  private var stoppedContainers: [ContainerAddress] {
+    containerAddresses.filter { allocator.holder(of: $0.prefix.address) == nil }
   }
 }
 

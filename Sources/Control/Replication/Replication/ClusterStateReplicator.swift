@@ -123,6 +123,8 @@ package final class ClusterStateReplicator: Component {
       guard localContainers.setIdentity(containerIdentity, at: port, &outbox) else { return }
     case .overlayAddresses(let prefixes):
       (base.hostPrefixes, base.own.addresses) = (prefixes, prefixes.map(\.address))
+    case .containerAddressesChanged(let changes):
+      guard labelServices.recordContainers(changes) else { return }
     case .hostMAC(let mac) where keepsSource: base.own.gateway = mac
     case .networks(let named, let defaultSubnet):
       networks = named.merging([ImportRequest.defaultNetwork: [defaultSubnet]]) { $1 }
@@ -223,6 +225,9 @@ package final class ClusterStateReplicator: Component {
     case .peersRemoved(let peers):
       membership.removed = peers
       sweep(at: now, &outbox)
+    case .rangeOwners(let owners):
+      membership.rangeOwners = owners
+      if !membership.expired.isSubset(of: owners) { sweep(at: now, &outbox) }
     case .second:
       if labelServices.tick() { renew(&outbox) }
       unmatchedNames.tick(view)
@@ -372,7 +377,14 @@ package final class ClusterStateReplicator: Component {
   private func sweep(at now: MeshInstant, _ outbox: inout EventOutbox) {
     let others = documents.all.values.filter { $0.kind == .host && $0.writer != name }
     let lost = Set(membership.lost(of: others.map(\.writer), at: now))
-    let gone: [String] = others.filter { lost.contains($0.writer) }.map(\.key)
+    let kept: Set<PeerName> = lost.intersection(membership.rangeOwners).subtracting(
+      membership.removed
+    )
+    .filter { documents.hostRecords[$0]?.labels?.services.isEmpty == false }
+    if kept != membership.expired { renew(&outbox) }
+    membership.expired = kept
+    let gone: [String] = others.filter { lost.contains($0.writer) && !kept.contains($0.writer) }
+      .map(\.key)
     var changes: [StoreChange] = drop(gone + documents.removals.expired)
     let clock: Int = documents.removals.clock
     if !documents.removals.isEmpty, clock - pendingWork.storedClock >= Self.clockSeconds {
@@ -474,7 +486,9 @@ package final class ClusterStateReplicator: Component {
       for (peer, hostRecord) in others where membership.present.contains(peer) == isPresent {
         hosts.append(
           .init(
-            hostRecord: hostRecord, isLocal: false, isReachable: membership.isReachable(peer),
+            hostRecord: membership.expired.contains(peer)
+              ? hostRecord.withOnlyServices : hostRecord, isLocal: false,
+            isReachable: membership.isReachable(peer),
             peer: peer, availability: membership.availability(of: peer),
             distance: membership.distances[peer] ?? .unknown))
       }

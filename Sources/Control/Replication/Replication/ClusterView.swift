@@ -30,6 +30,14 @@ package struct HostRecord: Codable, Equatable {
   /// The mesh UID of the host's daemon, if that daemon reads a `HostRecordDifference`. After a
   /// downgrade, the stored value no longer matches the daemon's UID.
   var differenceReader: UInt64?
+
+  /// What still counts of a host that has long been absent: its services keep their addresses.
+  var withOnlyServices: HostRecord {
+    var rest = HostRecord()
+    rest.labels = labels
+    rest.labels?.services = labels?.services.map(\.unpublished) ?? []
+    return rest
+  }
 }
 
 /// The cluster state from which policy filters and service frontends are computed. Empty while

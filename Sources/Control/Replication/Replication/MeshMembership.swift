@@ -29,6 +29,9 @@ struct MeshMembership {
   private(set) var present: Set<PeerName> = []
   /// The hosts that were removed from the cluster, whose containers no policy matches any more.
   var removed: Set<PeerName> = []
+  var rangeOwners: Set<PeerName> = []
+  /// The lost hosts whose records are kept only for their services.
+  var expired: Set<PeerName> = []
   var distances: [PeerName: PeerDistance] = [:]
   /// When each host was first found absent from the mesh.
   private var missed: [PeerName: MeshInstant] = [:]
@@ -66,6 +69,7 @@ struct MeshMembership {
 
   mutating func record(_ peers: [PeerName], arePresent: Bool) {
     if arePresent { present.formUnion(peers) } else { present.subtract(peers) }
+    expired.subtract(peers)
     for peer in peers { missed[peer] = nil }
     for peer in peers where !arePresent { wasServing[peer] = nil }
   }

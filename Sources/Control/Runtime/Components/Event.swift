@@ -81,6 +81,10 @@ package indirect enum Event {
 
   /// All overlay addresses that IPAM has allocated to the host itself.
   case hostAddresses([IPv4Prefix])
+  /// The local containers, running or not, that addresses now belong to; nil if no longer to any.
+  case containerAddressesChanged([IPv4Address: ContainerAddress?])
+  /// The hosts that own a part of any address ring.
+  case rangeOwners(Set<PeerName>)
   /// The subnets of the usable named networks, by name, and the default subnet.
   case networks([String: [IPv4Prefix]], defaultSubnet: IPv4Prefix)
   /// The subnets of all named networks outside the allocation range. They do not overlap.

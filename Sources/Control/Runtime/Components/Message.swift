@@ -41,8 +41,10 @@ package indirect enum Message {
   case reservedSubnets(Set<IPv4Prefix>)
   /// For `IPAMController`: the host has given up this address.
   case hostAddressFreed(IPv4Address)
-  /// For `NetworkController`: the hosts that own a part of any address ring.
-  case rangeOwners(Set<PeerName>)
+  /// For `IPAMController`: the hosts of each named network.
+  case subnetUsers([IPv4Prefix: SubnetUsers])
+  /// For `IPAMController`: the addresses of containers on a host whose ranges were taken over.
+  case addressesVacated([IPv4Address])
   /// For `ClusterComponents`: the replicator has built a new view.
   case clusterViewChanged
   /// From a `ClaimSource`: the claims must be resolved again.

@@ -26,6 +26,8 @@ package enum StoreRecordKind: String, Sendable {
   case networkClaims = "network claims"
   /// A `PersistedRingRow` of a subnet outside the allocation range, keyed by `SUBNET@CREATED KEY`.
   case subnetRing = "subnet ring"
+  /// An `AddressHistory.Entry`, keyed by address.
+  case addressHistory = "address history"
   /// The subnet of a named network, keyed by its name in podman.
   case podmanNetwork = "podman network"
   /// The `ContainerDeclaration` of a Docker container with Weft's labels, keyed by short ID.
@@ -38,6 +40,8 @@ package enum StoreRecordKind: String, Sendable {
   case resolver
   /// An `Interception`, keyed by a container's host interface.
   case interceptedNames = "intercepted names"
+  /// The `RetainedNames` of another host's containers, keyed by peer name.
+  case remoteNames = "remote names"
   /// A `GlobalDNSName`: a manually added container name that resolves on all networks.
   case commonName = "common name"
   /// A `ReplicatedRecord`: a policy, a service or a host's announcement.

@@ -86,7 +86,7 @@ final class Dispatcher {
     {
       addresses = IPAMController(
         allocation, name: name, nickname: mesh.nickname, saved: saved.addresses,
-        subnetRings: saved.subnetRings, random: random, dependencies)
+        subnetRings: saved.subnetRings, history: saved.addressHistory, random: random, dependencies)
       networks = NetworkController(
         allocation.settings, name: name, nickname: mesh.nickname, saved: saved.networks,
         logger: dependencies.logger, at: dependencies.clock(), wallClock: dependencies.wallClock,
@@ -161,7 +161,8 @@ final class Dispatcher {
     case .ringWanted(let ring, let isNew):
       addresses?.establish(ring, isNew: isNew, at: now, &outbox)
     case .reservedSubnets(let subnets): addresses?.reserve(subnets)
-    case .rangeOwners(let owners): networks?.setRangeOwners(owners, &outbox)
+    case .subnetUsers(let users): addresses?.setSubnetUsers(users, at: now, &outbox)
+    case .addressesVacated(let vacated): addresses?.recordRemoteUse(of: vacated, at: now, &outbox)
     case .names(let request): names?.handle(request, &outbox)
     case .failClosed(let request): cluster.failClosed.handle(request, &outbox)
     case .replicator(let request):

@@ -18,6 +18,7 @@ extension ControlPlane {
   package struct SavedState: Sendable {
     var addresses = SavedAllocatorState()
     var subnetRings: [SubnetRingID: [String: PersistedRingRow]] = [:]
+    var addressHistory = AddressHistory()
     /// The peers to dial.
     var targets = StoredPeerTargets(configured: [], wanted: [])
     var networks = SavedNetworks()
@@ -40,6 +41,7 @@ extension ControlPlane {
     package init(_ stored: StoredState, from path: String) throws(StoreError) {
       addresses = try SavedAllocatorState(stored, from: path)
       subnetRings = try stored.subnetRings(from: path)
+      addressHistory = try AddressHistory(stored, from: path)
       networks = try SavedNetworks(stored, from: path)
       targets = stored.targets
       peers = SavedPeers(stored, from: path)

@@ -25,6 +25,7 @@ extension ControlPlane {
   /// Adds an import of this host, or replaces the one of that name.
   package func set(_ request: ImportRequest) async throws(ControlPlaneError) -> ImportReport {
     _ = try requireFirewall()
+    try dispatcher.checkNotRemoved()
     try await activateReplication()
     guard dispatcher.addresses != nil else {
       throw .noAllocation(dispatcher.options.allocationBlocker)

@@ -79,6 +79,10 @@ struct NetavarkEndpoint {
     let isRouted: Bool = network.hasDefaultRoute && request.gateway == nil
     let host: IPv4Address? = isRouted || request.ports != nil ? try exposeHost() : nil
     if isRouted { request.gateway = host }
+    // An older weftd does not know the request, and any other error recurs in the attach.
+    try? client.call(
+      API.announceStart,
+      ContainerStartRequest(owner: holder, container: containerID, name: words.first))
     let report: AttachmentReport
     do {
       request.addresses = try network.subnets.flatMap(addresses)

@@ -19,6 +19,15 @@ package enum DockerName {
       && text.utf8.allSatisfy { 48...57 ~= $0 || 97...122 ~= $0 | 0x20 || "-_.".utf8.contains($0) }
   }
 
+  /// Removes the `ID_` that Compose puts before the name while a container and its replacement exist.
+  package static func permanent(_ name: String) -> String {
+    let rest: Substring = name.dropFirst(shortLength)
+    let isTemporary: Bool =
+      isIdentifier(name.prefix(shortLength), length: shortLength) && rest.first == "_"
+      && rest.count > 1
+    return isTemporary ? String(rest.dropFirst()) : name
+  }
+
   /// Extracts the short container ID from a path in `linkDirectory`; nil for other paths.
   package static func container(linkedBy path: String) -> String? {
     let parts = path.split(separator: "/").suffix(2)

@@ -99,6 +99,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case importSocketFailed = "import_socket_failed"
   case healthPortTaken = "health_port_taken"
   case kubernetesStale = "kubernetes_stale"
+  case addressNotReserved = "address_not_reserved"
   case containerSetupFailed = "container_setup_failed"
   case dockerSettingsUnreadable = "docker_settings_unreadable"
   case dockerResolverMissing = "docker_resolver_missing"

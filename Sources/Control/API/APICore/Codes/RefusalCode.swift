@@ -20,6 +20,7 @@ package enum RefusalCode: String, CaseIterable, Codable, Sendable {
   case limitReached = "limit_reached"
   case inUse = "in_use"
   case hostReset = "host_reset"
+  case hostRemoved = "host_removed"
   case conflict
   case addressPending = "address_pending"
   case notSaved = "not_saved"

@@ -19,6 +19,10 @@ actor DockerLabelReader {
     var declaration: ContainerDeclaration?
     /// All of the container's endpoints by network name, including those that join later.
     var endpoints: [String: DockerContainer.Endpoint] = [:]
+    /// The name of the network that the container is joining, if known.
+    var network: String?
+    /// The container as Docker has stored it; nil if its files were not found.
+    var stored: DockerContainer?
   }
 
   private struct Summary: Decodable {
@@ -34,6 +38,7 @@ actor DockerLabelReader {
       let Name: String
       let EndpointID: String
     }
+    let Name: String?
     let Containers: [String: Endpoint]?
   }
 
@@ -103,6 +108,7 @@ actor DockerLabelReader {
       return StartingContainer()
     }
     var found = StartingContainer(identifier: summary.Id)
+    found.network = network?.Name
     found.endpoints = summary.NetworkSettings?.Networks ?? [:]
     do { found.declaration = try await declaration(of: summary) } catch {
       found.declaration = .unknown

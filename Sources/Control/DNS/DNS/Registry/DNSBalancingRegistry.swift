@@ -61,6 +61,21 @@ struct DNSBalancingRegistry: Sendable {
     resolve([hostname])
   }
 
+  var hosts: [PeerName] { Array(lists.keys) }
+
+  func version(of host: PeerName) -> Int64 { lists[host]?.version ?? 0 }
+
+  /// Returns a host's weights for the names that begin with `prefix`, which is removed.
+  func weights(
+    of host: PeerName, prefix: String
+  ) -> [(name: String, address: IPv4Address, value: UInt16)] {
+    (lists[host]?.settings ?? [:]).filter { $0.key.hasPrefix(prefix) }.flatMap { key, settings in
+      settings.compactMap { one in
+        one.address.map { (String(key.dropFirst(prefix.count)), $0, one.value) }
+      }
+    }
+  }
+
   /// Removes the settings of departed peers and returns the affected DNS names.
   mutating func forget(_ gone: Set<PeerName>) -> [String] {
     let names = gone.flatMap { lists.removeValue(forKey: $0)?.settings.keys.map { $0 } ?? [] }

@@ -44,6 +44,16 @@ public struct GossipedDNSRecord: Hashable, Sendable {
 
   public var isLive: Bool { tombstone == 0 }
 
+  var hasDockerID: Bool {
+    container.utf8.count == 64 && container.utf8.allSatisfy { 48...57 ~= $0 || 97...102 ~= $0 }
+  }
+
+  /// Whether Docker or podman runs the container. podman's namespaces are called `netns-UUID`.
+  var isOfRuntime: Bool {
+    guard container.hasPrefix("/") else { return hasDockerID }
+    return container.split(separator: "/").last?.hasPrefix("netns-") == true
+  }
+
   /// The exclusive upper bound of versions, which prevents overflow.
   static let versionLimit: Int64 = 1 << 62
 

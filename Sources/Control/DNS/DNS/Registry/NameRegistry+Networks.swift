@@ -71,14 +71,16 @@ extension NameRegistry {
   /// Docker resolves a container's short ID, which is also its default hostname. Every entry has
   /// the ID, so that name needs no entry of its own.
   mutating func recordDockerID(of entry: GossipedDNSRecord) {
-    let id: String.UTF8View = entry.container.utf8
-    guard id.count == 64, id.allSatisfy({ 48...57 ~= $0 || 97...102 ~= $0 }) else { return }
-    let hostname: String = "\(entry.container.prefix(12)).\(table.zone.domain)".lowerCasedName
+    guard let hostname: String = dockerIDName(of: entry) else { return }
     var counts: [IPv4Address: Int] = addressesOfDockerID.removeValue(forKey: hostname) ?? [:]
     let count: Int = counts[entry.address, default: 0] + (entry.isLive ? 1 : -1)
     counts[entry.address] = count > 0 ? count : nil
     if !counts.isEmpty { addressesOfDockerID[hostname] = counts }
     changedNames.insert(hostname)
+  }
+
+  func dockerIDName(of entry: GossipedDNSRecord) -> String? {
+    entry.hasDockerID ? "\(entry.container.prefix(12)).\(table.zone.domain)".lowerCasedName : nil
   }
 
   /// Returns the lower-case names, without the zone, of the services and imports in a subnet.
@@ -93,10 +95,12 @@ extension NameRegistry {
   public func containerNames(in subnet: IPv4Prefix) -> Set<String> {
     let given = namesOfAddress.lazy.filter { subnet.contains($0.key) }.flatMap(\.value)
     let ids = addressesOfDockerID.lazy.filter { $1.keys.contains(where: subnet.contains) }
-    return relative((Array(given) + ids.map(\.key)).filter { overrides[$0] == nil })
+    let absent: [String] = retainedAddresses.filter { $1.contains(where: subnet.contains) }.map(
+      \.key)
+    return relative((Array(given) + ids.map(\.key) + absent).filter { overrides[$0] == nil })
   }
 
-  private func relative(_ hostnames: [String]) -> Set<String> {
+  func relative(_ hostnames: [String]) -> Set<String> {
     let suffix: String = ".\(table.zone.domain)".lowerCasedName
     return Set(hostnames.filter { $0.hasSuffix(suffix) }.map { String($0.dropLast(suffix.count)) })
   }

@@ -25,6 +25,7 @@ extension NameRegistry {
     changedNames.insert(hostname)
     changedAddresses.insert(entry.address)
     recordDockerID(of: entry)
+    if entry.isLive { dropRetained(at: entry.address) }
     let exists =
       entry.isLive
       || entriesOfName[hostname]?.contains { $0.isLive && $0.address == entry.address } ?? false
@@ -69,7 +70,19 @@ extension NameRegistry {
 
   /// Applies pending changes to the lookup table.
   mutating func refreshTable() {
+    refreshNames()
+    for address in changedAddresses { refreshPointer(of: address) }
+    // `refreshPointer` may add or remove the name of an address.
+    refreshNames()
+    changedAddresses.removeAll()
+  }
+
+  private mutating func refreshNames() {
     for key in changedNames {
+      guard !key.hasPrefix(Self.stoppedPrefix) else {
+        table.advanceSerial()
+        continue
+      }
       let hostname =
         key.hasPrefix(Self.allNetworksPrefix)
         ? String(key.dropFirst(Self.allNetworksPrefix.count)) : key
@@ -77,14 +90,15 @@ extension NameRegistry {
       refresh(name, hostname)
     }
     changedNames.removeAll()
-    for address in changedAddresses {
-      table.set(address, to: name(of: address))
-    }
-    changedAddresses.removeAll()
   }
 
   private mutating func refresh(_ name: DomainName, _ hostname: String) {
-    let addresses = addingImports(to: adjusted(addresses(of: hostname), of: hostname), of: hostname)
+    let known: [NameAddress] = addingRetained(to: addresses(of: hostname), of: hostname)
+    let addresses = addingImports(to: adjusted(known, of: hostname), of: hostname)
+    // The name may have become unique to one container, or ceased to be.
+    for some in [table.addresses(of: name) ?? [], known.map(\.address)] where some.count <= 16 {
+      changedAddresses.formUnion(some)
+    }
     let wasThere = table.hasAddresses(name)
     if !addresses.isEmpty {
       let balancing = balancing.rules[hostname]?.balancing ?? .random
@@ -138,20 +152,11 @@ extension NameRegistry {
           weight: rule?.weights[entry.address] ?? NameAddress.defaultWeight, isLocal: isLocal,
           scope: scope))
     }
+    if addresses.isEmpty, let address = addressNames[hostname] {
+      return [NameAddress(address: address)]
+    }
     guard addresses.isEmpty, let owned = addressesOfDockerID[hostname] else { return addresses }
     return owned.keys.sorted().prefix(NameTable.addressesMax).map { NameAddress(address: $0) }
-  }
-
-  /// Returns the PTR target: the address's first name within the zone, in its original case.
-  private func name(of address: IPv4Address) -> DomainName? {
-    if let hostname = overrideOfAddress[address] { return DomainName(hostname) }
-    for hostname in namesOfAddress[address, default: []] {
-      let entry = entriesOfName[hostname]?.first { $0.isLive && $0.address == address }
-      if let entry, let name = DomainName(entry.hostname), name.isWithin(table.zone.domain) {
-        return name
-      }
-    }
-    return nil
   }
 }
 

@@ -61,6 +61,12 @@ public struct NameRegistry: Sendable {
   var preferredAddresses: [String: [IPv4Address: UInt8]] = [:]
   /// By the hostname of a Docker container's short ID, the number of live entries of each address.
   var addressesOfDockerID: [String: [IPv4Address: Int]] = [:]
+  /// The names that are made from addresses; see `refreshPointer`.
+  var addressNames: [String: IPv4Address] = [:]
+  /// The containers of unreachable hosts. No address here has a live name.
+  var retained: [IPv4Address: (host: PeerName, names: RetainedNames)] = [:]
+  /// The addresses that `retained` answers with, by hostname.
+  var retainedAddresses: [String: Set<IPv4Address>] = [:]
   /// The number of descendants of each domain name.
   var countBelow: [DomainName: Int] = [:]
   /// The keys of changed local entries that have not been broadcast yet.

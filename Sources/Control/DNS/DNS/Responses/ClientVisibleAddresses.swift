@@ -33,20 +33,25 @@ struct ClientVisibleAddresses {
   private let client: DNSClientProfile
   /// Whether to ignore the client's enclosing network, as for a possible Internet name.
   private let isStrict: Bool
+  /// False for a fully qualified name, which ends with its host as in Weave Net.
+  private let allowsRetained: Bool
   /// Whether this is for an AAAA query, which excludes external machines.
   private(set) var isIPv6: Bool = false
 
   /// Returns nil if the name is not visible to the client.
   init?(of record: PackedRecord, askedAs form: QueryNameForm, by client: DNSClientProfile) {
     let isStrict: Bool = form == .bare
-    (self.client, self.isStrict) = (client, isStrict)
+    (self.client, self.isStrict, allowsRetained) = (client, isStrict, form != .full)
     let places: Range<Int> = 0..<(record.kind == .addresses ? record.count : 0)
     if form != .full, !client.searchOrder.isEmpty,
       let subnet: IPv4Prefix = Self.firstSubnet(with: record, for: client, isStrict: isStrict)
     {
       kind = Self.kind(of: record, in: subnet, for: client)
     } else if !client.networks.isEmpty,
-      places.contains(where: { client.reaches(record.address($0), isStrict: isStrict) })
+      places.contains(where: {
+        client.reaches(record.address($0), isStrict: isStrict)
+          && (form != .full || !record.isRetained($0))
+      })
     {
       let hasPreferred: Bool =
         form != .full && places.contains { record.isPreferred($0, by: client) }
@@ -64,6 +69,7 @@ struct ClientVisibleAddresses {
   /// Returns nil if the name has no address in `subnet`.
   init?(of record: PackedRecord, in subnet: IPv4Prefix, for client: DNSClientProfile) {
     guard record.hasAddress(in: subnet) else { return nil }
+    allowsRetained = true
     (self.client, isStrict, kind) = (client, false, Self.kind(of: record, in: subnet, for: client))
     guard (0..<record.count).contains(where: { contains($0, of: record) }) else { return nil }
   }
@@ -96,6 +102,7 @@ struct ClientVisibleAddresses {
   /// Whether the record's address at `index` is selected.
   func contains(_ index: Int, of record: PackedRecord) -> Bool {
     if isIPv6, record.scope(index) == .outside { return false }
+    if record.isRetained(index), !isLastResort(index, of: record) { return false }
     if record.scope(index) == .confined {
       guard !isIPv6, client.networks.isEmpty || record.isPreferred(index, by: client) else {
         return false
@@ -112,6 +119,16 @@ struct ClientVisibleAddresses {
       record.scope(index) == .outside || record.isAddress(index, in: subnet)
     case .common: record.scope(index) != .network
     }
+  }
+
+  /// Whether a retained address is in a network of the client where the name has no live address.
+  private func isLastResort(_ index: Int, of record: PackedRecord) -> Bool {
+    // Retained addresses come last.
+    let live: Range<Int> = 0..<(0..<record.count).partitionPoint { !record.isRetained($0) }
+    return allowsRetained
+      && client.networks.contains { network in
+        record.isAddress(index, in: network) && !live.contains { record.isAddress($0, in: network) }
+      }
   }
 }
 

@@ -36,7 +36,7 @@ public struct DNSClientProfile: Hashable, Sendable {
 
   /// Returns the network that answers a short name, which is given with the zone.
   public func subnet(answering name: DomainName, in table: NameTable) -> IPv4Prefix? {
-    let addresses: [IPv4Address] = table.addresses(of: name) ?? []
+    let addresses: [IPv4Address] = table.addresses(of: name, withRetained: true) ?? []
     return pins[name] ?? searchOrder.map(\.subnet).first { addresses.contains(where: $0.contains) }
   }
 
@@ -58,6 +58,7 @@ public struct SearchedNetwork: Hashable, Sendable {
   let subnet: IPv4Prefix
   /// The network's name within the zone, for queries like `db.shop_default`.
   let domain: DomainName?
+  let name: DomainName?
   /// The container's `--link` aliases, with the names that they stand for. All are within the zone.
   let links: [DomainName: DomainName]
 
@@ -69,6 +70,7 @@ public struct SearchedNetwork: Hashable, Sendable {
     for (alias, target) in links {
       if let alias = qualified(alias) { targets[alias] = qualified(target) }
     }
+    self.name = DomainName(name)
     (self.subnet, domain, self.links) = (subnet, qualified(name), targets)
   }
 }

@@ -88,6 +88,8 @@ extension PackedRecord {
     NameAddress.Scope(rawValue: words[first + index] >> 49 & 3) ?? .network
   }
 
+  func isRetained(_ index: Int) -> Bool { words[first + index] >> 51 & 1 == 1 }
+
   func isPreferred(_ index: Int, by client: DNSClientProfile) -> Bool {
     let length = UInt8(truncatingIfNeeded: words[first + index] >> 56)
     return length != 0 && client.isInNetwork(of: address(index), length: length)

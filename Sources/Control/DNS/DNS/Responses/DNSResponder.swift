@@ -79,7 +79,18 @@ public struct DNSResponder: Sendable {
           break
         }
         addAddresses(record, rest, table.zone, to: &draft, &memory)
-      case (.pointer, .ptr), (.pointer, .any): draft.addPointer(record, table.zone, &memory)
+      case (.pointer, .ptr), (.pointer, .any):
+        var reader = DNSReader(query, at: 12)
+        if !client.searchOrder.isEmpty,
+          let address = embedded ?? (try? reader.name())?.reversedAddress,
+          let target: [UInt8] = table.name(of: address, for: client)?.wire
+        {
+          draft.addPointer(length: target.count, table.zone, &memory) { target[$0] }
+        } else {
+          draft.addPointer(length: record.targetLength, table.zone, &memory) {
+            record.targetByte($0)
+          }
+        }
       default: draft.addAuthority(query, question, table, &memory)
       }
     } else {

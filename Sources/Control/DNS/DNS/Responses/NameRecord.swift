@@ -54,16 +54,17 @@ struct NameAddress: Hashable, Sendable {
   var scope: Scope = .network
   /// The network's prefix length for an import, or a local alias taken from Docker; else 0.
   var preferredLength: UInt8 = 0
-
+  /// Whether the container's host is unreachable, so that the address is a last resort.
+  var isRetained: Bool = false
   static let defaultWeight: UInt16 = 1
 
   /// The packed form: address in bits 0-31, weight in 32-47, `isLocal` in 48, scope in 49-50,
-  /// `preferredLength` in 56-63.
+  /// `isRetained` in 51, `preferredLength` in 56-63.
   var word: UInt64 {
-    let length: UInt64 = UInt64(preferredLength) << 56
+    let high: UInt64 = UInt64(preferredLength) << 56 | (isRetained ? 1 << 51 : 0)
     return UInt64(address.bits) | UInt64(weight) << 32 | (isLocal ? 1 : 0) << 48 | scope.rawValue
       << 49
-      | length
+      | high
   }
 }
 

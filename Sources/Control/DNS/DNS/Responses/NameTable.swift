@@ -42,11 +42,13 @@ public struct NameTable: Sendable {
   private(set) var names: PackedNameTable
   /// The PTR records, stored separately because they are queried less often.
   private(set) var pointers: PackedNameTable
-
+  /// The PTR records of runtimes' containers, for clients that share a Docker network with them.
+  private var networkPointers: PackedNameTable
   /// Creates an empty table. The secret `seed` protects against hash flooding.
   init(_ zone: DNSZone, seed: UInt64) {
     self.zone = zone
     names = PackedNameTable(seed: seed)
+    networkPointers = PackedNameTable(seed: seed)
     pointers = PackedNameTable(seed: seed)
   }
 
@@ -60,27 +62,48 @@ public struct NameTable: Sendable {
     serial &+= 1
   }
 
-  mutating func set(_ address: IPv4Address, to name: DomainName?) {
-    pointers.set(PackedDomainName(DomainName(reverse: address)), to: name.map { .pointer($0) })
+  mutating func set(_ address: IPv4Address, to name: DomainName?, inNetwork: DomainName?) {
+    let key = PackedDomainName(DomainName(reverse: address))
+    pointers.set(key, to: name.map { .pointer($0) })
+    if inNetwork != nil || networkPointers.count > 0 {
+      networkPointers.set(key, to: inNetwork.map { .pointer($0) })
+    }
     serial &+= 1
   }
+
+  /// For a change that affects only which network answers a name.
+  mutating func advanceSerial() { serial &+= 1 }
 
   func find(_ key: PackedDomainName) -> PackedRecord? { names.find(key) ?? pointers.find(key) }
 
   /// Returns a name's addresses, or nil if the name does not exist.
-  public func addresses(of name: DomainName) -> [IPv4Address]? {
+  public func addresses(of name: DomainName, withRetained: Bool = false) -> [IPv4Address]? {
     guard let record = names.find(PackedDomainName(name)) else { return nil }
     guard record.kind == .addresses else { return [] }
-    return (0..<record.count).map { IPv4Address(bits: record.address($0)) }
+    let found: [Int] = (0..<record.count).filter { withRetained || !record.isRetained($0) }
+    return found.isEmpty ? nil : found.map { IPv4Address(bits: record.address($0)) }
   }
 
   public func name(of address: IPv4Address) -> DomainName? {
-    guard let record = pointers.find(PackedDomainName(DomainName(reverse: address))),
-      record.kind == .pointer
-    else { return nil }
-    return DomainName(
-      wire: (0..<record.targetLength).map {
-        UInt8(truncatingIfNeeded: record.words[record.first + $0 >> 3] >> UInt64(8 * ($0 & 7)))
-      })
+    pointers.find(PackedDomainName(DomainName(reverse: address)))?.target
   }
+
+  /// Returns `NAME.NETWORK` for a container in one of the client's Docker networks.
+  func name(of address: IPv4Address, for client: DNSClientProfile) -> DomainName? {
+    guard let network = client.searchOrder.first(where: { $0.subnet.contains(address) })?.name,
+      let name = networkPointers.find(PackedDomainName(DomainName(reverse: address)))?.target,
+      // The forward lookup appends the zone.
+      name.wire.count + network.wire.count <= DomainName.lengthMax
+    else { return nil }
+    return DomainName(wire: name.wire.dropLast(zone.domain.wire.count) + network.wire)
+  }
+}
+
+extension PackedRecord {
+  /// Returns a byte of a PTR record's target.
+  func targetByte(_ index: Int) -> UInt8 {
+    UInt8(truncatingIfNeeded: words[first + index >> 3] >> UInt64(8 * (index & 7)))
+  }
+
+  fileprivate var target: DomainName { DomainName(wire: (0..<targetLength).map(targetByte)) }
 }

@@ -92,18 +92,14 @@ struct ResponseBuilder {
 
   /// Appends a PTR record, or sets TC if it does not fit.
   mutating func addPointer(
-    _ record: PackedRecord, _ zone: DNSZone, _ memory: inout MutableSpan<UInt8>
+    length count: Int, _ zone: DNSZone, _ memory: inout MutableSpan<UInt8>, byte: (Int) -> UInt8
   ) {
-    let count = record.targetLength
     guard length + 12 + count <= limit else {
       flags.insert(.truncated)
       return
     }
     begin(.ptr, dataLength: count, zone.timeToLive, &memory)
-    for index in 0..<count {
-      let word = record.words[record.first + index >> 3]
-      memory[length + index] = UInt8(truncatingIfNeeded: word >> UInt64(8 * (index & 7)))
-    }
+    for index in 0..<count { memory[length + index] = byte(index) }
     length += count
     answerCount += 1
   }

@@ -13,7 +13,8 @@ struct NetworkClaim: Codable, Equatable {
   let subnet: IPv4Prefix
   /// When the first host created the network, in Unix seconds; nil while only proposed.
   var created: Int?
-
+  /// True if the cluster has chosen the subnet. Versions before 0.6.0 omit the field.
+  var isChosen: Bool?
   /// Whether one name has two subnets, or two names share addresses.
   func conflicts(with other: NetworkClaim) -> Bool {
     name == other.name ? subnet != other.subnet : subnet.intersects(other.subnet)

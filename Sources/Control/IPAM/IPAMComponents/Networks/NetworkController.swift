@@ -29,7 +29,8 @@ package final class NetworkController: Component {
   private static let itemCountMax: Int = 24_576
   /// For how many seconds the peers are asked for a ring before it counts as lost.
   private static let ringTimeout: Int = 8
-
+  /// For how many seconds the proposals of an unreachable host count.
+  private static let proposalTimeout: Int = 30
   private struct Proposal {
     let query: NetworkMessage.Query
     let deadline: MeshInstant
@@ -82,6 +83,8 @@ package final class NetworkController: Component {
   private var lastCreated: Int = 0
   /// For how many seconds this host has been the one to replace each ring if it is lost.
   private var secondsInCharge: [SubnetRingID: Int] = [:]
+  /// For how many seconds each host with a proposal has been unreachable.
+  private var secondsAbsent: [PeerName: Int] = [:]
   private var confirmations = IsolationConfirmations()
   /// This host's routes that overlap a subnet, by subnet.
   private var collisions: [IPv4Prefix: String] = [:]
@@ -125,11 +128,13 @@ package final class NetworkController: Component {
       confirmations.forget(peers)
       if peers.contains(where: { others[$0] != nil }) { rebuild(&outbox) }
     case .due where nextPoll ?? now <= now: nextPoll = nil
+    case .rangeOwners(let owners) where !owners.isEmpty: setRangeOwners(owners, &outbox)
     case .configured: rebuild(&outbox)
     case .routeCollisions(let routes): collisions = routes
     case .second:
       releaseUnused(at: now, &outbox)
       maintainRings(&outbox)
+      expireProposals(&outbox)
     case .minute:
       for host in others.keys where !counts(host) {
         others[host] = nil
@@ -139,7 +144,7 @@ package final class NetworkController: Component {
     }
   }
 
-  package func setRangeOwners(_ owners: Set<PeerName>, _ outbox: inout EventOutbox) {
+  func setRangeOwners(_ owners: Set<PeerName>, _ outbox: inout EventOutbox) {
     guard owners != rangeOwners else { return }
     rangeOwners = owners
     if !others.isEmpty { rebuild(&outbox) }
@@ -153,8 +158,31 @@ package final class NetworkController: Component {
   private var ownRecords: [HostNetworkClaims] { own.version == 0 ? [] : [own] }
   private var records: [HostNetworkClaims] { ownRecords + others.values.filter { counts($0.host) } }
 
+  /// `records` without expired proposals. Should one have been committed after all, the older
+  /// network wins once its host is back.
+  private var validRecords: [HostNetworkClaims] {
+    records.map { record in
+      var record: HostNetworkClaims = record
+      if secondsAbsent[record.host, default: 0] >= Self.proposalTimeout,
+        !reachable.contains(record.host)
+      {
+        record.claims.removeAll { $0.created == nil }
+      }
+      return record
+    }
+  }
+
+  /// Call every second.
+  private func expireProposals(_ outbox: inout EventOutbox) {
+    let absent = others.filter {
+      !reachable.contains($0) && $1.claims.contains { $0.created == nil }
+    }
+    secondsAbsent = absent.mapValues { secondsAbsent[$0.host, default: 0] + 1 }
+    if secondsAbsent.values.contains(Self.proposalTimeout) { rebuild(&outbox) }
+  }
+
   private func rebuild(_ outbox: inout EventOutbox) {
-    let (before, records) = (table.subnets, records)
+    let (before, records) = (table.subnets, validRecords)
     table = NetworkTable(records)
     released = released.union(before).subtracting(table.subnets)
     let blocked: [NetworkReport] = table.networks.map(\.report).filter { network in
@@ -162,6 +190,7 @@ package final class NetworkController: Component {
         && own.claims.contains { $0.name == network.name && $0.subnet == network.subnet }
     }
     outbox.send(.reservedSubnets(Set(records.flatMap(\.claims).map(\.subnet))))
+    outbox.send(.subnetUsers(table.users(chooser)))
     outbox.send(.blockedSubnets(Set(blocked.map(\.subnet))))
     outbox.send(.isolatedSubnets(isolatedSubnets))
     let usable = Dictionary(grouping: reports.filter { $0.state != .blocked }, by: \.name)
@@ -180,7 +209,7 @@ package final class NetworkController: Component {
   /// A proposed subnet that overlaps a route of this host is left out: the host refuses that
   /// proposal, and the machines behind the route must keep their access meanwhile.
   private var isolatedSubnets: Set<IPv4Prefix> {
-    let claims: [NetworkClaim] = records.flatMap(\.claims).filter {
+    let claims: [NetworkClaim] = validRecords.flatMap(\.claims).filter {
       $0.subnet.isUsable(outside: chooser.range) && ($0.created != nil || route($0.subnet) == nil)
     }
     return Set(claims.map(\.subnet))
@@ -345,7 +374,7 @@ package final class NetworkController: Component {
     if let known = table.network(named: name) { return known.report.subnet }
     var taken: Set<IPv4Prefix> = attempt.occupied.union(unnamedAddresses).union(table.subnets)
     // Higher peers yield. An unreachable peer may have committed its proposal since.
-    for record in records where record.host <= own.host || !reachable.contains(record.host) {
+    for record in validRecords where record.host <= own.host || !reachable.contains(record.host) {
       taken.formUnion(record.claims.filter { $0.name != name }.map(\.subnet))
     }
     if let proposed = attempt.proposal?.query.subnet, !taken.contains(where: proposed.intersects) {
@@ -378,6 +407,8 @@ package final class NetworkController: Component {
       let earliest: Int = isOutside ? min(lastCreated, .max - 1) + 1 : .min
       let created: Int = known?.created ?? max(wallClock(), earliest)
       claim.created = created
+      let wasProposed: Bool = !isOutside && claimAttempts[name]?.proposal?.query.subnet == subnet
+      if known?.users.isChosen ?? wasProposed { claim.isChosen = true }
       try add(claim, &outbox)
       if isOutside { outbox.send(.ringWanted(.init(subnet, created: created), isNew: isNew)) }
       logger.info("network claimed", metadata: ["name": "\(name)", "subnet": "\(subnet)"])
@@ -501,7 +532,7 @@ package final class NetworkController: Component {
   /// Returns a subnet that overlaps `subnet`, and that is in use here or claimed by another host
   /// than the proposer.
   private func occupant(of subnet: IPv4Prefix, besides proposer: PeerName) -> IPv4Prefix? {
-    let claimed: [IPv4Prefix] = records.filter { $0.host != proposer }.flatMap(\.claims)
+    let claimed: [IPv4Prefix] = validRecords.filter { $0.host != proposer }.flatMap(\.claims)
       .map(\.subnet)
     return (usage.interfaceSubnets + claimed).first(where: subnet.intersects)
   }

@@ -13,6 +13,7 @@ struct NetworkTable {
     var created: Int
     /// The older network whose name or subnet conflicts with this one; nil without a conflict.
     var winner: NetworkReport?
+    var users = SubnetUsers()
   }
 
   /// Of networks outside the allocation range. Each has a ring on every host, and lengthens the
@@ -32,6 +33,8 @@ struct NetworkTable {
         var network = merged.removeValue(forKey: key) ?? Network(report: report, created: created)
         network.created = min(network.created, created)
         network.report.hosts.append(record.nickname.isEmpty ? "\(record.host)" : record.nickname)
+        network.users.hosts.append(record.host)
+        if claim.isChosen == true { network.users.isChosen = true }
         merged[key] = network
       }
     }
@@ -69,6 +72,19 @@ struct NetworkTable {
   }
 
   var subnets: Set<IPv4Prefix> { Set(networks.map(\.report.subnet)) }
+
+  /// Versions before 0.6.0 do not say that they have chosen a subnet, but most got their first choice.
+  func users(_ chooser: SubnetChooser) -> [IPv4Prefix: SubnetUsers] {
+    var users: [IPv4Prefix: SubnetUsers] = [:]
+    for var network in networks where network.report.state != .blocked {
+      let (name, subnet) = (network.report.name, network.report.subnet)
+      network.users.isChosen =
+        network.users.isChosen
+        || chooser.subnet(for: name, in: [AddressRange(chooser.range)], taken: []) == subnet
+      users[subnet] = network.users
+    }
+    return users
+  }
 
   /// The address rings of the networks outside `range`. Of overlapping ones, the oldest has one.
   func rings(outside range: IPv4Prefix) -> [SubnetRingID] {

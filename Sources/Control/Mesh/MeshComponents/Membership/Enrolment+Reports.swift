@@ -16,7 +16,7 @@ extension Enrolment {
     return report
   }
 
-  private func state(refusal: PeerRefusal?) -> MembershipReport.State {
+  func state(refusal: PeerRefusal?) -> MembershipReport.State {
     if roster.removed.contains(host) || refusal?.code == Refusal.Cause.removed.rawValue {
       return .removed
     }

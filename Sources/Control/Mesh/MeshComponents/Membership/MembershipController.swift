@@ -62,6 +62,9 @@ package final class MembershipController: Component {
     return identity
   }
 
+  /// Whether this host knows that it was removed from the cluster.
+  package var isRemoved: Bool { enrolment?.state(refusal: refusal) == .removed }
+
   private var judge: RosterJudge? {
     guard let enrolment else { return nil }
     // A peer that the operator has named is as trustworthy as one that the token names.

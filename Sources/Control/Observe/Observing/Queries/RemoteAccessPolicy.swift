@@ -20,7 +20,8 @@ struct RemoteAccessPolicy {
   static let readRequests: [RequestMetadata] = [
     API.status.metadata, API.listMACs.metadata, API.listConnections.metadata,
     API.listPeers.metadata, API.listTargets.metadata, API.allocation.metadata, API.names.metadata,
-    API.listAttachments.metadata, API.listHostAttachments.metadata, API.locate.metadata,
+    API.listAttachments.metadata, API.listAllAttachments.metadata, API.listHostAttachments.metadata,
+    API.locate.metadata,
     API.listFlows.metadata, API.summarizeFlows.metadata, API.startRecording.metadata,
     API.diagnose.metadata, API.testPolicies.metadata, API.checkHost.metadata,
     API.pageSnapshot.metadata, API.listPaths.metadata, API.listContainers.metadata,

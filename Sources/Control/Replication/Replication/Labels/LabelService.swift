@@ -38,6 +38,14 @@ package struct LabelService: Codable, Equatable {
       }
   }
 
+  /// The service without running replicas, which keeps its name and address but no port of a host.
+  var unpublished: LabelService {
+    var rest: LabelService = self
+    rest.labels = labels.filter { $0.key == NetworkLabels.Key.service.rawValue }
+    rest.replicaEntries = nil
+    return rest
+  }
+
   /// Returns the value of `labels` for the labels of a container.
   static func labels(announcing all: [String: String]) -> [String: String] {
     let publish: String = NetworkLabels.Key.publish.rawValue

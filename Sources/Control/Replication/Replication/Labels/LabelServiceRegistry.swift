@@ -9,9 +9,10 @@ internal import ServiceAPI
 /// Derives services from the labels of containers.
 ///
 /// Each host with a replica announces the service in its own record, so a service needs no owner
-/// and ends with its last replica. The first host allocates the address, and the others adopt it.
+/// and ends when its last replica is removed. The first host allocates the address, and the others
+/// adopt it.
 struct LabelServiceRegistry {
-  /// How long a service outlives its replicas, so that a replaced replica keeps the address.
+  /// How long a service outlives its replicas, and its published ports the running ones.
   private static let lingerSeconds: Int = 30
   /// The same for a network without containers, or with a container of that name that is
   /// no replica.
@@ -43,6 +44,8 @@ struct LabelServiceRegistry {
   private var allocations: [String: Allocation] = [:]
   /// The `time` at which each service lost its last local replica.
   private var vacantSince: [String: Int] = [:]
+  /// The service of each local replica's address, whether the replica runs or not.
+  private var replicas: [IPv4Address: String] = [:]
   /// The merged announcements of all hosts.
   private var all: [String: LabelService] = [:]
   /// The seconds since startup, as counted by `tick`.
@@ -69,9 +72,24 @@ struct LabelServiceRegistry {
   /// Call each second. Returns whether `update` is due.
   mutating func tick() -> Bool {
     time += 1
-    return !vacantSince.isEmpty || !allocations.isEmpty
+    return vacantSince.values.contains { time - $0 <= Self.lingerSeconds } || !allocations.isEmpty
   }
 
+  /// Returns whether `update` is due.
+  mutating func recordContainers(_ changes: [IPv4Address: ContainerAddress?]) -> Bool {
+    var hasEnded: Bool = false
+    for (address, container) in changes {
+      let id: String? = container.flatMap { one in
+        one.service.map { LabelService.id($0, in: one.prefix.subnet) }
+      }
+      if let former = replicas[address], former != id {
+        // Compose may be about to start a replacement.
+        (vacantSince[former], hasEnded) = (nil, true)
+      }
+      replicas[address] = id
+    }
+    return hasEnded
+  }
   mutating func finishAllocation(of id: String, _ result: Result<IPv4Prefix, ControlPlaneError>) {
     switch result {
     case .success(let address): allocations[id] = .granted(address)
@@ -166,7 +184,11 @@ struct LabelServiceRegistry {
       let limit: Int =
         used.contains(service.subnet) && !isNameWanted
         ? Self.lingerSeconds : Self.unusedLingerSeconds
-      (own[id], vacantSince[id]) = time - since < limit ? (service, since) : (nil, nil)
+      vacantSince[id] = since
+      if time - since >= limit {
+        own[id] = !isNameWanted && replicas.values.contains(id) ? service.unpublished : nil
+        if own[id] == nil { vacantSince[id] = nil }
+      }
       own[id]?.replicaEntries = nil
     }
   }

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+
+/// An address of a Docker or podman container that exists, running or not. The field names are
+/// stored.
+package struct ContainerAddress: Codable, Equatable, Sendable {
+  /// How Weft knows at the next start that the address is the container's.
+  package enum Recognition: String, Codable, Sendable {
+    /// Docker asks for the address that the proxy has written into the endpoint.
+    case mark
+    /// The runtime names the container or its static IP or MAC address.
+    case runtime
+  }
+
+  /// The short container ID.
+  package let id: String
+  package let name: String
+  /// The address with the prefix length of its network.
+  package let prefix: IPv4Prefix
+  /// Nil if the container gets another address at its next start.
+  package let recognition: Recognition?
+  /// What the mark names instead of `prefix`, or 0.0.0.0 for nothing. Only a stopped container's mark
+  /// can be corrected.
+  package var outdatedMark: IPv4Address?
+  /// The service that the container is a replica of.
+  package var service: String?
+  /// The fully qualified DNS names of the last run, in lower case.
+  package var hostnames: [String] = []
+  /// The path of podman's database; nil for a container of Docker.
+  package var database: String?
+
+  package init(id: String, name: String, prefix: IPv4Prefix, recognition: Recognition?) {
+    (self.id, self.name, self.prefix, self.recognition) = (id, name, prefix, recognition)
+  }
+}
