@@ -326,13 +326,13 @@ boot_machine() {
   local home=$1 folder
   hostname "$2"
   ip link set lo up
-  mkdir "$home"
+  mkdir -p "$home"
   [[ -n $3 ]] || mount -n -t tmpfs -o mode=755 tmpfs "$home"
   mkdir -p "$home"/{groups,var/lib,var/log}
   mount -n --rbind /sys/fs/cgroup "$home/groups"
   mount -n -t sysfs sysfs /sys
   mount -n --move "$home/groups" /sys/fs/cgroup
-  own_etc "$home"
+  if [[ -e $home/etc ]]; then cover /etc "$home"; else own_etc "$home"; fi
   cover /opt "$home"
   mount -n -t tmpfs tmpfs /dev/shm
   mount -n -t tmpfs -o mode=755 tmpfs /run
@@ -411,6 +411,20 @@ power_off() {
   wait "${keeper[$1]}" || true
   unset "first[$1]" "keeper[$1]"
 } 2>/dev/null
+
+# cut_power MACHINE: for a machine on the LAN with a `disk`. Its peers see no connection close.
+cut_power() {
+  on "$1" cat /sys/class/net/eth0/address >"$scratch/$1.mac"
+  on switch ip link delete "to-$1"
+  power_off "$1"
+  rm "$scratch/$1.ready"
+}
+
+# restore_power MACHINE NUMBER: boots it with the same files and MAC address.
+restore_power() {
+  add_to_lan "$1" "$2"
+  on "$1" ip link set eth0 address "$(<"$scratch/$1.mac")"
+}
 
 # A control group can go only a moment after its last process.
 remove_groups() {

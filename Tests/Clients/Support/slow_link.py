@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Joins two interfaces by a link of 100 Mbit/s with a round trip of 20 ms, which drops UDP and ESP.
 
-Usage: slow_link.py INTERFACE INTERFACE LOSS_PERCENT. Not every kernel has netem.
+Usage: slow_link.py INTERFACE INTERFACE LOSS_PERCENT [ROUND_TRIP_MS]. Not every kernel has netem.
 """
 
 import collections
@@ -12,7 +12,7 @@ import sys
 import time
 
 BYTES_PER_SECOND = 100e6 / 8
-DELAY = 0.010
+DELAY = float(sys.argv[4]) / 2000 if sys.argv[4:] else 0.010
 QUEUE_DELAY_MAX = 0.020
 ETH_P_ALL, SO_RCVBUFFORCE = 3, 33
 random.seed(os.environ["WEFT_SEED"])
