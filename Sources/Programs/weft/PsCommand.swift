@@ -86,6 +86,9 @@ struct PsCommand: ParsableCommand {
     let unknown: [String] = zip(containers, matches)
       .filter { $1.isEmpty && $0 != AttachmentReport.host }.map(\.0)
     for word in unknown { StandardError.write("weft: no container '\(word)' on \(place)") }
+    if !unknown.isEmpty, !showsStopped {
+      StandardError.write("weft: --all also lists stopped containers")
+    }
     guard unknown.isEmpty else { throw ExitCode.failure }
   }
 

@@ -114,6 +114,7 @@ extension ContainerWatcher {
         "address changed",
         metadata: [
           "container": "\(container.name)", "network": "\(name)",
+          "before": "\(endpoint.requestedAddress?.description ?? "any")",
           "address": "\(own?.description ?? "any")",
         ])
       let isRewritten: Bool = try await engine.rewriteEndpoint(of: container.Id, in: name) {

@@ -17,6 +17,8 @@ package struct AddressHistory: Sendable {
     fileprivate(set) var holder: String
     /// The container name for which the address was allocated. A replacement has the same name.
     package fileprivate(set) var name: String?
+    /// The name at the container's removal, if that differs from `name`.
+    fileprivate var finalName: String?
     /// See `ReuseRank`.
     fileprivate var sequence: UInt64 = 0
     /// Whether Docker asks for the address because of the proxy's mark, rather than for `--ip`.
@@ -35,7 +37,7 @@ package struct AddressHistory: Sendable {
     fileprivate func belongs(to starting: ContainerStartRequest) -> Bool {
       guard OwnerKind(holder) == OwnerKind(starting.owner) else { return false }
       if let container, starting.container?.hasPrefix(container.id) == true { return true }
-      return starting.name != nil && starting.name == container?.name ?? name
+      return starting.name != nil && starting.name == container?.name ?? finalName ?? name
     }
   }
 
@@ -128,6 +130,7 @@ package struct AddressHistory: Sendable {
       if starting[holder].map(old.belongs) ?? (old.holder == holder || wasRequested && isDockers) {
         entry = old
         (entry.prefix, entry.holder) = (prefix, holder)
+        if starting[holder] != nil, let name = entry.finalName.take() { entry.name = name }
       } else {
         evict(prefix.address)
       }
@@ -173,7 +176,7 @@ package struct AddressHistory: Sendable {
     let previous: ContainerAddress? = entry.container
     if previous?.id != container.id {
       if previous?.name != container.name { evict(address) }
-      entry.name = container.name
+      (entry.name, entry.finalName) = (container.name, nil)
     }
     (entry.prefix, entry.container) = (container.prefix, container)
     entry.isMarked = container.recognition == .mark
@@ -185,6 +188,7 @@ package struct AddressHistory: Sendable {
 
   mutating func endReservations(where hasEnded: (ContainerAddress) -> Bool) {
     for var entry in entries.values.filter({ $0.container.map(hasEnded) == true }) {
+      if entry.container?.name != entry.name { entry.finalName = entry.container?.name }
       (entry.container, entry.isMarked) = (nil, false)
       putLast(entry)
     }
