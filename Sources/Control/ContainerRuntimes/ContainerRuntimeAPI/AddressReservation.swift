@@ -3,15 +3,6 @@
 package import APICore
 package import Inet
 
-extension API {
-  package static let reserveDockerAddress = APIRequest<AddressReservationRequest, [IPv4Address]>(
-    .post, "/docker/reservations", input: .json { try $0.check() }, output: .json,
-    summary: """
-      Returns the address that a new endpoint of a Docker network is to ask for at each start, or \
-      none if Docker accepts no addresses for that network.
-      """)
-}
-
 package struct AddressReservationRequest: StrictRequest {
   package static let fields: [(name: String, accepted: String)] = [
     ("network", "the name or ID of a Docker network"),

@@ -1,12 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HostAPI
+package import Inet
 @_exported public import APICore
 
 // The requests that concern the containers of Docker and podman, and the formats that the Docker
 // proxy and the daemon's driver share, such as `DockerProxyEndpointOptions`.
 
 extension API {
+  package static let reserveDockerAddress = APIRequest<AddressReservationRequest, [IPv4Address]>(
+    .post, "/docker/reservations", input: .json { try $0.check() }, output: .json,
+    summary: """
+      Returns the address that a new endpoint of a Docker network is to ask for at each start, or \
+      none if Docker accepts no addresses for that network.
+      """)
+
   package static let attachDocker = APIRequest<DockerAttachRequest, AttachmentReport>(
     .post, "/docker/attachments", input: .json { try $0.check() }, output: .json,
     summary: """

@@ -1,12 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
-
-extension API {
-  package static let announceStart = APIRequest<ContainerStartRequest, Void>(
-    .post, "/containers/starts", input: .json { try $0.check() }, output: .status(204),
-    summary: "Says which container is about to ask for addresses, so that it gets its last ones.")
-}
+internal import APICore
 
 /// Identifies the container behind an IPAM owner ID, which changes with each start.
 package struct ContainerStartRequest: StrictRequest {

@@ -7,6 +7,10 @@ package import Inet
 // and `NetworkAPI.swift` those of named networks.
 
 extension API {
+  package static let announceStart = APIRequest<ContainerStartRequest, Void>(
+    .post, "/containers/starts", input: .json { try $0.check() }, output: .status(204),
+    summary: "Says which container is about to ask for addresses, so that it gets its last ones.")
+
   package static let listOwners = APIRequest<Void, AddressOwners>(
     .get, "/ip", input: .empty, output: .json, traits: [.weave],
     summary: "Lists the addresses in use on this host by owner, always as JSON.")
