@@ -14,6 +14,11 @@ static __always_inline int matches(const struct cprograms_patterns* list, __u64 
   return 0;
 }
 
+/// Whether an IPv6 sender outside the cluster prefix may have an `OnLinkIPv6` address.
+static __always_inline int has_on_link_tag(const struct segments* frames) {
+  return (__u16)(frames->sender_low >> 32) == 0x7765;
+}
+
 static __always_inline int may_send(const struct cprograms_guard* guard,
                                     const struct cprograms_guard_terms* terms,
                                     const struct segments* frames) {
@@ -30,7 +35,7 @@ static __always_inline int may_send(const struct cprograms_guard* guard,
     return 0;
   return has_prefix(&terms->prefix, frames->sender, frames->sender_low)
              ? matches(&guard->addresses, (__u32)frames->sender_low, ~0ull)
-             : matches(&terms->ipv6_prefixes, frames->sender, 0);
+             : !has_on_link_tag(frames) && matches(&terms->ipv6_prefixes, frames->sender, 0);
 }
 
 static __always_inline int may_receive(const struct cprograms_guard* guard,
@@ -43,6 +48,7 @@ static __always_inline int may_receive(const struct cprograms_guard* guard,
   __u32 sender = frames->is_ipv6 ? frames->sender_low : frames->sender;
   // Outside the cluster prefix, apply `IPv6Address.isUnicast`.
   if (frames->is_ipv6 && !has_prefix(&terms->prefix, frames->sender, frames->sender_low))
-    return !terms->prefix.high || (frames->sender >> 56 && frames->sender >> 54 < 0x3fa);
+    return !terms->prefix.high ||
+           (frames->sender >> 56 && frames->sender >> 54 < 0x3fa && !has_on_link_tag(frames));
   return matches(&guard->addresses, sender, 0) || !matches(&terms->subnets, sender, 0);
 }

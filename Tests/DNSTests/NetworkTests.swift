@@ -112,6 +112,34 @@ import Testing
     #expect(try hears("cache", from: shop, in: registry) == "10.40.0.11")
   }
 
+  @Test func membersFindThemselvesAndEachOther() throws {
+    var registry = try registry()
+    registry.setOverride(
+      "cache", in: try #require(IPv4Prefix("10.40.0.0/24")), to: address("10.40.0.80"),
+      replicas: [address(shop)])
+    #expect(try hears("cache", from: shop, in: registry) == shop)
+    #expect(try hears("cache.weave.local", from: shop, in: registry) == "10.40.0.80")
+    #expect(!registry.table.hasAnsweredMembers)
+    for name in ["TASKS.cache", "tasks.cache.weave.local", "tasks.cache.dns.podman"] {
+      #expect(try hears(name, from: shop, in: registry) == "\(shop) 10.40.0.11")
+      #expect(try hears(name, from: blog, in: registry) == "10.41.0.11")
+    }
+    #expect(registry.table.hasAnsweredMembers)
+    for name in ["tasks", "tasks.weave.local", "tasks.db.dns.podman", "tasks.api.v2.dns.podman"] {
+      #expect(try hears(name, from: shop, in: registry) == "none")
+    }
+    registry.setReplicas(["front": [address("10.32.0.9")]])
+    #expect(try hears("tasks.front.weave.local", from: usual, in: registry) == "10.32.0.9")
+    try registry.add("tasks.cache.weave.local", address("10.40.0.40"), for: "real")
+    #expect(try hears("tasks.cache", from: shop, in: registry) == "10.40.0.40")
+  }
+
+  @Test func memberNamesAreHostnamesThatDifferByHost() {
+    #expect(MemberNames.name(of: "Shop_db_1", on: "vps.example") == "shop-db-1-on-vps-example")
+    let long = ["a", "b"].map { MemberNames.name(of: String(repeating: "x", count: 70), on: $0) }
+    #expect(long[0] != long[1] && long.allSatisfy { $0.count <= 63 })
+  }
+
   @Test func anImportResolvesOnlyInItsNetwork() throws {
     var registry = try registry()
     let prefix = try #require(IPv4Prefix("10.40.0.80/24"))

@@ -12,7 +12,8 @@ extension ServiceCommand {
     @Argument(help: "The service name.")
     var name: String
 
-    @Option(help: "The service port and optional replica port: 80, 80:8080, 53/udp. Repeatable.")
+    @Option(
+      help: "The service port and optional replica port: 80, 80:8080, 7000-7099/udp. Repeatable.")
     var port: [String] = []
 
     @Option(
@@ -50,6 +51,9 @@ extension ServiceCommand {
     @Option(help: "Consecutive failed checks before a replica is excluded (default: 2).")
     var failures: UInt16?
 
+    @Option(help: "Reset connections to replicas that are gone (the default), or also failing.")
+    var reset: String?
+
     @OptionGroup var connection: APIClientOptions
 
     /// Applies the options to `before` and sends the result to weftd.
@@ -62,6 +66,9 @@ extension ServiceCommand {
       }
       if let balance { service.balance = try read(balance, "balance") }
       if let nearby { service.nearby = nearby ? true : nil }
+      if let reset {
+        service.reset = try read(reset, "reset") == BalancedService.Reset.failing ? .failing : nil
+      }
       if let mode { service.mode = try read(mode, "mode") }
       if let check { service.check = check == "none" ? nil : .some(try read(check, "check")) }
       service.interval = interval ?? service.interval

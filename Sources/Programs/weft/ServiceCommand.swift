@@ -45,18 +45,20 @@ struct ServiceCommand: ParsableCommand {
     var target: PortForwardDestination
   }
 
-  /// `[SCOPE:]PORT`.
+  /// `[SCOPE:]PORT[-PORT]`.
   struct HostPort: ExpressibleByArgument {
     let scope: PortScope?
-    let number: UInt16
-
+    let numbers: PortRange
     init?(argument: String) {
       let parts: [Substring] = argument.split(separator: ":", omittingEmptySubsequences: false)
       scope = PortScope(rawValue: parts.dropLast().joined(separator: ":"))
-      guard let number = parts.last.flatMap({ UInt16($0) }), scope != nil || parts.count == 1 else {
+      guard
+        let numbers = parts.last.flatMap({ $0 == "0" ? PortRange(0, count: 1) : PortRange($0) }),
+        scope != nil || parts.count == 1
+      else {
         return nil
       }
-      self.number = number
+      self.numbers = numbers
     }
   }
 
@@ -85,8 +87,11 @@ struct ServiceCommand: ParsableCommand {
     func run() throws {
       var request = PortForwardRequest(
         name: binding.name, direction: .export, transport: udp ? .udp : .tcp,
-        port: port?.number ?? binding.target.port, target: binding.target)
+        port: port?.numbers.first ?? binding.target.port, target: binding.target)
       request.scope = port?.scope
+      guard port?.numbers ?? request.ports == request.ports else {
+        throw ValidationError("a range cannot be remapped; give the target's ports to --port")
+      }
       try ArgumentParsers.check(request.check)
       try connection.show(API.addService, request, as: { TextReport.text(ofServices: [$0]) })
     }

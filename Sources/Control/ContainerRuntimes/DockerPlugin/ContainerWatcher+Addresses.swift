@@ -149,7 +149,8 @@ extension ControlPlane {
     return true
   }
 
-  /// Returns the address that a stopped container is entitled to, and reserves it for the container.
+  /// Returns the address that a stopped container is entitled to, and reserves it for the
+  /// container.
   fileprivate func address(
     of id: String, in subnet: IPv4Prefix, wanting wanted: ContainerAddress?, mark: String
   ) -> IPv4Address? {

@@ -17,7 +17,8 @@ extension ContainerWatcher {
     guard let address = await networks.address(of: request)?.address else { return found }
     let entry: AddressHistory.Entry? = await control.historyEntry(at: address)
     if found.identifier == nil {
-      // While Docker itself starts, its API does not answer, but the address identifies the container.
+      // While Docker itself starts, its API does not answer, but the address identifies the
+      // container.
       guard await !labels.isEngineUp, let owner = entry?.container, owner.recognition != nil else {
         return found
       }
@@ -53,8 +54,10 @@ extension ContainerWatcher {
       let prefix = await networks.address(of: request)
     else { return }
     if let domain = await control.nameService()?.domain {
+      let memberName: String? = await control.memberName(of: DockerName.permanent(stored.name))
       await control.registerEarly(
-        stored.names(on: endpoint, in: domain), of: stored.Id, at: prefix.address)
+        stored.names(on: endpoint, in: domain, memberName: memberName), of: stored.Id,
+        at: prefix.address)
     }
     // A short-lived container may be gone before it can be inspected.
     guard endpoint.value.recognition == .mark,
@@ -98,7 +101,8 @@ extension ContainerWatcher {
 }
 
 extension DockerLabelReader.StartingContainer {
-  /// The stored settings of the joining endpoint, which lack one that a running container is adding.
+  /// The stored settings of the joining endpoint, which lack one that a running container is
+  /// adding.
   fileprivate var endpoint: (key: String, value: DockerContainer.Endpoint)? {
     let all: [String: DockerContainer.Endpoint] = stored?.NetworkSettings.Networks ?? [:]
     // Before the first start, a network may be listed by its ID.

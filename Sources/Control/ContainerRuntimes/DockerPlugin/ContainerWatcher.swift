@@ -295,9 +295,10 @@ package actor ContainerWatcher {
     await control.setBindings(container.bindings, inNamespaces: namespaces)
     var names: Set<Name> = []
     if let domain = await control.nameService()?.domain {
+      let memberName: String? = await control.memberName(of: DockerName.permanent(container.name))
       for (namespace, chosen) in [(sandbox, nil), (links.path(short), records[short]?.names)] {
         for address in await addresses(in: namespace).map(\.address) {
-          let hostnames = chosen ?? container.names(at: address, in: domain)
+          let hostnames = chosen ?? container.names(at: address, in: domain, memberName: memberName)
           names.formUnion(hostnames.map { Name(hostname: $0, address: address) })
         }
       }

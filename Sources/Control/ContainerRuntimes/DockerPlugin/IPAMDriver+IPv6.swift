@@ -7,7 +7,7 @@ import Inet
 // Docker requests IPv6 pools and addresses after the IPv4 ones. They are derived from the IPv4
 // allocation, so no state is stored.
 extension IPAMDriver {
-  /// The ID of the single IPv6 pool.
+  /// The pool ID for the cluster prefix. For any other subnet, a space and the subnet follow.
   static let ipv6Pool: String = "ipv6"
 
   private func prefix() async throws -> ContainerIPv6Prefix {
@@ -25,18 +25,22 @@ extension IPAMDriver {
       throw ServiceError(
         .invalidRequest, "omit --ipv6 for a swarm network: its containers get IPv6 anyway")
     }
-    var pool: String = "\(prefix)"
+    var (identifier, pool): (String, String) = (Self.ipv6Pool, "\(prefix)")
     if let typed: String = request.Pool, !typed.isEmpty {
-      guard let network = IPv6Prefix(typed), prefix.embedded(in: network) != nil else {
+      guard let network = IPv6Prefix(typed), network.address.isUnicast,
+        prefix.embedded(in: network) != nil
+          || OnLinkIPv6.address(of: IPv4Address(bits: 0), in: network) != nil
+      else {
         throw ServiceError(
           .invalidRequest,
           "IPv6 addresses come from \(prefix), not from '\(typed.prefix(64))': leave that --subnet "
-            + "out")
+            + "out, or give one in fd00::/8 with a length of up to \(OnLinkIPv6.prefixLengthMax)")
       }
       pool = "\(network.network)/\(network.length)"
+      if prefix.embedded(in: network) == nil { identifier += " \(pool)" }
     }
     return DockerPluginResponse.Pool(
-      PoolID: Self.ipv6Pool, Pool: pool, Data: ["com.docker.network.gateway": pool])
+      PoolID: identifier, Pool: pool, Data: ["com.docker.network.gateway": pool])
   }
 
   /// Returns the IPv6 address derived from the endpoint's IPv4 address.
@@ -45,9 +49,11 @@ extension IPAMDriver {
   ) async throws -> DockerPluginResponse.Address {
     let prefix: ContainerIPv6Prefix = try await prefix()
     let typed: IPv6Address? = request.Address.flatMap { IPv6Address($0) }
+    let subnet = IPv6Prefix(String(request.PoolID.dropFirst(Self.ipv6Pool.count + 1)))
     guard let mac: MACAddress = request.Options?.mac.flatMap({ MACAddress($0) }) else {
       // A request without a MAC address is for the unused gateway or an auxiliary address.
-      return DockerPluginResponse.Address(Address: "\(typed ?? prefix.base)/96")
+      return DockerPluginResponse.Address(
+        Address: "\(typed ?? subnet?.network ?? prefix.base)/\(subnet?.length ?? 96)")
     }
     let holder: AddressOwnerReport? = await control.holderReports().first {
       $0.holder == AddressOwnerReport.docker(mac)
@@ -56,7 +62,9 @@ extension IPAMDriver {
       throw ServiceError(.invalidRequest, "a Weft network needs IPv4: omit --ipv4=false")
     }
     let length: UInt8 = networks.first { $0.contains(own.address) }?.length ?? own.length
-    let address: IPv6Prefix = prefix.prefix(of: IPv4Prefix(own.address, clamping: length))
+    let address: IPv6Prefix =
+      subnet.flatMap { OnLinkIPv6.address(of: own.address, in: $0) }
+      ?? prefix.prefix(of: IPv4Prefix(own.address, clamping: length))
     if let typed, typed != address.address {
       // Docker does not release the IPv4 address after this failure.
       try? await control.takeBack(own.address, of: AddressOwnerReport.docker(mac))

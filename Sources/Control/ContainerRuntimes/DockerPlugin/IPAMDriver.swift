@@ -69,7 +69,9 @@ struct IPAMDriver: Sendable {
   func address(
     _ request: DockerPluginRequest.Address, among networks: [IPv4Prefix]
   ) async throws -> DockerPluginResponse.Address {
-    if request.PoolID == Self.ipv6Pool { return try await ipv6Address(request, among: networks) }
+    if request.PoolID.hasPrefix(Self.ipv6Pool) {
+      return try await ipv6Address(request, among: networks)
+    }
     let pool = try AddressPool(identifier: request.PoolID)
     // Without a ring, a claim would succeed without asking the other hosts.
     if pool.isOutside, await !control.allocationRanges.contains(where: { $0.covers(pool.subnet) }) {
@@ -115,7 +117,7 @@ struct IPAMDriver: Sendable {
 
   /// Handles `ReleaseAddress`. Docker may release the same address twice.
   func release(_ request: DockerPluginRequest.Address) async throws {
-    guard request.PoolID != Self.ipv6Pool else { return }
+    guard !request.PoolID.hasPrefix(Self.ipv6Pool) else { return }
     let pool = try AddressPool(identifier: request.PoolID)
     guard pool.requester != .node, let address = request.Address.flatMap({ IPv4Address($0) })
     else { return }

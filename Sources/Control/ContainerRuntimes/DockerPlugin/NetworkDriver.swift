@@ -421,7 +421,8 @@ actor NetworkDriver {
   private func routes(
     of network: SavedDockerPluginState.Network?
   ) async throws -> [String] {
-    let multicast = network?.hasMulticast ?? true ? ["224.0.0.0/4"] : []
+    // Without these routes, multicasts and broadcasts would leave by Docker's gateway bridge.
+    let multicast = network?.hasMulticast ?? true ? ["224.0.0.0/4", "255.255.255.255/32"] : []
     guard let own = await control.nameService()?.addresses else { return multicast }
     let usual = multicast + ["\(OverlayDNS.resolverAddress)/32"]
     guard let network, network.isInternal, !own.isEmpty else { return usual }

@@ -117,7 +117,8 @@ actor StaticIPReservations {
 }
 
 extension ControlPlane {
-  /// Throws if the marks of two containers that are not running name the address, as after a power cut.
+  /// Throws if the marks of two containers that are not running name the address, as after a power
+  /// cut.
   fileprivate func checkUncontested(_ address: IPv4Address) throws(ServiceError) {
     guard let owner = historyEntry(at: address)?.container, owner.recognition == .mark,
       let rival = containerAddresses().first(where: {

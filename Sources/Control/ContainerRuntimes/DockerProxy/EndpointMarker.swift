@@ -14,7 +14,8 @@ struct EndpointMarker {
   /// Returns the name of a network that may be given by its ID.
   var networkName: (String) -> String = { $0 }
 
-  /// Leaves the user's own addresses alone, and replaces a mark that was copied from another container.
+  /// Leaves the user's own addresses alone, and replaces a mark that was copied from another
+  /// container.
   func mark(
     _ endpoint: JSONValue, _ request: AddressReservationRequest, warnings: inout [String]
   ) -> JSONValue {

@@ -117,6 +117,9 @@ package actor PodmanWatcher {
     let reports: [AttachmentReport] = await control.attachmentReports().filter {
       $0.netns == request.netns && $0.vlan == nil
     }
+    for report in reports where reading.declaration?.service != nil {
+      await control.addMemberName(of: reading.name, to: report)
+    }
     // podman connects one network at a time, so the other networks' addresses must stay reserved.
     for prefix in reports.flatMap(\.addresses) {
       var address = ContainerAddress(

@@ -168,6 +168,7 @@ package final class DNSController: Component, ClaimSource {
     switch event {
     case .second:
       hasTicked = true
+      if registry.table.hasAnsweredMembers { outbox.send(.replicator(.revisionsWanted)) }
       exposeToServers(&outbox)
       interceptedNames.tick(
         isRegistryComplete: isComplete, isAttached: resolverClients.hasInterface)
@@ -225,6 +226,9 @@ package final class DNSController: Component, ClaimSource {
     case .inNamespace(let number, let name): resolverClients.setNamespace(number, behind: name)
     case .networkService(let name, let subnet, let address, let replicas):
       registry.setOverride(name, in: subnet, to: address, replicas: replicas)
+      publish()
+    case .serviceReplicas(let changes):
+      registry.setReplicas(changes)
       publish()
     case .imports(let addresses):
       registry.setImports(addresses)
@@ -579,7 +583,13 @@ extension DNSController {
     if let address = IPv4Address(text) {
       return registry.table.name(of: address).map { ["\($0)"] } ?? []
     }
-    return addresses(ofName: text).map(\.description)
+    var found: [IPv4Address] = addresses(ofName: text)
+    if found.isEmpty, text.lowercased().hasPrefix(MemberNames.listPrefix),
+      let service = try? hostnames([String(text.dropFirst(MemberNames.listPrefix.count))]).first
+    {
+      found = DomainName(service).map(registry.table.members) ?? []
+    }
+    return found.map(\.description)
   }
 
   private func addresses(ofName text: String) -> [IPv4Address] {

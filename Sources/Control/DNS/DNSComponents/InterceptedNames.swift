@@ -186,11 +186,24 @@ struct InterceptedNames {
       }
       shadowed.formUnion(names.union(own))
       if !client.hasResolver {
+        let replicated: Set<String> = services[index].union(
+          names.filter { isShared($0, in: network, registry) })
+        unknown += replicated.filter { !$0.contains(".") }.map { MemberNames.listPrefix + $0 }
+          .filter { name in !local.values.contains { $0.contains(name) } }
         unknown += network.links.filter { names.contains($1) && !own.contains($1) }.keys
       }
     }
     return Interception(
       names: wrong.sorted() + unknown.sorted { ($0.count, $0) < ($1.count, $1) }, pins: pins)
+  }
+
+  private func isShared(
+    _ name: String, in network: DockerNetworking.Network, _ registry: NameRegistry
+  ) -> Bool {
+    guard let subnet = network.subnet,
+      let full = DomainName("\(name).\(registry.table.zone.domain)")
+    else { return false }
+    return registry.table.members(of: full).count(where: subnet.contains) > 1
   }
 
   /// Returns the names that Docker resolves in each of the networks.

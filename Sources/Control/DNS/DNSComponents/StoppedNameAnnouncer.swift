@@ -26,7 +26,8 @@ struct StoppedNameAnnouncer {
   {
     func announce(_ container: ContainerAddress, isStopped: Bool) {
       for hostname in container.hostnames {
-        // Beyond the limit of balancing rules, the name is treated like that of a removed container.
+        // Beyond the limit of balancing rules, the name is treated like that of a removed
+        // container.
         try? registry.setStopped(
           hostname, at: container.prefix.address,
           keepsAddress: isStopped ? container.recognition != nil : nil, wallClock: wallClock)

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HostAPI
+internal import Config
 package import Components
 internal import DNS
 package import DNSAPI
 internal import DNSComponents
-internal import HostAPI
 internal import HostComponents
 package import Inet
 internal import Logging
@@ -48,6 +49,19 @@ extension ControlPlane {
           hostname: hostname, container: container, addresses: [address])
         _ = try? dispatcher.names?.add(request, isCommon: false, &outbox)
       }
+    }
+  }
+
+  /// Returns a local replica's name in the cluster; nil without a mesh.
+  package func memberName(of container: String) -> String? {
+    dispatcher.options.mesh.map { MemberNames.name(of: container, on: $0.nickname) }
+  }
+
+  /// Gives its `memberName` to a container that a plugin has attached.
+  package func addMemberName(of container: String, to report: AttachmentReport) {
+    guard let name: String = memberName(of: container) else { return }
+    changeUnlessStopping { dispatcher, outbox in
+      try? dispatcher.names?.give([name], to: report, isReplacing: false, &outbox)
     }
   }
 

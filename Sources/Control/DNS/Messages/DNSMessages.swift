@@ -12,6 +12,8 @@ package indirect enum DNSControlRequest {
   case egressPolicies([IPv4Address: DNSEgressPolicy])
   /// Sets or, without an address, removes a service whose name exists only in one subnet.
   case networkService(String, in: IPv4Prefix, address: IPv4Address?, replicas: [IPv4Address])
+  /// Updates the replicas of services that commands have created.
+  case serviceReplicas([String: [IPv4Address]])
   /// Replaces the imported names, each with its address and prefix length in each of its networks.
   case imports([String: [IPv4Prefix]])
 }

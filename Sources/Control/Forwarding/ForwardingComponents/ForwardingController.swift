@@ -101,6 +101,8 @@ package final class ForwardingController: Component {
       dependencies.engine.kernelTable?.renew()
       learnAssignedMACs(Array(containersByPort.keys), at: now)
       model.tracker.sweep()
+      let probes: [[UInt8]] = model.tracker.takeProbes(from: containersByPort[.host] ?? .zero)
+      if !probes.isEmpty { outbox.send(.hostPort(.transmit(probes))) }
       denialLog.collect(from: model.tracker, at: now, dependencies.logger)
       if let routes = leftOver.endpoints { track(routes, at: now) }
       if let meshState = leftOver.meshState { track(meshState, at: now) }
@@ -119,6 +121,7 @@ package final class ForwardingController: Component {
     case .meshState(let meshState): track(meshState, at: now)
     case .running(let port, let connections): model.tracker.adopt(connections, at: port)
     case .frontends(let frontends): model.setFrontends(frontends)
+    case .replicasLost(let lost): model.tracker.abortConnections(to: lost)
     case .returnPaths(let paths): model.tracker.setReturnPaths(paths)
     case .stationsInherited(let stations): learn(stations, at: now)
     case .claimed(let claim, let holder):

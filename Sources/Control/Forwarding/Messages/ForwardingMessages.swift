@@ -17,6 +17,8 @@ package indirect enum ForwardingRequest {
   case running(PortIndex, [ExistingConnection])
   /// Replaces the data plane's service frontends.
   case frontends([Frontend])
+  /// Resets the TCP connections of local clients to these replicas.
+  case replicasLost([LostReplica])
   /// Replaces the gateways through which replies to external clients may return.
   case returnPaths(GatewayReturnPaths)
   /// MAC table entries read from the old daemon's BPF maps.

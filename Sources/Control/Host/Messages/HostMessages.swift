@@ -29,6 +29,8 @@ package enum NextHopClient: Hashable {
 package indirect enum HostPortRequest {
   /// Sends ARP probes for these addresses.
   case askFor([IPv4Address])
+  /// Sends Ethernet frames into the switch, as far as there is room.
+  case transmit([[UInt8]])
 }
 
 package indirect enum HostAddressRequest {
@@ -63,6 +65,7 @@ package indirect enum FirewallRequest {
   /// Replaces the sorted pod addresses for which external clients are not masqueraded.
   case localPods([IPv4Address])
   case portForwards(PortForwardRules)
+  case lostBackends(Set<FirewallRules.LostBackend>)
 }
 
 /// The ports that only this host forwards.

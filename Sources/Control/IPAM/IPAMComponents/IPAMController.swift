@@ -594,8 +594,8 @@ extension IPAMController {
     settle(at: now, &outbox)
   }
 
-  /// Ends the reservations that another host has obtained, and returns the containers whose mark has
-  /// become wrong since the last call.
+  /// Ends the reservations that another host has obtained, and returns the containers whose mark
+  /// has become wrong since the last call.
   package func takeDisplaced(at now: MeshInstant, _ outbox: inout EventOutbox) -> [String] {
     for address in stoppedContainers.map(\.prefix.address) where allocator.belongsToPeer(address) {
       history.evict(address)

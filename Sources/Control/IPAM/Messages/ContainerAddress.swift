@@ -20,8 +20,8 @@ package struct ContainerAddress: Codable, Equatable, Sendable {
   package let prefix: IPv4Prefix
   /// Nil if the container gets another address at its next start.
   package let recognition: Recognition?
-  /// What the mark names instead of `prefix`, or 0.0.0.0 for nothing. Only a stopped container's mark
-  /// can be corrected.
+  /// What the mark names instead of `prefix`, or 0.0.0.0 for nothing. Only a stopped container's
+  /// mark can be corrected.
   package var outdatedMark: IPv4Address?
   /// The service that the container is a replica of.
   package var service: String?

@@ -53,9 +53,12 @@ package final class ARPMonitor {
 
   /// Sends an ARP probe, which the address's owner answers regardless of subnet.
   package func sendQuery(_ address: IPv4Address) throws(HostNetworkError) {
-    let frame = GratuitousARP.frame(address, at: mac, isProbe: true)
+    try send(GratuitousARP.frame(address, at: mac, isProbe: true))
+  }
+
+  package func send(_ frame: [UInt8]) throws(HostNetworkError) {
     let (descriptor, index) = (socket.rawValue, interface.rawValue)
-    try shimCall("sendto", subject: "ARP for \(address)") {
+    try shimCall("sendto", subject: "a frame from \(mac)") {
       unsafe clinux_send_packet(descriptor, index, frame, frame.count)
     }
   }

@@ -161,6 +161,7 @@ package struct ContainerInterface: Hashable, Sendable {
     let addresses: [IPv4Prefix] = record.addresses
     try inside { (netlink, link) throws(HostNetworkError) in
       try netlink.mirror(addresses, on: link, in: prefix)
+      try netlink.setLinkLocalAddress(for: addresses, on: link)
       guard link.isUp else { return }
       let gateway: IPv4Address? = try netlink.gateway(to: .defaultRouteProbe, through: link.index)
       try netlink.mirror(gateway: gateway, of: addresses, on: link, in: prefix)

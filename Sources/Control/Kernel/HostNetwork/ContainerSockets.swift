@@ -26,9 +26,10 @@ struct ContainerSockets {
   }
 
   /// Reads the calling thread's namespace. IPv6 sockets may also hold IPv4 connections.
-  static func read() throws(HostNetworkError) -> ContainerSockets {
+  static func read(transports: Set<UInt8> = [6, 17]) throws(HostNetworkError) -> ContainerSockets {
     var sockets = ContainerSockets()
-    for (name, transport) in [("tcp", UInt8(6)), ("tcp6", 6), ("udp", 17), ("udp6", 17)] {
+    for (name, transport) in [("tcp", UInt8(6)), ("tcp6", 6), ("udp", 17), ("udp6", 17)]
+    where transports.contains(transport) {
       do {
         let path: String = "/proc/thread-self/net/\(name)"
         sockets.add(try kernelText(at: path, limit: lengthMax), transport: transport)
@@ -84,6 +85,12 @@ struct ContainerSockets {
 
   func listenAddresses(port: UInt16, transport: UInt8) -> [UnderlayAddress] {
     listenAddresses[UInt32(transport) << 16 | UInt32(port)] ?? []
+  }
+
+  /// Sorted, and without the ports that are open only at 127.0.0.0/8.
+  func listeningPorts(among ports: ClosedRange<UInt16>, transport: UInt8) -> [UInt16] {
+    listening.filter { $0 >> 16 == transport }.map { UInt16($0 & 0xFFFF) }.filter { ports ~= $0 }
+      .sorted()
   }
 
   /// The connections, each with its inferred direction, which the kernel does not record.

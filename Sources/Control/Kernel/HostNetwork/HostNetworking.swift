@@ -178,6 +178,8 @@ package protocol ARPListener: AnyObject {
   var interface: InterfaceIndex { get }
   /// Sends an ARP probe.
   func sendQuery(_ address: IPv4Address) throws(HostNetworkError)
+  /// Sends any Ethernet frame.
+  func send(_ frame: [UInt8]) throws(HostNetworkError)
   /// Returns the claims received since the last call, waiting at most `milliseconds` for the first.
   func claims(waitingFor milliseconds: Int32) -> Set<ARPClaim>
 }

@@ -33,6 +33,31 @@ extension NetlinkSocket {
     return missing
   }
 
+  /// Gives a container the link-local address of `OnLinkIPv6`. Call after `mirror(_:on:in:)`.
+  ///
+  /// The kernel's own link-local address stays, but is deprecated so that new traffic avoids it.
+  mutating func setLinkLocalAddress(
+    for addresses: [IPv4Prefix], on link: Link
+  ) throws(HostNetworkError) {
+    let present: [IPv6Prefix] = try ipv6Addresses(of: link.index)
+    guard !present.isEmpty, let mac: MACAddress = link.mac, let own = addresses.first?.address,
+      let wanted = OnLinkIPv6.address(of: own, in: OnLinkIPv6.linkLocalSubnet),
+      !present.contains(wanted)
+    else { return }
+    for outdated in present where OnLinkIPv6.areNeighbours(outdated.address, wanted.address) {
+      try change(outdated, on: link.index, exists: false)
+    }
+    var header = ifaddrmsg(family: AF_INET6, of: link.index, prefixLength: wanted.length)
+    header.ifa_flags = UInt8(IFA_F_NODAD)
+    var message = NetlinkRequestBuilder(
+      type: RTM_NEWADDR, flags: NLM_F_CREATE | NLM_F_REPLACE, header: header)
+    message.append(IFA_ADDRESS, bytes: OnLinkIPv6.linkLocalAddress(of: mac).bytes)
+    // `struct ifa_cacheinfo`: preferred for 0 s, and valid forever.
+    message.append(IFA_CACHEINFO, bytes: (0..<16).map { 4..<8 ~= $0 ? UInt8.max : 0 })
+    try request(message, call: "RTM_NEWADDR", subject: "the link-local address of \(link.name)")
+    try change(wanted, on: link.index, exists: true)
+  }
+
   /// Sets the interface's IPv6 default route to the address derived from `gateway`, or removes it
   /// if nil.
   mutating func mirror(

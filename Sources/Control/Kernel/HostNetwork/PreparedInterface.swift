@@ -142,7 +142,10 @@ package struct PreparedInterface: ~Copyable {
     for prefix in record.addresses {
       try netlink.addAddress(prefix, to: link.index)
     }
-    if let ipv6 = specification.ipv6 { try netlink.mirror(record.addresses, on: link, in: ipv6) }
+    if let ipv6 = specification.ipv6 {
+      try netlink.mirror(record.addresses, on: link, in: ipv6)
+      try netlink.setLinkLocalAddress(for: record.addresses, on: link)
+    }
     if let bandwidth = specification.bandwidth { try netlink.limit(link, to: bandwidth) }
     try netlink.change(link.index, .up)
     if let gateway = specification.gateway, let all = IPv4Prefix(IPv4Address(bits: 0), length: 0) {
@@ -156,6 +159,9 @@ package struct PreparedInterface: ~Copyable {
       }
     }
     if specification.hasMulticastRoute { try netlink.addMulticastRoute(through: link.index) }
+    if specification.hasMulticastRoute, record.isNamedByDocker {
+      try netlink.addRoute(IPv4Prefix(IPv4Address(bits: .max), clamping: 32), through: link.index)
+    }
   }
 
   /// The sysctls for the container end. Neighbour entries expire within seconds because addresses

@@ -23,6 +23,14 @@ package struct BalancedService: StrictRequest {
     case host
   }
 
+  /// The replicas whose TCP connections are reset.
+  package enum Reset: String, Codable, CaseIterable, Sendable {
+    /// Those that have ended, and unreachable ones while another is up.
+    case gone
+    /// Also those that fail their health check.
+    case failing
+  }
+
   /// The service's DNS name.
   package var name: String
   /// The virtual IP or, before creation, the subnet to allocate it from.
@@ -34,6 +42,8 @@ package struct BalancedService: StrictRequest {
   package var balance: Algorithm = .roundRobin
   /// Whether new connections go only to the nearest replicas; nil means false.
   package var nearby: Bool?
+  /// Nil means `gone`.
+  package var reset: Reset?
   /// Maps host ports to service ports.
   package var publish: [PortMapping] = []
   /// Which hosts open the ports in `publish`.
@@ -51,14 +61,20 @@ package struct BalancedService: StrictRequest {
   package static let fields: [(name: String, accepted: String)] = [
     ("name", PortForwardRequest.accepted("name")),
     ("address", "one in the subnet of its replicas like 10.32.9.1/12, or net:10.40.0.0/24"),
-    ("ports", "1 to \(countMax) different ports like 80, 80:8080 or 53/udp"),
+    (
+      "ports",
+      "1 to \(countMax) different ports like 80, 80:8080 or 53/udp; an ascending range like "
+        + "7000-7099 counts as one, and cannot be mapped to other ports"
+    ),
     ("replicas", "up to \(countMax) like web, app=web,tier=a or 10.32.0.7, with a weight web@3"),
     ("balance", "round-robin, random, maglev or affinity"),
     ("nearby", "true or false"),
+    ("reset", "gone or failing"),
     (
       "publish",
       "up to \(countMax) distinct host ports, each mapped to a service port, like 8080:80, or "
-        + "after an interface or address, like wg0:8080:80 or [fd00::1]:8080:80"
+        + "after an interface or address, like wg0:8080:80 or [fd00::1]:8080:80; a range is "
+        + "7000-7099 or wg0:7000-7099:7000-7099, but not at a loopback address"
     ),
     ("mode", "ingress or host"),
     ("check", "tcp or http/PATH, and with a port like tcp:81 if the service has no TCP port"),
@@ -77,9 +93,10 @@ package struct BalancedService: StrictRequest {
     replicas = try values.decodeIfPresent([ReplicaSelector].self, forKey: .replicas) ?? []
     balance = try values.decodeIfPresent(Algorithm.self, forKey: .balance) ?? balance
     if try values.decodeIfPresent(Bool.self, forKey: .nearby) == true { nearby = true }
+    if try values.decodeIfPresent(Reset.self, forKey: .reset) == .failing { reset = .failing }
     publish = try values.decodeIfPresent([PortMapping].self, forKey: .publish) ?? []
     // The order in which a record returns them.
-    publish = publish.filter { $0.scope == nil } + privatePorts
+    publish = publish.filter { !needsMarker($0) } + publish.filter(needsMarker)
     mode = try values.decodeIfPresent(Mode.self, forKey: .mode) ?? mode
     check = try values.decodeIfPresent(HealthCheck.self, forKey: .check)
     interval = try values.decodeNumber(UInt16.self, forKey: .interval, of: Self.self) ?? interval
@@ -92,12 +109,14 @@ package struct BalancedService: StrictRequest {
   /// The published ports that are open at one address or interface only.
   package var privatePorts: [PortMapping] { publish.filter { $0.scope != nil } }
 
+  package var hasRanges: Bool { ports.contains(where: \.isRange) }
+
   /// The replica port used for health checks.
   package var checkedPort: UInt16? { check?.port ?? ports.first { !$0.isUDP }?.target }
 
   /// Returns the service port that a published port maps to.
   package func port(behind published: PortMapping) -> PortMapping? {
-    ports.first { $0.port == published.target && $0.isUDP == published.isUDP }
+    ports.first { $0.ports.covers(published.targets) && $0.isUDP == published.isUDP }
   }
 
   package func validate() throws(RequestValidationError) {
@@ -114,11 +133,16 @@ package struct BalancedService: StrictRequest {
       ports.allSatisfy { $0.scope == nil }, "ports", "only a published port has an address")
     try demand(
       forRecord.replicas.count <= Self.countMax, "replicas",
-      privatePorts.isEmpty ? "too many replicas are named" : "too many replicas and private ports")
+      hasRanges
+        ? "too many replicas and ranges"
+        : privatePorts.isEmpty
+          ? "too many replicas are named" : "too many replicas and private ports")
     for (field, list) in [("ports", ports), ("publish", publish)] {
       try demand(list.count <= Self.countMax, field, "\(list.count) ports are given")
       for one in list {
-        try demand(list.count(where: one.collides) == 1, field, "port \(one.port) is given twice")
+        try demand(
+          list.count(where: one.collides) == 1, field,
+          "\(one.isRange ? "a port of" : "port") \(one.ports) is given twice")
       }
     }
     for one in publish {
@@ -133,28 +157,29 @@ package struct BalancedService: StrictRequest {
   }
 }
 
-/// A port translation, written `[SCOPE:]PORT[:TARGET][/udp]` on the command line and in JSON.
-package struct PortMapping: RawRepresentable, Codable, Equatable, Sendable {
+/// A port translation, written `[SCOPE:]PORTS[:TARGETS][/udp]` on the command line and in JSON.
+package struct PortMapping: PortTranslation, RawRepresentable, Codable, Equatable, Sendable {
   /// Where a published port is open; nil for all addresses of the host.
   package let scope: PortScope?
   /// The port that clients connect to.
   package let port: UInt16
   /// The port that traffic is forwarded to.
   package let target: UInt16
+  package let count: UInt16
   package let isUDP: Bool
-
-  package var rawValue: String { "\(scope.prefix)\(port):\(target)/\(isUDP ? "udp" : "tcp")" }
+  package var rawValue: String { "\(scope.prefix)\(ports):\(targets)/\(transport)" }
+  var transport: String { isUDP ? "udp" : "tcp" }
 
   package init?(rawValue text: String) {
     isUDP = text.hasSuffix("/udp")
     let ports: Substring = text.dropLast(isUDP || text.hasSuffix("/tcp") ? 4 : 0)
     guard let parsed = PortScope.parse(ports: ports) else { return nil }
-    (scope, port, target) = parsed
+    (scope, port, target, count) = parsed
   }
 
   /// Whether both use the same listening port and protocol.
   package func collides(with other: Self) -> Bool {
-    port == other.port && isUDP == other.isUDP && scope.overlaps(other.scope)
+    ports.overlaps(other.ports) && isUDP == other.isUDP && scope.overlaps(other.scope)
   }
 }
 
@@ -210,63 +235,5 @@ package struct HealthCheck: RawRepresentable, Codable, Equatable, Sendable {
     else { return nil }
     (rawValue, port) = (text, number)
     path = parts[0] == "tcp" ? nil : rest.isEmpty ? "/" : rest
-  }
-}
-
-// Released hosts reject a record with an unknown field or syntax, and would stop serving the
-// service. Records therefore carry `nearby` and private ports as selectors that match no container.
-extension BalancedService {
-  private static let nearbyMarker: String = "weft.nearby=true@0"
-
-  package var prefersNearby: Bool { nearby == true }
-
-  package var forRecord: BalancedService {
-    let markers: [String] = privatePorts.map(\.marker) + (prefersNearby ? [Self.nearbyMarker] : [])
-    guard !markers.isEmpty else { return self }
-    var record: BalancedService = self
-    record.publish.removeAll { $0.scope != nil }
-    // Without selectors, the service's name applies.
-    let added: [String] = (replicas.isEmpty ? [name] : []) + markers
-    (record.nearby, record.replicas) = (nil, replicas + added.compactMap(ReplicaSelector.init))
-    return record
-  }
-
-  package var fromRecord: BalancedService {
-    var service: BalancedService = self
-    if replicas.last?.rawValue == Self.nearbyMarker {
-      (service.nearby, service.replicas) = (true, replicas.dropLast())
-    }
-    // A released host may have changed the other ports without knowing of these.
-    service.publish += service.replicas.compactMap(PortMapping.init(marker:)).filter {
-      port(behind: $0) != nil && !publish.contains(where: $0.collides)
-    }
-    service.replicas.removeAll { PortMapping(marker: $0) != nil }
-    guard service.replicas != replicas else { return self }
-    if service.replicas.map(\.rawValue) == [name] { service.replicas = [] }
-    return service
-  }
-}
-
-extension PortMapping {
-  /// A selector like `weft.private=8080-80-tcp,weft.interface=wg0@0`. Label values have no colons.
-  fileprivate var marker: String {
-    let place: String =
-      switch scope {
-      case .address(let address): "weft.address=" + address.description.replacing(":", with: "-")
-      default: "weft.interface=" + (scope?.rawValue ?? "")
-      }
-    return "weft.private=\(port)-\(target)-\(isUDP ? "udp" : "tcp"),\(place)@0"
-  }
-
-  fileprivate init?(marker: ReplicaSelector) {
-    guard case .labels(let labels) = marker.mark,
-      let parts: [Substring] = labels["weft.private"]?.split(separator: "-"), parts.count == 3
-    else { return nil }
-    let address: UnderlayAddress? = labels["weft.address"].flatMap {
-      UnderlayAddress($0.replacing("-", with: ":"))
-    }
-    let scope: String =
-      address.map { PortScope.address($0).rawValue } ?? labels["weft.interface"] ?? ""
-    self.init(rawValue: "\(scope):\(parts[0]):\(parts[1])/\(parts[2])")
   }
 }

@@ -60,10 +60,11 @@ package struct ImportRequest: StrictRequest {
     set { target = newValue + target.drop { $0 != ":" } }
   }
 
-  /// The only imported port; nil for a whole device.
+  /// The only imported port or range; nil for a whole device.
   package var mapping: PortMapping? {
     PortForwardDestination(rawValue: target).flatMap {
-      PortMapping(rawValue: "\(port ?? $0.port):\($0.port)/\((transport ?? .tcp).rawValue)")
+      let own = PortRange(port ?? $0.port, count: $0.ports.count)
+      return PortMapping(rawValue: "\(own):\($0.ports)/\((transport ?? .tcp).rawValue)")
     }
   }
 
@@ -76,6 +77,9 @@ package struct ImportRequest: StrictRequest {
     guard port != 0 else { throw Self.invalid("port", "port 0 is invalid") }
     guard !isWhole || port == nil && transport == nil else {
       throw Self.invalid(port == nil ? "transport" : "port", "a whole device has all ports")
+    }
+    guard isWhole || mapping != nil else {
+      throw RequestValidationError("a range cannot be remapped", field: "port", accepted: "no port")
     }
     guard networks.count <= Self.networkCountMax else {
       throw Self.invalid("networks", "\(networks.count) networks are given")

@@ -27,6 +27,9 @@ package struct PortForwardRequest: StrictRequest {
   package var scope: PortScope?
   package var target: PortForwardDestination
 
+  /// The ports that clients connect to.
+  package var ports: PortRange { PortRange(port, count: target.ports.count) }
+
   /// The maximum number of exports and imports per host.
   package static let countMax: Int = 1024
 
@@ -74,6 +77,14 @@ package struct PortForwardRequest: StrictRequest {
     guard port > 0 else {
       throw Self.invalid("port", "port 0 is invalid")
     }
+    guard ports.count == 1 && target.ports.count == 1 || ports == target.ports else {
+      throw RequestValidationError(
+        "a range cannot be remapped", field: "port", accepted: "\(target.port), or no port")
+    }
+    guard ports.count == 1 || scope?.isLoopback != true else {
+      throw RequestValidationError(
+        "a range cannot be at a loopback address", field: "scope", accepted: "another address")
+    }
     guard scope == nil || direction == .export else {
       throw Self.invalid("scope", "an import is open at the host's overlay addresses")
     }
@@ -91,23 +102,24 @@ package struct PortForwardRetargetRequest: StrictRequest {
   package init(target: PortForwardDestination) { self.target = target }
 }
 
-/// The destination of an export or import, written `HOST:PORT`.
+/// The destination of an export or import, written `HOST:PORT[-PORT]`.
 package struct PortForwardDestination: RawRepresentable, Codable, Hashable, Sendable {
   /// A DNS name or IPv4 address.
   package var host: String
-  package let port: UInt16
+  package let ports: PortRange
 
+  package var port: UInt16 { ports.first }
   /// Describes the syntax in error messages.
   package static let accepted: String =
-    "a name or non-loopback IPv4 address with a port, like db:5432 or 192.0.2.3:80"
+    "a name or non-loopback IPv4 address with a port, like db:5432 or 192.0.2.3:80, or a range"
 
-  package var rawValue: String { "\(host):\(port)" }
+  package var rawValue: String { "\(host):\(ports)" }
 
   package init?(rawValue text: String) {
     let parts = text.split(separator: ":", omittingEmptySubsequences: false)
-    guard parts.count == 2, let port = UInt16(parts[1]), port > 0 else { return nil }
+    guard parts.count == 2, let ports = PortRange(parts[1]) else { return nil }
     host = String(parts[0])
-    self.port = port
+    self.ports = ports
     let hasLetter = host.utf8.contains { 97...122 ~= $0 | 0x20 }
     let isName = host.utf8.allSatisfy {
       48...57 ~= $0 || 97...122 ~= $0 | 0x20 || "-_.".utf8.contains($0)

@@ -11,7 +11,7 @@ extension TextReport {
       let addresses = report.addresses.map(\.description).joined(separator: " ")
       table.append([
         service.name, service.direction.rawValue,
-        "\(service.scope.prefix)\(service.port)/\(service.transport.rawValue)",
+        "\(service.scope.prefix)\(service.ports)/\(service.transport.rawValue)",
         service.target.rawValue, addresses.isEmpty ? "the name does not resolve" : addresses,
       ])
     }
@@ -37,7 +37,8 @@ extension TextReport {
         service.name, service.prefix.map { names.families(of: $0.address) } ?? "",
         service.ports.map(\.rawValue).joined(separator: ","),
         published.isEmpty ? "-" : "\(published) \(service.mode.rawValue)",
-        service.balance.rawValue + (service.prefersNearby ? ", nearby" : ""),
+        service.balance.rawValue + (service.prefersNearby ? ", nearby" : "")
+          + (service.reset == .failing ? ", reset failing" : ""),
         replicas.first ?? "none", hosts.first ?? "",
       ])
       for (replica, host) in zip(replicas, hosts).dropFirst() {

@@ -30,7 +30,7 @@ extension ConnectivityDiagnosis {
         .problem, "import",
         "no host serves \(name): \(states.joined(separator: ", ")); see `weft status` there")
     } else if let only: PortMapping = report.service.mapping,
-      only.port != server.port || transport != (only.isUDP ? 17 : 6)
+      !only.ports.contains(server.port) || transport != (only.isUDP ? 17 : 6)
     {
       add(.problem, "import", "\(name) does not have this port; it has \(only.rawValue)")
     } else {

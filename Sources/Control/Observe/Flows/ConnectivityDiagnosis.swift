@@ -92,16 +92,18 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
   ) {
     let (name, ports): (String, [PortMapping]) = (report.service.name, report.service.ports)
     func matches(_ mapping: PortMapping) -> Bool {
-      mapping.port == port && transport == (mapping.isUDP ? 17 : 6)
+      mapping.ports.contains(port) && transport == (mapping.isUDP ? 17 : 6)
     }
-    guard ports.contains(where: matches) else {
+    // A service of labels, which is named NAME@SUBNET, passes all other ports on unchanged.
+    let isPassedOn: Bool = name.contains("@") && !report.service.publish.contains(where: matches)
+    guard ports.contains(where: matches) || isPassedOn else {
       if let published: PortMapping = report.service.publish.first(where: matches) {
         let suffix: String = published.isUDP ? "/udp" : ""
         return add(
           .problem, "service",
           "port \(port) is published at the hosts' addresses, not at the address of \(name); run "
             + "`weft why CLIENT HOST-ADDRESS \(port)\(suffix)` on that host, or "
-            + "`weft why CLIENT \(name) \(published.target)\(suffix)` for a container")
+            + "`weft why CLIENT \(name) \(published.target(of: port))\(suffix)` for a container")
       }
       let all: String = ports.map(\.rawValue).joined(separator: ", ")
       return add(.problem, "service", "\(name) does not have this port; it has \(all)")
@@ -112,7 +114,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     }
     // Without a replica that is up, the others get the connections.
     let isServed: Bool = report.replicas.contains { $0.state != .failing && $0.weight > 0 }
-    // The runtime reports the health of a service of labels, which is named NAME@SUBNET.
+    // The runtime reports the health of a service of labels.
     if upCount > 0, report.service.check == nil, !report.service.name.contains("@") {
       return add(
         .note, "service",
@@ -124,6 +126,9 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
       report.replicas.isEmpty
         ? "\(name) has no replica; `weft service ls` shows its selectors"
         : "\(upCount) of the \(report.replicas.count) replicas of \(name) are up")
+    if !isServed, !report.replicas.isEmpty, name.contains("@") {
+      add(.note, "service", "containers with weft.service in this network still reach the replicas")
+    }
     for replica in report.replicas.filter({ $0.state != .up }).prefix(8) {
       let reason: String =
         switch replica.state {
@@ -138,6 +143,9 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
   }
 
   private static func failedCheck(of service: BalancedService) -> String {
+    guard !service.name.contains("@") else {
+      return "is unhealthy or paused; see its health log with `docker inspect` or `podman inspect`"
+    }
     let kind: String = service.check?.path == nil ? "a TCP connection" : "an HTTP request"
     let isServed: Bool = service.ports.contains { $0.target == service.checkedPort }
     return "fails its health check, \(kind) to port \(service.checkedPort ?? 0)"

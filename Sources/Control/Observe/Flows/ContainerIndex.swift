@@ -37,8 +37,12 @@ package struct ContainerIndex: Sendable {
     }
     let entries: [DNSEntryReport] = (dns?.entries ?? []).filter { $0.removedAt == 0 }
     let counts = Dictionary(entries.map { ($0.hostname, 1) }, uniquingKeysWith: +)
-    // A replica's own name comes before the name that all replicas share.
-    for entry in entries.sorted(by: { counts[$0.hostname] ?? 0 < counts[$1.hostname] ?? 0 }) {
+    // A replica's own name comes before its member name and the name that all replicas share.
+    func rank(_ entry: DNSEntryReport) -> Int {
+      2 * counts[entry.hostname, default: 0]
+        + (entry.hostname.firstRange(of: "-on-") == nil ? 0 : 1)
+    }
+    for entry in entries.sorted(by: { rank($0) < rank($1) }) {
       let id: String? = Self.shortID(entry.container)
       let key: String = keys[entry.address] ?? id ?? "\(entry.address)"
       var container: Container = found[key] ?? Container()

@@ -119,6 +119,7 @@ extension ControlPlane {
 extension Dispatcher {
   var clusterProblems: [Problem] {
     cluster.problems(at: dependencies.clock(), hasFirewall: firewall != nil) + privatePortProblems
+      + outdatedHostProblems
       + cluster.imports.problems(title: hostName(of:))
   }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import DNS
 internal import Components
 internal import DNSAPI
 internal import Forwarding
@@ -182,6 +183,9 @@ package struct ContainerFilterBuilder {
     }
     let name = view.short(text)
     let found = view.workloads.filter { $0.names.contains(name) || $0.fullName == name }
+    if found.isEmpty, let service: String = MemberNames.service(in: name) {
+      return try addresses(of: service, field: field)
+    }
     guard !found.isEmpty else {
       throw RequestValidationError(
         "unknown name '\(TextTable.printable(String(text.prefix(128))))'", field: field,

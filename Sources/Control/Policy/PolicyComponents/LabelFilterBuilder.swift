@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Inet
 internal import Policy
 internal import PolicyRules
@@ -135,8 +136,10 @@ struct LabelFilterBuilder {
   private func publishingRules(
     _ labels: NetworkLabels, of declaration: ContainerDeclaration, in subnets: [IPv4Prefix]
   ) -> [FilterRule] {
-    let ports: [FilterRule.Ports] = labels.published.compactMap(labels.port(behind:)).map {
-      .init(transport: $0.transport.number, range: $0.target...$0.target)
+    let ports: [FilterRule.Ports] = labels.published.compactMap { published in
+      labels.port(behind: published).map {
+        .init(transport: $0.transport.number, range: ($0.isRange ? published : $0).targets.numbers)
+      }
     }
     guard !ports.isEmpty, declaration.service != nil else { return [] }
     var peers: [ClosedRange<IPv4Address>] = view.hostEntries.flatMap(\.hostRecord.addresses)
@@ -158,6 +161,6 @@ struct LabelFilterBuilder {
 
   private mutating func containers(called name: ScopedName) -> [IPv4Address]? {
     if addresses == nil { addresses = view.addressesByScopedName() }
-    return addresses?[name]
+    return addresses?.addresses(of: name)
   }
 }

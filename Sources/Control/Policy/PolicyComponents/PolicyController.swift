@@ -246,9 +246,8 @@ extension PolicyController {
     let targets: [[SocketAddress]] = servers.map { address in
       let target = SocketAddress(address, port: port)
       if let endpoints = endpoints(behind: target, transport: transport) { return endpoints }
-      let frontend = frontends.first { $0.address == target && transport == ($0.isUDP ? 17 : 6) }
-      let serving: [Frontend.Replica]? = frontend?.replicas.filter { $0.weight > 0 }
-      return serving?.map(\.address) ?? (service == nil ? [target] : [])
+      return frontends.replicas(behind: target, transport: transport, clients: clients)
+        ?? (service == nil ? [target] : [])
     }
     try Self.checkCounts(clients.count, targets.joined().count)
     let typed: (IPv6Address?, IPv6Address?) = (source, IPv6Address(question.to))

@@ -37,6 +37,8 @@ package indirect enum ReplicatorRequest {
   case peerUIDs([PeerName: UInt64])
   /// Makes hosts announce their containers even without a policy or service.
   case membersWanted
+  /// Sent each second while a feature is in use that peers may lack.
+  case revisionsWanted
   /// Rebuilds the cluster view once for all changes queued so far.
   case viewDue
 }

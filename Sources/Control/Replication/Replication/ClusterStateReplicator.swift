@@ -66,6 +66,7 @@ package final class ClusterStateReplicator: Component {
   private var membership: MeshMembership
   /// The UID of each daemon that this host's broadcasts reach.
   private var peerUIDs: [PeerName: UInt64] = [:]
+  private var revisions = PeerRevisions()
   private var labelServices: LabelServiceRegistry
   /// The subnets of each network that an import can name; nil until known.
   private var networks: [String: [IPv4Prefix]]?
@@ -104,7 +105,7 @@ package final class ClusterStateReplicator: Component {
     pendingWork.clockZero = Int(dependencies.clock().seconds) - documents.removals.clock
     (base.kubernetes, base.prefix) = (saved.kubernetes, options.ipv6Prefix)
     base.own.health = documents.hostRecords[name]?.health ?? [:]
-    base.suffix = suffix
+    (base.suffix, base.own.revision) = (suffix, PeerRevisions.current)
   }
 
   // MARK: Events
@@ -174,6 +175,9 @@ package final class ClusterStateReplicator: Component {
       guard mayHaveMissed || base.own.differenceReader != uids[name] else { return }
       if mayHaveMissed { pendingWork.isWholeRecordWanted = true }
       base.own.differenceReader = uids[name]
+    case .revisionsWanted:
+      if revisions.needsRecords(of: peerUIDs) { handle(.membersWanted, at: now, &outbox) }
+      return
     case .membersWanted:
       guard pendingWork.activeSecondsLeft < 30 || pendingWork.hasNewPeers else { return }
       wake(.everybody, &outbox)
@@ -231,6 +235,7 @@ package final class ClusterStateReplicator: Component {
     case .second:
       if labelServices.tick() { renew(&outbox) }
       unmatchedNames.tick(view)
+      if isAwake { revisions.update(from: documents.hostRecords, uids: peerUIDs) }
       if membership.endStartupGrace(at: now) && isAwake || pendingWork.activeSecondsLeft == 1 {
         renew(&outbox)
       }
@@ -452,7 +457,7 @@ package final class ClusterStateReplicator: Component {
     view = base
     view.policies = documents.policies.sorted { $0.key < $1.key }.map(\.value)
     view.reportOnlyPolicies = documents.reportOnlyPolicies.sorted { $0.key < $1.key }.map(\.value)
-    view.services = documents.services
+    (view.services, view.silentPeers) = (documents.services, membership.silentPeers)
     if base.own.labels != nil { labelServices.addServices(to: &view) }
     view.indexContainers(hostEntries, after: before)
     storeAvailability(&outbox)
@@ -598,6 +603,11 @@ extension ClusterStateReplicator {
     view.hostEntries.filter { host in
       !host.isLocal && peerUIDs[host.peer].map { $0 != host.hostRecord.differenceReader } == true
     }
+  }
+
+  /// The connected hosts that are known to run Weft before 0.6.0.
+  package var outdatedPeers: [PeerName] {
+    revisions.outdatedPeers(among: peerUIDs).filter { $0 != name }
   }
 
   package var members: [PortIndex: ContainerRecord] { localContainers.members }

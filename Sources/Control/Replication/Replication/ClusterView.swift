@@ -30,7 +30,8 @@ package struct HostRecord: Codable, Equatable {
   /// The mesh UID of the host's daemon, if that daemon reads a `HostRecordDifference`. After a
   /// downgrade, the stored value no longer matches the daemon's UID.
   var differenceReader: UInt64?
-
+  /// 1 since Weft 0.6.0; see `PeerRevisions`.
+  var revision: Int?
   /// What still counts of a host that has long been absent: its services keep their addresses.
   var withOnlyServices: HostRecord {
     var rest = HostRecord()
@@ -90,6 +91,8 @@ package struct ClusterView: Equatable {
   package var held: [PortIndex: Set<FilterDirection>] = [:]
   /// Whether the policies may be stale and too permissive. If so, they unblock no port in `held`.
   package var isOutdated: Bool = false
+  /// The hosts that have stopped answering but are still in the mesh.
+  package var silentPeers: Set<PeerName> = []
   /// The record that this host announces.
   package var own = HostRecord()
   /// The IPv6 prefix of container addresses, or nil without IPv6.

@@ -156,7 +156,8 @@ struct LocalContainers {
     let hostnames: [String] = addresses.flatMap { names[$0] ?? [] }.map(\.hostname)
     return ContainerRecord(
       mac: identity.mac, addresses: addresses,
-      names: Set(hostnames.map { ClusterView.short($0, suffix: suffix) }).sorted(),
+      names: MemberNames.puttingLast(
+        in: Set(hostnames.map { ClusterView.short($0, suffix: suffix) }).sorted()),
       labels: containerIdentities[port]?.labels, pod: containerIdentities[port]?.pod,
       lengths: identity.addresses.map(\.length),
       declaration: containerIdentities[port]?.declaration)

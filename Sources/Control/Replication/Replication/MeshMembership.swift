@@ -56,6 +56,8 @@ struct MeshMembership {
     return !routed.isEmpty
   }
 
+  var silentPeers: Set<PeerName> { Set(paths.filter { $1 == .silent }.keys) }
+
   func availability(of peer: PeerName) -> HostAvailability {
     switch (paths[peer], wasServing[peer]) {
     case (.silent?, _): .unattended

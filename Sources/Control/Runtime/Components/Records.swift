@@ -10,6 +10,8 @@ package enum StoreRecordKind: String, Sendable {
   case service
   /// A `PortForwardRequest` with a scope. Older versions would fail on it as a `service`.
   case privateExport = "private export"
+  /// A `PortForwardRequest` with a range of ports, likewise.
+  case rangeForward = "range forward"
   /// `false`, keyed by a host address that was exposed without masquerading.
   case masquerade
   /// One record, with the host addresses that route for other machines.

@@ -25,7 +25,7 @@ extension ControlPlane {
     _ = try requireFirewall()
     try dispatcher.check(service)
     if service.scope == nil {
-      try checkPortUnbound(port: service.port, isUDP: service.transport == .udp)
+      try checkUnbound(service.ports, isUDP: service.transport == .udp)
     }
     if dispatcher.hostAddresses.addresses.isEmpty {
       _ = try await takeHostAddresses([], isPinned: false)
@@ -47,6 +47,12 @@ extension ControlPlane {
     let target = try await resolved(request).target
     // The service may have been removed during name resolution.
     var service = try service(called: name).service
+    guard max(service.ports.count, target.ports.count) == 1 || service.ports == target.ports else {
+      throw .request(
+        RequestValidationError(
+          "a range cannot be remapped", field: "target",
+          accepted: "\(target.host):\(service.target.ports)"))
+    }
     service.target = target
     try change { $0.cluster.portForwards.set(service, called: name, &$1) }
     return try await installed(name)
@@ -79,8 +85,8 @@ extension ControlPlane {
   }
 
   /// Throws if a host process, such as sshd, uses the port: a NAT rule would divert its clients.
-  func checkPortUnbound(port: UInt16, isUDP: Bool) throws(ControlPlaneError) {
-    guard packetFilter?.isTaken(port: port, isUDP: isUDP) == true else { return }
+  func checkUnbound(_ ports: PortRange, isUDP: Bool) throws(ControlPlaneError) {
+    guard let port = packetFilter?.takenPort(among: ports.numbers, isUDP: isUDP) else { return }
     throw .refused(
       .portTaken,
       "another process is using port \(port) on this host (see `ss -lntup`); choose another port")

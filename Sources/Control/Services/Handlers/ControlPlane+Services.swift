@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import DNSComponents
+internal import DNS
 internal import Claims
 package import Components
 internal import Config
@@ -40,8 +42,9 @@ extension ControlPlane {
     try await activateReplication()
     if !isNew { _ = try balancedService(service.name) }
     try dispatcher.check(service)
-    for one in service.publish where one.scope == nil {
-      try checkPortUnbound(port: one.port, isUDP: one.isUDP)
+    // A range leaves out the ports that are in use.
+    for one in service.publish where one.scope == nil && !one.isRange {
+      try checkUnbound(one.ports, isUDP: one.isUDP)
     }
     if isNew, (try? balancedService(service.name)) == nil {
       try await create(service)
@@ -126,6 +129,28 @@ extension Dispatcher {
             + "Weft before 0.5.0; upgrade that host")
       }
     }
+  }
+
+  /// Names the hosts that lack a feature of Weft 0.6.0 which is in use.
+  var outdatedHostProblems: [Problem] {
+    guard let hosts = cluster.replicator.outdatedPeers.map(hostName).sorted().abridged else {
+      return []
+    }
+    let services: [BalancedService] = cluster.balancer.reports.map(\.service)
+    let imports: [String] = cluster.replicator.currentView.imports.records.map(\.request)
+      .filter { $0.mapping?.isRange == true }.map(\.name)
+    let effects: [String?] = [
+      (services.filter(\.hasRanges).map(\.name) + imports).abridged.map {
+        "the port ranges of \($0) are closed"
+      },
+      services.filter { $0.reset == .failing }.map(\.name).abridged.map {
+        "connections to failing replicas of \($0) are not reset"
+      },
+      names?.table.hasAnsweredMembers == true ? "tasks.NAME does not resolve" : nil,
+    ]
+    return effects.compactMap(\.self).map {
+      "\($0) at \(hosts), with Weft before 0.6.0; upgrade there"
+    }.coded(.peerOutdated)
   }
 
   /// Throws if the service exceeds a limit, or wants what another owner has.

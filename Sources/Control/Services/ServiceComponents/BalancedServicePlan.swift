@@ -58,9 +58,11 @@ struct BalancedServicePlan {
 
   /// Returns the replicas that get new connections: those most likely to answer.
   private func serving(
-    _ replicas: [BalancedServiceReport.Replica], onlyNearest: Bool = false
+    _ replicas: [BalancedServiceReport.Replica],
+    in states: [BalancedServiceReport.State] = [.up, .unchecked, .unreachable],
+    onlyNearest: Bool = false
   ) -> Weights {
-    for state in [BalancedServiceReport.State.up, .unchecked, .unreachable] {
+    for state in states {
       let found = replicas.filter { $0.state == state && $0.weight > 0 }
       guard let best: HostAvailability = found.map(availability).min() else { continue }
       let chosen = found.filter { availability(of: $0) == best }
@@ -84,30 +86,44 @@ struct BalancedServicePlan {
   }
 
   private mutating func addFrontends(
-    _ report: BalancedServiceReport, at prefix: IPv4Prefix, _ weights: Weights, gateway: MACAddress?
+    _ report: BalancedServiceReport, at prefix: IPv4Prefix, _ serving: Weights, gateway: MACAddress?
   ) {
+    let members: [IPv4Prefix] = view.members(admittedTo: report).map {
+      IPv4Prefix($0, clamping: 32)
+    }
+    let weights: Weights = members.isEmpty ? serving : self.serving(report.replicas, in: [.failing])
     // Replicas that are listed with weight 0 keep their UDP flows.
     let listed = report.replicas.filter {
       weights[$0.address] != nil || $0.state == .up || isDraining($0)
     }
-    for port in report.service.ports {
+    func add(port: UInt16, target: UInt16, isUDP: Bool, ranges: [ClosedRange<UInt16>] = []) {
       let replicas: [Frontend.Replica] = listed.map(\.address).compactMap { address in
         (view.containerEntries[address]?.member.mac ?? gateway).map {
           Frontend.Replica(
-            SocketAddress(address, port: port.target), mac: $0, weight: weights[address] ?? 0)
+            SocketAddress(address, port: target), mac: $0, weight: weights[address] ?? 0)
         }
       }
-      let frontend = Frontend(
-        SocketAddress(prefix.address, port: port.port), isUDP: port.isUDP,
-        choice: report.service.balance.choices.engine, replicas: replicas)
-      frontends.append(frontend)
-      guard view.prefix != nil else { continue }
-      // External replicas have no address in the cluster's IPv6 prefix.
-      var other = Frontend(
-        frontend.address, isUDP: port.isUDP, choice: frontend.choice,
-        replicas: replicas.filter { prefix.contains($0.address.address) })
-      other.ipv6 = [:]
-      frontends.append(other)
+      for isIPv6 in [false, true] where !isIPv6 || view.prefix != nil {
+        // External replicas have no address in the cluster's IPv6 prefix.
+        var frontend = Frontend(
+          SocketAddress(prefix.address, port: port), isUDP: isUDP,
+          choice: report.service.balance.choices.engine,
+          replicas: isIPv6 ? replicas.filter { prefix.contains($0.address.address) } : replicas,
+          clients: members)
+        (frontend.ipv6, frontend.portRanges) = (isIPv6 ? [:] : nil, ranges)
+        frontends.append(frontend)
+      }
+    }
+    for port in report.service.ports where !port.isRange {
+      add(port: port.port, target: port.target, isUDP: port.isUDP)
+    }
+    for isUDP in [false, true] {
+      // Without the label, the name would lead to all ports of the containers.
+      let ranges: [ClosedRange<UInt16>] =
+        view.labelServices[report.service.name] != nil
+        ? [0...UInt16.max]
+        : report.service.ports.filter { $0.isRange && $0.isUDP == isUDP }.map(\.ports.numbers)
+      if !ranges.isEmpty { add(port: 0, target: 0, isUDP: isUDP, ranges: ranges) }
     }
   }
 
@@ -124,7 +140,8 @@ struct BalancedServicePlan {
     guard !clients.isEmpty, view.isExposed(to: report.service) else { return }
     let drainingBackends = report.replicas.filter { $0.state == .up || isDraining($0) }
     for port in report.service.ports {
-      var frontend = ServiceFrontend(prefix.address, port: port.port, isUDP: port.isUDP)
+      var frontend = ServiceFrontend(
+        prefix.address, port: port.port, count: port.count, isUDP: port.isUDP)
       (frontend.clients, frontend.choice) = (clients, report.service.balance.choices.kernel)
       for (address, weight) in weights {
         frontend.targets[SocketAddress(address, port: port.target)] = weight
@@ -145,12 +162,15 @@ struct BalancedServicePlan {
     let local = report.replicas.filter { view.containerEntries[$0.address]?.isLocal == true }
     let hasOutsider = report.replicas.contains { view.containerEntries[$0.address] == nil }
     // Let nftables pick the replica where needed: the host would not accept its own packets back
-    // from weft0 to route them to an external replica, and source NAT depends on the replica.
+    // from weft0 to route them to an external replica, source NAT depends on the replica, and
+    // the affinity of ranges needs the real client.
     let direct =
-      service.mode == .host ? serving(local) : hasOutsider || keepsSource ? weights : nil
+      service.mode == .host
+      ? serving(local) : hasOutsider || keepsSource || service.hasRanges ? weights : nil
     for published in service.publish {
       guard let port = service.port(behind: published) else { continue }
-      var entrance = ServiceFrontend(nil, port: published.port, isUDP: port.isUDP)
+      var entrance = ServiceFrontend(
+        nil, port: published.port, count: published.count, isUDP: port.isUDP)
       entrance.choice = service.balance.choices.kernel
       entrance.scope = published.scope
       entrance.isScopeExpected =
@@ -158,7 +178,7 @@ struct BalancedServicePlan {
         && view.labelServices[service.name]?.published.contains {
           $0.host != nil && $0.mapping == published.rawValue
         } == true
-      let target = direct == nil ? port.port : port.target
+      let target = direct == nil ? published.target : port.target(of: published.target)
       for (address, weight) in direct ?? [prefix.address: 1] where view.isExposed(to: service) {
         entrance.targets[SocketAddress(address, port: target)] = weight
       }

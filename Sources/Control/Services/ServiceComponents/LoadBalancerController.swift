@@ -18,6 +18,7 @@ package final class LoadBalancerController: Component, ClaimSource {
   private var gateway: MACAddress?
   private var localAddresses: Set<UnderlayAddress> = []
   private var plan = ServiceFrontendPlan()
+  private var losses = ReplicaLossTracker()
   private var localPods: [IPv4Address] = []
   /// Each service's virtual IP address and prefix length, by service name.
   private var addresses: [String: IPv4Prefix] = [:]
@@ -27,9 +28,19 @@ package final class LoadBalancerController: Component, ClaimSource {
   package init() {}
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    if case .second = event { resetLostConnections(&outbox) }
     guard case .hostMAC(let mac) = event else { return }
     gateway = mac
     updatePlan(&outbox)
+  }
+
+  private func resetLostConnections(_ outbox: inout EventOutbox) {
+    let before: [LostReplica: FirewallRules.LostBackend] = losses.lost
+    losses.tick(catalog.view)
+    guard losses.lost != before else { return }
+    let new: [LostReplica] = losses.lost.keys.filter { before[$0] == nil }
+    if !new.isEmpty { outbox.send(.tables(.replicasLost(new))) }
+    outbox.send(.firewall(.lostBackends(Set(losses.lost.values))))
   }
 
   /// Returns the services that may have changed, with nil for those that were removed.
@@ -51,6 +62,11 @@ package final class LoadBalancerController: Component, ClaimSource {
     localPods = pods
     let changes: [String: BalancedServiceReport?] = Dictionary(
       uniqueKeysWithValues: names.map { ($0, catalog.reports[$0]) })
+    losses.record(changes)
+    let created: [String: [IPv4Address]] = changes.filter { !$0.key.contains("@") }.mapValues {
+      $0?.replicas.map(\.address) ?? []
+    }
+    if !created.isEmpty { outbox.send(.names(.serviceReplicas(created))) }
     publishing.subtract(names)
     publishing.formUnion(changes.filter { $1?.service.publish.isEmpty == false }.keys)
     let moved: [String: IPv4Prefix?] = changes.mapValues { $0?.service.prefix }
@@ -168,7 +184,7 @@ extension LoadBalancerController {
       ports and replicas is exceeded: \($0); remove some
       """
     }
-    var found: [Problem] = unexposed.coded(.hostNotExposed)
+    var found: [Problem] = unexposed.coded(.hostNotExposed) + losses.problems
     found += Problem.present([.serviceLimitReached: large, .serviceOutsideSubnet: subnetProblem])
     return found.sorted()
       + (hasFirewall || plan.hostFrontends.allSatisfy { $0.clients != .all } ? [] : [closed])

@@ -41,6 +41,10 @@ struct ServiceCatalog {
     if (new.hostPrefixes, new.own.gateway) != (old.hostPrefixes, old.own.gateway) {
       changed.formUnion(reports.keys)
     }
+    if !new.labelServices.isEmpty, new.localReplicas != old.localReplicas {
+      changed.formUnion(
+        new.labelServices.keys.filter { reports[$0].map(new.isOnlyForMembers) == true })
+    }
     if new.distances != old.distances {
       changed.formUnion(reports.filter(\.value.service.prefersNearby).keys)
     }
@@ -94,9 +98,10 @@ struct ServiceCatalog {
 
   private static func terms(of member: ContainerRecord?, at address: IPv4Address) -> [Term] {
     guard let member else { return [] }
-    guard let labels = member.labels else { return [.address(address)] }
-    var names: [Term] = member.names.filter { !$0.contains("@") }.map(Term.name)
-    if let id = member.labelService(at: address) { names.append(.name(id)) }
+    // A replica's declaration is known before its process runs, and its labels only afterwards.
+    var names: [Term] = member.labelService(at: address).map { [.name($0)] } ?? []
+    guard let labels = member.labels else { return [.address(address)] + names }
+    names += member.names.filter { !$0.contains("@") }.map(Term.name)
     return [.address(address)] + names + labels.map { Term.label(key: $0, value: $1) }
   }
 

@@ -54,7 +54,9 @@ extension BalancedService {
 }
 
 extension PortMapping {
-  var hostPort: ClaimedResource { .hostPorts(HostPorts(port, isUDP ? .udp : .tcp, at: scope)) }
+  var hostPort: ClaimedResource {
+    .hostPorts(HostPorts(port, count: count, isUDP ? .udp : .tcp, at: scope))
+  }
 }
 
 extension PortForwardRequest {
@@ -63,7 +65,7 @@ extension PortForwardRequest {
   }
 
   private var hostPort: ClaimedResource {
-    .hostPorts(HostPorts(port, transport == .udp ? .udp : .tcp, at: scope))
+    .hostPorts(HostPorts(port, count: ports.count, transport == .udp ? .udp : .tcp, at: scope))
   }
 
   package func claims(on host: PeerName) -> [Claim] {
@@ -117,7 +119,10 @@ extension ServiceFrontend: ClaimingFrontend {
     // Only Kubernetes has a frontend for each address family.
     let isIPv6: Bool? = isOfKubernetes ? ipv6 != nil : nil
     guard let address = key.address else {
-      return [.hostPorts(HostPorts(key.port, key.transport, at: scope, isIPv6: isIPv6))]
+      return [
+        .hostPorts(
+          HostPorts(key.port, count: key.ports.count, key.transport, at: scope, isIPv6: isIPv6))
+      ]
     }
     return (isIPv6.map { [$0] } ?? [false, true]).map {
       .virtualPort(SocketAddress(address, port: key.port), key.transport, isIPv6: $0)

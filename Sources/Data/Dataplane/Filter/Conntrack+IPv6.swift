@@ -29,7 +29,8 @@ extension Conntrack {
       // There is no entry. Check the policy first, so that denied packets allocate no alias.
       let receiver: MACAddress = memory.bytes(of: frame).loadMACAddress(at: 0)
       let isAlone: Bool = receiver.isMulticast || ends.isICMP && key.ports >> 32 == 0
-      let target: Int = direction == .egress && !isAlone ? tables.target(of: key) : 0
+      let target: Int =
+        direction == .egress && !isAlone ? tables.target(of: key, sentTo: receiver) : 0
       let peer: IPv6Address = direction == .egress ? packet.destination : packet.source
       let rule: UInt16 =
         target > 1 ? 0 : tables.refusal(ofIPv6: key, with: peer, direction, at: port)

@@ -78,6 +78,7 @@ struct Conntrack: BitwiseCopyable {
     let stamp = tables.stamp(of: port)
     if known.flags & Flag.stamp == stamp, !ends.isOpening { return .admitted(known) }
 
+    if known.marks & Mark.aborted != 0 { return abort(known, ends, hop) }
     let (real, opening) = origin(of: known)
     let marks = known.marks | (connections.partner(of: known)?.marks ?? Mark.closed)
     let isNew = ends.isOpening && (opening != direction || marks & (Mark.closed | Mark.reset) != 0)
@@ -95,6 +96,15 @@ struct Conntrack: BitwiseCopyable {
     return refuse(real, opening, by: rule)
   }
 
+  /// Handles a client's segment on a connection to a lost replica. Only a reset is still forwarded.
+  @inline(never)
+  private func abort(_ known: ConntrackEntry, _ ends: FlowTuple, _ hop: MACPair) -> Decision {
+    if ends.isOpening { return open(known.key, hop, insteadOf: known) }
+    if ends.tcpFlags & 4 != 0, admits(known) { return .admitted(known) }
+    connections.mark(known.slot, Mark.seen | Mark.reset)
+    return .ended(.drop(.noReplica))
+  }
+
   /// Updates a translated outbound connection whose remote address has a new MAC address. The new
   /// owner of the address then continues or resets the connection.
   private func followReplica(of known: ConntrackEntry, _ hop: MACPair) -> ConntrackEntry {
@@ -102,7 +112,7 @@ struct Conntrack: BitwiseCopyable {
       return known
     }
     let (frontend, remote): (Int, SocketAddress) = (
-      tables.target(of: known.key), known.translation.remote
+      tables.frontend(of: known), known.translation.remote
     )
     let current: MACAddress? =
       frontend > 1
@@ -137,11 +147,14 @@ struct Conntrack: BitwiseCopyable {
     _ key: ConnectionKey, _ hop: MACPair, insteadOf old: ConntrackEntry? = nil,
     isBalanced: Bool = true
   ) -> Decision {
-    var target = direction == .egress ? tables.target(of: key) : 0
+    var target = direction == .egress ? tables.target(of: key, sentTo: hop.receiver) : 0
     if !isBalanced { target = min(target, 1) }
-    var (real, receiver) = (key, hop.receiver)
+    var (real, receiver, keepsPort) = (key, hop.receiver, false)
     if target > 1, let replica = replica(of: target, for: key) {
-      real = ConnectionKey(local: key.local, remote: replica.address, transport: key.transport)
+      keepsPort = replica.address.port == 0
+      let remote: SocketAddress =
+        keepsPort ? SocketAddress(replica.address.address, port: key.remote.port) : replica.address
+      real = ConnectionKey(local: key.local, remote: remote, transport: key.transport)
       receiver = replica.mac
     } else if target > 1 || receiver == FilterTables.frontendMAC {
       return .ended(.drop(.noReplica))
@@ -161,7 +174,12 @@ struct Conntrack: BitwiseCopyable {
     guard isNeeded || target == 1 || connections.find(key, .ingress) != nil else {
       return .untracked
     }
-    if let entered = enter(key, to: real.remote, at: receiver, isHairpin: isHairpin) {
+    // Direct connections to a range of ports are untracked, so TCP must avoid their source ports.
+    let avoidsEphemeral: Bool = keepsPort && key.protocolNumber == 6
+    if let entered = enter(
+      key, to: real.remote, at: receiver, isHairpin: isHairpin,
+      avoidsEphemeralPorts: avoidsEphemeral)
+    {
       return .admitted(entered)
     }
     return isNeeded ? .ended(.drop(.connectionTableFull)) : .untracked
@@ -169,7 +187,8 @@ struct Conntrack: BitwiseCopyable {
 
   /// Inserts a connection's entries. Returns nil if the table or quota is full.
   private func enter(
-    _ key: ConnectionKey, to remote: SocketAddress, at receiver: MACAddress, isHairpin: Bool
+    _ key: ConnectionKey, to remote: SocketAddress, at receiver: MACAddress, isHairpin: Bool,
+    avoidsEphemeralPorts: Bool
   ) -> ConntrackEntry? {
     guard let holder = holder(of: key) else { return nil }
     var flags = tables.stamp(of: port) | Flag.passes(.egress)
@@ -184,8 +203,9 @@ struct Conntrack: BitwiseCopyable {
     }
     flags |= Flag.translated | (isHairpin ? Flag.hairpin : 0)
     let address = isHairpin ? key.remote.address : key.local.address
-    for turn in 0..<Self.portTryCount {
-      let own = turn == 0 ? key.local.port : UInt16(key.hash(seed: turn) >> 48) | 0x8000
+    for turn in 0..<(key.hasTranslatablePorts ? Self.portTryCount : 1) {
+      var own = turn == 0 ? key.local.port : UInt16(key.hash(seed: turn) >> 48) | 0x8000
+      if avoidsEphemeralPorts, own >= 0x8000 { own = 1024 &+ (own & 0x7FFF) % (32_768 - 1024) }
       let translation = ConnectionKey(
         local: SocketAddress(address, port: own), remote: remote, transport: key.transport)
       let forth = ConntrackEntry(key, as: translation, flags: flags, receiver: receiver)

@@ -149,7 +149,7 @@ struct FilterStage: ~Copyable {
       tables: snapshot.filter.forWorker(io.worker), port: port, direction: .egress)
     if let verdict = conntrack.pass(frame, &io.memory) {
       batch.verdicts[row] = verdict
-      if verdict == .drop(.noReplica) { sendUnreachable(frame, at: port, &io) }
+      if verdict == .drop(.noReplica) { sendRefusal(frame, at: port, &io) }
       return
     }
     let receiver = SnapshotTableKey.station(io.memory.bytes(of: frame).loadMACAddress(at: 0))
@@ -159,9 +159,9 @@ struct FilterStage: ~Copyable {
     batch.destinationHomes[row] = snapshot.stations.home(of: receiver)
   }
 
-  /// Sends ICMP port unreachable so that the client fails fast. One reply per frame cannot amplify
-  /// the packet rate.
-  private mutating func sendUnreachable(
+  /// Sends ICMP port unreachable so that the client fails fast, or a reset for an established TCP
+  /// connection, which ignores ICMP errors. One reply per frame cannot amplify the packet rate.
+  private mutating func sendRefusal(
     _ frame: Frame, at port: PortIndex, _ io: inout StageResources
   ) {
     var beginning = [128 of UInt8](repeating: 0)
@@ -169,8 +169,13 @@ struct FilterStage: ~Copyable {
     let length = io.memory.read(frame, from: 0, into: &bytes)
     guard var answer = io.memory.allocateFrame(length: 128) else { return }
     var target = io.memory.mutableBytes(at: answer.address, length: 128)
-    let written = writePortUnreachable(
-      to: beginning.span.extracting(first: length), frameLength: Int(frame.length), into: &target)
+    let refused: Span<UInt8> = beginning.span.extracting(first: length)
+    let written: Int?
+    if let reset = BareTCPSegment(resetting: refused) {
+      written = reset.write(into: &target)
+    } else {
+      written = writePortUnreachable(to: refused, frameLength: Int(frame.length), into: &target)
+    }
     guard let written else { return io.memory.give(answer) }
     answer.length = UInt32(truncatingIfNeeded: written)
     io.counters.add(1, .generated)

@@ -211,8 +211,9 @@ extension ForwardingSnapshot {
   }
 }
 
-// An address in the cluster prefix is checked as its embedded IPv4 address. Link-local addresses
-// belong to no subnet and may be used only for neighbour discovery and MLD.
+// An address in the cluster prefix or of `OnLinkIPv6` is checked as its embedded IPv4 address.
+// Other link-local addresses belong to no subnet and may be used only for neighbour discovery and
+// MLD.
 extension IsolateStage {
   /// Returns nil if the container may send this IPv6 packet.
   static func rejectionReason(
@@ -223,6 +224,7 @@ extension IsolateStage {
     // 5.4.2).
     let isAsking: Bool = packet.source == .unspecified && packet.destination.isMulticast
     guard isAsking || isOwn(packet.source, own, snapshot) else { return .addressSpoofed }
+    if leavesLink(packet, snapshot), NDPMessage(packet, in: bytes) == nil { return .addressSpoofed }
     guard packet.transport == 58, !packet.isLater else { return nil }
     // Containers may not send router advertisements or redirects.
     guard let type: UInt8 = packet.messageType(in: bytes), type != 134, type != 137 else {
@@ -241,7 +243,7 @@ extension IsolateStage {
     // The receiver cannot determine the subnet of a link-local or unspecified source, so check
     // here.
     guard !packet.source.isUnicast,
-      let sought: IPv4Address = snapshot.isolationParameters.prefix?.embedded(in: message.target)
+      let sought: IPv4Address = owner(of: message.target, snapshot)
     else { return nil }
     // A router in another subnet stays reachable: it is solicited again from a packet's own source
     // address.
@@ -254,31 +256,44 @@ extension IsolateStage {
   )
     -> Bool
   {
-    guard let prefix: ContainerIPv6Prefix = snapshot.isolationParameters.prefix, bytes.count >= 40
+    guard snapshot.isolationParameters.prefix != nil, bytes.count >= 40
     else {
       return true
     }
     let source = IPv6Address(high: bytes.loadUInt64(at: 8), low: bytes.loadUInt64(at: 16))
-    if let short = prefix.embedded(in: source) { return snapshot.isNear(short.bits, to: own) }
+    if let short = owner(of: source, snapshot) { return snapshot.isNear(short.bits, to: own) }
     if source.isUnicast { return true }
     guard let packet = IPv6HeaderChain(bytes, at: 0) else { return false }
     if GroupMessage(packet, in: bytes) == .query { return true }
     guard let message = NDPMessage(packet, in: bytes), message.isSolicitation,
-      let sought: IPv4Address = prefix.embedded(in: message.target)
+      let sought: IPv4Address = owner(of: message.target, snapshot)
     else { return false }
     return snapshot.has(sought.bits, own.addresses)
+  }
+
+  private static func owner(of address: IPv6Address, _ snapshot: ForwardingSnapshot) -> IPv4Address?
+  {
+    guard let prefix: ContainerIPv6Prefix = snapshot.isolationParameters.prefix else { return nil }
+    return prefix.embedded(in: address) ?? OnLinkIPv6.owner(of: address)
+  }
+
+  /// The subnet of an `OnLinkIPv6` source is unchecked, so the packet must stay in that subnet.
+  private static func leavesLink(_ packet: IPv6HeaderChain, _ snapshot: ForwardingSnapshot) -> Bool
+  {
+    guard OnLinkIPv6.owner(of: packet.source) != nil, packet.source.isUnicast,
+      let prefix: ContainerIPv6Prefix = snapshot.isolationParameters.prefix
+    else { return false }
+    return prefix.embedded(in: packet.source) == nil
+      && !OnLinkIPv6.areNeighbours(packet.source, packet.destination)
   }
 
   private static func isOwn(
     _ address: IPv6Address, _ own: PortIsolation, _ snapshot: ForwardingSnapshot
   ) -> Bool {
-    if let short: IPv4Address = snapshot.isolationParameters.prefix?.embedded(in: address) {
+    if let short: IPv4Address = owner(of: address, snapshot) {
       return snapshot.has(short.bits, own.addresses)
     }
-    // Modified EUI-64 (RFC 4291, appendix A).
-    let mac: UInt64 = MACAddress(bits: own.station).bits
-    let identifier: UInt64 = (mac >> 24 ^ 0x02_0000) << 40 | 0xFF_FE00_0000 | mac & 0xFF_FFFF
-    if address == IPv6Address(high: 0xFE80 << 48, low: identifier) { return true }
+    if address == OnLinkIPv6.linkLocalAddress(of: MACAddress(bits: own.station)) { return true }
     return snapshot.matches(address.high, snapshot.isolationParameters.ipv6Prefixes)
   }
 }

@@ -101,7 +101,8 @@ public struct ConntrackEntry: BitwiseCopyable, Sendable {
     /// The last packet was an RST. Any other packet clears this, because the endpoints may have
     /// ignored the reset (RFC 7857, section 2).
     @inlinable public static var reset: UInt64 { 32 }
-
+    /// The replica is lost, so the client gets a reset. Takes effect with the next policy version.
+    public static var aborted: UInt64 { 64 }
     /// Returns the marks that a packet sets. Pass the ACK flag for non-TCP packets.
     @inlinable
     @inline(__always)

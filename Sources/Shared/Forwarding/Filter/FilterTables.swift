@@ -24,7 +24,7 @@ public import Inet
 ///   (stride, total weight); a connection counter, the only mutable word; per replica (preceding
 ///   weight, address) and MAC << 16 | port. If hashed or restricted: (bits per Maglev entry, Maglev
 ///   table offset or 0). If restricted: the client range count, then per sorted range (start, 1 if
-///   allowed).
+///   allowed). A frontend at port 0 is restricted, and ends with a like list of its ports.
 /// - **Server**: (network, mask) of the clients that it has a route to.
 /// - **Gateway**: the address count, then the addresses.
 /// - **Maglev table**: `maglevLength` replica indices, packed from the least significant bit.
@@ -208,8 +208,16 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     let list: Int = list(of: port, direction)
     guard list != 0 else { return 0 }
     let (count, other): (Int, Int) = pair(list)
-    guard let prefix, let peer = peer ?? connections.expand(key.remote.address, prefix) else {
+    guard let prefix, var peer = peer ?? connections.expand(key.remote.address, prefix) else {
       return UInt16(truncatingIfNeeded: other)
+    }
+    var short: IPv4Address? = prefix.embedded(in: peer)
+    // Hosts forward external clients, whose addresses prove nothing, only into the cluster prefix.
+    if short == nil, key.local.address.bits >= ConntrackTable.aliasBase,
+      let owner: IPv4Address = OnLinkIPv6.owner(of: peer)
+    {
+      short = owner
+      if peer.isUnicast { peer = prefix.address(of: owner) }
     }
     let hasPorts: Bool = key.transport <= IPv6ConntrackProtocol.sctp
     let opened: UInt16 = hasPorts ? (direction == .egress ? key.remote : key.local).port : 0
@@ -221,7 +229,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
       let byPort: Int = set(for: service, from: ports, count: portCount)
       guard byPort != 0 else { continue }
       var byShort: Int = 0
-      if let short: IPv4Address = prefix.embedded(in: peer) {
+      if let short {
         byShort = set(for: Int(short.bits), from: start &+ 2, count: addressCount)
       }
       let byAddress: Int = set(for: peer, at: start &+ part &+ length)
@@ -274,12 +282,39 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   }
 
   /// Looks up a connection's destination, ignoring frontends that exclude its client.
-  public func target(of key: ConnectionKey) -> Int {
-    let place = target(key.remote, transport: key.transport)
+  ///
+  /// Ranges of ports exist only at addresses that resolve to `frontendMAC`, so other frames need no
+  /// second lookup.
+  public func target(of key: ConnectionKey, sentTo receiver: MACAddress = .zero) -> Int {
+    var place = target(key.remote, transport: key.transport)
+    if place == 0, receiver == Self.frontendMAC { place = rangeFrontend(of: key) }
     guard place > 1, pair(place).0 & Self.restrictedFlag != 0 else { return place }
-    let list = place &+ 4 &+ pair(place).1 &* 2
-    let range = search(Int(key.local.address.bits), from: list &+ 1, count: pair(list).1)
-    return pair(range).1 == 0 ? 0 : place
+    return isListed(Int(key.local.address.bits), in: clientList(of: place)) ? place : 0
+  }
+
+  /// Looks up the destination of an existing connection.
+  public func frontend(of connection: ConntrackEntry) -> Int {
+    let isBalanced: Bool = connection.key.remote != connection.translation.remote
+    return target(of: connection.key, sentTo: isBalanced ? Self.frontendMAC : .zero)
+  }
+
+  /// An echo request counts as TCP port 0.
+  @inline(never)
+  private func rangeFrontend(of key: ConnectionKey) -> Int {
+    let isEcho: Bool =
+      (key.transport == 1 || key.transport == IPv6ConntrackProtocol.icmp) && key.ports >> 32 != 0
+    let transport: UInt8 = !isEcho ? key.transport : key.isIPv6 ? IPv6ConntrackProtocol.tcp : 6
+    guard isEcho || key.hasTranslatablePorts else { return 0 }
+    let place: Int = target(SocketAddress(key.remote.address, port: 0), transport: transport)
+    guard place > 1 else { return 0 }
+    let ports: Int = clientList(of: place) &+ 1 &+ pair(clientList(of: place)).1
+    return isListed(isEcho ? 0 : Int(key.remote.port), in: ports) ? place : 0
+  }
+
+  private func clientList(of frontend: Int) -> Int { frontend &+ 4 &+ pair(frontend).1 &* 2 }
+
+  private func isListed(_ value: Int, in list: Int) -> Bool {
+    pair(search(value, from: list &+ 1, count: pair(list).1)).1 != 0
   }
 
   @inline(__always)
@@ -355,7 +390,9 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     for index in 0..<count {
       let place = frontend &+ 3 &+ index &* 2
       let one = replica(at: place)
-      guard one.address == address else { continue }
+      guard one.address == address || one.address == SocketAddress(address.address, port: 0) else {
+        continue
+      }
       let end = index &+ 1 < count ? pair(place &+ 2).0 : pair(frontend &+ 1).1
       return isNew && end == pair(place).0 ? nil : one.mac
     }
@@ -365,7 +402,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   /// Returns whether a connection's translation is still valid under the current frontends.
   public func isCurrent(_ connection: ConntrackEntry) -> Bool {
     let (asked, reached) = (connection.key.remote, connection.translation.remote)
-    let frontend = target(of: connection.key)
+    let frontend: Int = self.frontend(of: connection)
     guard frontend > 1 else { return asked == reached }
     guard let mac = station(of: reached, behind: frontend) else { return false }
     return mac == connection.receiver || asked == reached

@@ -19,7 +19,8 @@ package enum DockerName {
       && text.utf8.allSatisfy { 48...57 ~= $0 || 97...122 ~= $0 | 0x20 || "-_.".utf8.contains($0) }
   }
 
-  /// Removes the `ID_` that Compose puts before the name while a container and its replacement exist.
+  /// Removes the `ID_` that Compose puts before the name while a container and its replacement
+  /// exist.
   package static func permanent(_ name: String) -> String {
     let rest: Substring = name.dropFirst(shortLength)
     let isTemporary: Bool =

@@ -33,15 +33,25 @@ package enum PortScope: RawRepresentable, Codable, Hashable, Sendable {
     }
   }
 
-  /// Parses `[SCOPE:]PORT[:TARGET]`, in which a scope requires both ports. Port 0 is invalid.
+  package var isLoopback: Bool {
+    if case .address(let address) = self { address.isLoopback } else { false }
+  }
+
+  /// Parses `[SCOPE:]PORTS[:TARGETS]`, in which a scope requires both. A range must equal its
+  /// targets, and cannot be at a loopback address.
   package static func parse(
     ports text: Substring
-  ) -> (scope: PortScope?, port: UInt16, target: UInt16)? {
+  ) -> (scope: PortScope?, port: UInt16, target: UInt16, count: UInt16)? {
     let parts: [Substring] = text.split(separator: ":", omittingEmptySubsequences: false)
-    let ports: [UInt16] = parts.suffix(2).map { UInt16($0) ?? 0 }
-    guard let port = ports.first, let target = ports.last, port > 0, target > 0 else { return nil }
-    guard parts.count > 2 else { return (nil, port, target) }
-    return PortScope(rawValue: parts.dropLast(2).joined(separator: ":")).map { ($0, port, target) }
+    let ranges: [PortRange?] = parts.suffix(2).map { PortRange($0) }
+    guard case let ports?? = ranges.first, case let targets?? = ranges.last,
+      ports == targets || max(ports.count, targets.count) == 1
+    else { return nil }
+    let scope = PortScope(rawValue: parts.dropLast(2).joined(separator: ":"))
+    guard scope != nil || parts.count <= 2, ports.count == 1 || scope?.isLoopback != true else {
+      return nil
+    }
+    return (scope, ports.first, targets.first, ports.count)
   }
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 package import Components
 package import ControlPlane
 import HostNetwork
@@ -97,15 +98,18 @@ package actor ReplicaTracker {
     if replicas[id]?.hasListened == true { _ = try? await publish(id) }
   }
 
-  /// Checks the service's first port. Returns false once the replica listens or has ended.
+  /// Checks the service's first single port, as the ports of a range are opened on demand. Returns
+  /// false once the replica listens or has ended.
   private func awaitsListening(_ id: String, _ seen: Observation) async -> Bool {
     let stack: NetworkStack? = await control.networkStack(inNamespaces: seen.namespaces)
     guard replicas[id]?.observation.process == seen.process, replicas[id]?.hasListened == false,
-      NamespaceSymlinks.lives(seen.process), let port = seen.declaration?.parsed?.ports.first
+      NamespaceSymlinks.lives(seen.process), let ports = seen.declaration?.parsed?.ports
     else { return false }
-    let addresses: [UnderlayAddress]? = try? stack?.listenAddresses(
-      port: port.target, transport: port.transport.number)
-    guard addresses?.contains(where: { !$0.isLoopback }) == true else { return true }
+    if let port = ports.first(where: { !$0.isRange }) {
+      let addresses: [UnderlayAddress]? = try? stack?.listenAddresses(
+        port: port.target, transport: port.transport.number)
+      guard addresses?.contains(where: { !$0.isLoopback }) == true else { return true }
+    }
     replicas[id]?.hasListened = true
     return false
   }

@@ -8,6 +8,7 @@ extension NameRegistry {
     let address: IPv4Address
     /// The gossiped addresses that `address` replaces.
     let hidden: [IPv4Prefix]
+    let replicas: [IPv4Address]
   }
 
   /// Makes a name, relative to the zone, resolve to `address` in one subnet. Nil undoes that.
@@ -16,7 +17,11 @@ extension NameRegistry {
   ) {
     let hostname: String = "\(name).\(table.zone.domain)".lowerCasedName
     var overrides: [IPv4Prefix: NetworkOverride] = networkOverrides[hostname] ?? [:]
-    if let former: IPv4Address = overrides.removeValue(forKey: subnet)?.address {
+    if let removed: NetworkOverride = overrides.removeValue(forKey: subnet) {
+      let former: IPv4Address = removed.address
+      for replica in removed.replicas where table.serviceOfReplica[replica] == former {
+        table.serviceOfReplica[replica] = nil
+      }
       if overrideOfAddress[former] == hostname { overrideOfAddress[former] = nil }
       changedAddresses.insert(former)
     }
@@ -25,13 +30,38 @@ extension NameRegistry {
       let isEnclosing: Bool = table.zone.ranges.contains(where: subnet.covers)
       overrides[subnet] = NetworkOverride(
         address: address,
-        hidden: isEnclosing ? replicas.map { IPv4Prefix($0, clamping: 32) } : [subnet])
+        hidden: isEnclosing ? replicas.map { IPv4Prefix($0, clamping: 32) } : [subnet],
+        replicas: replicas)
+      for replica in replicas { table.serviceOfReplica[replica] = address }
       overrideOfAddress[address] = hostname
       changedAddresses.insert(address)
     }
     networkOverrides[hostname] = overrides.isEmpty ? nil : overrides
     changedNames.insert(hostname)
     refreshTable()
+  }
+
+  /// Sets the replicas of services in `overrides`, by their names relative to the zone.
+  public mutating func setReplicas(_ changes: [String: [IPv4Address]]) {
+    for (name, replicas) in changes {
+      let hostname: String = "\(name).\(table.zone.domain)".lowerCasedName
+      guard serviceReplicas[hostname] ?? [] != replicas else { continue }
+      serviceReplicas[hostname] = replicas.isEmpty ? nil : replicas
+      changedNames.insert(hostname)
+    }
+    refreshTable()
+  }
+
+  /// Returns the containers behind a name: those that have the name, and the service's replicas.
+  /// Those of unreachable hosts count, because some programs give up on a list of only themselves.
+  func members(of hostname: String, named: [NameAddress]) -> [NameAddress] {
+    var containers: [NameAddress] = overrides[hostname] == nil ? named : []
+    for index in containers.indices { containers[index].isRetained = false }
+    var replicas = Set(networkOverrides[hostname]?.values.flatMap(\.replicas) ?? [])
+    replicas.formUnion(serviceReplicas[hostname] ?? [])
+    replicas.subtract(containers.map(\.address))
+    let all: [NameAddress] = replicas.sorted().map { NameAddress(address: $0) } + containers
+    return Array(all.prefix(NameTable.addressesMax))
   }
 
   /// Replaces the names, relative to the zone, that only the networks of their addresses resolve.

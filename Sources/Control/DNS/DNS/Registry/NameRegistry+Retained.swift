@@ -87,7 +87,8 @@ extension NameRegistry {
     return result
   }
 
-  /// Replaces the names that answer for a host as a last resort, and returns the previous addresses.
+  /// Replaces the names that answer for a host as a last resort, and returns the previous
+  /// addresses.
   @discardableResult
   public mutating func retain(_ all: [RetainedNames], of host: PeerName) -> [IPv4Address] {
     let previous: [IPv4Address] = retained.filter { $1.host == host }.keys.sorted()

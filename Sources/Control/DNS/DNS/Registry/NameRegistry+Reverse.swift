@@ -20,7 +20,11 @@ extension NameRegistry {
         address, to: overrideOfAddress[address].flatMap { DomainName($0) } ?? names.first,
         inNetwork: nil)
     }
-    let unique: [DomainName] = names.filter { isUnique($0, to: entry) }
+    var unique: [DomainName] = names.filter { isUnique($0, to: entry) }
+    if unique.count > 1 {
+      let derived: [String] = MemberNames.derived(among: unique.map(\.description))
+      unique.removeAll { derived.contains("\($0)") }
+    }
     let id: String? = dockerIDName(of: entry)
     setAddressName(of: address, exists: unique.isEmpty && id == nil)
     let target: DomainName? = unique.first ?? DomainName(id ?? addressName(of: address))

@@ -99,6 +99,10 @@ extension NameRegistry {
     for some in [table.addresses(of: name) ?? [], known.map(\.address)] where some.count <= 16 {
       changedAddresses.formUnion(some)
     }
+    let isPlain: Bool =
+      addresses == known && retainedAddresses[hostname] == nil && overrides[hostname] == nil
+      && balancing.rules[hostname] == nil
+    table.setMembers(of: name, to: isPlain ? nil : members(of: hostname, named: known))
     let wasThere = table.hasAddresses(name)
     if !addresses.isEmpty {
       let balancing = balancing.rules[hostname]?.balancing ?? .random

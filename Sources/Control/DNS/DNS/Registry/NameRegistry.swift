@@ -51,6 +51,8 @@ public struct NameRegistry: Sendable {
   var namesOfContainer: [String: Set<String>] = [:]
   /// Local records that take precedence over gossiped entries, keyed by lower-case name.
   var overrides: [String: IPv4Address] = [:]
+  /// The replicas of the services in `overrides`.
+  var serviceReplicas: [String: [IPv4Address]] = [:]
   /// The reverse of `overrides`.
   var overrideOfAddress: [IPv4Address: String] = [:]
   /// Local records that take precedence only within one subnet, by hostname and subnet.

@@ -34,14 +34,16 @@ struct ClientVisibleAddresses {
   /// Whether to ignore the client's enclosing network, as for a possible Internet name.
   private let isStrict: Bool
   /// False for a fully qualified name, which ends with its host as in Weave Net.
-  private let allowsRetained: Bool
+  private let isRelative: Bool
   /// Whether this is for an AAAA query, which excludes external machines.
   private(set) var isIPv6: Bool = false
+  /// The client's own address, if that replaces the selection.
+  private(set) var own: IPv4Address?
 
   /// Returns nil if the name is not visible to the client.
   init?(of record: PackedRecord, askedAs form: QueryNameForm, by client: DNSClientProfile) {
     let isStrict: Bool = form == .bare
-    (self.client, self.isStrict, allowsRetained) = (client, isStrict, form != .full)
+    (self.client, self.isStrict, isRelative) = (client, isStrict, form != .full)
     let places: Range<Int> = 0..<(record.kind == .addresses ? record.count : 0)
     if form != .full, !client.searchOrder.isEmpty,
       let subnet: IPv4Prefix = Self.firstSubnet(with: record, for: client, isStrict: isStrict)
@@ -69,7 +71,7 @@ struct ClientVisibleAddresses {
   /// Returns nil if the name has no address in `subnet`.
   init?(of record: PackedRecord, in subnet: IPv4Prefix, for client: DNSClientProfile) {
     guard record.hasAddress(in: subnet) else { return nil }
-    allowsRetained = true
+    isRelative = true
     (self.client, isStrict, kind) = (client, false, Self.kind(of: record, in: subnet, for: client))
     guard (0..<record.count).contains(where: { contains($0, of: record) }) else { return nil }
   }
@@ -90,6 +92,20 @@ struct ClientVisibleAddresses {
       record.isAddress($0, in: subnet) && record.isPreferred($0, by: client)
     }
     return hasPreferred ? .preferred(in: subnet) : .network(subnet)
+  }
+
+  /// Lets a replica find itself under its service's name, which it may listen on or check its
+  /// health by. The fully qualified name still leads to the service.
+  mutating func preferSelf(in record: PackedRecord, _ serviceOfReplica: [IPv4Address: IPv4Address])
+  {
+    guard isRelative, record.kind == .addresses else { return }
+    for network in client.networks {
+      guard let service: IPv4Address = serviceOfReplica[network.address] else { continue }
+      for index in 0..<record.count
+      where record.address(index) == service.bits && contains(index, of: record) {
+        return own = network.address
+      }
+    }
   }
 
   /// Narrows the selection for an AAAA query. Returns nil if no address remains.
@@ -125,7 +141,7 @@ struct ClientVisibleAddresses {
   private func isLastResort(_ index: Int, of record: PackedRecord) -> Bool {
     // Retained addresses come last.
     let live: Range<Int> = 0..<(0..<record.count).partitionPoint { !record.isRetained($0) }
-    return allowsRetained
+    return isRelative
       && client.networks.contains { network in
         record.isAddress(index, in: network) && !live.contains { record.isAddress($0, in: network) }
       }

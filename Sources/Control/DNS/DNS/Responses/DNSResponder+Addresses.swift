@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Inet
+
 // Addresses are ordered in place in the response buffer, without allocating.
 extension DNSResponder {
   mutating func addAddresses(
@@ -7,6 +9,7 @@ extension DNSResponder {
     to draft: inout ResponseBuilder, _ memory: inout MutableSpan<UInt8>
   ) {
     draft.beginAddresses(zone.timeToLive, in: selection.isIPv6 ? zone.ipv6Prefix : nil)
+    if let own: IPv4Address = selection.own { return draft.addAddress(own.bits, &memory) }
     switch BalancingPolicy(number: record.balancing) ?? .random {
     case .random: shuffle(record, selection, localOnly: false, to: &draft, &memory)
     case .localFirst:

@@ -31,6 +31,8 @@ public struct DNSResponder: Sendable {
   public let udpSizeMax: UInt16
   var random: ShuffleGenerator
   private var queryName = PackedDomainName()
+  /// Whether `queryName` is the rest of a `tasks.NAME`.
+  private var isForMembers: Bool = false
   private let podmanDomain = DomainName(
     wire: [3] + Array("dns".utf8) + [6] + Array("podman".utf8) + [0])
   /// Round-robin counters, indexed by part of the name's hash.
@@ -69,7 +71,7 @@ public struct DNSResponder: Sendable {
     )
     if let code = question.refusal {
       draft.refuse(code)
-    } else if let (record, selection) = find(question.type, as: form, in: table, for: client) {
+    } else if let (record, selection) = resolve(question.type, as: form, in: table, for: client) {
       switch (record.kind, question.type) {
       case (.addresses, .a), (.addresses, .any):
         addAddresses(record, selection, table.zone, to: &draft, &memory)
@@ -114,19 +116,53 @@ public struct DNSResponder: Sendable {
     return draft.finish(query, question, udpSizeMax: udpSizeMax, &memory)
   }
 
+  /// Tries the query name itself, and then as a `tasks.NAME`.
+  private mutating func resolve(
+    _ type: RecordType, as form: ClientVisibleAddresses.QueryNameForm, in table: NameTable,
+    for client: DNSClientProfile
+  ) -> (PackedRecord, ClientVisibleAddresses)? {
+    let length: Int = queryName.byteCount
+    if case (let record, var selection)? = find(type, as: form, in: table, for: client) {
+      if !table.serviceOfReplica.isEmpty {
+        selection.preferSelf(in: record, table.serviceOfReplica)
+      }
+      return (record, selection)
+    }
+    queryName.truncate(to: length)
+    guard form != .short, queryName.removeListPrefix() else { return nil }
+    let hasZone: Bool = queryName.remove(table.zone.domain)
+    let isSingle: Bool = queryName.isSingleLabel
+    guard hasZone || type == .a || type == .aaaa || type == .any,
+      queryName.append(table.zone.domain)
+    else { return nil }
+    isForMembers = true
+    defer { isForMembers = false }
+    // An alias like example.com must not hide tasks.example.com.
+    let found: (PackedRecord, ClientVisibleAddresses)? =
+      isSingle
+      ? find(type, as: hasZone ? form : .bare, in: table, for: client)
+      : findInNetworks(table, for: client)
+    if found != nil, !table.hasAnsweredMembers { table.hasAnsweredMembers = true }
+    return found
+  }
+
+  private func lookUp(in table: NameTable) -> PackedRecord? {
+    isForMembers ? table.findMembers(queryName) : table.find(queryName)
+  }
+
   /// Looks up the query name and selects the addresses visible to the client.
   private mutating func find(
     _ type: RecordType, as asked: ClientVisibleAddresses.QueryNameForm, in table: NameTable,
     for client: DNSClientProfile
   ) -> (PackedRecord, ClientVisibleAddresses)? {
     var form: ClientVisibleAddresses.QueryNameForm = asked
-    var record: PackedRecord? = table.find(queryName)
+    var record: PackedRecord? = lookUp(in: table)
     // Aliases shadow only address queries; MX, TXT and others still go upstream.
     if record == nil, form == .full, !client.networks.isEmpty,
       type == .a || type == .aaaa || type == .any,
       queryName.append(table.zone.domain)
     {
-      (form, record) = (.bare, table.find(queryName))
+      (form, record) = (.bare, lookUp(in: table))
     }
     if form != .full, !client.pins.isEmpty, let subnet: IPv4Prefix = pinnedSubnet(for: client) {
       guard let record else { return nil }
@@ -151,12 +187,12 @@ public struct DNSResponder: Sendable {
       var record: PackedRecord?
       for (alias, target) in network.links where queryName.isEqual(to: alias) {
         queryName.replace(with: target)
-        record = table.find(queryName)
+        record = lookUp(in: table)
         queryName.replace(with: alias)
       }
       if record == nil, let domain = network.domain, queryName.remove(domain) {
         queryName.append(table.zone.domain)
-        record = table.find(queryName)
+        record = lookUp(in: table)
         _ = queryName.remove(table.zone.domain)
         queryName.append(domain)
       }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Synchronization
 public import Inet
 
 /// The settings of the DNS zone that holds container names.
@@ -44,10 +45,20 @@ public struct NameTable: Sendable {
   private(set) var pointers: PackedNameTable
   /// The PTR records of runtimes' containers, for clients that share a Docker network with them.
   private var networkPointers: PackedNameTable
+  /// The addresses of `tasks.NAME`, under `NAME`, where they differ from those of `NAME` itself.
+  private var members: PackedNameTable
+  /// The virtual IP of the service that each container with `weft.service` is a replica of.
+  var serviceOfReplica: [IPv4Address: IPv4Address] = [:]
+  /// Shared by all snapshots.
+  private let usage = Usage()
+
+  private final class Usage: Sendable { let hasAnsweredMembers = Atomic<Bool>(false) }
+
   /// Creates an empty table. The secret `seed` protects against hash flooding.
   init(_ zone: DNSZone, seed: UInt64) {
     self.zone = zone
     names = PackedNameTable(seed: seed)
+    members = PackedNameTable(seed: seed)
     networkPointers = PackedNameTable(seed: seed)
     pointers = PackedNameTable(seed: seed)
   }
@@ -75,6 +86,32 @@ public struct NameTable: Sendable {
   mutating func advanceSerial() { serial &+= 1 }
 
   func find(_ key: PackedDomainName) -> PackedRecord? { names.find(key) ?? pointers.find(key) }
+
+  /// Nil stands for the name's own addresses.
+  mutating func setMembers(of name: DomainName, to addresses: [NameAddress]?) {
+    guard addresses != nil || members.count > 0 && members.find(PackedDomainName(name)) != nil
+    else { return }
+    members.set(
+      PackedDomainName(name), to: addresses.map { $0.isEmpty ? .nothing : .addresses($0, .random) })
+  }
+
+  func findMembers(_ key: PackedDomainName) -> PackedRecord? {
+    (members.find(key) ?? names.find(key)).flatMap { $0.kind == .addresses ? $0 : nil }
+  }
+
+  /// Returns the addresses of `tasks.NAME` in all networks, given `NAME` with the zone.
+  public func members(of name: DomainName) -> [IPv4Address] {
+    guard let record = findMembers(PackedDomainName(name)) else { return [] }
+    return (0..<record.count).map {
+      IPv4Address(bits: record.address($0))
+    }
+  }
+
+  /// Whether any client has resolved a `tasks.NAME`.
+  public internal(set) var hasAnsweredMembers: Bool {
+    get { usage.hasAnsweredMembers.load(ordering: .relaxed) }
+    nonmutating set { usage.hasAnsweredMembers.store(newValue, ordering: .relaxed) }
+  }
 
   /// Returns a name's addresses, or nil if the name does not exist.
   public func addresses(of name: DomainName, withRetained: Bool = false) -> [IPv4Address]? {

@@ -78,8 +78,26 @@ struct PackedDomainName: Sendable {
     for index in 0..<domain.wire.count where byte(at: start + index) != domain.wire[index] {
       return false
     }
-    words[start >> 3] &= (1 &<< UInt64(8 * (start & 7))) &- 1
-    byteCount = start + 1
+    truncate(to: start + 1)
+    return true
+  }
+
+  /// Removes trailing labels. `count` includes the root label.
+  mutating func truncate(to count: Int) {
+    words[(count - 1) >> 3] &= (1 &<< UInt64(8 * ((count - 1) & 7))) &- 1
+    byteCount = count
+  }
+
+  var isSingleLabel: Bool { Int(byte(at: 0)) + 2 == byteCount }
+
+  /// Strips `MemberNames.listPrefix`. Returns false if the name does not begin with that label.
+  mutating func removeListPrefix() -> Bool {
+    // The length 5 and "tasks", little-endian.
+    guard words[0] & 0xFFFF_FFFF_FFFF == 0x736B_7361_7405 else { return false }
+    for index in 0..<wordCount {
+      words[index] = words[index] >> 48 | (index + 1 < wordCount ? words[index + 1] << 16 : 0)
+    }
+    byteCount -= 6
     return true
   }
 

@@ -79,6 +79,7 @@ package final class HostPortController: Component {
 
   package func handle(_ request: HostPortRequest, _ outbox: inout EventOutbox) {
     switch request {
+    case .transmit(let frames): for frame in frames { try? listener?.send(frame) }
     case .askFor(let addresses): for address in addresses { try? listener?.sendQuery(address) }
     }
   }

@@ -55,6 +55,7 @@ package final class FirewallController: Component {
   /// The frontends of cluster-wide services.
   private var hostFrontends: [ServiceFrontend] = []
   private var imports: [FirewallRules.Import] = []
+  private var lostBackends: Set<FirewallRules.LostBackend> = []
   private var servers: FirewallRules.NoSNATBackends?
   /// The addresses of local pods, as desired and as installed in nftables.
   private var pods: (wanted: [IPv4Address], enforced: [IPv4Address]) = ([], [])
@@ -133,6 +134,9 @@ package final class FirewallController: Component {
     case .imports(let all):
       imports = all
       guard openCount == 0 else { return }
+    case .lostBackends(let all):
+      lostBackends = all
+      guard openCount == 0 else { return }
     case .portForwards(let all):
       portForwards = all
       privatePorts.readInterfaces(for: frontends)
@@ -195,7 +199,7 @@ package final class FirewallController: Component {
         isGateway: wanted.gateways?.contains($0.address) == true)
     }
     (rules.unrouted, rules.prefix) = (isolated, ipv6Prefix)
-    rules.imports = imports
+    (rules.imports, rules.lostBackends) = (imports, lostBackends)
     // Destination NAT would admit routed clients where the host is no gateway.
     rules.hostFrontends = privatePorts.bind(frontends).removing { [rules] frontend in
       let exposure = frontend.key.address.flatMap(rules.exposure(to:))

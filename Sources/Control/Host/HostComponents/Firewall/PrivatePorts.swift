@@ -52,7 +52,7 @@ struct PrivatePorts {
         }
       return Problem(
         .privatePortClosed,
-        "the private port \(frontend.key.port) is closed until \(condition) on this host")
+        "the private port \(frontend.key.ports) is closed until \(condition) on this host")
     }
   }
 }

@@ -83,11 +83,11 @@ struct AddressRequestQueue: Sendable {
 extension AddressAllocator {
   // MARK: Requests
 
-  /// Allocates an address of `subnet` (nil for the default), or reuses the holder's existing address
-  /// there. The result is delivered as an `answer` effect.
+  /// Allocates an address of `subnet` (nil for the default), or reuses the holder's existing
+  /// address there. The result is delivered as an `answer` effect.
   ///
-  /// After `preferred` comes the lowest unused address, then the least recently used one, then space
-  /// from a peer. A reserved address is allocated only if no reachable host has another.
+  /// After `preferred` comes the lowest unused address, then the least recently used one, then
+  /// space from a peer. A reserved address is allocated only if no reachable host has another.
   public mutating func allocate(
     _ subnet: IPv4Prefix?, for holder: String, preferring preferred: IPv4Address? = nil,
     request: UInt64, at now: Duration

@@ -73,7 +73,8 @@ struct NetworkTable {
 
   var subnets: Set<IPv4Prefix> { Set(networks.map(\.report.subnet)) }
 
-  /// Versions before 0.6.0 do not say that they have chosen a subnet, but most got their first choice.
+  /// Versions before 0.6.0 do not say that they have chosen a subnet, but most got their first
+  /// choice.
   func users(_ chooser: SubnetChooser) -> [IPv4Prefix: SubnetUsers] {
     var users: [IPv4Prefix: SubnetUsers] = [:]
     for var network in networks where network.report.state != .blocked {

@@ -3,7 +3,7 @@
 internal import Glibc
 internal import Inet
 
-/// A UDP flow in the kernel's conntrack table.
+/// A UDP flow or TCP connection in the kernel's conntrack table.
 ///
 /// NAT rules see only a flow's first packet, and the entry lasts while the client keeps sending, so
 /// rule changes apply only once it is deleted. Constants are from
@@ -24,19 +24,21 @@ struct ConntrackFlow {
   /// Maps an IPv6 address to an IPv4 placeholder.
   typealias IPv6Mapping = (IPv6Address) -> IPv4Address
 
-  private init?(_ reply: NetlinkReply, _ shorten: IPv6Mapping?) throws(HostNetworkError) {
+  private init?(
+    _ reply: NetlinkReply, _ transport: UInt8, _ shorten: IPv6Mapping?
+  ) throws(HostNetworkError) {
     let attributes = try reply.attributes(after: NetfilterHeader.self, call: Self.call)
-    guard let original = try Self.ends(attributes[type: 1], shorten),
-      let answer = try Self.ends(attributes[type: 2], shorten)
+    guard let original = try Self.ends(attributes[type: 1], transport, shorten),
+      let answer = try Self.ends(attributes[type: 2], transport, shorten)
     else { return nil }
     (client, asked) = original
     (target, seen) = answer
     identity = attributes.filter { [1, 12, 18].contains($0.type) }
   }
 
-  /// Returns a tuple's source and destination, or nil if it is not UDP.
+  /// Returns a tuple's source and destination, or nil if it has another protocol.
   private static func ends(
-    _ tuple: NetlinkAttribute?, _ shorten: IPv6Mapping?
+    _ tuple: NetlinkAttribute?, _ transport: UInt8, _ shorten: IPv6Mapping?
   ) throws(HostNetworkError) -> (SocketAddress, SocketAddress)? {
     func address(_ type: Int, in all: [NetlinkAttribute]) -> IPv4Address? {
       guard let shorten else { return all[type: type]?.address }
@@ -45,7 +47,7 @@ struct ConntrackFlow {
     guard let parts = try tuple?.nested(call: call),
       let addresses = try parts[type: 1]?.nested(call: call),
       let ports = try parts[type: 2]?.nested(call: call),
-      ports[type: 1]?.uint8 == UInt8(IPPROTO_UDP),
+      ports[type: 1]?.uint8 == transport,
       let source = address(1, in: addresses), let destination = address(2, in: addresses),
       let sourcePort = ports[type: 2]?.bigEndian, let port = ports[type: 3]?.bigEndian
     else { return nil }
@@ -59,16 +61,17 @@ struct ConntrackFlow {
   ///
   /// Operates on IPv6 flows if `shorten` is given.
   static func delete(
-    shortening shorten: IPv6Mapping? = nil, where isStale: (ConntrackFlow) -> Bool
+    transport: UInt8 = UInt8(IPPROTO_UDP), shortening shorten: IPv6Mapping? = nil,
+    where isStale: (ConntrackFlow) -> Bool
   ) throws(HostNetworkError) {
     let header = NetfilterHeader(isIPv6: shorten != nil)
     var netlink = try NetlinkSocket(family: .netfilter)
     var listing = NetlinkRequestBuilder(type: 0x101, header: header)
-    // Have the kernel dump only UDP entries (CTA_FILTER).
-    listing.nest(1) { $0.nest(2) { $0.append(1, UInt8(IPPROTO_UDP)) } }
+    // Have the kernel dump only that protocol's entries (CTA_FILTER).
+    listing.nest(1) { $0.nest(2) { $0.append(1, transport) } }
     listing.nest(25) { $0.append(1, UInt32(1 << 3)) }
     let stale = try netlink.dump(listing, call: call) { (reply) throws(HostNetworkError) in
-      try ConntrackFlow(reply, shorten).flatMap { isStale($0) ? $0 : nil }
+      try ConntrackFlow(reply, transport, shorten).flatMap { isStale($0) ? $0 : nil }
     }
     for flow in stale {
       var deletion = NetlinkRequestBuilder(type: 0x102, header: header)

@@ -21,8 +21,10 @@ extension FirewallRules {
       }
       return ([SocketAddress(one.target, port: one.binding.port &+ offset)], one.keepsSource)
     }
-    let frontend: ServiceFrontend? = (redirected + hostFrontends).first {
-      $0.key.port == port && $0.key.transport.rawValue == transport && $0.ipv6 == nil
+    let frontend: ServiceFrontend? = (redirected + hostFrontends).compactMap {
+      $0.narrowed(to: port)
+    }.first {
+      $0.key.transport.rawValue == transport && $0.ipv6 == nil
         && $0.scope == nil && $0.key.address ?? address == address
     }
     return frontend.map {
@@ -37,7 +39,8 @@ extension FirewallRules {
   package func privatePort(
     _ port: UInt16, at address: UnderlayAddress, transport: String
   ) -> (targets: [SocketAddress], interface: String)? {
-    for one in hostFrontends where one.key.port == port && one.key.transport.rawValue == transport {
+    for one in hostFrontends.compactMap({ $0.narrowed(to: port) })
+    where one.key.transport.rawValue == transport {
       guard let binding = one.binding, binding.address == address else { continue }
       return (one.targets.keys.sorted { $0.address < $1.address }, binding.interface)
     }

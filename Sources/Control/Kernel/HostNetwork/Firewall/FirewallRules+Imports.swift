@@ -1,18 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 package import Inet
 internal import Nftables
 
 extension FirewallRules {
   /// An overlay address that stands for an external machine, to the clients of one network.
   package struct Import: Equatable, Sendable {
-    package struct Port: Equatable, Sendable {
-      let number: UInt16
-      let target: UInt16
+    package struct Port: PortTranslation, Equatable, Sendable {
+      package let port: UInt16
+      package let target: UInt16
+      package let count: UInt16
       let isUDP: Bool
 
-      package init(_ number: UInt16, to target: UInt16, isUDP: Bool) {
-        (self.number, self.target, self.isUDP) = (number, target, isUDP)
+      package init(_ port: UInt16, to target: UInt16, count: UInt16 = 1, isUDP: Bool) {
+        (self.port, self.target, self.count, self.isUDP) = (port, target, count, isUDP)
       }
     }
 
@@ -40,7 +42,8 @@ extension FirewallRules {
     /// Returns where a UDP datagram to a port of the address goes, or nil if it is refused.
     func udpTarget(of number: UInt16) -> SocketAddress? {
       guard let port else { return SocketAddress(target, port: number) }
-      return port.isUDP && port.number == number ? SocketAddress(target, port: port.target) : nil
+      return port.isUDP && port.ports.contains(number)
+        ? SocketAddress(target, port: port.target(of: number)) : nil
     }
 
     fileprivate var fromClients: NFTRule {
@@ -53,8 +56,10 @@ extension FirewallRules {
       NFTRule(
         .match(.destination, .address(prefix.address)),
         port.map { .match(.transport, $0.isUDP ? .udp : .tcp) },
-        port.map { .match(.destinationPort, .port($0.number)) },
-        .dnat(.value(.address(target)), port: port.map { .value(.port($0.target)) }))
+        port.map { .match(.destinationPort, .ports($0.ports.numbers)) },
+        .dnat(
+          .value(.address(target)),
+          port: port.flatMap { $0.isRange ? nil : .value(.port($0.target)) }))
     }
   }
 

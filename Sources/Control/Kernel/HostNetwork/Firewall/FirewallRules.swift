@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Forwarding
 package import Inet
 internal import Nftables
@@ -24,6 +25,8 @@ package struct FirewallRules: Equatable, Sendable {
   /// A host port forwarded with destination NAT.
   package struct PortForward: Equatable, Sendable {
     package let port: UInt16
+    /// The number of consecutive ports. A range keeps its numbers.
+    let count: UInt16
     package let isUDP: Bool
     /// Whether the port is forwarded only on the host's overlay addresses.
     package let isForOverlay: Bool
@@ -32,9 +35,11 @@ package struct FirewallRules: Equatable, Sendable {
     package let targetPort: UInt16
 
     package init(
-      port: UInt16, isUDP: Bool, isForOverlay: Bool, targets: [IPv4Address], targetPort: UInt16
+      port: UInt16, count: UInt16 = 1, isUDP: Bool, isForOverlay: Bool, targets: [IPv4Address],
+      targetPort: UInt16
     ) {
       self.port = port
+      self.count = count
       self.isUDP = isUDP
       self.isForOverlay = isForOverlay
       self.targets = targets
@@ -74,6 +79,8 @@ package struct FirewallRules: Equatable, Sendable {
   /// The frontends of cluster-wide services, with unique keys.
   package var hostFrontends: [ServiceFrontend] = []
   package var imports: [Import] = []
+  /// The TCP connections to a backend are ended when it is added here.
+  package var lostBackends: Set<LostBackend> = []
   /// False in IPv6, where an import has no address, but its refusals apply.
   var translatesImports: Bool = true
   /// The sorted addresses of local pods. They reply through this node, so need no source NAT.
@@ -241,7 +248,9 @@ extension FirewallRules {
   }
 
   private var loopbackFrontends: [ServiceFrontend] {
-    hostFrontends.filter { $0.key.address ?? .localhost == .localhost && !$0.targets.isEmpty }
+    hostFrontends.filter {
+      $0.key.address ?? .localhost == .localhost && !$0.targets.isEmpty && !$0.key.isRange
+    }
   }
 
   /// Moves a loopback client whose ephemeral port is a published one to another port. The stateless
@@ -408,10 +417,16 @@ extension FirewallRules {
     return redirections.flatMap { one -> [NFTRule] in
       one.targets.enumerated().map { index, target in
         let rest = UInt32(one.targets.count - index)
+        // All ports of a range lead one client to the same target.
+        let draw: NFTField =
+          one.count > 1
+          ? .hash([.source], modulus: rest, seed: target.bits) : .counter(modulus: rest)
         return (one.isForOverlay ? toOwn : NFTRule.toHost).then(
-          one.transport, .match(.destinationPort, .port(one.port)),
-          rest == 1 ? nil : .below(.counter(modulus: rest), 1),
-          .dnat(.value(.address(target)), port: .value(.port(one.targetPort))))
+          one.transport,
+          .match(.destinationPort, .ports(PortRange(one.port, count: one.count).numbers)),
+          rest == 1 ? nil : .below(draw, 1),
+          .dnat(.value(.address(target)), port: one.count > 1 ? nil : .value(.port(one.targetPort)))
+        )
       }
     } + importTranslations(forContainers: overlay != nil) + hostFrontends.jumps
   }
@@ -420,7 +435,8 @@ extension FirewallRules {
   private var sources: [NFTRule] {
     var redirected: [NFTRule] = redirections.filter { !$0.targets.isEmpty }.map {
       NFTRule(
-        .wasDNATed, .to($0.targets), $0.transport, .match(.destinationPort, .port($0.targetPort)))
+        .wasDNATed, .to($0.targets), $0.transport,
+        .match(.destinationPort, .ports(PortRange($0.targetPort, count: $0.count).numbers)))
     }
     redirected += hostFrontends.entered + publications.filter { !$0.keepsSource }.map(\.entered)
     // A container can reach only the host address in its own subnet, and `masquerade` picks the
@@ -452,7 +468,7 @@ extension FirewallRules.PortForward {
   fileprivate var transport: NFTStatement { .match(.transport, isUDP ? .udp : .tcp) }
 
   fileprivate func entrance(at address: IPv4Address?) -> ServiceFrontend {
-    var entrance = ServiceFrontend(address, port: port, isUDP: isUDP)
+    var entrance = ServiceFrontend(address, port: port, count: count, isUDP: isUDP)
     for target in targets { entrance.targets[SocketAddress(target, port: targetPort)] = 1 }
     return entrance
   }

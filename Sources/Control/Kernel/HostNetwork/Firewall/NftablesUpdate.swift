@@ -57,6 +57,12 @@ struct NftablesUpdate {
       added[after.declaration] = after.addresses.subtracting(before.addresses).map(after.element)
     }
     let (before, after): ([NFTChain], [NFTChain]) = (old.chains, new.chains)
+    // The rules that jump to a range's chain may come a transaction before the chain's own.
+    if before != after {
+      declarations += new.hostFrontends.filter(\.key.isRange).map(\.chain).map {
+        .addChain($0.name, $0.kind)
+      }
+    }
     for chain in after where !before.contains(chain) { write(chain) }
     for chain in before where !after.contains(where: { $0.name == chain.name }) {
       remove(chain.name)

@@ -16,8 +16,8 @@ package protocol PacketFilter: Sendable {
   /// Whether the table of an exposed host is installed, for example by a previous daemon.
   var hasTable: Bool { get }
 
-  /// Whether a host process has bound the port.
-  func isTaken(port: UInt16, isUDP: Bool) -> Bool
+  /// Returns the lowest of the ports that a host process has bound.
+  func takenPort(among ports: ClosedRange<UInt16>, isUDP: Bool) -> UInt16?
 }
 
 /// The outcome of syncing the firewall.
@@ -110,7 +110,10 @@ package final class KernelPacketFilter: PacketFilter {
     return findings
   }
 
-  package func isTaken(port: UInt16, isUDP: Bool) -> Bool {
-    Netfilter.isTaken(port: port, isUDP: isUDP)
+  package func takenPort(among ports: ClosedRange<UInt16>, isUDP: Bool) -> UInt16? {
+    guard ports.count > 1, let sockets = try? ContainerSockets.read() else {
+      return ports.first { Netfilter.isTaken(port: $0, isUDP: isUDP) }
+    }
+    return sockets.listeningPorts(among: ports, transport: isUDP ? 17 : 6).first
   }
 }

@@ -20,6 +20,8 @@ struct RuleReconciler {
   private var formerFrontends: Set<SocketAddress>?
   /// Whether `appliedTranslations` corresponds to `written`.
   private var isFollowed: Bool = false
+  /// The lost backends whose connections have been ended.
+  private var lostBackends: Set<FirewallRules.LostBackend> = []
   private let isIPv6: Bool
   /// Whether the last requested rules were empty.
   private(set) var isClear: Bool = false
@@ -45,12 +47,13 @@ struct RuleReconciler {
       rules.isConntrackStrict = (try? Sysctl("net/netfilter/nf_conntrack_tcp_loose").value()) == "0"
       // A cluster-wide published port must not divert the clients of a local process.
       let taken = rules.hostFrontends.filter {
-        $0.yieldsToListeners
+        $0.yieldsToListeners && !$0.key.isRange
           && Netfilter.isTaken(
             port: $0.key.port, at: $0.binding?.address, isUDP: $0.key.transport == .udp,
             isIPv6: isIPv6)
       }
       if !taken.isEmpty { rules.hostFrontends.removeAll(where: taken.contains) }
+      let excluded: [UInt16] = try rules.hostFrontends.excludeListenersFromRanges()
       var filter = try NetlinkSocket(family: .netfilter)
       var generation = try filter.nftablesGeneration()
       if formerFrontends == nil {
@@ -76,6 +79,10 @@ struct RuleReconciler {
       if !isFollowed {
         findings.blockers = [deleteStaleFlows(to: rules, &netlink)].compactMap(\.self)
       }
+      // A kernel without ctnetlink has been reported above. The next sync retries.
+      if (try? rules.endLostConnections(except: lostBackends, isIPv6: isIPv6)) != nil {
+        lostBackends = rules.lostBackends
+      }
       // Find the interface of the default route.
       let uplink = try? netlink.socketRoute(to: UnderlayAddress(IPv4Address.defaultRouteProbe))?
         .interface
@@ -83,8 +90,8 @@ struct RuleReconciler {
         ThirdPartyFirewalls(rules, uplink: uplink, isIPv6: isIPv6),
         DockerReplyExceptions(rules, links: links, isIPv6: isIPv6, &netlink), in: generation,
         &filter)
-      findings.blockers += taken.map {
-        "port \($0.key.port) is not published here because it is in use; see `ss -lntup`"
+      findings.blockers += (taken.map(\.key.port) + excluded.prefix(8)).map {
+        "port \($0) is not published here because it is in use; see `ss -lntup`"
       }
     } catch {
       // A kernel without nftables has nothing to remove.

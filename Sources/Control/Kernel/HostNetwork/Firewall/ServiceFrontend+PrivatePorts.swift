@@ -22,7 +22,7 @@ extension ServiceFrontend {
         binding.address.ipv4 ?? (own == .loopback ? .localhost : prefix?.embedded(in: own))
         ?? StaleNATFlowMatcher.placeholder(for: own)
       var frontend: ServiceFrontend = self
-      frontend.key = Key(short, port: key.port, key.transport)
+      frontend.key = Key(short, port: key.port, count: key.ports.count, key.transport)
       (frontend.binding, frontend.ipv6) = (binding, binding.address.isIPv6 ? [short: own] : nil)
       return frontend
     }
@@ -56,7 +56,7 @@ extension [ServiceFrontend] {
         .match(.destination, .address(address)),
         .match(.inputInterface, not: .name(binding.interface)),
         .match(.transport, frontend.key.transport.value),
-        .match(.destinationPort, .port(frontend.key.port)), .wasDNATed, .drop)
+        .match(.destinationPort, .ports(frontend.key.ports.numbers)), .wasDNATed, .drop)
     }
   }
 }

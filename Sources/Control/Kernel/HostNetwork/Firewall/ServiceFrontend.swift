@@ -22,12 +22,16 @@ package struct ServiceFrontend: Equatable, Sendable {
   package struct Key: Hashable, Sendable {
     /// The virtual address; nil matches any address of the host.
     package let address: IPv4Address?
-    package let port: UInt16
+    package let ports: PortRange
     package let transport: Transport
 
-    package init(_ address: IPv4Address?, port: UInt16, _ transport: Transport) {
+    package var port: UInt16 { ports.first }
+    /// A range keeps its numbers. Its targets have its first port.
+    var isRange: Bool { ports.count > 1 }
+
+    package init(_ address: IPv4Address?, port: UInt16, count: UInt16 = 1, _ transport: Transport) {
       self.address = address
-      self.port = port
+      ports = PortRange(port, count: count)
       self.transport = transport
     }
   }
@@ -72,6 +76,8 @@ package struct ServiceFrontend: Equatable, Sendable {
   package var isScopeExpected: Bool = false
   /// Set once a private port is bound: the only interface on which its clients may arrive.
   var binding: Binding?
+  /// The ports of a range that are left to processes of the host.
+  var excludedPorts: [UInt16] = []
   /// The backends and their weights, which are positive.
   package var targets: [SocketAddress: UInt16] = [:]
   /// If set, external connections go only to these backends, without source NAT, and are dropped if
@@ -96,8 +102,8 @@ package struct ServiceFrontend: Equatable, Sendable {
 
   package init(_ key: Key) { self.key = key }
 
-  package init(_ address: IPv4Address?, port: UInt16, isUDP: Bool) {
-    key = Key(address, port: port, isUDP ? .udp : .tcp)
+  package init(_ address: IPv4Address?, port: UInt16, count: UInt16 = 1, isUDP: Bool) {
+    key = Key(address, port: port, count: count, isUDP ? .udp : .tcp)
   }
 
   /// Whether the frontend is omitted while a host process listens on its port.
@@ -129,7 +135,7 @@ extension PortBinding.Transport {
 
 extension ServiceFrontend.Key {
   /// The name of the frontend's chain.
-  var name: String { "\(transport.rawValue)_\(address?.description ?? "host")_\(port)" }
+  var name: String { "\(transport.rawValue)_\(address?.description ?? "host")_\(ports)" }
 
   /// The key as an nftables set element.
   var values: [NFTValue] {
@@ -166,6 +172,7 @@ extension ServiceFrontend {
 
   /// The sets that contain this frontend.
   var roles: Set<SetKind> {
+    guard !key.isRange else { return [] }
     var roles: Set<SetKind> = [.entrance]
     // The kernel already rejects connections to a host port without a listener.
     if targets.isEmpty, !isSilent, !yieldsToListeners { roles.insert(.closed) }
@@ -182,6 +189,12 @@ extension ServiceFrontend {
 
   var chain: NFTChain {
     var rules: [NFTRule] = otherClients.map { NFTRule($0, .return) }
+    if !excludedPorts.isEmpty {
+      rules.append(
+        NFTRule(
+          .match(.transport, key.transport.value),
+          .matchAny(.destinationPort, excludedPorts.map(NFTValue.port)), .return))
+    }
     if let interface: String = binding?.interface {
       // The host's own packets have no input interface.
       rules.append(
@@ -219,7 +232,7 @@ extension ServiceFrontend {
       let draw: NFTField = selector(modulus: UInt32(clamping: rest), seed: target.address.bits)
       let share: NFTStatement? = rest == weight ? nil : .below(draw, UInt32(weight))
       let dnat: NFTStatement = .dnat(
-        .value(.address(target.address)), port: .value(.port(target.port)))
+        .value(.address(target.address)), port: key.isRange ? nil : .value(.port(target.port)))
       rest -= Int(weight)
       plain.append(start.then(share, dnat))
       guard let affinity, let set = affinitySet(of: target) else { continue }
@@ -255,10 +268,8 @@ extension [ServiceFrontend] {
   /// The rules that dispatch to frontend chains.
   var jumps: [NFTRule] {
     guard !isEmpty else { return [] }
-    return [
-      NFTRule(.verdictMap(.socket, "entrance_addresses")),
-      NFTRule.toHost.then(.verdictMap(.port, "entrance_ports")),
-    ]
+    return [NFTRule(.verdictMap(.socket, "entrance_addresses"))] + rangeJumps
+      + [NFTRule.toHost.then(.verdictMap(.port, "entrance_ports"))]
   }
 
   /// Whether any frontend replaces kube-proxy.
@@ -292,11 +303,14 @@ extension [ServiceFrontend] {
 
   /// Matches connections translated by any frontend.
   var entered: [NFTRule] {
-    let targets: [ServiceFrontend.Key] = filter { !$0.isOfKubernetes }.flatMap { one in
+    let targets: [ServiceFrontend.Key] = filter { !$0.isOfKubernetes && !$0.key.isRange }.flatMap {
+      one in
       one.targets.keys.map { ServiceFrontend.Key($0.address, port: $0.port, one.key.transport) }
     }
-    guard !targets.isEmpty else { return proxied }
-    return proxied + [NFTRule(.wasDNATed, .matchTuples(.socket, Set(targets.map(\.values))))]
+    guard !targets.isEmpty else { return proxied + enteredRanges }
+    return proxied + enteredRanges + [
+      NFTRule(.wasDNATed, .matchTuples(.socket, Set(targets.map(\.values))))
+    ]
   }
 
   /// Matches translated connections, given that their destination is one of `addresses`.
@@ -309,7 +323,7 @@ extension [ServiceFrontend] {
         guard !targets.isEmpty else { return nil }
         return NFTRule(
           .wasDNATed, .match(.transport, one.key.transport.value),
-          .match(.originalPort, .port(one.key.port)),
+          .match(.originalPort, .ports(one.key.ports.numbers)),
           one.key.address.map { .match(.originalDestination, .address($0)) }, .to(targets))
       }
   }

@@ -10,11 +10,18 @@ struct StaleNATFlowMatcher {
   struct Translations: Equatable {
     /// The service frontends by original destination; 0.0.0.0 matches any host address.
     fileprivate var hostFrontends: [SocketAddress: ServiceFrontend] = [:]
+    /// The frontends with ranges of ports, in the order of their rules.
+    fileprivate let ranges: [ServiceFrontend]
     fileprivate let exposures: [FirewallRules.ExposedAddress]
     fileprivate let prefix: ContainerIPv6Prefix?
     fileprivate let imports: [IPv4Address: FirewallRules.Import]
 
-    var frontends: some Sequence<SocketAddress> { hostFrontends.keys }
+    var frontends: [SocketAddress] {
+      Array(hostFrontends.keys)
+        + ranges.map(\.key).flatMap { key in
+          key.ports.numbers.map { SocketAddress(key.address ?? IPv4Address(bits: 0), port: $0) }
+        }
+    }
 
     init(_ rules: FirewallRules) {
       (exposures, prefix) = (rules.exposures, rules.prefix)
@@ -23,12 +30,15 @@ struct StaleNATFlowMatcher {
         $0[$1.prefix.address] = FirewallRules.Import($1.prefix, to: $1.target, besides: [])
         $0[$1.prefix.address]?.port = $1.port
       }
+      ranges = (rules.redirected + rules.hostFrontends).filter {
+        $0.key.transport == .udp && $0.key.isRange
+      }
       // As in the rules, host-local ports override cluster-wide ones.
       let published: [ServiceFrontend] = rules.publications.reversed().flatMap {
         $0.udpFrontends(in: rules.prefix)
       }
-      for one in rules.hostFrontends + rules.redirected + published where one.key.transport == .udp
-      {
+      for one in rules.hostFrontends + rules.redirected + published
+      where one.key.transport == .udp && !one.key.isRange {
         hostFrontends[SocketAddress(one.key.address ?? IPv4Address(bits: 0), port: one.key.port)] =
           one
       }
@@ -58,7 +68,9 @@ struct StaleNATFlowMatcher {
   static func shortening(
     for rules: [Translations], own: Set<IPv6Address>
   ) -> ConntrackFlow.IPv6Mapping {
-    let named = rules.flatMap(\.hostFrontends.values).flatMap { $0.ipv6 ?? [:] }.map { ($1, $0) }
+    let named = rules.flatMap { Array($0.hostFrontends.values) + $0.ranges }.flatMap {
+      $0.ipv6 ?? [:]
+    }.map { ($1, $0) }
     let known: [IPv6Address: IPv4Address] = Dictionary(named) { $1 }
     let prefix: ContainerIPv6Prefix? = rules.compactMap(\.prefix).last
     return { address in
@@ -97,8 +109,14 @@ struct StaleNATFlowMatcher {
 
   private func entrance(of flow: ConntrackFlow, _ translations: Translations) -> ServiceFrontend? {
     if let exact = translations.hostFrontends[flow.asked] { return exact }
-    guard local.contains(flow.asked.address) else { return nil }
-    return translations.hostFrontends[SocketAddress(IPv4Address(bits: 0), port: flow.asked.port)]
+    let isLocal: Bool = local.contains(flow.asked.address)
+    let anywhere = SocketAddress(IPv4Address(bits: 0), port: flow.asked.port)
+    if isLocal, let single = translations.hostFrontends[anywhere] { return single }
+    return translations.ranges.filter {
+      $0.key.address.map { $0 == flow.asked.address }
+        ?? (isLocal && flow.asked.address != .localhost)
+    }
+    .compactMap { $0.narrowed(to: flow.asked.port) }.first
   }
 
   /// Whether a flow forwarded into or out of an overlay subnet should be masqueraded. Nil for other

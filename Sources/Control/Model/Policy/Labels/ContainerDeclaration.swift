@@ -49,7 +49,7 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
   /// may be the image's.
   package init?(name: String, labels all: [String: String], image: [String: String]?) {
     let granting: [String] =
-      [NetworkLabels.Key.service, .publish, .bridges].map(\.rawValue) + [Self.namesLabel]
+      [NetworkLabels.Key.service, .publish, .bridges, .reset].map(\.rawValue) + [Self.namesLabel]
     let image: [String: String] = image ?? all.filter { granting.contains($0.key) }
     let inherited: Set<String> = Self.imageKeys(of: all, image: image)
     let own: [String: String] = all.filter { !inherited.contains($0.key) }
@@ -110,8 +110,8 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
     unknownKeys.map { keys in
       "Weft ignores the unknown label "
         + keys.map { NetworkLabels.quoted($0[...]) }.joined(separator: ", ")
-        + "; its labels are weft.service, weft.publish, weft.allow, weft.egress, weft.bridges and "
-        + "weft.names"
+        + "; its labels are weft.service, weft.publish, weft.allow, weft.egress, weft.bridges, "
+        + "weft.reset and weft.names"
     }
   }
 

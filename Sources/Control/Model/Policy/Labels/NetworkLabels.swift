@@ -10,17 +10,21 @@ package struct NetworkLabels: Equatable, Sendable {
     case allow = "weft.allow"
     case egress = "weft.egress"
     case bridges = "weft.bridges"
-
+    case reset = "weft.reset"
     package init(_ direction: NetworkPolicy.Direction) {
       self = direction == .ingress ? .allow : .egress
     }
 
     fileprivate var accepted: String {
       switch self {
-      case .service: "distinct ports like 80, 80:8080 or 53/udp, optionally after a name like web="
+      case .service:
+        "distinct ports like 80, 80:8080 or 53/udp, optionally after a name like web=; a range "
+          + "like 7000-7099 ascends, and cannot be mapped to other ports"
+      case .reset: "gone or failing, together with weft.service"
       case .publish:
         "a host port, a port of weft.service and optionally a host, like 443:80@vps, or after an "
-          + "interface or address, like wg0:443:80@vps"
+          + "interface or address, like wg0:443:80@vps; a range is 7000-7099@vps or "
+          + "wg0:7000-7099:7000-7099, but not at a loopback address"
       case .allow: "none, or clients like web, web:5432, 192.0.2.0/24:53/udp or *:80"
       case .egress: "none, or servers like db:5432, *.example.com:443, 192.0.2.0/24 or *:123/udp"
       case .bridges: "names of bridge networks of Docker or podman, or of bridge interfaces"
@@ -32,20 +36,21 @@ package struct NetworkLabels: Equatable, Sendable {
     }
   }
 
-  /// `[SCOPE:]PORT[:TARGET][/udp][@HOST]`.
-  package struct Port: Hashable, Sendable, CustomStringConvertible {
+  /// `[SCOPE:]PORTS[:TARGETS][/udp][@HOST]`.
+  package struct Port: PortTranslation, Hashable, Sendable, CustomStringConvertible {
     /// Where a published port is open; nil for all addresses of the host.
     package let scope: PortScope?
     package let port: UInt16
     /// The replica's port in `weft.service`, or the service's port in `weft.publish`.
     package let target: UInt16
+    package let count: UInt16
     package let transport: PolicyPortProtocol
     /// The nickname or peer name of the publishing host; nil for all hosts.
     package let host: String?
 
     /// Without the host.
     package var mapping: String {
-      "\(scope.prefix)\(port):\(target)/\(transport.rawValue.lowercased())"
+      "\(scope.prefix)\(ports):\(targets)/\(transport.rawValue.lowercased())"
     }
     package var description: String { mapping + (host.map { "@\($0)" } ?? "") }
 
@@ -55,13 +60,13 @@ package struct NetworkLabels: Equatable, Sendable {
       guard parts.count <= 2, given != .sctp, !text.hasSuffix("@"),
         let parsed = PortScope.parse(ports: rest), text.utf8.allSatisfy({ 0x21...0x7E ~= $0 })
       else { return nil }
-      (scope, port, target) = parsed
+      (scope, port, target, count) = parsed
       transport = given ?? .tcp
       host = parts.dropFirst().first?.lowercased()
     }
 
     fileprivate func collides(with other: Port) -> Bool {
-      (port, transport) == (other.port, other.transport) && scope.overlaps(other.scope)
+      ports.overlaps(other.ports) && transport == other.transport && scope.overlaps(other.scope)
         && (host == nil || other.host == nil || host == other.host)
     }
   }
@@ -75,6 +80,8 @@ package struct NetworkLabels: Equatable, Sendable {
   /// The service ports declared in `weft.service`.
   package private(set) var ports: [Port] = []
   package private(set) var published: [Port] = []
+  /// Whether the connections to an unhealthy replica are reset.
+  package private(set) var resetsFailing: Bool = false
   /// The entries of `weft.allow` and `weft.egress`. An absent direction is unrestricted.
   package private(set) var rules: [NetworkPolicy.Direction: [LabelRule]] = [:]
   /// The bridge networks on which isolation does not separate the container from others.
@@ -97,18 +104,25 @@ package struct NetworkLabels: Equatable, Sendable {
     }
     for (key, list) in [(Key.service, ports), (Key.publish, published)] {
       for one in list where list.count(where: one.collides) > 1 {
-        throw key.error("has port \(one.port) twice")
+        throw key.error(
+          one.isRange ? "has a port of \(one.ports) twice" : "has port \(one.port) twice")
       }
     }
     for one in published where port(behind: one) == nil {
       throw Key.publish.error(
-        "leads to port \(one.target), so the label weft.service must list that port")
+        "leads to port \(one.targets), so the label weft.service must list that port")
     }
     for direction in NetworkPolicy.Direction.allCases {
       guard let value = labels[Key(direction).rawValue]?.lowercased() else { continue }
       rules[direction] =
         value.split(whereSeparator: \.isWhitespace) == ["none"]
         ? [] : try Self.entries(of: Key(direction), in: value[...]) { LabelRule($0, direction) }
+    }
+    if let value = labels[Key.reset.rawValue] {
+      guard !ports.isEmpty else { throw Key.reset.error("applies only to a service") }
+      let choices: [String: Bool] = ["gone": false, "failing": true]
+      resetsFailing = try Self.entries(of: .reset, in: value[...]) { choices[$0.lowercased()] }
+        .contains(true)
     }
     if let value = labels[Key.bridges.rawValue] {
       bridges = try Self.entries(of: .bridges, in: value[...]) { Self.isNetwork($0) ? $0 : nil }
@@ -132,7 +146,7 @@ package struct NetworkLabels: Equatable, Sendable {
 
   /// Returns the service port that a published port leads to.
   package func port(behind published: Port) -> Port? {
-    ports.first { $0.port == published.target && $0.transport == published.transport }
+    ports.first { $0.ports.covers(published.targets) && $0.transport == published.transport }
   }
 
   /// Whether a lowercase text can be the DNS name of a container or service.

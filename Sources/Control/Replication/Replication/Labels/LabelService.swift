@@ -7,16 +7,17 @@ package import Policy
 /// A service that labels declare, as announced by each host with a replica. The field names are
 /// persisted.
 package struct LabelService: Codable, Equatable {
-  /// The key in `labels` for the private entries of `weft.publish`. Released hosts ignore it, but
-  /// would not serve a service whose `weft.publish` they cannot parse.
+  /// The key in `labels` for the private ports and ranges of `weft.publish`. Released hosts skip
+  /// what they cannot parse there, but would not serve a service with such a `weft.publish`.
   private static let privateKey: String = "private ports"
-
+  /// The key for a `weft.service` with ranges. Released hosts get the first port of each instead.
+  private static let rangesKey: String = "port ranges"
   package let name: String
   /// The virtual IP, with its subnet's prefix length.
   package var address: IPv4Prefix
   /// When the address was allocated, in Unix seconds. The oldest address wins.
   var allocatedAt: Int
-  /// The values of `weft.service` and `weft.publish`; see `labels(announcing:)`.
+  /// The values of `weft.service`, `weft.publish` and `weft.reset`; see `labels(announcing:)`.
   package var labels: [String: String] = [:]
   /// When `labels` first appeared, in Unix seconds. The newest labels of a replica win.
   package internal(set) var changedAt: Int = 0
@@ -28,9 +29,12 @@ package struct LabelService: Codable, Equatable {
   package var subnet: IPv4Prefix { address.subnet }
   var id: String { Self.id(name, in: subnet) }
 
+  /// Use `published` for the published ports.
+  var parsed: NetworkLabels? { Self.parse(labels) }
+
   /// The ports that any replica publishes and the service has, beginning with those of `labels`.
   package var published: [NetworkLabels.Port] {
-    guard let newest = try? NetworkLabels(labels) else { return [] }
+    guard let newest: NetworkLabels = parsed else { return [] }
     let own: [NetworkLabels.Port] = Self.published(in: labels)
     return own
       + (replicaEntries ?? []).compactMap(NetworkLabels.Port.init).filter {
@@ -41,30 +45,45 @@ package struct LabelService: Codable, Equatable {
   /// The service without running replicas, which keeps its name and address but no port of a host.
   var unpublished: LabelService {
     var rest: LabelService = self
-    rest.labels = labels.filter { $0.key == NetworkLabels.Key.service.rawValue }
+    rest.labels = labels.filter {
+      $0.key == NetworkLabels.Key.service.rawValue || $0.key == Self.rangesKey
+    }
     rest.replicaEntries = nil
     return rest
   }
 
   /// Returns the value of `labels` for the labels of a container.
   static func labels(announcing all: [String: String]) -> [String: String] {
-    let publish: String = NetworkLabels.Key.publish.rawValue
+    let (service, publish): (String, String) = (
+      NetworkLabels.Key.service.rawValue, NetworkLabels.Key.publish.rawValue
+    )
     var labels: [String: String] = all.filter {
-      $0.key == NetworkLabels.Key.service.rawValue || $0.key == publish
+      [service, publish, NetworkLabels.Key.reset.rawValue].contains($0.key)
     }
-    let entries: [NetworkLabels.Port] = published(in: labels)
-    guard entries.contains(where: { $0.scope != nil }) else { return labels }
+    guard let parsed = try? NetworkLabels(labels) else { return labels }
+    if parsed.ports.contains(where: \.isRange) {
+      labels[rangesKey] = labels[service]
+      labels[service] = parsed.ports.map {
+        "\($0.port):\($0.target)/\($0.transport.rawValue.lowercased())"
+      }.joined(separator: ",")
+    }
+    let groups: [String: [NetworkLabels.Port]] = Dictionary(grouping: parsed.published) {
+      $0.scope == nil && parsed.port(behind: $0)?.isRange == false ? publish : privateKey
+    }
+    guard groups[privateKey] != nil else { return labels }
     labels[publish] = nil
-    for (key, part) in Dictionary(grouping: entries, by: { $0.scope == nil ? publish : privateKey })
-    {
-      labels[key] = part.map(\.description).joined(separator: ",")
-    }
-    return labels
+    return labels.merging(groups.mapValues { $0.map(\.description).joined(separator: ",") }) { $1 }
+  }
+
+  private static func parse(_ announced: [String: String]) -> NetworkLabels? {
+    var labels: [String: String] = announced
+    if let ranges = labels[rangesKey] { labels[NetworkLabels.Key.service.rawValue] = ranges }
+    return try? NetworkLabels(labels)
   }
 
   /// Returns the public and private ports in a value of `labels`.
   static func published(in labels: [String: String]) -> [NetworkLabels.Port] {
-    guard let parsed = try? NetworkLabels(labels) else { return [] }
+    guard let parsed: NetworkLabels = parse(labels) else { return [] }
     let entries: [Substring] = labels[privateKey]?.split(separator: ",") ?? []
     return parsed.published
       + entries.prefix(NetworkLabels.entryCountMax).compactMap { NetworkLabels.Port(String($0)) }

@@ -223,11 +223,14 @@ struct LabelServiceRegistry {
 
   /// Returns the service with the ports that it wants on this host, or nil if it is invalid.
   private func definition(of announced: LabelService) -> BalancedService? {
-    guard NetworkLabels.isName(announced.name), let labels = try? NetworkLabels(announced.labels)
+    guard NetworkLabels.isName(announced.name), let labels = announced.parsed
     else { return nil }
     var service = BalancedService(name: announced.id)
     service.address = .address(announced.address)
     service.ports = labels.ports.compactMap { PortMapping(rawValue: $0.mapping) }
+    // The ports of a range belong to one session, as with FTP and RTP.
+    if service.hasRanges { service.balance = .affinity }
+    if labels.resetsFailing { service.reset = .failing }
     for entry in announced.published where publishes(entry, of: service.name) {
       // If replicas map a port differently, the entry of the newest comes first.
       guard let port = PortMapping(rawValue: entry.mapping),

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import DNS
 package import Inet
 import Policy
 
@@ -33,5 +34,15 @@ extension ClusterView {
       index[ScopedName(text: one.name, subnet: prefix.subnet), default: []].append(prefix.address)
     }
     return index
+  }
+}
+
+extension [ScopedName: [IPv4Address]] {
+  /// `tasks.NAME` means the same containers as `NAME`, unless a container has the longer name.
+  package func addresses(of name: ScopedName) -> [IPv4Address]? {
+    self[name]
+      ?? MemberNames.service(in: name.text).flatMap {
+        self[ScopedName(text: $0, subnet: name.subnet)]
+      }
   }
 }

@@ -44,7 +44,9 @@ struct UnmatchedLabelNames {
     if matched.count < all.count {
       let index: [ScopedName: [IPv4Address]] = view.addressesByScopedName()
       for one in all
-      where one.subnets.contains(where: { index[ScopedName(text: one.name, subnet: $0)] != nil }) {
+      where one.subnets.contains(where: {
+        index.addresses(of: ScopedName(text: one.name, subnet: $0)) != nil
+      }) {
         matched.insert(one)
       }
     }

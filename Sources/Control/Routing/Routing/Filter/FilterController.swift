@@ -57,6 +57,9 @@ public final class FilterController {
   private var fallbackTable: AtomicWordsMapping? = try? ConntrackTable.memory()
   private var containersByPort: [PortIndex: IsolationRules.PermittedSourceAddresses] = [:]
   private var sweeper = ConntrackSweeper()
+  private var aborter = ConnectionAborter()
+  /// See `ConnectionAborter.services`.
+  private var abortingServices: Set<IPv4Address> = [] { didSet { isPending = true } }
   /// Existing connections to insert when the rules are next compiled.
   private var running: [PortIndex: [ExistingConnection]] = [:]
 
@@ -65,6 +68,7 @@ public final class FilterController {
   /// Whether there is a filter, a frontend or a return path.
   public var isActive: Bool {
     !filters.isEmpty || !frontends.isEmpty || !image.returnPaths.servers.isEmpty
+      || !abortingServices.isEmpty
   }
 
   /// Sets the IPv6 prefix for the next commit; nil disables IPv6 tracking.
@@ -161,8 +165,12 @@ public final class FilterController {
       }
     }
     sweeper.pinned.formUnion(pinned)
+    let ended: [Frontend] = abortingServices.sorted()
+      .filter { address in !frontends.contains { $0.address.address == address } }
+      .map { Frontend(SocketAddress($0, port: 0), isUDP: false, choice: .roundRobin, replicas: []) }
     let next = image.memory(
-      of: filters, at: containersByPort.mapValues(\.mac), usable, version: table.version)
+      of: filters, at: containersByPort.mapValues(\.mac), ended.isEmpty ? usable : usable + ended,
+      version: table.version)
     guard let copy = next else { return }
     (sweeper.pinned, terms.prefix) = (pinned, image.prefix)
     for (port, addresses) in image.resolved {
@@ -212,6 +220,24 @@ public final class FilterController {
     guard let memory, isActive || entryCount > 0 else { return }
     sweeper.sweep(
       ConntrackTable(memory.words), seconds: seconds, containersByPort: containersByPort)
+  }
+
+  /// Resets the TCP connections to these replicas, beginning with the next commit.
+  public func abortConnections(to lost: [LostReplica]) {
+    guard let memory, aborter.abort(lost, in: ConntrackTable(memory.words)) else { return }
+    abortingServices = aborter.services
+  }
+
+  /// Call once a second; see `ConnectionAborter.probes`.
+  public func takeProbes(from sender: MACAddress) -> [[UInt8]] {
+    guard let memory, !abortingServices.isEmpty else { return [] }
+    let clients = containersByPort.values.flatMap { one in
+      one.addresses.map { ($0.address, one.mac) }
+    }
+    defer { if abortingServices != aborter.services { abortingServices = aborter.services } }
+    return aborter.probes(
+      in: ConntrackTable(memory.words), from: sender, to: Dictionary(clients) { $1 },
+      prefix: image.prefix)
   }
 
   /// Imports connections that predate a port's first filter at the next commit, so that rules see

@@ -48,28 +48,35 @@ extension Frontend {
       case .connectionHash: .connectionHash
       case .clientHash: .clientHash
       }
-    let flag: Int = clients.isEmpty ? 0 : FilterTables.restrictedFlag
+    let flag: Int = clients.isEmpty && address.port != 0 ? 0 : FilterTables.restrictedFlag
     words[0] = pair(flag | affinitySeconds << 8 | Int(way.rawValue), all.count)
     words[1] = pair(stride, total)
     let hashes: Bool = way == .connectionHash || way == .clientHash
     guard hashes || flag != 0 else { return (words, nil) }
-    return (words + [0] + clientWords, hashes ? MaglevTable(all) : nil)
+    return (words + [0] + (flag == 0 ? [] : restrictionWords), hashes ? MaglevTable(all) : nil)
   }
 
   /// The index of the word that locates the Maglev table.
   var tableWord: Int { 3 + min(replicas.count, Self.replicaCountMax) * 2 }
 
-  /// The allowed clients, encoded as sorted range starts. The last of equal starts wins.
-  private var clientWords: [UInt64] {
-    guard !clients.isEmpty else { return [] }
-    var (ranges, end): ([UInt64], Int) = ([0], 0)
-    for one in clients.sorted(by: { ($0.network, $0.length) < ($1.network, $1.length) })
-    where one.network.bits >= end {
-      end = Int(one.broadcast.bits) + 1
-      ranges.append(pair(Int(one.network.bits), 1))
-      if end <= UInt32.max { ranges.append(pair(end, 0)) }
+  /// The list of allowed clients and, at port 0, that of the ports.
+  private var restrictionWords: [UInt64] {
+    let allowed: [ClosedRange<Int>] = clients.map { Int($0.network.bits)...Int($0.broadcast.bits) }
+    let ports: [ClosedRange<Int>] = portRanges.map { Int($0.lowerBound)...Int($0.upperBound) }
+    return Self.list(of: clients.isEmpty ? [0...Int(UInt32.max)] : allowed)
+      + (address.port == 0 ? Self.list(of: ports) : [])
+  }
+
+  /// Encodes disjoint or nested ranges as sorted starts. The last of equal starts wins.
+  private static func list(of ranges: [ClosedRange<Int>]) -> [UInt64] {
+    var (starts, end): ([UInt64], Int) = ([0], 0)
+    for one in ranges.sorted(by: { ($0.lowerBound, $1.count) < ($1.lowerBound, $0.count) })
+    where one.lowerBound >= end {
+      end = one.upperBound + 1
+      starts.append(pair(one.lowerBound, 1))
+      if end <= UInt32.max { starts.append(pair(end, 0)) }
     }
-    return [UInt64(ranges.count)] + ranges
+    return [UInt64(starts.count)] + starts
   }
 
   /// Returns the greatest common divisor.

@@ -34,7 +34,7 @@ public struct Frontend: Hashable, Sendable {
   /// The maximum number of replicas per frontend; the rest get no connections.
   public static let replicaCountMax: Int = 1024
 
-  /// The virtual address and port.
+  /// The virtual address and port, or port 0 for `portRanges`.
   public let address: SocketAddress
   public let isUDP: Bool
   public let choice: Algorithm
@@ -50,7 +50,10 @@ public struct Frontend: Hashable, Sendable {
   /// The IPv6 addresses that the IPv4 fields stand for; unlisted ones are embedded in the cluster
   /// prefix. Nil for an IPv4 frontend.
   public var ipv6: [IPv4Address: IPv6Address]?
-
+  /// The disjoint ports of a frontend at port 0, unless they have frontends of their own. Replicas
+  /// have port 0 too, and are reached at the port that the client asks for. A TCP range that begins
+  /// with 0 includes echo requests.
+  public var portRanges: [ClosedRange<UInt16>] = []
   public init(
     _ address: SocketAddress, isUDP: Bool, choice: Algorithm, replicas: [Replica],
     answersARP: Bool = true, affinitySeconds: Int = 0, clients: [IPv4Prefix] = []
@@ -62,5 +65,27 @@ public struct Frontend: Hashable, Sendable {
     self.answersARP = answersARP
     self.affinitySeconds = min(max(affinitySeconds, 0), 1 << 20)
     self.clients = clients
+  }
+}
+
+extension [Frontend] {
+  /// Returns where the clients' new connections may go; nil if no frontend has the port.
+  public func replicas(
+    behind target: SocketAddress, transport: UInt8, clients: [IPv4Address]
+  ) -> [SocketAddress]? {
+    let own: Self = filter {
+      $0.address.address == target.address && transport == ($0.isUDP ? 17 : 6)
+    }
+    let found: Frontend? =
+      own.first { $0.address == target }
+      ?? own.first { $0.portRanges.contains { $0 ~= target.port } }
+    guard let found else { return nil }
+    guard
+      found.clients.isEmpty
+        || found.clients.contains(where: { clients.contains(where: $0.contains) })
+    else { return [] }
+    return found.replicas.filter { $0.weight > 0 }.map(\.address).map {
+      $0.port == 0 ? SocketAddress($0.address, port: target.port) : $0
+    }
   }
 }

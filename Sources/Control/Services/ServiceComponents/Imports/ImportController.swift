@@ -175,7 +175,9 @@ package final class ImportController: Component, ClaimSource {
     let local: [IPv4Prefix] = view.ports.values.flatMap(\.prefixes)
     let named: [IPv4Prefix] = view.imports.networks?.values.flatMap(\.self) ?? []
     var rule = FirewallRules.Import(prefix, to: target, besides: named + local.map(\.subnet))
-    rule.port = request.mapping.map { .init($0.port, to: $0.target, isUDP: $0.isUDP) }
+    rule.port = request.mapping.map {
+      .init($0.port, to: $0.target, count: $0.count, isUDP: $0.isUDP)
+    }
     if view.isExposedOnDemand(in: prefix.subnet) {
       rule.routedClients = local.map(\.address).filter(prefix.contains).sorted()
     }

@@ -21,7 +21,9 @@ package struct SavedPortForwards {
 
   package init(_ stored: StoredState, from path: String) throws(StoreError) {
     services = try stored.records(.service, from: path)
-    services.merge(try stored.records(.privateExport, from: path)) { later, _ in later }
+    for kind in [StoreRecordKind.privateExport, .rangeForward] {
+      services.merge(try stored.records(kind, from: path)) { later, _ in later }
+    }
     published = try stored.records(.publishedPorts, from: path)
   }
 }
@@ -107,7 +109,8 @@ package final class PortForwardController: Component, ClaimSource {
     rules.privateExports = all.compactMap(ServiceFrontend.init(privateExport:))
     rules.redirections = all.filter { $0.service.scope == nil }.map { report in
       FirewallRules.PortForward(
-        port: report.service.port, isUDP: report.service.transport == .udp,
+        port: report.service.port, count: report.service.ports.count,
+        isUDP: report.service.transport == .udp,
         isForOverlay: report.service.direction == .import, targets: report.addresses,
         targetPort: report.service.target.port)
     }
@@ -152,11 +155,11 @@ extension PortForwardController {
   package func set(_ service: PortForwardRequest?, called name: String, _ outbox: inout EventOutbox)
   {
     requests[name] = service
-    let isPrivate: Bool = service?.scope != nil
-    outbox.save([
-      StoreChange(.service, name, isPrivate ? nil : service),
-      StoreChange(.privateExport, name, isPrivate ? service : nil),
-    ])
+    let own: StoreRecordKind? = service.map {
+      $0.ports.count > 1 ? .rangeForward : $0.scope == nil ? .service : .privateExport
+    }
+    let kinds: [StoreRecordKind] = [.service, .privateExport, .rangeForward]
+    outbox.save(kinds.map { StoreChange($0, name, $0 == own ? service : nil) })
     requestTargets(&outbox)
     announceChange(&outbox)
   }
@@ -216,8 +219,9 @@ extension ServiceFrontend {
   fileprivate init?(privateExport report: PortForwardReport) {
     let export: PortForwardRequest = report.service
     guard export.scope != nil else { return nil }
-    self.init(nil, port: export.port, isUDP: export.transport == .udp)
+    self.init(nil, port: export.port, count: export.ports.count, isUDP: export.transport == .udp)
     (scope, isScopeExpected) = (export.scope, true)
+    if export.ports.count > 1 { choice = .clientHash }
     for address in report.addresses {
       targets[SocketAddress(address, port: export.target.port)] = 1
     }

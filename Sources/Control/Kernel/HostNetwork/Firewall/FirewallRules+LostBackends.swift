@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import APICore
+package import Inet
+
+extension FirewallRules {
+  /// A replica whose TCP connections through one service have to end.
+  package struct LostBackend: Hashable, Sendable {
+    fileprivate let address: IPv4Address
+    /// The virtual IP.
+    fileprivate let service: IPv4Address
+    fileprivate let hostPorts: [PortRange]
+
+    package init(_ address: IPv4Address, of service: IPv4Address, hostPorts: [PortRange]) {
+      (self.address, self.service, self.hostPorts) = (address, service, hostPorts)
+    }
+  }
+
+  /// Deletes the conntrack entries of backends that are not in `handled`. A client's next segment
+  /// then reaches another replica or the host, and either answers with a reset.
+  func endLostConnections(except handled: Set<LostBackend>, isIPv6: Bool) throws(HostNetworkError) {
+    let new = Dictionary(grouping: lostBackends.subtracting(handled), by: \.address)
+    guard !new.isEmpty else { return }
+    let shorten: ConntrackFlow.IPv6Mapping = { prefix?.embedded(in: $0) ?? .defaultRouteProbe }
+    try ConntrackFlow.delete(transport: 6, shortening: isIPv6 ? shorten : nil) { flow in
+      flow.asked != flow.target
+        && new[flow.target.address, default: []].contains {
+          [flow.asked.address, flow.target.address].contains($0.service)
+            || $0.hostPorts.contains { $0.contains(flow.asked.port) }
+        }
+    }
+  }
+}

@@ -1,0 +1,25 @@
+# NATS with JetStream on three or more hosts (docs/how-to/databases.md). Clients use nats:4222.
+services:
+  nats:
+    image: databases
+    container_name: nats-member
+    restart: always
+    command: >-
+      nats-server --server_name ${HOST:?} --jetstream --store_dir /data --http_port 8222
+      --cluster_name main --cluster nats://nats:6222 --routes nats://tasks.nats:6222
+      --connect_retries 1000000 --client_advertise nats-member-on-${HOST}:4222
+    volumes: ["nats:/data"]
+    healthcheck:
+      test: busybox wget -qO- http://nats:8222/healthz
+      interval: 3s
+      timeout: 3s
+      retries: 2
+    labels:
+      weft.service: "4222"
+      weft.allow: "tasks.nats, app:4222"
+      weft.egress: nats
+
+networks:
+  default: {driver: weft}
+volumes:
+  nats:
