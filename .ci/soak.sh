@@ -9,7 +9,7 @@ mixed_parts=(
   'clients:package:service,released,keys,runtimes' clients:combinations clients:growth:mixed
   clients:{outsiders,restarts,host-network,ipv6-underlay,queries}:release clients:membership:chain
   clients:nat:renewal:release clients:paths:release clients:bridge-parity:upgrade
-  clients:{published-ports,discovery,stable-addresses}:release
+  clients:{published-ports,discovery,stable-addresses,members}:release
   clients:{subnets,imports}:released clients:claims
   clients:release
 )
@@ -25,6 +25,7 @@ slow_parts=(
   clients:{names:compose,firewalls,resolvers,prometheus,page}
   'clients:accidents:machines,ruleset,docker29' 'clients:imports:homes,compose,takeover'
   clients:histories:10 'clients:stable-addresses:nginx,full,outage,standby,podman4,podman5'
+  clients:databases 'clients:members:podman,silence'
 )
 # Likewise, but they count frames or requests, and therefore never run beside a compiler.
 lossless_parts=(

@@ -19,16 +19,24 @@ compose() { quietly proxied "$1" docker-compose -p "$2" -f "$scratch/$2.yml" "${
 
 join_cluster() { on a weft invite --address 192.0.2.1 2>/dev/null | quietly on "$1" weft join; }
 
+# make_docker_cluster [FLAG...]: for `weft init`.
+# shellcheck disable=SC2120
 make_docker_cluster() {
   local host
   for host in a b c; do [[ -v first[$host] ]] || rm -rf "${scratch:?}/$host"; done
   make_lan a b c
-  quietly on a weft init
+  quietly on a weft init "$@"
   for host in b c; do join_cluster "$host"; done
   for host in a b c; do
     start_dockerd "$host"
     import_box "$host"
   done
+}
+
+# relaunch MACHINE FOLDER: with the programs of that folder.
+relaunch() {
+  quietly on "$1" weft stop
+  quietly on "$1" env "PATH=$2:$PATH" weft launch
 }
 
 restart_docker() {
