@@ -98,6 +98,11 @@ import Testing
     names.record(
       DockerNetworking(networks: [own], servers: [], names: [own.name: ["db"]]), of: "db",
       behind: [])
+    // Docker answers again, and the pin covers the moment at which the local container ends.
+    #expect(names.take(from: registry, &outbox) == pinned.mapValues { Interception(pins: $0.pins) })
+    names.record(
+      DockerNetworking(networks: [shared], servers: [], names: [shared.name: ["db"]]), of: "other",
+      behind: [])
     #expect(names.take(from: registry, &outbox) == [:])
   }
 

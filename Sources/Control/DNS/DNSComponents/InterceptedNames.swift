@@ -116,7 +116,7 @@ struct InterceptedNames {
       resultOfClient[client] = result
       if result.names.count > Self.countMax { overflowing.append(id) }
       result.names = Array(result.names.prefix(Self.countMax))
-      for interface in container.interfaces where !result.names.isEmpty {
+      for interface in container.interfaces where result != Interception() {
         results[interface] = result
       }
     }
@@ -156,23 +156,30 @@ struct InterceptedNames {
       let own: Set<String> = local[network.name] ?? []
       let later = Set(
         order.indices.dropFirst(index + 1).flatMap { known[$0].union(local[order[$0].name] ?? []) })
+      // Among this host's containers, a name passes to the next network as it does on bridges.
+      let laterRemote: Set<String> = later.subtracting(
+        order.dropFirst(index + 1).flatMap { local[$0.name] ?? [] })
       // The whole range contains other networks, so no name is pinned to it.
       let subnet: IPv4Prefix? = network.subnet.flatMap {
         registry.table.zone.ranges.contains(where: $0.covers) ? nil : $0
       }
       var names: Set<String> = known[index]
-      // A container that is stopped on another host keeps its name from the later networks.
+      // A stopped container keeps its name from the later networks.
       if let subnet, !later.isEmpty {
         let stopped: Set<String> = stoppedNames[subnet] ?? registry.stoppedNames(in: subnet)
         stoppedNames[subnet] = stopped
         names.formUnion(stopped.intersection(later))
+        if !laterRemote.isEmpty {
+          names.formUnion(registry.ownStoppedNames(in: subnet).intersection(laterRemote))
+        }
       }
       for name in names {
         let needsWeft: Bool = services[index].contains(name) || !own.contains(name)
         if needsWeft, own.contains(name) { wrong.append("\(name).\(network.name)") }
         if !own.contains(name), !client.hasResolver { unknown.append("\(name).\(network.name)") }
         guard !shadowed.contains(name) else { continue }
-        if needsWeft, later.contains(name) || client.pins[name] != nil, pins.count < Self.countMax,
+        let isContested: Bool = needsWeft && (later.contains(name) || client.pins[name] != nil)
+        if isContested || laterRemote.contains(name), pins.count < Self.countMax,
           let subnet
         {
           pins[name] = subnet

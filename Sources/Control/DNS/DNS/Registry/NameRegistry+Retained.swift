@@ -49,6 +49,11 @@ extension NameRegistry {
     return relative(all.filter { subnet.contains($0.address) }.flatMap(\.hostnames))
   }
 
+  /// Likewise, for the stopped containers of this host.
+  public func ownStoppedNames(in subnet: IPv4Prefix) -> Set<String> {
+    relative(stoppedNames(of: name).filter { subnet.contains($0.address) }.flatMap(\.hostnames))
+  }
+
   // MARK: Unreachable hosts
 
   /// Changes with a reachable host's `namesToRetain`.
