@@ -74,7 +74,8 @@ def no_resolver(case: Difference) -> bool:
 def reverse_lookup(case: Difference) -> bool:
     return (case.question.kind == "reverse" and bool(case.on_weft)
             and (case.is_remote(case.question.subject) or not case.on_bridge)
-            and all(place.owner.endswith(".weave.local") for place in case.on_weft))
+            and all(place.owner.endswith((".weave.local", f".{case.question.network}"))
+                    for place in case.on_weft))
 
 
 def domain_name(case: Difference) -> bool:
@@ -87,6 +88,11 @@ def domain_name(case: Difference) -> bool:
 
 
 def service_name(case: Difference) -> bool:
+    own = {place for place in case.on_bridge if place.owner in case.client.replicas}
+    if "weft.service" in case.client.labels and case.is_lookup and own:
+        itself = {place for place in own if place.owner == case.question.client}
+        if case.on_weft == (itself or own):
+            return True
     replicas = {Place(place.owner.partition("#")[0], place.network) for place in case.on_bridge}
     return case.is_lookup and bool(case.on_weft) and case.on_weft == replicas
 
@@ -125,5 +131,7 @@ def check_manual() -> None:
     table = itertools.takewhile(lambda line: line.startswith("|"), itertools.dropwhile(
         lambda line: not line.startswith("|"), section))
     rows = [line.split("|")[1].strip() for line in table][2:]
+    # Neither a name nor a connection shows this difference.
+    rows.remove("The default route")
     if rows != list(RULES):
         raise Failure(f"'{HEADING}' in {MANUAL} has the rows {rows}; the test has {list(RULES)}")
