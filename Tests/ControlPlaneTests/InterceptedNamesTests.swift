@@ -98,12 +98,25 @@ import Testing
     names.record(
       DockerNetworking(networks: [own], servers: [], names: [own.name: ["db"]]), of: "db",
       behind: [])
-    // Docker answers again, and the pin covers the moment at which the local container ends.
-    #expect(names.take(from: registry, &outbox) == pinned.mapValues { Interception(pins: $0.pins) })
-    names.record(
-      DockerNetworking(networks: [shared], servers: [], names: [shared.name: ["db"]]), of: "other",
-      behind: [])
     #expect(names.take(from: registry, &outbox) == [:])
+  }
+
+  @Test func aLocalNameDoesNotPassToAnotherHostsNamesake() throws {
+    var registry = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: testSeed()))
+    var peer = NameRegistry(name: PeerName(bits: 2), random: SeededGenerator(seed: testSeed()))
+    try registry.add("db.weave.local", try #require(IPv4Address("10.40.0.2")), for: "own")
+    try peer.add("db.weave.local", try #require(IPv4Address("10.41.0.9")), for: "other")
+    registry.peersFound([peer.name])
+    for one in peer.takeGossipPayloads(wallClock: 1) {
+      _ = try registry.handle(one.payload, on: one.channel, by: .broadcast, wallClock: 1)
+    }
+    var (names, outbox) = (InterceptedNames(), EventOutbox())
+    names.record(
+      DockerNetworking(
+        networks: [own, shared], servers: resolver, names: [own.name: ["db"], shared.name: ["db"]]),
+      of: "web", behind: ["veth"])
+    let pinned = ["veth": Interception(pins: ["db": try #require(own.subnet)])]
+    #expect(names.take(from: registry, &outbox) == pinned)
   }
 
   @Test func aServiceBeatsALocalContainerOfItsName() throws {

@@ -157,8 +157,10 @@ struct InterceptedNames {
       let later = Set(
         order.indices.dropFirst(index + 1).flatMap { known[$0].union(local[order[$0].name] ?? []) })
       // Among this host's containers, a name passes to the next network as it does on bridges.
-      let laterRemote: Set<String> = later.subtracting(
-        order.dropFirst(index + 1).flatMap { local[$0.name] ?? [] })
+      func hasRemoteNamesake(_ name: String) -> Bool {
+        later.contains(name)
+          && registry.isOnOtherHost(name, in: order.dropFirst(index + 1).compactMap(\.subnet))
+      }
       // The whole range contains other networks, so no name is pinned to it.
       let subnet: IPv4Prefix? = network.subnet.flatMap {
         registry.table.zone.ranges.contains(where: $0.covers) ? nil : $0
@@ -169,9 +171,7 @@ struct InterceptedNames {
         let stopped: Set<String> = stoppedNames[subnet] ?? registry.stoppedNames(in: subnet)
         stoppedNames[subnet] = stopped
         names.formUnion(stopped.intersection(later))
-        if !laterRemote.isEmpty {
-          names.formUnion(registry.ownStoppedNames(in: subnet).intersection(laterRemote))
-        }
+        names.formUnion(registry.ownStoppedNames(in: subnet).filter(hasRemoteNamesake))
       }
       for name in names {
         let needsWeft: Bool = services[index].contains(name) || !own.contains(name)
@@ -179,7 +179,7 @@ struct InterceptedNames {
         if !own.contains(name), !client.hasResolver { unknown.append("\(name).\(network.name)") }
         guard !shadowed.contains(name) else { continue }
         let isContested: Bool = needsWeft && (later.contains(name) || client.pins[name] != nil)
-        if isContested || laterRemote.contains(name), pins.count < Self.countMax,
+        if isContested || hasRemoteNamesake(name), pins.count < Self.countMax,
           let subnet
         {
           pins[name] = subnet

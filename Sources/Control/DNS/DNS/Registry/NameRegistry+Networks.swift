@@ -130,6 +130,15 @@ extension NameRegistry {
     return relative((Array(given) + ids.map(\.key) + absent).filter { overrides[$0] == nil })
   }
 
+  /// Whether a container of another host has a name, relative to the zone, in one of the subnets.
+  public func isOnOtherHost(_ text: String, in subnets: [IPv4Prefix]) -> Bool {
+    let hostname: String = "\(text).\(table.zone.domain)".lowerCasedName
+    let live = entriesOfName[hostname, default: []].filter { $0.isLive && $0.origin != name }
+    let addresses: Set<IPv4Address> = retainedAddresses[hostname, default: []].union(
+      live.map(\.address))
+    return subnets.contains { addresses.contains(where: $0.contains) }
+  }
+
   func relative(_ hostnames: [String]) -> Set<String> {
     let suffix: String = ".\(table.zone.domain)".lowerCasedName
     return Set(hostnames.filter { $0.hasSuffix(suffix) }.map { String($0.dropLast(suffix.count)) })
