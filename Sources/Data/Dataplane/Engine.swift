@@ -18,8 +18,6 @@ public final class Engine: Sendable {
     /// One worker on each of these cores.
     public var cores: [Int]
     public var idle: IdleMode
-    /// Whether a control group limits the processor time, which polling would then use up.
-    public var hasCPUQuota: Bool = false
     /// The number of 4 KiB chunks per worker.
     public var frameCount: Int
     /// Whether to enable multi-buffer frames (longer than a chunk) if the kernel supports them.

@@ -2,7 +2,7 @@
 
 internal import Forwarding
 
-/// Decides after each iteration whether a polling worker continues, pauses or sleeps.
+/// Decides after each iteration whether a worker on its own core continues, pauses or sleeps.
 ///
 /// An idle worker first spins with growing pauses, because the next frame often arrives within
 /// microseconds, and then sleeps. It sleeps sooner during a stream: bulk transfers
@@ -38,9 +38,6 @@ struct IdlePolicy {
   init(mode: IdleMode) {
     self.mode = mode
   }
-
-  /// Whether a full spin has been granted, and has not ended yet.
-  var isSpinning: Bool { emptyPollsLimit == Self.emptyPollsMax }
 
   /// Grants one full spin per `housekeepingInterval`, because the worker counts iterations to move
   /// idle ports to epoll, to lower fill targets and to wake a stalled driver.

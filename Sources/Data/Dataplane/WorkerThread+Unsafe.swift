@@ -22,29 +22,22 @@ final class WorkerThread: @unchecked Sendable {
     var contention = CoreContention()
     var moderator = WakeupModerator()
     var replies = ReplyPolling()
-    var gaps = ArrivalGaps()
     let isAdaptive: Bool
-    let hasCPUQuota: Bool
 
-    /// Whether the worker may wait for frames by polling.
-    var pollingPays: Bool {
-      gaps.areShort && !hasCPUQuota || !isAdaptive || worker.io.ports.bypassCount > 0
-    }
-
-    init(worker: consuming Worker, options: Engine.Options) {
+    init(worker: consuming Worker, mode: IdleMode) {
       self.worker = worker
-      policy = IdlePolicy(mode: options.idle)
-      (isAdaptive, hasCPUQuota) = (options.idle == .adaptive, options.hasCPUQuota)
+      policy = IdlePolicy(mode: mode)
+      isAdaptive = mode == .adaptive
     }
   }
 
   /// Starts the thread. Throws if it cannot be created or pinned.
   init(
-    worker: consuming Worker, core: UInt32, options: Engine.Options, commandEvent: CInt
+    worker: consuming Worker, core: UInt32, mode: IdleMode, commandEvent: CInt
   ) throws(EngineFailure) {
     let failure: CInt = worker.io.ports.watch(commandEvent: commandEvent)
     guard failure == 0 else { throw .thread(core: Int(core), number: -failure) }
-    box = Box(worker: worker, options: options)
+    box = Box(worker: worker, mode: mode)
     let context = unsafe Unmanaged.passRetained(box).toOpaque()
     let result = unsafe clinux_start_pinned_thread(
       core, "weft-worker-\(core)", &thread,
@@ -72,12 +65,9 @@ final class WorkerThread: @unchecked Sendable {
       let ended = cintrinsics_ticks()
       if drawn > 0 {
         box.worker.io.counters.add(ended &- started, to: WorkerCounter.busyTicks.rawValue)
-        box.gaps.record(dataFrameCount: box.worker.dataFrameCount, from: started, to: ended)
       }
       box.worker.output.floodLimiter.track(frameCount: drawn, at: ended)
-      if !box.pollingPays {
-        started = continueWithoutPolling(box, at: ended)
-      } else if box.contention.allowsPolling(at: ended) {
+      if box.contention.allowsPolling(at: ended) {
         started = continueOnOwnCore(box, after: drawn, at: ended)
       } else {
         box.moderator.record(box.worker.arrivals, from: started, to: ended)
@@ -86,18 +76,6 @@ final class WorkerThread: @unchecked Sendable {
       }
     }
     box.worker.reader.goOffline()
-  }
-
-  /// Sleeps as soon as no work is left, except for the spin that periodic work needs. Returns the
-  /// timestamp counter at the start of the next iteration.
-  private static func continueWithoutPolling(_ box: Box, at ticks: UInt64) -> UInt64 {
-    if box.worker.mayHaveWork || box.worker.io.ports.alwaysPolledCount > 0 { return ticks }
-    if box.policy.isSpinning, box.policy.step(after: 0, dataFrameCount: 0) != .sleep {
-      return ticks
-    }
-    let woken: UInt64 = sleep(box, ignoringFramesFor: 0)
-    box.policy.recordWakeup(at: woken)
-    return woken
   }
 
   /// Applies the `IdlePolicy`. Returns the timestamp counter at the start of the next iteration.
