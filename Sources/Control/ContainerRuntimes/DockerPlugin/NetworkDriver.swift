@@ -246,7 +246,7 @@ actor NetworkDriver {
     interfacesByEndpoint[request.EndpointID]?.hasJustJoined = true
   }
 
-  /// Nil on a VLAN.
+  /// Returns the endpoint's overlay address; nil if the endpoint is unknown or on a VLAN.
   func address(of request: DockerPluginRequest.Endpoint) -> IPv4Prefix? {
     networks[request.NetworkID ?? ""]?.vlan == nil
       ? interfacesByEndpoint[request.EndpointID]?.address : nil

@@ -68,7 +68,7 @@ extension ControlPlane {
     dispatcher.addresses?.isFree(address) == true
   }
 
-  /// Whether an allocation needs neither a peer nor a reserved address.
+  /// Whether this host owns a free address in `range` that no stopped container has reserved.
   package func hasSpareAddress(in range: IPv4Prefix) -> Bool {
     dispatcher.addresses?.hasSpareAddress(in: range) == true
   }

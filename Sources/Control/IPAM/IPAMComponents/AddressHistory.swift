@@ -19,7 +19,7 @@ package struct AddressHistory: Sendable {
     package fileprivate(set) var name: String?
     /// The name at the container's removal, if that differs from `name`.
     fileprivate var finalName: String?
-    /// See `ReuseRank`.
+    /// Increases with the time of the last use. The address with the lowest value is reused first.
     fileprivate var sequence: UInt64 = 0
     /// Whether Docker asks for the address because of the proxy's mark, rather than for `--ip`.
     package fileprivate(set) var isMarked: Bool = false

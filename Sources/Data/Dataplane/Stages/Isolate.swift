@@ -277,7 +277,8 @@ extension IsolateStage {
     return prefix.embedded(in: address) ?? OnLinkIPv6.owner(of: address)
   }
 
-  /// The subnet of an `OnLinkIPv6` source is unchecked, so the packet must stay in that subnet.
+  /// Whether a packet from a network's own IPv6 subnet has a destination outside that subnet.
+  /// Anti-spoofing verifies only the end of such a source address, so its prefix may be forged.
   private static func leavesLink(_ packet: IPv6HeaderChain, _ snapshot: ForwardingSnapshot) -> Bool
   {
     guard OnLinkIPv6.owner(of: packet.source) != nil, packet.source.isUnicast,

@@ -37,7 +37,7 @@ struct ClientVisibleAddresses {
   private let isRelative: Bool
   /// Whether this is for an AAAA query, which excludes external machines.
   private(set) var isIPv6: Bool = false
-  /// The client's own address, if that replaces the selection.
+  /// Set when a replica asks for its own service: the replica's address is then the only answer.
   private(set) var own: IPv4Address?
 
   /// Returns nil if the name is not visible to the client.

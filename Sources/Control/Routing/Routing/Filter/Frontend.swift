@@ -50,7 +50,7 @@ public struct Frontend: Hashable, Sendable {
   /// The IPv6 addresses that the IPv4 fields stand for; unlisted ones are embedded in the cluster
   /// prefix. Nil for an IPv4 frontend.
   public var ipv6: [IPv4Address: IPv6Address]?
-  /// The disjoint ports of a frontend at port 0, unless they have frontends of their own. Replicas
+  /// The ports served if `address` has port 0. A frontend for a single port goes first. Replicas
   /// have port 0 too, and are reached at the port that the client asks for. A TCP range that begins
   /// with 0 includes echo requests.
   public var portRanges: [ClosedRange<UInt16>] = []
