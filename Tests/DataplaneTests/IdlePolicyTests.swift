@@ -6,67 +6,75 @@ import Testing
 @testable import Dataplane
 
 struct IdlePolicyTests {
-  @Test(arguments: IdleMode.allCases)
-  func workIsFollowedByTheNextBreathAtOnce(mode: IdleMode) {
-    var policy = IdlePolicy(mode: mode)
-    for drawn in [1, 64, 1000] { #expect(policy.step(after: drawn, dataFrameCount: 0) == .again) }
-  }
+  private var policy = IdlePolicy(mode: .adaptive, hasCPUQuota: false)
+  private var (now, frames) = (UInt64(0), UInt64(0))
 
-  @Test(arguments: IdleMode.allCases)
-  func pausesGrowUpToTheirLimit(mode: IdleMode) {
-    var policy = IdlePolicy(mode: mode)
-    for empty in 1...IdlePolicy.emptyPollsMax {
-      #expect(policy.step(after: 0, dataFrameCount: 0) == .pause(min(empty, IdlePolicy.pausesMax)))
+  /// Returns whether polling pays after each frame, on a 2 GHz clock.
+  @discardableResult
+  private mutating func receive(
+    afterMicroseconds waits: [UInt64], rounds: Int = 1, areData: Bool = true, isStream: Bool = false
+  ) -> [Bool] {
+    repeatElement(waits, count: rounds).joined().map { wait in
+      (now, frames) = (now + wait * 2000, frames + (areData ? 1 : 0))
+      policy.record(dataFrameCount: frames, isStream: isStream, from: now, to: now)
+      return policy.pollingPays
     }
   }
 
-  private func pollsUntilSleep(_ policy: inout IdlePolicy, dataFrameCount: UInt64) -> Int? {
-    (0..<1000).first { _ in policy.step(after: 0, dataFrameCount: dataFrameCount) == .sleep }
-  }
-
-  @Test func workerSpinsOnlyAfterDataFrames() {
-    var policy = IdlePolicy(mode: .adaptive)
-    for count: UInt64 in 1...2 {
-      _ = policy.step(after: 1, dataFrameCount: count)
-      #expect(pollsUntilSleep(&policy, dataFrameCount: count) == IdlePolicy.emptyPollsMax)
-      #expect(pollsUntilSleep(&policy, dataFrameCount: count) == IdlePolicy.emptyPollsMin)
-      #expect(policy.step(after: 1, dataFrameCount: count) == .again)
-      #expect(pollsUntilSleep(&policy, dataFrameCount: count) == IdlePolicy.emptyPollsMin)
+  private mutating func microsecondsUntilSleep() -> Int? {
+    (0..<10_000).first { _ in
+      now += 2000
+      return policy.step(at: now) == .sleep
     }
   }
 
-  @Test func idleWorkerSpinsOncePerHousekeepingInterval() {
-    var policy = IdlePolicy(mode: .adaptive)
-    let spins = (UInt64(2)...5).map { half in
-      policy.recordWakeup(at: half * IdlePolicy.housekeepingInterval / 2)
-      return pollsUntilSleep(&policy, dataFrameCount: 0) == IdlePolicy.emptyPollsMax
+  @Test(arguments: [[60, 5000], [60, 420], [0, 0, 30, 0, 2600]] as [[UInt64]])
+  mutating func aDictatedRateNeverPolls(waits: [UInt64]) {
+    let verdicts = receive(afterMicroseconds: waits, rounds: 500)
+    #expect(!verdicts.contains(true))
+  }
+
+  @Test mutating func pollingOutlastsAStallButNotTheLoad() {
+    let control = receive(afterMicroseconds: [1], rounds: 500, areData: false)
+    let loaded = receive(afterMicroseconds: [60, 30], rounds: 100)
+    let quiet = receive(afterMicroseconds: [100_000], rounds: 3)
+    #expect(control.last == false && loaded.last == true && quiet == [true, false, false])
+  }
+
+  @Test mutating func aChosenDelayIsNoWait() {
+    for _ in 0..<200 {
+      policy.restartWait(at: now + 400_000)
+      receive(afterMicroseconds: [210])
     }
-    #expect(spins == [true, false, true, false])
+    #expect(policy.pollingPays)
   }
 
-  @Test func heartbeatDoesNotShortenTheSpinAfterADataFrame() {
-    var policy = IdlePolicy(mode: .adaptive)
-    for _ in 0..<2 { _ = policy.step(after: 1, dataFrameCount: 1) }
-    #expect(pollsUntilSleep(&policy, dataFrameCount: 1) == IdlePolicy.emptyPollsMax)
+  @Test mutating func aQuotaIsNotSpentOnPolling() {
+    policy = IdlePolicy(mode: .adaptive, hasCPUQuota: true)
+    let verdicts = receive(afterMicroseconds: [1], rounds: 500)
+    #expect(!verdicts.contains(true))
   }
 
-  @Test func workerSleepsSoonerDuringAStream() {
-    var policy = IdlePolicy(mode: .adaptive)
-    #expect(policy.step(after: 45, dataFrameCount: 45, isStream: true) == .again)
-    #expect(pollsUntilSleep(&policy, dataFrameCount: 45) == IdlePolicy.emptyPollsMin)
+  @Test mutating func onlyDataFramesOutsideOfAStreamStartAPoll() {
+    let polls = [(true, false), (false, false), (true, true)].map {
+      receive(afterMicroseconds: [1], areData: $0, isStream: $1)
+      receive(afterMicroseconds: [0], areData: false)
+      return microsecondsUntilSleep()
+    }
+    #expect(polls == [524, 1, 1])
   }
 
-  @Test func spinningWorkerNeverSleeps() {
-    var policy = IdlePolicy(mode: .spin)
-    for _ in 0..<(10 * IdlePolicy.emptyPollsMax) {
-      #expect(policy.step(after: 0, dataFrameCount: 0) != .sleep)
+  @Test mutating func pausesGrowUpToTheirLimitAfterEachFrame() {
+    for _ in 0..<2 {
+      receive(afterMicroseconds: [1])
+      let actions = (1...20).map { _ in policy.step(at: now) }
+      #expect(actions == (1...20).map { .pause(min($0, 16)) })
     }
   }
 
-  @Test func oneFrameStartsTheCountOver() {
-    var policy = IdlePolicy(mode: .adaptive)
-    for _ in 0..<IdlePolicy.emptyPollsMax { _ = policy.step(after: 0, dataFrameCount: 0) }
-    #expect(policy.step(after: 1, dataFrameCount: 1) == .again)
-    #expect(policy.step(after: 0, dataFrameCount: 1) == .pause(1))
+  @Test mutating func aSpinningWorkerNeverSleeps() {
+    policy = IdlePolicy(mode: .spin, hasCPUQuota: true)
+    let time = microsecondsUntilSleep()
+    #expect(time == nil && policy.pollingPays)
   }
 }

@@ -18,6 +18,8 @@ public final class Engine: Sendable {
     /// One worker on each of these cores.
     public var cores: [Int]
     public var idle: IdleMode
+    /// Whether a control group limits the processor time, which polling would then use up.
+    public var hasCPUQuota: Bool = false
     /// The number of 4 KiB chunks per worker.
     public var frameCount: Int
     /// Whether to enable multi-buffer frames (longer than a chunk) if the kernel supports them.
@@ -172,12 +174,15 @@ public final class Engine: Sendable {
 
   // MARK: Workers
 
-  /// Returns the status of each worker whose counters could be read consistently.
+  /// Returns each worker's status. The counters of a worker that was preempted during an update
+  /// may lack part of one batch.
   public func workers() -> [WorkerStatus] {
-    (0..<workerCount).compactMap { worker in
-      guard let counters = counters(of: worker) else { return nil }
+    (0..<workerCount).map { worker in
+      let block: CounterBlock = hosts[worker].channels.counters
       return WorkerStatus(
-        core: options.cores[worker], counters: counters, frameCount: options.frameCount,
+        core: options.cores[worker],
+        counters: block.values() ?? (0..<block.count).map(block.value(at:)),
+        frameCount: options.frameCount,
         isSpinning: options.idle == .spin, isSleeping: snapshot.isOffline(worker: worker),
         ticks: ticks)
     }

@@ -46,6 +46,8 @@ public final class PortTable: @unchecked Sendable {
   private(set) var alwaysPolledCount = 0
   /// The number of memif and DPDK slots, for which the worker polls even on a shared core.
   private(set) var bypassCount = 0
+  /// The number of AF_XDP slots.
+  private(set) var xdpCount: Int = 0
   /// The CPU timestamp counter at the last check for idle slots.
   private var settledTicks: UInt64 = 0
   /// The epoll descriptor. An idle slot's tag is its number, a punt socket's is `capacity` plus its
@@ -129,6 +131,7 @@ public final class PortTable: @unchecked Sendable {
     if unsafe queue.pointee.capabilities.receives { poll(slot) }
     if unsafe queue.pointee.capabilities.needsPolling { alwaysPolledCount += 1 }
     if unsafe queue.pointee.driver.bypassesKernel { bypassCount += 1 }
+    if case .afXDP = driver(of: slot) { xdpCount += 1 }
     if case .tap = unsafe queue.pointee.hostRole { tapSlot = slot }
     markPending(slot)
     let port = Int(unsafe queue.pointee.port.number)
@@ -147,6 +150,7 @@ public final class PortTable: @unchecked Sendable {
     let queue = unsafe queues + Int(slot)
     if unsafe queue.pointee.capabilities.needsPolling { alwaysPolledCount -= 1 }
     if unsafe queue.pointee.driver.bypassesKernel { bypassCount -= 1 }
+    if case .afXDP = driver(of: slot) { xdpCount -= 1 }
     if unsafe queue.pointee.isPolled {
       leavePolled((0..<polledCount).first { unsafe polled[$0] == slot } ?? 0)
     } else {
@@ -249,15 +253,15 @@ public final class PortTable: @unchecked Sendable {
 
   /// Moves slots that were idle for `settleTicks` to epoll, keeping `polledCountMin` polled.
   ///
-  /// On a shared core, idle UDP sockets always move, so that `wait` needs only one system call.
-  func settle(at ticks: UInt64, sharesCore: Bool = false, memory: inout FrameMemory) {
+  /// Idle UDP sockets always move where the worker has no memif, DPDK or AF_XDP queue to poll, so that `wait` needs only one system call.
+  func settle(at ticks: UInt64, memory: inout FrameMemory) {
     guard ticks &- settledTicks >= PortTable.settleTicks else { return }
     settledTicks = ticks
     var place = polledCount - 1
     while place >= 0 {
       let wasQuiet = unsafe queues[Int(polled[place])].settle()
       var mayMove: Bool = polledCount > PortTable.polledCountMin
-      if sharesCore, case .udp = driver(of: polledSlot(place)) { mayMove = true }
+      if bypassCount | xdpCount == 0, case .udp = driver(of: polledSlot(place)) { mayMove = true }
       if wasQuiet && mayMove { watch(place, memory: &memory) }
       place -= 1
     }

@@ -36,6 +36,8 @@ public struct Worker: ~Copyable {
   private var wakeupIteration: UInt32 = 0
   /// The last iteration that received a burst of bulk traffic.
   var streamIteration: UInt32 = 1 << 31
+  /// The timestamp counter and the iteration at the last `doPeriodicWork`.
+  private var periodicWork: (ticks: UInt64, iteration: UInt32) = (0, 0)
   private(set) var isStopping = false
   /// Whether other threads want the worker's core.
   var sharesCore: Bool = false {
@@ -216,6 +218,20 @@ public struct Worker: ~Copyable {
     io.ports.setSleeping(false, memory: &io.memory)
   }
 
+  /// About once a second, does the work that a polling worker schedules by counting iterations.
+  mutating func doPeriodicWork(afterWakeupAt ticks: UInt64) {
+    guard ticks &- periodicWork.ticks >= 1 << 31 else { return }
+    periodicWork = (ticks, iterationNumber)
+    settle()
+  }
+
+  /// Whether a queue cannot wake the worker, or needs further iterations: AF_XDP queues count them
+  /// to lower their fill targets and to wake a stalled driver.
+  var mustStayAwake: Bool {
+    io.ports.alwaysPolledCount > 0
+      || io.ports.xdpCount > 0 && iterationNumber &- periodicWork.iteration < 400
+  }
+
   /// Idle ports are checked with epoll every 8 iterations after a sleep.
   private static var pollReadyMask: UInt32 { 7 }
   /// The clock is read every 256 iterations.
@@ -227,7 +243,7 @@ public struct Worker: ~Copyable {
 
   @inline(never)
   private mutating func settle() {
-    io.ports.settle(at: cintrinsics_ticks(), sharesCore: sharesCore, memory: &io.memory)
+    io.ports.settle(at: cintrinsics_ticks(), memory: &io.memory)
     if iterationNumber & Self.fillMask == 0 { io.ports.age(memory: &io.memory) }
   }
 

@@ -66,7 +66,7 @@ final class WorkerHandle: Sendable {
       worker: channels.makeWorker(
         snapshot: common.snapshot, index: index, learnEventFD: common.learnEventFD,
         keys: common.keys, handOver: common.handOver, wakeEvents: common.events),
-      core: UInt32(core), mode: options.idle, commandEvent: event)
+      core: UInt32(core), options: options, commandEvent: event)
   }
 
   /// The worker's frame memory, registered with the kernel on first use.

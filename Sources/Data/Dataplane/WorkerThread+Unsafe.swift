@@ -24,20 +24,20 @@ final class WorkerThread: @unchecked Sendable {
     var replies = ReplyPolling()
     let isAdaptive: Bool
 
-    init(worker: consuming Worker, mode: IdleMode) {
+    init(worker: consuming Worker, options: Engine.Options) {
       self.worker = worker
-      policy = IdlePolicy(mode: mode)
-      isAdaptive = mode == .adaptive
+      policy = IdlePolicy(mode: options.idle, hasCPUQuota: options.hasCPUQuota)
+      isAdaptive = options.idle == .adaptive
     }
   }
 
   /// Starts the thread. Throws if it cannot be created or pinned.
   init(
-    worker: consuming Worker, core: UInt32, mode: IdleMode, commandEvent: CInt
+    worker: consuming Worker, core: UInt32, options: Engine.Options, commandEvent: CInt
   ) throws(EngineFailure) {
     let failure: CInt = worker.io.ports.watch(commandEvent: commandEvent)
     guard failure == 0 else { throw .thread(core: Int(core), number: -failure) }
-    box = Box(worker: worker, mode: mode)
+    box = Box(worker: worker, options: options)
     let context = unsafe Unmanaged.passRetained(box).toOpaque()
     let result = unsafe clinux_start_pinned_thread(
       core, "weft-worker-\(core)", &thread,
@@ -65,14 +65,19 @@ final class WorkerThread: @unchecked Sendable {
       let ended = cintrinsics_ticks()
       if drawn > 0 {
         box.worker.io.counters.add(ended &- started, to: WorkerCounter.busyTicks.rawValue)
+        box.policy.record(
+          dataFrameCount: box.worker.dataFrameCount, isStream: box.worker.carriesStream,
+          from: started, to: ended)
       }
       box.worker.output.floodLimiter.track(frameCount: drawn, at: ended)
-      if box.contention.allowsPolling(at: ended) {
-        started = continueOnOwnCore(box, after: drawn, at: ended)
+      if box.policy.pollingPays || box.worker.io.ports.bypassCount > 0,
+        box.contention.allowsPolling(at: ended)
+      {
+        started = drawn > 0 ? ended : continuePolling(box, at: ended)
       } else {
         box.moderator.record(box.worker.arrivals, from: started, to: ended)
         if drawn > 0 { box.replies.record(box.worker.arrival, from: started, to: ended) }
-        started = continueOnSharedCore(box, at: ended)
+        started = continueWithoutPolling(box, at: ended)
       }
     }
     box.worker.reader.goOffline()
@@ -80,29 +85,24 @@ final class WorkerThread: @unchecked Sendable {
 
   /// Applies the `IdlePolicy`. Returns the timestamp counter at the start of the next iteration.
   @inline(__always)
-  private static func continueOnOwnCore(_ box: Box, after drawn: Int, at ticks: UInt64) -> UInt64 {
-    let action: IdlePolicy.Action = box.policy.step(
-      after: drawn, dataFrameCount: box.worker.dataFrameCount, isStream: box.worker.carriesStream)
-    switch action {
-    case .again: break
+  private static func continuePolling(_ box: Box, at ticks: UInt64) -> UInt64 {
+    switch box.policy.step(at: ticks) {
     case .pause where box.isAdaptive && box.contention.isProbeDue(at: ticks): return probe(box)
     case .pause(let count): for _ in 0..<count { cintrinsics_pause() }
-    case .sleep where box.worker.io.ports.alwaysPolledCount > 0: break
-    case .sleep:
-      let woken: UInt64 = sleep(box, ignoringFramesFor: 0)
-      box.policy.recordWakeup(at: woken)
-      return woken
+    case .sleep where box.worker.mustStayAwake: break
+    case .sleep: return sleep(box, ignoringFramesFor: 0)
     }
     return ticks
   }
 
   /// Sleeps unless work is left or a reply is about to arrive. Returns the timestamp counter at the
   /// start of the next iteration.
-  private static func continueOnSharedCore(_ box: Box, at ticks: UInt64) -> UInt64 {
-    if box.worker.mayHaveWork || box.worker.io.ports.alwaysPolledCount > 0 { return ticks }
+  private static func continueWithoutPolling(_ box: Box, at ticks: UInt64) -> UInt64 {
+    if box.worker.mayHaveWork || box.worker.mustStayAwake { return ticks }
     let delay: UInt64 = box.moderator.takeDelay(at: ticks)
     guard !box.worker.carriesStream else { return sleep(box, ignoringFramesFor: 0) }
-    let action: ReplyPolling.Action = delay > 0 ? .sleep : box.replies.takeAction(at: ticks)
+    let action: ReplyPolling.Action =
+      delay > 0 || !box.policy.pollingPays ? .sleep : box.replies.takeAction(at: ticks)
     guard action != .sleep else { return sleep(box, ignoringFramesFor: delay) }
     if action == .yield { sched_yield() }
     box.worker.expectReply()
@@ -128,7 +128,10 @@ final class WorkerThread: @unchecked Sendable {
   private static func sleep(_ box: Box, ignoringFramesFor nanoseconds: UInt64) -> UInt64 {
     box.worker.io.counters.add(1, to: WorkerCounter.sleeps.rawValue)
     box.worker.reader.goOffline()
-    if nanoseconds > 0 { clinux_sleep(nanoseconds) }
+    if nanoseconds > 0 {
+      clinux_sleep(nanoseconds)
+      box.policy.restartWait(at: cintrinsics_ticks())
+    }
     // A new snapshot wakes no worker, but may resolve queued frames.
     let limit: CInt = box.worker.output.unresolved.count > 0 ? 2 : 1000
     // A worker that must stay awake still has to learn which sockets are readable.
@@ -138,6 +141,7 @@ final class WorkerThread: @unchecked Sendable {
     box.worker.reader.goOnline()
     let ticks: UInt64 = cintrinsics_ticks()
     box.worker.output.floodLimiter.track(frameCount: 0, at: ticks)
+    box.worker.doPeriodicWork(afterWakeupAt: ticks)
     return ticks
   }
 }

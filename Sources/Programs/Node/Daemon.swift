@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import FoundationEssentials
 internal import APICore
 internal import APIServer
 internal import Components
@@ -367,6 +368,10 @@ package struct Daemon: Sendable {
   private var engineOptions: Engine.Options {
     var options = Engine.Options(
       cores: cores, idle: configuration.workers.idle, frameCount: configuration.workers.frames)
+    options.hasCPUQuota =
+      CPUQuota.cores { try? String(contentsOfFile: $0, encoding: .utf8) }
+      // With a further core for the control plane, the workers cannot exhaust the quota.
+      .map { $0 < Double(cores.count + 1) } ?? false
     options.underlayMode = configuration.underlay.xdp
     options.usesTransmitRing = configuration.underlay.usesTransmitRing
     options.stationMode = configuration.attachments.xdp
