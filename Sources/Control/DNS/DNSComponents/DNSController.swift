@@ -21,6 +21,7 @@ package final class DNSController: Component, ClaimSource {
   package static let channels = NameGossipChannel.allCases.map { GossipChannel($0.rawValue) }
 
   private let dependencies: Dependencies
+  private var audits = AuditSchedule()
   private let options: DNSOptions
   private var registry: NameRegistry
   private var digests = DNSGossipDigests()
@@ -161,6 +162,7 @@ package final class DNSController: Component, ClaimSource {
   }
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    audits.observe(event)
     resolverClients.handle(event, &outbox)
     let serial: UInt32 = registry.table.serial
     remoteNames.handle(event, &registry, &outbox)
@@ -172,7 +174,8 @@ package final class DNSController: Component, ClaimSource {
       exposeToServers(&outbox)
       interceptedNames.tick(
         isRegistryComplete: isComplete, isAttached: resolverClients.hasInterface)
-      return listeners.track()
+      if audits.isDue || listeners.hasFailed { listeners.track() }
+      return
     case .hostMAC: return listeners.track()
     case .containersChanged, .outsideSubnets, .routeCollisions: return publish()
     case .gossipDelivered(let message):

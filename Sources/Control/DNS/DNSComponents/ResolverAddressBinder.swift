@@ -69,6 +69,8 @@ struct ResolverAddressBinder {
     if let link = parent { route(on: link) }
   }
 
+  var hasFailed: Bool { failure != nil }
+
   /// Restores the interface and routes, for example after `weft0` was recreated or lost its
   /// addresses.
   mutating func track() {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Glibc
 package import Components
 import Dispatch
 package import Inet
@@ -30,12 +31,13 @@ extension FastPath {
 
   /// Starts the heartbeat whose absence makes the BPF programs take over from the workers.
   package func startHeartbeat() {
-    terms.withLock { terms in
-      let timer = DispatchSource.makeTimerSource(queue: DispatchQueue(label: "weft.pulse"))
-      timer.schedule(deadline: .now(), repeating: .milliseconds(400), leeway: .milliseconds(50))
-      timer.setEventHandler { @Sendable [weak self] in self?.writeLease() }
-      timer.activate()
-      terms.heartbeatTimer = timer
+    terms.withLock { $0.hasHeartbeat = true }
+    // A dispatch timer would wake three threads for each beat.
+    DispatchQueue(label: "weft.pulse").async { [weak self] in
+      while self?.terms.withLock({ $0.isStopped }) == false {
+        self?.writeLease()
+        usleep(400_000)
+      }
     }
   }
 

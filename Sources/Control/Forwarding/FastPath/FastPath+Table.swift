@@ -79,10 +79,10 @@ extension FastPath: FastPathTable {
     renewLease()
   }
 
-  package func renew() {
+  package func renew(isAudit: Bool = true) {
     renewLease()
     writeLease { terms in
-      guard !terms.puntPath.isIntact else { return }
+      guard isAudit || terms.problem != nil, !terms.puntPath.isIntact else { return }
       terms.puntPath.remove()
       do throws(EngineFailure) {
         (terms.puntPath, terms.problem) = (try PuntPath(programs, engine), nil)
@@ -98,7 +98,7 @@ extension FastPath: FastPathTable {
         $0.isCarried(.underlay) && $0.frameLengthMax <= VXLANOffloadSockets.frameLengthMax
       }
     paths.withLock {
-      $0.repair()
+      $0.repair(isAudit: isAudit)
       $0.repairTunnels(areWanted: wantsTunnels)
     }
     ports.withLock { $0.checkPuntQuotas() }

@@ -33,8 +33,9 @@ package final class FastPath: ForwardingEngine {
     var leaseSeconds: Int = ControlPlaneOptions.defaultLeaseSeconds
     /// The lease expiry, in nanoseconds of the kernel's monotonic clock.
     var end: UInt64 = 0
-    /// The heartbeat timer. If nil, the programs assume that the process is alive.
-    var heartbeatTimer: (any DispatchSourceTimer)?
+    /// Without a heartbeat, the programs assume that the process is alive.
+    var hasHeartbeat: Bool = false
+    var isStopped: Bool = false
     /// Whether filters and maps are left in place for a new daemon on stop.
     var isRetired: Bool = false
     /// Whether the workers are stopping while the programs keep running.
@@ -42,7 +43,7 @@ package final class FastPath: ForwardingEngine {
 
     /// The kernel time until which this process counts as alive, or 0 for indefinitely.
     var livenessDeadline: UInt64 {
-      guard heartbeatTimer != nil else { return 0 }
+      guard hasHeartbeat else { return 0 }
       return isLeaving ? DispatchTime.now().uptimeNanoseconds : FastPath.livenessDeadline
     }
   }
@@ -199,7 +200,7 @@ package final class FastPath: ForwardingEngine {
 
   package func stop(keepsPrograms: Bool) -> [EngineFailure] {
     let (puntPath, isRetired): (PuntPath, Bool) = terms.withLock { terms in
-      terms.heartbeatTimer?.cancel()
+      terms.isStopped = true
       return (terms.puntPath, terms.isRetired)
     }
     // If the new daemon has failed, the programs must take over from the workers immediately.

@@ -84,9 +84,9 @@ struct FastPathTunnels {
   }
 
   /// Recreates the decap device if it is missing or broken. Must be called every second.
-  mutating func repair() {
+  mutating func repair(isAudit: Bool) {
     let isDelivering = isDelivering()
-    if decapDevice?.isIntact == true {
+    if decapDevice != nil, !isAudit || decapDevice?.isIntact == true {
       guard !isDelivering else { return }
       end()
       return record(

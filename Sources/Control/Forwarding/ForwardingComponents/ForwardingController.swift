@@ -17,6 +17,7 @@ package import Routing
 package final class ForwardingController: Component {
   private var model: ForwardingModel
   private let dependencies: Dependencies
+  private var audits = AuditSchedule()
   /// Whether the latest snapshot contains all changes to the model.
   private var isPublished = true
   private var lastSnapshot: (generation: UInt64, at: MeshInstant)?
@@ -73,6 +74,7 @@ package final class ForwardingController: Component {
   }
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    audits.observe(event)
     switch event {
     case .portOpened(let port, let receivesFloods):
       model.addPort(port, receivesFloods: receivesFloods)
@@ -98,7 +100,7 @@ package final class ForwardingController: Component {
       dependencies.engine.kernelTable?.setCarrying(options.isKernelCarrying)
       dependencies.engine.kernelTable?.setLease(seconds: options.config.attachments.leaseSeconds)
     case .second:
-      dependencies.engine.kernelTable?.renew()
+      dependencies.engine.kernelTable?.renew(isAudit: audits.isDue)
       learnAssignedMACs(Array(containersByPort.keys), at: now)
       model.tracker.sweep()
       let probes: [[UInt8]] = model.tracker.takeProbes(from: containersByPort[.host] ?? .zero)

@@ -8,13 +8,13 @@ internal import Inet
 package enum ContainerNetlinkEvent: Hashable, Sendable {
   /// A link or one of its addresses was added, changed or removed.
   case changed(InterfaceIndex, namespace: Int32)
-  /// A default route or an address was added or removed on any interface.
+  /// A default route, a routing rule or an address of any interface was added or removed.
   case rerouted(namespace: Int32)
   /// Events were lost, so all containers must be rechecked.
   case overflow
 }
 
-/// Monitors links, addresses and default routes in other network namespaces.
+/// Monitors links, addresses, rules and default routes in other network namespaces.
 ///
 /// The kernel reports only namespaces with a netns ID, which all veth peers have. Earlier changes
 /// are not reported, so periodic reconciliation is also needed.
@@ -28,7 +28,7 @@ package struct ContainerNetlinkMonitor: ~Copyable, Sendable {
   package init() throws(HostNetworkError) {
     let groups = [
       RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV6_IFADDR,
-      RTNLGRP_IPV6_ROUTE,
+      RTNLGRP_IPV6_ROUTE, RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_RULE,
     ]
     let listening = try NetlinkSocket(
       listeningTo: groups.map(\.rawValue), receiveBufferLength: Self.receiveBufferLength)
@@ -48,7 +48,9 @@ package struct ContainerNetlinkMonitor: ~Copyable, Sendable {
         guard let namespace = datagram.namespace else { continue }
         for reply in try NetlinkReply.parse(datagram.bytes, call: "monitor") {
           // `NetworkEvent` omits link-local IPv6 addresses, which container firewalls need.
-          if [RTM_NEWADDR, RTM_DELADDR].contains(Int(reply.type)) || reply.isIPv6DefaultRoute {
+          if [RTM_NEWADDR, RTM_DELADDR, RTM_NEWRULE, RTM_DELRULE].contains(Int(reply.type))
+            || reply.isIPv6DefaultRoute
+          {
             events.insert(.rerouted(namespace: namespace))
           }
           guard let event = try NetworkEvent(reply) else { continue }
@@ -83,7 +85,8 @@ extension NetworkEvent {
     case .linkChanged(let link): link.index
     case .linkRemoved(let index, _): index
     case .addressChanged(let address, _): address.interface
-    case .neighbourChanged, .routeChanged, .ruleChanged, .ipv6Changed, .overflow: nil
+    case .neighbourChanged, .routeChanged, .ruleChanged, .filterChanged, .ipv6Changed, .overflow:
+      nil
     }
   }
 }

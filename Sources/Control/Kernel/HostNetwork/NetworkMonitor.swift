@@ -24,6 +24,8 @@ package enum NetworkEvent: Equatable, Sendable {
   case ipv6Changed(addressOf: InterfaceIndex?, addsReachability: Bool)
   /// A policy routing rule of either address family was added or removed.
   case ruleChanged
+  /// A tc filter of the interface was added or removed, or a qdisc was removed with its filters.
+  case filterChanged(InterfaceIndex)
   /// Events were lost: everything must be read again.
   case overflow
 
@@ -36,7 +38,7 @@ package enum NetworkEvent: Equatable, Sendable {
   }
 }
 
-/// Monitors the links, neighbours, addresses, routes and rules of a network namespace.
+/// Monitors the links, neighbours, addresses, routes, rules and tc filters of a network namespace.
 ///
 /// Call `drain()` when `descriptor` is readable. The initial state is not reported.
 package struct NetworkMonitor: ~Copyable, Sendable {
@@ -56,7 +58,7 @@ package struct NetworkMonitor: ~Copyable, Sendable {
   package init(receiveBufferLength: Int) throws(HostNetworkError) {
     let groups = [
       RTNLGRP_LINK, RTNLGRP_NEIGH, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV6_IFADDR,
-      RTNLGRP_IPV6_ROUTE, RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_RULE,
+      RTNLGRP_IPV6_ROUTE, RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_RULE, RTNLGRP_TC,
     ]
     socket = try NetlinkSocket(
       listeningTo: groups.map(\.rawValue), receiveBufferLength: receiveBufferLength)
@@ -97,6 +99,9 @@ extension NetworkEvent {
     case RTM_NEWROUTE: event = try Route(reply).map { .routeChanged($0, .present) }
     case RTM_DELROUTE: event = try Route(reply).map { .routeChanged($0, .removed) }
     case RTM_NEWRULE, RTM_DELRULE: event = .ruleChanged
+    case RTM_NEWTFILTER, RTM_DELTFILTER, RTM_DELQDISC:
+      event = InterfaceIndex(rawValue: try reply.header(tcmsg.self, call: "monitor").tcm_ifindex)
+        .map { .filterChanged($0) }
     default: event = nil
     }
     guard let event else {

@@ -24,6 +24,11 @@ extension ControlPlane {
     !dispatcher.cluster.replicator.currentView.reportOnlyPolicies.isEmpty
   }
 
+  /// Also returns on cancellation or a stop.
+  package func awaitReportOnlyPolicies() async {
+    _ = await waiters.wait(timeout: nil) { self.isStopping || self.hasReportOnlyPolicies }
+  }
+
   /// Replaces the data plane's flow monitoring and capture targets.
   package func watch(_ watch: FlowAndCaptureSinks) throws(ControlPlaneError) {
     guard !isStopping else { throw .stopping }

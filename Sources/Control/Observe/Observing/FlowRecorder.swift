@@ -79,6 +79,7 @@ package actor FlowRecorder {
       written = (recording.journal.next, recording.table.lostCount)
     }
     self.options = options
+    waiters.recheck()
   }
 
   /// Periodically sweeps the flow table until cancelled, then ends all flows.
@@ -87,6 +88,7 @@ package actor FlowRecorder {
     while !Task.isCancelled {
       await Task { await step() }.value
       try? await Task.sleep(for: recording == nil ? .seconds(1) : Self.sweepPause)
+      if !isNeededHere { await awaitNeed() }
     }
     await Task { await end() }.value
   }
@@ -101,10 +103,27 @@ package actor FlowRecorder {
     }
   }
 
+  private var isRequested: Bool {
+    options.isEnabled || options.file != nil || clock.now() < askedUntil
+  }
+
+  private var isNeededHere: Bool { recording != nil || startFailure != nil || isRequested }
+
   private func isWanted() async -> Bool {
     let isTrying: Bool = await monitorSettings.control.hasReportOnlyPolicies
-    return isTrying || options.isEnabled || options.file != nil || clock.now() < askedUntil
+    return isTrying || isRequested
   }
+
+  private func awaitNeed() async {
+    await withTaskGroup(of: Void.self) { [control = monitorSettings.control] group in
+      group.addTask { await control.awaitReportOnlyPolicies() }
+      group.addTask { await self.awaitRequest() }
+      await group.next()
+      group.cancelAll()
+    }
+  }
+
+  private func awaitRequest() async { _ = await waiters.wait(timeout: nil) { self.isNeededHere } }
 
   // MARK: Start and stop
 

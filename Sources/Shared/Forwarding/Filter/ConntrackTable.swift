@@ -40,7 +40,7 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
   ) throws(MemoryError) -> AtomicWordsMapping {
     try AtomicWordsMapping(
       count: storedWordCount, in: place,
-      privateCount: ConntrackQuotas.wordCount + ConntrackShard.wordCount)
+      privateCount: ConntrackQuotas.wordCount + ConntrackShard.wordCount + Self.regionCount)
   }
 
   public var shares: ConntrackQuotas { ConntrackQuotas(words: words, shard: shard) }
@@ -212,6 +212,7 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
       }
       shares.assign(start >> 2, to: holder)
       words[start] = new.key.ports | new.flags
+      setUsed(true, region: (start >> 2) / Self.regionLength)
       var entered = new
       entered.slot = start >> 2
       return entered
@@ -263,5 +264,25 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
       (count, shards) = (count &+ part, shards & (shards &- 1))
     }
     return (count, ConnectionKey(addresses: words[start &+ 1], ports: words[start &+ 2]))
+  }
+}
+
+// Hints that let a sweep skip empty slots. They miss entries that another process has inserted, and
+// may miss one that is inserted during a sweep.
+extension ConntrackTable {
+  /// The number of consecutive slots that share a hint.
+  @inlinable public static var regionLength: Int { 128 }
+  @inlinable public static var regionCount: Int { slotCount / regionLength }
+
+  private static var hints: Int {
+    storedWordCount + ConntrackQuotas.wordCount + ConntrackShard.wordCount
+  }
+
+  public func isUsed(region: Int) -> Bool { words[Self.hints &+ region] != 0 }
+
+  @inline(__always)
+  public func setUsed(_ isUsed: Bool, region: Int) {
+    // Workers would otherwise contend for the cache line.
+    if self.isUsed(region: region) != isUsed { words[Self.hints &+ region] = isUsed ? 1 : 0 }
   }
 }

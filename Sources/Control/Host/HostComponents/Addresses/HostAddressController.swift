@@ -318,7 +318,7 @@ package final class HostAddressController: Component {
     // The kernel does not report the routes that it removes with a link or an address.
     case .linkChanged, .linkRemoved, .addressChanged: !collisions.isEmpty
     case .overflow: true
-    case .neighbourChanged, .ruleChanged, .ipv6Changed: false
+    case .neighbourChanged, .ruleChanged, .filterChanged, .ipv6Changed: false
     }
   }
 

@@ -18,6 +18,7 @@ package final class AttachmentController: Component {
   private static let checksPerSecond = 8
 
   private let dependencies: Dependencies
+  private var audits = AuditSchedule()
   /// The DPDK devices configured at startup, for restoring their ports.
   private let devices: [DPDKDevice]
   /// The prefix that containers route to the DNS resolver, or nil if DNS is disabled.
@@ -28,6 +29,8 @@ package final class AttachmentController: Component {
   private var attachments = AttachmentTable()
   /// The port number at which the background check resumes.
   private var nextCheck: UInt16 = 0
+  /// Checked at the next second, because a repair changes the tc filters again.
+  private var portsWithChangedFilters: Set<PortIndex> = []
   private var conflicts = AddressConflicts()
   /// Errors from deleting the veth pairs of detached containers.
   private var refusals: [PortIndex: HostNetworkError] = [:]
@@ -50,6 +53,7 @@ package final class AttachmentController: Component {
   // MARK: Events
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    audits.observe(event)
     switch event {
     case .underlay(let facts): overlayMTU = facts.overlayMTU
     case .faults(let wanted):
@@ -58,6 +62,9 @@ package final class AttachmentController: Component {
     case .portOpened(let port, _): if attachments[port] != nil { applyFaults(to: port) }
     case .portClosing(let port): close(port, at: now, &outbox)
     case .hostChanged(let events):
+      for case .filterChanged(let index) in events {
+        portsWithChangedFilters.formUnion(attachments.ports(with: .hostEndIndex(index)))
+      }
       reconcile(at: events.flatMap(attachments.ports(concernedBy:)), at: now, &outbox)
     case .containersChanged(let events):
       reconcile(at: events.flatMap(attachments.ports(concernedBy:)), at: now, &outbox)
@@ -171,11 +178,18 @@ package final class AttachmentController: Component {
     let window =
       attachments.byPort.count <= count
       ? PortIndex.containers : nextCheck..<nextCheck + UInt16(count)
-    nextCheck =
-      attachments.byPort.keys.contains { $0.number >= window.upperBound } ? window.upperBound : 0
-    var due: [PortIndex] = []
+    // Always advancing could leave the rare audits with the same window.
+    if audits.isDue || !attachments.byPort.values.allSatisfy(\.interface.record.isVeth) {
+      nextCheck =
+        attachments.byPort.keys.contains { $0.number >= window.upperBound } ? window.upperBound : 0
+    }
+    var due = Array(portsWithChangedFilters)
+    portsWithChangedFilters = []
     for (port, one) in attachments.byPort {
-      let isTurn = window.contains(port.number) && one.needsPolling(dependencies)
+      let isWatched: Bool = one.interface.record.isVeth && one.isOpen
+      let isTurn =
+        window.contains(port.number) && (audits.isDue || !isWatched)
+        && one.needsPolling(dependencies)
       if isTurn || one.problem != nil || one.mtu != one.servedMTU { due.append(port) }
     }
     reconcile(at: due, at: now, &outbox)

@@ -89,7 +89,9 @@ package struct AttachmentTable {
     case .linkRemoved(let index, _): ports(with: .hostEndIndex(index))
     case .linkChanged(let link): ports(with: .hostEndIndex(link.index))
     case .overflow: Array(byPort.keys)
-    case .addressChanged, .neighbourChanged, .routeChanged, .ruleChanged, .ipv6Changed: []
+    case .addressChanged, .neighbourChanged, .routeChanged, .ruleChanged, .filterChanged,
+      .ipv6Changed:
+      []
     }
   }
 

@@ -25,6 +25,7 @@ package final class HostPortController: Component {
   private static let timeout = Duration.milliseconds(50)
 
   private let dependencies: Dependencies
+  private var audits = AuditSchedule()
   private var random: any RandomNumberGenerator & Sendable
   private var faults: PortFaultInjection
   private var overlayMTU = 0
@@ -57,6 +58,7 @@ package final class HostPortController: Component {
   }
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    audits.observe(event)
     switch event {
     case .underlay(let facts): overlayMTU = facts.overlayMTU
     case .faults(let wanted):
@@ -69,7 +71,7 @@ package final class HostPortController: Component {
       dependencies.closePort(.host)
       track(&outbox)
     case .second:
-      track(&outbox)
+      if audits.isDue || problem != nil { track(&outbox) }
       listen()
       let claims = listener?.claims(waitingFor: 0) ?? []
       if !claims.isEmpty { outbox.send(.containers(.claims(claims))) }
@@ -90,7 +92,9 @@ package final class HostPortController: Component {
     case .linkRemoved(let index, _): ends.contains(index)
     case .linkChanged(let link): ends.contains(link.index)
     case .overflow: true
-    case .addressChanged, .neighbourChanged, .routeChanged, .ruleChanged, .ipv6Changed: false
+    case .addressChanged, .neighbourChanged, .routeChanged, .ruleChanged, .filterChanged,
+      .ipv6Changed:
+      false
     }
   }
 

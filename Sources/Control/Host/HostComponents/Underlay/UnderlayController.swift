@@ -10,10 +10,11 @@ package import Mesh
 
 /// Manages the underlay: its interface, the kernel UDP sockets and the path to each remote host.
 ///
-/// Owns the `underlay` and `sockets` ports, and reconciles every second in case an event was
+/// Owns the `underlay` and `sockets` ports, and reconciles periodically in case an event was
 /// missed.
 package final class UnderlayController: Component {
   private let dependencies: Dependencies
+  private var audits = AuditSchedule()
   private var settings: UnderlaySettings
   private var interface: UnderlayInterface
   private var sockets: UDPSockets
@@ -58,6 +59,7 @@ package final class UnderlayController: Component {
   // MARK: Events
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    audits.observe(event)
     switch event {
     case .configured(let options):
       settings.adopt(options)
@@ -75,7 +77,7 @@ package final class UnderlayController: Component {
       refreshPaths(&outbox)
       if concerns.underlayPaths { outbox.send(.peers(.reachable)) }
     case .second:
-      track(at: now, &outbox)
+      if audits.isDue || interface.needsPolling { track(at: now, &outbox) }
       if underlayPaths.isIncomplete { refreshPaths(&outbox) }
       syncPorts(&outbox)
       if !interface.areAssociationsInstalled { emitEncryptedPackets(&outbox) }
@@ -138,7 +140,7 @@ package final class UnderlayController: Component {
           if let index, link.map({ $0.index == index }) ?? true { interface = true }
           if addsReachability { underlayPaths = true }
         case .overflow: (interface, underlayPaths) = (true, true)
-        case .neighbourChanged, .routeChanged, .ruleChanged: break
+        case .neighbourChanged, .routeChanged, .ruleChanged, .filterChanged: break
         }
       }
     }

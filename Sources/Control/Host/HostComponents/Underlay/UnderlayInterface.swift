@@ -27,6 +27,8 @@ struct UnderlayInterface {
       mtu.onlyFamily = families.count == 1 ? families.first : nil
     }
   }
+  /// Whether the open port uses the tc programs, which do not depend on the number of queues.
+  private var usesFastPath: Bool = false
   private var refusal = OpenFailure()
   private var backoff = ReopenBackoff()
   private var mtu = OverlayMTU()
@@ -126,6 +128,9 @@ struct UnderlayInterface {
   }
 
   // MARK: Reconciliation
+
+  /// Whether `track` has something to retry, or must notice changes that cause no netlink event.
+  var needsPolling: Bool { link == nil || !usesFastPath || addresses.problem != nil }
 
   /// Reconciles the port with the interface's current state.
   mutating func track(at now: MeshInstant, _ outbox: inout EventOutbox) {
@@ -235,6 +240,7 @@ struct UnderlayInterface {
     backoff.recordOpening(of: found.index.rawValue, at: now.seconds)
     outbox.emit(.portOpened(.underlay, receivesFloods: false))
     let status = dependencies.engine.status(of: .underlay)
+    usesFastPath = status?.mode == .segments
     dependencies.logger.info(
       "underlay",
       metadata: [

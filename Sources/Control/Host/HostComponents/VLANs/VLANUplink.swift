@@ -71,7 +71,9 @@ struct VLANUplink {
     switch event {
     case .linkChanged(let link): link.isNamed(vlan.parent) || link.index == served?.link.index
     case .linkRemoved, .overflow: true
-    case .addressChanged, .neighbourChanged, .routeChanged, .ruleChanged, .ipv6Changed: false
+    case .addressChanged, .neighbourChanged, .routeChanged, .ruleChanged, .filterChanged,
+      .ipv6Changed:
+      false
     }
   }
 

@@ -20,7 +20,7 @@ internal import Routing
 /// Events only mark work. `reconcile` does it once they have settled, so that a table never holds
 /// an intermediate state (docs/internals/decisions/036-secondary-interfaces.md).
 package final class SecondaryInterfaceFirewall: Component {
-  /// Namespaces checked each second for changes that cause no event.
+  /// Namespaces checked each second for changes that cause no event. A quiet host without policies checks one.
   private static let auditsPerSecond: Int = 4
   /// Bounds what one container can add to the tables of the others.
   private static let addressCountMax: Int = 256
@@ -78,6 +78,7 @@ package final class SecondaryInterfaceFirewall: Component {
   }
 
   private let dependencies: Dependencies
+  private var audits = AuditSchedule()
   /// The network namespaces of attached containers, by netnsid.
   private var namespaces: [Int32: Namespace] = [:]
   /// The interfaces from which `namespaces` was built, by netnsid.
@@ -123,6 +124,7 @@ package final class SecondaryInterfaceFirewall: Component {
   }
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    audits.observe(event)
     trackEgress(event)
     switch event {
     case .configured: (isConfigured, needsGrouping) = (true, true)
@@ -334,9 +336,11 @@ package final class SecondaryInterfaceFirewall: Component {
     for id in namespaces.keys { namespaces[id]?.replies.tick() }
     netnsidsToRetry = Set(namespaces.filter { $0.value.error != nil }.keys)
     if pendingAudits.isEmpty { pendingAudits = Array(namespaces.filter(\.value.isMultihomed).keys) }
-    for _ in 0..<Self.auditsPerSecond {
+    let isThorough: Bool =
+      audits.isDue || namespaces.values.contains { $0.installed?.hasPolicy == true }
+    for _ in 0..<(isThorough ? Self.auditsPerSecond : 1) {
       guard let id = pendingAudits.popLast(), let namespace = namespaces[id] else { continue }
-      netnsidsToScan.insert(id)
+      if audits.isDue || namespace.replies.lastingError != nil { netnsidsToScan.insert(id) }
       guard namespace.installed?.isEmpty == false,
         let generation = try? connect(to: namespace.references).generation(),
         generation != namespace.generation

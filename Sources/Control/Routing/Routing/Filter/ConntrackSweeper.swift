@@ -17,7 +17,7 @@ struct ConntrackSweeper {
   var pinned: Set<IPv4Address> = []
   /// The idle time of each conntrack slot.
   private var idleSeconds: [Int32] = []
-
+  private var sweepCount: Int = 0
   /// The entry count above which a quota account gets shorter timeouts.
   private static let crowdedCount: Int = ConntrackTable.slotCount / 16
   /// The number of entries kept free for light users.
@@ -25,7 +25,7 @@ struct ConntrackSweeper {
   /// The maximum number of quota warnings.
   private static let problemCountMax: Int = 3
 
-  /// Scans the whole table. `seconds` is the time since the last call.
+  /// Visits every entry. `seconds` is the time since the last call.
   mutating func sweep(
     _ table: ConntrackTable, seconds: Int32,
     containersByPort: [PortIndex: IsolationRules.PermittedSourceAddresses]
@@ -36,7 +36,7 @@ struct ConntrackSweeper {
     var cramped: [UInt16: ConntrackEntry] = [:]
     var (aliases, used): ([ConntrackEntry], Set<IPv4Address>) = ([], pinned)
     entryCount = 0
-    for slot in 0..<ConntrackTable.slotCount where table.isTaken(slot) {
+    for slot in takenSlots(of: table) {
       guard let one = table.connection(in: slot) else { continue }
       if shares.holder(of: slot) == .nobody {
         ports = ports ?? Self.ports(of: containersByPort)
@@ -79,6 +79,23 @@ struct ConntrackSweeper {
     }
     guard shares.freeCount < Self.reserve else { return }
     makeRoom(in: table, sparing: ConntrackQuotas.capacity / max(containersByPort.count, 1))
+  }
+
+  /// Skips unused regions, except for one in 32 and in the first sweeps, during which the previous
+  /// daemon may still insert entries.
+  private mutating func takenSlots(of table: ConntrackTable) -> [Int] {
+    sweepCount += 1
+    var slots: [Int] = []
+    for region in 0..<ConntrackTable.regionCount
+    where table.isUsed(region: region) || (region + sweepCount) % 32 == 0 || sweepCount <= 5 {
+      table.setUsed(false, region: region)
+      let (start, count): (Int, Int) = (region * ConntrackTable.regionLength, slots.count)
+      for slot in start..<start + ConntrackTable.regionLength where table.isTaken(slot) {
+        slots.append(slot)
+      }
+      if slots.count > count { table.setUsed(true, region: region) }
+    }
+    return slots
   }
 
   private static func ports(
