@@ -48,8 +48,8 @@ import Testing
       step(0, .absent), step(30, .connected, failure: .unreadable), step(32, .connected),
     ]
     #expect(counts == [nil, nil, 1])
-    let list = cluster.takeChangedList()
-    #expect(list?.last?.containers.first?.endpoints.count == 1)
+    let list = cluster.takeChanges()
+    #expect(list?[web.id]??.container.endpoints.count == 1)
     let without = [late.step(44, .absent), late.step(45, .absent)]
     #expect(without == [nil, 0])
   }
@@ -65,12 +65,43 @@ import Testing
     #expect(cluster.problems.first?.message.contains("of b: too old") == true)
   }
 
+  @Test func aCursorGetsOnlyTheChangesOnItsNetworks() throws {
+    var (journal, hidden) = (ContainerJournal(instance: "1"), web)
+    hidden.endpoints.removeFirst()
+    for id in ["kept", "gone"] { journal.set(web, as: id) }
+    let first = journal.list(on: ["web"], after: nil)
+    journal.set(hidden, as: "hidden")
+    #expect(journal.list(on: ["web"], after: first.version).containers == nil)
+    journal.set(nil, as: "gone")
+    journal.set(web, as: "new")
+    let next = try JSONCoding.decode(
+      ContainerList.self, from: JSONCoding.compact(journal.list(on: ["web"], after: first.cursor)))
+    #expect(next.containers == nil)
+    #expect(next.changes == ["gone": nil, "new": web.restricted(to: ["web"])])
+    // An older socket, other networks, another daemon, and a socket that is too far behind.
+    #expect(journal.list(on: ["web"], after: first.version).containers?.count == 2)
+    #expect(journal.list(on: ["web", "db"], after: first.cursor).containers?.count == 2)
+    #expect(ContainerJournal(instance: "2").list(on: ["web"], after: next.cursor).containers == [])
+    for turn in 0...2 * ContainerJournal.lengthMin {
+      journal.set(turn % 2 == 0 ? web : nil, as: "x")
+    }
+    #expect(journal.list(on: ["web"], after: next.cursor).containers?.count == 3)
+  }
+
+  @Test mutating func changesToADiscardedListAreIgnored() {
+    var list = ContainerList(version: "2", containers: nil)
+    list.changes = [web.id: web]
+    let counts = [step(0, .connected), step(1, .absent), step(9, .absent)]
+    cluster.finish(b, with: .success(list), at: .seconds(9))
+    #expect(counts + [cluster.count(on: "web")] == [1, 1, 0, 0])
+  }
+
   @Test func eachDifferenceIsAnEventThatProxiesFollow() {
     var (catalog, sick, moved) = (DockerCatalog(), web, web)
     sick.health = .unhealthy
     (moved.health, moved.endpoints) = (.unhealthy, [])
-    let actions = [[web], [web], [sick], [moved], []].map {
-      catalog.replace(by: [("b", $0)], at: 0).map(\.action)
+    let actions = [web, web, sick, moved, nil].map { (new: ListedContainer?) in
+      catalog.apply([web.id: new.map { HostedContainer($0, on: "b") }], at: 0).map(\.action)
     }
     #expect(actions == [["start"], [], ["health_status: unhealthy"], ["start"], ["die", "stop"]])
   }
@@ -85,7 +116,7 @@ import Testing
     let request = try DockerRequest(
       method: "GET", path: "/containers/json", query: "filters=" + json)
     #expect(throws: DockerRefusal.self) { try socket.respond(to: request) }
-    socket.publish([("b", [web])])
+    socket.publish([web.id: HostedContainer(web, on: "b")])
     #expect(try (socket.respond(to: request).body.count > 2) == isListed)
   }
 }

@@ -32,7 +32,7 @@ extension FuzzTarget {
 
   private static func listed(
     _ json: ArraySlice<UInt8>
-  ) -> [(host: String, containers: [ListedContainer])] {
+  ) -> [String: HostedContainer?] {
     let peer = PeerReference(name: PeerName(bits: 2), nickname: "b")
     var cluster = ClusterContainers(expecting: [])
     cluster.setNetworks(["web"])
@@ -41,7 +41,7 @@ extension FuzzTarget {
     let list = try? JSONCoding.decode(ContainerList.self, from: Data(json))
     cluster.finish(peer.name, with: .success(list ?? .init(version: "", containers: [])), at: .zero)
     _ = cluster.advance(hosts, at: .zero)
-    return cluster.takeChangedList() ?? []
+    return cluster.takeChanges() ?? [:]
   }
 
   private static func check(_ answer: JSONValue) throws {

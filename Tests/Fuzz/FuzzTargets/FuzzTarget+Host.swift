@@ -35,7 +35,7 @@ extension FuzzTarget {
       try hold(address.prefix.length <= 32, "\(address)")
     case .routeChanged(let route, _):
       try hold(route.destination.length <= 32, "\(route)")
-    case .neighbourChanged, .ruleChanged, .ipv6Changed, .overflow: break
+    case .neighbourChanged, .ruleChanged, .filterChanged, .ipv6Changed, .overflow: break
     }
   }
 

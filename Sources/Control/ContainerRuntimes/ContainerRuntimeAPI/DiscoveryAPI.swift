@@ -55,7 +55,7 @@ package struct DiscoveryRequest: StrictRequest {
 package struct ContainerListRequest: StrictRequest {
   package static let fields: [(name: String, accepted: String)] =
     DiscoveryRequest.fields + [
-      ("version", "the version of an earlier response"), ("watcher", "a peer name"),
+      ("version", "the version or cursor of an earlier response"), ("watcher", "a peer name"),
     ]
 
   package let networks: [String]
@@ -70,9 +70,12 @@ package struct ContainerListRequest: StrictRequest {
 /// The response of `POST /discovery/containers`.
 package struct ContainerList: Codable, Sendable {
   package let version: String
-  /// Nil if the request has named this version.
+  /// Nil if the request has named this version, or a cursor that is still valid.
   package let containers: [ListedContainer]?
-
+  /// The `version` with which the next request gets only `changes`. Nil before Weft 0.6.0.
+  package var cursor: String?
+  /// The changes since the request's cursor, by ID; null for a container that is no longer listed.
+  package var changes: [String: ListedContainer?]?
   package init(version: String, containers: [ListedContainer]?) {
     (self.version, self.containers) = (version, containers)
   }

@@ -70,9 +70,16 @@ package struct ListedContainer: Codable, Hashable, Sendable {
   }
 }
 
+/// What has changed among a runtime's running containers.
+package enum ContainerChanges: Sendable {
+  case replaced([ListedContainer])
+  /// By ID; nil for a container that is no longer listed.
+  case updated([String: ListedContainer?])
+}
+
 /// A container runtime as the source of the cluster's Docker socket.
 package protocol ContainerSource: Sendable {
-  /// Returns all running containers, or throws. Calls the latest `onChange` once, when the result
-  /// may have become outdated; until the next call, the source does no further work.
-  func listedContainers(onChange: @escaping @Sendable () -> Void) async throws -> [ListedContainer]
+  /// Returns the changes since the last call that did not throw. Calls the latest `onChange` once,
+  /// when there may be more; until the next call, the source does no further work.
+  func takeChanges(onChange: @escaping @Sendable () -> Void) async throws -> ContainerChanges
 }

@@ -14,8 +14,11 @@ struct ClusterContainers {
     var presence: DiscoveryHosts.Presence = .absent
     /// When the host became absent; nil while it is not.
     var absentSince: Duration?
-    var containers: [ListedContainer] = []
+    var containers: [String: ListedContainer] = [:]
+    /// The cursor or version of `containers`; nil if the whole list is needed.
     var version: String?
+    /// The networks of the latest request.
+    var askedNetworks: [String] = []
     /// Whether the host has sent its list, or has refused to.
     var hasAnswered: Bool = false
     var failure: HostFailure?
@@ -34,7 +37,8 @@ struct ClusterContainers {
   private static let patience: (listed: Duration, other: Duration) = (.seconds(45), .seconds(5))
   /// Leaves room for the queries of users.
   private static let requestCountMax: Int = 16
-
+  /// A longer list is always fetched whole, so that the size of a response bounds its growth.
+  private static let incrementalCountMax: Int = 4096
   private var hosts: [PeerName: Host] = [:]
   private var local: PeerName?
   /// The hosts of the previous daemon's last list; nil if there was none.
@@ -42,8 +46,9 @@ struct ClusterContainers {
   private(set) var networks: [String] = []
   /// Whether the list is complete enough to be served. Stays true.
   private(set) var isReady: Bool = false
-  /// Whether `takeChangedList` has something new.
-  private var hasChanged: Bool = true
+  /// The IDs for `takeChanges`.
+  private var changed: Set<String> = []
+  private var hasPublished: Bool = false
 
   init(expecting expected: [PeerName]?) {
     self.expected = expected.map(Set.init)
@@ -55,9 +60,10 @@ struct ClusterContainers {
 
   mutating func setNetworks(_ new: [String]) {
     guard new != networks else { return }
-    (networks, hasChanged) = (new, true)
+    networks = new
     for (name, host) in hosts where name != local {
-      hosts[name]?.containers = host.containers.compactMap { $0.restricted(to: new) }
+      changed.formUnion(host.containers.keys)
+      hosts[name]?.containers = host.containers.compactMapValues { $0.restricted(to: new) }
       hosts[name]?.version = nil
       hosts[name]?.due = .zero
     }
@@ -78,13 +84,14 @@ struct ClusterContainers {
     for name in Set(hosts.keys).union(known.keys) {
       var host: Host = hosts[name] ?? Host()
       if let nickname = known[name]?.0, !nickname.isEmpty, nickname != host.nickname {
-        (host.nickname, hasChanged) = (nickname, true)
+        host.nickname = nickname
+        changed.formUnion(host.containers.keys)
       }
       host.presence = known[name]?.1 ?? .absent
       if host.presence != .connected { host.due = .zero }
       host.absentSince = host.presence == .absent ? host.absentSince ?? now : nil
       let isGone: Bool = host.absentSince.map { now - $0 >= Self.absenceMax } ?? false
-      if isGone { replace(&host, with: [], version: nil) }
+      if isGone { clear(&host) }
       let isForgotten: Bool = isGone && isReady && known[name] == nil && !host.isBeingAsked
       hosts[name] = isForgotten ? nil : host
     }
@@ -99,6 +106,7 @@ struct ClusterContainers {
     return due.prefix(room).map { name in
       hosts[name]?.isBeingAsked = true
       hosts[name]?.due = nil
+      hosts[name]?.askedNetworks = networks
       let version: String? = hosts[name]?.version
       return (name, ContainerListRequest(networks: networks, version: version, watcher: local))
     }
@@ -115,18 +123,12 @@ struct ClusterContainers {
   mutating func finish(
     _ name: PeerName, with result: Result<ContainerList, HostFailure>, at now: Duration
   ) {
-    guard var host: Host = hosts[name] else { return }
+    guard var host: Host = hosts.removeValue(forKey: name) else { return }
     var delay: Duration = Self.renewal
     switch result {
     case .success(let list):
       (host.hasAnswered, host.failure, host.failureCount) = (true, nil, 0)
-      guard let containers = list.containers else { break }
-      let usable: [ListedContainer] =
-        name == local
-        ? containers
-        : containers.filter(\.isWellFormed).compactMap { $0.restricted(to: networks) }
-      // If the networks have changed meanwhile, the version describes another selection.
-      replace(&host, with: usable, version: host.due == nil ? list.version : nil)
+      apply(list, to: &host, isLocal: name == local)
     case .failure(let failure):
       host.failure = failure == .notServed ? .tooOld : failure
       let delayMax: Duration = host.failure == .tooOld ? Self.renewal : .seconds(60)
@@ -134,22 +136,55 @@ struct ClusterContainers {
       host.failureCount += 1
       guard failure.reason == .refused else { break }
       host.hasAnswered = true
-      replace(&host, with: [], version: nil)
+      clear(&host)
     }
     (host.isBeingAsked, host.due) = (false, host.due ?? now + delay)
     hosts[name] = host
   }
 
-  private mutating func replace(_ host: inout Host, with new: [ListedContainer], version: String?) {
-    if new != host.containers { hasChanged = true }
-    (host.containers, host.version) = (new, version)
+  private mutating func apply(_ list: ContainerList, to host: inout Host, isLocal: Bool) {
+    var changes: [String: ListedContainer?] = list.changes ?? [:]
+    if let whole = list.containers {
+      clear(&host)
+      changes = Dictionary(whole.map { ($0.id, $0) }) { first, _ in first }
+    } else if host.version == nil {
+      // The list was discarded during the request, and another request is due.
+      return
+    }
+    for (id, container) in changes {
+      let isUsable: Bool = container?.id == id && container?.isWellFormed == true
+      host.containers[id] =
+        isLocal ? container : isUsable ? container?.restricted(to: networks) : nil
+      changed.insert(id)
+    }
+    let canContinue: Bool =
+      host.askedNetworks == networks && host.containers.count <= Self.incrementalCountMax
+    host.version = canContinue ? list.cursor ?? list.version : nil
   }
 
-  /// Returns all containers, this host's first, if the list is ready and may have changed.
-  mutating func takeChangedList() -> [(host: String, containers: [ListedContainer])]? {
-    guard isReady, hasChanged else { return nil }
-    hasChanged = false
-    return sortedHosts.map { (reference(of: $0).title, $0.value.containers) }
+  private mutating func clear(_ host: inout Host) {
+    changed.formUnion(host.containers.keys)
+    (host.containers, host.version) = ([:], nil)
+  }
+
+  /// Returns the containers that may have changed, by ID, with nil for those that are gone. Returns
+  /// nil if the list is not ready or unchanged.
+  mutating func takeChanges() -> [String: HostedContainer?]? {
+    guard isReady, !changed.isEmpty || !hasPublished else { return nil }
+    defer { (changed, hasPublished) = ([], true) }
+    let sorted: [(key: PeerName, value: Host)] = sortedHosts
+    var changes: [String: HostedContainer?] = [:]
+    for id in changed {
+      if let host = sorted.first(where: { $0.value.containers[id] != nil }),
+        let container = host.value.containers[id]
+      {
+        changes[id] = HostedContainer(
+          container, on: reference(of: host).title, isLocal: host.key == local)
+      } else {
+        changes.updateValue(nil, forKey: id)
+      }
+    }
+    return changes
   }
 
   private var sortedHosts: [(key: PeerName, value: Host)] {
@@ -166,7 +201,7 @@ struct ClusterContainers {
   // MARK: Reports
 
   func count(on network: String) -> Int {
-    hosts.values.flatMap(\.containers).count { $0.endpoints.contains { $0.isOn(network) } }
+    hosts.values.flatMap(\.containers.values).count { $0.endpoints.contains { $0.isOn(network) } }
   }
 
   var reports: [DiscoveryReport.Host] {

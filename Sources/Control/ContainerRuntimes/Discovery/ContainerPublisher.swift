@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import FoundationEssentials
 package import ContainerRuntimeAPI
 import Inet
 import Queries
@@ -23,10 +24,14 @@ package actor ContainerPublisher {
   private let sources: [any ContainerSource]
   private let environment: any DiscoveryEnvironment
   /// The latest reading of the runtimes; each waits for the one before.
-  private var reading: Task<[ListedContainer], any Error>?
+  private var reading: Task<Void, any Error>?
+  private var journal = ContainerJournal(instance: UUID().uuidString)
+  /// The IDs of each source's containers, by the source's index.
+  private var ids: [Int: Set<String>] = [:]
+  private var networkNames: [IPv4Prefix: String] = [:]
   private var isStale: Bool = true
-  /// The version that each watcher has.
-  private var watchers: [Watcher: (version: String, expiry: ContinuousClock.Instant)] = [:]
+  /// The journal position of each watcher; nil after an error, so that the runtime's return is announced.
+  private var watchers: [Watcher: (position: Int?, expiry: ContinuousClock.Instant)] = [:]
   private var onLocalChange: (@Sendable () -> Void)?
   private var needsComparison: Bool = false
   private var isComparing: Bool = false
@@ -37,28 +42,23 @@ package actor ContainerPublisher {
 
   /// Answers another host.
   package func list(_ request: ContainerListRequest) async throws -> ContainerList {
-    let selected: [ListedContainer]
-    do {
-      selected = try await containers().compactMap { $0.restricted(to: request.networks) }
-    } catch {
-      // No list has this version, so the runtime's return is announced.
-      try watch(request, version: "")
+    do { try await refresh() } catch {
+      try watch(request, position: nil)
       throw error
     }
-    let version: String = Self.version(of: selected)
-    try watch(request, version: version)
+    try watch(request, position: journal.position)
     // A change may have happened during the reading.
     scheduleComparison()
-    return ContainerList(version: version, containers: version == request.version ? nil : selected)
+    return journal.list(on: request.networks, after: request.version)
   }
 
-  private func watch(_ request: ContainerListRequest, version: String) throws(ServiceError) {
+  private func watch(_ request: ContainerListRequest, position: Int?) throws(ServiceError) {
     guard let host: PeerName = request.watcher else { return }
     let watcher = Watcher(host: host, networks: request.networks)
     guard watchers.count < Self.watcherCountMax || watchers[watcher] != nil else {
       throw ServiceError(.unavailable, "\(Self.watcherCountMax) sockets already watch this host")
     }
-    watchers[watcher] = (version, .now + Self.watchTime)
+    watchers[watcher] = (position, .now + Self.watchTime)
   }
 
   /// Makes all watchers ask again, and so learn whether they still may.
@@ -67,46 +67,55 @@ package actor ContainerPublisher {
   }
 
   /// Returns the containers for this host's own socket, and calls `onChange` as a source does.
-  func localContainers(
-    onChange: @escaping @Sendable () -> Void
-  ) async throws -> [ListedContainer] {
+  func localList(
+    after cursor: String?, onChange: @escaping @Sendable () -> Void
+  ) async throws -> ContainerList {
     onLocalChange = onChange
-    return try await containers()
+    try await refresh()
+    return journal.list(on: nil, after: cursor)
   }
 
-  /// Swift seeds hashes for each process, so no version outlasts the daemon.
-  private static func version(of containers: [ListedContainer]) -> String {
-    String(UInt(bitPattern: containers.hashValue), radix: 16)
-  }
-
-  private func containers() async throws -> [ListedContainer] {
+  private func refresh() async throws {
     if isStale {
       isStale = false
       reading = Task { [previous = reading] in
         _ = await previous?.result
-        return try await read()
+        try await read()
       }
     }
-    do { return try await reading?.value ?? [] } catch {
+    do { try await reading?.value } catch {
       isStale = true
       throw error
     }
   }
 
-  private func read() async throws -> [ListedContainer] {
-    var all: [ListedContainer] = []
-    for source in sources {
-      all += try await source.listedContainers { Task { await self.invalidate() } }
+  private func read() async throws {
+    for (index, source) in sources.enumerated() {
+      var changes: [String: ListedContainer?] = [:]
+      switch try await source.takeChanges(onChange: { Task { await self.invalidate() } }) {
+      case .updated(let updated): changes = updated
+      case .replaced(let all):
+        for id in ids[index] ?? [] { changes.updateValue(nil, forKey: id) }
+        for container in all { changes[container.id] = container }
+      }
+      for (id, container) in changes {
+        journal.set(container.map(named), as: id)
+        if container == nil { ids[index]?.remove(id) } else { ids[index, default: []].insert(id) }
+      }
     }
     let names: [IPv4Prefix: String] = await environment.networkNames()
-    return all.sorted { $0.id < $1.id }.map { container in
-      var named: ListedContainer = container
-      named.endpoints.sort { $0.network < $1.network }
-      for (index, endpoint) in named.endpoints.enumerated() where endpoint.isWeft {
-        named.endpoints[index].clusterName = endpoint.address.flatMap { names[$0.subnet] }
-      }
-      return named
+    guard names != networkNames else { return }
+    networkNames = names
+    for (id, container) in journal.containers { journal.set(named(container), as: id) }
+  }
+
+  private func named(_ container: ListedContainer) -> ListedContainer {
+    var named: ListedContainer = container
+    named.endpoints.sort { $0.network < $1.network }
+    for (index, endpoint) in named.endpoints.enumerated() where endpoint.isWeft {
+      named.endpoints[index].clusterName = endpoint.address.flatMap { networkNames[$0.subnet] }
     }
+    return named
   }
 
   private func invalidate() {
@@ -130,10 +139,15 @@ package actor ContainerPublisher {
       watchers = watchers.filter { $1.expiry > .now }
       guard !watchers.isEmpty else { return }
       // After a failure all watchers ask again, and report the error.
-      let all: [ListedContainer]? = try? await containers()
+      let isRead: Bool = (try? await refresh()) != nil
       for (watcher, known) in watchers {
-        let selected: [ListedContainer]? = all?.compactMap { $0.restricted(to: watcher.networks) }
-        if selected.map(Self.version) != known.version { notify(watcher) }
+        if isRead, let position = known.position,
+          journal.changes(since: position, on: watcher.networks)?.isEmpty == true
+        {
+          watchers[watcher]?.position = journal.position
+        } else {
+          notify(watcher)
+        }
       }
       try? await Task.sleep(for: Self.pause)
     }

@@ -148,9 +148,9 @@ package actor DiscoveryService {
     for (host, request) in current.cluster.advance(hosts, at: start.duration(to: .now)) {
       current.requests[host] = Task { await ask(host, request, isLocal: host == hosts.local) }
     }
-    let list = current.cluster.takeChangedList()
+    let changes: [String: HostedContainer?]? = current.cluster.takeChanges()
     session = current
-    if let list { current.socket.publish(list) }
+    if let changes { current.socket.publish(changes) }
   }
 
   private func makeSession() -> Session {
@@ -166,19 +166,22 @@ package actor DiscoveryService {
   private func ask(_ host: PeerName, _ request: ContainerListRequest, isLocal: Bool) async {
     let result: Result<ContainerList, HostFailure> =
       isLocal
-      ? await readLocal(as: host) : await environment.call(API.listContainers, request, on: host)
+      ? await readLocal(as: host, after: request.version)
+      : await environment.call(API.listContainers, request, on: host)
     guard !Task.isCancelled else { return }
     session?.requests[host] = nil
     session?.cluster.finish(host, with: result, at: start.duration(to: .now))
     wakeups.continuation.yield()
   }
 
-  private func readLocal(as host: PeerName) async -> Result<ContainerList, HostFailure> {
+  private func readLocal(
+    as host: PeerName, after cursor: String?
+  ) async -> Result<ContainerList, HostFailure> {
     do {
-      let containers: [ListedContainer] = try await publisher.localContainers {
+      let list: ContainerList = try await publisher.localList(after: cursor) {
         Task { await self.invalidate(host) }
       }
-      return .success(ContainerList(version: "", containers: containers))
+      return .success(list)
     } catch {
       return .failure(HostFailure(.failed, ServiceError(error).message))
     }

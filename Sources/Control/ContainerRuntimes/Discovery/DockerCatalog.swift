@@ -5,53 +5,51 @@ import ContainerRuntimeAPI
 import FoundationEssentials
 import Inet
 
+/// A container as the socket lists it, with a label that names its host.
+struct HostedContainer: Sendable {
+  private(set) var container: ListedContainer
+  /// Among namesakes the lowest rank wins, which is that of the socket's own host.
+  let rank: (Int, host: String, id: String)
+
+  init(_ container: ListedContainer, on host: String, isLocal: Bool = false) {
+    (self.container, rank) = (container, (isLocal ? 0 : 1, host, container.id))
+    self.container.labels["weft.host"] = host
+  }
+}
+
 /// The listed containers, and the responses that describe them and their networks.
 struct DockerCatalog {
   private struct Entry {
     let container: ListedContainer
+    let rank: (Int, host: String, id: String)
     /// The container's element of the list, encoded once.
     let summary: Data
   }
 
-  /// Names the host of each container.
-  private static let hostLabel: String = "weft.host"
-
   private var entries: [String: Entry] = [:]
-  /// The IDs, this host's first.
-  private var order: [String] = []
 
-  /// Replaces the list, and returns the events that announce the differences.
-  mutating func replace(
-    by hosts: [(host: String, containers: [ListedContainer])], at time: Double
-  ) -> [DockerEvent] {
-    var (new, ids, events): ([String: Entry], [String], [DockerEvent]) = ([:], [], [])
-    for (host, containers) in hosts {
-      for var container in containers where new[container.id] == nil {
-        container.labels[Self.hostLabel] = host
-        let old: Entry? = entries[container.id]
-        ids.append(container.id)
-        guard old?.container != container else {
-          new[container.id] = old
-          continue
-        }
-        new[container.id] = Entry(container: container, summary: container.dockerSummary.encoded)
-        // Proxies reload only for starts, exits and health, so any other change is a start.
-        let health = old?.container.health == container.health ? nil : container.health
-        let action: String = old == nil ? "start" : health.map { "health_status: \($0)" } ?? "start"
-        events.append(DockerEvent(action: action, container: container, time: time))
+  /// Returns the events that announce the differences.
+  mutating func apply(_ changes: [String: HostedContainer?], at time: Double) -> [DockerEvent] {
+    var events: [DockerEvent] = []
+    for (id, new) in changes.sorted(by: { $0.key < $1.key }) {
+      let old: ListedContainer? = entries[id]?.container
+      guard old != new?.container, let container = new?.container ?? old else { continue }
+      entries[id] = new.map {
+        Entry(container: container, rank: $0.rank, summary: container.dockerSummary.encoded)
       }
+      // Proxies reload only for starts, exits and health, so any other change is a start.
+      var actions: [String] = new == nil ? ["die", "stop"] : ["start"]
+      if let old, let health = container.health, health != old.health {
+        actions = ["health_status: \(health)"]
+      }
+      events += actions.map { DockerEvent(action: $0, container: container, time: time) }
     }
-    for id in order where new[id] == nil {
-      guard let container = entries[id]?.container else { continue }
-      events += ["die", "stop"].map { DockerEvent(action: $0, container: container, time: time) }
-    }
-    (entries, order) = (new, ids)
     return events
   }
 
   /// Returns a JSON array, with the newest container first.
   func containers(matching filters: DockerFilters, limit: Int) -> Data {
-    let matching: [Entry] = order.compactMap { entries[$0] }.filter { entry in
+    let matching: [Entry] = entries.values.filter { entry in
       let container: ListedContainer = entry.container
       return filters.accepts("status", "running") && filters.accepts(labels: container.labels)
         && filters.accepts(name: container.name)
@@ -62,8 +60,9 @@ struct DockerCatalog {
         }
     }
     var json = Data("[".utf8)
-    for entry in matching.sorted(by: { $0.container.created > $1.container.created }).prefix(limit)
-    {
+    for entry in matching.sorted(by: {
+      ($1.container.created, $0.rank.id) < ($0.container.created, $1.rank.id)
+    }).prefix(limit) {
       if json.count > 1 { json.append(UInt8(ascii: ",")) }
       json.append(entry.summary)
     }
@@ -74,8 +73,11 @@ struct DockerCatalog {
   /// Hosts may have containers of the same name, of which this host's comes first.
   func container(_ word: String) throws(DockerRefusal) -> JSONValue {
     if let entry = entries[word] { return entry.container.dockerDetails }
-    let named: [String] = order.filter { entries[$0]?.container.name == word }
-    let ids: [String] = named.isEmpty ? order.filter { $0.hasPrefix(word) } : [named[0]]
+    let named: Entry? = entries.values.filter { $0.container.name == word }.min {
+      $0.rank < $1.rank
+    }
+    let ids: [String] =
+      named.map { [$0.container.id] } ?? entries.keys.filter { $0.hasPrefix(word) }
     guard ids.count < 2 else { throw DockerRefusal(400, "several IDs begin with \(word)") }
     guard let entry = ids.first.flatMap({ entries[$0] }) else {
       throw DockerRefusal(404, "No such container: \(word)")
@@ -103,7 +105,7 @@ struct DockerCatalog {
   /// One endpoint of each network that has a listed container.
   private var networks: [ListedContainer.Endpoint] {
     var seen: Set<String> = []
-    return order.flatMap { entries[$0]?.container.endpoints ?? [] }
+    return entries.values.sorted { $0.rank < $1.rank }.flatMap(\.container.endpoints)
       .filter { seen.insert($0.network).inserted }
   }
 }

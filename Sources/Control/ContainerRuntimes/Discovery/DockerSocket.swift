@@ -41,16 +41,17 @@ final class DockerSocket: Sendable {
 
   init(wallClock: @escaping @Sendable () -> Double) { self.wallClock = wallClock }
 
-  /// Replaces the list. Has a single caller.
-  func publish(_ hosts: [(host: String, containers: [ListedContainer])]) {
-    let previous: DockerCatalog? = state.withLock { $0.catalog }
-    var catalog: DockerCatalog = previous ?? DockerCatalog()
-    let changes: [DockerEvent] = catalog.replace(by: hosts, at: wallClock())
-    let events: [DockerEvent] = previous == nil ? [] : changes
-    let listeners: [Listener] = state.withLock { [catalog] state in
-      state.catalog = catalog
-      state.recentEvents = (state.recentEvents + events).suffix(Self.recentEventCountMax)
-      return Array(state.listeners.values)
+  /// Updates the list. The first call causes no events.
+  func publish(_ changes: [String: HostedContainer?]) {
+    let (events, listeners): ([DockerEvent], [Listener]) = state.withLock { state in
+      let isFirst: Bool = state.catalog == nil
+      if isFirst { state.catalog = DockerCatalog() }
+      guard let events = state.catalog?.apply(changes, at: wallClock()), !isFirst else {
+        return ([], [])
+      }
+      state.recentEvents += events
+      state.recentEvents.removeFirst(max(state.recentEvents.count - Self.recentEventCountMax, 0))
+      return (events, Array(state.listeners.values))
     }
     for listener in listeners { Self.send(events, to: listener) }
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import FoundationEssentials
 import Components
 package import ContainerRuntimeAPI
 import ControlPlane
@@ -11,24 +12,60 @@ import Inet
 // complete at any moment and, unlike an inspection, does not wait for a start.
 extension ContainerWatcher: ContainerSource {
   struct Listing {
-    /// The latest result; nil if nobody has asked.
-    var last: [ListedContainer]?
-    /// The host interfaces at the time of `last`. A newer one may belong to another container.
-    var interfaces: Set<String> = []
-    /// When each container that is being stopped got its signal, by short ID.
+    fileprivate struct Entry {
+      let container: ListedContainer
+      /// The host interfaces at the time of listing. A newer one may belong to another container.
+      let interfaces: [String]
+    }
+
+    /// With more changes, the whole list is read.
+    private static let changedCountMax: Int = 64
+
+    /// Whether a list has been read.
+    fileprivate(set) var isInUse: Bool = false
+    // Containers are named by short ID.
+    /// When each container that is being stopped got its signal.
     var stopping: [String: ContinuousClock.Instant] = [:]
+    /// The containers to read again; nil for all.
+    fileprivate var changed: Set<String>?
+    fileprivate private(set) var summaries: [String: Summary] = [:]
+    /// The containers that use another container's network namespace, by that container.
+    fileprivate private(set) var sharers: [String: Set<String>] = [:]
+    private var containersByEndpoint: [String: String] = [:]
+    fileprivate var entries: [String: Entry] = [:]
     fileprivate var onChange: (@Sendable () -> Void)?
 
-    mutating func noteChange() { onChange.take()?() }
+    mutating func noteChange(of short: String) {
+      changed?.insert(short)
+      if changed?.count ?? 0 > Self.changedCountMax { changed = nil }
+      onChange.take()?()
+    }
+
+    fileprivate mutating func noteDeletion(ofEndpoint id: String) {
+      if let short = containersByEndpoint[id] { noteChange(of: short) }
+    }
 
     /// For when events may have been missed.
     mutating func reset() {
-      stopping = [:]
-      noteChange()
+      (stopping, changed) = ([:], nil)
+      onChange.take()?()
+    }
+
+    fileprivate mutating func setSummary(_ new: Summary?, of short: String) {
+      for id in summaries[short]?.endpoints.compactMap(\.EndpointID) ?? [] {
+        containersByEndpoint[id] = nil
+      }
+      if let owner = summaries[short]?.namespaceOwner {
+        sharers[owner]?.remove(short)
+        if sharers[owner]?.isEmpty == true { sharers[owner] = nil }
+      }
+      summaries[short] = new
+      for id in new?.endpoints.compactMap(\.EndpointID) ?? [] { containersByEndpoint[id] = short }
+      if let owner = new?.namespaceOwner { sharers[owner, default: []].insert(short) }
     }
   }
 
-  private struct Summary: Decodable {
+  fileprivate struct Summary: Decodable {
     struct Port: Decodable {
       let PrivatePort: UInt16
       let `Type`: String
@@ -46,6 +83,14 @@ extension ContainerWatcher: ContainerSource {
     let HostConfig: DockerContainer.HostConfiguration?
     let NetworkSettings: DockerContainer.Settings?
 
+    var endpoints: [DockerContainer.Endpoint] { Array((NetworkSettings?.Networks ?? [:]).values) }
+
+    /// The short ID in `--network container:`.
+    var namespaceOwner: String? {
+      guard let mode = HostConfig?.NetworkMode, mode.hasPrefix("container:") else { return nil }
+      return ContainerWatcher.short(String(mode.trimmingPrefix("container:")))
+    }
+
     var health: ListedContainer.Health? {
       let state: Substring? = Status?.split(separator: "(").dropFirst().last?.dropLast()
       return state.flatMap {
@@ -57,78 +102,115 @@ extension ContainerWatcher: ContainerSource {
   /// After this time, a container that has survived its stop signal is listed again.
   private static let stopTime: Duration = .seconds(60)
 
-  package func listedContainers(
+  package func takeChanges(
     onChange: @escaping @Sendable () -> Void
-  ) async throws -> [ListedContainer] {
+  ) async throws -> ContainerChanges {
     listing.onChange = onChange
-    let summaries: [Summary]
     // Under socket activation, a restarting Docker accepts the request but does not answer.
-    if listing.last != nil, let survivors = await containersWithoutDocker() { return survivors }
-    do { summaries = try await engine.fetch("/containers/json") ?? [] } catch {
+    if listing.isInUse, let survivors = await containersWithoutDocker() { return survivors }
+    let isWhole: Bool = listing.changed == nil
+    let read: Set<String>
+    do { read = try await readSummaries() } catch {
+      listing.changed = nil
       guard let survivors = await containersWithoutDocker() else { throw error }
       return survivors
     }
-    let attachments = Dictionary(grouping: await control.attachmentReports(), by: \.netns)
-    let macs = Set(attachments.values.joined().map(\.mac))
-    var listed: [ListedContainer] = []
-    for summary in summaries
-    where summary.State == "running" && listing.stopping[Self.short(summary.Id)] == nil {
-      // Legacy links add names like /web/db.
-      let name: Substring? = summary.Names?.map { $0.dropFirst() }.first { !$0.contains("/") }
-      // Docker's list omits the ports of a container that has no bridge.
-      let exposed: [ListedContainer.Port] = known[Self.short(summary.Id)]?.exposedPorts ?? []
-      var container = ListedContainer(
-        id: summary.Id, name: String(name ?? summary.Id[...]), image: summary.Image ?? "",
-        created: summary.Created ?? 0,
-        ports: exposed + (summary.Ports ?? []).map { .init($0.PrivatePort, transport: $0.`Type`) })
-      (container.labels, container.health) = (summary.Labels ?? [:], summary.health)
-      let mode: String = summary.HostConfig?.NetworkMode ?? ""
-      let owner: Summary? =
-        mode.hasPrefix("container:") ? summaries.first { mode == "container:\($0.Id)" } : summary
-      if let owner { container.endpoints = await endpoints(of: owner, attachments, macs: macs) }
-      listed.append(container)
+    listing.isInUse = true
+    var changes: [String: ListedContainer?] = [:]
+    for short in read.union(read.flatMap { listing.sharers[$0] ?? [] }) {
+      let new: Listing.Entry? = await entry(of: short)
+      if let id = (new ?? listing.entries[short])?.container.id {
+        changes.updateValue(new?.container, forKey: id)
+      }
+      listing.entries[short] = new
     }
-    listing.last = listed
-    listing.interfaces = Set(attachments.values.joined().map(\.hostInterface))
-    return listed
+    return isWhole ? .replaced(listing.entries.values.map(\.container)) : .updated(changes)
+  }
+
+  /// Asks Docker for the changed containers, and returns their short IDs.
+  private func readSummaries() async throws -> Set<String> {
+    let wanted: Set<String>? = listing.changed
+    guard wanted?.isEmpty != true else { return [] }
+    listing.changed = []
+    var path: String = "/containers/json"
+    if let wanted {
+      let filters: Data = try JSONCoding.compact(["id": wanted.sorted()])
+      path += "?filters=" + FormParameters.encoded(String(decoding: filters, as: UTF8.self))
+    }
+    let summaries: [Summary] = try await engine.fetch(path) ?? []
+    let found = Dictionary(summaries.map { (Self.short($0.Id), $0) }) { $1 }
+    let read: Set<String> = wanted ?? Set(found.keys).union(listing.summaries.keys)
+    for short in read { listing.setSummary(found[short], of: short) }
+    return read
+  }
+
+  private func entry(of short: String) async -> Listing.Entry? {
+    guard let summary = listing.summaries[short], summary.State == "running",
+      listing.stopping[short] == nil
+    else { return nil }
+    // Legacy links add names like /web/db.
+    let name: Substring? = summary.Names?.map { $0.dropFirst() }.first { !$0.contains("/") }
+    // Docker's list omits the ports of a container that has no bridge.
+    let exposed: [ListedContainer.Port] = known[short]?.exposedPorts ?? []
+    var container = ListedContainer(
+      id: summary.Id, name: String(name ?? summary.Id[...]), image: summary.Image ?? "",
+      created: summary.Created ?? 0,
+      ports: exposed + (summary.Ports ?? []).map { .init($0.PrivatePort, transport: $0.`Type`) })
+    (container.labels, container.health) = (summary.Labels ?? [:], summary.health)
+    guard let owner = listing.summaries[summary.namespaceOwner ?? short] else {
+      return Listing.Entry(container: container, interfaces: [])
+    }
+    let attachments: [AttachmentReport] = await control.attachmentReports(
+      in: links.path(Self.short(owner.Id)),
+      orWith: owner.endpoints.compactMap { MACAddress($0.MacAddress ?? "") })
+    container.endpoints = await endpoints(of: owner, attachments)
+    return Listing.Entry(container: container, interfaces: attachments.map(\.hostInterface))
   }
 
   /// Docker sends no events while it shuts down.
-  func noteEndpointDeleted() { listing.noteChange() }
+  func noteDeletion(of endpoint: DockerPluginRequest.Endpoint) {
+    listing.noteDeletion(ofEndpoint: endpoint.EndpointID)
+  }
 
   /// Lets proxies avoid a container from its stop signal on, while it still answers.
   func unlist(stopping short: String) {
-    guard listing.last != nil, listing.stopping[short] == nil else { return }
+    guard listing.isInUse, listing.stopping[short] == nil else { return }
     let now: ContinuousClock.Instant = .now
     listing.stopping[short] = now
-    listing.noteChange()
+    listing.noteChange(of: short)
     Task {
       try? await Task.sleep(for: Self.stopTime)
       guard listing.stopping[short] == now else { return }
       listing.stopping[short] = nil
-      listing.noteChange()
+      listing.noteChange(of: short)
     }
   }
 
   /// Returns the containers that run on while Docker is stopped, as with `live-restore`; nil if
   /// Docker should have answered, or if its containers are unknown.
-  private func containersWithoutDocker() async -> [ListedContainer]? {
+  private func containersWithoutDocker() async -> ContainerChanges? {
     guard await !labels.isEngineUp else { return nil }
+    listing.changed = nil
     let attachments: [AttachmentReport] = await control.attachmentReports()
-    guard let last: [ListedContainer] = listing.last else {
+    guard listing.isInUse else {
       let hasContainers: Bool = attachments.contains {
         $0.isDockerEndpoint || DockerName.container(linkedBy: $0.netns) != nil
       }
-      return hasContainers ? nil : []
+      return hasContainers ? nil : .replaced([])
     }
+    let interfaces = Set(listing.entries.values.flatMap(\.interfaces))
     let addresses = Set(
-      attachments.filter { listing.interfaces.contains($0.hostInterface) }.flatMap(\.addresses))
-    return last.filter { $0.endpoints.compactMap(\.address).contains(where: addresses.contains) }
+      attachments.filter { interfaces.contains($0.hostInterface) }.flatMap(\.addresses))
+    return .replaced(
+      listing.entries.values.map(\.container).filter {
+        $0.endpoints.compactMap(\.address).contains(where: addresses.contains)
+      })
   }
 
   private func endpoints(
-    of summary: Summary, _ attachments: [String: [AttachmentReport]], macs: Set<MACAddress>
+    of summary: Summary, _ attachments: [AttachmentReport]
   ) async -> [ListedContainer.Endpoint] {
+    let macs: [MACAddress] = attachments.map(\.mac)
     var found: [ListedContainer.Endpoint] = []
     for (name, endpoint) in summary.NetworkSettings?.Networks ?? [:]
     where name != DockerProxyEndpointOptions.network {
@@ -139,7 +221,7 @@ extension ContainerWatcher: ContainerSource {
     }
     // Docker does not know the addresses from the proxy and from `weft attach`.
     return found
-      + (attachments[links.path(Self.short(summary.Id))] ?? []).flatMap {
+      + attachments.filter { $0.netns == links.path(Self.short(summary.Id)) }.flatMap {
         $0.listedEndpoints(network: DockerProxyEndpointOptions.network)
       }
   }

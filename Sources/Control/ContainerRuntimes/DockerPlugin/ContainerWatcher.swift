@@ -147,7 +147,7 @@ package actor ContainerWatcher {
     if case .exited(let identifier) = updates {
       listing.stopping[Self.short(identifier)] = nil
       // Only the listing needs this event; all else follows the disconnection from the networks.
-      return listing.last == nil ? [] : [Self.short(identifier)]
+      return listing.isInUse ? [Self.short(identifier)] : []
     }
     await labels.setEngineUp(true)
     engineVersion = nil
@@ -389,7 +389,7 @@ package actor ContainerWatcher {
       await withCheckedContinuation { lockWaiters[short]?.append($0) }
     }
     defer {
-      listing.noteChange()
+      listing.noteChange(of: short)
       if lockWaiters[short]?.isEmpty == false {
         lockWaiters[short]?.removeFirst().resume()
       } else {

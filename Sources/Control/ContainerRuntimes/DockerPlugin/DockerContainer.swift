@@ -74,6 +74,7 @@ struct DockerContainer: Decodable, Sendable {
     let GlobalIPv6Address: String?
     let GlobalIPv6PrefixLen: UInt8?
     let NetworkID: String?
+    let EndpointID: String?
     let GwPriority: Int?
     let Aliases: [String]?
     /// Each is `CONTAINER:ALIAS`.

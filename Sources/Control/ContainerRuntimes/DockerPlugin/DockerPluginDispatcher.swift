@@ -78,7 +78,7 @@ package struct DockerPluginDispatcher: Sendable {
     case "NetworkDriver.DeleteEndpoint":
       try await watcher?.drop(endpoint: read())
       try await networks.delete(endpoint: read())
-      await watcher?.noteEndpointDeleted()
+      try await watcher?.noteDeletion(of: read())
     case "NetworkDriver.FreeNetwork", "NetworkDriver.Leave", "NetworkDriver.DiscoverNew",
       "NetworkDriver.DiscoverDelete", "NetworkDriver.ProgramExternalConnectivity",
       "NetworkDriver.RevokeExternalConnectivity", "IpamDriver.ReleasePool":

@@ -232,13 +232,13 @@ extension PodmanWatcher: ContainerSource {
   /// Polling ends after 10 minutes with a false alarm, so that it cannot outlast the sockets.
   private static let listPollCountMax: Int = 3000
 
-  package func listedContainers(
+  package func takeChanges(
     onChange: @escaping @Sendable () -> Void
-  ) async throws -> [ListedContainer] {
+  ) async throws -> ContainerChanges {
     listPoller.take()?.cancel()
     onListChange = onChange
     let (began, attached) = (Date(), Dictionary(grouping: await attachments(), by: \.netns))
-    guard !attached.isEmpty else { return [] }
+    guard !attached.isEmpty else { return .replaced([]) }
     let databases: Set<String> = watchedDatabases.union(PodmanStorage.usualPaths)
       .filter(FileManager.default.fileExists(atPath:))
     var listed: [PodmanDatabase.Listed] = []
@@ -261,7 +261,7 @@ extension PodmanWatcher: ContainerSource {
       databases.flatMap { [$0, "\($0)-wal"] }
       + listed.filter { $0.container.health != nil }.map(\.healthLog)
     if !files.isEmpty { listPoller = Task { await poll(files, readAt: began) } }
-    return containers
+    return .replaced(containers)
   }
 
   private func poll(_ files: [String], readAt began: Date) async {

@@ -100,8 +100,9 @@ extension NetworkEvent {
     case RTM_DELROUTE: event = try Route(reply).map { .routeChanged($0, .removed) }
     case RTM_NEWRULE, RTM_DELRULE: event = .ruleChanged
     case RTM_NEWTFILTER, RTM_DELTFILTER, RTM_DELQDISC:
-      event = InterfaceIndex(rawValue: try reply.header(tcmsg.self, call: "monitor").tcm_ifindex)
-        .map { .filterChanged($0) }
+      event = reply.header(tcmsg.self).map {
+        .filterChanged(InterfaceIndex(rawValue: $0.tcm_ifindex))
+      }
     default: event = nil
     }
     guard let event else {

@@ -231,6 +231,11 @@ extension ControlPlane {
   /// Returns all attachments in the order in which they were attached.
   package func attachmentReports() -> [AttachmentReport] { dispatcher.attachmentReports() }
 
+  package func attachmentReports(in path: String, orWith macs: [MACAddress]) -> [AttachmentReport] {
+    let keys: [AttachmentTable.Key] = [.namespacePath(path)] + macs.map { .mac($0) }
+    return Set(keys.flatMap { dispatcher.containers.all.ports(with: $0) })
+      .sorted { $0.number < $1.number }.compactMap { dispatcher.attachmentReport(of: $0) }
+  }
   package func macReports() -> [MACReport] { dispatcher.macReports() }
 
   package func meshReport() -> MeshReport? { dispatcher.meshReport() }

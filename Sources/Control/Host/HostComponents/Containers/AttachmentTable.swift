@@ -15,6 +15,7 @@ package struct AttachmentTable {
     /// An address on the overlay or on any VLAN.
     case address(IPv4Address)
     case mac(MACAddress)
+    case namespacePath(String)
     case hostEndName(String)
     case hostEndIndex(InterfaceIndex)
     /// The runtime has yet to move the interface into its container.
@@ -58,7 +59,8 @@ package struct AttachmentTable {
   private static func keys(of interface: ContainerInterface) -> [Key] {
     let record: AttachmentRecord = interface.record
     var keys: [Key] = [
-      .container(record.container), .mac(record.mac), .hostEndName(interface.hostEnd),
+      .container(record.container), .mac(record.mac), .namespacePath(record.namespacePath),
+      .hostEndName(interface.hostEnd),
       .hostEndIndex(interface.hostEndIndex),
     ]
     if record.isAwaited { keys.append(.awaited) }
@@ -68,7 +70,9 @@ package struct AttachmentTable {
   // MARK: Lookups
 
   /// Returns the ports in ascending order.
-  func ports(with key: Key) -> [PortIndex] { index[key]?.sorted { $0.number < $1.number } ?? [] }
+  package func ports(with key: Key) -> [PortIndex] {
+    index[key]?.sorted { $0.number < $1.number } ?? []
+  }
 
   package func attachments(with key: Key) -> [ContainerAttachment] {
     ports(with: key).compactMap { byPort[$0] }
