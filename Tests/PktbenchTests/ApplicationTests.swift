@@ -58,6 +58,17 @@ import Testing
 }
 
 extension LiveScenarioTests {
+  @Test func aFixedLoadCostsMoreThanNone() throws {
+    let run = ScenarioRun()
+    defer { run.cleanUps.run() }
+    let plan = try CostScenario.description.plan(
+      for: ScenarioRequest(against: [], pairs: 1, seconds: 0.2))
+    let measures = try CostScenario.measure(plan, in: run)
+    #expect(measures.count == 20 && measures.allSatisfy { $0.ours > 0 })
+    let loaded = try #require(measures.first { $0.name == "cost.calls-2000" })
+    #expect(measures[0].name == "cost.idle" && measures[0].ours < loaded.ours)
+  }
+
   @Test(.enabled(if: ApplicationLoad.allCases.allSatisfy { (try? $0.check()) != nil }))
   func applicationsRunOnAClusterWithKeys() throws {
     let run = ScenarioRun()

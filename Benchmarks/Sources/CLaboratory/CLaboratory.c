@@ -172,6 +172,33 @@ int64_t claboratory_send(int descriptor, uint64_t offset, uint64_t until) {
   return sent;
 }
 
+int64_t claboratory_send_paced(int descriptor, uint64_t count, uint64_t interval) {
+  enum { PIECE = 16 * 1024 };
+  const uint64_t start = now();
+  uint64_t sent = 0;
+  while (sent < count * PIECE) {
+    const uint64_t due = start + sent / PIECE * interval, time = now();
+    if (time < due)
+      usleep((due - time) / 1000);
+    else if (time - due > 1000000000)
+      return -ETIMEDOUT;
+    ssize_t taken = send(descriptor, stream_at(sent), PIECE - sent % PIECE, MSG_NOSIGNAL);
+    if (taken > 0)
+      sent += taken;
+    else if (taken < 0 && errno != EAGAIN && errno != EINTR)
+      return -errno;
+  }
+  return sent;
+}
+
+int64_t claboratory_process_time(int process) {
+  clockid_t clock;
+  struct timespec time;
+  if (clock_getcpuclockid(process, &clock) != 0 || clock_gettime(clock, &time) != 0)
+    return -ESRCH;
+  return time.tv_sec * 1000000000 + time.tv_nsec;
+}
+
 int64_t claboratory_receive(int descriptor, uint64_t offset, uint64_t until) {
   uint8_t chunk[CHUNK];
   int64_t received = 0;

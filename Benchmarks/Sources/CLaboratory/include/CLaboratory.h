@@ -31,6 +31,13 @@ int claboratory_connect(uint32_t address, bool is_ipv6, uint16_t port, bool is_c
 /// Sends the test pattern from stream position `offset` until the deadline. Returns the bytes sent.
 int64_t claboratory_send(int descriptor, uint64_t offset, uint64_t until);
 
+/// Sends `count` pieces of the test pattern, each of 16 KiB, one every `interval` nanoseconds.
+/// Returns the bytes sent.
+int64_t claboratory_send_paced(int descriptor, uint64_t count, uint64_t interval);
+
+/// Returns a process's CPU time in nanoseconds, with that of its threads that have ended.
+int64_t claboratory_process_time(int process);
+
 /// Receives and verifies the test pattern until the deadline. Returns the byte count, -EBADMSG on a
 /// mismatch, or -ENODATA at the end of the stream.
 int64_t claboratory_receive(int descriptor, uint64_t offset, uint64_t until);

@@ -19,13 +19,17 @@ package struct RoundTripTimes: Equatable, Sendable {
   }
 
   package static func query(
-    _ socket: Int32, _ length: UInt32, pause: Double, seconds: Double, in run: ScenarioRun
+    _ socket: Int32, _ length: UInt32, pause: Double, period: Double = 0, seconds: Double,
+    in run: ScenarioRun
   ) throws -> RoundTripTimes {
     var times = RoundTripTimes()
-    let end = Stopwatch.now + UInt64(seconds * 1e9)
+    let start: UInt64 = Stopwatch.now
+    let end = start + UInt64(seconds * 1e9)
     while Stopwatch.now < end || times.sent < 16 {
       try run.check()
-      if pause > 0 { usleep(UInt32(pause * 1e6)) }
+      let wait: Double = max(
+        pause, Double(times.sent) * period - Double(Stopwatch.now - start) / 1e9)
+      if wait > 0 { usleep(UInt32(wait * 1e6)) }
       times.sent += 1
       let time = claboratory_ping(socket, UInt64(times.sent), length)
       if time == -Int64(ETIMEDOUT) { continue }

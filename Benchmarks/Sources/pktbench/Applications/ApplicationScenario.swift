@@ -93,12 +93,10 @@ enum ApplicationScenario: Scenario {
     for side in sides + sides where load != .nginx {
       _ = try side.sample(load, seconds: plan.seconds / 10, busy: busy)
     }
-    var samples: [[[Figure: Sample]]] = sides.map { _ in [] }
-    for round in 0..<plan.pairs {
-      run.report("\(name): round \(round + 1) of \(plan.pairs)")
-      for index in round % 2 == 0 ? Array(sides.indices) : sides.indices.reversed() {
-        samples[index].append(try sides[index].sample(load, seconds: plan.seconds, busy: busy))
-      }
+    let samples: [[[Figure: Sample]]] = try ApplicationTestbed.takeTurns(
+      sides, as: name, plan, in: run
+    ) {
+      try $0.sample(load, seconds: plan.seconds, busy: busy)
     }
     return try Figure.allCases.flatMap { figure in
       try sides.indices.dropFirst(sides.count > 1 ? 1 : 0).map { index in

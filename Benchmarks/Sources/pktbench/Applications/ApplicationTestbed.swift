@@ -51,6 +51,21 @@ final class ApplicationTestbed {
     for load in loads where load != .redisFifty { try serve(load, in: directory) }
   }
 
+  /// Samples each side once per round, in alternating order. Returns the samples by side.
+  static func takeTurns<Value>(
+    _ sides: [ApplicationTestbed], as name: String, _ plan: ScenarioPlan, in run: ScenarioRun,
+    sample: (ApplicationTestbed) throws -> Value
+  ) rethrows -> [[Value]] {
+    var samples: [[Value]] = sides.map { _ in [] }
+    for round in 0..<plan.pairs {
+      run.report("\(name): round \(round + 1) of \(plan.pairs)")
+      for index in round % 2 == 0 ? Array(sides.indices) : sides.indices.reversed() {
+        samples[index].append(try sample(sides[index]))
+      }
+    }
+    return samples
+  }
+
   /// The address to which clients connect. Each server has its own service.
   private func address(of load: ApplicationLoad) -> IPv4Address {
     guard network == .service else { return installation.hosts.sides[1].address }

@@ -25,6 +25,12 @@ struct StandardSuite {
       title: "Redis and nginx", scenario: ApplicationScenario.self,
       requested: .init(against: ["kernel-vxlan", "wireguard-go", "nebula"]), samples: 28,
       tools: ["redis-server", "nginx"]),
+    Step(
+      title: "cost at fixed loads", scenario: CostScenario.self,
+      requested: .init(against: ["wireguard-go"]), samples: 24, brevity: 2, setUp: 15),
+    stream(
+      "TCP over a wire, encrypted", .init(isWire: true), isEncrypted: true,
+      against: ["kernel-vxlan", "wireguard-go"], samples: 10),
     stream("TCP over a wire", .init(isWire: true), against: ["kernel-vxlan"], samples: 4),
     stream(
       "TCP on each path", .init(paths: [.overlay, .local, .outward, .inward, .host]),

@@ -37,6 +37,11 @@ final class EndToEndTestbed {
   private(set) var daemons: [LabDaemon] = []
   private var routed: [RoutedTunnelHost] = []
 
+  /// The first host's daemon or tunnel program. The kind must not be `kernel`.
+  var firstTunnel: ProcessUsage {
+    routed.first?.usage ?? ProcessUsage(process: daemons[0].process.identifier)
+  }
+
   private var hostCount: Int { path == .overlay ? 2 : 1 }
   private var isOverIPv6: Bool { setting.ipv6?.isOutside == true }
   private var hasGateway: Bool { path.isTranslated || path == .host }

@@ -42,16 +42,7 @@ final class RoundTripProbe: Sendable {
 
   /// Opens a TCP connection. Both ends run at normal priority.
   init(along course: TCPTestStream.Parameters, in run: ScenarioRun) throws {
-    let listener: Int32 = try course.listen()
-    defer { Glibc.close(listener) }
-    let connected: Int32 = try course.from.netns.visit { try course.connect() }
-    do {
-      answer = try TCPTestStream.accept(at: listener, in: run)
-    } catch {
-      Glibc.close(connected)
-      throw error
-    }
-    question = connected
+    (question, answer) = try course.open(in: run)
     (asker, answerer, goesFirst) = (course.from.netns, course.to.netns, false)
     (cores, self.run) = (course.cores, run)
   }
@@ -75,7 +66,10 @@ final class RoundTripProbe: Sendable {
   }
 
   /// Pings for `seconds`, and at least 16 times, sleeping `pause` seconds before each request.
-  private func times(length: UInt32, pause: Double, seconds: Double) throws -> RoundTripTimes {
+  /// Requests are due every `period` seconds.
+  func times(
+    length: UInt32, pause: Double, period: Double = 0, seconds: Double
+  ) throws -> RoundTripTimes {
     let ending = AtomicFlag()
     let (question, answer, goesFirst, run) = (self.question, self.answer, self.goesFirst, self.run)
     let echo = PinnedTask(in: answerer, core: cores?.worker) {
@@ -87,7 +81,8 @@ final class RoundTripProbe: Sendable {
     }
     let asking = PinnedTask(in: asker, core: cores?.generator) {
       if goesFirst { _ = claboratory_go_first() }
-      return try RoundTripTimes.query(question, length, pause: pause, seconds: seconds, in: run)
+      return try RoundTripTimes.query(
+        question, length, pause: pause, period: period, seconds: seconds, in: run)
     }
     let result = Result { try asking.wait() }
     ending.set()

@@ -64,6 +64,8 @@ final class RoutedTunnelHost: Sendable {
       name, pinning + ["env"] + values + ["sh", "-ec", script], in: side.host)
   }
 
+  var usage: ProcessUsage { ProcessUsage(process: process.identifier) }
+
   func end() { process.end() }
 
   private static let preparation = """
@@ -72,7 +74,6 @@ final class RoutedTunnelHost: Sendable {
     ip neigh replace $own lladdr $mac dev port0 nud permanent
     ip route replace $own/32 dev port0
     echo 1 > /proc/sys/net/ipv4/ip_forward
-    until_there() { until ip link show $1 > /dev/null 2>&1; do sleep 0.05; done; }
 
     """
 
@@ -81,13 +82,14 @@ final class RoutedTunnelHost: Sendable {
     key() { printf '%s' weft${1}AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=; }
     key $number > $folder/key$number
     peer=$(key $((1 - number)) | "$wg" pubkey)
-    WG_PROCESS_FOREGROUND=1 setpriv --pdeathsig KILL "$program" -f wg0 &
-    until_there wg0
-    "$wg" set wg0 listen-port 51820 private-key $folder/key$number \
-      peer $peer endpoint $remote:51820 allowed-ips $other/32
-    ip link set wg0 mtu $mtu up
-    ip route replace $other/32 dev wg0
-    wait
+    {
+      until ip link show wg0 > /dev/null 2>&1; do kill -0 $$; sleep 0.05; done
+      "$wg" set wg0 listen-port 51820 private-key $folder/key$number \
+        peer $peer endpoint $remote:51820 allowed-ips $other/32
+      ip link set wg0 mtu $mtu up
+      ip route replace $other/32 dev wg0
+    } &
+    WG_PROCESS_FOREGROUND=1 exec "$program" -f wg0
     """
 
   private static let nebula = """

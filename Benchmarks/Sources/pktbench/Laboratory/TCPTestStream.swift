@@ -51,6 +51,17 @@ struct TCPTestStream {
       return listener
     }
 
+    /// Returns both ends of a new connection.
+    func open(in run: ScenarioRun) throws -> (client: Int32, server: Int32) {
+      let listener: Int32 = try listen()
+      defer { Glibc.close(listener) }
+      let client: Int32 = try from.netns.visit { try connect() }
+      do { return (client, try TCPTestStream.accept(at: listener, in: run)) } catch {
+        Glibc.close(client)
+        throw error
+      }
+    }
+
     /// Connects to the receiver. Must be called in the sender's namespace.
     func connect() throws -> Int32 {
       let socket: Int32 = claboratory_connect((published ?? to.address).bits, isIPv6, port, isCubic)
@@ -172,7 +183,7 @@ struct TCPTestStream {
   private static let slice: UInt64 = 50_000_000
 
   @discardableResult
-  private static func check(_ result: Int64, _ call: String) throws(ScenarioError) -> Int64 {
+  static func check(_ result: Int64, _ call: String) throws(ScenarioError) -> Int64 {
     guard result < 0 else { return result }
     throw ScenarioError(
       .failed, "stream: \(call): \(String(describing: POSIXErrorCode(rawValue: Int32(-result))))")

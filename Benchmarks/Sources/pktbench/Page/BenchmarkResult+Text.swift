@@ -12,6 +12,8 @@ extension BenchmarkResult {
     "stream.inward.x1": "TCP to a published port",
     "stream.host.x1": "TCP from the host to its container",
     "stream.two-hosts.encrypted.x1": "TCP between two hosts, encrypted, over a veth",
+    "stream.two-hosts.encrypted.wire.x1": "TCP between two hosts, encrypted, over a wire",
+    "cost.memory": "Memory",
     "stream.two-hosts.encrypted.round-trip": "Round trip, encrypted",
     "encap.memif": "memif into VXLAN", "encap.dpdk": "vhost-user into VXLAN",
     "loss.memif": "memif into VXLAN, 0.5 % lost", "loss.memif.none": "memif into VXLAN, none lost",
@@ -62,8 +64,10 @@ extension BenchmarkResult {
     return alone.subject + size
   }
 
-  /// Whether this is the latency or CPU time that accompanies an application's rate.
-  var isApplicationDetail: Bool { name.hasPrefix("apps.") && isSmallerBetter }
+  /// Whether this is the latency or CPU time that accompanies an application's rate or cost.
+  var isApplicationDetail: Bool {
+    name.hasPrefix("apps.") && isSmallerBetter || name.hasPrefix("cost.") && name.contains(".p")
+  }
 
   private var partTitle: String? {
     let words: [String] = name.split(separator: ".").map { String($0) }
@@ -73,6 +77,11 @@ extension BenchmarkResult {
         "cpu": "CPU time per request",
       ]
       return ([load.title] + words[2...].map { phrases[$0] ?? $0 }).joined(separator: ", ")
+    }
+    if words.count > 1, words[0] == "cost", let load = FixedLoad(rawValue: words[1]) {
+      return
+        ([load.title] + words[2...].map { $0 == "shared" ? "shared core" : "round trip \($0)" })
+        .joined(separator: ", ")
     }
     if let match = name.wholeMatch(of: /(seal|open)-(.+)/) {
       return "\(match.1 == "seal" ? "Encrypting" : "Decrypting") by \(match.2)"

@@ -12,13 +12,15 @@ struct BenchmarkResult: Codable, Equatable, Sendable {
     case connectionsPerSecond = "connections/s"
     case queriesPerSecond = "queries/s"
     case requestsPerSecond = "requests/s"
+    case percentOfCore = "% of a core"
+    case mebibytes = "MiB"
     case milliseconds = "ms"
     case microseconds = "µs"
     case nanosecondsPerFrame = "ns/frame"
     case nanosecondsPerKey = "ns/key"
     case nanosecondsPerChange = "ns/change"
 
-    /// True for durations, false for rates.
+    /// True for durations and costs, false for rates.
     var isLessBetter: Bool { !rawValue.hasSuffix("/s") }
 
     /// Returns the sample's explicit value, or else one derived from its rate.
