@@ -49,6 +49,12 @@ public struct CryptoBatch: ~Copyable {
   @usableFromInline var packets = [64 of Packet](repeating: Packet(offset: 0, length: 0, key: .max))
   @usableFromInline var outcomes = [64 of Outcome](repeating: .pending)
 
+  /// For each packet, the address to which it will be copied after encryption. That memory is
+  /// only prefetched, so that the cipher hides the cache misses.
+  public var destinations = [64 of UInt](repeating: 0)
+  /// The number of valid `destinations`.
+  public var destinationCount: Int = 0
+
   public init() {}
 
   /// The batch must not be full.
@@ -71,7 +77,7 @@ public struct CryptoBatch: ~Copyable {
   mutating func record(_ outcome: Outcome, of row: Int) { outcomes[row] = outcome }
 
   @inline(__always)
-  public mutating func removeAll() { usedCount = 0 }
+  public mutating func removeAll() { (usedCount, destinationCount) = (0, 0) }
 }
 
 /// Single-packet variants, for packets in separate buffers.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import CIntrinsics
+
 /// Encrypts or decrypts one batch, grouping its packets by key and sequence.
 ///
 /// Why this is sound: the caller keeps the memory and scratch valid during the call. `PacketCipher`
@@ -68,6 +70,10 @@ struct CryptoPass {
         continue
       }
       let packet = batch.packets[row]
+      if row < batch.destinationCount {
+        // More cache lines would wait for a fill buffer. The hardware prefetcher continues.
+        cintrinsics_prefetch_for_writing(batch.destinations[row], min(packet.length, 640))
+      }
       unsafe cipher.seal(address(of: packet), count: Int(packet.length), number: number)
       batch.record(.done, of: row)
       number &+= 1

@@ -30,6 +30,7 @@ public enum ESPEncapsulation {
 
   /// Fills `trailer` with the padding bytes 1, 2, …, the pad length, and UDP as the next header.
   @inlinable
+  @inline(__always)
   @_lifetime(trailer: copy trailer)
   public static func writeTrailer(into trailer: inout MutableSpan<UInt8>) {
     precondition(2...5 ~= trailer.count, "a trailer has two bytes and up to three of padding")
@@ -49,6 +50,7 @@ extension VXLANTemplate {
   /// - `sourcePort`: the result of `outerSourcePort(_:)`.
   /// - `source`: the originating peer, if it differs from the one in the template's VNI.
   @inlinable
+  @inline(__always)
   @_lifetime(header: copy header)
   public func writeESP(
     into header: inout MutableSpan<UInt8>, innerLength: Int, sourcePort: UInt16,

@@ -114,3 +114,15 @@ static inline uint64_t cintrinsics_ticks(void) {
 #error "Weft runs on amd64 and arm64"
 #endif
 }
+
+/// Fetches the cache lines of `length` bytes for exclusive use. Any address is harmless.
+static inline void cintrinsics_prefetch_for_writing(uintptr_t address, uint32_t length) {
+  for (uintptr_t line = address & ~(uintptr_t)63; line < address + length; line += 64) {
+#if defined(__x86_64__)
+    // The builtin emits a read prefetch on baseline x86-64.
+    __asm__ volatile("prefetchw (%0)" : : "r"(line));
+#else
+    __builtin_prefetch((const void*)line, 1, 3);
+#endif
+  }
+}

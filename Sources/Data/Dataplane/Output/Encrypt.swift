@@ -48,6 +48,10 @@ struct EncryptStage: ~Copyable {
   @inline(never)
   mutating func flush(_ io: inout StageResources) {
     guard packets.count > 0 else { return }
+    let slot: UInt16 = io.ports.slot(for: Location(bits: packets.verdicts[0].bits).port)
+    if slot < PortTable.capacity, case .memif(let driver) = io.ports.driver(of: slot) {
+      driver.queue.predictDestinations(of: &cryptoBatch)
+    }
     seal(in: &io.memory)
     let end: Int = packets.rows.upperBound
     var row: Int = 0

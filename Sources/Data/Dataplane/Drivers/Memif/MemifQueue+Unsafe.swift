@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Sealing
 internal import CIntrinsics
 internal import CLinux
 internal import Forwarding
@@ -212,6 +213,18 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     transmitRing = ring
     hasSent = hasSent || row > run.first
     return TransmitCounts(count: row &- run.first, bytes: bytes)
+  }
+
+  /// Tells the cipher the client's buffers that the next frames will be copied to.
+  @inline(never)
+  func predictDestinations(of batch: inout CryptoBatch) {
+    guard var ring = transmitRing, ring.refresh(wanting: batch.count) else { return }
+    let (regions, count): (MemifRegions, Int) = (regions, min(batch.count, ring.readyCount))
+    ring.prefetch(0..<count, isForWriting: true)
+    for place in 0..<count {
+      batch.destinations[place] = UInt(bitPattern: unsafe regions.buffer(of: ring.read(place)))
+    }
+    batch.destinationCount = count
   }
 
   /// Sends one frame, chaining several client buffers if needed.
