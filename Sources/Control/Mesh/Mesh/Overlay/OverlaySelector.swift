@@ -174,6 +174,12 @@ public struct OverlaySelector: Sendable {
     return advance(now: now)
   }
 
+  /// Call while frames use the sleeve link's own route.
+  mutating func checkMTU(now: MeshInstant) -> [OverlayEffect] {
+    sleeve?.checkMTU(now: now)
+    return advance(now: now)
+  }
+
   mutating func doubt(now: MeshInstant) { sleeve?.doubt(now: now) }
 
   /// Handles an overlay control message. Invalid ones are counted and ignored.

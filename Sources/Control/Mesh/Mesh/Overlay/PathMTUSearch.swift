@@ -38,8 +38,10 @@ struct PathMTUSearch: Sendable {
   private(set) var mtu: Int
   /// The inner MTU being probed; nil outside a search.
   private(set) var candidate: Int?
-  private(set) var nextDeadline: MeshInstant?
-
+  /// Whether the search in progress follows a black hole.
+  private(set) var isRecovering: Bool = false
+  private var searchDeadline: MeshInstant?
+  private var blackHole = BlackHoleDetector()
   private var mtuMax: Int
   /// The lower bound of the binary search: the largest inner MTU taken to work.
   private var highestGood = 0
@@ -74,8 +76,16 @@ struct PathMTUSearch: Sendable {
     claim.flatMap { $0.doubted == candidate && $0.length < mtu ? $0.length : nil }
   }
 
+  /// The sizes to probe after each one that `advance` returns.
+  var accompanyingLengths: [Int] { unconfirmedClaim.map { [$0] } ?? blackHole.shorterLengths }
+
+  var nextDeadline: MeshInstant? { blackHole.deadline ?? searchDeadline }
+
+  /// Whether a search or a check for a black hole is in progress.
+  var isProbing: Bool { candidate != nil || blackHole.deadline != nil }
+
   /// Whether no probe is waiting for an acknowledgement.
-  var isResting: Bool { candidate == nil && checkCount == 0 }
+  var isResting: Bool { !isProbing && checkCount == 0 }
 
   private var floor: Int { min(mtuMax, max(0, Self.pathMTUMin - overhead)) }
 
@@ -99,9 +109,17 @@ struct PathMTUSearch: Sendable {
     return testNext(now: now)
   }
 
+  /// Call while frames use the path. May make a probe due.
+  mutating func recordTraffic(now: MeshInstant) {
+    guard isProven, candidate == nil, nextSearch != nil else { return }
+    let common: [Int] = BlackHoleDetector.commonPathMTUs.map { $0 - overhead }.filter { $0 < mtu }
+    blackHole.begin(shorterLengths: common.isEmpty ? [floor] : common, now: now)
+  }
+
   mutating func stop() {
+    blackHole.end()
     candidate = nil
-    nextDeadline = nil
+    searchDeadline = nil
     nextSearch = nil
     checkCount = 0
     claim = nil
@@ -155,6 +173,7 @@ struct PathMTUSearch: Sendable {
   /// Handles the peer's acknowledgement of a probe.
   mutating func verified(_ length: Int, now: MeshInstant) -> Int? {
     guard let candidate else {
+      if length == mtu { blackHole.end() } else { blackHole.recordArrival(of: length) }
       if length == mtu, isProven, nextSearch != nil { awaitCheck(now: now) }
       return nil
     }
@@ -177,6 +196,13 @@ struct PathMTUSearch: Sendable {
   /// too.
   mutating func advance(now: MeshInstant, isAnswering: Bool = false) -> Int? {
     guard nextDeadline.isDue(now) else { return nil }
+    if blackHole.deadline != nil {
+      switch blackHole.step(now: now) {
+      case .probe: return mtu
+      case .found(let length): return recover(from: length, now: now)
+      case .inconclusive: guard searchDeadline.isDue(now) else { return nil }
+      }
+    }
     guard let candidate else { return check(now: now) }
     if let claim, claim.doubted == candidate, candidateProbeCount >= Self.doubtCountMax {
       mtu = min(mtu, claim.length)
@@ -226,10 +252,11 @@ struct PathMTUSearch: Sendable {
   }
 
   private mutating func rest(now: MeshInstant) {
+    isRecovering = false
     candidate = nil
     claim = nil
     nextSearch = now.advanced(by: Self.pause)
-    nextDeadline = nextSearch
+    searchDeadline = nextSearch
     if isProven { awaitCheck(now: now) }
   }
 
@@ -238,7 +265,15 @@ struct PathMTUSearch: Sendable {
   /// Schedules the next revalidation of the current MTU.
   private mutating func awaitCheck(now: MeshInstant) {
     checkCount = 0
-    nextDeadline = [nextSearch, now.advanced(by: checkPause)].compactMap(\.self).min()
+    searchDeadline = [nextSearch, now.advanced(by: checkPause)].compactMap(\.self).min()
+  }
+
+  /// Lowers the MTU to a size that is known to pass, and searches upwards. The former size comes
+  /// first, in case its probes were lost by chance.
+  private mutating func recover(from length: Int, now: MeshInstant) -> Int? {
+    (likelySizes, lowestFailedMTU) = ([mtu, length + 1], mtu + 1)
+    (mtu, highestGood, checkCount, nextSearch, isRecovering) = (length, length, 0, nil, true)
+    return testNext(now: now)
   }
 
   /// Revalidates the current MTU, or starts a search if one is due.
@@ -246,7 +281,7 @@ struct PathMTUSearch: Sendable {
     guard isProven, checkCount < Self.checkCountMax, !nextSearch.isDue(now) else {
       return begin(now: now)
     }
-    nextDeadline = now.advanced(by: Self.firstCheckPause * (1 << checkCount))
+    searchDeadline = now.advanced(by: Self.firstCheckPause * (1 << checkCount))
     checkCount += 1
     return mtu
   }
@@ -262,13 +297,14 @@ struct PathMTUSearch: Sendable {
         return testNext(now: now)
       }
     }
+    blackHole.end()
     candidate = length
     candidateProbeCount = 0
     return test(length, now: now)
   }
 
   private mutating func test(_ length: Int, now: MeshInstant) -> Int {
-    nextDeadline = now.advanced(by: Self.initialDelay * (1 << candidateProbeCount))
+    searchDeadline = now.advanced(by: Self.initialDelay * (1 << candidateProbeCount))
     candidateProbeCount += 1
     return length
   }

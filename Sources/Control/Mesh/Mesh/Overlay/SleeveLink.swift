@@ -168,6 +168,8 @@ struct SleeveLink: Sendable {
     if !isIdle { heartbeatMonitor.resume(now: now) }
   }
 
+  mutating func checkMTU(now: MeshInstant) { search.recordTraffic(now: now) }
+
   mutating func doubt(now: MeshInstant) { heartbeatMonitor.doubt(now: now) }
 
   mutating func recordTraffic(at time: MeshInstant) { heartbeatMonitor.recordTraffic(at: time) }
@@ -232,7 +234,7 @@ struct SleeveLink: Sendable {
     else {
       return effects
     }
-    return effects + lengthTest(length) + lengthTest(search.unconfirmedClaim)
+    return effects + lengthTest(length) + search.accompanyingLengths.flatMap { lengthTest($0) }
   }
 
   // MARK: Keys

@@ -105,9 +105,18 @@ extension MeshStateMachine {
       direct.peers[name]?.finder.recordSecond(hasFrames: hasFrames, now: now)
       if hasFrames || paths.tables[name]?.failureEnd != nil { paths.deadlines[name] = now }
     }
+    for name in counts.keys.sorted() { checkSessionMTU(of: name) }
     paths.busyCount = paths.tables.values.count { $0.activity.level > .sparse }
     if wasIdle, paths.busyCount > 0 { resumeReflectionQueries() }
     if paths.areAddressesStale { announceAddresses() }
+  }
+
+  private mutating func checkSessionMTU(of name: PeerName) {
+    guard let table: PathTable = paths.tables[name], table.activity.level > .sparse,
+      let session = table.session, let route = table.choice.route,
+      route == table.prober.sessionRoute
+    else { return }
+    withOverlay(of: session) { $0.checkMTU(now: $1) }
   }
 
   private mutating func reportLostFrames(to name: PeerName) {

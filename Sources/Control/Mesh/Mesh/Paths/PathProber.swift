@@ -167,6 +167,9 @@ struct PathProber: Sendable {
       let mtu: Int? = paths[index].takeLengthProbe(
         underlayMTU: underlayMTU, overlayMTU: overlayMTU, isBusy: isBusy, now: now)
       probeLength(mtu, of: index)
+      for length in paths[index].search.accompanyingLengths where mtu != nil {
+        probeLength(length, of: index)
+      }
       deadline = deadline.earlier(paths[index].searchDeadline(isBusy: isBusy))
     }
   }
@@ -269,7 +272,8 @@ struct PathProber: Sendable {
   ) {
     let waiting: [Int] = paths.indices.filter {
       paths[$0].route != sessionRoute && paths[$0].isAnswering
-        && paths[$0].search.candidate ?? paths[$0].search.mtu == mtu
+        && (paths[$0].search.candidate ?? paths[$0].search.mtu == mtu
+          || paths[$0].search.accompanyingLengths.contains(mtu))
     }
     let matching: [Int] = waiting.filter { paths[$0].route.remote == source }
     let isKnown: Bool = paths.contains { $0.route != sessionRoute && $0.route.remote == source }

@@ -27,11 +27,15 @@ struct UDPPath: Sendable {
 
   var isAnswering: Bool { monitor.isAnswering }
 
-  var canCarry: Bool { isAnswering && isMTUMeasured && search.mtu >= min(Self.mtuMin, wantedMTU) }
+  /// Frames stay during a recovery, because the way to a relay often has the same black hole.
+  var canCarry: Bool {
+    isAnswering && isMTUMeasured
+      && (search.isRecovering || search.mtu >= min(Self.mtuMin, wantedMTU))
+  }
 
   /// The MTU of a path that carries no frames is not revalidated, unless it is too small.
   func searchDeadline(isBusy: Bool) -> MeshInstant? {
-    isAnswering && (isBusy || search.candidate != nil || !canCarry) ? search.nextDeadline : nil
+    isAnswering && (isBusy || search.isProbing || !canCarry) ? search.nextDeadline : nil
   }
 
   /// Returns the MTU to probe. Sizes beyond `overlayMTU` are not searched.
@@ -40,6 +44,7 @@ struct UDPPath: Sendable {
   ) -> Int? {
     let wanted: Int = max(68, min(overlayMTU, underlayMTU - search.overhead))
     guard wanted != wantedMTU else {
+      if isBusy, isAnswering { search.recordTraffic(now: now) }
       return searchDeadline(isBusy: isBusy).isDue(now) ? updateSearch { $0.advance(now: now) } : nil
     }
     wantedMTU = wanted

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Finds out within seconds that a path in use has begun to drop long packets without an ICMP
+/// error (RFC 8899, section 4.3).
+///
+/// Traffic pays for a probe of the current MTU. Each repetition of that probe is followed by
+/// shorter ones, whose arrival tells a black hole from an outage or from random loss.
+struct BlackHoleDetector: Sendable {
+  enum Step: Equatable {
+    case probe
+    /// Long probes are lost, while those of this length arrive.
+    case found(Int)
+    case inconclusive
+  }
+
+  /// Outer packet lengths that mobile networks and tunnels commonly allow.
+  static let commonPathMTUs: [Int] = [1400, 1280]
+  private static let interval: Duration = .milliseconds(1800)
+  private static let firstTimeout: Duration = .milliseconds(500)
+  private static let retryTimeout: Duration = .milliseconds(150)
+  /// The lost probes, and the shorter ones that must have arrived, for a verdict.
+  private static let evidenceMin: (lost: Int, arrived: Int) = (6, 4)
+  private static let probeCountMax: Int = 12
+
+  /// Nil unless a check is in progress.
+  private(set) var deadline: MeshInstant?
+  private var startedAt: MeshInstant?
+  private var probeCount: Int = 0
+  /// The number of acknowledgements for each shorter length.
+  private var arrivals: [Int: Int] = [:]
+
+  /// The lengths to probe after the current probe.
+  var shorterLengths: [Int] { deadline != nil && probeCount > 1 ? arrivals.keys.sorted(by: >) : [] }
+
+  /// Begins a check unless the last one is recent.
+  mutating func begin(shorterLengths: [Int], now: MeshInstant) {
+    guard deadline == nil, startedAt?.duration(to: now) ?? Self.interval >= Self.interval else {
+      return
+    }
+    (deadline, startedAt, probeCount) = (now, now, 0)
+    arrivals = Dictionary(shorterLengths.map { ($0, 0) }) { $1 }
+  }
+
+  mutating func end() { deadline = nil }
+
+  mutating func recordArrival(of length: Int) { arrivals[length]? += 1 }
+
+  /// Call at `deadline`.
+  mutating func step(now: MeshInstant) -> Step {
+    deadline = nil
+    if probeCount >= Self.evidenceMin.lost,
+      let length = arrivals.filter({ $1 >= Self.evidenceMin.arrived }).keys.max()
+    {
+      return .found(length)
+    }
+    guard probeCount < Self.probeCountMax else { return .inconclusive }
+    deadline = now.advanced(by: probeCount == 0 ? Self.firstTimeout : Self.retryTimeout)
+    probeCount += 1
+    return .probe
+  }
+}
