@@ -103,6 +103,7 @@ extension MeshStateMachine {
       table.prober.setSessionRoute(nil)
     }
     table.defaultHop = defaultHop(to: name)
+    table.prober.ownNetworks = paths.networks
     let link = peering?.isMeasured == true ? peering?.overlay.sleeveLink : nil
     table.prober.setSessionRoute(
       link?.isWorking == true ? link?.remote.map { PathRoute(remote: $0) } : nil)

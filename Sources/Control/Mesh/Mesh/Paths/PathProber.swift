@@ -30,6 +30,8 @@ struct PathProber: Sendable {
   var asksForBurst: Bool = false
   /// The peer's own addresses.
   var localCandidates: [UnderlaySocketAddress] = []
+  /// The networks of this host's underlay interface, which count as private.
+  var ownNetworks: [UnderlayPrefix] = []
   /// The route that a port search has found, and when to close its local port.
   private(set) var searched: (route: PathRoute, until: MeshInstant)?
   private(set) var deadline: MeshInstant?
@@ -61,7 +63,8 @@ struct PathProber: Sendable {
   /// Orders routes by kind: a private network, another address of the peer, a NAT's address.
   func rank(of route: PathRoute) -> Int {
     guard localCandidates.contains(route.remote) else { return route == sessionRoute ? 1 : 2 }
-    return route.remote.address.isPrivate ? 0 : 1
+    let address: UnderlayAddress = route.remote.address
+    return address.isPrivate || ownNetworks.contains { $0.contains(address) } ? 0 : 1
   }
 
   private func precedence(of path: UDPPath) -> Int {
