@@ -52,9 +52,16 @@ package final class SocketBench {
   }
 
   /// The port's kernel drop counters.
-  package var losses: (receiveDropped: UInt64, transmitInvalid: UInt64, transmitDropped: UInt64) {
+  package var losses:
+    (
+      receiveDropped: UInt64, transmitInvalid: UInt64, transmitRefused: UInt64,
+      transmitDropped: UInt64
+    )
+  {
     let drops = port.kernelDrops
-    return (drops.receiveDropped, drops.transmitInvalid, drops.transmitDropped)
+    return (
+      drops.receiveDropped, drops.transmitInvalid, drops.transmitRefused, drops.transmitDropped
+    )
   }
 
   /// Flushes the TX queues, as at the end of a worker iteration.

@@ -52,7 +52,7 @@ struct SocketPortTests {
       #expect(received?.bytes == payload(length), "\(length) bytes")
       #expect(received?.source == SocketAddress(PlainSocket.loopback, port: bench.udpPort))
     }
-    #expect(bench.isAtRest && bench.losses.transmitInvalid == 0)
+    #expect(bench.isAtRest && bench.losses.transmitInvalid + bench.losses.transmitRefused == 0)
   }
 
   @Test func equallyLongDatagramsOfAFlowLeaveAsOneMessage() throws {

@@ -84,7 +84,7 @@ struct SocketPortTroubleTests {
     }
     _ = bench.send(frames)
     #expect(plain.receive(count: 10) == Array(repeating: [4, 5], count: 10))
-    #expect(bench.losses.transmitInvalid == 30)
+    #expect(bench.losses.transmitRefused == 30)
     #expect(plain.isEmpty && bench.isAtRest)
   }
 
@@ -98,7 +98,7 @@ struct SocketPortTroubleTests {
       ])
     }
     #expect(plain.receive(count: 5).count == 5)
-    #expect(bench.losses.transmitInvalid == 0 && bench.isAtRest)
+    #expect(bench.losses.transmitInvalid + bench.losses.transmitRefused == 0 && bench.isAtRest)
     // ICMP errors must not block other traffic or keep the worker awake.
     _ = bench.send((0..<200).map { _ in nobody.bytes([1]) })
     #expect(plain.send([3], to: bench.udpPort))

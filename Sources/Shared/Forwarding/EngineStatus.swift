@@ -70,8 +70,10 @@ public struct KernelDrops: Equatable, Sendable {
   /// Invalid RX descriptors (`rx_invalid_descs`). In tests, out-of-bounds fill ring entries were
   /// counted in `fillRingEmpty` and `receiveDropped` instead.
   public var receiveInvalid: UInt64 = 0
-  /// Out-of-bounds TX descriptors or, for UDP sockets, datagrams that the kernel rejected.
+  /// Out-of-bounds TX descriptors or, for UDP sockets, malformed datagrams.
   public var transmitInvalid: UInt64 = 0
+  /// Datagrams that the host's routes or firewall did not let a UDP socket send.
+  public var transmitRefused: UInt64 = 0
   /// Frames that the interface dropped on transmit.
   public var transmitDropped: UInt64 = 0
   /// Frames that found no socket on an access port, or no buffer on a zero-copy NIC.
@@ -86,6 +88,7 @@ public struct KernelDrops: Equatable, Sendable {
     receiveInvalid += other.receiveInvalid
     transmitInvalid += other.transmitInvalid
     transmitDropped += other.transmitDropped
+    transmitRefused += other.transmitRefused
     missed += other.missed
   }
 }

@@ -25,9 +25,10 @@ struct StatusJSON: Decodable {
   struct Port: Decodable {
     struct KernelDrops: Decodable {
       let rx_dropped, rx_ring_full, fill_ring_empty, rx_invalid, tx_invalid, missed: UInt64
-
+      let tx_refused: UInt64?
       var total: UInt64 {
         rx_dropped + rx_ring_full + fill_ring_empty + rx_invalid + tx_invalid + missed
+          + (tx_refused ?? UInt64.zero)
       }
     }
 

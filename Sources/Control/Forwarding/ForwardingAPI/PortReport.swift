@@ -98,15 +98,17 @@ package struct KernelDropReport: Codable, Sendable, Equatable {
   package var missed: UInt64
   /// The interface's TX drops; nil from older daemons.
   package var txDropped: UInt64?
-
+  /// Datagrams that the host's routes or firewall refused; nil from older daemons.
+  package var txRefused: UInt64?
   package var total: UInt64 {
     rxDropped &+ rxRingFull &+ fillRingEmpty &+ rxInvalid &+ txInvalid &+ missed
-      &+ (txDropped ?? 0)
+      &+ (txDropped ?? 0) &+ (txRefused ?? 0)
   }
 
   package init(
     rxDropped: UInt64 = 0, rxRingFull: UInt64 = 0, fillRingEmpty: UInt64 = 0,
-    rxInvalid: UInt64 = 0, txInvalid: UInt64 = 0, missed: UInt64 = 0, txDropped: UInt64 = 0
+    rxInvalid: UInt64 = 0, txInvalid: UInt64 = 0, missed: UInt64 = 0, txDropped: UInt64 = 0,
+    txRefused: UInt64 = 0
   ) {
     self.rxDropped = rxDropped
     self.rxRingFull = rxRingFull
@@ -115,6 +117,7 @@ package struct KernelDropReport: Codable, Sendable, Equatable {
     self.txInvalid = txInvalid
     self.missed = missed
     self.txDropped = txDropped
+    self.txRefused = txRefused
   }
 
   private enum CodingKeys: String, CodingKey {
@@ -125,6 +128,7 @@ package struct KernelDropReport: Codable, Sendable, Equatable {
     case txInvalid = "tx_invalid"
     case missed
     case txDropped = "tx_dropped"
+    case txRefused = "tx_refused"
   }
 }
 

@@ -64,7 +64,8 @@ extension KernelDropReport {
     self.init(
       rxDropped: drops.receiveDropped, rxRingFull: drops.receiveRingFull,
       fillRingEmpty: drops.fillRingEmpty, rxInvalid: drops.receiveInvalid,
-      txInvalid: drops.transmitInvalid, missed: drops.missed, txDropped: drops.transmitDropped)
+      txInvalid: drops.transmitInvalid, missed: drops.missed, txDropped: drops.transmitDropped,
+      txRefused: drops.transmitRefused)
   }
 }
 

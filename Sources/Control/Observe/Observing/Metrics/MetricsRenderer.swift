@@ -295,6 +295,7 @@ extension KernelDropReport {
       ("rx_dropped", rxDropped), ("rx_ring_full", rxRingFull),
       ("fill_ring_empty", fillRingEmpty), ("rx_invalid", rxInvalid),
       ("tx_invalid", txInvalid), ("missed", missed), ("tx_dropped", txDropped ?? 0),
+      ("tx_refused", txRefused ?? 0),
     ]
   }
 }

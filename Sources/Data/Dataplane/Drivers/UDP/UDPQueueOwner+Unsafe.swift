@@ -144,7 +144,8 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
     drops.receiveDropped =
       droppedBefore + counters.value(at: UDPCounter.receiveDropped.rawValue)
     for descriptor in descriptors { drops.receiveDropped += UDPQueueOwner.dropped(by: descriptor) }
-    drops.transmitInvalid = counters.value(at: UDPCounter.transmitRefused.rawValue)
+    drops.transmitInvalid = counters.value(at: UDPCounter.transmitInvalid.rawValue)
+    drops.transmitRefused = counters.value(at: UDPCounter.transmitRefused.rawValue)
     drops.transmitDropped = counters.value(at: UDPCounter.transmitDropped.rawValue)
     return drops
   }
@@ -196,7 +197,9 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
 enum UDPCounter: Int, CaseIterable {
   /// Datagrams that were oversized or timed out waiting for chunks.
   case receiveDropped
-  /// Datagrams that were malformed or rejected by the kernel.
+  /// Frames that were not well-formed datagrams.
+  case transmitInvalid
+  /// Datagrams that the kernel refused.
   case transmitRefused
   /// Datagrams dropped because the interface's queue was full.
   case transmitDropped

@@ -90,7 +90,7 @@ struct UDPTransmitter: ~Copyable {
     datagramCount = 0
     for place in 0..<count {
       guard let datagram = read(queue[place], sockets, memory) else {
-        counters.add(1, to: UDPCounter.transmitRefused.rawValue)
+        counters.add(1, to: UDPCounter.transmitInvalid.rawValue)
         memory.give(queue[place])
         continue
       }
