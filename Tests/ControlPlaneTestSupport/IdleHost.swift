@@ -40,6 +40,7 @@ extension IdleHost {
     overlapping subnets: [IPv4Prefix]
   ) throws(HostNetworkError) -> [IPv4Prefix: String] { [:] }
   package func ipsecPolicies() throws(HostNetworkError) -> [IPsecPolicy] { [] }
+  package func usedUDPPorts() -> Set<UInt16> { [] }
   package func addresses(ofName name: String) -> [UnderlayAddress] { [] }
   package func forgetNeighbours(
     except wanted: Set<UnderlayAddress>, on index: InterfaceIndex?

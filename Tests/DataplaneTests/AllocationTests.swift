@@ -229,7 +229,7 @@ struct AllocationTests {
       #expect(count == 0 || round < 3, "what the runtime makes once is made by the first rounds")
       #expect(plain.receive(count: 4).count == 4)
     }
-    #expect(bench.isAtRest && bench.losses == (0, 0, 0))
+    #expect(bench.isAtRest && bench.losses == (0, 0, 0, 0))
   }
 
   /// Counts allocations in an iteration that sends, receives, relays, floods and drops mesh frames.

@@ -170,7 +170,7 @@ struct SocketPortTests {
         try #require(isSame, "\(random)")
       }
     }
-    #expect(bench.isAtRest && bench.losses == (0, 0, 0), "\(random)")
+    #expect(bench.isAtRest && bench.losses == (0, 0, 0, 0), "\(random)")
   }
 
   @Test(arguments: testSeeds())
@@ -202,6 +202,6 @@ struct SocketPortTests {
       let isSame = received == expected
       try #require(isSame, "\(random)")
     }
-    #expect(bench.isAtRest && bench.losses == (0, 0, 0), "\(random)")
+    #expect(bench.isAtRest && bench.losses == (0, 0, 0, 0), "\(random)")
   }
 }

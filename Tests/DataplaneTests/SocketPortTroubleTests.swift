@@ -104,7 +104,7 @@ struct SocketPortTroubleTests {
     #expect(plain.send([3], to: bench.udpPort))
     #expect(bench.receive(count: 1).map { Array($0.dropFirst(42)) } == [[3]])
     for _ in 0..<100 where bench.port.wouldWake { _ = bench.runIteration() }
-    #expect(!bench.port.wouldWake && bench.losses == (0, 0, 0) && bench.isAtRest)
+    #expect(!bench.port.wouldWake && bench.losses == (0, 0, 0, 0) && bench.isAtRest)
   }
 
   @Test func whatTheKernelHadNoRoomForIsCounted() throws {

@@ -57,7 +57,8 @@ struct Journal {
       .overlayMTU,
       .keyUsed, .sleeveTraffic,
       .keysRead, .passwords, .passwordsDropped, .identity, .congested, .silentLinksWanted,
-      .onlyFamily, .addresses, .sources, .needsVXLAN, .traffic, .relayedTraffic, .canSearchPorts:
+      .onlyFamily, .nat64, .addresses, .sources, .needsVXLAN, .traffic, .relayedTraffic,
+      .canSearchPorts:
       "\(input)"
     }
   }
@@ -117,7 +118,7 @@ struct Journal {
     case .bridged, .deadline, .datagramTooLong, .connect, .forget, .redirect, .peerIsBack,
       .formerPeers,
       .underlayMTU,
-      .overlayMTU, .onlyFamily,
+      .overlayMTU, .onlyFamily, .nat64,
       .keyUsed, .sleeveTraffic, .keysRead, .passwords, .passwordsDropped, .identity, .congested,
       .refuse, .digest,
       .silentLinksWanted, .addresses, .sources, .needsVXLAN, .traffic, .relayedTraffic,

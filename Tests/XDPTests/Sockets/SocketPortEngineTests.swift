@@ -164,7 +164,7 @@ struct SocketPortEngineTests {
         fragmented.bytes(long), whole.bytes(fits),
       ])
       #expect(plain.receive(count: 4) == [fits, longest, long, fits])
-      #expect(plain.isEmpty && bench.losses == (0, 2, 0) && bench.isAtRest)
+      #expect(plain.isEmpty && bench.losses == (0, 0, 2, 0) && bench.isAtRest)
     }
   }
 
@@ -179,10 +179,10 @@ struct SocketPortEngineTests {
       _ = bench.send((0..<20).map { outer.bytes([UInt8($0)]) })
       outer.mayFragment = true
       _ = bench.send([outer.bytes([UInt8](repeating: 1, count: 5000))])
-      #expect(bench.losses == (0, 0, 21) && plain.isEmpty && bench.isAtRest)
+      #expect(bench.losses == (0, 0, 0, 21) && plain.isEmpty && bench.isAtRest)
       try run("tc qdisc del dev lo root")
       _ = bench.send([outer.bytes([1])])
-      #expect(plain.receive(count: 1) == [[1]] && bench.losses == (0, 0, 21))
+      #expect(plain.receive(count: 1) == [[1]] && bench.losses == (0, 0, 0, 21))
     }
   }
 
@@ -204,7 +204,7 @@ struct SocketPortEngineTests {
       #expect(plain.join())
       _ = bench.send((0..<10).map { _ in outer.bytes([UInt8](repeating: 9, count: 1400)) })
       #expect(plain.receive()?.bytes.count == 14_000, "shorter ones are still cut")
-      #expect(plain.isEmpty && bench.losses == (0, 0, 0) && bench.isAtRest)
+      #expect(plain.isEmpty && bench.losses == (0, 0, 0, 0) && bench.isAtRest)
     }
   }
 }

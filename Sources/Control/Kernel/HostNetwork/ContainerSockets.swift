@@ -93,6 +93,11 @@ struct ContainerSockets {
       .sorted()
   }
 
+  /// The local ports of all sockets, connected or not.
+  var localPorts: Set<UInt16> {
+    Set(listenAddresses.keys.map { UInt16($0 & 0xFFFF) } + connected.map(\.key.local.port))
+  }
+
   /// The connections, each with its inferred direction, which the kernel does not record.
   ///
   /// A connection is inbound if its local port has a listener or, as the listener may have closed,

@@ -44,6 +44,8 @@ package protocol HostNetworking: Sendable {
   func ipsecPolicies() throws(HostNetworkError) -> [IPsecPolicy]
   /// Resolves a hostname with the system resolver. May block for a long time.
   func addresses(ofName name: String) -> [UnderlayAddress]
+  /// Returns the local ports of the host's UDP sockets.
+  func usedUDPPorts() throws(HostNetworkError) -> Set<UInt16>
   /// Deletes the neighbour entries created by `nextHop`, in this or an earlier process, except for
   /// `wanted` on the given interface.
   func forgetNeighbours(
@@ -267,6 +269,10 @@ package final class KernelHost: HostNetworking {
 
   package func ipsecPolicies() throws(HostNetworkError) -> [IPsecPolicy] {
     try xfrm.withLock { (xfrm) throws(HostNetworkError) in try xfrm?.ipsecPolicies() ?? [] }
+  }
+
+  package func usedUDPPorts() throws(HostNetworkError) -> Set<UInt16> {
+    try ContainerSockets.read(transports: [17]).localPorts
   }
 
   package func addresses(ofName name: String) -> [UnderlayAddress] {

@@ -96,6 +96,7 @@ extension MeshStateMachine {
     let former: PathCandidates = direct.host.candidates
     direct.host.candidates = candidates
     direct.host.traversalPorts = options.traversalPorts ?? 0..<0
+    (direct.host.usedPorts, direct.host.nat64) = (options.usedUDPPorts, nat64)
     guard direct.host.candidates.adds(to: former) else { return }
     for name in direct.peers.keys { restartFinder(of: name) }
   }

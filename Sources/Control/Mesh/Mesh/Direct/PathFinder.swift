@@ -12,6 +12,8 @@ struct PathFinder: Sendable {
     var searches = PortSearch()
     /// The local UDP ports that NAT traversal may open; empty if it may open none.
     var traversalPorts: Range<UInt16> = 0..<0
+    var usedPorts: @Sendable () -> Set<UInt16> = { [] }
+    var nat64: NAT64Prefix?
     /// The traversal ports in use, counted for each peer.
     var openPortCount: Int = 0
   }
@@ -203,14 +205,17 @@ struct PathFinder: Sendable {
   ) -> [PathRoute] {
     guard let round, round.role != .plain else {
       let families: [AddressFamily] = host.candidates.all.map(\.address.family)
-      let usable: [UnderlaySocketAddress] = remote.candidates.all.filter {
+      let usable: [UnderlaySocketAddress] = remote.candidates.all.map {
+        host.nat64?.translating($0) ?? $0
+      }.filter {
         !host.candidates.local.contains($0) && families.contains($0.address.family)
       }
       return usable.map { PathRoute(remote: $0) } + [prober.searched?.route].compactMap(\.self)
     }
     guard let outside: UnderlaySocketAddress = remote.candidates.outside else { return [] }
     return round.role == .searcher
-      ? PortSearch.searcherRoutes(to: outside, from: round.port, within: host.traversalPorts)
+      ? PortSearch.searcherRoutes(
+        to: outside, from: round.port, within: host.traversalPorts, except: host.usedPorts())
       : PortSearch.listenerRoutes(to: outside, searcherPort: remote.port, random: &random)
   }
 

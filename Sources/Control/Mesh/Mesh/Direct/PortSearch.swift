@@ -28,10 +28,13 @@ struct PortSearch: Sendable {
   }
 
   static func searcherRoutes(
-    to remote: UnderlaySocketAddress, from first: UInt16, within ports: Range<UInt16>
+    to remote: UnderlaySocketAddress, from first: UInt16, within ports: Range<UInt16>,
+    except used: Set<UInt16>
   ) -> [PathRoute] {
     let rotated: [UInt16] = ports.filter { $0 >= first } + ports.filter { $0 < first }
-    return rotated.prefix(searcherCount).map { PathRoute(remote: remote, localPort: $0) }
+    return rotated.filter { !used.contains($0) }.prefix(searcherCount).map {
+      PathRoute(remote: remote, localPort: $0)
+    }
   }
 
   /// Begins with the ports that a port-preserving or a sequential NAT would assign.

@@ -73,6 +73,8 @@ struct DialScheduler: Sendable {
   /// The addresses at which the last session reached this daemon itself.
   var ownAddresses: Set<UnderlaySocketAddress> = []
 
+  var nat64: NAT64Prefix?
+
   init(port: UInt16) { self.port = port }
 
   // MARK: Configured targets
@@ -110,10 +112,12 @@ struct DialScheduler: Sendable {
     targets.removeAll { texts.contains($0.text) }
   }
 
-  /// Returns a target's addresses with the default port applied.
+  /// Returns a target's addresses with the default port applied, and their NAT64 translations.
   func addresses(of target: ConfiguredDialTarget) -> [UnderlaySocketAddress] {
-    target.hasPort
+    let plain: [UnderlaySocketAddress] =
+      target.hasPort
       ? target.addresses : target.addresses.map { UnderlaySocketAddress($0.address, port: port) }
+    return plain + plain.compactMap { nat64?.translating($0) }.filter { !plain.contains($0) }
   }
 
   /// Resets the backoff of the addresses at which a peer was last seen.
@@ -190,7 +194,9 @@ struct DialScheduler: Sendable {
         wanted[address] = true
       }
     }
-    for address in view.discovered where wanted[address] == nil && view.canReach(address) {
+    let translated: [UnderlaySocketAddress] = view.discovered.compactMap { nat64?.translating($0) }
+    for address in view.discovered.union(translated)
+    where wanted[address] == nil && view.canReach(address) {
       wanted[address] = false
     }
     for (address, candidate) in candidates {

@@ -42,6 +42,8 @@ public struct MeshStateMachine: Sendable {
     public var relays: Bool = true
     /// The extra local UDP ports for NAT hole punching; nil disables NAT traversal altogether.
     public var traversalPorts: Range<UInt16>?
+    /// Returns the UDP ports that a search must leave alone, because sockets have them.
+    public var usedUDPPorts: @Sendable () -> Set<UInt16> = { [] }
     /// Further addresses at which peers can reach this host.
     public var addresses: [UnderlaySocketAddress] = []
     /// Whether frames use TCP even while UDP works.
@@ -231,6 +233,8 @@ public struct MeshStateMachine: Sendable {
     case .special(let special): receive(special)
     case .datagramTooLong(let destination, let pathMTU): tooLong(destination, pathMTU: pathMTU)
     case .underlayMTU(let mtu): underlayChanged(mtu)
+    case .nat64(let prefix):
+      (dialScheduler.nat64, isPlanNeeded, direct.isStale) = (prefix, true, true)
     case .onlyFamily(let family): (options.onlyFamily, isPlanNeeded) = (family, true)
     case .addresses(let addresses, let networks):
       (direct.addresses, paths.networks, direct.isStale) = (addresses, networks, true)

@@ -89,13 +89,15 @@ extension MeshStateMachine {
 
   /// Leaves out the addresses that this host has itself, or in whose family it has none.
   func reachable(_ addresses: [UnderlaySocketAddress]) -> [UnderlaySocketAddress] {
-    addresses.filter { remote in
+    addresses.map { nat64?.translating($0) ?? $0 }.filter { remote in
       !direct.addresses.contains(remote.address)
         && options.onlyFamily ?? remote.address.family == remote.address.family
     }
   }
 
   // MARK: The host
+
+  public var nat64: NAT64Prefix? { dialScheduler.nat64 }
 
   mutating func recordTraffic(_ counts: [PeerName: PeerPacketCounts]) {
     let (now, wasIdle): (MeshInstant, Bool) = (now, paths.busyCount == 0)

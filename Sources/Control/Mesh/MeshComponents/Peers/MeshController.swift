@@ -23,6 +23,7 @@ package final class MeshController: Component {
   private var options: Configuration.Mesh
   private var machine: MeshStateMachine
   private var targets: PeerTargets
+  private var isDiscoveringNAT64: Bool = false
   /// Former neighbours to redial; nil without discovery, and once another daemon has the store.
   private var remembered: RememberedPeers?
   private var keys: LinkKeyInstaller
@@ -104,6 +105,7 @@ package final class MeshController: Component {
     (wanted.outlivesDaemon, wanted.prefix) = (leaseSeconds != nil, dependencies.prefix)
     wanted.workerCount = dependencies.engine.workerCount
     wanted.traversalPorts = TraversalPorts.range
+    wanted.usedUDPPorts = { [host = dependencies.host] in (try? host.usedUDPPorts()) ?? [] }
     wanted.channels.insert(CrashGateways.channel)
     wanted.channels.insert(GracefulRestartMessage.upgradeChannel)
     wanted.channels.insert(.queries)
@@ -127,6 +129,7 @@ package final class MeshController: Component {
     syncForwarding(&outbox)
     let facts: UnderlayProperties = lastEmitted.facts
     take(.addresses(facts.addresses, networks: facts.networks), at: now, &outbox)
+    discoverNAT64(&outbox)
     let isSame = stored.configured == options.targets
     let wanted: [String] = isSame ? stored.wanted : options.targets
     lastEmitted.savedPeers = peers
@@ -268,12 +271,19 @@ package final class MeshController: Component {
       take(.received(session, bytes), at: now, &outbox)
       if machine.isRegistered(session) { transport.handshakeSucceeded(on: session) }
     case .mesh(let input): take(input, at: now, &outbox)
+    case .nameAnswered(NAT64Prefix.discoveryName, let addresses):
+      isDiscoveringNAT64 = false
+      // A failed lookup says nothing about the prefix.
+      if let prefix = NAT64Prefix(answers: addresses), lastEmitted.facts.onlyFamily == .ipv6 {
+        setNAT64(prefix, at: now, &outbox)
+      }
     case .nameAnswered(let name, let addresses):
       let outcome = targets.answered(name, addresses, at: now)
       for dial in outcome.dials { transport.dial(dial.link, dial.remote) }
       for input in outcome.inputs { take(input, at: now, &outbox) }
       lookUp(&outbox)
     case .reachable:
+      discoverNAT64(&outbox)
       // Redial now instead of waiting out the backoff.
       if !targets.texts.isEmpty { connect(targets.texts, isReplacing: false, at: now, &outbox) }
     case .encryptedPacketsKnown(let areKnown): keys.recordIdentifiers(areTold: areKnown)
@@ -388,6 +398,8 @@ package final class MeshController: Component {
     }
     if facts.onlyFamily != before.onlyFamily {
       take(.onlyFamily(facts.onlyFamily), at: now, &outbox)
+      setNAT64(nil, at: now, &outbox)
+      discoverNAT64(&outbox)
     }
     if (facts.addresses, facts.networks) != (before.addresses, before.networks) {
       take(.addresses(facts.addresses, networks: facts.networks), at: now, &outbox)
@@ -412,6 +424,7 @@ package final class MeshController: Component {
       case .dial(let link, let remote) where machine.isFrameStream(link):
         transport.dialFrameStream(link, remote)
       case .dial(let link, let remote):
+        if !remote.address.isIPv6 { discoverNAT64(&outbox) }
         let dial = PeerHostnameCache.PendingDial(link: link, remote: remote)
         if !targets.hold(dial, at: now) { transport.dial(link, remote) }
       case .send(let link, let bytes): transport.send(bytes, on: link)
@@ -451,6 +464,17 @@ package final class MeshController: Component {
     absent.subtract(gone)
     if !kept.isEmpty { outbox.emit(.peersRestarting(kept)) }
     if !gone.isEmpty { outbox.emit(.peersForgotten(gone)) }
+  }
+
+  private func discoverNAT64(_ outbox: inout EventOutbox) {
+    guard lastEmitted.facts.onlyFamily == .ipv6, !isDiscoveringNAT64 else { return }
+    isDiscoveringNAT64 = true
+    outbox.perform(.lookUp([NAT64Prefix.discoveryName]))
+  }
+
+  private func setNAT64(_ prefix: NAT64Prefix?, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    guard prefix != machine.nat64 else { return }
+    take(.nat64(prefix), at: now, &outbox)
   }
 
   /// Starts pending hostname lookups off the queue.
