@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Tuning
 internal import APIServer
 internal import Config
 internal import ContainerRuntimeAPI
@@ -78,6 +79,7 @@ struct AuxiliaryServers {
       outages: outages, limitLog: limitLog, shutdown: shutdown, logger: logger)
     let discovery = DiscoveryService(
       networks: configuration.discovery.networks, saved: found.discovery,
+      isAfterBoot: !SystemFiles().exists("\(directory)/discovery"),
       publisher: ContainerPublisher(runtimes, environment), environment)
     var random = SystemRandomNumberGenerator()
     let service = DaemonService(

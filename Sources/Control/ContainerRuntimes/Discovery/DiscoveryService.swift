@@ -43,11 +43,13 @@ package actor DiscoveryService {
   private var session: Session?
   private let waiters = WaitQueue()
 
+  /// After a boot no client has an earlier list to keep, so the socket waits for no absent host.
   package init(
-    networks: [String], saved: SavedDiscovery?, publisher: ContainerPublisher,
+    networks: [String], saved: SavedDiscovery?, isAfterBoot: Bool, publisher: ContainerPublisher,
     _ environment: any DiscoveryEnvironment
   ) {
     (configured, self.saved) = (networks, saved ?? SavedDiscovery())
+    if isAfterBoot { self.saved.hosts = nil }
     (self.publisher, self.environment) = (publisher, environment)
   }
 
