@@ -165,6 +165,9 @@ struct Weftd: ParsableCommand {
       throw DaemonError(
         .permission, "creating interfaces and loading BPF programs requires root; start it as root")
     }
+    if let problem: String = HostDiagnostics.userNamespaceProblem {
+      throw DaemonError(.permission, problem)
+    }
     let threshold = LogThreshold(configuration.logLevel)
     let logger = Logger(label: "weftd") { _ in
       LineLogHandler(threshold: threshold) { SystemdNotifier.log($0) }

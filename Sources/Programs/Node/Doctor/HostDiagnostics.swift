@@ -27,6 +27,16 @@ package struct HostDiagnostics {
   /// The results of the checks run so far.
   private var found: [HostCheckResult] = []
 
+  /// `bpf()` asks for capabilities in the initial user namespace, which maps all 2³² - 1 user IDs.
+  package static var userNamespaceProblem: String? {
+    guard let mapping: [String] = SystemFiles().lines(of: "/proc/self/uid_map").first,
+      mapping != ["0", "0", "4294967295"]
+    else { return nil }
+    return
+      "this is a user namespace, such as an unprivileged LXC container, where even root cannot "
+      + "load BPF programs; use a virtual machine, a privileged container or the host"
+  }
+
   /// Checks the host against the configuration file at `path`.
   static func findings(of path: String) throws -> [HostCheckResult] {
     var examination = HostDiagnostics(machine: try SystemInfo())
@@ -58,7 +68,13 @@ package struct HostDiagnostics {
         pollers: cores, on: machine, interface: isOnXDP ? facts.interface?.name : nil)
       found += configuration.dpdkDevices.isEmpty ? tuning.findings : tuning.findingsBesidePlacement
     }
-    if daemonCores == nil { tryFeatures(needsFilter: configuration.firewall.isEnabled) }
+    if daemonCores == nil {
+      if let problem: String = Self.userNamespaceProblem { return add(.kernel, .problem, problem) }
+      tryFeatures(
+        needsFilter: configuration.firewall.isEnabled,
+        needsXDP: underlay.mode == .xdp || configuration.datapath == .engine
+          || TCPrograms.lack != nil)
+    }
     if configuration.datapath != .engine { tryFastPath() }
     checkForwarding()
     guard !DaemonLock.isTaken else { return add(.ports, .ok, "bound by weftd") }
@@ -100,21 +116,31 @@ package struct HostDiagnostics {
     return try (try? Configuration.load(path: path)) ?? .parse(text: "[mesh]", file: path)
   }
 
-  private mutating func tryFeatures(needsFilter: Bool) {
+  private mutating func tryFeatures(needsFilter: Bool, needsXDP: Bool) {
     var working: [String] = []
-    func attempt(_ name: String, _ option: String, _ work: () throws -> Void) {
+    func attempt(_ name: String, _ option: String, isNeeded: Bool = true, _ work: () throws -> Void)
+    {
       do {
         try work()
         working.append(name)
       } catch {
+        guard isNeeded else {
+          return add(.kernel, .note, "no \(name), which this configuration does not need")
+        }
         add(.kernel, .problem, "no \(name): \(error)", "use a kernel with \(option)")
       }
     }
-    attempt("AF_XDP", "CONFIG_XDP_SOCKETS") { try KernelFeatureProbes.tryXDPSocket() }
-    attempt("XDP programs", "CONFIG_BPF_SYSCALL") { _ = try XDPProgram(.port) }
+    attempt("AF_XDP", "CONFIG_XDP_SOCKETS", isNeeded: needsXDP) {
+      try KernelFeatureProbes.tryXDPSocket()
+    }
+    if !working.isEmpty {
+      attempt("XDP programs", "CONFIG_BPF_SYSCALL", isNeeded: needsXDP) {
+        _ = try XDPProgram(.port)
+      }
+    }
     attempt("veth pairs", "CONFIG_VETH") { try KernelFeatureProbes.tryPair() }
     if working.count == 3 {
-      attempt("shared UMEM", "the AF_XDP of Linux 5.10") {
+      attempt("shared UMEM", "the AF_XDP of Linux 5.10", isNeeded: needsXDP) {
         try KernelFeatureProbes.tryPair(UMEM.trySharing)
       }
     }
