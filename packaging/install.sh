@@ -62,16 +62,31 @@
     cat >"$1"
   }
 
+  # DPkg::Lock::Timeout does not cover the lists, which a new server refreshes while it boots.
+  update_lists() {
+    waited=0
+    until LC_ALL=C apt-get -qq update "$@" 2>errors; do
+      if ! grep -q 'Could not get lock' errors || [ "$waited" -ge 300 ]; then
+        cat errors >&2
+        return 1
+      fi
+      [ "$waited" -gt 0 ] || echo "install.sh: waiting for another process that uses apt" >&2
+      sleep 2
+      waited=$((waited + 2))
+    done
+    cat errors >&2
+  }
+
   with_apt() {
     has apt-get || fail "this system has no apt: end the line with 'sh -s tarball'"
     key=/etc/apt/keyrings/weft.gpg list=/etc/apt/sources.list.d/weft.sources
     fetch_checked weft.gpg
-    apt-get -qq update || echo "install.sh: continuing, as only Weft's repository must work" >&2
+    update_lists || echo "install.sh: continuing, as only Weft's repository must work" >&2
     put "$key" <weft.gpg
     printf '%s\n' 'Types: deb' "URIs: $url/apt" 'Suites: stable' 'Components: main' \
-      "Signed-By: $key" >repository
+      "Architectures: $architecture" "Signed-By: $key" >repository
     put "$list" <repository
-    apt-get -qq update --error-on=any --no-list-cleanup \
+    update_lists --error-on=any --no-list-cleanup \
       -o "Dir::Etc::SourceList=$list" -o Dir::Etc::SourceParts=-
     DEBIAN_FRONTEND=noninteractive apt-get -qy -o DPkg::Lock::Timeout=300 install --no-remove \
       "weft=$version"
