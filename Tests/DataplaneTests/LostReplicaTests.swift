@@ -10,7 +10,8 @@ struct LostReplicaTests {
   private let service: FilterBed.End = (FilterBed.service, 80)
   private let bed: FilterBed
 
-  /// Stations 1 and 3 have a connection to the replica at station 2, and the first one's is aborted.
+  /// Stations 1 and 3 have a connection to the replica at station 2, and the first one's is
+  /// aborted.
   init() throws {
     bed = try FilterBed()
     bed.serve([2: 1])

@@ -253,7 +253,8 @@ public final class PortTable: @unchecked Sendable {
 
   /// Moves slots that were idle for `settleTicks` to epoll, keeping `polledCountMin` polled.
   ///
-  /// Idle UDP sockets always move where the worker has no memif, DPDK or AF_XDP queue to poll, so that `wait` needs only one system call.
+  /// Idle UDP sockets always move where the worker has no memif, DPDK or AF_XDP queue to poll, so
+  /// that `wait` needs only one system call.
   func settle(at ticks: UInt64, memory: inout FrameMemory) {
     guard ticks &- settledTicks >= PortTable.settleTicks else { return }
     settledTicks = ticks

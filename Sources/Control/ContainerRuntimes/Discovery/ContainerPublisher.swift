@@ -30,7 +30,8 @@ package actor ContainerPublisher {
   private var ids: [Int: Set<String>] = [:]
   private var networkNames: [IPv4Prefix: String] = [:]
   private var isStale: Bool = true
-  /// The journal position of each watcher; nil after an error, so that the runtime's return is announced.
+  /// The journal position of each watcher; nil after an error, so that the runtime's return is
+  /// announced.
   private var watchers: [Watcher: (position: Int?, expiry: ContinuousClock.Instant)] = [:]
   private var onLocalChange: (@Sendable () -> Void)?
   private var needsComparison: Bool = false

@@ -33,7 +33,18 @@ extension ContainerWatcher: ContainerSource {
     fileprivate private(set) var sharers: [String: Set<String>] = [:]
     private var containersByEndpoint: [String: String] = [:]
     fileprivate var entries: [String: Entry] = [:]
+    private var age: Duration = .zero
     fileprivate var onChange: (@Sendable () -> Void)?
+
+    var followsChanges: Bool { isInUse || changed != nil }
+
+    /// Has everything read every 5 minutes, because Docker has no event for a lost interface.
+    mutating func age(by time: Duration) {
+      age += time
+      guard age >= .seconds(300) else { return }
+      (age, changed) = (.zero, nil)
+      onChange.take()?()
+    }
 
     mutating func noteChange(of short: String) {
       changed?.insert(short)

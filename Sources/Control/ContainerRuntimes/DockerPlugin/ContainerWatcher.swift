@@ -131,6 +131,7 @@ package actor ContainerWatcher {
       for identifier in failures.keys { await reconcile(at: identifier) }
       await resolver.readSettings()
       if await fixed.isInUse { await recovery.reconcile() }
+      listing.age(by: .seconds(5))
       await reconcileDisplaced()
       await swarm.reconcile(control, engine)
     }
@@ -147,7 +148,7 @@ package actor ContainerWatcher {
     if case .exited(let identifier) = updates {
       listing.stopping[Self.short(identifier)] = nil
       // Only the listing needs this event; all else follows the disconnection from the networks.
-      return listing.isInUse ? [Self.short(identifier)] : []
+      return listing.followsChanges ? [Self.short(identifier)] : []
     }
     await labels.setEngineUp(true)
     engineVersion = nil
@@ -218,6 +219,7 @@ package actor ContainerWatcher {
       // The event may have been for a removed network.
       if container == nil { await recovery.reconcile() }
     } catch {
+      listing.noteChange(of: short)
       let problem: String = ServiceError.text(of: error)
       guard failures.updateValue(problem, forKey: short) != problem else { return }
       logger.warning(

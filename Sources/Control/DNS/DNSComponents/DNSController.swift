@@ -174,7 +174,7 @@ package final class DNSController: Component, ClaimSource {
       exposeToServers(&outbox)
       interceptedNames.tick(
         isRegistryComplete: isComplete, isAttached: resolverClients.hasInterface)
-      if audits.isDue || listeners.hasFailed { listeners.track() }
+      if audits.isDue || listeners.needsRetry { listeners.track() }
       return
     case .hostMAC: return listeners.track()
     case .containersChanged, .outsideSubnets, .routeCollisions: return publish()

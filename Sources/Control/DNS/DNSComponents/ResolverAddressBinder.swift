@@ -69,15 +69,17 @@ struct ResolverAddressBinder {
     if let link = parent { route(on: link) }
   }
 
-  var hasFailed: Bool { failure != nil }
+  /// Also true while the previous daemon's interface still has the address.
+  private(set) var needsRetry: Bool = false
 
   /// Restores the interface and routes, for example after `weft0` was recreated or lost its
   /// addresses.
   mutating func track() {
+    needsRetry = interface != nil
     guard let interface, let link = parent else { return }
     if isOnHost { route(on: link) }
     do throws(HostNetworkError) {
-      try interface.serve(clients, on: link)
+      needsRetry = try !interface.serve(clients, on: link)
       failure = nil
     } catch {
       record("\(error); the kernel needs macvlan, and weft0 must not be in a bridge")

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Waiting
 package import Components
 internal import Config
 internal import Forwarding

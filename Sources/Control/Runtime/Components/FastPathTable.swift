@@ -30,7 +30,8 @@ package protocol FastPathTable: Sendable {
   func takeSeenFlag(of mac: MACAddress) -> Bool
   /// Sets how long the maps stay valid after the last renewal, even if this process exits.
   func setLease(seconds: Int)
-  /// Renews the lease and retries what has failed. An audit also repairs external changes. Must be called every second.
+  /// Renews the lease and retries what has failed. An audit also repairs external changes. Must be
+  /// called every second.
   func renew(isAudit: Bool)
   /// The state of the old daemon's maps. Nil if none is forwarding, and after `takeOver()`.
   var inheritance: InheritedFastPathState? { get }

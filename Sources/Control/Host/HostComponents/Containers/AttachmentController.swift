@@ -27,8 +27,10 @@ package final class AttachmentController: Component {
   private var faults: PortFaultInjection
   private var overlayMTU = 0
   private var attachments = AttachmentTable()
-  /// The port number at which the background check resumes.
+  /// The port numbers at which the background checks resume: of ports that need polling, and of
+  /// those that netlink watches.
   private var nextCheck: UInt16 = 0
+  private var nextAudit: UInt16 = 0
   /// Checked at the next second, because a repair changes the tc filters again.
   private var portsWithChangedFilters: Set<PortIndex> = []
   private var conflicts = AddressConflicts()
@@ -171,24 +173,26 @@ package final class AttachmentController: Component {
 
   // MARK: Reconciliation
 
+  /// Ports are allocated lowest first, so a window of port numbers is mostly occupied.
+  private func takeWindow(from next: inout UInt16) -> Range<UInt16> {
+    let count: Int = Self.checksPerSecond
+    let window: Range<UInt16> =
+      attachments.byPort.count <= count ? PortIndex.containers : next..<next + UInt16(count)
+    next =
+      attachments.byPort.keys.contains { $0.number >= window.upperBound } ? window.upperBound : 0
+    return window
+  }
+
   /// Reconciles the next few containers, in case an event was missed, and all that have a problem.
   private func checkEnvironment(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    // Ports are allocated lowest first, so a window of port numbers is mostly occupied.
-    let count = AttachmentController.checksPerSecond
-    let window =
-      attachments.byPort.count <= count
-      ? PortIndex.containers : nextCheck..<nextCheck + UInt16(count)
-    // Always advancing could leave the rare audits with the same window.
-    if audits.isDue || !attachments.byPort.values.allSatisfy(\.interface.record.isVeth) {
-      nextCheck =
-        attachments.byPort.keys.contains { $0.number >= window.upperBound } ? window.upperBound : 0
-    }
+    let polled: Range<UInt16> = takeWindow(from: &nextCheck)
+    let audited: Range<UInt16> = audits.isDue ? takeWindow(from: &nextAudit) : 0..<0
     var due = Array(portsWithChangedFilters)
     portsWithChangedFilters = []
     for (port, one) in attachments.byPort {
       let isWatched: Bool = one.interface.record.isVeth && one.isOpen
       let isTurn =
-        window.contains(port.number) && (audits.isDue || !isWatched)
+        (isWatched ? audited : polled).contains(port.number)
         && one.needsPolling(dependencies)
       if isTurn || one.problem != nil || one.mtu != one.servedMTU { due.append(port) }
     }

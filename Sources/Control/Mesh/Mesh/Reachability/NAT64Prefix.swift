@@ -24,7 +24,9 @@ public struct NAT64Prefix: Equatable, Sendable {
       for last: UInt8 in [170, 171] {
         let found: [[Int]] = layouts.filter { $0.map { bytes[$0] } == [192, 0, 0, last] }
         guard found.count == 1 else { continue }
-        (template, places) = (bytes, found[0])
+        (template, places) = (
+          Array(bytes[..<found[0][0]]) + repeatElement(0, count: 16 - found[0][0]), found[0]
+        )
         return
       }
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import HostNetwork
 package import Components
 package import Config
 internal import Forwarding
@@ -24,6 +25,7 @@ package final class MeshController: Component {
   private var machine: MeshStateMachine
   private var targets: PeerTargets
   private var isDiscoveringNAT64: Bool = false
+  private var nat64AgeSeconds: Int = 0
   /// Former neighbours to redial; nil without discovery, and once another daemon has the store.
   private var remembered: RememberedPeers?
   private var keys: LinkKeyInstaller
@@ -224,6 +226,8 @@ package final class MeshController: Component {
     case .workersReported: takeControlFrames(at: now, &outbox)
     case .due: advance(to: now, &outbox)
     case .second:
+      nat64AgeSeconds += 1
+      if nat64AgeSeconds >= 600 { discoverNAT64(&outbox) }
       recheck(at: now, &outbox)
       reportTraffic(at: now, &outbox)
       reportDistances(&outbox)
@@ -274,8 +278,8 @@ package final class MeshController: Component {
     case .nameAnswered(NAT64Prefix.discoveryName, let addresses):
       isDiscoveringNAT64 = false
       // A failed lookup says nothing about the prefix.
-      if let prefix = NAT64Prefix(answers: addresses), lastEmitted.facts.onlyFamily == .ipv6 {
-        setNAT64(prefix, at: now, &outbox)
+      if !addresses.isEmpty, lastEmitted.facts.onlyFamily == .ipv6 {
+        setNAT64(NAT64Prefix(answers: addresses), at: now, &outbox)
       }
     case .nameAnswered(let name, let addresses):
       let outcome = targets.answered(name, addresses, at: now)
@@ -468,7 +472,7 @@ package final class MeshController: Component {
 
   private func discoverNAT64(_ outbox: inout EventOutbox) {
     guard lastEmitted.facts.onlyFamily == .ipv6, !isDiscoveringNAT64 else { return }
-    isDiscoveringNAT64 = true
+    (isDiscoveringNAT64, nat64AgeSeconds) = (true, 0)
     outbox.perform(.lookUp([NAT64Prefix.discoveryName]))
   }
 

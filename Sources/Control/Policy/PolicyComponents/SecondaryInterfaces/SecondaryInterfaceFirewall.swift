@@ -20,7 +20,8 @@ internal import Routing
 /// Events only mark work. `reconcile` does it once they have settled, so that a table never holds
 /// an intermediate state (docs/internals/decisions/036-secondary-interfaces.md).
 package final class SecondaryInterfaceFirewall: Component {
-  /// Namespaces checked each second for changes that cause no event. A quiet host without policies checks one.
+  /// Namespaces checked each second for changes that cause no event. A quiet host without policies
+  /// checks one.
   private static let auditsPerSecond: Int = 4
   /// Bounds what one container can add to the tables of the others.
   private static let addressCountMax: Int = 256
@@ -114,8 +115,11 @@ package final class SecondaryInterfaceFirewall: Component {
   private var needsGrouping: Bool = false
   private var needsCompiling: Bool = false
   private var netnsidsToScan: Set<Int32> = []
-  /// The netnsids still to be checked in this round for missed addresses and modified tables.
+  /// The netnsids still to be checked in this round for modified tables.
   private var pendingAudits: [Int32] = []
+  /// Likewise for missed addresses and routes, at the pace of `audits`.
+  private var pendingScans: [Int32] = []
+  private var failedScans: Set<Int32> = []
   private var netnsidsToRetry: Set<Int32> = []
 
   package init(_ dependencies: Dependencies) {
@@ -313,6 +317,7 @@ package final class SecondaryInterfaceFirewall: Component {
         inNamespace: id, excluding: namespace.weftInterfaces)
     } catch {
       // Assume a secondary interface; the audit scans again.
+      failedScans.insert(id)
       found = SecondaryLinks(
         addresses: namespace.secondaryAddresses, internalBridges: namespace.internalBridges,
         hostEnds: namespace.hostEnds)
@@ -331,16 +336,25 @@ package final class SecondaryInterfaceFirewall: Component {
     needsCompiling = true
   }
 
+  private func scheduleScans() {
+    netnsidsToScan.formUnion(exchange(&failedScans, with: []))
+    guard audits.isDue || namespaces.values.contains(where: { $0.replies.lastingError != nil })
+    else { return }
+    if pendingScans.isEmpty { pendingScans = Array(namespaces.filter(\.value.isMultihomed).keys) }
+    netnsidsToScan.formUnion(pendingScans.suffix(Self.auditsPerSecond))
+    pendingScans = pendingScans.dropLast(Self.auditsPerSecond)
+  }
+
   /// Schedules retries, and looks for missed addresses and for tables that were modified.
   private func audit() {
     for id in namespaces.keys { namespaces[id]?.replies.tick() }
     netnsidsToRetry = Set(namespaces.filter { $0.value.error != nil }.keys)
     if pendingAudits.isEmpty { pendingAudits = Array(namespaces.filter(\.value.isMultihomed).keys) }
+    scheduleScans()
     let isThorough: Bool =
       audits.isDue || namespaces.values.contains { $0.installed?.hasPolicy == true }
     for _ in 0..<(isThorough ? Self.auditsPerSecond : 1) {
       guard let id = pendingAudits.popLast(), let namespace = namespaces[id] else { continue }
-      if audits.isDue || namespace.replies.lastingError != nil { netnsidsToScan.insert(id) }
       guard namespace.installed?.isEmpty == false,
         let generation = try? connect(to: namespace.references).generation(),
         generation != namespace.generation
