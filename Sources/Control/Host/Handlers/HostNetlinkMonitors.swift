@@ -84,7 +84,9 @@ final class DeadlineTimer {
     // queue.
     if let waiting = self.deadline, waiting == deadline || waiting <= now { return }
     self.deadline = deadline
-    let wait = max(.zero, now.duration(to: deadline)) / .nanoseconds(1)
+    // A little slack lets a peer's heartbeats, which are milliseconds apart, share a wakeup.
+    let time: Duration = max(.zero, now.duration(to: deadline))
+    let wait: Double = (time + min(time / 100, .milliseconds(10))) / .nanoseconds(1)
     source.schedule(
       deadline: .now() + .nanoseconds(Int(wait)), leeway: .milliseconds(1))
   }
