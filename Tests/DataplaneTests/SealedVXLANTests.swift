@@ -69,6 +69,27 @@ struct SealedVXLANTests {
     try bench.check()
   }
 
+  /// Frames of one flow and length share their headers, which must not show.
+  @Test(arguments: 20...23)
+  func aBatchGetsTheHeadersThatItsFramesGetAlone(payloadLength: Int) throws {
+    let bench = try SecureBench()
+    let usual = frame(from: 1, to: 11, payloadLength: payloadLength)
+    let frames = [15, 19, 21, 22, 23, 29, 33, 35, 37, 50].flatMap { place in
+      var other = usual
+      other[place] ^= 2
+      return [usual, usual, usual, other, other]
+    }
+    let (together, alone) = (try bench.pass(frames), try frames.flatMap { try bench.pass([$0]) })
+    #expect(together.map { $0[..<34] } == alone.map { $0[..<34] })
+    // The bench opens only packets without ECN.
+    for row in 5..<frames.count {
+      let packets = try [together[row], alone[row]].map { try bench.packet($0, to: 1) }
+      #expect(
+        packets[0].delivery.frame == frames[row] && packets[0].sourcePort == packets[1].sourcePort)
+    }
+    try bench.check()
+  }
+
   private static let allWays: [Int: NeighbourWay] = [
     1: .sealedVXLAN, 2: .plainVXLAN, 4: .sealedSleeve(.secretbox),
     5: .sealedSleeve(.aes256gcm), 6: .plainSleeve, 7: .sealedVXLAN,

@@ -7,6 +7,13 @@ internal import Glibc
 /// Proof of safety: every buffer lies within a chunk. Ranges are checked against the frame's
 /// length, and the other memory's size comes from a span or is guaranteed by the caller.
 extension FrameMemory {
+  /// Each range must lie within a chunk that the caller owns.
+  @inline(__always)
+  mutating func copy(_ count: Int, from source: UInt32, to target: UInt32) {
+    unsafe UnsafeMutableRawPointer(base + Int(target)).copyMemory(
+      from: base + Int(source), byteCount: count)
+  }
+
   /// Copies as many bytes from `offset` as fit into `target`. Returns the count.
   @discardableResult
   public func read(

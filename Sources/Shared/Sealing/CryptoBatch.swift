@@ -66,6 +66,7 @@ public struct CryptoBatch: ~Copyable {
     usedCount &+= 1
   }
 
+  @inlinable
   @inline(__always)
   public subscript(row: Int) -> Packet { packets[row] }
 

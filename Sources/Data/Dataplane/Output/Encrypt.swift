@@ -48,8 +48,11 @@ struct EncryptStage: ~Copyable {
   @inline(never)
   mutating func flush(_ io: inout StageResources) {
     guard packets.count > 0 else { return }
+    // The driver's own prefetches suffice for short frames.
     let slot: UInt16 = io.ports.slot(for: Location(bits: packets.verdicts[0].bits).port)
-    if slot < PortTable.capacity, case .memif(let driver) = io.ports.driver(of: slot) {
+    if packets.frames[0].length > 192, slot < PortTable.capacity,
+      case .memif(let driver) = io.ports.driver(of: slot)
+    {
       driver.queue.predictDestinations(of: &cryptoBatch)
     }
     seal(in: &io.memory)
@@ -141,9 +144,41 @@ struct EncryptStage: ~Copyable {
       !Location(bits: batch.origins[row]).isPeer
     {
       packEncrypted(batch.frames[row], record, from: .own(snapshot), &io)
-      row &+= 1
+      row = record.template.isIPv6 ? row &+ 1 : packFlow(after: row, &batch, &io.memory)
     }
     return row &- first
+  }
+
+  /// Gives the next frames of one IPv4 flow and length a copy of the headers and the trailer that
+  /// the frame in `first` has just got. Returns the row of the first other frame.
+  @inline(__always)
+  private mutating func packFlow(
+    after first: Int, _ batch: inout Batch, _ memory: inout FrameMemory
+  ) -> Int {
+    let (model, last): (Frame, Int) = (batch.frames[first], packets.count &- 1)
+    let headerLength = UInt32(ESPEncapsulation.length)
+    var row: Int = first &+ 1
+    guard last >= 0, packets.frames[last].address &+ headerLength == model.address,
+      model.length >= HeaderWords.length
+    else { return row }
+    var (packet, sealed): (Frame, CryptoBatch.Packet) = (packets.frames[last], cryptoBatch[last])
+    let end: Int = min(batch.rows.upperBound, first &+ Batch.capacity &- last)
+    while row < end, case let frame = batch.frames[row], frame.length == model.length,
+      memory.isSameFlow(frame, as: model), batch.verdicts[row] == batch.verdicts[first],
+      batch.origins[row] == batch.origins[first],
+      packet.length &- headerLength <= Frame.roomToChunkEnd(from: frame.address)
+    {
+      packet.address = frame.address &- headerLength
+      sealed.offset = packet.address &+ UInt32(ESPEncapsulation.outerLength)
+      memory.copy(ESPEncapsulation.length, from: model.address &- headerLength, to: packet.address)
+      // The trailer has at most 5 bytes, and the tag will replace the rest.
+      memory.copy(8, from: model.address &+ model.length, to: frame.address &+ frame.length)
+      cryptoBatch.append(sealed)
+      packets.verdicts[packets.count] = packets.verdicts[last]
+      packets.frames[packets.count] = packet
+      (packets.count, row) = (packets.count &+ 1, row &+ 1)
+    }
+    return row
   }
 
   /// Encapsulates a frame in VXLAN and ESP. It is encrypted and sent no later than `flush`.
@@ -205,6 +240,21 @@ struct EncryptStage: ~Copyable {
     }
     io.memory.write(io.scratch, length: length, into: packet)
     io.send(packet, to: record.port)
+  }
+}
+
+extension FrameMemory {
+  /// Whether both frames are IPv4 without options, and are equal up to their ports except for the
+  /// identification and the checksum.
+  @inline(__always)
+  fileprivate func isSameFlow(_ frame: Frame, as other: Frame) -> Bool {
+    @inline(__always)
+    func difference(at offset: Int) -> UInt64 {
+      word(of: frame, at: offset) ^ word(of: other, at: offset)
+    }
+    guard difference(at: 30) | difference(at: 24) >> 16 == 0 else { return false }
+    return difference(at: 0) | difference(at: 8) | difference(at: 16) & ~0xFFFF_0000 == 0
+      && word(of: other, at: 8) >> 32 & 0xFF_FFFF == 0x45_0008
   }
 }
 
