@@ -102,14 +102,17 @@ class Nats:
     def __init__(self):
         self.file = socket.create_connection(("nats", 4222), TIMEOUT_SECONDS).makefile("rw")
         self.inbox = f"inbox.{socket.gethostname()}.{time.time_ns()}"
-        self.file.write(f'CONNECT {{"verbose": false}}\r\nSUB {self.inbox} 1\r\n')
+        self.file.write(f'CONNECT {{"verbose": false}}\r\nSUB {self.inbox}.* 1\r\n')
         self.call("$JS.API.STREAM.CREATE.keys", name="keys", subjects=["key.*"], num_replicas=3)
 
     def call(self, subject, **fields):
         body = json.dumps(fields)
-        self.file.write(f"PONG\r\nPUB {subject} {self.inbox} {len(body)}\r\n{body}\r\n")
+        # A request may be answered twice, so each has its own subject for replies.
+        inbox = f"{self.inbox}.{time.monotonic_ns()}"
+        self.file.write(f"PONG\r\nPUB {subject} {inbox} {len(body)}\r\n{body}\r\n")
         self.file.flush()
-        reply = json.loads(next(line for line in self.file if line.startswith("{")))
+        next(line for line in self.file if line.startswith(f"MSG {inbox} "))
+        reply = json.loads(next(self.file))
         assert "error" not in reply, reply
         return reply
 
