@@ -5,6 +5,8 @@ services:
     image: databases
     container_name: postgres-member
     restart: unless-stopped
+    # As PID 1, the server would take the orphan of a timed-out health check for a crashed backend.
+    init: true
     user: postgres
     stop_signal: SIGINT
     environment:
