@@ -15,12 +15,11 @@ struct ReplicaLossTests {
   /// Reports the only replica's state, and returns the number of lost replicas in each second.
   private mutating func run(
     _ state: BalancedServiceReport.State?, reset: BalancedService.Reset? = nil, seconds: Int
-  ) -> [Int] {
+  ) throws -> [Int] {
     var service = BalancedService(name: "db")
-    (service.address, service.reset) = (.address(IPv4Prefix("10.32.0.9/24")!), reset)
-    let replicas = state.map {
-      [BalancedServiceReport.Replica(IPv4Address("10.32.0.2")!, weight: 1, state: $0)]
-    }
+    (service.address, service.reset) = (.address(try #require(IPv4Prefix("10.32.0.9/24"))), reset)
+    let address = try #require(IPv4Address("10.32.0.2"))
+    let replicas = state.map { [BalancedServiceReport.Replica(address, weight: 1, state: $0)] }
     tracker.record(["db": BalancedServiceReport(service, replicas: replicas ?? [])])
     return (0..<seconds).map { _ in
       tracker.tick(ClusterView())
@@ -28,15 +27,15 @@ struct ReplicaLossTests {
     }
   }
 
-  @Test mutating func aReplicaThatIsGoneCountsAsLostForAWhile() {
-    let counts = run(.up, seconds: 1) + run(nil, seconds: 11)
+  @Test mutating func aReplicaThatIsGoneCountsAsLostForAWhile() throws {
+    let counts = try run(.up, seconds: 1) + run(nil, seconds: 11)
     #expect(counts == [0, 0, 1, 1, 1, 1, 1, 1, 1, 1, 1, 0])
   }
 
-  @Test mutating func aFailingReplicaIsLostOnlyOnRequest() {
-    let spared = run(.failing, seconds: 14)
+  @Test mutating func aFailingReplicaIsLostOnlyOnRequest() throws {
+    let spared = try run(.failing, seconds: 14)
     #expect(!spared.contains(1) && tracker.problems.isEmpty)
-    let lost = run(.failing, reset: .failing, seconds: 1)
+    let lost = try run(.failing, reset: .failing, seconds: 1)
     #expect(lost == [1] && tracker.problems.count == 1)
   }
 }

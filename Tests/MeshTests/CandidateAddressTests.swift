@@ -6,7 +6,9 @@ import Testing
 @testable import Mesh
 
 struct CandidateAddressTests {
-  private let remote = UnderlaySocketAddress("192.0.2.33:6783")!
+  private let remote: UnderlaySocketAddress
+
+  init() throws { remote = try #require(UnderlaySocketAddress("192.0.2.33:6783")) }
 
   /// The examples of RFC 6052, section 2.4.
   @Test(arguments: [

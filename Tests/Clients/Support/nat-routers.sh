@@ -59,13 +59,13 @@ set_public_address() {
 }
 
 connect_to_internet() {
-  local number=$((++site_count))
-  site[$1]=$number
-  cable internet "site$number" "$1"
-  on internet sh -ec "ip address add 198.51.100.254/32 dev site$number
-    ip address add fe80::1/64 dev site$number
-    sysctl -q net.ipv4.conf.site$number.proxy_arp=1 net.ipv4.neigh.site$number.proxy_delay=0"
-  set_public_address "$1" "$number"
+  local index=$((++site_count))
+  site[$1]=$index
+  cable internet "site$index" "$1"
+  on internet sh -ec "ip address add 198.51.100.254/32 dev site$index
+    ip address add fe80::1/64 dev site$index
+    sysctl -q net.ipv4.conf.site$index.proxy_arp=1 net.ipv4.neigh.site$index.proxy_delay=0"
+  set_public_address "$1" "$index"
 }
 
 # connect_to_lan MACHINE ROUTER ADDRESS: the router is the first address of that /24.
