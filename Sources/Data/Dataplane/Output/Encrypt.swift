@@ -139,19 +139,21 @@ struct EncryptStage: ~Copyable {
     guard Int(endpoint.number) < endpoints.count else { return 0 }
     let (record, verdict) = (endpoints[Int(endpoint.number)], batch.verdicts[first])
     guard record.isResolved, record.overlay == .vxlan else { return 0 }
-    var row = first
+    var (row, mayRepeat): (Int, Bool) = (first, !record.template.isIPv6)
     while row < batch.count, batch.verdicts[row] == verdict,
       !Location(bits: batch.origins[row]).isPeer
     {
       packEncrypted(batch.frames[row], record, from: .own(snapshot), &io)
-      row = record.template.isIPv6 ? row &+ 1 : packFlow(after: row, &batch, &io.memory)
+      let next: Int = mayRepeat ? packFlow(after: row, &batch, &io.memory) : row &+ 1
+      // Interleaved flows pay for one attempt only.
+      (row, mayRepeat) = (next, next > row &+ 1)
     }
     return row &- first
   }
 
   /// Gives the next frames of one IPv4 flow and length a copy of the headers and the trailer that
   /// the frame in `first` has just got. Returns the row of the first other frame.
-  @inline(__always)
+  @inline(never)
   private mutating func packFlow(
     after first: Int, _ batch: inout Batch, _ memory: inout FrameMemory
   ) -> Int {
@@ -159,7 +161,7 @@ struct EncryptStage: ~Copyable {
     let headerLength = UInt32(ESPEncapsulation.length)
     var row: Int = first &+ 1
     guard last >= 0, packets.frames[last].address &+ headerLength == model.address,
-      model.length >= HeaderWords.length
+      model.length >= HeaderWords.length, row < batch.count
     else { return row }
     var (packet, sealed): (Frame, CryptoBatch.Packet) = (packets.frames[last], cryptoBatch[last])
     let end: Int = min(batch.rows.upperBound, first &+ Batch.capacity &- last)

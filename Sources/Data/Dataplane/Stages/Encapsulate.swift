@@ -14,8 +14,9 @@ public enum EncapsulateStage {
   public static func process(
     _ batch: inout Batch, memory: inout FrameMemory, snapshot: ForwardingSnapshot
   ) {
-    if batch.count > 4 { packRun(&batch, memory: memory, snapshot: snapshot) }
-    for index in batch.rows where batch.verdicts[index].isForEndpoint {
+    let rows: Range<Int> = batch.rows
+    if _slowPath(rows.upperBound > 4) { packRun(&batch, memory: memory, snapshot: snapshot) }
+    for index in rows where batch.verdicts[index].isForEndpoint {
       let endpoint = Location(bits: batch.verdicts[index].bits).endpoint
       batch.verdicts[index] = encapsulate(
         &batch.frames[index], for: endpoint, memory: &memory, snapshot: snapshot)
@@ -24,7 +25,7 @@ public enum EncapsulateStage {
 
   /// If the first frame's endpoint is encrypted, gives its ordinary frames the verdict of
   /// `encapsulate` without a hash or a lookup for each.
-  @inline(never)
+  @inline(__always)
   private static func packRun(
     _ batch: inout Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
   ) {
