@@ -202,8 +202,13 @@ public struct MeshStateMachine: Sendable {
   public mutating func handle(_ input: MeshInput, now: MeshInstant) -> [MeshEffect] {
     self.now = max(self.now, now)
     if gossipAt == nil { gossipAt = now.advanced(by: MeshTiming.gossip) }
+    let former: MeshForwardingState = forwarding
     if !takeStreamEvent(input) { take(input) }
     settle()
+    // A later step of the same input may have undone a change.
+    if effects.contains(.forwardingChanged), forwarding == former {
+      effects.removeAll { $0 == .forwardingChanged }
+    }
     // The data plane must have a key before packets encrypted with it arrive.
     if areKeysAwaited { effects.append(.keysAwaited) }
     // It must also know a link before probes are sent on it.
