@@ -14,30 +14,10 @@ public enum EncapsulateStage {
   public static func process(
     _ batch: inout Batch, memory: inout FrameMemory, snapshot: ForwardingSnapshot
   ) {
-    let rows: Range<Int> = batch.rows
-    if _slowPath(rows.upperBound > 4) { packRun(&batch, memory: memory, snapshot: snapshot) }
-    for index in rows where batch.verdicts[index].isForEndpoint {
+    for index in batch.rows where batch.verdicts[index].isForEndpoint {
       let endpoint = Location(bits: batch.verdicts[index].bits).endpoint
       batch.verdicts[index] = encapsulate(
         &batch.frames[index], for: endpoint, memory: &memory, snapshot: snapshot)
-    }
-  }
-
-  /// If the first frame's endpoint is encrypted, gives its ordinary frames the verdict of
-  /// `encapsulate` without a hash or a lookup for each.
-  @inline(__always)
-  private static func packRun(
-    _ batch: inout Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
-  ) {
-    let verdict: Verdict = batch.verdicts[0]
-    let receiver = Location(bits: verdict.bits)
-    guard verdict.isForEndpoint, let record = snapshot.record(of: receiver),
-      record.sealing != EndpointRecord.noKey, record.isResolved
-    else { return }
-    for row in batch.rows where batch.verdicts[row] == verdict {
-      let frame: Frame = batch.frames[row]
-      guard frame.length <= record.frameLengthMax, !memory.mayBeSYN(frame) else { continue }
-      batch.verdicts[row] = .pack(receiver.endpoint)
     }
   }
 
