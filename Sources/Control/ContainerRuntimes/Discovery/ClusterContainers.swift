@@ -46,7 +46,7 @@ struct ClusterContainers {
   private(set) var networks: [String] = []
   /// Whether the list is complete enough to be served. Stays true.
   private(set) var isReady: Bool = false
-  /// The IDs for `takeChanges`.
+  /// The IDs of the containers that have changed since the last `takeChanges`.
   private var changed: Set<String> = []
   private var hasPublished: Bool = false
 

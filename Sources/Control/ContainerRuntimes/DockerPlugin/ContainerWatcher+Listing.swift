@@ -18,7 +18,7 @@ extension ContainerWatcher: ContainerSource {
       let interfaces: [String]
     }
 
-    /// With more changes, the whole list is read.
+    /// If more containers than this have changed, the whole list is read instead of each one.
     private static let changedCountMax: Int = 64
 
     /// Whether a list has been read.
@@ -96,7 +96,7 @@ extension ContainerWatcher: ContainerSource {
 
     var endpoints: [DockerContainer.Endpoint] { Array((NetworkSettings?.Networks ?? [:]).values) }
 
-    /// The short ID in `--network container:`.
+    /// The short ID of the container whose network this one shares (`--network container:ID`).
     var namespaceOwner: String? {
       guard let mode = HostConfig?.NetworkMode, mode.hasPrefix("container:") else { return nil }
       return ContainerWatcher.short(String(mode.trimmingPrefix("container:")))

@@ -6,7 +6,7 @@ import HostNetwork
 ///
 /// Netlink reports nearly every change, so audits follow events and are otherwise rare.
 package struct AuditSchedule {
-  /// Each second has an audit for this long after an event, as repairs may take several steps.
+  /// How long audits run every second after an event, because a repair may take several steps.
   private static let alertSeconds: Int = 5
   private static let intervalSeconds: Int = 30
 
