@@ -26,8 +26,10 @@ typed() {
     return
   fi
   if [[ $2 =~ $probe ]]; then limit=15; fi
+  # Debian 12's Compose is no plugin of Docker's client, but every version runs as a program.
   on "$1" timeout "$limit" bash -c \
-    'cd "$0" && source .exports && eval "$1" && export -p >.exports' "$home" "$2"
+    'cd "$0" && source .exports && eval "$1" && export -p >.exports' \
+    "$home" "${2/#docker compose /docker-compose }"
 }
 
 # attempt HOST COMMAND COMMENT OUTPUT: whether the command behaves as documented.
