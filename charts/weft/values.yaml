@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# docs/how-to/kubernetes.md explains them.
+# See docs/how-to/kubernetes.md.
 
 image:
   # `make image` builds it. In a registry of your own: its name there, and IfNotPresent.
