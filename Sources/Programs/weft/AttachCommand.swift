@@ -104,7 +104,7 @@ struct AttachCommand: ParsableCommand {
       "Make weftd the container's DNS server.",
       discussion: """
         Writes /etc/netns/NAME/resolv.conf, which 'ip netns exec' uses, or with --pid the \
-        container's own /etc/resolv.conf.
+        container's own /etc/resolv.conf. 'weft detach' restores the file.
         """))
   var resolver = false
 
@@ -214,6 +214,8 @@ struct AttachCommand: ParsableCommand {
       guard names.hasContainerNameserver else { throw ErrorReporter.exit(withoutServer: names) }
       server = names
     }
+    let snapshot: DockerHostsSnapshot? =
+      writesHosts ? docker.flatMap { DockerHostsSnapshot(container: $0.container) } : nil
     let report = try connection.daemon.withClient { client throws(APIClientError) in
       if let docker {
         try client.call(API.attachDocker, docker)
@@ -236,6 +238,7 @@ struct AttachCommand: ParsableCommand {
     }
     guard writesHosts else { return }
     let text = HostsFile.text(report.addresses, names: files.hostNames + names, more: addedHosts)
-    try files.write(text, to: "hosts")
+    try files.write(
+      text, to: "hosts", saving: snapshot?.pid == report.pid ? snapshot?.contents : nil)
   }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import DNSAPI
 import Flows
 import HostAPI
@@ -44,5 +45,15 @@ extension DisplayNames {
 
 extension AttachmentReport {
   /// The process, if the container was attached with `--pid`.
-  var process: Int32? { Int32(netns.trimmingPrefix("pid ")) }
+  var process: Int32? {
+    Int32(netns.trimmingPrefix("pid ")) ?? ContainerNamespace.process(inPath: netns)
+  }
+}
+
+extension ContainerNamespace {
+  /// Returns the PID of `/proc/PID/ns/net`.
+  static func process(inPath path: String) -> Int32? {
+    let pid: Int32? = path.split(separator: "/").dropFirst().first.flatMap { Int32($0) }
+    return pid.flatMap { path == "/proc/\($0)/ns/net" ? $0 : nil }
+  }
 }

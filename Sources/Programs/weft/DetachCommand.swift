@@ -23,6 +23,9 @@ struct DetachCommand: ParsableCommand {
       deleted with its last address. Prints the removed addresses in the order given, separated by \
       spaces and without prefix lengths.
 
+      With the last interface, the files that --resolver and --rewrite-hosts replaced are \
+      restored. --netns restores them even if the namespace no longer exists.
+
       Detaching a memif port disconnects its client and removes its socket. To detach a [[port]], \
       remove it from the configuration.
 
@@ -72,14 +75,22 @@ struct DetachCommand: ParsableCommand {
   }
 
   func run() throws {
+    let restorer = EtcFileRestorer(client: connection.daemon.client)
     if let docker = try dockerRequest() {
       let taken = try connection.daemon.withClient { client throws(APIClientError) in
         try detach(docker, by: client)
       }
+      restorer.restore(after: taken)
       return try connection.show(taken, as: { line(of: $0, typed: docker.addresses) })
     }
     let (request, typed) = (try request(), try words.map(ArgumentParsers.heldOrSubnet))
-    try connection.show(API.detach, request, as: { line(of: $0, typed: typed) })
+    var freed: [IPv4Prefix] = []
+    // The files outlive a lost attachment, and a report may name the namespace in another way.
+    defer { restorer.restore(pid: namespace.pid, netns: namespace.netns, freed: freed) }
+    let taken: [AttachmentReport] = try connection.daemon.call(API.detach, request)
+    freed = taken.flatMap(\.addresses)
+    restorer.restore(after: taken)
+    try connection.show(taken, as: { line(of: $0, typed: typed) })
   }
 
   /// Detaches Docker's container of that name or, if Docker has none, any other.

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import APICore
 import ArgumentParser
+import HostAPI
 import IPAMAPI
 import MeshAPI
 import StatusAPI
@@ -45,6 +47,8 @@ struct ResetCommand: ParsableCommand {
       throw LaunchFailure(
         "no other host is there to take over \(count) IPs: connect one, or give --force")
     }
+    let client: APIClient = connection.daemon.client
+    let attached: [AttachmentReport] = (try? client.call(API.listAttachments)) ?? []
     try connection.show(
       API.leave, force,
       as: { report in
@@ -53,6 +57,7 @@ struct ResetCommand: ParsableCommand {
         let name = TextTable.printable("\(heir.name)(\(heir.nickname))")
         return "\(count) IPs handed over to \(name)\n"
       })
+    EtcFileRestorer(client: client).restore(after: attached)
     guard status.mesh?.membership != nil else { return }
     StandardError.write(
       "weft: this host has given up its key. If other members remain, run 'weft remove' for this "

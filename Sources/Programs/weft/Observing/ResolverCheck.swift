@@ -56,16 +56,17 @@ struct ResolverCheck {
     } else if label != attachment.netns {
       // As `ip netns exec` chooses.
       text =
-        FileIO.tail("/etc/netns/\(label)/resolv.conf", length: 4096)
+        Files.text("/etc/netns/\(label)/resolv.conf", limit: 4096)
         ?? FileIO.text("/etc/resolv.conf")
     } else {
       text = nil
     }
-    guard let text, !text.contains("127.0.0.11") else { return nil }
-    return text.split(whereSeparator: \.isNewline).compactMap { line in
+    guard let text else { return nil }
+    let servers: [IPv4Address] = text.split(whereSeparator: \.isNewline).compactMap { line in
       let words: [Substring] = line.split(whereSeparator: \.isWhitespace)
       return words.count > 1 && words[0] == "nameserver" ? IPv4Address(String(words[1])) : nil
     }
+    return servers.contains { $0.description == "127.0.0.11" } ? nil : servers
   }
 
   /// Returns a process in the namespace that has a root file system of its own.
