@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
 import FoundationEssentials
 import HostAPI
@@ -106,7 +107,10 @@ struct InviteCommand: ParsableCommand {
       task.invitation.note = note
       let result: KeyTask.Result = try task.run()
       if !isOffline { try root.publish(result) }
-      let addresses: String = task.invitation.addresses.joined(separator: ", ")
+      let advice: String =
+        isOffline || !address.isEmpty
+        ? InvitationAdvice.text(naming: task.invitation.addresses)
+        : InvitationAdvice.text(detected: task.invitation.addresses, dialled: awaitedTargets())
       let instruction: String =
         scriptURL == nil
         ? "Run 'weft join' there and paste this secret token:"
@@ -115,13 +119,18 @@ struct InviteCommand: ParsableCommand {
         "Invitation \(result.invitationID) admits "
           + (task.invitation.isReusable ? "any number of hosts" : "one host")
           + (expires == "never" ? " and never expires.\n" : " within \(expires).\n")
-          + (contacts.isEmpty
-            ? "The token has no address, so the new host must name a peer.\n"
-            : "The new host will connect to \(addresses) (--address changes that).\n")
-          + instruction)
+          + "\(advice)\n\(instruction)")
       print(
         scriptURL.map { InstallLineOptions.line(scriptURL: $0, token: result.token) }
           ?? result.token)
+    }
+
+    /// Returns the peers that this host dials, unless the new host can dial another member.
+    private func awaitedTargets() -> [String] {
+      let hosts: [HostReport] = (try? root.daemon.client.call(API.listHosts)) ?? []
+      let others: [HostReport] = hosts.filter { $0.state == .member && !$0.isLocal }
+      guard !others.contains(where: { $0.isReachable && $0.isBehindNAT != true }) else { return [] }
+      return (try? root.daemon.client.call(API.listTargets)) ?? []
     }
 
     /// Returns this host and then the others that can be dialled, reachable ones first.
@@ -199,7 +208,7 @@ struct InviteCommand: ParsableCommand {
           weft invite withdraw --token-file token
 
         \(exitCodes)
-        """)
+        """, aliases: ["rm", "remove"])
 
     @Argument(help: "The invitation's ID from 'weft invite list', or a unique prefix.")
     var id: String?
