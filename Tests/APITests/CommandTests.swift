@@ -288,7 +288,7 @@ import Testing
 
   @Test(arguments: [
     ("stauts", "weft status"), ("stauts --help", "weft status"), ("bug", "weft bugreport"),
-    ("service list", "weft service ls"), ("policy aply x", "weft policy apply"),
+    ("service get", "weft service ls"), ("policy aply x", "weft policy apply"),
     ("ps --jsno", "--json"),
   ])
   func aMistypedWordGetsASuggestion(typed: String, meant: String) async throws {
@@ -306,7 +306,7 @@ import Testing
       ["rmpeer", "-h"], ["reset", "-h"], ["env", "-h"], ["service", "-h"], ["top", "-h"],
       ["launch", "-h"], ["stop", "-h"], ["init", "-h"], ["invite", "-h"], ["join", "-h"],
       ["hosts", "-h"], ["remove", "-h"], ["root", "-h"], ["require-keys", "-h"],
-      ["networks", "-h"],
+      ["networks", "-h"], ["start", "-h"],
     ] {
       let outcome = try await Self.run(arguments)
       #expect(outcome.code == 0)

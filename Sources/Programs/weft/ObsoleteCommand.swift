@@ -16,7 +16,7 @@ enum ObsoleteCommand {
     (["attach-bridge"], 1, "there is no bridge to join; 'weft expose' has this host route instead"),
     (["docker-bridge-ip"], 1, "names are not answered there; 'weft dns-args' prints where"),
     (["run", "start"], 1, "Docker does that itself, after: eval $(weft env)"),
-    (["restart"], 1, "use Docker after 'eval $(weft env)'; for Weft: weft stop && weft launch"),
+    (["restart"], 1, "use Docker after 'eval $(weft env)'; for Weft: weft stop && weft start"),
     (["launch-router", "launch-proxy", "launch-plugin"], 1, "'weft launch' starts everything"),
     (["stop-router", "stop-proxy", "stop-plugin"], 1, "'weft stop' stops everything"),
   ]

@@ -64,7 +64,8 @@ struct PolicyCommand: ParsableCommand {
 
   struct ListAll: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "ls", abstract: "List all policies, including those from Kubernetes.")
+      commandName: "ls", abstract: "List all policies, including those from Kubernetes.",
+      aliases: ["list"])
 
     @OptionGroup var connection: APIClientOptions
 
@@ -75,7 +76,7 @@ struct PolicyCommand: ParsableCommand {
 
   struct Remove: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "rm", abstract: "Remove a policy from all hosts.")
+      commandName: "rm", abstract: "Remove a policy from all hosts.", aliases: ["remove"])
 
     @Argument(help: "The policy, as name or namespace/name.")
     var name: String

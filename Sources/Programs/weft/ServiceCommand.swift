@@ -99,7 +99,7 @@ struct ServiceCommand: ParsableCommand {
 
   struct Remove: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "rm", abstract: "Remove a service.")
+      commandName: "rm", abstract: "Remove a service.", aliases: ["remove"])
 
     @Argument(help: "The service name.")
     var name: String
@@ -124,7 +124,7 @@ struct ServiceCommand: ParsableCommand {
   struct ListAll: ParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "ls",
-      abstract: "List local, cluster-wide and Kubernetes services.")
+      abstract: "List local, cluster-wide and Kubernetes services.", aliases: ["list"])
 
     @OptionGroup var connection: APIClientOptions
 

@@ -9,7 +9,8 @@ import ArgumentParser
 // `DNSRecordArguments`. `ErrorReporter` maps API errors to messages and exit codes. `Docker/` has
 // the proxy and OCI runtime wrapper, `Launch/` starts weftd, `Membership/` invites and removes
 // hosts, `Netavark/` is the Podman plugin, `Observing/` has flows and captures, `Help/` has the
-// overview and the suggestions, and `BugReport/` writes the archive for maintainers.
+// overview and the suggestions, `EtcFiles/` changes and restores containers' files, and
+// `BugReport/` writes the archive for maintainers.
 //
 // Start-up time matters, so `TidyTests` restricts this target's dependencies.
 
@@ -67,14 +68,14 @@ struct Weft: ParsableCommand {
       CommandGroup(
         name: "Hosts",
         subcommands: [
-          HostsCommand.self, LaunchCommand.self, StopCommand.self, RemoveCommand.self,
-          ResetCommand.self, RootCommand.self, RequireKeysCommand.self,
+          HostsCommand.self, LaunchCommand.self, StartCommand.self, StopCommand.self,
+          ConnectCommand.self, ForgetCommand.self, RemoveCommand.self, ResetCommand.self,
+          RootCommand.self, RequireKeysCommand.self,
         ]),
       CommandGroup(
         name: "From Weave Net",
         subcommands: [
-          ConnectCommand.self, ForgetCommand.self, RemovePeerCommand.self, PrimeCommand.self,
-          DNSArgsCommand.self, ReportCommand.self,
+          RemovePeerCommand.self, PrimeCommand.self, DNSArgsCommand.self, ReportCommand.self,
         ]),
     ])
 
@@ -86,6 +87,7 @@ struct Weft: ParsableCommand {
     case OCIRuntimeWrapper.command: OCIRuntimeWrapper.run(Array(words.dropFirst()))
     case OCIRuntimeWrapper.hookCommand: OCIRuntimeWrapper.runHook(Array(words.dropFirst()))
     case "config" where words.count == 1: return DockerProxyShellCommands.showOption()
+    case "start" where StartCommand.accepts(words.dropFirst()): break
     // These commands have no side effects, so skip them if the output pipe is closed.
     case "ps", "status", "report": StandardOutput.exitIfPipeClosed()
     default:
@@ -106,6 +108,9 @@ struct Weft: ParsableCommand {
       // Sanitise the message, because ArgumentParser echoes arguments verbatim.
       let message: String = UsageError.message(for: error, in: parsed, words: words)
       let code: ExitCode = exitCode(for: error)
+      if code.isSuccess, let help: String = ShortHelp.text(replacing: message, words: words) {
+        return print(help)
+      }
       if code.isSuccess || message.isEmpty { exit(withError: error) }
       StandardError.write(message)
       exit(withError: code)

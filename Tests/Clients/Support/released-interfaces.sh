@@ -19,7 +19,7 @@ list_commands() {
               | "\($name) \(if .kind == "long" then "--" else "-" end)\(.name)\($value)"))),
       (.discussion // "" | split("EXIT ")[1] // empty | split("\n\n")[0]
         | scan("\n *([0-9]+) ")[0] | "\($name) exits with \(.)"),
-      (.subcommands[]? | lines("\($name) \(.commandName)"));
+      (.subcommands[]? | lines("\($name) \(.commandName)"), "\($name) \(.aliases[]?)");
     .command | lines(.commandName)'
 }
 

@@ -7,8 +7,8 @@ import TOML
 enum UnknownCommand {
   /// Other tools' words, with the commands that may be meant in order of preference.
   private static let synonyms: [String: [String]] = [
-    "list": ["ls", "ps"], "ls": ["list", "ps"], "get": ["ls", "ps"], "containers": ["ps"],
-    "remove": ["rm"], "delete": ["rm", "remove"], "rm": ["remove"], "add": ["create", "apply"],
+    "list": ["ps"], "ls": ["ps"], "get": ["ls", "list", "ps"], "containers": ["ps"],
+    "delete": ["rm", "withdraw", "remove"], "add": ["create", "apply"],
     "create": ["apply", "init"], "nodes": ["hosts"], "peers": ["hosts"], "leave": ["reset"],
     "up": ["launch"], "down": ["stop"], "info": ["status"], "token": ["invite"],
     "policies": ["policy"], "observe": ["flows"], "tcpdump": ["capture"], "ping": ["why"],
@@ -25,6 +25,10 @@ enum UnknownCommand {
       }) {
         (parent, path) = (command, "\(path) \(word)")
         continue
+      }
+      guard parent != Weft.self || word != "rm" else {
+        return "weft: no command 'rm'. 'weft detach' takes a container off the overlay, and "
+          + "'weft remove' revokes a host permanently."
       }
       let meant: [String] = candidates(for: word, among: commands.map { $0._commandName })
       let list: String = listed(meant.map { "'\(path) \($0)'" }, "or")

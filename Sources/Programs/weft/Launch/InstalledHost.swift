@@ -40,7 +40,8 @@ struct InstalledHost {
   /// The quoted command that starts Weft. On a new host, `weft launch` would open the mesh.
   var startCommand: String { canLaunch ? "'weft launch'" : "'weft init' or 'weft join'" }
 
-  private var canLaunch: Bool {
+  /// Whether the host has been set up, so that a launch without flags resumes its earlier mesh.
+  var canLaunch: Bool {
     guard !isMember, !hasLostConfiguration else { return true }
     guard let file, !file.isPackageDefault else { return false }
     // After a reset, a file with keys needs a new certificate.

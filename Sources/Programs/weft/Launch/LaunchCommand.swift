@@ -11,7 +11,7 @@ import ArgumentParser
 import FoundationEssentials
 import MeshAPI
 
-struct LaunchCommand: ParsableCommand {
+struct LaunchCommand: CommandWithShortHelp {
   static let configuration = CommandConfiguration(
     commandName: "launch",
     abstract: "Start Weft on this host and connect to other hosts.",
@@ -58,6 +58,12 @@ struct LaunchCommand: ParsableCommand {
         78    invalid settings; nothing was changed
       """)
 
+  static let shortHelp = ShortHelp(
+    paragraphCount: 3,
+    options: [
+      "--password-file", "--interface", "--ipalloc-range", "--resume", "--force", "--dry-run",
+    ])
+
   @Argument(
     parsing: .allUnrecognized,
     help: ArgumentHelp(
@@ -89,14 +95,16 @@ struct LaunchCommand: ParsableCommand {
   @Flag(help: "Do not migrate from Weave Net.")
   var noWeave: Bool = false
 
-  func run() throws {
+  func run() throws { try launch(readsEnvironment: true) }
+
+  func launch(readsEnvironment: Bool) throws {
     ChildProgram.hideOwnArgument(of: "--password")
     var options = options
-    var peers = try ObsoleteFlags.peers(among: words, options: &options)
+    var peers = try ObsoleteFlags.peers(among: words, options: &options, isQuiet: !readsEnvironment)
     guard !resume || peers.isEmpty else {
       throw ValidationError("--resume keeps the configured peers: specify either --resume or peers")
     }
-    try options.takeEnvironment()
+    if readsEnvironment { try options.takeEnvironment() }
     var settings = try options.settings()
     var password = try options.secret()
     if !dryRun { try DaemonLauncher.takeTurn() }

@@ -85,7 +85,8 @@ struct ObsoleteFlags {
           .split { $0 != "-" && !$0.isLetter && !$0.isNumber }
           .filter { $0.hasPrefix("--") }.map(String.init)
         let hint: String? = nearestWord(to: name, among: known).map { ". Did you mean '\($0)'?" }
-        throw ValidationError("unknown option \(name)\(hint ?? ": see 'weft launch --help'")")
+        throw ValidationError(
+          "unknown option \(name)\(hint ?? ": see 'weft launch --help-hidden'")")
       }
     }
     for flags in all where !isQuiet {

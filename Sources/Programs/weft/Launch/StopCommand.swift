@@ -11,7 +11,7 @@ import StatusAPI
 struct StopCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "stop",
-    abstract: "Stop Weft on this host, until the next 'weft launch'.",
+    abstract: "Stop Weft on this host, until 'weft start' or 'weft launch'.",
     usage: "weft stop [--socket <path>] [--to-weave]",
     discussion: """
       Stops weftd and the Docker proxy, and disables start at boot. Open proxy connections \
@@ -21,7 +21,7 @@ struct StopCommand: ParsableCommand {
 
       EXAMPLES
         weft stop
-        weft stop && weft launch
+        weft stop && weft start
 
       EXIT CODES
         0     weftd stopped, or was not running

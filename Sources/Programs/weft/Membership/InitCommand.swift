@@ -5,7 +5,7 @@ import FoundationEssentials
 import Inet
 import MeshAPI
 
-struct InitCommand: ParsableCommand {
+struct InitCommand: CommandWithShortHelp {
   static let configuration = CommandConfiguration(
     commandName: "init",
     abstract: "Create an encrypted cluster that hosts join by invitation, and start Weft.",
@@ -36,6 +36,13 @@ struct InitCommand: ParsableCommand {
         77    permission denied: run as root
         78    invalid settings; nothing was changed
       """)
+
+  static let shortHelp = ShortHelp(
+    paragraphCount: 2,
+    options: [
+      "--trusted-subnets", "--interface", "--nickname", "--advertise", "--ipalloc-range", "--ipv6",
+      "--root-key", "--offline",
+    ])
 
   @Option(help: ArgumentHelp("Where to write the root key.", valueName: "path"))
   var rootKey: String = RootKeyOptions.defaultPath

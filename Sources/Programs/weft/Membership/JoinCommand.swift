@@ -9,7 +9,7 @@ import Inet
 import MeshAPI
 import StatusAPI
 
-struct JoinCommand: ParsableCommand {
+struct JoinCommand: CommandWithShortHelp {
   static let configuration = CommandConfiguration(
     commandName: "join",
     abstract: "Join a cluster with a token from 'weft invite', and start Weft.",
@@ -37,6 +37,13 @@ struct JoinCommand: ParsableCommand {
         77    permission denied: run as root
         78    invalid settings; nothing was changed
       """)
+
+  static let shortHelp = ShortHelp(
+    paragraphCount: 1,
+    options: [
+      "--trusted-subnets", "--interface", "--nickname", "--advertise", "--token-file", "--force",
+      "--copy",
+    ])
 
   @Argument(help: ArgumentHelp("Members to dial besides those in the token.", valueName: "peer"))
   var words: [String] = []
