@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import Forwarding
 import HostComponents
 import HostNetwork
@@ -193,6 +194,18 @@ private struct Owner {
     try host.wait(3)
     #expect(problems.isEmpty && publishedPorts == [8080])
     #expect(host.addresses == [read("10.41.0.1/24") as IPv4Prefix])
+  }
+
+  @Test func aHostThatDeclinesPublishesOnlyTheServicesThatItWroteLast() throws {
+    try web.set(host, true)
+    var options = host.dispatcher.options
+    options.config.firewall.publishesForPeers = false
+    try host.change { $1.emit(.configured(options)) }
+    try host.wait(3)
+    #expect(publishedPorts.isEmpty && host.addresses.isEmpty)
+    let service = try host.dispatcher.cluster.balancer.service(called: "web").service
+    try host.change { dispatcher, _ in try dispatcher.replace(service, mayDiffer: true) }
+    #expect(publishedPorts == [8080])
   }
 
   @Test func theLowerNameGetsASharedAddressAsInEarlierReleases() throws {

@@ -69,6 +69,7 @@ package final class FirewallSchema: SectionSchema {
   package let publishesForPeers: Setting<Bool> = Setting(
     "publish_for_peers", .flag, default: true, reload: .always,
     help: """
-      Opens the ports that containers of other hosts request with the label `weft.publish`.
+      Opens the ports that other hosts request, with the label `weft.publish` or by creating or \
+      updating a service.
       """)
 }

@@ -459,11 +459,22 @@ package final class ClusterStateReplicator: Component {
     view.reportOnlyPolicies = documents.reportOnlyPolicies.sorted { $0.key < $1.key }.map(\.value)
     (view.services, view.silentPeers) = (documents.services, membership.silentPeers)
     if base.own.labels != nil { labelServices.addServices(to: &view) }
+    if !labelServices.publishesForPeers { declineServices(after: before) }
     view.indexContainers(hostEntries, after: before)
     storeAvailability(&outbox)
     outbox.send(.clusterViewChanged)
     // This view may have ended the last service of labels.
     if !isAwake { renew(&outbox) }
+  }
+
+  private func declineServices(after earlier: ClusterView) {
+    view.declinedServices = documents.publishedServices(notWrittenBy: name)
+    let new: [String] = view.declinedServices.subtracting(earlier.declinedServices).sorted()
+    guard let list: String = new.abridged else { return }
+    let problem: String =
+      "firewall.publish_for_peers is false; to open their ports, run `weft service update` here"
+    dependencies.logger.notice(
+      "not published", metadata: ["services": "\(list)", "problem": "\(problem)"])
   }
 
   private var imports: ClusterImports {

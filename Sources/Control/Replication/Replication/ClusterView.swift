@@ -82,6 +82,8 @@ package struct ClusterView: Equatable {
   package var services = ShardedDictionary<String, BalancedService>()
   /// The definitions of the `services` that labels declare, with the same keys.
   package var labelServices: [String: LabelService] = [:]
+  /// The created services whose ports stay closed here, because of `firewall.publish_for_peers`.
+  package var declinedServices: Set<String> = []
   package var imports = ClusterImports()
   /// Nil outside of Kubernetes.
   package var kubernetes: KubernetesObjectCache?

@@ -219,6 +219,13 @@ struct ReplicatedRecords {
     return lastEmitted.map { ($0.key, $0) }.sorted { $0.0 < $1.0 }.map(\.1)
   }
 
+  /// Returns the services with published ports that another host wrote last.
+  func publishedServices(notWrittenBy host: PeerName) -> Set<String> {
+    let names: [String] = services.filter { !$0.publish.isEmpty }.map(\.name)
+    return Set(
+      names.filter { all["\(ReplicatedRecord.Kind.service.rawValue) \($0)"]?.writer != host })
+  }
+
   /// Returns a host's record, which may be a tombstone.
   func record(of host: PeerName) -> ReplicatedRecord? { all[Self.key(of: host)] }
 

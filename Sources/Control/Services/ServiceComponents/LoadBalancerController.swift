@@ -196,6 +196,8 @@ extension LoadBalancerController {
 extension LoadBalancerController {
   package func service(called name: String) throws(ControlPlaneError) -> BalancedServiceReport {
     guard var found = catalog.reports[name] else { throw .noService(name) }
+    // An update starts from this report, and must keep the ports that only this host declines.
+    found.service.publish = catalog.view.services[name]?.publish ?? []
     guard let labels = catalog.view.labelServices[name] else { return found }
     found.published = labels.published.map(\.description)
     found.service.publish.removeAll {

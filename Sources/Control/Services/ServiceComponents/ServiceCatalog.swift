@@ -48,7 +48,11 @@ struct ServiceCatalog {
     if new.distances != old.distances {
       changed.formUnion(reports.filter(\.value.service.prefersNearby).keys)
     }
-    for name in changed { reports[name] = new.services[name].map { report(of: $0) } }
+    changed.formUnion(new.declinedServices.symmetricDifference(old.declinedServices))
+    for name in changed {
+      reports[name] = new.services[name].map { report(of: $0) }
+      if new.declinedServices.contains(name) { reports[name]?.service.publish = [] }
+    }
     return changed
   }
 

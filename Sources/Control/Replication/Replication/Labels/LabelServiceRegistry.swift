@@ -60,6 +60,8 @@ struct LabelServiceRegistry {
     own = Dictionary((saved?.services ?? []).map { ($0.id, $0) }) { $1 }
   }
 
+  var publishesForPeers: Bool { record.publishesForPeers }
+
   /// Whether `update` has nothing to clean up.
   var isIdle: Bool { own.isEmpty && allocations.isEmpty && record.exposedSubnets.isEmpty }
 
