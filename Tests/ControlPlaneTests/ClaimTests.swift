@@ -237,6 +237,21 @@ private struct Owner {
     #expect(host.addresses.isEmpty)
   }
 
+  @Test func anAddressForAServiceAdmitsOnlyLocalContainersUntilItIsRequested() throws {
+    func refused() -> [String] {
+      ["10.40.0.77", "10.40.0.78", "10.41.0.2"].filter { host.rules.access.refuses(read($0)) }
+    }
+    for owner in [web, .container(publishing: 90)] { try owner.set(host, true) }
+    #expect(refused() == ["10.40.0.78", "10.41.0.2"])
+    #expect(try ClaimHost(disk: host.disk, addresses: [own]).rules.access.closed == [own])
+    try host.change { try $0.hostAddresses.add([read("10.32.0.1/12")], isPinned: true, &$1) }
+    #expect(refused() == ["10.40.0.78"])
+    try host.change { try $0.hostAddresses.add([own], isPinned: true, &$1) }
+    #expect(refused().isEmpty)
+    try host.change { _ = try $0.hostAddresses.removeUnclaimed(keeping: [], &$1) }
+    #expect(refused() == ["10.40.0.78", "10.41.0.2"])
+  }
+
   @Test func aContainerOfANestedSubnetKeepsTheAddress() throws {
     let wide = Owner.service("wide", at: "10.32.0.10/12", publish: "80")
     for owner in [wide, .container(publishing: 90)] { try owner.set(host, true) }

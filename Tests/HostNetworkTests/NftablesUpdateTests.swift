@@ -117,12 +117,12 @@ extension KernelTests {
         }
         // This fails if the client has lost its affinity.
         try upgraded.execute("nft delete \(client)")
-        // These chains were added later.
+        // This set and these chains were added later.
         let hasHostPort = rules.hostFrontends.contains {
           $0.key.address == nil && $0.targets != [:]
         }
         let added =
-          ["loopback_clients"]
+          ["local_containers", "loopback_clients"]
           + (hasHostPort ? ["loopback_frontends", "loopback_replies", "loopback_requests"] : [])
           + ["stray_resets"]
         for host in [fresh, upgraded] {

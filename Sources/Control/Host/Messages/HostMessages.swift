@@ -65,6 +65,7 @@ package indirect enum FirewallRequest {
   /// Replaces the sorted pod addresses for which external clients are not masqueraded.
   case localPods([IPv4Address])
   case portForwards(PortForwardRules)
+  case access(HostAccess)
   case lostBackends(Set<FirewallRules.LostBackend>)
 }
 

@@ -164,6 +164,11 @@ package struct LocalNetwork: Sendable {
     return own.prefix.subnet
   }
 
+  /// Returns the subnet of a client on the overlay to which the host's own ports are closed.
+  package func closedSubnet(of client: IPv4Address) -> IPv4Prefix? {
+    rules.access.refuses(client) ? rules.exposure(to: client)?.prefix.subnet : nil
+  }
+
   /// Whether the policies of a replica see the external clients that this host forwards.
   package func keepsSource(for replica: IPv4Address) -> Bool {
     rules.servers?.all.contains(replica) == true

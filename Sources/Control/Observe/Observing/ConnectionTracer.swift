@@ -175,6 +175,7 @@ struct ConnectionTracer {
       return try await follow(
         onward, ofPort: pair.to.port, at: server, from: client, seenAs: apparent)
     }
+    if isToHost { checkHostAccess(from: client, to: server) }
     let latest: [FlowReport] = await latestFlow(of: pair)
     flows += latest
     usesOverlay = usesOverlay == true || !path.bypassesOverlay
@@ -185,6 +186,18 @@ struct ConnectionTracer {
     {
       listening.insert(pair.to.address)
     }
+  }
+
+  private mutating func checkHostAccess(
+    from client: ConnectionPath.End, to host: ConnectionPath.End
+  ) {
+    guard transport != 1, !client.isLocal, local.isExposed(at: host.party.address),
+      let subnet: IPv4Prefix = local.closedSubnet(of: client.party.address)
+    else { return }
+    diagnosis.add(
+      .problem, "subnet",
+      "\(host.title) has its address only for services, so its own ports are closed to other "
+        + "hosts; run `weft expose net:\(subnet)` there")
   }
 
   /// The client's egress rules applied to the forwarded port, and a server admits its own host.

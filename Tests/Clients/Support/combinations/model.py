@@ -199,6 +199,8 @@ class Model:
         self.gateways = {}
         # The pairs of a host and a subnet that `weft expose` has named.
         self.exposures = set()
+        # The hosts whose addresses may stem from podman, CNI or a release, and not from a service.
+        self.hosts_with_requests = set()
         # The host through which the external machine routes to the overlay.
         self.entrance = None
         # The host that was removed from the cluster, and keeps running.
@@ -272,6 +274,14 @@ class Model:
         if client.app and server.app and not (same_subnet or server.is_isolated) and is_on_link:
             # An exempt container receives from all subnets, but may have no route for its reply.
             yield probe, Expectation(self.direct(client, server, family, port, True).servers, False)
+        elif (same_subnet and client.app and not server.app and client.host != server.host
+              and (server.host, server.subnet) not in self.exposures):
+            # An address that a host took for a service does not open the host's own ports.
+            servers = self.direct(client, server, family, port, True).servers
+            may_be_open = server.host in self.hosts_with_requests or any(
+                host == server.host and ip_address(client.addresses[4]) in ip_network(subnet)
+                for host, subnet in self.exposures)
+            yield probe, Expectation(servers, False) if may_be_open else REFUSED
         elif (client.app and server.app) or (same_subnet and (client.app or server.app)):
             yield probe, self.direct(client, server, family, port, same_subnet)
 

@@ -163,6 +163,7 @@ class Scenario:
 
     def upgrade_from_release(self, programs):
         """The release may differ from the model, but its allowed connections must survive."""
+        self.model.hosts_with_requests |= self.hosts.keys()
         self.judge.keep_connections(self.judge.expectations())
         if self.is_before_0_5:
             # The upgrade cannot tell who asked for the hosts' addresses.
@@ -250,6 +251,8 @@ class Scenario:
             f"c{next(self.numbers)}", self.any_host().name,
             predecessor.subnet if predecessor else self.pick(self.subnets),
             app=self.pick(APPS), way=way, is_isolated=way in RUNTIMES or self.chance(0.8))
+        if way in ("podman", "cni"):
+            self.model.hosts_with_requests.add(container.host)
         kind = way
         if way == "podman" and self.chance(0.6):
             kind, container.podman_port = "podman -p", 5000 + int(container.name[1:])

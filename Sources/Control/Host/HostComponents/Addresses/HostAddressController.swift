@@ -40,6 +40,8 @@ package final class HostAddressController: Component {
   private var withdrawn: [IPv4Prefix] = []
   /// The last value sent in `Event.overlayAddresses`.
   private var reportedAddresses: [IPv4Prefix] = []
+  /// The last value sent to the firewall.
+  private var access = HostAccess()
   private var leases: HostAddressLeases
   private var claims: Set<HostAddressClaim> = []
   /// The addresses of local containers, which may use the host's address as router or DNS server.
@@ -62,6 +64,7 @@ package final class HostAddressController: Component {
     switch event {
     case .attachedContainer(let port, let container):
       containers[port] = container?.identity.addresses
+      updateAccess(&outbox)
     case .configured where !leases.bySubnet.isEmpty: leases.announce(&outbox)
     case .hostChanged(let events):
       if events.contains(where: mayChangeCollisions) { yieldToRoutes(&outbox) }
@@ -198,6 +201,7 @@ package final class HostAddressController: Component {
       lease?.pinned.remove(prefix.address)
       leases.set(held(in: prefix.subnet).isEmpty ? nil : lease, in: prefix.subnet, &outbox)
     }
+    updateAccess(&outbox)
     return removed
   }
 
@@ -215,6 +219,7 @@ package final class HostAddressController: Component {
       let isRestricted: Bool = leases.bySubnet[needed.subnet]?.isRestricted == true
       leases.set(HostAddressLease(isRestricted: isRestricted), in: needed.subnet, &outbox)
     }
+    updateAccess(&outbox)
     let others: [IPv4Prefix] = exposed.filter { !kept.contains($0.address) }
     return others.isEmpty ? [] : try remove(others, &outbox)
   }
@@ -295,6 +300,8 @@ package final class HostAddressController: Component {
   }
 
   private func emitAddresses(_ outbox: inout EventOutbox) {
+    // First, so that the firewall never has a new address without its restrictions.
+    updateAccess(&outbox)
     outbox.emit(.hostAddresses(exposed))
     emitKernelAddresses(&outbox)
   }
@@ -303,7 +310,21 @@ package final class HostAddressController: Component {
     let current: [IPv4Prefix] = kernelAddresses
     guard current != reportedAddresses else { return }
     reportedAddresses = current
+    updateAccess(&outbox)
     outbox.emit(.overlayAddresses(current))
+  }
+
+  private func updateAccess(_ outbox: inout EventOutbox) {
+    var new = HostAccess()
+    new.closed = exposed.filter { leases.bySubnet[$0.subnet]?.pinned.isEmpty == true }
+    if !new.closed.isEmpty {
+      let closed: [IPv4Prefix] = new.closed
+      let manual: [IPv4Prefix] = kernelAddresses.filter { !exposed.contains($0) }
+      new.open = exposed.filter { !closed.contains($0) } + manual
+      new.localContainers = Set(containers.values.joined().map(\.address))
+    }
+    if new != access { outbox.send(.firewall(.access(new))) }
+    access = new
   }
 
   // MARK: Subnets outside the allocation range

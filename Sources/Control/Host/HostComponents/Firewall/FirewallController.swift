@@ -47,6 +47,7 @@ package final class FirewallController: Component {
   private var privatePorts: PrivatePorts
   /// The host's own overlay addresses.
   private var exposed: [IPv4Prefix] = []
+  private var access = HostAccess()
   /// The address at which containers on Docker bridges use Weft's resolver; nil if they do not.
   private var bridgesResolver: IPv4Address?
   /// The subnets that may contain isolated containers.
@@ -134,6 +135,9 @@ package final class FirewallController: Component {
     case .imports(let all):
       imports = all
       guard openCount == 0 else { return }
+    case .access(let new):
+      access = new
+      guard openCount == 0 else { return }
     case .lostBackends(let all):
       lostBackends = all
       guard openCount == 0 else { return }
@@ -198,6 +202,13 @@ package final class FirewallController: Component {
         $0, masquerades: wanted.masquerades["\($0.address)"] ?? true,
         isGateway: wanted.gateways?.contains($0.address) == true)
     }
+    // An upgrade from before version 0.5.0 can make a leased address a gateway.
+    let gateways: [IPv4Prefix] = access.closed.filter {
+      wanted.gateways?.contains($0.address) == true
+    }
+    rules.access = access
+    rules.access.closed.removeAll(where: gateways.contains)
+    rules.access.open += gateways
     (rules.unrouted, rules.prefix) = (isolated, ipv6Prefix)
     (rules.imports, rules.lostBackends) = (imports, lostBackends)
     // Destination NAT would admit routed clients where the host is no gateway.

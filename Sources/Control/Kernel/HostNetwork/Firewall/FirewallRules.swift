@@ -73,6 +73,7 @@ package struct FirewallRules: Equatable, Sendable {
 
   /// The host's addresses on the overlay; without one there is no table.
   package var exposures: [ExposedAddress] = []
+  package var access = HostAccess()
   package var redirections: [PortForward] = []
   /// Ports forwarded to local containers. If two overlap, the first wins.
   package var publications: [PublishedPort] = []
@@ -195,12 +196,14 @@ extension FirewallRules {
       AddressSet(name: "pods", addresses: Set(localPods)),
       AddressSet(name: "servers", addresses: servers?.all ?? [], isOfPairs: true),
       AddressSet(name: "local_servers", addresses: servers?.local ?? []),
+      AddressSet(name: HostAccess.setName, addresses: access.localContainers),
     ]
   }
 
   /// The chains that do not belong to service frontends.
   var chains: [NFTChain] {
-    let arriving: [NFTRule] = publications.compactMap(\.arriving) + destinations(from: .fromOverlay)
+    var arriving: [NFTRule] = publications.compactMap(\.arriving) + destinations(from: .fromOverlay)
+    arriving += access.translations
     let own: [NFTRule] = publications.map(\.own) + destinations(from: nil)
     let loopback: [NFTRule] = publications.compactMap(\.fromLoopback)
     let all: [NFTChain] = [
@@ -216,6 +219,7 @@ extension FirewallRules {
         "private_ports", .filter(.prerouting, priority: -150),
         rules: hostFrontends.privatePortGuards),
       NFTChain("own_addresses", .filter(.input, priority: 0), rules: ownAddressGuard),
+      NFTChain("own_ports", .filter(.input, priority: 0), rules: access.inputRefusals),
       // A client following an ICMP redirect would bypass NAT, and the sysctl cannot disable
       // redirects for one interface alone.
       NFTChain(
@@ -375,7 +379,7 @@ extension FirewallRules {
     var rules: [NFTRule] =
       servers == nil ? [] : marked.map { $0.then(all: Self.toServer).then(.jump("to_servers")) }
     rules += [NFTRule(.state([.established, .related]), .accept), NFTRule(.wasDNATed, .accept)]
-    rules += importRefusals
+    rules += importRefusals + access.forwardRefusals
     rules += Self.fromDockerBridges.map { NFTRule($0, .toOverlay, .drop) }
     for bridge in Self.defaultBridges + dockerBridges.filter({ !Self.defaultBridges.contains($0) })
     {
