@@ -33,6 +33,7 @@ package final class ForwardingController: Component {
   private var isHeld: Bool = false
   /// The MAC address assigned to each container and to the host port.
   private var containersByPort: [PortIndex: MACAddress] = [:]
+  private var pinned = PinnedMACs()
   /// Whether any peer's relayed frames are verified with an end-to-end key.
   private var hasKeyedPeers: Bool = false
 
@@ -87,8 +88,10 @@ package final class ForwardingController: Component {
     case .isolation(let rules):
       fastPathWriter?.track(rules)
       model.setIsolation(rules)
+      pinned.track(rules)
     case .attachedContainer(let port, let attachedContainer):
       containersByPort[port] = attachedContainer?.identity.mac
+      pinned.track(attachedContainer, at: port)
       model.tracker.setContainer(attachedContainer?.identity, of: port)
     case .hostMAC(let mac): containersByPort[.host] = mac
     case .filters(let filters):
@@ -102,6 +105,7 @@ package final class ForwardingController: Component {
     case .second:
       dependencies.engine.kernelTable?.renew(isAudit: audits.isDue)
       learnAssignedMACs(Array(containersByPort.keys), at: now)
+      if pinned.tick() { model.repeatLearnEvents() }
       model.tracker.sweep()
       let probes: [[UInt8]] = model.tracker.takeProbes(from: containersByPort[.host] ?? .zero)
       if !probes.isEmpty { outbox.send(.hostPort(.transmit(probes))) }
@@ -158,7 +162,17 @@ package final class ForwardingController: Component {
   private func learn(at now: MeshInstant) {
     var learnEvents: [MACLearnEvent] = []
     dependencies.engine.takeLearnEvents { learnEvents.append($0) }
-    for learnEvent in learnEvents { model.learn(learnEvent, nowSeconds: now.seconds) }
+    for learnEvent in learnEvents { learn(learnEvent, at: now) }
+  }
+
+  private func learn(_ event: MACLearnEvent, at now: MeshInstant) {
+    let mac = MACAddress(bits: event.mac)
+    guard event.location.isEndpoint, let port = pinned.port(of: mac), model.learns(at: port) else {
+      return model.learn(event, nowSeconds: now.seconds)
+    }
+    pinned.recordClaim(to: mac, from: event.location)
+    // Without an entry, frames for a silent container would be flooded to the claimant too.
+    model.learn(MACLearnEvent(mac: event.mac, location: Location(port)), nowSeconds: now.seconds)
   }
 
   /// Imports the old daemon's MAC entries whose locations still exist.
@@ -174,7 +188,7 @@ package final class ForwardingController: Component {
           endpoints[StaticVTEPRoute.Name(address: address, network: network)].map { Location($0) }
         }
       guard let location else { continue }
-      model.learn(MACLearnEvent(mac: mac.bits, location: location), nowSeconds: now.seconds)
+      learn(MACLearnEvent(mac: mac.bits, location: location), at: now)
     }
   }
 
@@ -369,7 +383,7 @@ extension ForwardingController {
     return report
   }
 
-  /// Returns status messages about exhausted table quotas. `place` formats a location.
+  /// Returns status messages about table quotas and MAC conflicts. `place` formats a location.
   package func problems(place: (Location) -> String) -> [Problem] {
     let counts = model.crowded.map { (count: model.stationCount(at: $0), bits: $0.bits) }
     let full: [String] = counts.filter { $0.count > 0 }.sorted(by: >).map {
@@ -379,7 +393,9 @@ extension ForwardingController {
       "MAC table quota reached, so frames to further addresses are flooded: \($0); stop or isolate "
         + "the source of these addresses"
     }
-    return Problem.present([.macQuotaReached: stations])
+    return Problem.present([
+      .macQuotaReached: stations, .macDuplicated: pinned.problem(place: place),
+    ])
       + model.tracker.imageProblems.coded(.filterMemory)
   }
 

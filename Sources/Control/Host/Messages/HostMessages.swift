@@ -160,9 +160,14 @@ package struct AttachedContainer: Equatable {
   package let identity: IsolationRules.PermittedSourceAddresses
   /// The isolation requested at attach time, or nil for the default.
   package let isIsolated: Bool?
+  /// Whether the port outlasts a guest that moves to another host, as in a live migration.
+  package let canMigrate: Bool
 
-  package init(mac: MACAddress, addresses: [IPv4Prefix], isIsolated: Bool?) {
+  package init(
+    mac: MACAddress, addresses: [IPv4Prefix], isIsolated: Bool?, canMigrate: Bool = false
+  ) {
     identity = IsolationRules.PermittedSourceAddresses(mac: mac, addresses: addresses)
     self.isIsolated = isIsolated
+    self.canMigrate = canMigrate
   }
 }

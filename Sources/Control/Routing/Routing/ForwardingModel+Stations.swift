@@ -63,6 +63,9 @@ extension ForwardingModel {
     if known == nil { counts.learned += 1 } else { counts.moved += 1 }
   }
 
+  /// Makes workers report ignored addresses again, which they do once for each snapshot.
+  public mutating func repeatLearnEvents() { isChanged = true }
+
   /// Whether a location with `count` MAC entries may learn another. Do not merge this into one
   /// expression: the compiler then copies the whole model (`Routing.learn`).
   private func hasRoom(at location: Location, count: Int, isNew: Bool) -> Bool {

@@ -241,7 +241,8 @@ package struct ContainerAttachment {
       return outbox.send(.onVLAN(port, VLANMember(vlan: vlan, mac: ownMAC ?? record.mac)))
     }
     let attachedContainer = AttachedContainer(
-      mac: record.mac, addresses: record.addresses, isIsolated: record.isIsolated)
+      mac: record.mac, addresses: record.addresses, isIsolated: record.isIsolated,
+      canMigrate: !record.isVeth)
     outbox.emit(.attachedContainer(port, attachedContainer))
     if let number = interface.peer?.namespace {
       outbox.send(.names(.inNamespace(number, behind: interface.hostEnd)))
