@@ -159,6 +159,8 @@ import Testing
     var view = ClusterView()
     view.own.gateway = MACAddress(bits: 9)
     host.part.apply(view)
+    #expect(host.part.reconcile(host.attachments) == nil)
+    host.part.addForwardedPorts([PortIndex(2), PortIndex(3)])
     #expect(host.part.reconcile(host.attachments)?.map(\.key) == [PortIndex(3)])
     host.allow()
     for _ in 0..<3 { host.pass(.second) }

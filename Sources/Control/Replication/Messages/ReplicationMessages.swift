@@ -19,6 +19,8 @@ package indirect enum ReplicatorRequest {
   case importsChanged([String: String])
   /// Replaces `HostLabelRecord.exposedSubnets`.
   case exposedOnDemand([IPv4Prefix])
+  /// Replaces `HostRecord.forwardsTo`.
+  case forwardsTo([IPv4Prefix])
   /// Replaces `HostRecord.imports`.
   case importStates([String: Bool])
   /// The full state from the Kubernetes API server.

@@ -105,6 +105,7 @@ package final class ClusterStateReplicator: Component {
     pendingWork.clockZero = Int(dependencies.clock().seconds) - documents.removals.clock
     (base.kubernetes, base.prefix) = (saved.kubernetes, options.ipv6Prefix)
     base.own.health = documents.hostRecords[name]?.health ?? [:]
+    if keepsSource { base.own.forwardsTo = documents.hostRecords[name]?.forwardsTo ?? [] }
     (base.suffix, base.own.revision) = (suffix, PeerRevisions.current)
   }
 
@@ -148,6 +149,7 @@ package final class ClusterStateReplicator: Component {
       guard changed.contains(true) else { return }
     case .serviceAllocated(let id, let result): labelServices.finishAllocation(of: id, result)
     case .exposedOnDemand(let subnets): labelServices.exposedSubnets = subnets
+    case .forwardsTo(let prefixes): base.own.forwardsTo = prefixes
     case .importStates(let states): importStates = states
     case .importsChanged(let bodies):
       do { try write(.import, bodies, &outbox) } catch { pendingWork.overflow = 60 }

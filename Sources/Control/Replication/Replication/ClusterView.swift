@@ -22,6 +22,9 @@ package struct HostRecord: Codable, Equatable {
   package var nodeIPv6Addresses: [IPv6Address]?
   /// The MAC address of the host's weft0, if `firewall.keep_source` is set.
   package var gateway: MACAddress?
+  /// Where the host's exports and gateway addresses lead clients. Nil without `gateway`, and before
+  /// Weft 0.6.0.
+  package var forwardsTo: [IPv4Prefix]?
   /// The host's label-declared services; nil unless some container has service or policy labels.
   var labels: HostLabelRecord?
   /// Whether the host is the active one, for each `ImportedName.id` that it is able to serve. Nil

@@ -171,6 +171,7 @@ final class Dispatcher {
     case .clusterViewChanged:
       cluster.applyView(at: now, &outbox)
       secondaryInterfaces.apply(cluster.replicator.currentView)
+      secondaryInterfaces.addForwardedPorts(cluster.balancer.forwardedPorts)
     case .claimsChanged: cluster.resolveClaims(of: claimSources, &outbox)
     case .targetsResolved(let known): cluster.portForwards.setTargets(known, &outbox)
     case .soleEgress(let port, let isSoleEgress):

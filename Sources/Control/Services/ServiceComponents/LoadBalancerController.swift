@@ -2,6 +2,7 @@
 
 package import Claims
 package import Components
+package import Forwarding
 import HostNetwork
 package import Inet
 package import Mesh
@@ -68,7 +69,7 @@ package final class LoadBalancerController: Component, ClaimSource {
     }
     if !created.isEmpty { outbox.send(.names(.serviceReplicas(created))) }
     publishing.subtract(names)
-    publishing.formUnion(changes.filter { $1?.service.publish.isEmpty == false }.keys)
+    publishing.formUnion(names.filter { view.services[$0]?.publish.isEmpty == false })
     let moved: [String: IPv4Prefix?] = changes.mapValues { $0?.service.prefix }
       .filter { addresses[$0] != $1 }
     for (name, prefix) in moved { addresses[name] = prefix }
@@ -150,6 +151,13 @@ extension LoadBalancerController {
   package var count: Int { catalog.reports.count + (catalog.view.kubernetes?.services.count ?? 0) }
 
   package var frontends: [Frontend] { plan.frontends }
+
+  /// See `ClusterView.forwardedPorts`.
+  package var forwardedPorts: Set<PortIndex> {
+    guard catalog.view.own.gateway != nil else { return [] }
+    let published: [BalancedServiceReport] = publishing.compactMap { catalog.reports[$0] }
+    return catalog.view.forwardedPorts(replicas: Set(published.flatMap(\.replicas).map(\.address)))
+  }
 
   /// See `ServiceFrontendPlan.stepCount`.
   var stepCount: Int { plan.stepCount }

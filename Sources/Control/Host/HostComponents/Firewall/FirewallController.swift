@@ -62,6 +62,8 @@ package final class FirewallController: Component {
   private var pods: (wanted: [IPv4Address], enforced: [IPv4Address]) = ([], [])
   /// The rules last submitted. Nil while the old daemon's rules may still be installed.
   private var lastEmitted: FirewallRules? = FirewallRules()
+  /// The last value sent in `ReplicatorRequest.forwardsTo`.
+  private var announcedTargets: [IPv4Prefix]?
   /// The number of syncs in progress.
   private var openCount: Int = 0
   private var startedCount: Int = 0
@@ -163,6 +165,17 @@ package final class FirewallController: Component {
     startedCount += 1
     secondsToResync = Self.checkSeconds
     outbox.perform(.enforce(rules))
+    if keepsSource { announceTargets(&outbox) }
+  }
+
+  private func announceTargets(_ outbox: inout EventOutbox) {
+    var addresses: [IPv4Address] = portForwards.redirections.flatMap(\.targets)
+    addresses += portForwards.privateExports.flatMap { $0.targets.keys.map(\.address) }
+    addresses += portForwards.publications.map(\.target)
+    let targets: [IPv4Prefix] =
+      gatewaySubnets + Set(addresses).sorted().map { IPv4Prefix($0, clamping: 32) }
+    if targets != announcedTargets { outbox.send(.replicator(.forwardsTo(targets))) }
+    announcedTargets = targets
   }
 
   private func record(_ found: FirewallSyncResult) {

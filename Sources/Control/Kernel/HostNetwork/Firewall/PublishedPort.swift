@@ -8,7 +8,7 @@ internal import Nftables
 package struct PublishedPort: Equatable, Sendable {
   let binding: PortBinding
   /// The container's address.
-  let target: IPv4Address
+  package let target: IPv4Address
   /// The host's address in the container's subnet.
   let host: IPv4Address
   /// Whether external client addresses are preserved, as the container replies via this host.

@@ -104,6 +104,8 @@ package final class SecondaryInterfaceFirewall: Component {
   private var hasReconciled: Bool = false
   /// Whether hosts may forward connections here with the client's address.
   private var keepsSource: Bool = false
+  /// The ports that have been the target of such forwarding. A connection can outlast its export.
+  private var forwardedPorts: Set<PortIndex> = []
   /// The ports whose containers have working `ReplyRoutes`, with their secondary addresses.
   private var replyPorts: [PortIndex: [IPv4Address]] = [:]
   private var filters: [PortIndex: PortFilter] = [:]
@@ -132,7 +134,10 @@ package final class SecondaryInterfaceFirewall: Component {
     trackEgress(event)
     switch event {
     case .configured: (isConfigured, needsGrouping) = (true, true)
-    case .attached, .detached, .attachedContainer(_, nil): needsGrouping = true
+    case .attached, .detached: needsGrouping = true
+    case .attachedContainer(let port, nil):
+      forwardedPorts.remove(port)
+      needsGrouping = true
     case .filters(let new): (filters, needsCompiling) = (new, true)
     case .isolation(let new): (isolation, needsCompiling) = (new, true)
     case .hostChanged(let events):
@@ -175,6 +180,7 @@ package final class SecondaryInterfaceFirewall: Component {
     if new != openBridges { (openBridges, needsCompiling) = (new, true) }
     guard keepsSource != (view.own.gateway != nil) else { return }
     keepsSource.toggle()
+    if !keepsSource { forwardedPorts = [] }
     netnsidsToScan.formUnion(namespaces.filter(\.value.isMultihomed).keys)
   }
 
@@ -512,9 +518,18 @@ package final class SecondaryInterfaceFirewall: Component {
 // MARK: - Replies to forwarded clients
 
 extension SecondaryInterfaceFirewall {
+  /// Weft changes the routing only of the containers at these ports.
+  package func addForwardedPorts(_ ports: Set<PortIndex>) {
+    let new: Set<PortIndex> = ports.subtracting(forwardedPorts)
+    guard !new.isEmpty else { return }
+    forwardedPorts.formUnion(new)
+    netnsidsToScan.formUnion(namespaces.filter { !new.isDisjoint(with: $0.value.ports) }.keys)
+  }
+
   private func routeReplies(in id: Int32) {
     guard let namespace = namespaces[id], namespace.isMultihomed else { return }
-    namespaces[id]?.replies.update(namespace.interfaces, isOn: keepsSource, host: dependencies.host)
+    let isOn: Bool = !forwardedPorts.isDisjoint(with: namespace.ports)
+    namespaces[id]?.replies.update(namespace.interfaces, isOn: isOn, host: dependencies.host)
     if namespaces[id]?.replies.routes != namespace.replies.routes { needsCompiling = true }
   }
 
