@@ -13,9 +13,9 @@ extension KernelHost {
     let indices: [InterfaceIndex] = interfaces.compactMap(\.peer?.index)
     return try first.ownNamespace().run { () throws(HostNetworkError) -> ReplyRoutes? in
       var netlink = try NetlinkSocket()
-      if isOn, try !netlink.yieldToOwnMarks() { return try netlink.routeReplies(through: indices) }
-      // The other rules have no effect without marks, and running connections still need them.
-      for family in ReplyFamily.both { try netlink.removeFallbackRule(family) }
+      let rules: ContainerRoutingRules = try netlink.containerRules()
+      if isOn, !rules.hasOwnMarks { return try netlink.routeReplies(through: indices, rules) }
+      try netlink.stopRoutingReplies(rules)
       return nil
     }
   }
@@ -38,13 +38,6 @@ private struct ReplyFamily {
   /// drops any other frame for this neighbour.
   let nextHop: UnderlayAddress
 
-  /// With these sysctls an accepted socket inherits the mark, and with it the route's MTU. Resets
-  /// and ICMP errors use the mark too.
-  var inheritanceSettings: [String] {
-    probe.isIPv6
-      ? ["net/ipv6/fwmark_reflect"] : ["net/ipv4/tcp_fwmark_accept", "net/ipv4/fwmark_reflect"]
-  }
-
   /// Also serves as a `fib_rule_hdr`, in which the type means `FR_ACT_TO_TBL`.
   var header: rtmsg {
     var header = rtmsg()
@@ -57,29 +50,35 @@ extension NetlinkSocket {
   /// Attributes of linux/fib_rules.h.
   private enum RuleAttribute {
     static let (inputName, priority, mark, table): (Int, Int, Int, Int) = (3, 6, 10, 15)
-    static let (transport, sourcePorts): (Int, Int) = (22, 23)
+    static let (origin, transport, sourcePorts): (Int, Int, Int) = (21, 22, 23)
   }
 
-  /// Rule priorities. The main table's is 32766.
-  private static let (requestPriority, replyPriority, fallbackPriority): (UInt32, UInt32, UInt32) =
-    (58, 59, 32_859)
+  /// After the main table's.
+  private static let fallbackPriority: UInt32 = 32_859
   private static let replySourceCountMax: Int = 64
 
   /// Adds whatever is missing. Returns nil if no interface can carry replies.
   fileprivate mutating func routeReplies(
-    through interfaces: [InterfaceIndex]
+    through interfaces: [InterfaceIndex], _ rules: ContainerRoutingRules
   ) throws(HostNetworkError) -> ReplyRoutes? {
     let addresses: [(interface: InterfaceIndex, prefix: UnderlayPrefix)] = try underlayAddresses()
     let links: [Link] = try links().filter { $0.isUp && interfaces.contains($0.index) }
     var routes = ReplyRoutes(interfaces: links.map(\.index))
+    var inheritance: MarkInheritance? = rules.requestRules.first.map { .init(origin: $0.origin) }
+    // The container has turned the setting off again.
+    if inheritance != nil, try !MarkInheritance.isOn() {
+      for family in ReplyFamily.both { try removeFallbackRule(family) }
+      return nil
+    }
     for family in ReplyFamily.both {
       let served: [Link] = links.filter { link in
         addresses.contains { $0 == link.index && $1.address.isIPv6 == family.probe.isIPv6 }
       }
       guard let first: Link = served.first else { continue }
       for link in served {
+        try addReplyRules(for: link, family, among: rules, &inheritance)
         try addReplyRoute(through: link, family)
-        // A VPN in the container may have put its own rules first.
+        // No rule fits before one of the container's with the priority 0.
         let found = try route(to: family.probe, mark: ReplyRoutes.mark(of: link.index))
         if found?.interface != link.index { routes.interfaces.removeAll { $0 == link.index } }
       }
@@ -93,34 +92,83 @@ extension NetlinkSocket {
       }
       if let source { routes.defaultSources.append(source) }
     }
+    if !routes.interfaces.isEmpty { try remove(rules.misplaced) }
     routes.addresses = addresses.map(\.prefix).filter { !$0.address.isLoopback }
       .prefix(Self.replySourceCountMax).sorted { $0.length > $1.length }
     return routes.interfaces.isEmpty ? nil : routes
   }
 
-  /// Returns whether the container has routing rules for marks of its own, as a transparent proxy
-  /// has. Sockets that inherit those marks would send their replies astray, so this ends the
-  /// inheritance.
-  fileprivate mutating func yieldToOwnMarks() throws(HostNetworkError) -> Bool {
+  fileprivate mutating func containerRules() throws(HostNetworkError) -> ContainerRoutingRules {
     let call: String = "RTM_GETRULE"
     let request = NetlinkRequestBuilder(type: RTM_GETRULE, header: rtmsg())
-    let marks: [UInt32] = try dump(request, call: call) {
-      (reply) throws(HostNetworkError) -> UInt32? in
-      try reply.attributes(after: rtmsg.self, call: call)[type: RuleAttribute.mark]?.payload
-        .number(at: 0, size: 4)
+    let rules: [ContainerRoutingRules.Rule] = try dump(request, call: call) {
+      (reply) throws(HostNetworkError) -> ContainerRoutingRules.Rule? in
+      let all: [NetlinkAttribute] = try reply.attributes(after: rtmsg.self, call: call)
+      let origin: UInt32 = all[type: RuleAttribute.origin]?.payload.number(at: 0, size: 1) ?? 0
+      return ContainerRoutingRules.Rule(
+        priority: all[type: RuleAttribute.priority]?.payload.number(at: 0, size: 4) ?? 0,
+        mark: all[type: RuleAttribute.mark]?.payload.number(at: 0, size: 4),
+        hasInputInterface: all[type: RuleAttribute.inputName] != nil,
+        origin: UInt8(truncatingIfNeeded: origin))
     }
-    guard !marks.allSatisfy(ReplyRoutes.isMark) else { return false }
-    guard marks.contains(where: ReplyRoutes.isMark) else { return true }
-    for path in ReplyFamily.both.flatMap(\.inheritanceSettings) { try Sysctl(path).set("0") }
-    return true
+    return ContainerRoutingRules(all: rules)
+  }
+
+  /// Restores the sysctls, once: sockets that inherit the container's own marks would send their
+  /// replies astray. The rules for replies stay, because running connections still need them.
+  fileprivate mutating func stopRoutingReplies(
+    _ rules: ContainerRoutingRules
+  ) throws(HostNetworkError) {
+    for family in ReplyFamily.both { try removeFallbackRule(family) }
+    guard let origin: UInt8 = rules.requestRules.first?.origin else { return }
+    try MarkInheritance(origin: origin).set(isOn: false)
+    try remove(rules.requestRules)
+  }
+
+  /// Also turns the sysctls on if `inheritance` is nil.
+  private mutating func addReplyRules(
+    for link: Link, _ family: ReplyFamily, among rules: ContainerRoutingRules,
+    _ inheritance: inout MarkInheritance?
+  ) throws(HostNetworkError) {
+    let mark: UInt32 = ReplyRoutes.mark(of: link.index)
+    if !rules.requestRules.contains(where: { $0.mark == mark }) {
+      try Sysctl("net/ipv4/conf/\(link.name)/src_valid_mark").set("1")
+    }
+    let settings: MarkInheritance
+    if let known = inheritance { settings = known } else { settings = try .current() }
+    // Requests have the mark too, and the container may forward them to a nested one.
+    try addRule(family, priority: rules.requestPriority, table: UInt32(RT_TABLE_MAIN.rawValue)) {
+      $0.append(RuleAttribute.mark, mark)
+      $0.append(RuleAttribute.inputName, name: link.name)
+      $0.append(RuleAttribute.origin, settings.origin)
+    }
+    if inheritance == nil { try settings.set(isOn: true) }
+    inheritance = settings
+    try addRule(family, priority: rules.replyPriority, table: mark) {
+      $0.append(RuleAttribute.mark, mark)
+    }
+  }
+
+  private mutating func remove(_ rules: [ContainerRoutingRules.Rule]) throws(HostNetworkError) {
+    for rule in rules {
+      guard let mark: UInt32 = rule.mark else { continue }
+      let table: UInt32 = rule.hasInputInterface ? UInt32(RT_TABLE_MAIN.rawValue) : mark
+      for family in ReplyFamily.both {
+        var message = NetlinkRequestBuilder(type: RTM_DELRULE, header: family.header)
+        message.append(RuleAttribute.priority, rule.priority)
+        message.append(RuleAttribute.mark, mark)
+        message.append(RuleAttribute.table, table)
+        try request(
+          message, call: "RTM_DELRULE", subject: "rule \(rule.priority)",
+          tolerating: [ENOENT, EAFNOSUPPORT, EOPNOTSUPP])
+      }
+    }
   }
 
   private mutating func addReplyRoute(
     through link: Link, _ family: ReplyFamily
   ) throws(HostNetworkError) {
     let mark: UInt32 = ReplyRoutes.mark(of: link.index)
-    for path in family.inheritanceSettings { try Sysctl(path).set("1") }
-    if !family.probe.isIPv6 { try Sysctl("net/ipv4/conf/\(link.name)/src_valid_mark").set("1") }
     try setPermanentNeighbour(family.nextHop, at: FilterTables.frontendMAC, on: link.index)
 
     var header: rtmsg = family.header
@@ -131,15 +179,6 @@ extension NetlinkSocket {
     route.append(Int(RTA_OIF.rawValue), link.index)
     route.append(Int(RTA_GATEWAY.rawValue), bytes: family.nextHop.bytes)
     try request(route, call: "RTM_NEWROUTE", subject: "table \(mark)", tolerating: [EEXIST])
-
-    // Requests have the mark too, and the container may forward them to a nested one.
-    try addRule(family, priority: Self.requestPriority, table: UInt32(RT_TABLE_MAIN.rawValue)) {
-      $0.append(RuleAttribute.mark, mark)
-      $0.append(RuleAttribute.inputName, name: link.name)
-    }
-    try addRule(family, priority: Self.replyPriority, table: mark) {
-      $0.append(RuleAttribute.mark, mark)
-    }
   }
 
   /// A UDP socket needs a route before nftables can mark its reply. The port range keeps the rule
