@@ -76,7 +76,8 @@ struct AuxiliaryServers {
     let outages = AuxiliaryServerErrors()
     let environment = DaemonDiscovery(
       control: control, queries: queries, socketPath: "\(directory)/discovery/docker.sock",
-      outages: outages, limitLog: limitLog, shutdown: shutdown, logger: logger)
+      group: configuration.discovery.group, outages: outages, limitLog: limitLog,
+      shutdown: shutdown, logger: logger)
     let discovery = DiscoveryService(
       networks: configuration.discovery.networks, saved: found.discovery,
       isAfterBoot: !SystemFiles().exists("\(directory)/discovery"),

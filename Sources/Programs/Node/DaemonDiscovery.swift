@@ -19,6 +19,7 @@ struct DaemonDiscovery: DiscoveryEnvironment {
   let control: ControlPlane
   let queries: QueryExchange
   let socketPath: String
+  let group: Int?
   let outages: AuxiliaryServerErrors
   let limitLog: RecentlyLimitedClients
   let shutdown: ShutdownDeadline
@@ -56,7 +57,7 @@ struct DaemonDiscovery: DiscoveryEnvironment {
       var server = ControlServer(
         socketPath: socketPath, logger: logger, onRunning: onRunning, route: route)
       (server.limitLog, server.shutdown) = (limitLog, shutdown)
-      server.isDirectoryShared = true
+      (server.isDirectoryShared, server.group) = (true, group)
       try await server.run()
     }
     retrying.advice = "if Docker made a directory there for a mount, delete that directory"

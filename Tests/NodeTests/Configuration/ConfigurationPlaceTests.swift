@@ -108,7 +108,7 @@ import Testing
         "dns.domain", "dns.addresses", "dns.port", "dns.ttl_seconds", "dns.resolv_conf",
         "dns.egress_grace_seconds",
         "docker.plugin", "docker.engine", "docker.settings", "docker.proxy", "docker.attach_all",
-        "docker.set_resolver", "docker.rewrite_inspect",
+        "docker.set_resolver", "docker.rewrite_inspect", "discovery.group",
         "firewall.enabled", "firewall.keep_source", "metrics.address",
         "ui.address",
       ])
@@ -190,6 +190,7 @@ private let changedFiles = [
   ("docker.set_resolver", "set_resolver = false", "set_resolver = true"),
   ("docker.rewrite_inspect", "rewrite_inspect = true", "rewrite_inspect = false"),
   ("discovery.networks", "[\"web\", ", "[\"shop\", "),
+  ("discovery.group", "group = 987", "group = 988"),
   ("api.address", ":6790", ":6791"),
   ("api.peer_access", "peer_access = \"capture\"", "peer_access = \"off\""),
   ("firewall.keep_source", "keep_source = true", "keep_source = false"),

@@ -115,7 +115,7 @@ import Testing
         (completeFile + fileWithPorts + fileWithDPDK + fileWithKeys).contains("\(key.name) = "),
         "\(key.dottedName)")
     }
-    #expect(keys.count == 104)
+    #expect(keys.count == 105)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -160,6 +160,7 @@ import Testing
         settings = '/d.json', proxy = false, attach_all = false, set_resolver = false, \
         rewrite_inspect = true }
         discovery.networks = ['web', '10.40.0.0/24']
+        discovery.group = 9_87
         store.path = "/var/lib/other.db"
         [[fault]]
         interface = "weft0"
@@ -318,6 +319,7 @@ let completeFile = """
 
   [discovery]
   networks = ["web", "10.40.0.0/24"]
+  group = 987
 
   [firewall]
   enabled = false

@@ -237,6 +237,7 @@ let wrongValuesByKey: [String: [WrongValue]] = [
     .init("[\"0x05dc\"]", "is not")
   ],
   "discovery.networks": texts("web", "is not a network's name or subnet"),
+  "discovery.group": numbers(0...2_147_483_647, unit: "gid"),
   "api.peer_access": words("capture"),
   "api.address": text + [
     .init("\"0.0.0.0:6784\"", "is not on loopback"), .init("\"192.0.2.1:1\"", "is not on loopback"),

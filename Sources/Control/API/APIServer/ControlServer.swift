@@ -31,6 +31,12 @@ package struct ControlServer: Sendable {
     set { socket.isDirectoryShared = newValue }
   }
 
+  /// The ID of a group that may connect besides root.
+  package var group: Int? {
+    get { socket.group }
+    set { socket.group = newValue }
+  }
+
   /// `onRunning` is called once clients can connect.
   package init(
     _ service: some ControlService, socketPath: String, logger: Logger,

@@ -15,6 +15,8 @@ struct SocketFile: Sendable {
   /// Whether others can replace files in the directory with symlinks. The socket is then bound and
   /// given its mode one level up.
   var isDirectoryShared: Bool = false
+  /// The ID of a group that may connect besides the owner.
+  var group: Int?
 
   /// The length in bytes of the temporary name `.XXXXXX/s`.
   private static let hiddenNameLength = 9
@@ -49,10 +51,20 @@ struct SocketFile: Sendable {
     return "\(hidden)/s"
   }
 
-  /// Sets the bound socket's mode to 0600 and moves it to `path`.
+  /// Sets the bound socket's mode to 0600, or 0660 with a group, and moves it to `path`.
   func publish(from hidden: String) throws(ControlServerError) -> FileIdentity {
+    if let group {
+      do {
+        try FileManager.default.setAttributes(
+          [.groupOwnerAccountID: UInt(clamping: group)], ofItemAtPath: hidden)
+      } catch {
+        throw .fileSystem(
+          "cannot give \(path) to the group \(group), which needs CAP_CHOWN", reason(error))
+      }
+    }
     do {
-      try FileManager.default.setAttributes([.posixPermissions: 0o600], ofItemAtPath: hidden)
+      let mode: Int = group == nil ? 0o600 : 0o660
+      try FileManager.default.setAttributes([.posixPermissions: mode], ofItemAtPath: hidden)
       if attributes(path)?[.type] as? FileAttributeType == .typeSocket {
         try FileManager.default.removeItem(atPath: path)
       }

@@ -21,4 +21,8 @@ package final class DiscoverySchema: SectionSchema {
       Serves the socket, with the containers that other hosts have on these Weft networks. \
       `weft discovery enable` adds further networks.
       """)
+
+  package let group: Setting<Int?> = Setting(
+    "group", .integer(0...2_147_483_647), unset: "only root",
+    help: "The ID of a group that may use the socket, and so read the labels of its containers.")
 }
