@@ -32,7 +32,7 @@ lossless_parts=(
   clients:{chaos,tester,observing:ports,keyed-mesh:encrypted,restarts:lease,drops,bench-page}
   'clients:compose:settings,application,restart,partition'
   'clients:published-ports:exports,sockets,changes'
-  'clients:discovery:states,traefik,prometheus,podman,power'
+  'clients:discovery:parity,states,traefik,prometheus,podman,power'
   'clients:nat:renewal:session,renewal:direct,renewal:relayed'
   'clients:paths:cloud:advertise,policer,unnoticed:b,unnoticed:server,blackhole'
 )

@@ -17,6 +17,19 @@ import Testing
     #expect(ExtraHosts((0..<99).map { "h\($0):192.0.2.1" })?.names.count == 64)
   }
 
+  @Test(arguments: [
+    ("*:443", "80/tcp", true), ("*:53", "53/udp", true), ("web:80", "80/tcp", true),
+    ("none", "80", true), ("*", "53/udp", false), ("192.0.2.0/24:79-80", "80/tcp", false),
+    ("*:81", "8081/tcp", false), ("none", "8082/tcp", false),
+  ])
+  func aPublishedPortNeedsAnEntryForOutsiders(allow: String, port: String, isClosed: Bool) throws {
+    let labels = ["weft.allow": allow, "weft.service": "81:8081, 82:8082", "weft.publish": "9:82"]
+    var check = ClosedPortCheck(try NetworkLabels(labels))
+    check.add(port: "22/tcp", publishedAt: "127.0.0.1")
+    check.add(port: port, publishedAt: "0.0.0.0")
+    #expect((check.warning != nil) == isClosed)
+  }
+
   @Test func anImageOpensNoBridge() {
     let labels = ["weft.bridges": "shared"]
     #expect(ContainerDeclaration(name: "c", labels: labels, image: [:])?.openBridges == ["shared"])

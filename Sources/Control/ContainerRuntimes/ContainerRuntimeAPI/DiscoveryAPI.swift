@@ -69,6 +69,18 @@ package struct ContainerListRequest: StrictRequest {
 
 /// The response of `POST /discovery/containers`.
 package struct ContainerList: Codable, Sendable {
+  /// What a user may miss in the list. Has no names of containers outside the requested networks.
+  package struct Omissions: Codable, Equatable, Sendable {
+    /// The requested names under which the host has containers on a network of another driver.
+    package let namesakes: [String]
+    /// The number of other unlisted containers that have a reverse proxy's labels.
+    package let labelled: Int
+
+    package init(namesakes: [String], labelled: Int) {
+      (self.namesakes, self.labelled) = (namesakes, labelled)
+    }
+  }
+
   package let version: String
   /// Nil if the request has named this version, or a cursor that is still valid.
   package let containers: [ListedContainer]?
@@ -76,6 +88,9 @@ package struct ContainerList: Codable, Sendable {
   package var cursor: String?
   /// The changes since the request's cursor, by ID; null for a container that is no longer listed.
   package var changes: [String: ListedContainer?]?
+  /// Nil before Weft 0.6.0.
+  package var omissions: Omissions?
+
   package init(version: String, containers: [ListedContainer]?) {
     (self.version, self.containers) = (version, containers)
   }
@@ -114,6 +129,8 @@ package struct DiscoveryReport: Codable, Sendable {
   package let ready: Bool
   package let networks: [Network]
   package let hosts: [Host]
+  /// The containers that this socket, or another host's, leaves out. Nil before Weft 0.6.0.
+  package var notes: [String]?
 
   package init(socket: String?, ready: Bool, networks: [Network], hosts: [Host]) {
     (self.socket, self.ready, self.networks, self.hosts) = (socket, ready, networks, hosts)
@@ -122,8 +139,9 @@ package struct DiscoveryReport: Codable, Sendable {
 
 extension TextReport {
   package static func text(discovery report: DiscoveryReport) -> String {
+    let notes: [String] = report.notes ?? []
     guard let socket = report.socket else {
-      return "The Docker socket is off; `weft discovery enable NETWORK` serves it.\n"
+      return lines(["The Docker socket is off; `weft discovery enable NETWORK` serves it."] + notes)
     }
     var networks = TextTable(titles: "NETWORK", "CONTAINERS", "NAMED BY")
     for network in report.networks {
@@ -140,6 +158,6 @@ extension TextReport {
       "No container is on \($0.name) yet; `weft networks` lists the cluster's networks."
     }
     return paragraphs(
-      lines(["Docker socket: \(socket)\(state)"] + unused), networks.text(), hosts.text())
+      lines(["Docker socket: \(socket)\(state)"] + unused + notes), networks.text(), hosts.text())
   }
 }

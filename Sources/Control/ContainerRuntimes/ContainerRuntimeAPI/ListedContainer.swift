@@ -6,6 +6,7 @@ package import Inet
 ///
 /// No other data of a runtime can reach another host or the socket's clients. Do not add the
 /// environment, the command, mounts or the output of health checks.
+/// New fields must be optional, because older hosts do not send them.
 package struct ListedContainer: Codable, Hashable, Sendable {
   package enum Health: String, Codable, Sendable {
     case starting, healthy, unhealthy
@@ -30,6 +31,13 @@ package struct ListedContainer: Codable, Hashable, Sendable {
     package let isWeft: Bool
     package let address: IPv4Prefix?
     package let ipv6: IPv6Prefix?
+    package var mac: MACAddress?
+    package var aliases: [String]?
+    /// All names of the container in Docker's DNS, from Docker 25 on.
+    package var dnsNames: [String]?
+    /// Nil for a Weft network.
+    package var driver: String?
+    package var isInternal: Bool?
 
     package init(_ network: String, isWeft: Bool, address: IPv4Prefix?, ipv6: IPv6Prefix?) {
       (self.network, self.isWeft, self.address, self.ipv6) = (network, isWeft, address, ipv6)
@@ -48,6 +56,13 @@ package struct ListedContainer: Codable, Hashable, Sendable {
   package let image: String
   /// In seconds since the Unix epoch.
   package let created: Int64
+  /// Like `created`, with the fraction of a second.
+  package var createdAt: Double?
+  package var startedAt: Double?
+  /// Begins with `sha256:`.
+  package var imageID: String?
+  package var hostname: String?
+  package var domainName: String?
   /// As the runtime lists them, with those of the image, which may configure a proxy's password.
   package var labels: [String: String] = [:]
   /// Nil without a health check.

@@ -15,6 +15,7 @@ struct ClusterContainers {
     /// When the host became absent; nil while it is not.
     var absentSince: Duration?
     var containers: [String: ListedContainer] = [:]
+    var omissions: ContainerList.Omissions?
     /// The cursor or version of `containers`; nil if the whole list is needed.
     var version: String?
     /// The networks of the latest request.
@@ -129,6 +130,7 @@ struct ClusterContainers {
     case .success(let list):
       (host.hasAnswered, host.failure, host.failureCount) = (true, nil, 0)
       apply(list, to: &host, isLocal: name == local)
+      host.omissions = list.omissions
     case .failure(let failure):
       host.failure = failure == .notServed ? .tooOld : failure
       let delayMax: Duration = host.failure == .tooOld ? Self.renewal : .seconds(60)
@@ -164,7 +166,7 @@ struct ClusterContainers {
 
   private mutating func clear(_ host: inout Host) {
     changed.formUnion(host.containers.keys)
-    (host.containers, host.version) = ([:], nil)
+    (host.containers, host.version, host.omissions) = ([:], nil, nil)
   }
 
   /// Returns the containers that may have changed, by ID, with nil for those that are gone. Returns
@@ -212,14 +214,39 @@ struct ClusterContainers {
         case .restarting: "weftd is restarting"
         case .connected: host.value.failure?.message ?? (host.value.hasAnswered ? nil : "asked")
         }
-      return .init(reference(of: host), containers: host.value.containers.count, problem: problem)
+      let namesake: String? = namesakes(on: host.value).first.map {
+        "its network \($0) is not the cluster's"
+      }
+      return .init(
+        reference(of: host), containers: host.value.containers.count, problem: problem ?? namesake)
     }
   }
 
-  /// Names the connected hosts that refuse, or fail repeatedly. The mesh reports absent hosts.
+  private func namesakes(on host: Host) -> [String] {
+    networks.filter { host.omissions?.namesakes.contains($0) == true }
+  }
+
+  var notes: [String] {
+    sortedHosts.compactMap { host -> String? in
+      guard let count: Int = host.value.omissions?.labelled, count > 0 else { return nil }
+      let subject: String = count == 1 ? "1 container" : "\(count) containers"
+      return """
+        Not listed: \(subject) of \(reference(of: host).title) with a proxy's labels; \
+        `weft discovery` on that host says why.
+        """
+    }
+  }
+
+  /// Names the connected hosts that refuse, fail repeatedly, or have a namesake of a network. The
+  /// mesh reports absent hosts.
   var problems: [Problem] {
     var titles: [String: [String]] = [:]
     for host in sortedHosts where host.value.presence == .connected {
+      for network in namesakes(on: host.value) {
+        let advice: String = UnlistedContainers.advice(forNamesake: network)
+        titles["the network \(network) there is not the cluster's; \(advice)", default: []]
+          .append(reference(of: host).title)
+      }
       guard let failure = host.value.failure,
         host.value.failureCount > 1 || failure.reason == .refused
       else { continue }

@@ -8,10 +8,14 @@ import ContainerRuntimeAPI
 struct ContainerJournal {
   /// A socket that is further behind may get the whole list.
   static let lengthMin: Int = 1024
+  private static let networkSetCountMax: Int = 16
 
   /// Distinguishes this daemon's versions from those of earlier runs.
   private let instance: String
   private(set) var containers: [String: ListedContainer] = [:]
+  /// The IDs of the containers outside each set of networks in use, so that a request after a
+  /// change need not examine all containers.
+  private var outsiders: [[String]: Set<String>] = [:]
   /// The latest changes, oldest first, each with the state before the change.
   private var entries: [(id: String, before: ListedContainer?)] = []
   /// The number of changes so far.
@@ -25,6 +29,21 @@ struct ContainerJournal {
     entries.append((id, containers[id]))
     containers[id] = container
     position += 1
+    for networks in Array(outsiders.keys) {
+      outsiders[networks]?.remove(id)
+      if let container, container.restricted(to: networks) == nil {
+        outsiders[networks]?.insert(id)
+      }
+    }
+  }
+
+  mutating func unlisted(on networks: [String]) -> UnlistedContainers {
+    if outsiders[networks] == nil {
+      if outsiders.count >= Self.networkSetCountMax { outsiders = [:] }
+      outsiders[networks] = Set(containers.filter { $1.restricted(to: networks) == nil }.keys)
+    }
+    let found: [ListedContainer] = outsiders[networks, default: []].compactMap { containers[$0] }
+    return UnlistedContainers(found, outside: networks)
   }
 
   /// Returns nil if the journal does not reach back to `start`.

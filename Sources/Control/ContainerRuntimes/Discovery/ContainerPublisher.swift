@@ -14,6 +14,14 @@ package actor ContainerPublisher {
     let networks: [String]
   }
 
+  /// What a watcher has last been told.
+  private struct Watch {
+    /// The journal position; nil after an error, so that the runtime's return is announced.
+    var position: Int?
+    let omissions: ContainerList.Omissions
+    let expiry: ContinuousClock.Instant
+  }
+
   /// Longer than the interval at which sockets repeat their requests.
   private static let watchTime: Duration = ClusterContainers.renewal * 2
   private static let watcherCountMax: Int = 1024
@@ -30,9 +38,7 @@ package actor ContainerPublisher {
   private var ids: [Int: Set<String>] = [:]
   private var networkNames: [IPv4Prefix: String] = [:]
   private var isStale: Bool = true
-  /// The journal position of each watcher; nil after an error, so that the runtime's return is
-  /// announced.
-  private var watchers: [Watcher: (position: Int?, expiry: ContinuousClock.Instant)] = [:]
+  private var watchers: [Watcher: Watch] = [:]
   private var onLocalChange: (@Sendable () -> Void)?
   private var needsComparison: Bool = false
   private var isComparing: Bool = false
@@ -50,7 +56,22 @@ package actor ContainerPublisher {
     try watch(request, position: journal.position)
     // A change may have happened during the reading.
     scheduleComparison()
-    return journal.list(on: request.networks, after: request.version)
+    var list: ContainerList = journal.list(on: request.networks, after: request.version)
+    list.omissions = unlisted(on: request.networks).omissions
+    return list
+  }
+
+  /// As of the last reading.
+  func unlisted(on networks: [String]) -> UnlistedContainers { journal.unlisted(on: networks) }
+
+  /// The networks of the latest request of each other host's socket, sorted.
+  var watchedNetworks: [String] {
+    var latest: [PeerName: [String]] = [:]
+    for (watcher, watch) in watchers.sorted(by: { $0.value.expiry < $1.value.expiry })
+    where watch.expiry > .now {
+      latest[watcher.host] = watcher.networks
+    }
+    return Set(latest.values.joined()).sorted()
   }
 
   private func watch(_ request: ContainerListRequest, position: Int?) throws(ServiceError) {
@@ -59,7 +80,9 @@ package actor ContainerPublisher {
     guard watchers.count < Self.watcherCountMax || watchers[watcher] != nil else {
       throw ServiceError(.unavailable, "\(Self.watcherCountMax) sockets already watch this host")
     }
-    watchers[watcher] = (position, .now + Self.watchTime)
+    watchers[watcher] = Watch(
+      position: position, omissions: unlisted(on: request.networks).omissions,
+      expiry: .now + Self.watchTime)
   }
 
   /// Makes all watchers ask again, and so learn whether they still may.
@@ -143,7 +166,8 @@ package actor ContainerPublisher {
       let isRead: Bool = (try? await refresh()) != nil
       for (watcher, known) in watchers {
         if isRead, let position = known.position,
-          journal.changes(since: position, on: watcher.networks)?.isEmpty == true
+          journal.changes(since: position, on: watcher.networks)?.isEmpty == true,
+          unlisted(on: watcher.networks).omissions == known.omissions
         {
           watchers[watcher]?.position = journal.position
         } else {

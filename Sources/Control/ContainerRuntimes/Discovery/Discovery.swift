@@ -7,3 +7,4 @@
 // of the next change. On a host with the socket, `DiscoveryService` sends those requests, and
 // `ClusterContainers` decides when to ask and what to list. `DockerSocket` serves the result:
 // `DockerRequest` parses a request, and `DockerCatalog` has the responses and events.
+// `ContainerFilter` and `NetworkFilter` select from it, with the regular expressions of Patterns/.

@@ -10,7 +10,7 @@ import Queries
 /// Serves the cluster's Docker socket while any network is named for it, and keeps its list.
 package actor DiscoveryService {
   package static let routes: [APIRoute<DiscoveryService>] = [
-    .on(API.discovery) { service, _ in await service.report },
+    .on(API.discovery) { service, _ in await service.report() },
     .on(API.enableDiscovery) { try await $0.enable($1.networks) },
     .on(API.disableDiscovery) { try await $0.disable($1.networks) },
     .on(API.listContainers) { try await $0.publisher.list($1) },
@@ -55,7 +55,17 @@ package actor DiscoveryService {
 
   private var networks: [String] { Set(configured + saved.networks).sorted() }
 
-  package var problems: [Problem] { session?.cluster.problems ?? [] }
+  package var problems: [Problem] {
+    get async {
+      let own: [String] = await localProblems()
+      return (session?.cluster.problems ?? []) + own.coded(.discoveryIncomplete)
+    }
+  }
+
+  private func localProblems() async -> [String] {
+    let watched: [String] = await publisher.watchedNetworks
+    return await publisher.unlisted(on: Set(watched + networks).sorted()).problems
+  }
 
   package func configure(networks: [String]) {
     configured = networks
@@ -100,7 +110,7 @@ package actor DiscoveryService {
     // After a timeout, the report says that the socket is not ready, and for which hosts it waits.
     _ = await waiters.wait(timeout: .seconds(3)) { self.isSettled }
     if let outage: String = environment.outage { throw ServiceError(.unavailable, outage) }
-    return report
+    return await report()
   }
 
   private var isSettled: Bool {
@@ -109,14 +119,19 @@ package actor DiscoveryService {
       && session.requests.isEmpty
   }
 
-  private var report: DiscoveryReport {
+  private func report() async -> DiscoveryReport {
+    var notes: [String] = await localProblems().map { "Problem: \($0)." }
+    let watched: [String] = await publisher.watchedNetworks
+    if !watched.isEmpty { notes += await publisher.unlisted(on: watched).notes }
     let cluster: ClusterContainers? = session?.cluster
-    return DiscoveryReport(
+    var report = DiscoveryReport(
       socket: networks.isEmpty ? nil : environment.socketPath, ready: cluster?.isReady == true,
       networks: networks.map {
         .init(
           name: $0, configured: configured.contains($0), containers: cluster?.count(on: $0) ?? 0)
       }, hosts: cluster?.reports ?? [])
+    report.notes = notes + (cluster?.notes ?? [])
+    return report
   }
 
   private func save() async throws {

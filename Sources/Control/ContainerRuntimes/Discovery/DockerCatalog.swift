@@ -47,32 +47,43 @@ struct DockerCatalog {
     return events
   }
 
-  /// Returns a JSON array, with the newest container first.
-  func containers(matching filters: DockerFilters, limit: Int) -> Data {
-    let matching: [Entry] = entries.values.filter { entry in
-      let container: ListedContainer = entry.container
-      return filters.accepts("status", "running") && filters.accepts(labels: container.labels)
-        && filters.accepts(name: container.name)
-        && filters.accepts("id", where: container.id.hasPrefix)
-        && filters.accepts("health", container.health?.rawValue ?? "none")
-        && filters.accepts("network") { word in
-          container.endpoints.contains { $0.network == word || $0.networkID == word }
-        }
-    }
+  var newestFirst: [ListedContainer] {
+    let keys: [(Double, String)] = entries.map { (-$0.value.container.creationTime, $0.key) }
+    return keys.sorted { $0 < $1 }.compactMap { entries[$0.1]?.container }
+  }
+
+  /// The response of `GET /info`.
+  func info(version: String) -> JSONValue {
+    let count: JSONValue = .integer(Int128(entries.count))
+    let swarm: JSONValue = .object([
+      "LocalNodeState": .text("inactive"), "ControlAvailable": .flag(false), "NodeID": .text(""),
+      "NodeAddr": .text(""), "Error": .text(""),
+    ])
+    return .object([
+      "ID": .text("weft"), "Name": .text("weft"), "ServerVersion": .text(version),
+      "OSType": .text("linux"), "Swarm": swarm, "Containers": count, "ContainersRunning": count,
+      "ContainersPaused": .integer(0), "ContainersStopped": .integer(0),
+    ])
+  }
+
+  /// Returns a JSON array.
+  func containers(
+    matching filter: ContainerFilter, limit: Int, at time: Double
+  ) throws(DockerRefusal) -> Data {
     var json = Data("[".utf8)
-    for entry in matching.sorted(by: {
-      ($1.container.created, $0.rank.id) < ($0.container.created, $1.rank.id)
-    }).prefix(limit) {
+    for container in try filter.select(from: self).prefix(limit) {
+      guard let summary: Data = entries[container.id]?.summary else { continue }
       if json.count > 1 { json.append(UInt8(ascii: ",")) }
-      json.append(entry.summary)
+      json.append(summary.dropLast())
+      json.append(Data(",\"Status\":\"\(container.dockerStatus(at: time))\"}".utf8))
     }
     json.append(UInt8(ascii: "]"))
     return json
   }
 
   /// Hosts may have containers of the same name, of which this host's comes first.
-  func container(_ word: String) throws(DockerRefusal) -> JSONValue {
-    if let entry = entries[word] { return entry.container.dockerDetails }
+  func container(_ word: String) throws(DockerRefusal) -> ListedContainer {
+    if let entry = entries[word] { return entry.container }
     let named: Entry? = entries.values.filter { $0.container.name == word }.min {
       $0.rank < $1.rank
     }
@@ -82,14 +93,11 @@ struct DockerCatalog {
     guard let entry = ids.first.flatMap({ entries[$0] }) else {
       throw DockerRefusal(404, "No such container: \(word)")
     }
-    return entry.container.dockerDetails
+    return entry.container
   }
 
-  func networks(matching filters: DockerFilters) -> JSONValue {
-    let matching: [ListedContainer.Endpoint] = networks.filter {
-      filters.accepts(name: $0.network) && filters.accepts("id", where: $0.networkID.hasPrefix)
-        && filters.accepts("driver", $0.driver) && filters.accepts("scope", "local")
-    }
+  func networks(matching filter: NetworkFilter) throws(DockerRefusal) -> JSONValue {
+    let matching: [ListedContainer.Endpoint] = try filter.select(from: networks)
     return .list(matching.map(\.dockerNetwork))
   }
 
@@ -99,7 +107,14 @@ struct DockerCatalog {
     guard let found = named ?? all.first(where: { $0.networkID.hasPrefix(word) }) else {
       throw DockerRefusal(404, "network \(word) not found")
     }
-    return found.dockerNetwork
+    var members: [String: JSONValue] = [:]
+    for (id, entry) in entries {
+      members[id] = entry.container.endpoints.first { $0.network == found.network }?
+        .dockerMember(called: entry.container.name)
+    }
+    var network: JSONValue = found.dockerNetwork
+    network["Containers"] = .object(members)
+    return network
   }
 
   /// One endpoint of each network that has a listed container.
@@ -107,34 +122,5 @@ struct DockerCatalog {
     var seen: Set<String> = []
     return entries.values.sorted { $0.rank < $1.rank }.flatMap(\.container.endpoints)
       .filter { seen.insert($0.network).inserted }
-  }
-}
-
-/// A container event of Docker's event stream.
-struct DockerEvent: Sendable {
-  let action: String
-  let container: ListedContainer
-  /// In seconds since the Unix epoch.
-  let time: Double
-
-  func matches(_ filters: DockerFilters) -> Bool {
-    filters.accepts("type", "container") && filters.accepts("scope", "local")
-      && filters.accepts("event") { $0 == action || action.hasPrefix("\($0):") }
-      && filters.accepts("container") { $0 == container.name || container.id.hasPrefix($0) }
-      && filters.accepts(labels: container.labels)
-  }
-
-  /// `status`, `id` and `from` are for clients of API versions before 1.22.
-  var json: JSONValue {
-    let attributes: [String: String] = container.labels.merging(
-      ["name": container.name, "image": container.image], uniquingKeysWith: { $1 })
-    let actor: JSONValue = .object([
-      "ID": .text(container.id), "Attributes": .object(attributes.mapValues(JSONValue.text)),
-    ])
-    return .object([
-      "Type": .text("container"), "Action": .text(action), "Actor": actor, "scope": .text("local"),
-      "time": .integer(Int128(time)), "timeNano": .integer(Int128(time * 1e9)),
-      "status": .text(action), "id": .text(container.id), "from": .text(container.image),
-    ])
   }
 }

@@ -26,6 +26,7 @@ final class DockerSocket: Sendable {
 
   /// Current clients accept this version, and older ones negotiate their own.
   private static let apiVersion: String = "1.44"
+  private static let version: String = "weft-\(Version.text)"
   private static let headers: HTTPHeaders = ["Api-Version": apiVersion, "Ostype": "linux"]
   private static let recentEventCountMax: Int = 256
   /// Clients list first and listen afterwards, so a new stream repeats the events of this long.
@@ -101,14 +102,16 @@ final class DockerSocket: Sendable {
     case .ping: return .text("OK")
     case .version:
       return try .json([
-        "Version": "weft-\(Version.text)", "ApiVersion": Self.apiVersion, "MinAPIVersion": "1.24",
+        "Version": Self.version, "ApiVersion": Self.apiVersion, "MinAPIVersion": "1.24",
         "Os": "linux",
       ])
-    case .containers(let filters, let limit):
-      let json: Data = try catalog(isListing: true).containers(matching: filters, limit: limit)
+    case .info: return try .json(catalog().info(version: Self.version))
+    case .containers(let filter, let limit):
+      let json: Data = try catalog(isListing: true)
+        .containers(matching: filter, limit: limit, at: wallClock())
       return APIResponse(contentType: "application/json", body: json)
-    case .container(let word): return try .json(catalog().container(word))
-    case .networks(let filters): return try .json(catalog().networks(matching: filters))
+    case .container(let word): return try .json(catalog().container(word).dockerDetails)
+    case .networks(let filter): return try .json(catalog().networks(matching: filter))
     case .network(let word): return try .json(catalog().network(word))
     case .events:
       _ = try catalog(isListing: true)
@@ -132,7 +135,7 @@ final class DockerSocket: Sendable {
     let (stream, chunks) = AsyncStream.makeStream(
       of: Data.self, bufferingPolicy: .bufferingOldest(Self.backlogMax))
     let (id, listener, now) = (UUID(), Listener(filters: filters, chunks: chunks), wallClock())
-    let start: Double = since ?? now - Self.replaySeconds
+    let start: Double = since ?? (until == nil ? now - Self.replaySeconds : 0)
     let end: Double = until ?? .infinity
     let isClosing: Bool = state.withLock {
       Self.send($0.recentEvents.filter { $0.time >= start && $0.time <= end }, to: listener)

@@ -5,25 +5,68 @@ import ContainerRuntimeAPI
 import FoundationEssentials
 import Inet
 
-// A container in the JSON of the Docker Engine API.
+// A container in the JSON of the Docker Engine API. The command, the environment and the mounts are
+// present but empty, for clients that expect those fields.
 extension ListedContainer {
-  /// An element of `GET /containers/json`.
+  /// An element of `GET /containers/json`, without `Status`, which changes with time.
   var dockerSummary: JSONValue {
-    let state: String? = health.map { $0 == .starting ? "health: starting" : $0.rawValue }
     let exposed: [JSONValue] = ports.map {
       .object(["PrivatePort": .integer(Int128($0.number)), "Type": .text($0.transport)])
     }
     return .object([
       "Id": .text(id), "Names": .list([.text("/\(name)")]), "Image": .text(image),
       "Created": .integer(Int128(created)), "Labels": dockerLabels, "Ports": .list(exposed),
-      "State": .text("running"), "Status": .text(state.map { "Up (\($0))" } ?? "Up"),
+      "State": .text("running"), "ImageID": .text(imageID ?? ""), "Command": .text(""),
+      "Mounts": .list([]),
       "HostConfig": hostConfiguration, "NetworkSettings": .object(["Networks": dockerEndpoints]),
     ])
   }
 
+  /// Like `Up 2 minutes (healthy)`.
+  func dockerStatus(at time: Double) -> String {
+    var status: String = "Up"
+    if let startedAt { status += " " + Self.uptime(seconds: Int(Self.clamped(time - startedAt))) }
+    if let health {
+      status += health == .starting ? " (health: starting)" : " (\(health.rawValue))"
+    }
+    return status
+  }
+
+  private static func uptime(seconds: Int) -> String {
+    let hours: Int = (seconds + 1800) / 3600
+    let days: Int = hours / 24
+    return switch seconds {
+    case 0: "Less than a second"
+    case 1: "1 second"
+    case ..<60: "\(seconds) seconds"
+    case ..<120: "About a minute"
+    case ..<3600: "\(seconds / 60) minutes"
+    case ..<5400: "About an hour"
+    case _ where days < 2: "\(hours) hours"
+    case _ where days < 14: "\(days) days"
+    case _ where days < 60: "\(days / 7) weeks"
+    case _ where days < 730: "\(days / 30) months"
+    default: "\(days / 365) years"
+    }
+  }
+
+  var creationTime: Double { createdAt ?? Double(created) }
+
+  /// Another host may send any number, and clients reject a year of five digits.
+  private static func clamped(_ seconds: Double) -> Double { min(max(seconds, 0), 1e11) }
+
+  private static func timestamp(_ seconds: Double) -> JSONValue {
+    let style = Date.ISO8601FormatStyle(includingFractionalSeconds: true)
+    return .text(style.format(Date(timeIntervalSince1970: clamped(seconds))))
+  }
+
   /// The response of `GET /containers/ID/json`.
   var dockerDetails: JSONValue {
-    var state: JSONValue = .object(["Status": .text("running"), "Running": .flag(true)])
+    var state: JSONValue = .object([
+      "Status": .text("running"), "Running": .flag(true), "Paused": .flag(false),
+      "Restarting": .flag(false), "Dead": .flag(false), "ExitCode": .integer(0), "Error": .text(""),
+    ])
+    if let startedAt { state["StartedAt"] = Self.timestamp(startedAt) }
     if let health { state["Health"] = .object(["Status": .text(health.rawValue)]) }
     let keys: [String] = ports.map { "\($0.number)/\($0.transport)" }
     func byPort(_ value: JSONValue) -> JSONValue {
@@ -31,11 +74,11 @@ extension ListedContainer {
     }
     let configuration: JSONValue = .object([
       "Image": .text(image), "Labels": dockerLabels, "ExposedPorts": byPort(.object([:])),
+      "Hostname": .text(hostname ?? ""), "Domainname": .text(domainName ?? ""), "Env": .list([]),
     ])
-    // Clients reject a year of five digits.
-    let time = Date(timeIntervalSince1970: Double(min(max(created, 0), 1 << 37)))
     return .object([
-      "Id": .text(id), "Name": .text("/\(name)"), "Created": .text(time.formatted(.iso8601)),
+      "Id": .text(id), "Name": .text("/\(name)"), "Created": Self.timestamp(creationTime),
+      "Image": .text(imageID ?? ""), "Platform": .text("linux"), "Mounts": .list([]),
       "State": state, "Config": configuration, "HostConfig": hostConfiguration,
       "NetworkSettings": .object(["Networks": dockerEndpoints, "Ports": byPort(.null)]),
     ])
@@ -67,20 +110,34 @@ extension ListedContainer.Endpoint {
     return String(repeating: String(hash | 1 << 63, radix: 16), count: 4)
   }
 
-  /// The drivers of other networks are not known.
-  var driver: String { isWeft ? "weft" : "" }
+  var driverName: String { isWeft ? "weft" : driver ?? "" }
 
-  /// The response of `GET /networks/ID`.
+  /// An element of `GET /networks`.
   var dockerNetwork: JSONValue {
     let pools: [JSONValue] = address.map { [.object(["Subnet": .text("\($0.subnet)")])] } ?? []
     return .object([
-      "Id": .text(networkID), "Name": .text(network), "Driver": .text(driver),
+      "Id": .text(networkID), "Name": .text(network), "Driver": .text(driverName),
       "Scope": .text("local"), "IPAM": .object(["Config": .list(pools)]), "Labels": .object([:]),
+      "Internal": .flag(isInternal == true), "EnableIPv4": .flag(address != nil),
+      "EnableIPv6": .flag(ipv6 != nil), "Ingress": .flag(false), "ConfigOnly": .flag(false),
+      "Options": .object([:]), "Containers": .object([:]),
+    ])
+  }
+
+  /// An element of a network's `Containers`.
+  func dockerMember(called name: String) -> JSONValue {
+    .object([
+      "Name": .text(name), "MacAddress": .text(mac?.description ?? ""),
+      "IPv4Address": .text(address?.description ?? ""),
+      "IPv6Address": .text(ipv6?.description ?? ""),
     ])
   }
 
   fileprivate var dockerEndpoint: JSONValue {
-    .object([
+    func list(_ names: [String]?) -> JSONValue { .list((names ?? []).map(JSONValue.text)) }
+    return .object([
+      "MacAddress": .text(mac?.description ?? ""), "Aliases": list(aliases),
+      "DNSNames": list(dnsNames),
       "NetworkID": .text(networkID), "IPAddress": .text(address?.address.description ?? ""),
       "IPPrefixLen": .integer(Int128(address?.length ?? 0)),
       "GlobalIPv6Address": .text(ipv6?.address.description ?? ""),

@@ -26,6 +26,7 @@ extension ContainerWatcher: ContainerSource {
     // Containers are named by short ID.
     /// When each container that is being stopped got its signal.
     var stopping: [String: ContinuousClock.Instant] = [:]
+    var details: [String: InspectedDetails] = [:]
     /// The containers to read again; nil for all.
     fileprivate var changed: Set<String>?
     fileprivate private(set) var summaries: [String: Summary] = [:]
@@ -85,6 +86,7 @@ extension ContainerWatcher: ContainerSource {
     let Id: String
     let Names: [String]?
     let Image: String?
+    let ImageID: String?
     let Created: Int64?
     let State: String?
     /// Like `Up 2 minutes (healthy)`.
@@ -168,13 +170,15 @@ extension ContainerWatcher: ContainerSource {
       created: summary.Created ?? 0,
       ports: exposed + (summary.Ports ?? []).map { .init($0.PrivatePort, transport: $0.`Type`) })
     (container.labels, container.health) = (summary.Labels ?? [:], summary.health)
-    guard let owner = listing.summaries[summary.namespaceOwner ?? short] else {
-      return Listing.Entry(container: container, interfaces: [])
+    container.imageID = summary.ImageID
+    var attachments: [AttachmentReport] = []
+    if let owner: Summary = listing.summaries[summary.namespaceOwner ?? short] {
+      attachments = await control.attachmentReports(
+        in: links.path(Self.short(owner.Id)),
+        orWith: owner.endpoints.compactMap { MACAddress($0.MacAddress ?? "") })
+      container.endpoints = await endpoints(of: owner, attachments)
     }
-    let attachments: [AttachmentReport] = await control.attachmentReports(
-      in: links.path(Self.short(owner.Id)),
-      orWith: owner.endpoints.compactMap { MACAddress($0.MacAddress ?? "") })
-    container.endpoints = await endpoints(of: owner, attachments)
+    listing.details[short]?.add(to: &container)
     return Listing.Entry(container: container, interfaces: attachments.map(\.hostInterface))
   }
 
@@ -228,7 +232,12 @@ extension ContainerWatcher: ContainerSource {
       let isWeft: Bool = await networks.subnet(of: endpoint.NetworkID ?? "") != nil
       // Docker lists a container as running for a while after its interface is gone.
       if isWeft, let mac = MACAddress(endpoint.MacAddress ?? ""), !macs.contains(mac) { continue }
-      found.append(.init(name, isWeft: isWeft, address: endpoint.prefix, ipv6: endpoint.ipv6))
+      var listed = ListedContainer.Endpoint(
+        name, isWeft: isWeft, address: endpoint.prefix, ipv6: endpoint.ipv6)
+      let network: NetworkDescription? = networkDescriptions[endpoint.NetworkID ?? ""]
+      (listed.mac, listed.isInternal) = (MACAddress(endpoint.MacAddress ?? ""), network?.Internal)
+      if !isWeft { listed.driver = name == "host" ? name : network?.Driver }
+      found.append(listed)
     }
     // Docker does not know the addresses from the proxy and from `weft attach`.
     return found
@@ -244,8 +253,10 @@ extension AttachmentReport {
     guard vlan == nil else { return [] }
     return addresses.enumerated().map { index, address in
       let name: String = (index == 0 ? network : nil) ?? "\(address.subnet)"
-      return .init(
+      var listed = ListedContainer.Endpoint(
         name, isWeft: true, address: address, ipv6: ipv6Addresses?.dropFirst(index).first)
+      listed.mac = mac
+      return listed
     }
   }
 }

@@ -8,12 +8,13 @@ import Inet
 
 // Tells the resolver which networks each container is on.
 extension ContainerWatcher {
-  /// The fields of `docker network inspect` that affect names and addresses.
+  /// The fields of `docker network inspect` that Weft uses.
   struct NetworkDescription: Decodable {
     let Id: String
     let Internal: Bool?
     var EnableIPv6: Bool?
     var IPAM: JSONValue?
+    var Driver: String?
   }
 
   private static let cachedNetworkCountMax: Int = 1024

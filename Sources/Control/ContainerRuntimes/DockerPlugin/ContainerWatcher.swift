@@ -63,6 +63,8 @@ package actor ContainerWatcher {
   private var failures: [String: String] = [:]
   /// The containers that have Weft's labels but are not on the overlay.
   var unattached: [String: (name: String, process: Int32)] = [:]
+  /// The containers that publish a port which their `weft.allow` closes.
+  var closedPorts: [String: (warning: String, process: Int32)] = [:]
   /// The containers that are being reconciled, with whether another event has arrived since.
   private var isReconcileDue: [String: Bool] = [:]
   /// Per-container locks. An entry means locked and holds the waiters.
@@ -188,6 +190,7 @@ package actor ContainerWatcher {
       // Inspect outside the lock to avoid deadlock: inspection waits for a start, which needs the
       // lock.
       let container = try await inspect(short)
+      listing.details[short] = container.flatMap { $0.State.Pid > 0 ? InspectedDetails($0) : nil }
       let ours: [String: Bool] = await networks.internals
       let isDetached: Bool = records[short]?.addresses.isEmpty == true
       await resolver.record(
@@ -366,7 +369,7 @@ package actor ContainerWatcher {
     }
     await control.setAddresses([], of: short)
     try await record(nil, of: short)
-    (known[short], unattached[short]) = (nil, nil)
+    (known[short], unattached[short], closedPorts[short]) = (nil, nil, nil)
     await labels.forget(short)
     await replicas.forget(short)
   }

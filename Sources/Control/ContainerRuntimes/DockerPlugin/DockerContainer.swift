@@ -20,6 +20,7 @@ struct DockerContainer: Decodable, Sendable {
     let Error: String?
     let Paused: Bool?
     let Health: HealthState?
+    let StartedAt: String?
   }
 
   struct HealthState: Decodable { let Status: String? }
@@ -77,6 +78,7 @@ struct DockerContainer: Decodable, Sendable {
     let EndpointID: String?
     let GwPriority: Int?
     let Aliases: [String]?
+    let DNSNames: [String]?
     /// Each is `CONTAINER:ALIAS`.
     let Links: [String]?
     let IPAMConfig: RequestedAddress?
@@ -89,6 +91,7 @@ struct DockerContainer: Decodable, Sendable {
 
   let Id: String
   let Name: String
+  var Created: String?
   let Image: String?
   let HostsPath: String?
   let Mounts: [Mount]?
@@ -145,6 +148,14 @@ struct DockerContainer: Decodable, Sendable {
       }
     }
     return bindings
+  }
+
+  func closedPortsWarning(under labels: NetworkLabels?) -> String? {
+    var check = ClosedPortCheck(labels)
+    for (port, hostPorts) in NetworkSettings.Ports ?? [:] {
+      for host in hostPorts ?? [] { check.add(port: port, publishedAt: host.HostIp) }
+    }
+    return check.warning
   }
 
   /// The DNS servers from `--dns`.

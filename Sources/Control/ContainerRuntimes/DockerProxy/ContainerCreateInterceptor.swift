@@ -94,7 +94,7 @@ struct ContainerCreateInterceptor {
     }
     var warnings: [String] = isJoining && networks.contains("bridge") ? bridgeWarnings() : []
     let declaration = ContainerDeclaration(name: "", labels: request.labels, image: [:])
-    warnings += [declaration?.unknownKeysWarning].compactMap(\.self)
+    warnings += [declaration?.unknownKeysWarning, request.closedPortsWarning].compactMap(\.self)
     warnings += SharedBridgeCheck(settings).warnings(joining: networks, labels: request.labels)
     for (network, name) in request.interfaceNames
     where !DockerInterfaceName.isUsable(name, networkCount: networks.count) {

@@ -62,6 +62,17 @@ struct ContainerCreateRequest {
     return networks == ["\(project)_default"]
   }
 
+  var closedPortsWarning: String? {
+    guard case .object(let bindings) = host[anyCase: "PortBindings"] else { return nil }
+    var check = ClosedPortCheck(try? NetworkLabels(labels))
+    for (port, hostPorts) in bindings {
+      for hostPort in hostPorts.elements {
+        check.add(port: port, publishedAt: hostPort[anyCase: "HostIp"].string)
+      }
+    }
+    return check.warning
+  }
+
   var sharesNamespace: Bool {
     host[anyCase: "NetworkMode"].string?.hasPrefix("container:") == true
   }

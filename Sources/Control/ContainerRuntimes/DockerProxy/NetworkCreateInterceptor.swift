@@ -18,6 +18,8 @@ struct NetworkCreateInterceptor {
   let claim: (NetworkRequest) throws(DockerError) -> IPv4Prefix
   /// Makes sure that Docker will not choose this subnet for its gateway bridge.
   var keepGatewayBridgeOut: (IPv4Prefix) throws(DockerError) -> Void = { _ in }
+  /// Returns the driver of the network with this name, if Docker has one.
+  var existingDriver: (String) -> String? = { _ in nil }
 
   static func applies(to head: HTTPMessageHead) -> Bool {
     head.method == "POST" && head.route == ["networks", "create"]
@@ -31,6 +33,13 @@ struct NetworkCreateInterceptor {
       body[anyCase: "ConfigOnly"] != .flag(true),
       ["vlan", "parent"].allSatisfy({ body[anyCase: "Options"][$0] == .null })
     else { return nil }
+    if let other: String = existingDriver(name), other != driver {
+      // Scripts look for Docker's own words, with which the message begins.
+      throw DockerError(
+        409,
+        "network with name \(name) already exists, but has the driver \(other) and is not the "
+          + "cluster's; remove that network first, or choose another name on all hosts")
+    }
     var ipam: JSONValue = body[anyCase: "IPAM"]
     let givenDriver: String = ipam[anyCase: "Driver"].string ?? ""
     guard ["", "default", driver].contains(givenDriver) else { return nil }
@@ -73,5 +82,12 @@ extension NetworkCreateInterceptor {
       }
     }
     keepGatewayBridgeOut = settings.docker.createGatewayBridge
+    existingDriver = { name in
+      // Docker also finds a network by the start of its ID.
+      guard let network = try? settings.docker.network(name), network.Name == name else {
+        return nil
+      }
+      return network.Driver
+    }
   }
 }

@@ -35,16 +35,24 @@ struct PodmanDatabase: Sendable {
     /// The transport protocols, by port.
     let exposedPorts: [String: [String]]?
     let newPortMappings: [PortMapping]?
+    let spec: Specification?
   }
+
+  private struct Specification: Decodable { let hostname: String? }
 
   private struct PortMapping: Decodable {
     let number: UInt16
     /// The protocols, separated by commas.
     let transports: String
+    let hostAddress: String?
+    /// The number of consecutive ports.
+    let range: UInt16?
 
     enum CodingKeys: String, CodingKey {
       case number = "container_port"
       case transports = "protocol"
+      case hostAddress = "host_ip"
+      case range
     }
   }
 
@@ -62,6 +70,7 @@ struct PodmanDatabase: Sendable {
     let state: Int
     let pid: Int32?
     let runDir: String?
+    let startedTime: String?
     /// By network name; each has its `interfaces` by name.
     let networkStatus: [String: JSONValue]?
   }
@@ -79,6 +88,7 @@ struct PodmanDatabase: Sendable {
     let name: String
     let declaration: ContainerDeclaration?
     let observation: ReplicaTracker.Observation
+    let closedPortsWarning: String?
     /// The paths of the database, its write-ahead log and the health log.
     let files: [String]
     /// Whether podman has truncated the health log to rewrite it.
@@ -188,7 +198,23 @@ struct PodmanDatabase: Sendable {
       declaration: declaration,
       observation: .init(
         declaration, namespaces: [request.netns], process: state.pid ?? 0, health: health),
+      closedPortsWarning: Self.closedPortsWarning(of: container, under: declaration?.parsed),
       files: [path, "\(path)-wal", log.path], isPartial: log.isPartial)
+  }
+
+  private static func closedPortsWarning(
+    of container: Configuration, under labels: NetworkLabels?
+  ) -> String? {
+    guard labels?.rules[.ingress] != nil else { return nil }
+    var check = ClosedPortCheck(labels)
+    for mapping in container.newPortMappings ?? [] {
+      for transport in mapping.transports.split(separator: ",") {
+        for port in PortRange(mapping.number, count: mapping.range ?? 1).numbers {
+          check.add(port: "\(port)/\(transport)", publishedAt: mapping.hostAddress)
+        }
+      }
+    }
+    return check.warning
   }
 
   /// `status` is nil unless the container runs and has a health check.
@@ -277,6 +303,11 @@ extension PodmanDatabase {
         }
       })
     container.labels = given.labels ?? [:]
+    container.imageID = given.rootfsImageID.map { "sha256:\($0)" }
+    container.hostname = given.spec?.hostname ?? String(id.prefix(DockerName.shortLength))
+    container.createdAt = created?.timeIntervalSince1970
+    let started: Date? = try? Date(state.startedTime ?? "", strategy: .iso8601)
+    container.startedAt = started?.timeIntervalSince1970
     let check: HealthLog = healthLog(of: given, state)
     container.health = check.status.map { ListedContainer.Health(rawValue: $0) ?? .starting }
     return Listed(container: container, healthLog: check.path, isPartial: check.isPartial)

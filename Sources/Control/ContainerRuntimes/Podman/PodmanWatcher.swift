@@ -28,6 +28,8 @@ package actor PodmanWatcher {
   private var readErrors: [String: String] = [:]
   /// The containers that no database has, by namespace path.
   private var unread: [String: PodmanLabelsRequest] = [:]
+  /// Warnings of published ports that `weft.allow` closes, by namespace path.
+  private var closedPorts: [String: String] = [:]
   /// The health of the containers that were last listed for the Docker socket, by ID.
   private var listedHealth: [String: ListedContainer.Health] = [:]
   private var onListChange: (@Sendable () -> Void)?
@@ -158,6 +160,7 @@ package actor PodmanWatcher {
     } catch {
       throw error.serviceError
     }
+    closedPorts[request.netns] = reading.closedPortsWarning.map { "\(reading.name): \($0)" }
     if let error = declaration.error { throw ServiceError(.invalidRequest, error) }
     if declaration.service != nil, runningReplicas[request.container] != request {
       await remember(request, as: request.container)
@@ -168,6 +171,10 @@ package actor PodmanWatcher {
 
   package func problems() async -> [Problem] {
     await forgetDetached()
+    return databaseProblems() + closedPorts.values.sorted().prefix(8).coded(.serviceNotPublished)
+  }
+
+  private func databaseProblems() -> [Problem] {
     let names: [String] = unread.values.map { String($0.container.prefix(DockerName.shortLength)) }
     let unreadable: [Problem] = readErrors.sorted(by: <).map {
       "the labels of containers that join a pod have no effect until weftd can read \($0): \($1); "
@@ -186,8 +193,9 @@ package actor PodmanWatcher {
   }
 
   private func forgetDetached() async {
-    for path in unread.keys where await control.networkStack(inNamespaces: [path]) == nil {
-      unread[path] = nil
+    for path in Set(unread.keys).union(closedPorts.keys)
+    where await control.networkStack(inNamespaces: [path]) == nil {
+      (unread[path], closedPorts[path]) = (nil, nil)
     }
   }
 

@@ -42,6 +42,9 @@ extension ContainerWatcher {
     let isAttached: Bool = try await replicas.record(seen, of: short)
     unattached[short] =
       isAttached || declaration?.hasLabels != true ? nil : (container.name, container.State.Pid)
+    let warning: String? =
+      isAttached ? container.closedPortsWarning(under: declaration?.parsed) : nil
+    closedPorts[short] = warning.map { ("\(container.name): \($0)", container.State.Pid) }
     guard isAttached, let networks = container.NetworkSettings.Networks, networks.count > 1 else {
       return
     }
@@ -59,7 +62,9 @@ extension ContainerWatcher {
       if let policy { admitted.append("\(state.name ?? short) by \(policy)") }
     }
     let running = unattached.values.filter { NamespaceSymlinks.lives($0.process) }
-    return Problem.present([
+    let closed: [String] = closedPorts.values.filter { NamespaceSymlinks.lives($0.process) }
+      .map(\.warning).sorted()
+    let found: [Problem] = Problem.present([
       .labelsIgnored: running.map(\.name).sorted().abridged.map {
         "Weft's labels have no effect on \($0); use a network with `driver: weft`, or label the "
           + "container whose network they share"
@@ -69,6 +74,7 @@ extension ContainerWatcher {
           + "images do not set, or use weft.allow"
       },
     ])
+    return found + closed.prefix(8).coded(.serviceNotPublished)
   }
 }
 
