@@ -96,6 +96,7 @@ struct ContainerCreateInterceptor {
     let declaration = ContainerDeclaration(name: "", labels: request.labels, image: [:])
     warnings += [declaration?.unknownKeysWarning, request.closedPortsWarning].compactMap(\.self)
     warnings += SharedBridgeCheck(settings).warnings(joining: networks, labels: request.labels)
+    warnings += SharedProjectCheck(settings).warnings(joining: networks, labels: request.labels)
     for (network, name) in request.interfaceNames
     where !DockerInterfaceName.isUsable(name, networkCount: networks.count) {
       guard try hasOverlay(among: [network]) == true else { continue }
