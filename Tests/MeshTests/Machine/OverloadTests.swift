@@ -65,13 +65,14 @@ import Testing
   }
 
   @Test func overloadDelaysTheTCPFallbackOnlyOnce() {
-    var detector = UDPOutageDetector(
+    var requests = HeartbeatRequests(
       firstQueryAt: start, isHurried: false, heartbeatInterval: .seconds(2))
     var now = start
-    for _ in 0..<10 where !detector.isDown {
-      now = detector.deadline ?? now
-      _ = detector.update(receivedAt: nil, grace: .seconds(4), now: now)
+    var isDown: Bool { PathEvidence(heartbeats: requests.evidence).state == .down }
+    for _ in 0..<10 where !isDown {
+      now = requests.deadline ?? now
+      _ = requests.update(latest: nil, grace: .seconds(4), now: now)
     }
-    #expect(detector.isDown && start.duration(to: now) == .milliseconds(4400))
+    #expect(isDown && start.duration(to: now) == .milliseconds(4400))
   }
 }

@@ -79,7 +79,7 @@ extension MeshForwardingState.DirectLink {
     let extra: Int = path?.route.remote.address.extraHeaderLength ?? 0
     let sleeve = MeshForwardingState.Neighbour.Link(
       remote: path?.route.remote, localPort: path?.route.localPort ?? meshPort,
-      isWorking: path?.isAnswering == true,
+      isWorking: path?.monitor.state.isWorking == true,
       frameLengthMax: (path?.search.mtu ?? 0) + EthernetHeader.length,
       datagramLengthMax: max(0, (path?.search.datagramLengthMax ?? 0) - extra), mayFragment: false,
       security: keys,

@@ -12,8 +12,8 @@ extension MeshStateMachine {
   /// Matches a session's stream to the state of its overlays, and runs the stream's timers.
   mutating func maintainFallback(of session: SessionIdentifier) {
     guard var fallback: TCPFallback = self[fallbackOf: session] else { return }
-    let receivedAt: MeshInstant? = connections[session]?.peering?.overlay.receivedAt
-    if fallback.detector.update(receivedAt: receivedAt, grace: overloadBackoff, now: now) {
+    let latest: PathEvidence.Heartbeats? = connections[session]?.peering?.overlay.latestHeartbeats
+    if fallback.requests.update(latest: latest, grace: overloadBackoff, now: now) {
       send(.heartbeatsWanted, on: session)
     }
     if fallback.demand != fallback.announcedDemand, let peering = connections[session]?.peering {
@@ -42,7 +42,7 @@ extension MeshStateMachine {
   mutating func doubtUDP(of session: SessionIdentifier) {
     let now: MeshInstant = now
     guard connections[session]?.peering?.overlay.rests == true,
-      connections[session]?.peering?.fallback?.detector.doubt(now: now) == true
+      connections[session]?.peering?.fallback?.requests.doubt(now: now) == true
     else { return }
     withOverlay(of: session) { overlay, now in
       overlay.doubt(now: now)

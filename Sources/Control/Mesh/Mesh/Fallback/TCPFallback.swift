@@ -25,7 +25,7 @@ struct TCPFallback: Sendable {
   private static let grace: Duration = .seconds(2)
   private static let offerIntervalMin: Duration = .milliseconds(500)
 
-  var detector: UDPOutageDetector
+  var requests: HeartbeatRequests
   /// Whether this host wants TCP even while UDP passes.
   var isPreferred: Bool = false
   /// The last `demand` that was sent to the peer, and the last that the peer has sent.
@@ -52,16 +52,17 @@ struct TCPFallback: Sendable {
   /// One that `isJoining` a cluster has no relay to use meanwhile.
   init(isLargeMesh: Bool, isJoining: Bool, rests: Bool, now: MeshInstant) {
     let delay: Duration = .milliseconds(isLargeMesh ? 2000 : isJoining ? 50 : 300)
-    detector = UDPOutageDetector(
+    requests = HeartbeatRequests(
       firstQueryAt: now.advanced(by: delay), isHurried: isJoining,
       heartbeatInterval: rests ? PathProber.keepalivePause : HeartbeatMonitor.weftInterval)
   }
 
-  var demand: Message { detector.isDown ? .udpDown : isPreferred ? .tcpPreferred : .udpUp }
+  var udpState: PathState { PathEvidence(heartbeats: requests.evidence).state }
+  var demand: Message { udpState >= .down ? .udpDown : isPreferred ? .tcpPreferred : .udpUp }
 
   var isWanted: Bool { demand != .udpUp || peerDemand != .udpUp }
 
-  var isUDPDown: Bool { detector.isDown || peerDemand == .udpDown }
+  var isUDPDown: Bool { udpState >= .down || peerDemand == .udpDown }
 
   var use: FrameStreamUse {
     guard isWanted else { return .unused }
@@ -69,7 +70,7 @@ struct TCPFallback: Sendable {
   }
 
   var nextDeadline: MeshInstant? {
-    detector.deadline.earlier(graceEnd).earlier(closeAt).earlier(offerAt)
+    requests.deadline.earlier(graceEnd).earlier(closeAt).earlier(offerAt)
   }
 
   /// Runs the timers, and returns whether the stream has been unused for long enough to close.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Tracks the bidirectional liveness of one overlay link.
+/// Schedules and acknowledges the heartbeats of one overlay link, and records them as evidence.
 ///
 /// Both ends send heartbeats over the overlay and acknowledge the first received one over TCP. The
 /// link works while ours are acknowledged and the peer's keep arriving. After a timeout, Weft peers
@@ -36,20 +36,11 @@ struct HeartbeatMonitor: Sendable {
   private let peerInterval: Duration
   /// Replaces the steady-state interval of our heartbeats while it is set.
   var longPause: Duration?
-  /// When the peer's latest heartbeat arrived.
-  private var heardAt: MeshInstant?
-  /// Whether the peer has acknowledged our heartbeats.
-  private(set) var isAcknowledged = false
-  /// Whether the peer's heartbeats are arriving.
-  private(set) var isHeard = false
-  /// Whether the heartbeat timeout has expired.
-  private(set) var isSilent = false
+  private(set) var evidence = PathEvidence.Heartbeats()
   /// Why the link is down; meaningless while it works.
   private(set) var problem = DownReason.unproven
   /// When the next heartbeat is due; nil before the first.
   private(set) var beatAt: MeshInstant?
-  /// When the heartbeat timeout expires; nil before the start and after expiry.
-  private(set) var expiry: MeshInstant?
   private var isAckSent = false
   private var retryInterval: Duration
   private var fastRetryDeadline = MeshInstant(nanoseconds: 0)
@@ -61,17 +52,21 @@ struct HeartbeatMonitor: Sendable {
     retryInterval = hasFastHeartbeats ? Self.pauseFirst : Self.pauseFast
   }
 
+  var state: PathState { PathEvidence(heartbeats: evidence).state }
   /// Whether frames get through in both directions.
-  var isWorking: Bool { isAcknowledged && isHeard }
+  var isWorking: Bool { state.isWorking }
+  var isAcknowledged: Bool { evidence.isAcknowledged }
+  /// Whether the peer's heartbeats are arriving.
+  var isHeard: Bool { evidence.heardAt != nil && state != .expired }
+  /// When the heartbeat timeout expires; nil before the start and after expiry.
+  var expiry: MeshInstant? { state == .expired ? nil : evidence.timeoutAt }
 
-  /// Whether a Weft peer's heartbeat is over a second late, as an early warning before the timeout.
-  func isOverdue(at now: MeshInstant) -> Bool {
-    guard hasFastHeartbeats, isHeard, let expiry else { return isSilent }
-    return now.duration(to: expiry) < Self.weftGrace - .seconds(1)
+  /// Returns the state between two timers.
+  func state(at now: MeshInstant) -> PathState {
+    var heartbeats: PathEvidence.Heartbeats = evidence
+    heartbeats.observedAt = now
+    return PathEvidence(heartbeats: heartbeats).state
   }
-
-  /// When a Weft peer's latest heartbeat arrived; nil unless the link works.
-  var receivedAt: MeshInstant? { isWorking ? heardAt : nil }
 
   private var timeout: Duration {
     hasFastHeartbeats ? peerInterval + Self.weftGrace : Self.silenceMax
@@ -81,7 +76,7 @@ struct HeartbeatMonitor: Sendable {
 
   /// Starts the heartbeat timeout.
   mutating func begin(now: MeshInstant) {
-    expiry = now.advanced(by: Self.silenceMax)
+    evidence.timeoutAt = now.advanced(by: Self.silenceMax)
     fastRetryDeadline = now.advanced(by: Self.silenceMax)
   }
 
@@ -97,9 +92,7 @@ struct HeartbeatMonitor: Sendable {
   /// Records a received heartbeat and returns whether to acknowledge it.
   mutating func handle(now: MeshInstant) -> Bool {
     let isNew = !isHeard
-    isHeard = true
-    isSilent = false
-    (heardAt, expiry) = (now, now.advanced(by: timeout))
+    hear(at: now)
     guard isNew, hasFastHeartbeats || !isAckSent else { return false }
     isAckSent = true
     return true
@@ -107,13 +100,19 @@ struct HeartbeatMonitor: Sendable {
 
   /// Extends the timeout as a heartbeat at `time` would. Traffic alone does not bring a link up.
   mutating func recordTraffic(at time: MeshInstant) {
-    guard hasFastHeartbeats, isHeard, let heardAt, heardAt < time else { return }
-    (self.heardAt, expiry) = (time, time.advanced(by: timeout))
+    guard hasFastHeartbeats, isHeard, let heardAt = evidence.heardAt, heardAt < time else { return }
+    hear(at: time)
+  }
+
+  private mutating func hear(at time: MeshInstant) {
+    (evidence.heardAt, evidence.timeoutAt) = (time, time.advanced(by: timeout))
+    evidence.expectedAt = hasFastHeartbeats ? time.advanced(by: peerInterval) : nil
   }
 
   /// Shortens the timeout as if a heartbeat had been due now.
   mutating func doubt(now: MeshInstant) {
-    expiry = expiry.map { min($0, now.advanced(by: Self.weftGrace)) }
+    evidence.expectedAt = evidence.expectedAt.map { min($0, now) }
+    evidence.timeoutAt = evidence.timeoutAt.map { min($0, now.advanced(by: Self.weftGrace)) }
   }
 
   /// Ends a long pause between our heartbeats.
@@ -126,7 +125,7 @@ struct HeartbeatMonitor: Sendable {
   mutating func acknowledge(now: MeshInstant) -> Bool {
     guard beatAt != nil else { return false }
     guard !isAcknowledged else { return true }
-    isAcknowledged = true
+    evidence.isAcknowledged = true
     beatAt = now.advanced(by: pause)
     return true
   }
@@ -134,7 +133,7 @@ struct HeartbeatMonitor: Sendable {
   /// Handles the peer's report that our heartbeats no longer arrive.
   mutating func retract(now: MeshInstant) {
     guard isAcknowledged else { return }
-    isAcknowledged = false
+    evidence.isAcknowledged = false
     problem = .unheard
     fastRetryDeadline = now.advanced(by: Self.silenceMax)
     beatAt = now
@@ -142,13 +141,10 @@ struct HeartbeatMonitor: Sendable {
 
   /// Checks the heartbeat timeout and returns whether it has just expired.
   mutating func expire(now: MeshInstant) -> Bool {
-    guard expiry.isDue(now) else { return false }
-    if isHeard {
-      problem = .silence(heardAt.flatMap { from in expiry.map(from.duration) } ?? timeout)
-    }
-    isHeard = false
-    isSilent = true
-    expiry = nil
+    guard let expiry else { return false }
+    evidence.observedAt = now
+    guard state == .expired else { return false }
+    if let heardAt = evidence.heardAt { problem = .silence(heardAt.duration(to: expiry)) }
     return true
   }
 

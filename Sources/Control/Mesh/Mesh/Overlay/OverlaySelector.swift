@@ -80,11 +80,15 @@ public struct OverlaySelector: Sendable {
   /// The largest inner IP packet on the best overlay.
   var mtu: Int { max(0, ((best == .fastdp ? fastdpLink : sleeveLink)?.frameLengthMax ?? 0) - 14) }
 
-  /// When the latest heartbeat arrived on a working overlay.
-  var receivedAt: MeshInstant? {
-    let first: MeshInstant? = fastdp?.isWorking == true ? fastdp?.heartbeatMonitor.receivedAt : nil
-    guard let second: MeshInstant = sleeve?.heartbeatMonitor.receivedAt else { return first }
-    return max(first ?? second, second)
+  /// The heartbeats of the working overlay that was heard last; nil if no overlay works.
+  var latestHeartbeats: PathEvidence.Heartbeats? {
+    let vxlan: PathEvidence.Heartbeats? =
+      fastdp?.isWorking == true ? fastdp?.heartbeatMonitor.evidence : nil
+    guard let monitor: HeartbeatMonitor = sleeve?.heartbeatMonitor, monitor.isWorking else {
+      return vxlan
+    }
+    let isVXLANLater: Bool = vxlan?.heardAt.map(monitor.evidence.heardAt.isDue) == true
+    return isVXLANLater ? vxlan : monitor.evidence
   }
 
   var lacksUDP: Bool { fastdp?.isWorking != true && sleeve?.heartbeatMonitor.isWorking != true }
@@ -116,9 +120,9 @@ public struct OverlaySelector: Sendable {
   /// Whether the peer's heartbeats on the best overlay are late.
   func isOverdue(at now: MeshInstant) -> Bool {
     guard stream == .unused else { return stream == .reopening }
-    return (best == .fastdp ? fastdp?.heartbeatMonitor : sleeve?.heartbeatMonitor)?.isOverdue(
-      at: now)
-      ?? false
+    let monitor: HeartbeatMonitor? =
+      best == .fastdp ? fastdp?.heartbeatMonitor : sleeve?.heartbeatMonitor
+    return monitor?.state(at: now) != .alive
   }
 
   public var counts: Counts {
@@ -279,8 +283,8 @@ extension OverlaySelector {
 
   /// Whether every usable overlay has timed out.
   private var haveAllTimedOut: Bool {
-    let isFastdpHopeless = fastdp.map { $0.refusal != nil || $0.heartbeatMonitor.isSilent } ?? true
-    return isFastdpHopeless && sleeve?.heartbeatMonitor.isSilent ?? true
+    let isFastdpHopeless = fastdp.map { $0.refusal != nil || $0.heartbeatMonitor.state == .expired } ?? true
+    return isFastdpHopeless && sleeve?.heartbeatMonitor.state ?? .expired == .expired
   }
 
   /// Returns a user-facing explanation of why an overlay is down.

@@ -107,6 +107,7 @@ extension MeshStateMachine {
     let link = peering?.isMeasured == true ? peering?.overlay.sleeveLink : nil
     table.prober.setSessionRoute(
       link?.isWorking == true ? link?.remote.map { PathRoute(remote: $0) } : nil)
+    table.prober.record(peering?.fallback?.requests.evidence ?? peering?.overlay.latestHeartbeats)
     table.prober.acceptsRoutes =
       !options.forcesTCP && (peering?.isDistant == true || direct.peers[name] != nil)
   }
@@ -140,7 +141,7 @@ extension MeshStateMachine {
   }
 
   private func noticeFailure(in table: inout PathTable) {
-    guard table.choice.relay == nil, table.straightMonitor?.hasFailed == true else { return }
+    guard table.choice.relay == nil, table.straightMonitor?.state.hasFailed == true else { return }
     let now: MeshInstant = now
     table.recordFailure(now: now)
     // The other routes often fail with the one in use, as when this host has moved.
@@ -169,16 +170,10 @@ extension MeshStateMachine {
   ) -> [PathCandidate] {
     let isForced: Bool = options.forcesTCP && peering?.fallback != nil
     var all: [PathCandidate] = table.prober.paths.map { path in
-      // Without another route, `UDPOutageDetector` judges the session's, and tells the peer.
-      let isSessions: Bool = path.route == table.prober.sessionRoute
-      let isUp: Bool =
-        (path.isAnswering || (isSessions && table.prober.path?.canCarry != true))
-        && !(isSessions && peering?.fallback?.detector.isDown == true)
-      return PathCandidate(
+      PathCandidate(
         kind: .udp(path.route), quality: path.monitor.quality,
         rank: table.prober.rank(of: path.route),
-        obstacle: isForced
-          ? .excluded : !isUp ? .silent : isSessions || path.canCarry ? nil : .narrow,
+        obstacle: isForced ? .excluded : table.prober.obstacle(of: path),
         isFresh: path.monitor.hasAnswered(within: .seconds(4), now: now),
         isPoliced: peering?.isDistant != false && table.isPoliced(path, now: now))
     }
@@ -206,7 +201,7 @@ extension MeshStateMachine {
       return end(session, SessionCloseReason(refusal: .overlay, problem: problem, isSilence: true))
     }
     // The queries for heartbeats run beside the last pings, so that TCP is ready when those fail.
-    if table.isMissingAnswers, table.choice.kind != .tcp || table.stream.hasFailed {
+    if table.isMissingAnswers, table.choice.kind != .tcp || table.stream.state.hasFailed {
       doubtUDP(of: session)
     }
     let prefersTCP: Bool =
@@ -232,8 +227,8 @@ extension MeshStateMachine {
     let isReachable: Bool = table.legs.values.contains {
       $0.flags.contains(.isFresh) && $0.queriedAt.duration(to: now) < .seconds(2)
     }
-    guard isReachable, table.isSilent, table.stream.hasFailed,
-      table.directPath == nil, peering.fallback?.detector.isDown == true
+    guard isReachable, table.isSilent, table.stream.state.hasFailed,
+      table.directPath == nil, peering.fallback?.udpState == .down
     else { return nil }
     return "neither UDP nor TCP reaches the peer, which still answers a relay"
   }

@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Schedules the pings of one path, and derives liveness and quality from the answers.
+/// Schedules the pings of one path, records them as evidence, and measures the answers.
 struct PathMonitor: Sendable {
   private static let retryPause: Duration = .milliseconds(200)
   private static let downPause: Duration = .seconds(1)
-  /// Counting pings as well as time keeps a late timer from failing the path.
-  private static let unansweredCountMax: Int = 5
   private static let pendingCountMax: Int = 64
   /// The round-trip time is the minimum of this period and the previous one. All paths share the
   /// periods, so that a queue in front of all paths raises their times at the same moment.
@@ -16,7 +14,8 @@ struct PathMonitor: Sendable {
 
   /// Whether the path retransmits, so that loss shows only as a late answer.
   private let isTCP: Bool
-  /// When the path stopped answering; nil while it answers.
+  private(set) var evidence = PathEvidence()
+  /// Since when the path needs an answer; nil while it answers.
   private(set) var downSince: MeshInstant?
   private(set) var answeredAt: MeshInstant?
   /// When pings last waited in a queue, as on a full line.
@@ -25,8 +24,8 @@ struct PathMonitor: Sendable {
   /// The start of the pause before the next ping; nil if a ping is due at once.
   private var pauseStart: MeshInstant?
   private var pending: [(sequence: UInt32, sentAt: MeshInstant)] = []
-  /// The pings since the last answer, and when the first of them was sent.
-  private var unanswered: (count: Int, since: MeshInstant)?
+  /// When the first ping since the last answer was sent.
+  private var unansweredSince: MeshInstant?
   private var minima: (period: UInt64, current: Duration, previous: Duration)?
   /// The shortest round trip since the last minute without an answer, and the moving average.
   private var delays: (least: Duration, average: Duration)?
@@ -35,13 +34,9 @@ struct PathMonitor: Sendable {
 
   init(isTCP: Bool = false) { self.isTCP = isTCP }
 
-  var isAnswering: Bool { downSince == nil }
-
-  /// Whether the latest pings went unanswered, as opposed to a path that is only suspended.
-  var hasFailed: Bool { downSince != nil && unanswered?.count ?? 0 >= Self.unansweredCountMax }
-
-  /// Whether two pings in a row have gone unanswered.
-  var isSuspect: Bool { unanswered?.count ?? 0 > 2 }
+  var state: PathState { evidence.state }
+  /// Whether pings keep their usual pace, and their loss is measured.
+  var isAnswering: Bool { !evidence.pings.needsAnswer }
 
   /// Nil before the first answer.
   var quality: PathQuality? {
@@ -64,44 +59,48 @@ struct PathMonitor: Sendable {
   func pingAt(pause: Duration?) -> MeshInstant? {
     guard let pauseStart else { return pause.map { _ in MeshInstant(nanoseconds: 0) } }
     guard isAnswering else { return pause.map { pauseStart.advanced(by: max($0, Self.downPause)) } }
-    guard let unanswered else { return pause.map(pauseStart.advanced) }
-    let retry: Duration = Self.retryPause + roundTrip / (unanswered.count == 1 ? 1 : 4)
+    guard unansweredSince != nil else { return pause.map(pauseStart.advanced) }
+    let retry: Duration = Self.retryPause + roundTrip / (evidence.pings.unansweredCount == 1 ? 1 : 4)
     return pauseStart.advanced(by: min(retry, pause ?? retry))
   }
 
   mutating func recordPing(_ sequence: UInt32, now: MeshInstant) {
     if !isAnswering, pending.last?.sentAt.duration(to: now) ?? .zero > Self.downPause * 4 {
-      unanswered = nil
+      (unansweredSince, evidence.pings) = (nil, PathEvidence.Pings(needsAnswer: true))
     }
-    let (count, since): (Int, MeshInstant) = unanswered ?? (0, now)
-    if count >= Self.unansweredCountMax, since.duration(to: now) >= Self.downPause + roundTrip {
-      downSince = downSince ?? now
-    }
-    (unanswered, pauseStart) = ((count + 1, since), now)
+    let since: MeshInstant = unansweredSince ?? now
+    (unansweredSince, pauseStart) = (since, now)
+    evidence.pings.unansweredCount += 1
+    evidence.pings.overdue = since.duration(to: now) - roundTrip
+    // Pings slow down only after their own failure.
+    if PathEvidence(pings: evidence.pings).state.hasFailed { suspend(now: now) }
     pending = pending.suffix(Self.pendingCountMax - 1) + [(sequence, now)]
   }
 
   /// Makes a ping due at once.
   mutating func verify() {
-    if unanswered == nil { pauseStart = nil }
+    if unansweredSince == nil { pauseStart = nil }
   }
 
   /// Stops using the path until the next answer.
   mutating func suspend(now: MeshInstant) {
-    downSince = downSince ?? now
+    (downSince, evidence.pings.needsAnswer) = (downSince ?? now, true)
     verify()
   }
 
   /// Restarts the pause after the peer's ping, which has refreshed the NAT mappings just as well.
   /// The head start makes the two ends take turns.
   mutating func postpone(pause: Duration, now: MeshInstant) {
-    guard unanswered == nil, pauseStart != nil, hasAnswered(within: pause * 1.5, now: now) else {
+    guard unansweredSince == nil, pauseStart != nil, hasAnswered(within: pause * 1.5, now: now) else {
       return
     }
     pauseStart = now.advanced(by: .milliseconds(-500))
   }
 
   // MARK: Answers
+
+  /// Adds the session's evidence to the row of the session's route.
+  mutating func record(_ heartbeats: PathEvidence.Heartbeats?) { evidence.heartbeats = heartbeats }
 
   /// Returns false if no such ping is pending.
   mutating func recordPong(_ sequence: UInt32, now: MeshInstant) -> Bool {
@@ -118,7 +117,7 @@ struct PathMonitor: Sendable {
     pending.removeFirst(isAnswering ? overdue : index)
     count(lost: isAnswering ? overdue : 0, isLate: isAnswering && wasRetransmitted, now: now)
     recordRoundTrip(time, now: now)
-    (unanswered, downSince, answeredAt) = (nil, nil, now)
+    (unansweredSince, downSince, answeredAt, evidence.pings) = (nil, nil, now, PathEvidence.Pings())
     return true
   }
 

@@ -56,7 +56,7 @@ struct PathProber: Sendable {
     paths.filter { $0.route != sessionRoute }.min { precedence(of: $0) < precedence(of: $1) }
   }
 
-  var hasPath: Bool { path?.isAnswering == true }
+  var hasPath: Bool { path?.monitor.state.isWorking == true }
 
   subscript(route: PathRoute?) -> UDPPath? { paths.first { $0.route == route } }
 
@@ -65,6 +65,16 @@ struct PathProber: Sendable {
     guard localCandidates.contains(route.remote) else { return route == sessionRoute ? 1 : 2 }
     let address: UnderlayAddress = route.remote.address
     return address.isPrivate || ownNetworks.contains { $0.contains(address) } ? 0 : 1
+  }
+
+  /// Returns why a path cannot carry frames; nil if it can.
+  func obstacle(of one: UDPPath) -> PathVerdict? {
+    let state: PathState = one.monitor.state
+    guard one.route == sessionRoute else {
+      return !state.isWorking ? .silent : one.canCarry ? nil : .narrow
+    }
+    let isLastRoute: Bool = path?.canCarry != true
+    return state.isWorking || (isLastRoute && state < .down) ? nil : .silent
   }
 
   private func precedence(of path: UDPPath) -> Int {
@@ -79,6 +89,11 @@ struct PathProber: Sendable {
     paths.removeAll { $0.route == sessionRoute || $0.route == route }
     sessionRoute = route
     if let route { paths.insert(UDPPath(route), at: 0) }
+  }
+
+  mutating func record(_ heartbeats: PathEvidence.Heartbeats?) {
+    guard let index: Int = paths.firstIndex(where: { $0.route == sessionRoute }) else { return }
+    paths[index].monitor.record(heartbeats)
   }
 
   mutating func setOpenAddresses(_ addresses: [UnderlaySocketAddress], pingsNow: Bool) {

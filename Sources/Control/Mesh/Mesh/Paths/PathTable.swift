@@ -65,9 +65,9 @@ struct PathTable: Sendable {
   /// Whether the path in use may be failing under traffic, so that the others must be checked now.
   var isInDoubt: Bool { failureEnd != nil || isMissingAnswers }
 
-  /// Whether the latest pings on the straight path in use have gone unanswered under traffic.
+  /// Whether the straight path in use is suspect, or worse, under traffic.
   var isMissingAnswers: Bool {
-    activity.level > .idle && choice.relay == nil && straightMonitor?.isSuspect == true
+    activity.level > .idle && choice.relay == nil && straightMonitor?.state ?? .alive >= .suspect
   }
 
   /// The monitor of the path that leads straight to the peer, even while a relay is chosen.

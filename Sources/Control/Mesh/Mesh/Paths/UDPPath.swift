@@ -29,7 +29,7 @@ struct UDPPath: Sendable {
 
   /// Frames stay during a recovery, because the way to a relay often has the same black hole.
   var canCarry: Bool {
-    isAnswering && isMTUMeasured
+    monitor.state.isWorking && isMTUMeasured
       && (search.isRecovering || search.mtu >= min(Self.mtuMin, wantedMTU))
   }
 

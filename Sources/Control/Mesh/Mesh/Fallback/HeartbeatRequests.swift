@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Decides when UDP to a neighbour has failed, well before the overlays time out.
-///
-/// A single lost heartbeat must not move traffic to TCP, so the peer is first asked for more.
-struct UDPOutageDetector: Sendable {
+/// Asks a neighbour over TCP for heartbeats when one is late, so that there is evidence of a UDP
+/// outage well before the overlays time out.
+struct HeartbeatRequests: Sendable {
   private static let queryInterval: Duration = .milliseconds(200)
   /// Leaves time to open a stream before a link that has worked times out.
   private static let graceMax: Duration = .seconds(3)
-  private static let queryCountMax: Int = 2
   /// Further queries once a working link is down, so that a burst of loss costs little time on TCP.
   private static let recoveryQueryCount: Int = 6
 
@@ -15,11 +13,12 @@ struct UDPOutageDetector: Sendable {
   private let isHurried: Bool
   /// How long after the last heartbeat the next one is late.
   private let lateAfter: Duration
-  private(set) var isDown: Bool = false
+  /// The latest heartbeats of a working overlay, and the requests that have failed since.
+  private(set) var evidence = PathEvidence.Heartbeats()
   /// When to ask the peer for a heartbeat; nil once the queries are used up.
   private(set) var deadline: MeshInstant?
   /// When the last heartbeat arrived on a working overlay; nil if UDP has never worked.
-  private var receivedAt: MeshInstant?
+  private var receivedAt: MeshInstant? { evidence.heardAt }
   private var unansweredQueryCount: Int = 0
   private var wasQueryDelayed: Bool = false
 
@@ -38,13 +37,12 @@ struct UDPOutageDetector: Sendable {
     return true
   }
 
-  /// Returns whether to ask the peer for heartbeats. `latest` is the arrival of the last heartbeat
-  /// on an overlay that works in both directions. An overloaded host reads heartbeats late, so the
-  /// first query waits for `grace`.
-  mutating func update(receivedAt latest: MeshInstant?, grace: Duration, now: MeshInstant) -> Bool {
-    if let latest, receivedAt.map({ $0 < latest }) ?? true {
-      (receivedAt, unansweredQueryCount, isDown, wasQueryDelayed) = (latest, 0, false, false)
-      deadline = latest.advanced(by: lateAfter)
+  /// Returns whether to ask the peer for heartbeats. An overloaded host reads heartbeats late, so
+  /// the first query waits for `grace`.
+  mutating func update(latest: PathEvidence.Heartbeats?, grace: Duration, now: MeshInstant) -> Bool {
+    if let latest, let heardAt = latest.heardAt, receivedAt.map({ $0 < heardAt }) ?? true {
+      (evidence, unansweredQueryCount, wasQueryDelayed) = (latest, 0, false)
+      deadline = heardAt.advanced(by: lateAfter)
     }
     guard deadline.isDue(now) else { return false }
     if grace > .zero, unansweredQueryCount == 0, !wasQueryDelayed {
@@ -52,8 +50,8 @@ struct UDPOutageDetector: Sendable {
       wasQueryDelayed = true
       return false
     }
-    isDown = unansweredQueryCount >= Self.queryCountMax
-    let countMax: Int = Self.queryCountMax + (receivedAt == nil ? 0 : Self.recoveryQueryCount)
+    evidence.failedRequestCount = unansweredQueryCount
+    let countMax: Int = PathEvidence.failedRequestCountMax + (receivedAt == nil ? 0 : Self.recoveryQueryCount)
     let interval: Duration = Self.queryInterval / (isHurried && receivedAt == nil ? 2 : 1)
     deadline = unansweredQueryCount < countMax ? now.advanced(by: interval) : nil
     unansweredQueryCount += 1
