@@ -33,12 +33,7 @@ package final class MeshController: Component {
   private var crashGateways = CrashGateways()
   /// Peers that the state machine does not know, but that were reported as restarting.
   private var absent: Set<PeerName> = []
-  /// How each neighbour's underlay address is reached.
-  private var underlayPaths: [UnderlayAddress: UnderlayPath] = [:]
-  private var overlayRouted = OverlayRoutedHosts(sources: [])
-  /// The peers' addresses whose route has come to lead into the overlay. The routes are tracked
-  /// until that ends, although the sessions do not survive.
-  private var loopedHosts: Set<UnderlayAddress> = []
+  private var routes = PeerRoutes()
   /// When sleeve traffic was last counted.
   private var countedAt = MeshInstant(nanoseconds: 0)
   private var copiesDSCP: Bool
@@ -60,7 +55,6 @@ package final class MeshController: Component {
     var peerUIDs: [PeerName: UInt64] = [:]
     var silentPeers: Set<PeerName> = []
     var distances: [PeerName: PeerDistance] = [:]
-    var sources: [UnderlayAddress: UnderlayAddress] = [:]
     var encryptedPackets: Set<InboundSAIdentifier> = []
     var targets = StoredPeerTargets(configured: [], wanted: [])
     var savedPeers = SavedPeers()
@@ -107,7 +101,13 @@ package final class MeshController: Component {
     (wanted.outlivesDaemon, wanted.prefix) = (leaseSeconds != nil, dependencies.prefix)
     wanted.workerCount = dependencies.engine.workerCount
     wanted.traversalPorts = TraversalPorts.range
-    wanted.usedUDPPorts = { [host = dependencies.host] in (try? host.usedUDPPorts()) ?? [] }
+    wanted.usedUDPPorts = { [host = dependencies.host, logger = dependencies.logger] in
+      do { return try host.usedUDPPorts() } catch {
+        logger.warning(
+          "no port search: cannot list the UDP ports in use", metadata: ["error": "\(error)"])
+        return Set(TraversalPorts.range)
+      }
+    }
     wanted.channels.insert(CrashGateways.channel)
     wanted.channels.insert(GracefulRestartMessage.upgradeChannel)
     wanted.channels.insert(.queries)
@@ -247,19 +247,13 @@ package final class MeshController: Component {
     where message.channel == GracefulRestartMessage.upgradeChannel:
       if message.way == .unicast { expectUpgrade(of: message.source) }
     case .underlay(let facts): track(facts, at: now, &outbox)
-    case .overlayAddresses(let prefixes):
-      overlayRouted = OverlayRoutedHosts(sources: prefixes.map(\.address))
+    case .overlayAddresses(let prefixes): routes.setOverlayAddresses(prefixes.map(\.address))
     case .underlayPaths(let all):
-      overlayRouted.record(all)
-      let before = underlayPaths
-      underlayPaths = all.filter { lastEmitted.hosts.contains($0.key) }
-      guard underlayPaths != before else { break }
-      let used: Set<UnderlayAddress> = loopedHosts.union(machine.forwarding.neighbours.addresses)
-      // A peer's private address may well be routed through the overlay, as between two LANs.
-      loopedHosts = Set(underlayPaths.keys.filter { used.contains($0) || !$0.isPrivate })
-        .filter { overlayRouted.leadsIntoOverlay(underlayPaths[$0]) }
+      let former: PeerRoutes = routes
+      routes.record(all, wanted: lastEmitted.hosts, inUse: machine.forwarding.neighbours.addresses)
+      guard routes.underlayPaths != former.underlayPaths else { break }
       emitMeshState(&outbox)
-      reportSources(at: now, &outbox)
+      if routes.sources != former.sources { take(.sources(routes.sources), at: now, &outbox) }
       if let can: Bool = paths.canSearchPorts { take(.canSearchPorts(can), at: now, &outbox) }
     default: break
     }
@@ -344,15 +338,6 @@ package final class MeshController: Component {
     let busy: [PeerName] = keys.takeBusyNeighbours(among: machine.forwarding.neighbours)
     if !busy.isEmpty { take(.sleeveTraffic(from: busy, since: countedAt), at: now, &outbox) }
     countedAt = now
-  }
-
-  private func reportSources(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    // A source outlasts its route, so that a new address is a change even after a gap.
-    var sources: [UnderlayAddress: UnderlayAddress] = [:]
-    for (host, path) in underlayPaths { sources[host] = path.source ?? lastEmitted.sources[host] }
-    guard sources != lastEmitted.sources else { return }
-    lastEmitted.sources = sources
-    take(.sources(sources), at: now, &outbox)
   }
 
   private func reportDistances(_ outbox: inout EventOutbox) {
@@ -448,7 +433,7 @@ package final class MeshController: Component {
         outbox.emit(.peersFound(peers))
       case .peersForgotten(let peers): emitForgotten(peers, &outbox)
       case .authentication(let outcome): outbox.emit(.authentication(outcome))
-      case .note(let note): log(note)
+      case .note(let note): dependencies.logger.log(note)
       }
     }
     if machine.silentPeers != lastEmitted.silentPeers { syncPeerPaths(&outbox) }
@@ -487,17 +472,6 @@ package final class MeshController: Component {
     if !names.isEmpty { outbox.perform(.lookUp(names)) }
   }
 
-  private func log(_ note: MeshLogMessage) {
-    let level: Logger.Level =
-      switch note.level {
-      case .debug: .debug
-      case .info: .info
-      case .warning: .warning
-      }
-    dependencies.logger.log(
-      level: level, "\(note.text)", metadata: note.details.mapValues { "\($0)" })
-  }
-
   /// Processes the heartbeats, MTU probes and restart signals received by the workers.
   private func takeControlFrames(at now: MeshInstant, _ outbox: inout EventOutbox) {
     var frames: [OverlayControlFrame] = []
@@ -530,7 +504,7 @@ package final class MeshController: Component {
         name: $0.peer, overlay: Overlay($0.overlay), frameLength: $0.frameLength,
         connectionUID: $0.connectionUID, isFragmentable: $0.isFragmentable, lane: $0.lane)
       guard let route: PathRoute = $0.route else { return order }
-      guard !overlayRouted.contains(route.remote.address) else { return nil }
+      guard !routes.overlayRouted.contains(route.remote.address) else { return nil }
       order.path = paths.probePath(of: $0, in: machine.forwarding)
       return order.path == nil ? nil : order
     }
@@ -590,8 +564,7 @@ package final class MeshController: Component {
   /// The state machine's routes and neighbours, plus direct links and paths to restarting hosts.
   private var forwarding: MeshForwardingState {
     crashGateways.added(to: restarting.added(to: machine.forwarding)).mergingDirectLinks { one in
-      guard let address: UnderlayAddress = one.sleeve?.remote?.address else { return false }
-      return underlayPaths[address]?.isOpen == true && !overlayRouted.contains(address)
+      (one.sleeve?.remote?.address).map(routes.isUsable) == true
     }
   }
 
@@ -611,7 +584,7 @@ package final class MeshController: Component {
     keys.track(links, endToEnd: machine.forwarding.endToEnd)
     hasUnpublishedKeys = true
     let hosts: Set<UnderlayAddress> = links.addresses.union(direct.compactMap(\.searchTarget))
-      .union(loopedHosts)
+      .union(routes.loopedHosts)
     emit(hosts, as: \.hosts, &outbox) { .reach($0, for: .neighbour) }
     let ports: [UInt16] = otherPorts + Set(direct.compactMap(\.traversalPort)).sorted()
     emit(ports, as: \.ports, &outbox) { .meshPorts($0) }
@@ -668,7 +641,7 @@ package final class MeshController: Component {
 
   private var paths: NeighbourPathBuilder {
     NeighbourPathBuilder(
-      underlayPaths: underlayPaths, keySlots: keys.numbers, sleevePort: options.port,
+      underlayPaths: routes.underlayPaths, keySlots: keys.numbers, sleevePort: options.port,
       sendsUDPGSO: dependencies.engine.kernelTable?.sendsUDPGSO == true, copiesDSCP: copiesDSCP,
       workerCount: dependencies.engine.workerCount, underlayInterface: lastEmitted.facts.interface,
       listenAddress: options.bindAddress)
@@ -705,18 +678,7 @@ extension MeshController {
 
   package var requiresEncryption: Bool { machine.requiresEncryption }
 
-  package var natReport: NATReport? {
-    guard let nat = machine.nat else { return nil }
-    let mapping: NATReport.Mapping =
-      switch nat.mapping {
-      case .untranslated: .untranslated
-      case .portPreserving: .portPreserving
-      case .endpointIndependent: .endpointIndependent
-      case .undetermined: .undetermined
-      case .endpointDependent: .endpointDependent
-      }
-    return NATReport(mapping: mapping, address: nat.address.description)
-  }
+  package var natReport: NATReport? { machine.natReport }
 
   /// Whether peers refuse this host because a running host has the same name.
   package func isDuplicate(at now: MeshInstant) -> Bool { machine.isDuplicate(now: now) }
@@ -727,14 +689,7 @@ extension MeshController {
   package func problems(at now: MeshInstant) -> [Problem] {
     machine.problems(now: now).coded(.meshInconsistent)
       + machine.reachabilityProblems(now: now).coded(.peerPathBlocked)
-      + Problem.present([.peerDaemonStopped: restarting.problem, .routeLoop: loopProblem])
-  }
-
-  private var loopProblem: String? {
-    loopedHosts.min().map {
-      "the route to the peer at \($0) leads into the overlay itself: see 'ip route get \($0)', and "
-        + "add a route for that address through the underlay"
-    }
+      + Problem.present([.peerDaemonStopped: restarting.problem, .routeLoop: routes.loopProblem])
   }
 
   /// Returns an empty string if the nickname is unknown.
@@ -764,7 +719,7 @@ extension MeshController {
     var report: MeshReport = machine.report(now: now)
     report.counts.frameStreams = transport.frameStreamCounts ?? MeshReport.FrameStreamCounts()
     ConnectionReporter(
-      forwarding: machine.forwarding, paths: paths, underlayPaths: underlayPaths,
+      forwarding: machine.forwarding, paths: paths, underlayPaths: routes.underlayPaths,
       restarting: restarting.neighbours, crashGateways: crashGateways
     ).complete(&report, isKnown: isKnown, title: title(of:))
     return report
@@ -786,23 +741,5 @@ extension MeshController {
           of: MeshTableState.Link.Name(peer: neighbour.name, overlay: Overlay(carrier))))
     }
     return reports
-  }
-}
-
-extension OverlayControlFrame {
-  fileprivate init(_ frame: ControlFrame) {
-    let content: Content =
-      switch frame.kind {
-      case .heartbeat:
-        .heartbeat(
-          connectionUID: frame.connectionUID, announcedLength: Int(frame.announcedLength))
-      case .fragmentationTest: .fragmentationTest
-      case .damagedFragmentationTest: .damagedFragmentationTest
-      case .lengthTest: .lengthTest
-      }
-    self.init(
-      overlay: OverlayKind(frame.overlay), peer: PeerName(bits: frame.name),
-      source: UnderlaySocketAddress(frame.sourceAddress, port: frame.sourcePort),
-      frameLength: Int(frame.frameLength), content: content)
   }
 }
