@@ -77,6 +77,8 @@ struct SimulatedNAT {
 struct SimulatedInternet {
   var nats: [UInt8: SimulatedNAT] = [:]
   var siteOfHost: [UInt8: UInt8] = [:]
+  /// The pairs of hosts, lowest first, that a private network joins across sites.
+  var privateWays: Set<[UInt8]> = []
   /// The MTU between two sites.
   var mtu: Int = 1500
   var random = SeededGenerator(seed: testSeed())
@@ -95,8 +97,10 @@ struct SimulatedInternet {
     sentBytes[host, default: 0] += length + 14
     var source = MachineNetwork.address(host, port: probe.route?.localPort ?? 6783)
     let target: UInt8? = nats.first { $0.value.address == remote.address }?.key
-    if target == nil, let site = siteOfHost[UInt8(truncatingIfNeeded: remote.address.digest)] {
-      return site == siteOfHost[host] ? (source, remote) : nil
+    let receiver = UInt8(truncatingIfNeeded: remote.address.digest)
+    if target == nil, let site = siteOfHost[receiver] {
+      let isJoined = site == siteOfHost[host] || privateWays.contains([host, receiver].sorted())
+      return isJoined ? (source, remote) : nil
     }
     let timeToLive: UInt8 = probe.timeToLive ?? 64
     var hops: UInt8 = 2

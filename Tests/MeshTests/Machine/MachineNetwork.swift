@@ -351,6 +351,7 @@ struct MachineNetwork {
     let port: UInt16? = hosts[other]?.machine.forwarding.directLinks[Self.name(number)]?
       .traversalPort
     guard [6783, port].contains(destination.port), passes(number, other, overTCP: false),
+      probe.isFragmentable || probe.packetLength(isEncrypted: true) <= lines[number, other].mtu,
       let delay = lines.datagramDelay(from: number, to: other, now: now)
     else { return }
     if let key = own?.security?.sealing

@@ -16,6 +16,8 @@ struct SimulatedLines {
     var policedLoss: Double = 0
     /// The percentage of frames that are lost over UDP, while pings pass.
     var lostFramePercent: UInt64 = 0
+    /// Longer packets are dropped without an ICMP error.
+    var mtu = Int.max
   }
 
   /// A stream fills this host's uplink, whose queue grows until a packet is dropped.
