@@ -17,18 +17,21 @@ extension World {
 
   /// Whether each host's topology contains exactly these hosts.
   func isOnlyAware(of numbers: [Int]) -> Bool {
-    guard numbers.allSatisfy({ hosts[$0].machine.topology.peers.count == numbers.count }) else {
+    guard numbers.allSatisfy({ hosts[$0].machine.gossip.topology.peers.count == numbers.count })
+    else {
       return false
     }
     let names = namesOf(numbers)
-    return numbers.allSatisfy { hosts[$0].machine.topology.peers.keys.allSatisfy(names.contains) }
+    return numbers.allSatisfy {
+      hosts[$0].machine.gossip.topology.peers.keys.allSatisfy(names.contains)
+    }
   }
 
   /// Describes the first inconsistency among all running hosts of a partition, or returns nil.
   func disagreement(among numbers: [Int]) -> String? {
     guard isOnlyAware(of: numbers) else {
       let number = numbers.first { !isOnlyAware(of: numbers, $0) } ?? 0
-      return "host \(number) knows \(hosts[number].machine.topology.peers.count) peers of"
+      return "host \(number) knows \(hosts[number].machine.gossip.topology.peers.count) peers of"
         + " \(numbers.count), or others"
     }
     return disagreementAboutPeers(numbers) ?? disagreementAboutWays(numbers)
@@ -37,21 +40,21 @@ extension World {
 
   private func hasOutdatedLinks(_ number: Int) -> Bool {
     var machine = hosts[number].machine
-    machine.staleLinks = Set(machine.connections.keys)
+    machine.staleLinks = Set(machine.sessions.connections.keys)
     machine.renewForwarding()
     return machine.forwarding.neighbours != hosts[number].machine.forwarding.neighbours
   }
 
   private func isOnlyAware(of numbers: [Int], _ number: Int) -> Bool {
-    Set(hosts[number].machine.topology.peers.keys) == namesOf(numbers)
+    Set(hosts[number].machine.gossip.topology.peers.keys) == namesOf(numbers)
   }
 
   private func disagreementAboutPeers(_ numbers: [Int]) -> String? {
     var owners: [ShortID: Int] = [:]
     for number in numbers {
-      let own = hosts[number].machine.topology.own
+      let own = hosts[number].machine.gossip.topology.own
       for other in numbers {
-        let known = hosts[other].machine.topology.peers[own.name]
+        let known = hosts[other].machine.gossip.topology.peers[own.name]
         guard known?.version == own.version else {
           return "host \(other) knows version \(known?.version ?? 0) of host \(number), not"
             + " \(own.version)"

@@ -62,7 +62,10 @@ import Testing
     func holdsKey(_ value: Any) -> Bool {
       value is KeyPair || Mirror(reflecting: value).children.contains { holdsKey($0.value) }
     }
-    #expect(world.hosts[0].machine.connections.values.map { holdsKey($0.codec) } == [false, false])
+    #expect(
+      world.hosts[0].machine.sessions.connections.values.map { holdsKey($0.codec) } == [
+        false, false,
+      ])
   }
 
   /// Short heartbeats still pass on such a path.

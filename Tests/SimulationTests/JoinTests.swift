@@ -90,7 +90,7 @@ extension World {
   /// Prints a measurement in soak and single-seed runs.
   func figure(_ name: String, _ duration: Duration) {
     guard WorldRun.hasFigures else { return }
-    let gossip = hosts.map { Int($0.machine.counts.gossipReceived) }.reduce(0, +)
+    let gossip = hosts.map { Int($0.machine.context.counts.gossipReceived) }.reduce(0, +)
     print(
       "figure: \(name) \(duration / .seconds(1)) s, \(run.testDescription), \(eventCount) events,"
         + " \(gossip) messages of gossip")

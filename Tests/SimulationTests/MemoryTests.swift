@@ -19,16 +19,16 @@ import Testing
       // Decode per peer so that no storage is shared.
       let decoded = try TopologyUpdate(gob: update.gob)
       var machine = Self.machine(number)
-      _ = machine.topology.merge(decoded, random: &machine.random)
-      machine.calculateRoutes()
+      _ = machine.gossip.topology.merge(decoded, random: &machine.context.random)
+      machine.gossip.calculateRoutes(machine.context)
       machine.renewForwarding()
       machines.append(machine)
     }
     let length = (Self.residentLength - before) / Self.machineCount
-    let connections = machines.map(\.topology.connectionCount)
+    let connections = machines.map(\.gossip.topology.connectionCount)
     let most = Self.peerCount * (Self.peerCount - 1)
     #expect(connections.allSatisfy { $0 <= most })
-    #expect(machines.allSatisfy { $0.topology.peers.count == Self.peerCount })
+    #expect(machines.allSatisfy { $0.gossip.topology.peers.count == Self.peerCount })
     print("figure: a picture of \(Self.peerCount) peers takes \(length / 1024) KiB")
   }
 

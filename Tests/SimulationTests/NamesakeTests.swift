@@ -39,7 +39,7 @@ import Testing
     // The clone keeps retrying; neither hub may accept it.
     let lost = world.pass(atMost: .seconds(600)) { world in
       [0, 1].contains {
-        world.hosts[$0].machine.topology.peers[name]?.uid != uid
+        world.hosts[$0].machine.gossip.topology.peers[name]?.uid != uid
           || world.hosts[$0].machine.forwarding.nextHop(to: name) == nil
       }
     }

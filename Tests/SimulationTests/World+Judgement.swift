@@ -53,28 +53,34 @@ extension World {
   }
 
   private func judgeVersion(_ number: Int) {
-    let version = hosts[number].machine.topology.own.version
+    let version = hosts[number].machine.gossip.topology.own.version
     expect(version >= hosts[number].version, number, "its own version never goes back")
     hosts[number].version = version
   }
 
   private func judgeMemory(_ number: Int) {
     let machine = hosts[number].machine
-    let dialing = machine.dialScheduler.candidates.count
+    let dialing = machine.dialling.scheduler.candidates.count
     expect(
-      machine.pendingHandshakes.waiting.count <= PendingHandshakes.countMax, number, "few strangers"
+      machine.sessions.pendingHandshakes.waiting.count <= PendingHandshakes.countMax, number,
+      "few strangers"
     )
     expect(
-      machine.connections.count <= machine.sessionOfPeer.count + PendingHandshakes.countMax
+      machine.sessions.connections.count <= machine.sessions.sessionOfPeer.count
+        + PendingHandshakes.countMax
         + dialing,
       number,
       "few sessions")
-    expect(machine.sessionOfPeer.count <= machine.options.connectionCountMax, number, "the limit")
     expect(
-      dialing <= DialScheduler.discoveredCountMax + machine.dialScheduler.targets.count, number,
+      machine.sessions.sessionOfPeer.count <= machine.context.options.connectionCountMax, number,
+      "the limit")
+    expect(
+      dialing <= DialScheduler.discoveredCountMax + machine.dialling.scheduler.targets.count,
+      number,
       "few candidates")
     expect(
-      machine.seen.count <= GossipDeduplicationCache.countMax, number, "few payloads remembered")
+      machine.gossip.seen.count <= GossipDeduplicationCache.countMax, number,
+      "few payloads remembered")
   }
 
   private func judgeForwarding(_ number: Int, _ forwarding: MeshForwardingState) {
@@ -106,7 +112,7 @@ extension World {
   }
 
   private func judgeNames(_ number: Int) {
-    let known = hosts[number].machine.topology.peers.keys
+    let known = hosts[number].machine.gossip.topology.peers.keys
     expect(known.allSatisfy(names.contains), number, "only names that somebody had are known")
   }
 }

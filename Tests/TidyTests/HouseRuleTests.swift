@@ -108,6 +108,18 @@ import Testing
     expectTidy(Repository.files, LayoutRules.scriptsAreExecutable)
   }
 
+  @Test func noTypeOfTheMeshIsExtendedInMoreThanTenFiles() {
+    var counts: [Substring: Int] = [:]
+    for file in Repository.ownText where file.path.hasPrefix("Sources/Control/Mesh/") {
+      let heads = file.lines.filter { $0.hasPrefix("extension ") }
+      for name in Set(heads.map { $0.split { " :".contains($0) }[1] }) {
+        counts[name, default: 0] += 1
+      }
+    }
+    let spread = counts.filter { $0.value > 10 }
+    #expect(!counts.isEmpty && spread.isEmpty, "move some of their state into a type of its own")
+  }
+
   @Test func noFileIsLargeWithoutAReason() {
     expectTidy(Repository.files, SizeRules.trackedLength)
     for (path, reason) in SizeRules.largeFiles {

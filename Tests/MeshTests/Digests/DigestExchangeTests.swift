@@ -51,7 +51,7 @@ import Testing
     #expect(bench.tally?.sum == 5)
     // Nor do neighbours receive state that they already have.
     for link in links { #expect(bench.takeHeard(on: link).allSatisfy { $0.tag == .digest }) }
-    #expect(bench.machine.responseDeadline == nil)
+    #expect(bench.machine.gossip.responseDeadline == nil)
   }
 
   @Test mutating func pullIsRepeatedForNewsInItsAnswerAndNotForOtherNews() throws {
@@ -63,7 +63,7 @@ import Testing
     #expect(try questions(on: link).count == 1)
     _ = bench.tally?.count()
     try say(.pulled(Tally.channel, 77), on: link)
-    #expect(try questions(on: link).isEmpty && bench.machine.responseDeadline == nil)
+    #expect(try questions(on: link).isEmpty && bench.machine.gossip.responseDeadline == nil)
   }
 
   @Test mutating func broadcastThatIsTooMuchForAllIsOfferedToAFewWithDigests() throws {
@@ -136,6 +136,6 @@ import Testing
     #expect(bench.takeHeard(on: link).isEmpty)
     bench.give(.congested(link, false))
     let first = try DigestMessage(bench.takeHeard(on: link).first?.payload ?? [])
-    #expect(first == .changes([PeerDescriptionDelta(peer: bench.machine.topology.own)]))
+    #expect(first == .changes([PeerDescriptionDelta(peer: bench.machine.gossip.topology.own)]))
   }
 }

@@ -129,7 +129,8 @@ import Testing
     for network in [
       join(options: { $0.password = nil }), join(options: { $0.hasDiscovery = false }),
     ] {
-      #expect(hops(network) == [1, 1] && network.hosts[2]?.machine.direct.peers.isEmpty == true)
+      #expect(
+        hops(network) == [1, 1] && network.hosts[2]?.machine.paths.direct.peers.isEmpty == true)
     }
   }
 
@@ -148,9 +149,12 @@ import Testing
     var network = join(
       isReversed ? [.random, .portRestricted] : [.portRestricted, .random], internet: { $0.mtu = 0 }
     )
-    let (now, hosts) = (network.now, [2, 3].compactMap { network.hosts[$0]?.machine.candidates })
+    let (now, hosts) = (
+      network.now,
+      [2, 3].compactMap { network.hosts[$0]?.machine }.map { $0.paths.ownCandidates($0.view) }
+    )
     for index in 0..<40 {
-      _ = network.hosts[2]?.machine.direct.host.searches.admit(
+      _ = network.hosts[2]?.machine.paths.direct.host.searches.admit(
         searcher: hosts[index % 2], listener: hosts[1 - index % 2], hasTraffic: false, now: now)
     }
     network.internet?.mtu = 1500
@@ -167,7 +171,7 @@ import Testing
     network.run(for: .seconds(10))
     let any = PathCandidates(reflected: [MachineNetwork.address(9)], mapping: .portPreserving)
     for number: UInt8 in 2...3 {
-      var searches = try #require(network.hosts[number]?.machine.direct.host.searches)
+      var searches = try #require(network.hosts[number]?.machine.paths.direct.host.searches)
       let left: Int = (0..<9).count { _ in
         searches.admit(searcher: any, listener: any, hasTraffic: false, now: network.now)
       }
@@ -320,9 +324,10 @@ import Testing
 
   @Test func alteredAndReplayedOffersAreRefused() throws {
     let network = join()
-    var sender = try #require(network.hosts[2]?.machine.direct.peers.values.first?.sessions.current)
+    var sender = try #require(
+      network.hosts[2]?.machine.paths.direct.peers.values.first?.sessions.current)
     var receiver = try #require(
-      network.hosts[3]?.machine.direct.peers.values.first?.sessions.current)
+      network.hosts[3]?.machine.paths.direct.peers.values.first?.sessions.current)
     let note: [UInt8] = sender.note([7]).data
     let results = [[], [9] + note.dropFirst(), note, note].map { receiver.openNote($0) }
     #expect(results == [nil, nil, [7], nil])

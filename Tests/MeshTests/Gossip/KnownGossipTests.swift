@@ -34,10 +34,10 @@ import Testing
     network.connect(1, to: 2)
     network.connect(3, to: 2)
     network.run(for: .seconds(100))
-    let before = try #require(network.hosts[1]?.machine.topologyChannel.merged.count)
+    let before = try #require(network.hosts[1]?.machine.gossip.topologyChannel.merged.count)
     #expect(before > 0)
     network.stop(3)
     #expect(network.run(atMost: .seconds(5)) { $0.report(1).peers.count == 2 })
-    #expect(try #require(network.hosts[1]?.machine.topologyChannel.merged.count) == 0)
+    #expect(try #require(network.hosts[1]?.machine.gossip.topologyChannel.merged.count) == 0)
   }
 }

@@ -72,8 +72,8 @@ import Testing
     let terminations = all.map { network.report($0).counts.terminations }
     func secret(of peer: UInt8) -> SessionKey? {
       let machine = network.hosts[1]?.machine
-      return machine?.sessionOfPeer[MachineNetwork.name(peer)].flatMap {
-        machine?.connections[$0]?.codec.sessionKey
+      return machine?.sessions.sessionOfPeer[MachineNetwork.name(peer)].flatMap {
+        machine?.sessions.connections[$0]?.codec.sessionKey
       }
     }
     let secrets = [secret(of: 2), secret(of: 3)]
@@ -200,7 +200,8 @@ import Testing
       .received(session, codec.start()),
     ]
     while !inputs.isEmpty {
-      for case .send(_, let bytes) in machine.handle(inputs.removeFirst(), now: machine.now) {
+      for case .send(_, let bytes) in machine.handle(inputs.removeFirst(), now: machine.context.now)
+      {
         inputs.append(.received(session, try codec.receive(bytes).reply))
       }
     }

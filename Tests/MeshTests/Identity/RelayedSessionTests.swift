@@ -79,12 +79,12 @@ import Testing
   @Test(arguments: testSeeds(3))
   func sessionRecoversFromLostMessages(seed: UInt64) throws {
     var (network, random) = (chain(rekey: .seconds(1)), SeededGenerator(seed: seed))
-    let routes = try #require(network.hosts[2]?.machine.sessionOfPeer)
+    let routes = try #require(network.hosts[2]?.machine.gossip.neighbours)
     for _ in 0..<6000 {
-      network.hosts[2]?.machine.sessionOfPeer = random.number(below: 3) == 0 ? [:] : routes
+      network.hosts[2]?.machine.gossip.neighbours = random.number(below: 3) == 0 ? [:] : routes
       network.run(for: .milliseconds(1))
     }
-    network.hosts[2]?.machine.sessionOfPeer = routes
+    network.hosts[2]?.machine.gossip.neighbours = routes
     #expect(!network.notes(2, "no route for a gossip message").isEmpty, "\(random)")
     network.run(for: .seconds(12))
     let key = keys(network, at: 1)?.sealing
@@ -136,8 +136,9 @@ import Testing
     let forgedStatus = [UInt8](repeating: 1, count: 43)
     for (kind, data) in [(RelayedMessage.Kind.proceed, messages[0]), (.status, forgedStatus)] {
       let payload = RelayedMessage(kind: kind, identifier: 5, data: data).payload
-      machine.handleRelayed(
-        GossipMessage(payload, on: .relayed, by: .unicast, source: far, neighbour: own))
+      machine.relayed.receive(
+        GossipMessage(payload, on: .relayed, by: .unicast, source: far, neighbour: own),
+        machine.view, &machine.context)
     }
     #expect(machine.relayed.peers[far]?.openings.contains { $0.identifier == 99 } == (name == 3))
     #expect(machine.relayed.peers[far]?.current?.sealing == keys(network, at: 1)?.sealing)

@@ -55,7 +55,7 @@ import Testing
     bench.give(.peerIsBack(MachineNetwork.name(5), at: MachineNetwork.target(5).addresses[0]))
     try #require(bench.dials.count == 1)
     bench.answer(5, bench.dials[0])
-    #expect(bench.machine.sessionOfPeer[MachineNetwork.name(5)] != nil)
+    #expect(bench.machine.sessions.sessionOfPeer[MachineNetwork.name(5)] != nil)
   }
 
   @Test func addressesThatNobodyCanHaveAreNotDialled() throws {

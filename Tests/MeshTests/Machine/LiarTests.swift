@@ -13,7 +13,7 @@ import Testing
     for number: UInt8 in 1...4 { network.add(number) { $0.hasDiscovery = hasDiscovery } }
     for number: UInt8 in 1...4 { limit(number, in: &network) }
     let crowd = (1...100 as ClosedRange<UInt64>).map { peer($0) }
-    network.hosts[4]?.machine.topology.addConnection(
+    network.hosts[4]?.machine.gossip.topology.addConnection(
       to: described(peer(1)), address: "", isOutbound: true)
     var random = SeededGenerator(seed: testSeed(2))
     let names = crowd.dropFirst().map { $0 } + [MachineNetwork.name(4)]
@@ -22,7 +22,8 @@ import Testing
       for index in one.connections.indices { one.connections[index].address = "" }
       return one
     }
-    _ = network.hosts[4]?.machine.topology.merge(TopologyUpdate(peers: invented), random: &random)
+    _ = network.hosts[4]?.machine.gossip.topology.merge(
+      TopologyUpdate(peers: invented), random: &random)
     network.connect(1, to: 2)
     network.connect(4, to: 1, 2)
     network.run(for: .seconds(40))
@@ -32,8 +33,8 @@ import Testing
   private func limit(_ number: UInt8, in network: inout MachineNetwork) {
     var limits = Topology.Limits()
     limits.peerCount = number == 4 ? 1000 : 40
-    guard let own = network.hosts[number]?.machine.topology.own else { return }
-    network.hosts[number]?.machine.topology = Topology(own: own, limits: limits)
+    guard let own = network.hosts[number]?.machine.gossip.topology.own else { return }
+    network.hosts[number]?.machine.gossip.topology = Topology(own: own, limits: limits)
   }
 
   @Test(arguments: [true, false]) func newcomersJoinAtTheLimit(hasDiscovery: Bool) throws {
@@ -51,8 +52,9 @@ import Testing
       let newcomer = routes.first { $0.name == MachineNetwork.name(3) }
       #expect(newcomer?.nextHop == MachineNetwork.name(3))
       // Honest hosts' topology updates still propagate.
-      let said = network.hosts[number]?.machine.topology.own
-      let heard = network.hosts[number % 2 + 1]?.machine.topology.peers[MachineNetwork.name(number)]
+      let said = network.hosts[number]?.machine.gossip.topology.own
+      let heard = network.hosts[number % 2 + 1]?.machine.gossip.topology.peers[
+        MachineNetwork.name(number)]
       #expect(heard == said)
     }
     let two = network.hosts[3]?.machine.forwarding.peers.first { $0.name == MachineNetwork.name(2) }

@@ -24,14 +24,14 @@ import Testing
     #expect(network.isFullMesh(numbers))
     let dialCount = network.hosts.values.map(\.dials.count).reduce(0, +)
     #expect(dialCount <= numbers.count * (numbers.count - 1) / 2 * 5 / 4)
-    #expect(network.hosts.values.allSatisfy { $0.machine.overloadBackoff == .zero })
+    #expect(network.hosts.values.allSatisfy { $0.machine.context.overloadBackoff == .zero })
   }
 
   @Test func hostsWithLateTimersBackOffAndStillConnect() {
     var network = network(timerDelay: .milliseconds(200))
     network.run(for: .seconds(12))
     #expect(network.isFullMesh(numbers))
-    #expect(network.hosts.values.allSatisfy { $0.machine.routes.backoff > .seconds(1) })
+    #expect(network.hosts.values.allSatisfy { $0.machine.gossip.routes.backoff > .seconds(1) })
     #expect(numbers.allSatisfy { network.read($0)?.peers.allSatisfy { $0.nextHop != nil } == true })
   }
 

@@ -79,7 +79,8 @@ import Testing
     for number in Self.numbers {
       #expect(network.notes(number, "connection ended").isEmpty, "\(random)")
       #expect(network.established(number).count == 2, "\(random)")
-      for connection in network.hosts[number]?.machine.connections.values.map(\.self) ?? [] {
+      for connection in network.hosts[number]?.machine.sessions.connections.values.map(\.self) ?? []
+      {
         #expect(
           connection.peering?.reauthentication?.authentication == Self.password("new"), "\(random)")
       }
@@ -155,7 +156,8 @@ import Testing
       #expect(network.run(atMost: .seconds(10)) { $0.isFullMesh([1, 2]) })
       network.run(for: .seconds(1))
       for number: UInt8 in [1, 2] {
-        let connection = try #require(network.hosts[number]?.machine.connections.values.first)
+        let connection = try #require(
+          network.hosts[number]?.machine.sessions.connections.values.first)
         let password = connection.peering?.reauthentication?.authentication
         // A handshake that used the old password before the change may keep it.
         #expect(password == Self.password("new") || connection.codec.authentication == password)
@@ -163,7 +165,8 @@ import Testing
       network.give(.passwords(try #require(Self.ring("new"))), to: 2)
       network.run(for: .seconds(12))
       for number: UInt8 in [1, 2] {
-        let connection = try #require(network.hosts[number]?.machine.connections.values.first)
+        let connection = try #require(
+          network.hosts[number]?.machine.sessions.connections.values.first)
         #expect(connection.peering?.reauthentication?.authentication == Self.password("new"))
         #expect(network.notes(number, "connection ended").isEmpty)
       }

@@ -96,13 +96,13 @@ import Testing
     #expect(bench.forgotten.contains(MachineNetwork.name(4)))
     let two = bench.join(2)
     try bench.describe(2, connections: links(1, 3), on: two)
-    #expect((bench.machine.topology.peers[MachineNetwork.name(4)] != nil) == (seconds < 60))
+    #expect((bench.machine.gossip.topology.peers[MachineNetwork.name(4)] != nil) == (seconds < 60))
 
     let restarted = PeerDescription(
       name: MachineNetwork.name(3), nickname: "", uid: 77, version: 1, shortID: nil, connections: []
     )
     try bench.say(.gossip, "topology", TopologyUpdate(peers: [restarted]).gob, on: two)
-    #expect(bench.machine.topology.peers[restarted.name] == restarted)
+    #expect(bench.machine.gossip.topology.peers[restarted.name] == restarted)
   }
 
   @Test(arguments: [nil, "secret"])

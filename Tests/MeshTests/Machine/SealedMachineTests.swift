@@ -57,7 +57,7 @@ import Testing
       var machine = MeshStateMachine(
         MeshStateMachine.Options(name: MachineBench.name, uid: 1, nickname: ""),
         random: SeededGenerator(seed: testSeed()))
-      machine.options.password = password.map { Password(Array($0.utf8)) }
+      machine.context.options.password = password.map { Password(Array($0.utf8)) }
       var handshake = Handshake(password: password)
       handshake.run(&machine)
       let entries = try #require(handshake.features?.entries)
@@ -91,7 +91,7 @@ import Testing
     var machine = MeshStateMachine(
       MeshStateMachine.Options(name: MachineBench.name, uid: 1, nickname: ""),
       random: SeededGenerator(seed: testSeed()))
-    machine.options.password = Password(Array("secret".utf8))
+    machine.context.options.password = Password(Array("secret".utf8))
     var handshake = Handshake(password: "secret")
     handshake.run(&machine)
     let told = try #require(handshake.effects.lastIndex(of: .forwardingChanged))

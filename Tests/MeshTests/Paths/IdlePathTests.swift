@@ -19,7 +19,7 @@ import Testing
     #expect(ways == [.init(hosts: [2, 1]), .init(hosts: [2, 3])])
     #expect(
       world.network.notes(2, "direct path ended") == []
-        && world.network.hosts[2]?.machine.streamOwners == [:])
+        && world.network.hosts[2]?.machine.sessions.streamOwners == [:])
     #expect(world.network.report(1).counts.terminations == 0)
   }
 

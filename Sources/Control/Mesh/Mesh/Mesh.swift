@@ -5,14 +5,15 @@
 // All types are values that turn inputs and time into effects, with `MeshStateMachine` at the top.
 // `MeshForwardingState` is its output for the data plane and `MeshReport` its status.
 //
-// - Machine/: connections and dialling.
-// - Session/: TCP framing and encryption (`SessionCodec`).
-// - Messages/: wire formats (`HandshakeFeatureMap`, `GossipEnvelope`, `TopologyUpdate`).
-// - Gossip/: delivery; `GossipChannel` has the contract for channel owners.
-// - Digests/: anti-entropy between Weft peers (`GossipDigest`, `PeerDescriptionDelta`).
-// - Topology/: `Topology` and `Routes`.
-// - Overlay/: `OverlaySelector`, `FastdpLink`, `SleeveLink`, `HeartbeatMonitor`, `PathMTUSearch`.
-// - Keys/: frame keys (`EncryptionParameters`, `FrameKeyRotation`, `FrameKeyOffer`).
-// - Identity/: authentication by host keys (`MeshIdentity`, `PeerHandshake`).
-// - Relayed/: end-to-end keys for peers behind relays (`RelayedPeer`, `RelayedSession`).
-// - Passwords/: password rotation (`PasswordRing`, `Reauthentication`).
+// `MeshStateMachine` (Machine/) only connects the following machines. None of them calls another:
+// each gets a `MeshContext`, may read a `MeshView`, and queues its outputs.
+//
+// - `SessionMachine` (Connections/): the sessions with neighbours. Uses Session/ for framing,
+//   Identity/ and Passwords/ for authentication, Keys/ for frame keys, Overlay/ for the UDP links
+//   and Fallback/ for frames over TCP.
+// - `GossipMachine` (Gossip/, Digests/, Topology/): the topology, routes and all channels.
+//   `GossipChannel` has the contract for channel owners, and Messages/ the wire formats.
+// - `DialMachine` (Dialling/): targets, discovery and backoff.
+// - `NameConflictMachine` (NameConflicts/): two hosts with one name.
+// - `PathMachine` (Paths/, Direct/, Reachability/): the tables of paths, and NAT traversal.
+// - `EndToEndMachine` (Relayed/): the keys for peers behind relays.

@@ -25,28 +25,31 @@ struct LateHeartbeatReports: Sendable {
   }
 }
 
-extension MeshStateMachine {
+extension GossipMachine {
   /// Requests late-heartbeat reports from digest-capable neighbours, subject to a rate limit.
-  mutating func requestSilentLinks() {
-    guard silentLinks.askedAt?.advanced(by: LateHeartbeatReports.pause) ?? now <= now else {
+  mutating func requestSilentLinks(_ context: inout MeshContext) {
+    guard
+      silentLinks.askedAt?.advanced(by: LateHeartbeatReports.pause) ?? context.now <= context.now
+    else {
       return
     }
-    silentLinks.askedAt = now
-    send(.silentWanted, to: comparedChannels.keys.filter { compares(.topology, with: $0) }.sorted())
+    silentLinks.askedAt = context.now
+    send(
+      .silentWanted, to: neighbours.keys.filter { compares(.topology, with: $0) }.sorted(), &context
+    )
   }
 
-  mutating func sendSilentLinks(to neighbour: PeerName) {
-    let names: [PeerName] = sessionOfPeer.compactMap {
-      connections[$0.value]?.isSilent(at: now) == true ? $0.key : nil
-    }
-    if !names.isEmpty { send(.silent(names.sorted()), to: [neighbour]) }
+  mutating func sendSilentLinks(
+    _ names: [PeerName], to neighbour: PeerName, _ context: inout MeshContext
+  ) {
+    if !names.isEmpty { send(.silent(names.sorted()), to: [neighbour], &context) }
   }
 
   /// Stores a neighbour's late-heartbeat report, ignoring links that are not in the topology.
-  mutating func handle(silent names: [PeerName], from neighbour: PeerName) {
+  mutating func handle(silent names: [PeerName], from neighbour: PeerName, _ context: MeshContext) {
     let known: PeerDescription? = topology.peers[neighbour]
     silentLinks.reportsByNeighbour[neighbour] = (
-      names.filter { known?.connection(with: $0) != nil }, now
+      names.filter { known?.connection(with: $0) != nil }, context.now
     )
   }
 }

@@ -7,162 +7,128 @@ extension MeshStateMachine {
   /// Returns the mesh status shown to users.
   public func report(now: MeshInstant) -> MeshReport {
     var report = MeshReport()
-    report.peers = [topology.own]
-    report.peers += topology.peers.values.filter { $0.name != options.name }
+    report.peers = [gossip.topology.own]
+    report.peers += gossip.topology.peers.values.filter { $0.name != context.options.name }
       .sorted { $0.name < $1.name }
     report.peers = report.peers.map(\.withoutRelayMarker)
-    addPaths(to: &report)
-    report.unicastRoutes = [(destination: options.name, via: .unknown)]
-    report.broadcastRoutes = [(source: options.name, via: forwarding.broadcast)]
+    paths.addPaths(to: &report, view)
+    report.unicastRoutes = [(destination: context.options.name, via: .unknown)]
+    report.broadcastRoutes = [(source: context.options.name, via: forwarding.broadcast)]
     for peer in forwarding.peers {
       guard let hop = peer.nextHop else { continue }
       report.unicastRoutes.append((destination: peer.name, via: hop))
       report.broadcastRoutes.append((source: peer.name, via: peer.broadcast))
     }
     report.connections =
-      sessionOfPeer.sorted { $0.key < $1.key }.compactMap { line($0.value) }
-      + dialScheduler.report(
-        dialSchedulerState(withDiscovery: false), omitting: optionalDialAddresses, now: now)
-    report.silentLinks = silentLinks.current(at: now)
-    report.targets = dialScheduler.targets.map(\.text)
-    report.counts = countsSoFar
+      sessions.sessionOfPeer.sorted { $0.key < $1.key }.compactMap {
+        sessions.line($0.value, context)
+      }
+      + dialling.report(served: paths.servedPeers(view), now: now, view, context)
+    report.silentLinks = gossip.silentLinks.current(at: now)
+    report.targets = dialling.scheduler.targets.map(\.text)
+    report.counts = sessions.countsSoFar(context)
     report.problems = problems(now: now)
     report.isEncrypted = requiresEncryption
-    (report.hasIdentity, report.acceptsPassword) = (hasIdentity, options.passwords != nil)
+    (report.hasIdentity, report.acceptsPassword) = (hasIdentity, context.options.passwords != nil)
     report.protection = protection
-    report.hasDiscovery = options.hasDiscovery
-    report.port = options.port
-    report.trustedSubnets = options.trustedSubnets
+    report.hasDiscovery = context.options.hasDiscovery
+    report.port = context.options.port
+    report.trustedSubnets = context.options.trustedSubnets
     return report
   }
 
   /// Returns a message for each current problem, including the remedy.
   public func problems(now: MeshInstant) -> [String] {
-    nameConflicts.current(now: now).map { $0.problem(remedy: duplicateNameRemedy) }
-      + [prefixProblem, gossipProblem].compactMap(\.self)
-  }
-
-  /// A warning if any neighbour uses a different IPv6 prefix for containers.
-  private var prefixProblem: String? {
-    let others: [String] = connections.values.compactMap(\.peering?.features).compactMap { one in
-      let word: String? = one.extensions.first { $0.hasPrefix(HandshakeFeatureFlag.prefix) }
-      let theirs = word.flatMap {
-        ContainerIPv6Prefix(String($0.dropFirst(HandshakeFeatureFlag.prefix.count)))
-      }
-      return theirs == options.prefix
-        ? nil : "\(one.name)(\(one.nickname.humanReadable)) has \(theirs?.description ?? "none")"
+    nameConflicts.recent.current(now: now).map {
+      $0.problem(remedy: context.options.duplicateNameRemedy)
     }
-    guard let first: String = others.min() else { return nil }
-    return "containers on \(others.count) peers are unreachable over IPv6, because this host has "
-      + "\(options.prefix.map { "the prefix \($0)" } ?? "no prefix") and \(first); set "
-      + "ipam.ipv6_prefix to the same value on all hosts, as `weft launch --ipv6` does, and "
-      + "restart weftd there"
-  }
-
-  /// The address at which to dial each neighbour. An inbound one is assumed to listen on our port.
-  public var neighbourAddresses: [PeerName: UnderlaySocketAddress] {
-    sessionOfPeer.compactMapValues { session in
-      connections[session].map {
-        $0.dialed ?? UnderlaySocketAddress($0.remote.address, port: options.port)
-      }
-    }
+      + [sessions.prefixProblem(context), paths.gossipProblem].compactMap(\.self)
   }
 
   /// The neighbours that are configured targets, whichever side has dialled.
   public var connectedTargets: Set<PeerName> {
-    let addresses = Set(dialScheduler.targets.flatMap(dialScheduler.addresses))
-    let answered: [PeerName] = addresses.compactMap { dialScheduler.candidates[$0]?.peer }
-    return Set(answered.filter { sessionOfPeer[$0] != nil })
+    let addresses = Set(dialling.scheduler.targets.flatMap(dialling.scheduler.addresses))
+    let answered: [PeerName] = addresses.compactMap { dialling.scheduler.candidates[$0]?.peer }
+    return Set(answered.filter { sessions.sessionOfPeer[$0] != nil })
       .union(neighbourAddresses.filter { addresses.contains($0.value) }.keys)
   }
 
   /// Returns a peer's nickname, or an empty string if unknown.
   public func nickname(of peer: PeerName) -> String {
-    topology.peers[peer]?.nickname ?? direct.peers[peer]?.nickname ?? ""
+    paths.nickname(of: peer, in: gossip.topology)
   }
 
-  /// The discovered addresses of peers that have gossip and a direct path without a session. Dials
-  /// to a host behind NAT keep failing, which is no fault.
-  private var optionalDialAddresses: Set<UnderlaySocketAddress> {
-    let served = Set(
-      direct.peers.filter { $1.hasGossip && paths.tables[$0]?.prober.hasPath == true }.keys)
-    guard !served.isEmpty else { return [] }
-    let addresses: [UnderlaySocketAddress] =
-      discover().filter { served.contains($0.peer) }.map(\.address)
-      + served.compactMap { formerPeers[$0] } + served.flatMap(answeringAddresses)
-    return Set(addresses.filter { dialScheduler.candidates[$0]?.isUserMade == false })
-  }
-
-  private var countsSoFar: MeshReport.Counts {
-    connections.values.reduce(into: counts) { sum, connection in
-      if let overlay = connection.peering?.overlay { sum.overlays.add(overlay.counts) }
-    }
-  }
-
-  private func line(_ session: SessionIdentifier) -> MeshReport.Connection? {
-    guard let connection = connections[session], let peering = connection.peering else {
-      return nil
-    }
-    var line = MeshReport.Connection(
-      address: connection.remote.description, isOutbound: connection.isOutbound,
-      state: peering.isEstablished ? .established : .pending)
-    line.isEncrypted = connection.codec.sessionKey != nil
-    line.suite = peering.overlay.suite?.name
-    line.peer = peering.features.name
-    line.nickname = peering.features.nickname
-    line.overlay = peering.overlay.best.rawValue
-    line.attributes = peering.overlay.attributes
-    line.overlayReason = peering.overlay.reason
-    if peering.fallback?.isWanted == true, peering.fallback?.isUDPDown == false {
-      line.overlayReason = "over TCP, although UDP passes: see 'weft status paths'"
-    }
-    line.isSilent = connection.isSilent(at: now)
-    line.isBehindNAT =
-      !connection.isOutbound
-      && connection.reflection.peerAddresses?.contains { $0.address == connection.remote.address }
-        == false
-    return line
-  }
-}
-
-extension DialScheduler {
-  /// Returns the status of all dial targets that are not connected.
-  func report(
-    _ view: MeshState, omitting omitted: Set<UnderlaySocketAddress> = [], now: MeshInstant
-  ) -> [MeshReport.Connection] {
-    let names = targets.filter(\.addresses.isEmpty).map { target in
-      var line = MeshReport.Connection(address: target.text, isOutbound: true, state: .failed)
-      line.problem = "the name does not resolve yet; retrying"
-      return line
-    }
-    let addresses = candidates.sorted { Self.precedes($0.key, $1.key) }.compactMap {
-      omitted.contains($0.key) ? nil : line($0.key, $0.value, view, now: now)
-    }
-    return names + addresses
-  }
-
-  private func line(
-    _ address: UnderlaySocketAddress, _ candidate: Candidate, _ view: MeshState, now: MeshInstant
-  ) -> MeshReport.Connection? {
-    var line = MeshReport.Connection(
-      address: address.description, isOutbound: true, state: .waiting)
-    line.problem = candidate.problem ?? ""
-    line.isSelf = ownAddresses.contains(address) && !line.problem.isEmpty
-    switch candidate.phase {
-    case .connected: return nil
-    case .dialing:
-      line.state = candidate.problem == nil ? .connecting : .retrying
-    case .waiting(let until):
-      // The peer is already listed under its other connection.
-      if let peer = candidate.peer, view.connected[peer] != nil { return nil }
-      if until != nil, view.room <= dialingCount {
-        line.state = .suspended
-        line.problem = "the connection limit is reached"
-      } else {
-        line.state = candidate.problem == nil ? .waiting : .failed
-        line.retryAfter = until.map { max(.zero, now.duration(to: $0)) }
+  /// How each other peer is authenticated, and how unicast frames to that peer are protected.
+  public var protection: [PeerName: PeerProtection] {
+    let encrypted = Set(forwarding.neighbours.filter(\.isEncrypted).map(\.name))
+    return forwarding.peers.reduce(into: [:]) { all, peer in
+      var protection = PeerProtection(authentication: .unauthenticated, frames: .blocked)
+      if let connection = sessions.sessionOfPeer[peer.name].flatMap({ sessions.connections[$0] }),
+        connection.codec.sessionKey != nil
+      {
+        protection.authentication = connection.credential == nil ? .password : .key
       }
+      if let hop: PeerName = peer.nextHop {
+        protection.frames =
+          !encrypted.contains(hop) ? .clear : hop == peer.name ? .encrypted : .hopByHop
+      }
+      if peer.nextHop != nil, peer.nextHop != peer.name, let keys = forwarding.endToEnd[peer.name] {
+        if keys.sealing != nil {
+          protection = PeerProtection(authentication: .key, frames: .endToEnd)
+        } else if keys.isRequired {
+          protection.frames = .blocked
+        }
+      }
+      if let one: DirectPeer = paths.direct.peers[peer.name],
+        paths.tables[peer.name]?.directPath != nil
+      {
+        let hasKey: Bool =
+          context.options.standing(of: peer.name) == .certified && one.upgradeDeadline == nil
+        protection = PeerProtection(authentication: hasKey ? .key : .password, frames: .encrypted)
+      }
+      all[peer.name] = protection
     }
-    return line
+  }
+
+  /// Returns a message for each failed authentication, for blocked UDP and for unwanted relaying.
+  public func reachabilityProblems(now: MeshInstant) -> [String] {
+    paths.reachabilityProblems(now: now, view)
+  }
+
+  // MARK: Single facts
+
+  public var hasIdentity: Bool { context.options.hasIdentity }
+  /// Whether every session is encrypted, and so are frames outside trusted subnets.
+  public var requiresEncryption: Bool { context.options.requiresEncryption }
+  /// The address at which to dial each neighbour.
+  public var neighbourAddresses: [PeerName: UnderlaySocketAddress] {
+    sessions.neighbourAddresses(context)
+  }
+  /// The round-trip time of the path to each peer, as far as it is known.
+  public var roundTrips: [PeerName: Duration] { paths.roundTrips(view) }
+  /// This host's NAT and the address outside of it; nil until a neighbour has seen a datagram.
+  public var nat: (mapping: NATMapping, address: UnderlaySocketAddress)? { paths.nat(view) }
+  public var nat64: NAT64Prefix? { paths.nat64 }
+  /// The peers whose packets `MeshInput.traffic` must count.
+  public var peersWithPathTables: Set<PeerName> { Set(paths.tables.keys) }
+
+  /// The peers that have stopped answering under traffic, although their route still exists.
+  public var silentPeers: Set<PeerName> { paths.silentPeers }
+
+  /// Whether the peer is in the topology.
+  public func knows(_ peer: PeerName) -> Bool { gossip.topology.peers[peer] != nil }
+
+  /// Whether a peer's gossip and frames are refused.
+  public func isRemoved(_ name: PeerName) -> Bool { sessions.isRemoved(name, by: context.options) }
+
+  /// Whether peers refuse this host because a running host has the same name.
+  public func isDuplicate(now: MeshInstant) -> Bool { nameConflicts.isDuplicate(now: now) }
+
+  public func isRegistered(_ session: SessionIdentifier) -> Bool {
+    sessions.connections[session]?.peering != nil
+  }
+
+  public func isFrameStream(_ session: SessionIdentifier) -> Bool {
+    sessions.streamOwners[session] != nil
   }
 }

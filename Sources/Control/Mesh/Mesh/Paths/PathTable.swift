@@ -2,23 +2,6 @@
 
 import Inet
 
-/// The path tables of all peers, and what they share.
-struct PathTables: Sendable {
-  var tables: [PeerName: PathTable] = [:]
-  /// When each table next needs `advancePaths`.
-  var deadlines: [PeerName: MeshInstant] = [:]
-  /// The networks that the underlay interface is directly connected to.
-  var networks: [UnderlayPrefix] = []
-  /// The source address of the kernel's route to each remote address.
-  var sources: [UnderlayAddress: UnderlayAddress] = [:]
-  /// The peers whose table `isSilent`.
-  var silentPeers: Set<PeerName> = []
-  /// The number of peers with more than sparse traffic.
-  var busyCount: Int = 0
-  /// Whether the addresses that neighbours were told may be outdated.
-  var areAddressesStale: Bool = false
-}
-
 /// Everything that is known about the ways to one peer (docs/internals/paths.md).
 struct PathTable: Sendable {
   /// How long a relay keeps its promise. The host that asked relies on it for a shorter time.

@@ -73,51 +73,48 @@ struct PeerEchoes: Sendable {
   }
 }
 
-extension MeshStateMachine {
-  /// Whether both ends of the session with `name` have the feature `stream`.
-  func sharesStreamFeature(with name: PeerName) -> Bool {
-    peering(with: name)?.fallback != nil
-  }
-
+extension PathMachine {
   /// Schedules requests after a change of routes.
-  mutating func scheduleEchoes() {
-    guard options.hasFrameStreams else { return }
-    echoes.dueAt = echoes.dueAt.earlier(now.advanced(by: PeerEchoes.interval))
+  mutating func scheduleEchoes(_ context: MeshContext) {
+    guard context.options.hasFrameStreams else { return }
+    echoes.dueAt = echoes.dueAt.earlier(context.now.advanced(by: PeerEchoes.interval))
   }
 
-  mutating func sendEchoRequests() {
+  mutating func sendEchoRequests(_ mesh: MeshView, _ context: inout MeshContext) {
     let former: [PeerName: PeerEchoes.Peer] = echoes.peers
     echoes.peers = [:]
-    for route in forwarding.peers {
-      guard let uid: UInt64 = topology.peers[route.name]?.uid,
-        let hop: PeerName = routes.all.unicast[route.name], sharesStreamFeature(with: hop),
-        peering(with: route.name)?.isMeasured != true
+    for route in mesh.forwarding.peers {
+      guard let uid: UInt64 = mesh.topology.peers[route.name]?.uid,
+        let hop: PeerName = mesh.routes.all.unicast[route.name],
+        mesh.sharesStreamFeature(with: hop),
+        mesh.peering(with: route.name)?.isMeasured != true
       else { continue }
       var peer: PeerEchoes.Peer =
         former[route.name].flatMap { $0.uid == uid ? $0 : nil } ?? PeerEchoes.Peer(uid: uid)
       if peer.nextHop != route.nextHop, peer.hasReplied {
         (peer.samples, peer.requestCount) = ([], 0)
       }
-      (peer.nextHop, peer.rests) = (route.nextHop, peering(with: hop)?.overlay.rests == true)
+      (peer.nextHop, peer.rests) = (route.nextHop, mesh.peering(with: hop)?.overlay.rests == true)
       echoes.peers[route.name] = peer
     }
-    let names: [PeerName] = echoes.takeRequests(now: now) {
-      [relays = options.relays, sessionOfPeer] in !relays && sessionOfPeer[$0] == nil
+    let names: [PeerName] = echoes.takeRequests(now: mesh.now) {
+      !mesh.options.relays && mesh.sessionOfPeer[$0] == nil
     }
-    let request: [UInt8] = [PeerEchoes.Kind.request.rawValue] + now.nanoseconds.bigEndianBytes
-    for name in names { emit(PeerEchoes.channel, [request], to: .peer(name)) }
-    updateRelayMarker()
+    let request: [UInt8] = [PeerEchoes.Kind.request.rawValue] + mesh.now.nanoseconds.bigEndianBytes
+    for name in names { context.send([request], on: PeerEchoes.channel, to: name) }
   }
 
-  mutating func handleEcho(_ message: GossipMessage) {
+  mutating func handleEcho(_ message: GossipMessage, _ mesh: MeshView, _ context: inout MeshContext)
+  {
     guard message.way == .unicast, message.payload.count == 9,
       let kind = PeerEchoes.Kind(rawValue: message.payload[0])
-    else { return counts.unknownMessages += 1 }
+    else { return context.counts.unknownMessages += 1 }
     let data: ArraySlice<UInt8> = message.payload.dropFirst()
     switch kind {
     case .request:
-      emit(PeerEchoes.channel, [[PeerEchoes.Kind.reply.rawValue] + data], to: .peer(message.source))
-    case .reply: echoes.receiveReply(data, from: message.source, now: now)
+      context.send(
+        [[PeerEchoes.Kind.reply.rawValue] + data], on: PeerEchoes.channel, to: message.source)
+    case .reply: echoes.receiveReply(data, from: message.source, now: mesh.now)
     }
   }
 }

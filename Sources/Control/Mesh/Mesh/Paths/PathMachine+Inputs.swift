@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+
+// Passes probes, messages, traffic counts and the kernel's routes to the path tables.
+extension PathMachine {
+  // MARK: Probes
+
+  /// Passes a sleeve frame to the peer's table. Returns false if the session needs the frame.
+  mutating func takePathProbe(_ frame: OverlayControlFrame, _ mesh: MeshView) -> Bool {
+    let name: PeerName = frame.peer
+    let session: SessionIdentifier? = mesh.sessionOfPeer[name]
+    let peering: MeshConnection.PeerState? = session.flatMap { mesh.connections[$0]?.peering }
+    guard peering?.isMeasured == true || mesh.forwarding.directLinks[name] != nil
+    else { return false }
+    // MTU probes do not say which of the two they belong to.
+    if frame.content == .lengthTest {
+      updateTable(name, now: mesh.now) { $0.prober.receiveLengthProbe(frame, now: $1) }
+    }
+    guard case .heartbeat(let bits, _) = frame.content else { return session == nil }
+    if let uid = peering?.uid, bits == uid || bits ^ ~uid < UInt64(LanePortMonitor.laneCount) {
+      return false
+    }
+    guard let probe = PathProbe(bits: bits) else { return session == nil }
+    direct.peers[name]?.finder.receive(probe)
+    updateTable(name, now: mesh.now) { table, now in
+      if table.prober.receive(probe, from: frame.source, now: now) { table.failureEnd = nil }
+      if probe.kind == .ping, probe.value == 1 { table.activity.beginBurst(now: now) }
+      if probe.kind == .framesLost { table.recordLostFrames(now: now) }
+    }
+    if let session, peering?.isMeasured == true, probe.kind == .ping {
+      outputs.append(.steer(session, .reflect(frame.source)))
+    }
+    return true
+  }
+
+  mutating func pathsTooLong(to address: UnderlayAddress, pathMTU: Int, _ mesh: MeshView) {
+    for (name, table) in tables
+    where table.prober.paths.contains(where: { $0.route.remote.address == address }) {
+      updateTable(name, now: mesh.now) { $0.prober.tooLong(to: address, pathMTU: pathMTU, now: $1) }
+    }
+  }
+
+  // MARK: Messages
+
+  mutating func receive(
+    _ message: PathMessage, from name: PeerName, _ mesh: MeshView, _ context: inout MeshContext
+  ) {
+    guard let session: SessionIdentifier = mesh.sessionOfPeer[name] else { return }
+    switch message {
+    case .addresses(let remote):
+      let addresses: [UnderlaySocketAddress] = reachable(remote.all, mesh)
+      updateTable(name, now: mesh.now) { table, _ in
+        table.prober.localCandidates = remote.local
+        table.prober.setOpenAddresses(addresses, pingsNow: true)
+      }
+    case .seenAt: direct.isStale = true
+    case .ping(let sequence): context.send(.pong(sequence), on: session)
+    case .pong(let sequence):
+      updateTable(name, now: mesh.now) { table, now in
+        if table.stream.recordPong(sequence, now: now) { table.failureEnd = nil }
+      }
+    case .legQuery(let peer, let time, let isInBurst, let wantsPromise):
+      let leg: RelayLeg = leg(
+        to: peer, queriedAt: time, isInBurst: isInBurst, wantsPromise: wantsPromise, mesh)
+      context.send(.leg(peer, leg), on: session)
+    case .leg(let peer, let leg): receive(leg, to: peer, from: name, mesh)
+    }
+  }
+
+  /// Leaves out the addresses that this host has itself, or in whose family it has none.
+  func reachable(_ addresses: [UnderlaySocketAddress], _ mesh: MeshView) -> [UnderlaySocketAddress]
+  {
+    addresses.map { nat64?.translating($0) ?? $0 }.filter { remote in
+      !direct.addresses.contains(remote.address)
+        && mesh.options.onlyFamily ?? remote.address.family == remote.address.family
+    }
+  }
+
+  // MARK: The host
+
+  mutating func setAddresses(_ addresses: [UnderlayAddress], networks: [UnderlayPrefix]) {
+    (direct.addresses, self.networks, direct.isStale) = (addresses, networks, true)
+  }
+
+  mutating func setNAT64(_ prefix: NAT64Prefix?) { (nat64, direct.isStale) = (prefix, true) }
+
+  mutating func setCanSearchPorts(_ can: Bool) { (direct.canSearch, direct.isStale) = (can, true) }
+
+  /// Keeps a probe from counting as traffic.
+  mutating func countProbe(to name: PeerName) { tables[name]?.activity.countProbe() }
+
+  mutating func recordTraffic(_ counts: [PeerName: PeerPacketCounts], _ mesh: MeshView) {
+    let wasBusy: Bool = busyCount > 0
+    for (name, count) in counts {
+      let hasFrames: Bool = tables[name]?.activity.record(count, now: mesh.now) == true
+      if tables[name]?.frameLoss.record(count) == true { reportLostFrames(to: name, mesh) }
+      direct.peers[name]?.finder.recordSecond(hasFrames: hasFrames, now: mesh.now)
+      if hasFrames || tables[name]?.failureEnd != nil { deadlines[name] = mesh.now }
+    }
+    for name in counts.keys.sorted() { checkSessionMTU(of: name) }
+    busyCount = tables.values.count { $0.activity.level > .sparse }
+    if wasBusy != (busyCount > 0) { outputs.append(.busy(!wasBusy)) }
+    if areAddressesStale { announceAddresses(mesh) }
+  }
+
+  private mutating func checkSessionMTU(of name: PeerName) {
+    guard let table: PathTable = tables[name], table.activity.level > .sparse,
+      let session = table.session, let route = table.choice.route,
+      route == table.prober.sessionRoute
+    else { return }
+    outputs.append(.steer(session, .checkMTU))
+  }
+
+  private mutating func reportLostFrames(to name: PeerName, _ mesh: MeshView) {
+    updateTable(name, now: mesh.now) { table, _ in
+      guard let route = table.prober.sessionRoute ?? table.prober.path?.route else { return }
+      table.prober.send(PathProbe(kind: .framesLost), on: route)
+    }
+  }
+
+  /// Follows a change of the kernel's routes, rules or addresses. TCP would only time out, and the
+  /// peers keep sending to the old address until then.
+  mutating func sourcesChanged(_ sources: [UnderlayAddress: UnderlayAddress], _ mesh: MeshView) {
+    let former: [UnderlayAddress: UnderlayAddress] = self.sources
+    self.sources = sources
+    let moved = Set(sources.filter { former[$0] ?? $1 != $1 }.keys)
+    guard !moved.isEmpty else { return }
+    for session in mesh.sessions.all(where: { $0.isOutbound && moved.contains($0.remote.address) })
+    {
+      guard let connection: MeshConnection = mesh.connections[session],
+        connection.supportsReflection(mesh.options),
+        former[connection.remote.address] == connection.local.address
+      else { continue }
+      outputs.append(
+        .steer(
+          session, .redial(because: "the route no longer leaves from \(connection.local.address)")))
+    }
+    for (name, table) in tables
+    where table.prober.path.map({ moved.contains($0.route.remote.address) }) == true {
+      updateTable(name, now: mesh.now) { $0.prober.suspend(now: $1) }
+    }
+  }
+}
