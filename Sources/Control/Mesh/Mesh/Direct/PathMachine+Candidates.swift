@@ -57,7 +57,8 @@ extension PathMachine {
       }
     }
     for prober in ports.isEmpty ? [] : tables.values.map(\.prober) {
-      guard let path: UDPPath = prober.path, path.isAnswering, path.route.localPort == nil,
+      guard let path: UDPPath = prober.path, path.monitor.state.isWorking,
+        path.route.localPort == nil,
         !prober.localCandidates.contains(path.route.remote)
       else { continue }
       let observer: UnderlayAddress = path.route.remote.address

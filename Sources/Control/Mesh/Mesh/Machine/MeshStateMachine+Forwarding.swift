@@ -80,7 +80,9 @@ extension MeshStateMachine {
     if link?.neighbour.sleeve?.remote != former { dialling.replan() }
     forwarding.directLinks[name] = link
     reportForwardingOnce()
-    if hasIdentity, sessions.sessionOfPeer[name] != nil { renewEndToEnd() }
+    if hasIdentity, sessions.sessionOfPeer[name] != nil {
+      relayed.scheduleMaintenance(now: context.now)
+    }
   }
 
   mutating func renewEndToEnd() {

@@ -122,7 +122,7 @@ public struct OverlaySelector: Sendable {
     guard stream == .unused else { return stream == .reopening }
     let monitor: HeartbeatMonitor? =
       best == .fastdp ? fastdp?.heartbeatMonitor : sleeve?.heartbeatMonitor
-    return monitor?.state(at: now) != .alive
+    return [.late, .expired].contains(monitor?.state(at: now))
   }
 
   public var counts: Counts {
@@ -283,7 +283,8 @@ extension OverlaySelector {
 
   /// Whether every usable overlay has timed out.
   private var haveAllTimedOut: Bool {
-    let isFastdpHopeless = fastdp.map { $0.refusal != nil || $0.heartbeatMonitor.state == .expired } ?? true
+    let isFastdpHopeless =
+      fastdp.map { $0.refusal != nil || $0.heartbeatMonitor.state == .expired } ?? true
     return isFastdpHopeless && sleeve?.heartbeatMonitor.state ?? .expired == .expired
   }
 

@@ -63,7 +63,6 @@ struct PathEvidence: Sendable {
     if let heartbeats {
       if heartbeats.timeoutAt.isDue(heartbeats.observedAt) { return .expired }
       if heartbeats.failedRequestCount >= Self.failedRequestCountMax { return .down }
-      if heartbeats.heardAt == nil || !heartbeats.isAcknowledged { return .unproven }
     }
     let havePingsFailed: Bool =
       pings.needsAnswer
@@ -71,7 +70,8 @@ struct PathEvidence: Sendable {
       : pings.unansweredCount > Self.lostPingCountMax && pings.overdue >= Self.tolerance
     // A daemon that is merely busy fails pings too, and TCP would be no better then.
     if havePingsFailed { return heartbeats == nil ? .down : .failing }
-    if pings.needsAnswer { return .unproven }
+    let isConfirmed: Bool = heartbeats.map { $0.heardAt != nil && $0.isAcknowledged } ?? true
+    if pings.needsAnswer || !isConfirmed { return .unproven }
     if pings.unansweredCount > Self.suspectPingCount { return .suspect }
     guard let heartbeats, let expectedAt = heartbeats.expectedAt else { return .alive }
     return expectedAt.advanced(by: Self.tolerance) < heartbeats.observedAt ? .late : .alive

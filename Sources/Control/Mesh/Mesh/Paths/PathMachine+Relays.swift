@@ -145,7 +145,7 @@ extension PathMachine {
     leg.frameLengthMax = UInt16(
       clamping: (table?.directPath?.search.mtu ?? peering.overlay.mtu) + 14)
     let isStraight: Bool = table?.choice.relay == nil && table?.choice.challengingRelay == nil
-    let hasFailed: Bool = monitor?.state.hasFailed == true || table?.failureEnd != nil
+    let hasFailed: Bool = monitor?.isUnresponsive == true || table?.failureEnd != nil
     if hasFailed { leg.flags.insert(.hasFailed) }
     if !hasFailed || table?.activity.isHeard == true { leg.flags.insert(.isUp) }
     if !hasFailed, monitor?.hasAnswered(within: .milliseconds(1100), now: mesh.now) == true {

@@ -17,14 +17,10 @@ extension PathMachine {
     }
     var uids: [PeerName: UInt64] = direct.peers.mapValues(\.uid)
     for route in mesh.forwarding.peers where uids[route.name] == nil {
-      let hasSession: Bool = mesh.sessionOfPeer[route.name] != nil
-      let isKept: Bool = hasSession && tables[route.name] != nil
-      if isKept
-        || (hasSession
-          ? mesh.peering(with: route.name)?.isMeasured == true : mesh.options.hasIdentity)
-      {
-        uids[route.name] = route.uid
-      }
+      let hasChoice: Bool =
+        mesh.peering(with: route.name).map { $0.isMeasured || tables[route.name] != nil }
+        ?? mesh.options.hasIdentity
+      if hasChoice { uids[route.name] = route.uid }
     }
     for (name, table) in tables where uids[name] != table.uid {
       (tables[name], deadlines[name]) = (nil, mesh.now)
@@ -32,11 +28,10 @@ extension PathMachine {
     for (name, uid) in uids {
       let table: PathTable? = tables[name]
       if table == nil { tables[name] = PathTable(peer: name, uid: uid) }
-      if table?.legs.isEmpty != true || table?.session != mesh.sessionOfPeer[name]
-        || table?.defaultHop != mesh.defaultHop(to: name)
-      {
-        deadlines[name] = mesh.now
-      }
+      let isCurrent: Bool =
+        table?.legs.isEmpty == true && table?.session == mesh.sessionOfPeer[name]
+        && table?.defaultHop == mesh.defaultHop(to: name)
+      if !isCurrent { deadlines[name] = mesh.now }
     }
   }
 
@@ -128,7 +123,7 @@ extension PathMachine {
   }
 
   private func noticeFailure(in table: inout PathTable, _ mesh: MeshView) {
-    guard table.choice.relay == nil, table.straightMonitor?.state.hasFailed == true else { return }
+    guard table.choice.relay == nil, table.straightMonitor?.isUnresponsive == true else { return }
     table.recordFailure(now: mesh.now)
     // The other routes often fail with the one in use, as when this host has moved.
     table.prober.suspend(now: mesh.now) {
@@ -168,7 +163,8 @@ extension PathMachine {
         isPoliced: peering?.isDistant != false && table.isPoliced(path, now: mesh.now))
     }
     let isStreamUsed: Bool = peering?.fallback?.isWanted == true
-    if isStreamUsed || (peering?.fallback != nil && peering?.isDistant == true && !all.isEmpty) {
+    let mayBeatUDP: Bool = peering?.fallback != nil && peering?.isDistant == true && !all.isEmpty
+    if isStreamUsed || mayBeatUDP {
       all.append(
         PathCandidate(
           kind: .tcp, quality: table.stream.quality,
@@ -219,9 +215,10 @@ extension PathMachine {
     let isReachable: Bool = table.legs.values.contains {
       $0.flags.contains(.isFresh) && $0.queriedAt.duration(to: mesh.now) < .seconds(2)
     }
-    guard isReachable, table.isSilent, table.stream.state.hasFailed,
-      table.directPath == nil, peering.fallback?.udpState == .down
-    else { return nil }
+    let hasUDPFailed: Bool = table.directPath == nil && peering.fallback?.udpState == .down
+    guard isReachable, table.isSilent, hasUDPFailed, table.stream.state.hasFailed else {
+      return nil
+    }
     return "neither UDP nor TCP reaches the peer, which still answers a relay"
   }
 
@@ -272,7 +269,7 @@ extension PathMachine {
   }
 
   /// Logs a move that measurements have caused, and the return.
-  private mutating func recordMove(
+  private func recordMove(
     to name: PeerName, from former: PathChoice, _ choice: PathChoice, _ mesh: MeshView,
     _ context: inout MeshContext
   ) {

@@ -38,6 +38,9 @@ struct PathMonitor: Sendable {
   /// Whether pings keep their usual pace, and their loss is measured.
   var isAnswering: Bool { !evidence.pings.needsAnswer }
 
+  /// Whether the peer has failed to answer pings. Lost heartbeats alone say less about the peer.
+  var isUnresponsive: Bool { PathEvidence(pings: evidence.pings).state.hasFailed }
+
   /// Nil before the first answer.
   var quality: PathQuality? {
     minima.map {
@@ -60,7 +63,8 @@ struct PathMonitor: Sendable {
     guard let pauseStart else { return pause.map { _ in MeshInstant(nanoseconds: 0) } }
     guard isAnswering else { return pause.map { pauseStart.advanced(by: max($0, Self.downPause)) } }
     guard unansweredSince != nil else { return pause.map(pauseStart.advanced) }
-    let retry: Duration = Self.retryPause + roundTrip / (evidence.pings.unansweredCount == 1 ? 1 : 4)
+    let retry: Duration =
+      Self.retryPause + roundTrip / (evidence.pings.unansweredCount == 1 ? 1 : 4)
     return pauseStart.advanced(by: min(retry, pause ?? retry))
   }
 
@@ -72,8 +76,7 @@ struct PathMonitor: Sendable {
     (unansweredSince, pauseStart) = (since, now)
     evidence.pings.unansweredCount += 1
     evidence.pings.overdue = since.duration(to: now) - roundTrip
-    // Pings slow down only after their own failure.
-    if PathEvidence(pings: evidence.pings).state.hasFailed { suspend(now: now) }
+    if isUnresponsive { suspend(now: now) }
     pending = pending.suffix(Self.pendingCountMax - 1) + [(sequence, now)]
   }
 
@@ -91,7 +94,8 @@ struct PathMonitor: Sendable {
   /// Restarts the pause after the peer's ping, which has refreshed the NAT mappings just as well.
   /// The head start makes the two ends take turns.
   mutating func postpone(pause: Duration, now: MeshInstant) {
-    guard unansweredSince == nil, pauseStart != nil, hasAnswered(within: pause * 1.5, now: now) else {
+    guard unansweredSince == nil, pauseStart != nil, hasAnswered(within: pause * 1.5, now: now)
+    else {
       return
     }
     pauseStart = now.advanced(by: .milliseconds(-500))

@@ -79,7 +79,8 @@ struct PathProber: Sendable {
 
   private func precedence(of path: UDPPath) -> Int {
     let isEssential: Bool = path.route == usedRoute || path.route == sessionRoute
-    return (isEssential ? 0 : path.canCarry ? 4 : path.isAnswering ? 8 : 12) + rank(of: path.route)
+    return (isEssential ? 0 : path.canCarry ? 4 : path.monitor.state.isWorking ? 8 : 12)
+      + rank(of: path.route)
   }
 
   // MARK: The set of paths

@@ -48,9 +48,12 @@ struct PathTable: Sendable {
   /// Whether the path in use may be failing under traffic, so that the others must be checked now.
   var isInDoubt: Bool { failureEnd != nil || isMissingAnswers }
 
-  /// Whether the straight path in use is suspect, or worse, under traffic.
+  /// Whether the straight path in use is suspect or has failed under traffic.
   var isMissingAnswers: Bool {
-    activity.level > .idle && choice.relay == nil && straightMonitor?.state ?? .alive >= .suspect
+    guard activity.level > .idle, choice.relay == nil, let state = straightMonitor?.state else {
+      return false
+    }
+    return state == .suspect || state.hasFailed
   }
 
   /// The monitor of the path that leads straight to the peer, even while a relay is chosen.
