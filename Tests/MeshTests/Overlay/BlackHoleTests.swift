@@ -29,7 +29,7 @@ struct BlackHoleTests {
     }.min()
   }
 
-  @Test(arguments: [(1492, 1400), (1400, 1400), (1350, 1280), (1280, 1280)])
+  @Test(arguments: [(1492, 1400), (1400, 1400), (1350, 1280), (1280, 1280), (1200, 576)])
   mutating func trafficRevealsASilentLimitWithinSeconds(limit: Int, first: Int) {
     let lowest = [
       run(seconds: 1) { _ in true }, run(seconds: 3) { $0 <= limit },

@@ -16,6 +16,8 @@ struct BlackHoleDetector: Sendable {
   /// Outer packet lengths that mobile networks and tunnels commonly allow.
   static let commonPathMTUs: [Int] = [1400, 1280]
   private static let interval: Duration = .milliseconds(1800)
+  /// Shorter than the second of RFC 8899, section 5.1.1. A timeout alone proves nothing here: later
+  /// probes must have been acknowledged.
   private static let firstTimeout: Duration = .milliseconds(500)
   private static let retryTimeout: Duration = .milliseconds(150)
   /// The lost probes, and the shorter ones that must have arrived, for a verdict.
@@ -48,12 +50,16 @@ struct BlackHoleDetector: Sendable {
   /// Call at `deadline`.
   mutating func step(now: MeshInstant) -> Step {
     deadline = nil
-    if probeCount >= Self.evidenceMin.lost,
-      let length = arrivals.filter({ $1 >= Self.evidenceMin.arrived }).keys.max()
+    // A length that has arrived at all is not too long, so shorter ones prove nothing more.
+    if probeCount >= Self.evidenceMin.lost, let length = arrivals.filter({ $1 > 0 }).keys.max(),
+      arrivals[length, default: 0] >= Self.evidenceMin.arrived
     {
       return .found(length)
     }
-    guard probeCount < Self.probeCountMax else { return .inconclusive }
+    guard probeCount < Self.probeCountMax else {
+      startedAt = now
+      return .inconclusive
+    }
     deadline = now.advanced(by: probeCount == 0 ? Self.firstTimeout : Self.retryTimeout)
     probeCount += 1
     return .probe

@@ -113,7 +113,7 @@ struct PathMTUSearch: Sendable {
   mutating func recordTraffic(now: MeshInstant) {
     guard isProven, candidate == nil, nextSearch != nil else { return }
     let common: [Int] = BlackHoleDetector.commonPathMTUs.map { $0 - overhead }.filter { $0 < mtu }
-    blackHole.begin(shorterLengths: common.isEmpty ? [floor] : common, now: now)
+    blackHole.begin(shorterLengths: common + [floor], now: now)
   }
 
   mutating func stop() {
