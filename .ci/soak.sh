@@ -46,7 +46,7 @@ night_parts=(
   "${benchmarks[@]/#/speed:}"
   clients:{drops,firewalls,resolvers,prometheus,libmemif,runtimes,package,from-weave,bench-page}
   clients:{newer-dockers,podman,growth,chaos,combinations,page,how-to-containers}
-  clients:{tester,vps-and-home,release,claims}
+  clients:{tester,vps-and-home,release,claims,from-weave:release}
   clients:kubernetes{,-scale,-services,-dual-stack,-keys}
   vm:{default,nics,pair,vhost,weave} vm:{kernel,firewall}:{bullseye,trixie}
   test:{integration,pktbench,unit,mesh,hosts,names,growth} sanitize fuzz hostile bench
