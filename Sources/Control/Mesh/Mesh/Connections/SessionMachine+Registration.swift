@@ -61,7 +61,8 @@ extension SessionMachine {
         : SessionCloseReason(
           refusal: .nameCollision,
           problem:
-            "the peer has this host's name, \(features.name): \(context.options.duplicateNameRemedy)"
+            "the peer has this host's name, \(features.name): "
+            + context.options.duplicateNameRemedy
         )
     }
     guard features.name != .unknown, features.uid != 0 else {

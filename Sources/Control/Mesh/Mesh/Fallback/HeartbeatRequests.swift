@@ -39,7 +39,8 @@ struct HeartbeatRequests: Sendable {
 
   /// Returns whether to ask the peer for heartbeats. An overloaded host reads heartbeats late, so
   /// the first query waits for `grace`.
-  mutating func update(latest: PathEvidence.Heartbeats?, grace: Duration, now: MeshInstant) -> Bool {
+  mutating func update(latest: PathEvidence.Heartbeats?, grace: Duration, now: MeshInstant) -> Bool
+  {
     if let latest, let heardAt = latest.heardAt, receivedAt.map({ $0 < heardAt }) ?? true {
       (evidence, unansweredQueryCount, wasQueryDelayed) = (latest, 0, false)
       deadline = heardAt.advanced(by: lateAfter)
@@ -51,7 +52,8 @@ struct HeartbeatRequests: Sendable {
       return false
     }
     evidence.failedRequestCount = unansweredQueryCount
-    let countMax: Int = PathEvidence.failedRequestCountMax + (receivedAt == nil ? 0 : Self.recoveryQueryCount)
+    let countMax: Int =
+      PathEvidence.failedRequestCountMax + (receivedAt == nil ? 0 : Self.recoveryQueryCount)
     let interval: Duration = Self.queryInterval / (isHurried && receivedAt == nil ? 2 : 1)
     deadline = unansweredQueryCount < countMax ? now.advanced(by: interval) : nil
     unansweredQueryCount += 1
