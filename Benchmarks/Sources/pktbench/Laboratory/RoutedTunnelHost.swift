@@ -92,6 +92,7 @@ final class RoutedTunnelHost: Sendable {
     WG_PROCESS_FOREGROUND=1 exec "$program" -f wg0
     """
 
+  /// Since Nebula 1.10, a rule covers routed subnets only with `local_cidr`.
   private static let nebula = """
     cd $folder
     mkdir host$number && cd host$number
@@ -113,8 +114,8 @@ final class RoutedTunnelHost: Sendable {
     listen: {host: 0.0.0.0, port: 4242}
     tun: {dev: nebula0, mtu: $mtu, unsafe_routes: [{route: $other/32, via: $via, mtu: $mtu}]}
     firewall:
-      outbound: [{port: any, proto: any, host: any}]
-      inbound: [{port: any, proto: any, host: any}]
+      outbound: [{port: any, proto: any, host: any, local_cidr: 0.0.0.0/0}]
+      inbound: [{port: any, proto: any, host: any, local_cidr: 0.0.0.0/0}]
     END
     exec nebula -config config.yml
     """
