@@ -6,8 +6,12 @@
 
 # shellcheck source=packaging/target.sh
 source "$(dirname "${BASH_SOURCE[0]}")/target.sh"
-# shellcheck source=packaging/release.conf
-source "$here/release.conf"
+
+# setting KEY: prints the last value in release.conf, without quotes, blanks or a comment.
+setting() {
+  tr -d "\"' \t\r" <"$here/release.conf" | sed -n "1s/^\xEF\xBB\xBF//; s/#.*//; s/^$1=//p" |
+    tail -n 1
+}
 
 git() { command git -c safe.directory="$top" -C "$top" "$@"; }
 
@@ -16,7 +20,7 @@ git() { command git -c safe.directory="$top" -C "$top" "$@"; }
 changes=$(git --no-optional-locks status --porcelain --untracked-files=normal)
 [[ -z $changes ]] || fail "the tree has changes: commit or remove them"$'\n'"$changes"
 
-url=${WEFT_RELEASE_URL:-$url} fingerprint=${WEFT_RELEASE_KEY:-$fingerprint}
+url=${WEFT_RELEASE_URL:-$(setting url)} fingerprint=${WEFT_RELEASE_KEY:-$(setting fingerprint)}
 url=${url%/} fingerprint=${fingerprint// /}
 fingerprint=${fingerprint^^}
 # The characters that `weft invite --install` accepts.
