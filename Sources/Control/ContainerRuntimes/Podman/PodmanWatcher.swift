@@ -171,7 +171,7 @@ package actor PodmanWatcher {
 
   package func problems() async -> [Problem] {
     await forgetDetached()
-    return databaseProblems() + closedPorts.values.sorted().prefix(8).coded(.serviceNotPublished)
+    return databaseProblems() + closedPorts.values.sorted().prefix(8).coded(.publishedPortClosed)
   }
 
   private func databaseProblems() -> [Problem] {

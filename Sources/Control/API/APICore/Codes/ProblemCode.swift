@@ -91,6 +91,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case serviceConflict = "service_conflict"
   case serviceWithoutAddress = "service_without_address"
   case serviceNotPublished = "service_not_published"
+  case publishedPortClosed = "published_port_closed"
   case serviceUnavailable = "service_unavailable"
   case serviceOutsideSubnet = "service_outside_subnet"
   case serviceLimitReached = "service_limit_reached"

@@ -74,7 +74,7 @@ extension ContainerWatcher {
           + "images do not set, or use weft.allow"
       },
     ])
-    return found + closed.prefix(8).coded(.serviceNotPublished)
+    return found + closed.prefix(8).coded(.publishedPortClosed)
   }
 }
 
