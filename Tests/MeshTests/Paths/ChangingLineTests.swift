@@ -54,6 +54,15 @@ import Testing
     }
   }
 
+  @Test func aPathThatIsTooNarrowIsNamedAndTakenAgainOnceItHasWidened() {
+    var world = PathWorld(publicCount: 1, nats: [.masquerade, .masquerade])
+    (world.flows, world.network.lines[2, 3].mtu) = ([.init(from: 2, to: 3)], 1300)
+    #expect(world.run(seconds: 40) { $0.way(from: 2, to: 3)?.hosts == [2, 1, 3] } != nil)
+    #expect(world.status(at: 2, of: 3)?.advice?.contains("over 1300 bytes") == true)
+    world.network.lines[2, 3].mtu = .max
+    #expect(world.run(seconds: 25) { $0.way(from: 2, to: 3)?.hosts == [2, 3] } != nil)
+  }
+
   @Test(arguments: Way.allCases, seeds)
   func aPrivateWayIsUsedWhileItExists(way: Way, seed: UInt64) {
     var random = SeededGenerator(seed: seed)

@@ -116,6 +116,12 @@ struct PathMTUSearch: Sendable {
     blackHole.begin(shorterLengths: common + [floor], now: now)
   }
 
+  /// Brings the next periodic search forward.
+  mutating func search(by time: MeshInstant) {
+    guard candidate == nil, nextSearch != nil else { return }
+    (nextSearch, searchDeadline) = (nextSearch.earlier(time), searchDeadline.earlier(time))
+  }
+
   mutating func stop() {
     blackHole.end()
     candidate = nil

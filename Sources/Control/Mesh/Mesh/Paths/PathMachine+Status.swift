@@ -57,9 +57,16 @@ extension PathMachine {
       status.advice = "the host has stopped answering: check that it runs, and its network"
       for index in status.candidates.indices { status.candidates[index].verdict = .silent }
     } else if status.kind == .relayed || status.kind == .tcp {
-      status.advice = detourReason(status.candidates, mesh) ?? status.advice
+      status.advice =
+        detourReason(status.candidates, mesh) ?? narrowPathAdvice(table) ?? status.advice
     }
     return status
+  }
+
+  private func narrowPathAdvice(_ table: PathTable) -> String? {
+    guard let path: UDPPath = table.prober.path, path.isTooNarrow else { return nil }
+    return "the direct path drops packets over \(path.search.mtu + path.search.overhead) bytes: "
+      + "raise the MTU of the line"
   }
 
   /// Says why a UDP route that works is not used; nil if none works.
@@ -135,7 +142,7 @@ extension PathMachine {
       advice: kind == .direct ? nil : advice)
   }
 
-  /// A host whose neighbours are all on its private network cannot learn its public address.
+  /// A host cannot learn its public address without UDP, or from its private network alone.
   private func publicAddressAdvice(for name: PeerName, _ mesh: MeshView) -> String? {
     guard let remote: PathCandidates = direct.peers[name]?.finder.remote.candidates else {
       return nil
@@ -144,9 +151,9 @@ extension PathMachine {
       !$0.all.isEmpty && $0.all.allSatisfy(\.address.isPrivate)
     }
     guard unknown[0] != unknown[1] else { return nil }
-    return
-      "\(unknown[0] ? "this host" : title(of: name, mesh)) knows no public address of its own: add "
-      + "one to mesh.addresses there, and open TCP and UDP \(mesh.options.port)"
+    let host: String = unknown[0] ? "this host" : title(of: name, mesh)
+    return "no peer has seen UDP from a public address of \(host): open TCP and UDP "
+      + "\(mesh.options.port) for it and, if it has such an address, add that to its mesh.addresses"
   }
 
   private func udpAdvice(for connection: MeshConnection, _ mesh: MeshView) -> String {

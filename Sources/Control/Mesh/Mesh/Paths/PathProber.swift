@@ -182,6 +182,7 @@ struct PathProber: Sendable {
       if paths[index].monitor.pingAt(pause: pause).isDue(now) { ping(route, now: now) }
       deadline = deadline.earlier(paths[index].monitor.pingAt(pause: pause))
       guard route != sessionRoute else { continue }
+      if !isIdle { paths[index].searchSoonIfTooNarrow(now: now) }
       let isBusy: Bool = !isIdle && route == usedRoute
       let mtu: Int? = paths[index].takeLengthProbe(
         underlayMTU: underlayMTU, overlayMTU: overlayMTU, isBusy: isBusy, now: now)

@@ -33,6 +33,8 @@ struct UDPPath: Sendable {
       && (search.isRecovering || search.mtu >= min(Self.mtuMin, wantedMTU))
   }
 
+  var isTooNarrow: Bool { monitor.state.isWorking && isMTUMeasured && !canCarry }
+
   /// The MTU of a path that carries no frames is not revalidated, unless it is too small.
   func searchDeadline(isBusy: Bool) -> MeshInstant? {
     isAnswering && (isBusy || search.isProbing || !canCarry) ? search.nextDeadline : nil
@@ -50,6 +52,11 @@ struct UDPPath: Sendable {
     wantedMTU = wanted
     search.underlayChanged(wanted + search.overhead, isUsed: isMTUMeasured)
     return search.begin(now: now)
+  }
+
+  /// Call while there is traffic that the path could carry if it were wider.
+  mutating func searchSoonIfTooNarrow(now: MeshInstant) {
+    if isTooNarrow { search.search(by: now.advanced(by: .seconds(20))) }
   }
 
   mutating func updateSearch(_ input: (inout PathMTUSearch) -> Int?) -> Int? {
