@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Weft as the network of a cluster's pods; see docs/how-to/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 1030707329
+# 'make manifests' renders this from charts/weft. Checksum of both: 4022093163
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
