@@ -10,8 +10,7 @@ import Testing
 @Suite struct ChangingLineTests {
   enum Way: CaseIterable { case session, direct, relay }
 
-  private static let seeds = testSeeds(
-    ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1" ? 20 : 1)
+  private static let isSoak = ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1"
   private static let again = repeatCommand("ChangingLineTests")
   /// What sleeve adds to an Ethernet frame.
   private static let overhead = 72
@@ -34,7 +33,7 @@ import Testing
     return min(mtu + 14, remote ?? .max) + Self.overhead
   }
 
-  @Test(arguments: Way.allCases, seeds)
+  @Test(arguments: Way.allCases, testSeeds(isSoak ? 20 : 1))
   func framesFitALineWithinTenSecondsOfItsNarrowing(way: Way, seed: UInt64) {
     var random = SeededGenerator(seed: seed)
     var world = world(way, &random)
@@ -63,7 +62,7 @@ import Testing
     #expect(world.run(seconds: 25) { $0.way(from: 2, to: 3)?.hosts == [2, 3] } != nil)
   }
 
-  @Test(arguments: Way.allCases, seeds)
+  @Test(arguments: Way.allCases, testSeeds(isSoak ? 20 : 1))
   func aPrivateWayIsUsedWhileItExists(way: Way, seed: UInt64) {
     var random = SeededGenerator(seed: seed)
     var world = world(way, &random)
