@@ -385,8 +385,9 @@ let upperLayers: [Target] = [
   module(
     "Replication",
     [
-      "APICore", "Claims", "Components", "Config", "DNS", "Forwarding", "HostAPI", "Inet",
-      "KubernetesAPI", "Mesh", "Policy", "PolicyRules", "Routing", "ServiceAPI", "Store", logging,
+      "APICore", "Claims", "Components", "Config", "DNS", "Forwarding", "HostAPI", "IPAM", "Inet",
+      "KubernetesAPI", "Membership", "Mesh", "MeshAPI", "Policy", "PolicyRules", "Routing",
+      "ServiceAPI", "Store", logging,
     ]),
   module(
     "PolicyComponents",
@@ -411,8 +412,8 @@ let upperLayers: [Target] = [
   module(
     "IPAMComponents",
     [
-      "APICore", "Components", "Forwarding", "HostAPI", "IPAM", "IPAMAPI", "Inet", "Mesh",
-      "Routing", "Store", logging,
+      "APICore", "Components", "Forwarding", "HostAPI", "IPAM", "IPAMAPI", "Inet", "Membership",
+      "Mesh", "Routing", "Store", logging,
     ]),
   module(
     "MeshComponents",
@@ -455,8 +456,9 @@ let upperLayers: [Target] = [
     [
       "APICore", "APIServer", "CPage", "Claims", "Components", "Config", "ContainerRuntimeAPI",
       "ControlPlane", "DNSAPI", "Flows", "Forwarding", "ForwardingAPI", "HTTPServer", "HostAPI",
-      "IPAMAPI", "Inet", "KubernetesAPI", "Mesh", "MeshAPI", "MeshComponents", "Policy", "Posix",
-      "Queries", "ServiceAPI", "StatusAPI", "Waiting", "Watching", nioCore, nioHTTP1, logging,
+      "IPAMAPI", "Inet", "KubernetesAPI", "Membership", "Mesh", "MeshAPI", "MeshComponents",
+      "Policy", "Posix", "Queries", "ServiceAPI", "StatusAPI", "Waiting", "Watching", nioCore,
+      nioHTTP1, logging,
     ]),
   module("APIClient", ["APICore", "HTTP", "Posix"]),
   module(

@@ -86,6 +86,9 @@ extension Worker {
     _ role: VLANRole, isFromUnderlay: Bool, _ observer: Observer.Type, snapshot: ForwardingSnapshot
   ) {
     observer.observe(.decapsulated, in: &self, snapshot)
+    if isFromUnderlay, snapshot.hasLimitedHosts {
+      GrantStage.admit(&batch, memory: io.memory, snapshot: snapshot)
+    }
     batch.isOneConversation =
       batch.count > ParseStage.shortBatchMax
       && ParseStage.processConversation(&batch, memory: io.memory, snapshot: snapshot)
@@ -120,6 +123,9 @@ extension Worker {
     }
     if snapshot.hasIsolatedPorts {
       IsolateStage.confine(&batch, memory: io.memory, snapshot: snapshot)
+    }
+    if !isFromUnderlay, snapshot.hasLimitedHosts {
+      GrantStage.confine(&batch, memory: io.memory, snapshot: snapshot)
     }
     if snapshot.hasFilter { filter.filterIngress(&batch, &io, snapshot: snapshot) }
     observer.observe(.lookedUp, in: &self, snapshot)
@@ -237,6 +243,9 @@ extension Worker {
   @inline(never)
   private mutating func forwardUnpacked(_ slot: UInt16, snapshot: ForwardingSnapshot) {
     guard batch.count > 0 else { return }
+    if snapshot.hasLimitedHosts {
+      GrantStage.requireEnvelopes(&batch, memory: io.memory, snapshot: snapshot)
+    }
     if batch.indirectRows != 0 { output.endToEnd.decrypt(&batch, &io, snapshot: snapshot) }
     if isObserved {
       TraceAndMonitorObserver.observe(.received(slot: slot), in: &self, snapshot)

@@ -25,6 +25,7 @@ struct KeyTaskRunner {
       result.rootKey = root.text
       describe(root.invite(Ticket.Terms(isFounding: true), random: &random))
     case .readToken: describe(try Token(text: Array(task.secret)))
+    case .readMembership: result.isLimited = Enrolment.isLimited(file: Array(task.secret))
     case .checkRoot: result.rootKey = try open().root.text
     case .invite: try invite()
     case .withdraw:
@@ -66,13 +67,24 @@ struct KeyTaskRunner {
     let contacts: [Contact] = zip(task.ids, wanted.addresses).map { id, address in
       Contact(roster.members.first { $0.id == id }, address: address)
     }
-    let terms = Ticket.Terms(
+    var terms = Ticket.Terms(
       expiry: wanted.expiry, isReusable: wanted.isReusable, isFounding: wanted.isFounding,
       note: wanted.note)
-    describe(
-      root.invite(
-        terms, settings: task.roster.map { ClusterSettings($0.settings) }, contacts: contacts,
-        random: &random))
+    var replaced: [Ticket] = []
+    if let name: String = wanted.limited {
+      terms = RootKey.terms(
+        limiting: name, expiry: wanted.expiry, note: wanted.note, in: roster, random: &random)
+      // Only one host may get the name.
+      replaced = roster.tickets.filter {
+        $0.terms.limit?.nickname == name && roster.state(of: $0, now: 0) == .open
+      }
+    }
+    let token: Token = root.invite(
+      terms, settings: task.roster.map { ClusterSettings($0.settings) }, contacts: contacts,
+      random: &random)
+    describe(token)
+    publish(
+      token.roster.bundle.records + replaced.flatMap { root.withdraw($0, in: roster) }, in: roster)
   }
 
   private mutating func describe(_ token: Token) {
@@ -80,6 +92,7 @@ struct KeyTaskRunner {
     result.cluster = fingerprint(of: token.roster.cluster)
     result.settings = token.settings.values
     result.invitationID = token.ticket.id
+    result.isLimited = token.ticket.terms.limit != nil
     result.invitation.expiry = token.ticket.terms.expiry
     result.invitation.addresses = token.contacts.map(\.address)
     result.records = Data(token.roster.bundle.bytes)

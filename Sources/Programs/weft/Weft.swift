@@ -69,7 +69,8 @@ struct Weft: ParsableCommand {
         name: "Hosts",
         subcommands: [
           HostsCommand.self, LaunchCommand.self, StartCommand.self, StopCommand.self,
-          ConnectCommand.self, ForgetCommand.self, RemoveCommand.self, ResetCommand.self,
+          ConnectCommand.self, ForgetCommand.self, LimitCommand.self, RemoveCommand.self,
+          ResetCommand.self,
           RootCommand.self, RequireKeysCommand.self,
         ]),
       CommandGroup(

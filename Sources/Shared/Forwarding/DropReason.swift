@@ -90,6 +90,8 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
   case congestionWithoutECN
   /// The worker is overloaded, and the sender floods more than its share.
   case floodLimited
+  /// A frame from or to a limited host is outside the networks and addresses of its grant.
+  case notGranted
 
   /// A human-readable explanation.
   public var sentence: String {
@@ -138,6 +140,7 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
     case .linkDown: "the egress port has no client, guest or link"
     case .congestionWithoutECN: "congestion mark on a packet that is not ECN-capable"
     case .floodLimited: "the worker is overloaded, and the sender floods more than its share"
+    case .notGranted: "outside the networks and addresses that a limited host was given"
     }
   }
 

@@ -40,6 +40,10 @@ public struct EndToEndRules: OptionSet, BitwiseCopyable, Sendable {
   @inlinable public static var resolves: EndToEndRules { EndToEndRules(rawValue: 8) }
   /// The peer has a direct path, but floods reach the peer through relays, which skip unicast.
   @inlinable public static var needsUnicastCopy: EndToEndRules { EndToEndRules(rawValue: 16) }
+  /// No broadcast tree leads to the peer, which gets its own copy of each flood of this host.
+  @inlinable public static var isOutsideTrees: EndToEndRules { EndToEndRules(rawValue: 32) }
+  /// The peer, or a link's neighbour, is a limited host.
+  @inlinable public static var isLimited: EndToEndRules { EndToEndRules(rawValue: 64) }
 }
 
 extension EndpointRecord {

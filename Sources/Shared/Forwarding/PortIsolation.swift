@@ -41,6 +41,15 @@ public struct BitPatternRange: BitwiseCopyable, Sendable, Equatable {
     end = UInt32(clamping: places.upperBound)
   }
 
+  /// Unpacks `bits`.
+  @inlinable
+  public init(bits: UInt64) {
+    (start, end) = (UInt32(truncatingIfNeeded: bits >> 32), UInt32(truncatingIfNeeded: bits))
+  }
+
+  /// The form in which one pattern refers to others.
+  public var bits: UInt64 { UInt64(start) << 32 | UInt64(end) }
+
   /// Returns the index range, clamped to `count` patterns.
   @inlinable
   public func places(of count: Int) -> Range<Int> { min(Int(start), count)..<min(Int(end), count) }
@@ -60,6 +69,8 @@ public struct IsolationParameters: BitwiseCopyable, Sendable, Equatable {
   public var gateway = Location(bits: .max)
   /// The host's addresses with their netmasks, if its subnets are nested.
   public var gatewayAddresses = BitPatternRange()
+  /// The records of `GrantTable`.
+  public var grants = BitPatternRange()
 
   public init() {}
 }

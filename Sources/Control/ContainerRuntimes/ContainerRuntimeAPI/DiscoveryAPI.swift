@@ -18,7 +18,9 @@ extension API {
 
   package static let listContainers = APIRequest<ContainerListRequest, ContainerList>(
     .post, "/discovery/containers",
-    input: .json { try DiscoveryRequest.check($0.networks, atLeast: 1) }, output: .json,
+    input: .json {
+      try DiscoveryRequest.check($0.networks.map(ContainerListRequest.selector), atLeast: 1)
+    }, output: .json,
     summary: """
       Lists this host's containers on Weft networks, with their labels, unless `version` is still \
       current. The host `watcher` gets a notice of the next change.
@@ -64,6 +66,18 @@ package struct ContainerListRequest: StrictRequest {
 
   package init(networks: [String], version: String?, watcher: PeerName?) {
     (self.networks, self.version, self.watcher) = (networks, version, watcher)
+  }
+
+  /// Returns a word for `networks` that selects by the subnet alone, as a limited host may. The
+  /// name only finds the namesakes for `Omissions`.
+  package static func word(for name: String, at subnet: IPv4Prefix) -> String {
+    "\(name)@\(subnet)"
+  }
+
+  package static func name(in word: String) -> String { String(word.prefix { $0 != "@" }) }
+
+  static func selector(in word: String) -> String {
+    word.firstIndex(of: "@").map { String(word[$0...].dropFirst()) } ?? word
   }
 }
 

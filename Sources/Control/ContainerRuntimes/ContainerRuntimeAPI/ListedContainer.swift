@@ -46,7 +46,8 @@ package struct ListedContainer: Codable, Hashable, Sendable {
     /// Whether this is the Weft network that a name or subnet stands for.
     package func isOn(_ word: String) -> Bool {
       guard isWeft, let address else { return false }
-      return word == network || word == clusterName || IPv4Prefix(word)?.covers(address) == true
+      return word == network || word == clusterName
+        || IPv4Prefix(ContainerListRequest.selector(in: word))?.covers(address) == true
     }
   }
 

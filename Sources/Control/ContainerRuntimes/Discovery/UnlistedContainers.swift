@@ -12,6 +12,7 @@ struct UnlistedContainers {
   private var elsewhere: [String] = []
 
   init(_ containers: [ListedContainer], outside networks: [String]) {
+    let networks: [String] = networks.map(ContainerListRequest.name)
     for container in containers {
       let local: [String] = container.endpoints.filter { !$0.isWeft }.map(\.network)
       if let namesake: String = local.first(where: { networks.contains($0) }) {

@@ -123,7 +123,8 @@ extension ContainerWatcher {
     try await relink(short, to: sandbox)
     let isFound: Bool = arrival.endpoint.addresses.contains { $0.certain == nil }
     var wanted = AttachRequest(
-      netns: links.path(short), addresses: arrival.addresses.map { .address($0) }, mac: arrival.mac,
+      netns: links.path(short), addresses: arrival.addresses.map { .address($0) },
+      mac: arrival.mac.withPrefix(await control.macPrefix),
       interface: now ? NamespaceSymlinks.interface : nil,
       isolated: records[short]?.isolated ?? (isFound ? true : nil),
       multicastRoute: records[short]?.multicastRoute)

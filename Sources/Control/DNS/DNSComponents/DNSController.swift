@@ -43,6 +43,7 @@ package final class DNSController: Component, ClaimSource {
   private var interceptedNames: InterceptedNames
   private var remoteNames: RemoteNameKeeper
   private var stoppedNames = StoppedNameAnnouncer()
+  private var limitedNames = LimitedHostNames()
   private var listeners: ResolverAddressBinder
   private var globalNames: Set<GlobalDNSName> = []
   private var clockSkew = ClockSkewTracker()
@@ -192,6 +193,9 @@ package final class DNSController: Component, ClaimSource {
       let digest: GossipDigest = digests.digest(of: channel, in: registry, wallClock: wallClock)
       return outbox.send(.peers(.digest(wanted, digest)))
     case .peersFound, .peersRestarting: break
+    case .grantsInForce, .viewPeers, .viewReceived(.names, _, _):
+      limitedNames.handle(event, &registry, &outbox)
+      if case .viewReceived = event, limitedNames.isLimited { syncTimer.handle(at: now.time) }
     case .peersForgotten(let peers):
       digests.forget(peers)
       for peer in peers { clockSkew.forget(peer) }
@@ -316,6 +320,7 @@ package final class DNSController: Component, ClaimSource {
       outbox.save(news.entries.map { StoreChange($0) })
       outbox.send(.replicator(.named(news.entries)))
     }
+    limitedNames.sendChanges(of: registry, &outbox)
     publish()
   }
 

@@ -34,6 +34,8 @@ package final class ForwardingController: Component {
   /// The MAC address assigned to each container and to the host port.
   private var containersByPort: [PortIndex: MACAddress] = [:]
   private var pinned = PinnedMACs()
+  private var isolation = IsolationRules()
+  private var grants: [GrantRules] = []
   /// Whether any peer's relayed frames are verified with an end-to-end key.
   private var hasKeyedPeers: Bool = false
 
@@ -87,7 +89,8 @@ package final class ForwardingController: Component {
     case .resolvedAddressesAdded(let port, let new): model.tracker.addResolved(new, at: port)
     case .isolation(let rules):
       fastPathWriter?.track(rules)
-      model.setIsolation(rules)
+      isolation = rules
+      applyIsolation()
       pinned.track(rules)
     case .attachedContainer(let port, let attachedContainer):
       containersByPort[port] = attachedContainer?.identity.mac
@@ -125,6 +128,9 @@ package final class ForwardingController: Component {
     case .vlans(let table): model.setVLANs(table)
     case .endpoints(let routes): track(routes, at: now)
     case .meshState(let meshState): track(meshState, at: now)
+    case .grants(let rules):
+      grants = rules
+      applyIsolation()
     case .running(let port, let connections): model.tracker.adopt(connections, at: port)
     case .frontends(let frontends): model.setFrontends(frontends)
     case .replicasLost(let lost): model.tracker.abortConnections(to: lost)
@@ -143,6 +149,13 @@ package final class ForwardingController: Component {
     case .trafficWanted(let names):
       outbox.send(.peers(.mesh(.relayedTraffic(takeActivePeers(among: names, at: now)))))
     }
+  }
+
+  private func applyIsolation() {
+    var rules: IsolationRules = isolation
+    // Grants hold even if isolation is off.
+    if !grants.isEmpty { (rules.gateway, rules.prefix) = (.host, dependencies.prefix) }
+    model.setIsolation(rules, grants: grants)
   }
 
   private func takeActivePeers(among names: [PeerName], at now: MeshInstant) -> [PeerName] {
@@ -167,6 +180,11 @@ package final class ForwardingController: Component {
 
   private func learn(_ event: MACLearnEvent, at now: MeshInstant) {
     let mac = MACAddress(bits: event.mac)
+    if event.location.isPeer, grants.contains(where: { peers[$0.peer] == event.location.endpoint }),
+      model.stationCount(at: event.location) >= Self.limitedStationCountMax
+    {
+      return
+    }
     guard event.location.isEndpoint, let port = pinned.port(of: mac), model.learns(at: port) else {
       return model.learn(event, nowSeconds: now.seconds)
     }
@@ -345,6 +363,8 @@ extension ForwardingController {
 
   /// The capacity of the MAC table.
   package static let stationCountMax = 131_072
+  /// The share of a limited host. Its further addresses are reached by floods.
+  private static let limitedStationCountMax: Int = 1024
 
   package var names: EndpointLookup {
     EndpointLookup(

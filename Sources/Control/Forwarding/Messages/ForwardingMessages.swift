@@ -13,6 +13,8 @@ package indirect enum ForwardingRequest {
   /// Replaces the static VTEPs and their paths.
   case endpoints([StaticVTEPRoute])
   case meshState(MeshTableState)
+  /// Replaces what limited hosts may send and receive.
+  case grants([GrantRules])
   /// The established connections of a container that is about to get its first filter.
   case running(PortIndex, [ExistingConnection])
   /// Replaces the data plane's service frontends.

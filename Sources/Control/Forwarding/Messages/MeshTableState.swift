@@ -111,6 +111,22 @@ package struct MeshTableState {
     }
   }
 
+  /// Marks the limited hosts, and the peers that floods cannot reach along the broadcast trees.
+  package mutating func confine(_ limited: Set<PeerName>, outsideTrees: Set<PeerName>) {
+    guard !limited.isEmpty else { return }
+    func isOutside(_ peer: PeerName) -> Bool {
+      limited.contains(peer) || outsideTrees.contains(peer) || limited.contains(name)
+    }
+    flood = flood.filter { !isOutside($0) }
+    for (index, peer) in peers.enumerated() where isOutside(peer.name) {
+      peers[index].endToEnd.rules.insert(.isOutsideTrees)
+      if limited.contains(peer.name) { peers[index].endToEnd.rules.insert(.isLimited) }
+    }
+    for (index, link) in links.enumerated() {
+      links[index].receives.isLimited = limited.contains(link.name.peer)
+    }
+  }
+
   /// Adds routeless entries for absent peers that are expected to return.
   ///
   /// Frames to their MAC addresses are then dropped. Flooding them could overload the workers and

@@ -22,6 +22,8 @@ package final class IPAMController: Component {
 
   private let dependencies: Dependencies
   private let defaultSubnet: IPv4Prefix
+  /// Whether this is a limited host, which shares its rings with no peer.
+  private let isAlone: Bool
   private var allocator: AllocatorSet
   private var pendingWrites = AllocatorWriteBarrier()
   private var leases: AddressLeases
@@ -61,6 +63,7 @@ package final class IPAMController: Component {
   ) {
     self.dependencies = dependencies
     defaultSubnet = options.settings.defaultSubnet
+    isAlone = options.isAlone
     var random = random
     let now = dependencies.clock()
     let uid = UInt64.random(in: 1 ... .max, using: &random)
@@ -109,6 +112,11 @@ package final class IPAMController: Component {
       if let settings = options.allocation?.settings {
         allocator.withEach { $0.setTakeover(after: settings.takesOverAfter) }
       }
+    case .grants(let hosts):
+      let blocks: [IPv4Prefix] = hosts.flatMap(\.blocks)
+      allocator.withhold(isAlone ? hosts.flatMap(\.subnets) : blocks, except: isAlone ? blocks : [])
+    case .peersFound where isAlone, .peersForgotten where isAlone, .peersRestarting where isAlone:
+      return
     case .peersFound(let peers): allocator.withEach { $0.peersFound(peers) }
     case .peersRemoved(let peers): allocator.withEach { $0.setRevoked(peers) }
     case .peersForgotten(let peers), .peersRestarting(let peers):
@@ -503,7 +511,9 @@ package final class IPAMController: Component {
   ) {
     // Addresses in use must be claimed before the ring can serve a request.
     beginClaiming(at: now)
-    allocator.with(ring) { if isNew { $0.seed(at: now.time) } else { $0.join(at: now.time) } }
+    allocator.with(ring) {
+      if isNew || isAlone { $0.seed(at: now.time) } else { $0.join(at: now.time) }
+    }
     establish(at: now, &outbox)
     claimServiceAddresses(at: now, &outbox)
   }

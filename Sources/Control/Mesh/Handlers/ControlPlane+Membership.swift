@@ -10,7 +10,7 @@ internal import MeshComponents
 internal import Replication
 
 extension ControlPlane {
-  private func membership() throws(ControlPlaneError) -> MembershipController {
+  func membership() throws(ControlPlaneError) -> MembershipController {
     guard let members = dispatcher.members else { throw .noMembership }
     return members
   }
@@ -27,9 +27,11 @@ extension ControlPlane {
     members.learnAddresses(from: mesh)
     dispatcher.learnNicknames(from: mesh)
     let authored: [PeerName: [String]] = dispatcher.cluster.replicator.recordsByWriter
+    let limited: [LimitedHostReport] = dispatcher.cluster.replicator.limitedHostReports
     return try members.hosts(in: mesh).map { host in
       var host: HostReport = host
       host.authored = authored[host.name] ?? []
+      if host.state == .limited { host.networks = limited.first { $0.name == host.name }?.networks }
       return host
     }
   }

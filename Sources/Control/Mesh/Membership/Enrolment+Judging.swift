@@ -72,7 +72,9 @@ extension Enrolment {
       }
       try Self.checkName(of: peer, in: trial)
       // A succession alone would void the other members, so it has to arrive by gossip.
-      return .member(trial.root == roster.root ? added : [])
+      guard trial.root == roster.root else { return .member([]) }
+      // A limited host can sign any number of further certificates with its ticket.
+      return .member(peer.isLimited ? trial.chain(of: peer) : added)
     }
     try Self.checkTerms(of: certificate, in: trial, now: now)
     guard trial.isMember(host) else {
@@ -85,9 +87,11 @@ extension Enrolment {
   }
 
   /// Countersigns a newcomer's certificate, and returns the records that are new to the roster.
+  /// A limited host admits nobody: it only carries the newcomer's handshake to a full member.
   package mutating func admit(_ records: [SignedRecord]) -> [SignedRecord] {
+    guard !host.isLimited else { return [] }
     let admissions: [SignedRecord] = records.filter { $0.subject != nil }.map {
-      SignedRecord(.admission($0.id), by: keys.signing)
+      SignedRecord(.admission($0.id, isLimited: $0.statement.isLimited), by: keys.signing)
     }
     return roster.merge(records + admissions)
   }

@@ -15,22 +15,22 @@ package struct Enrolment: Sendable {
   package var roster: Roster
   /// The members to dial: first those in the token, later the last known neighbours.
   package var contacts: [Contact]
+  /// The grants of limited hosts and of their open invitations. A limited host has only its own.
+  package internal(set) var grants: [Grant.ID: Grant] = [:]
 
   /// Signs the host's certificate. The result does not contain the token's secret.
   package init(token: Token, name: PeerName, nickname: String, keys: HostKeys) {
     self.keys = keys
-    host = HostIdentity(name: name, nickname: nickname, keys: keys)
+    let limit: Ticket.Limit? = token.ticket.terms.limit
+    host = HostIdentity(
+      name: name, nickname: limit?.nickname ?? nickname, keys: keys, grant: limit?.grant)
     application = SignedRecord(.certificate(host), by: token.key)
     (settings, roster, contacts) = (token.settings, token.roster, token.contacts)
     if token.ticket.terms.isFounding { roster.merge([application]) }
   }
 
   package init(file: [UInt8], keys: HostKeys) throws(MembershipError) {
-    let content: [UInt8] = file.dropLast(32)
-    guard content.starts(with: Self.magic), SHA256.digest(of: content) == file.suffix(32) else {
-      throw MembershipError("the file is damaged or from a newer version of Weft")
-    }
-    var reader = ByteReader(Array(content.dropFirst(Self.magic.count)))
+    var reader: ByteReader = try Self.reader(of: file, after: Self.magic)
     application = try SignedRecord(&reader)
     guard let host = application.subject, host.handshakeKey == keys.handshake.publicKey else {
       throw MembershipError("the certificate is for another host key")
@@ -43,12 +43,27 @@ package struct Enrolment: Sendable {
     try reader.finish()
   }
 
-  /// Everything but the keys, followed by a SHA-256 checksum.
+  /// Verifies the first line and the checksum of a file.
+  static func reader(of file: [UInt8], after magic: [UInt8]) throws(MembershipError) -> ByteReader {
+    let content: [UInt8] = file.dropLast(32)
+    guard content.starts(with: magic), SHA256.digest(of: content) == file.suffix(32) else {
+      throw MembershipError("the file is damaged or from a newer version of Weft")
+    }
+    return ByteReader(Array(content.dropFirst(magic.count)))
+  }
+
+  /// Whether the contents of `file` are those of a limited host.
+  package static func isLimited(file: [UInt8]) -> Bool {
+    guard var reader = try? reader(of: file, after: magic) else { return false }
+    return (try? SignedRecord(&reader))?.statement.isLimited == true
+  }
+
+  /// Everything but the keys and `limitedFile`, followed by a SHA-256 checksum.
   package var file: [UInt8] {
-    let outranked: [[UInt8]] = roster.outranked.map(\.bytes)
+    let outranked: [[UInt8]] = roster.outranked.filter { !$0.isLimited }.map(\.bytes)
     let content = [UInt8](fields: [
       Self.magic, application.bytes, settings.bytes, .init(list: contacts.map(\.bytes)),
-      roster.bundle.bytes, outranked.isEmpty ? [] : [UInt8](list: outranked),
+      roster.bundle.withoutLimitedHosts.bytes, outranked.isEmpty ? [] : [UInt8](list: outranked),
     ])
     return content + SHA256.digest(of: content)
   }

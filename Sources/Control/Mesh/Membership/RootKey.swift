@@ -66,6 +66,19 @@ extension RootKey {
       contacts: Array(contacts.prefix(Token.contactCountMax)))
   }
 
+  /// Returns the terms on which one limited host may join.
+  package static func terms(
+    limiting nickname: String, expiry: Int?, note: String, in roster: Roster,
+    random: inout some RandomNumberGenerator
+  ) -> Ticket.Terms {
+    let used: [Grant.ID?] = roster.hosts.map(\.grant) + roster.tickets.map(\.terms.limit?.grant)
+    var id: Grant.ID
+    repeat { id = Grant.makeID(random: &random) } while used.contains(id)
+    var terms = Ticket.Terms(expiry: expiry, note: note)
+    terms.limit = Ticket.Limit(nickname: nickname.asLabel, grant: id)
+    return terms
+  }
+
   /// Withdraws a ticket. The known users of a founding ticket get certificates from the root.
   package func withdraw(_ ticket: Ticket, in roster: Roster) -> [SignedRecord] {
     let users: [HostIdentity] = ticket.terms.isFounding ? roster.users(of: ticket) : []

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Inet
-internal import Sealing
 
 /// The verified records of a cluster, and the members that follow from the records.
 ///
@@ -124,9 +123,11 @@ package struct Roster: Sendable {
     case .removal(let host, _) where record.signer != root:
       !isFull && signsLateRemovals(record.signer) && current.issuers[host] != nil
         && (!current.removed.contains(host) || current.lateRemovals[host] != nil)
-    case .certificate: record.signer == root || !isFull && current.tickets[record.signer] != nil
-    case .admission(let id):
-      !isFull && current.signingKeys.contains(record.signer) && current.all[id]?.subject != nil
+    case .certificate(let host):
+      record.signer == root || !isFull && ticket(record.signer)?.mayCertify(host) == true
+    case .admission(let id, let isLimited):
+      !isFull && current.signingKeys.contains(record.signer)
+        && current.all[id]?.subject?.isLimited == isLimited
     case .ticket, .withdrawal, .removal: record.signer == root
     }
   }
@@ -142,9 +143,9 @@ package struct Roster: Sendable {
     case .certificate(let host):
       current.certificatesBySigner[record.signer, default: []].append(record)
       current.issuers[host, default: []].append(record.signer)
-      current.signingKeys.insert(host.signingKey)
+      if !host.isLimited { current.signingKeys.insert(host.signingKey) }
       current.certifiedNames.insert(host.name)
-    case .admission(let id):
+    case .admission(let id, _):
       guard let certificate = current.all[id] else { return }
       current.admissionsBySigner[record.signer, default: []].append((certificate, record))
     case .withdrawal(let ticket): current.withdrawn.insert(ticket)
@@ -179,6 +180,8 @@ package struct Roster: Sendable {
       else { continue }
       proofs[host] = proof
       membersByName[host.name, default: []].append(host)
+      // A limited host could have copied the signing key of a host that has admitted others.
+      guard !host.isLimited else { continue }
       for (certificate, record) in current.admissionsBySigner[host.signingKey, default: []] {
         queue.append(Proof(certificate: certificate, admission: (record, host)))
       }
@@ -186,15 +189,17 @@ package struct Roster: Sendable {
   }
 
   /// A member that has kept a token can certify a new key under another member's name. The name
-  /// stays with the host that was known first or, failing that, whose ticket is not overused.
+  /// stays with the host that was known first or, failing that, whose ticket is not overused. A
+  /// limited host always yields to a full member.
   private mutating func rankNamesakes(incumbents: Set<HostIdentity>) {
     outranked = []
-    for hosts in membersByName.values where hosts.count > 1 {
+    for all in membersByName.values where all.count > 1 {
+      let hosts: [HostIdentity] = all.allSatisfy(\.isLimited) ? all : all.filter { !$0.isLimited }
       let regular: [HostIdentity] = hosts.filter { host in
         tickets(of: host).allSatisfy { $0.terms.isReusable || users(of: $0).count == 1 }
       }
       let owners = [hosts.filter(incumbents.contains), regular].first { !$0.isEmpty }
-      outranked.formUnion(Set(hosts).subtracting(owners ?? hosts))
+      outranked.formUnion(Set(all).subtracting(owners ?? hosts))
     }
   }
 
@@ -211,9 +216,7 @@ package struct Roster: Sendable {
   }
 
   /// The SHA-256 digest of the set.
-  package var digest: [UInt8] {
-    SHA256.digest(of: [UInt8](fields: [cluster] + bundle.records.map(\.id)))
-  }
+  package var digest: [UInt8] { bundle.digest }
 
   package func contains(_ record: SignedRecord) -> Bool {
     current.all[record.id] != nil || successions.contains { $0.id == record.id }
@@ -235,7 +238,9 @@ package struct Roster: Sendable {
 
   // MARK: Hosts
 
+  /// Includes the limited hosts.
   package var members: Set<HostIdentity> { Set(proofs.keys) }
+  package var fullMembers: Set<HostIdentity> { Set(proofs.keys.filter { !$0.isLimited }) }
   package var removed: Set<HostIdentity> { current.removed }
   /// The hosts whose removal the current root has not repeated. Weft 0.4 accepts these hosts.
   package var removedLate: Set<HostIdentity> { Set(current.lateRemovals.keys) }
@@ -253,6 +258,11 @@ package struct Roster: Sendable {
   package func isRevoked(_ name: PeerName) -> Bool {
     membersByName[name] == nil
       && (current.removedNames.contains(name) || current.certifiedNames.contains(name))
+  }
+
+  /// The names of present and former limited hosts that no full member has.
+  package var limitedNames: Set<PeerName> {
+    Set(hosts.filter(\.isLimited).map(\.name)).filter { members(named: $0).allSatisfy(\.isLimited) }
   }
 
   package var revokedNames: Set<PeerName> {

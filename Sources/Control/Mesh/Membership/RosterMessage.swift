@@ -8,6 +8,8 @@ package enum RosterMessage: Sendable {
   case poll
   /// The sender's roster hash. Unauthenticated: used only for display and to repair a stale roster.
   case summary(digest: [UInt8], requiresKeys: Bool)
+  /// Like `records`, but includes limited hosts. Travels on a channel of its own.
+  case withGrants(RecordBundle, [Grant])
 
   package init(bytes: [UInt8]) throws(MembershipError) {
     var reader = ByteReader(bytes)
@@ -15,6 +17,7 @@ package enum RosterMessage: Sendable {
     case 1: self = .records(try RecordBundle(&reader))
     case 2: self = .poll
     case 3: self = .summary(digest: try reader.bytes(32), requiresKeys: try reader.flag())
+    case 4: self = .withGrants(try RecordBundle(&reader), try reader.list(Grant.init))
     default: throw .malformed
     }
     try reader.finish()
@@ -23,6 +26,8 @@ package enum RosterMessage: Sendable {
   package var bytes: [UInt8] {
     switch self {
     case .records(let bundle): [1] + bundle.bytes
+    case .withGrants(let bundle, let grants):
+      [UInt8](fields: [[4], bundle.bytes, .init(list: grants.map(\.bytes))])
     case .poll: [2]
     case .summary(let digest, let requiresKeys):
       [UInt8](fields: [[3], digest, [requiresKeys ? 1 : 0]])

@@ -14,7 +14,8 @@ package struct Contact: Hashable, Sendable {
   package init(_ host: HostIdentity?, address: String) {
     name = host?.name ?? .unknown
     self.address = address
-    handshakeKeyHash = Self.hash(host?.handshakeKey ?? [])
+    // A token vouches for the keys in it as those of full members.
+    handshakeKeyHash = Self.hash(host.flatMap { $0.isLimited ? nil : $0.handshakeKey } ?? [])
   }
 
   init(_ reader: inout ByteReader) throws(MembershipError) {

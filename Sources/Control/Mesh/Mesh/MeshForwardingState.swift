@@ -139,6 +139,10 @@ public struct MeshForwardingState: Sendable, Equatable {
   public var endToEnd: [PeerName: EndToEnd] = [:]
   /// The links opened by NAT traversal, which `neighbours` and `peers` do not include.
   public var directLinks: [PeerName: DirectLink] = [:]
+  /// The known limited hosts, present or not.
+  public var limitedHosts: Set<PeerName> = []
+  /// The peers that need their own copy of each flood, because no limited host may relay one.
+  public var peersOutsideTrees: Set<PeerName> = []
   /// This host's ID in VXLAN headers; nil during a collision, which disables VXLAN.
   public var shortID: ShortID?
   /// The directly connected peers, sorted by name.

@@ -33,7 +33,9 @@ extension ControlPlane {
 
   package nonisolated func sendQueryMessage(_ payload: [UInt8], to peer: PeerName) {
     enqueue {
-      $0.changeUnlessStopping { $1.send(.peers(.sendGossip(.queries, payload, to: .peer(peer)))) }
+      $0.changeUnlessStopping {
+        $1.send(.peers(.sendGossip($0.queries.channel(to: peer), payload, to: .peer(peer))))
+      }
     }
   }
 

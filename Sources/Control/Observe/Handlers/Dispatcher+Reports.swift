@@ -103,10 +103,14 @@ extension Dispatcher {
     var summary = MeshSummaryReport(mesh)
     learnNicknames(from: mesh)
     summary.membership = members?.report(in: mesh)
+    let limited: [LimitedHostReport] = cluster.replicator.limitedHostReports
+    if !limited.isEmpty { summary.membership?.limited = limited }
     if peers?.isDuplicate(at: dependencies.clock()) == true { summary.membership?.duplicate = true }
     // Disconnected hosts are known as members or, without keys, as owners of addresses.
     let known: [PeerReference] =
-      (try? members?.hosts(in: mesh))?.filter { $0.state == .member }
+      (try? members?.hosts(in: mesh))?.filter {
+        options.isLimited ? $0.state == .member : $0.isAdmitted
+      }
       .map { PeerReference(name: $0.name, nickname: $0.nickname) }
       ?? allocationReport()?.shares.map(\.owner) ?? []
     var listed = Set(mesh.peers.map(\.name) + mesh.paths.keys)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Components
 internal import APICore
 internal import Inet
 internal import Policy
@@ -100,6 +101,12 @@ struct LabelFilterBuilder {
     case .ipv6(let block):
       let range: ClosedRange = block.network...IPv6Address(number: block.numbers.upperBound)
       return [FilterRule(title, admits: true, peers: [], ipv6Peers: [range], ports: ports)]
+    case .host(let host):
+      let peers: [ClosedRange<IPv4Address>] = subnets.flatMap {
+        view.addresses(ofHost: host, in: $0) ?? []
+      }
+      return peers.isEmpty
+        ? [] : [FilterRule(title, admits: true, peers: .merged(peers), ports: ports)]
     case .name(let text): name = view.short(text)
     case .domain(let pattern):
       name = view.short(pattern.description)
@@ -132,31 +139,43 @@ struct LabelFilterBuilder {
     return ([entry.ports] + targets).map { .init(transport: transport.number, range: $0) }
   }
 
+  private static func ports(
+    behind entries: [NetworkLabels.Port], in labels: NetworkLabels
+  ) -> [FilterRule.Ports] {
+    entries.compactMap { entry in
+      labels.targets(of: entry).map { .init(transport: entry.transport.number, range: $0) }
+    }
+  }
+
   /// Admits the clients of published ports: the hosts, and addresses outside the network.
   private func publishingRules(
     _ labels: NetworkLabels, of declaration: ContainerDeclaration, in subnets: [IPv4Prefix]
   ) -> [FilterRule] {
-    let ports: [FilterRule.Ports] = labels.published.compactMap { published in
-      labels.port(behind: published).map {
-        .init(transport: $0.transport.number, range: ($0.isRange ? published : $0).targets.numbers)
-      }
-    }
+    let ports: [FilterRule.Ports] = Self.ports(behind: labels.published, in: labels)
     guard !ports.isEmpty, declaration.service != nil else { return [] }
     var peers: [ClosedRange<IPv4Address>] = view.hostEntries.flatMap(\.hostRecord.addresses)
       .filter { view.containerEntries[$0] == nil }.map { $0...$0 }
     peers += [ClosedRange<IPv4Address>](
       IPv4Prefix(IPv4Address(bits: 0), clamping: 0), except: subnets)
     let title: String = "label weft.publish of \(declaration.title)"
-    let rule = FilterRule(title, admits: true, peers: .merged(peers), ports: ports)
-    guard let overlay: IPv6Address = view.prefix?.base else { return [rule] }
-    // `rule` covers the IPv6 addresses within the cluster's prefix.
+    var rules: [FilterRule] = [FilterRule(title, admits: true, peers: .merged(peers), ports: ports)]
+    for host in view.limitedHosts {
+      let open: [FilterRule.Ports] = Self.ports(
+        behind: labels.published.filter(host.publishes), in: labels)
+      guard let addresses = view.limitedGateways[host.gateway], !addresses.isEmpty, !open.isEmpty
+      else { continue }
+      rules.append(
+        FilterRule(title, admits: true, peers: .merged(addresses.map { $0...$0 }), ports: open))
+    }
+    guard let overlay: IPv6Address = view.prefix?.base else { return rules }
+    // `rules` cover the IPv6 addresses within the cluster's prefix.
     let (first, last): (UInt128, UInt128) = (overlay.number, overlay.number | UInt128(UInt32.max))
     var outside: [ClosedRange<IPv6Address>] = []
     if first > 0 { outside.append(IPv6Address.unspecified...IPv6Address(number: first - 1)) }
     // A link-local source is a neighbour in the container's network.
     let end: UInt128 = (0xfe80 << 112) - 1
     if last < end { outside.append(IPv6Address(number: last + 1)...IPv6Address(number: end)) }
-    return [rule, FilterRule(title, admits: true, peers: [], ipv6Peers: outside, ports: ports)]
+    return rules + [FilterRule(title, admits: true, peers: [], ipv6Peers: outside, ports: ports)]
   }
 
   private mutating func containers(called name: ScopedName) -> [IPv4Address]? {

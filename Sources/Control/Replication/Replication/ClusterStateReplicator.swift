@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import IPAM
+package import MeshAPI
 package import Components
 internal import Config
 internal import DNS
@@ -71,6 +73,7 @@ package final class ClusterStateReplicator: Component {
   /// The subnets of each network that an import can name; nil until known.
   private var networks: [String: [IPv4Prefix]]?
   private var importStates: [String: Bool] = [:]
+  private var grants: GrantKeeper
   private var unmatchedNames = UnmatchedLabelNames()
   /// The local host's contribution to the view.
   private var base = ClusterView()
@@ -100,6 +103,7 @@ package final class ClusterStateReplicator: Component {
       handedOver: dependencies.engine.kernelTable?.inheritance?.peers ?? [],
       at: dependencies.clock())
     log = ClusterAuditLog(dependencies.logger)
+    grants = GrantKeeper(range: options.allocation?.settings.range)
     kubernetesPersistence = saved.records
     pendingWork.storedClock = documents.removals.clock
     pendingWork.clockZero = Int(dependencies.clock().seconds) - documents.removals.clock
@@ -130,7 +134,8 @@ package final class ClusterStateReplicator: Component {
     case .hostMAC(let mac) where keepsSource: base.own.gateway = mac
     case .networks(let named, let defaultSubnet):
       networks = named.merging([ImportRequest.defaultNetwork: [defaultSubnet]]) { $1 }
-      guard !documents.imports.isEmpty else { return }
+      guard !documents.imports.isEmpty || !grants.hosts.isEmpty else { return }
+    case .grants(let hosts): grants.hosts = hosts
     case .configured where !localContainers.isComplete: localContainers.complete(&outbox)
     case .configured(let options): guard labelServices.configure(options) else { return }
     default: return track(event, at: now, &outbox)
@@ -211,6 +216,10 @@ package final class ClusterStateReplicator: Component {
     switch event {
     case .gossipDelivered(let message) where message.channel == Self.channel:
       handle(message, &outbox)
+    case .viewReceived(.records, let bytes, _) where grants.isLimited:
+      replaceRecords(by: bytes, &outbox)
+    case .viewReceived(.records, let bytes, let host):
+      if grants.recordAddresses(bytes, of: host) { pendingWork.view.isWanted = true }
     case .stateWanted(Self.channel, let audience):
       let turn = UInt8(truncatingIfNeeded: now.seconds)
       sendGossip(
@@ -309,6 +318,21 @@ package final class ClusterStateReplicator: Component {
     sendGossip(message.way == .broadcast ? passed : news, to: message.onward, &outbox)
     guard !news.isEmpty else { return }
     store(news, &outbox)
+    pendingWork.view.isWanted = true
+  }
+
+  /// Takes a `LimitedView`. Members agree on services and imports, so the last view decides.
+  private func replaceRecords(by payload: [UInt8], _ outbox: inout EventOutbox) {
+    guard let shown = ReplicatedRecord.read(withAges: payload)?.map(\.document) else { return }
+    let keys = Set(shown.map(\.key))
+    let gone = documents.all.filter { $1.kind != .host && $1.writer != name && !keys.contains($0) }
+    let news: [ReplicatedRecord] = shown.filter { record in
+      guard let known: ReplicatedRecord = documents.all[record.key] else { return true }
+      return known.body != record.body && (known.writer != name || known.isRemoval)
+    }
+    guard !gone.isEmpty || !news.isEmpty else { return }
+    outbox.save(drop(Array(gone.keys)))
+    store(news.filter { documents.put($0) }, &outbox)
     pendingWork.view.isWanted = true
   }
 
@@ -435,6 +459,7 @@ package final class ClusterStateReplicator: Component {
       // Cannot overflow: a tombstone is smaller than the record it replaces.
       try? write(.host, ["\(name)": ""], &outbox)
       view = ClusterView()
+      grants.update(&view, documents, networks: networks, writer: name, &outbox)
       return outbox.send(.clusterViewChanged)
     }
     if let objects = base.kubernetes {
@@ -463,6 +488,7 @@ package final class ClusterStateReplicator: Component {
     if base.own.labels != nil { labelServices.addServices(to: &view) }
     if !labelServices.publishesForPeers { declineServices(after: before) }
     view.indexContainers(hostEntries, after: before)
+    grants.update(&view, documents, networks: networks, writer: name, &outbox)
     storeAvailability(&outbox)
     outbox.send(.clusterViewChanged)
     // This view may have ended the last service of labels.
@@ -538,6 +564,14 @@ package final class ClusterStateReplicator: Component {
   ) throws(ControlPlaneError) {
     let drafts = bodies.sorted { $0.key < $1.key }
       .map { documents.draft(kind, $0, $1, by: name, wallClock: dependencies.wallClock()) }
+    if grants.isLimited,
+      let other = drafts.first(where: { documents.all[$0.key]?.writer ?? name != name })
+    {
+      throw .refused(
+        .forbidden,
+        "this is a limited host, which cannot change the \(other.key): run the command on a full member"
+      )
+    }
     if let stuck = drafts.first(where: { !$0.hasPossibleVersion }) {
       throw .refused(
         .limitReached,
@@ -593,6 +627,7 @@ extension ClusterStateReplicator {
     pendingWork.activeSecondsLeft > 0 || base.kubernetes != nil || !documents.policies.isEmpty
       || documents.services.count > 0 || !base.held.isEmpty || isInDoubt
       || !documents.reportOnlyPolicies.isEmpty || hasLabels || !documents.imports.isEmpty
+      || !grants.hosts.isEmpty
   }
 
   private var hasLabels: Bool {
@@ -629,6 +664,17 @@ extension ClusterStateReplicator {
   package var exposedOnDemand: [IPv4Prefix] { labelServices.exposedSubnets }
 
   package var currentView: ClusterView { view }
+
+  package var limitedHostReports: [LimitedHostReport] { grants.reports(in: view) }
+
+  /// The present hosts whose record, which they send once woken, is of Weft before 0.6.0.
+  package var hostsWithoutGrants: [PeerName] {
+    membership.present.filter { peer in
+      documents.hostRecords[peer].map {
+        $0.revision == nil || $0.differenceReader != peerUIDs[peer] ?? $0.differenceReader
+      } == true
+    }.sorted()
+  }
 
   package var kubernetesNames: KubernetesNamesByAddress { KubernetesNamesByAddress(view) }
 
@@ -670,6 +716,7 @@ extension ClusterStateReplicator {
       ? labelServices.problems(in: view) + view.labelProblems + unmatchedNames.problems : []
     var found: [Problem] = pendingWork.overflow > 0 ? [full] : []
     found += labels + localContainers.unknownLabelProblems
+    found += grants.problems(in: view)
     found += Problem.present([.kubernetesStale: kubernetesReport?.problem])
     if pendingWork.refusal.seconds > 0 {
       found.append(Problem(.recordUnreadable, pendingWork.refusal.problem))

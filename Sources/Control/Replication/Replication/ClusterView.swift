@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Claims
 package import Components
+import Claims
 package import Forwarding
 package import Inet
 package import Policy
@@ -88,6 +88,10 @@ package struct ClusterView: Equatable {
   /// The created services whose ports stay closed here, because of `firewall.publish_for_peers`.
   package var declinedServices: Set<String> = []
   package var imports = ClusterImports()
+  /// The limited hosts, without their suspended networks. Their containers are in no host record.
+  package var limitedHosts: [LimitedHost] = []
+  /// The addresses of each limited host's weft0, by its MAC address.
+  package var limitedGateways: [MACAddress: [IPv4Address]] = [:]
   /// Nil outside of Kubernetes.
   package var kubernetes: KubernetesObjectCache?
   /// This host's containers.

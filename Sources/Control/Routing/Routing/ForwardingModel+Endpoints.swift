@@ -202,6 +202,7 @@ extension ForwardingModel {
       record.previousReceiveKey = endpoint.reception.previousReceiveKey ?? EndpointRecord.noKey
       record.isReceiving = endpoint.reception.isReceiving
       record.isTrusted = endpoint.reception.isTrusted
+      record.endToEnd = endpoint.endToEnd.rules
       if let key: UInt16 = endpoint.reception.probeKey { record.sealing = key }
     }
     if endpoint.isPeer { record.apply(endpoint.endToEnd) }

@@ -123,6 +123,7 @@ extension ForwardingModel {
       (before.shortID, before.reached, before.reception) != (shortID, path, receives)
     else { return }
     endpoints[index].reception = receives
+    endpoints[index].endToEnd.rules = receives.isLimited ? .isLimited : []
     for identifier in Set(before.reception.identifiers).subtracting(receives.identifiers) {
       forget(SnapshotTableKey.security(identifier), of: link)
     }

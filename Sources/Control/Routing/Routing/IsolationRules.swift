@@ -41,7 +41,12 @@ final class CompiledIsolationRules {
   private(set) var patterns: [BitPattern] = []
   private(set) var terms = IsolationParameters()
 
-  init(_ rules: IsolationRules) {
+  init(_ rules: IsolationRules, grants: [GrantRules] = []) {
+    if !grants.isEmpty {
+      terms.grants = list(grants.flatMap { record(of: $0, isolatedSubnets: rules.subnets) })
+      terms.prefix = rules.prefix
+      if let gateway = rules.gateway { terms.gateway = Location(gateway) }
+    }
     guard !rules.ports.isEmpty || !rules.gatewayAddresses.isEmpty else { return }
     let last: UInt16 = rules.ports.keys.map(\.number).max() ?? 0
     terms.gatewayAddresses = list(rules.gatewayAddresses.map(Self.pattern))
@@ -68,20 +73,20 @@ final class CompiledIsolationRules {
   /// An upper bound on the snapshot pages needed; a page holds over 128 records of either kind.
   var pageCount: Int { (guards.count + patterns.count) / 128 + 2 }
 
-  private func list(_ more: [BitPattern]) -> BitPatternRange {
+  func list(_ more: [BitPattern]) -> BitPatternRange {
     patterns += more
     return BitPatternRange((patterns.count - more.count)..<patterns.count)
   }
 
-  private static func pattern(_ prefix: IPv4Prefix) -> BitPattern {
+  static func pattern(_ prefix: IPv4Prefix) -> BitPattern {
     BitPattern(value: UInt64(prefix.address.bits), mask: UInt64(prefix.mask))
   }
 }
 
 extension ForwardingModel {
-  /// Replaces the isolation rules at the next commit.
-  public mutating func setIsolation(_ rules: IsolationRules) {
-    pendingGuards = CompiledIsolationRules(rules)
+  /// Replaces the isolation rules and the grants of limited hosts at the next commit.
+  public mutating func setIsolation(_ rules: IsolationRules, grants: [GrantRules] = []) {
+    pendingGuards = CompiledIsolationRules(rules, grants: grants)
   }
 
   mutating func writeGuards() {

@@ -14,6 +14,8 @@ public struct LinkReceiveState: Sendable, Equatable {
   public var identifiers: [UInt32] = []
   /// Whether the link is in a trusted subnet: unencrypted, checked only by source and ingress port.
   public var isTrusted: Bool = false
+  /// Whether the neighbour is a limited host, which may relay only envelopes.
+  public var isLimited: Bool = false
 
   public init() {}
 

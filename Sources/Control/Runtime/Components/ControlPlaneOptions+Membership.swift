@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import IPAM
 internal import Config
 package import Membership
 package import MeshAPI
@@ -25,11 +26,15 @@ extension ControlPlaneOptions {
     config.mesh.peers += enrolment.permanentPeers.filter { !config.mesh.peers.contains($0) }
     // A newcomer, or a member without its store, must not divide the address range alone.
     var counted: Configuration = config
-    let hostCount: Int = enrolment.isMember ? enrolment.roster.members.count : 2
+    let hostCount: Int = enrolment.isMember ? enrolment.roster.fullMembers.count : 2
     counted.ipam.hostCount = config.ipam.hostCount ?? max(hostCount, config.mesh.peers.count + 1)
     if let settings = AllocationOptions(counted, routes: [])?.settings {
       allocation?.settings = settings
     }
+    guard enrolment.host.isLimited else { return }
+    config.mesh.nickname = enrolment.host.nickname
+    allocation?.isAlone = true
+    allocation?.settings.start = .seed([enrolment.host.name])
   }
 
   /// Whether the host has peers to dial, configured or as members of its cluster.

@@ -52,6 +52,8 @@ package struct AllocationOptions: Sendable, Equatable {
   package var blocker: String?
   /// Whether the range may overlap another network. Unlike `blocker`, unaffected by store failures.
   package let isRangeInDoubt: Bool
+  /// Whether this is a limited host, which has address rings of its own.
+  package var isAlone: Bool = false
 
   package init(settings: AddressAllocator.Settings, blocker: String? = nil) {
     self.settings = settings

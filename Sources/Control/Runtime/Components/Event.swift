@@ -111,4 +111,15 @@ package indirect enum Event {
   /// The peers' daemons are down but their containers remain reachable. Followed by `peersFound` or
   /// `peersForgotten`.
   case peersRestarting([PeerName])
+
+  // MARK: Limited hosts
+
+  /// All limited hosts; on a limited host, only itself. No event about peers names one.
+  case grants([LimitedHost])
+  /// `grants` without the suspended networks. These decide what a limited host may see.
+  case grantsInForce([LimitedHost])
+  /// The UIDs of the limited hosts in the topology or, on a limited host, of the full members.
+  case viewPeers([PeerName: UInt64])
+  /// One of the `viewPeers` has replaced a part of its view.
+  case viewReceived(ViewPart, [UInt8], from: PeerName)
 }

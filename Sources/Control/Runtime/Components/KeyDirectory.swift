@@ -11,6 +11,8 @@ internal import Store
 package struct KeyDirectory: Sendable {
   private let hostKeyFile: PrivateFile
   private let enrolmentFile: PrivateFile
+  /// Exists only in a cluster with limited hosts.
+  private let limitedFile: PrivateFile
   /// The token that `weft join` writes. Deleted once the certificate is signed.
   private let joinToken: PrivateFile
   /// The join token at `mesh.token_file`, if that is set.
@@ -21,11 +23,12 @@ package struct KeyDirectory: Sendable {
     guard let mesh, let path = mesh.keysPath else { return nil }
     hostKeyFile = PrivateFile("\(path)/\(KeyFiles.hostKey)")
     enrolmentFile = PrivateFile("\(path)/\(KeyFiles.membership)")
+    limitedFile = PrivateFile("\(path)/\(KeyFiles.limited)")
     joinToken = PrivateFile("\(path)/\(KeyFiles.token)")
     configuredToken = mesh.tokenFile.map(PrivateFile.init)
   }
 
-  package var paths: [String] { [enrolmentFile.writablePath, hostKeyFile.writablePath] }
+  package var paths: [String] { [enrolmentFile, limitedFile, hostKeyFile].map(\.writablePath) }
 
   private enum Contents {
     case enrolment(Enrolment)
@@ -66,7 +69,11 @@ package struct KeyDirectory: Sendable {
   }
 
   package func save(_ enrolment: Enrolment) throws(MembershipError) {
+    // The first file has all records, so a crash between the writes loses none.
+    let limited: [UInt8]? = enrolment.limitedFile
+    if let limited { try write(limited, to: limitedFile) }
     try write(enrolment.file, to: enrolmentFile)
+    if limited == nil { limitedFile.remove() }
   }
 
   /// Returns a status message if `mesh.token_file` has a token of another cluster.
@@ -98,10 +105,15 @@ package struct KeyDirectory: Sendable {
   private func storedEnrolment() throws(MembershipError) -> Enrolment? {
     let advice: String = "; restore the directory, or run 'weft join --force' with a new token"
     let keys: HostKeys? = try parse(hostKeyFile, advice: advice, HostKeys.init(file:))
-    return try parse(enrolmentFile, advice: advice) { bytes throws(MembershipError) in
+    var stored: Enrolment? = try parse(enrolmentFile, advice: advice) {
+      bytes throws(MembershipError) in
       guard let keys else { throw MembershipError("\(hostKeyFile.path) is missing") }
       return try Enrolment(file: bytes, keys: keys)
     }
+    _ = try parse(limitedFile, advice: advice) { bytes throws(MembershipError) in
+      try stored?.merge(limitedFile: bytes)
+    }
+    return stored
   }
 
   private func parse<Value>(

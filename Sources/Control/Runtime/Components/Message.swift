@@ -25,6 +25,8 @@ package indirect enum Message {
   case replicator(ReplicatorRequest)
   case firewall(FirewallRequest)
   case tables(ForwardingRequest)
+  /// For `ViewExchange`: replaces a part of the views, by recipient; nil stands for all.
+  case views(ViewPart, [PeerName?: [UInt8]])
   /// For `VLANController`: a VLAN container. It causes no `attached` or `attachedContainer` event.
   case onVLAN(PortIndex, VLANMember)
   /// From `IsolationController` to itself, to compute the rules once for all changes in the queue.

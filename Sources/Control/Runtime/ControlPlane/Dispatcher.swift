@@ -53,7 +53,8 @@ final class Dispatcher {
   private(set) var peers: MeshController? { didSet { listComponents() } }
   /// Manages host keys and cluster membership; nil without keys or a password.
   var members: MembershipController? { didSet { listComponents() } }
-  let queries = QueryInbox()
+  let queries: QueryInbox
+  let views: ViewExchange
   /// Nil if IPAM is disabled.
   private(set) var addresses: IPAMController?
   /// Nil if IPAM is disabled.
@@ -81,6 +82,8 @@ final class Dispatcher {
     vlans = VLANController(dependencies)
     isolation = IsolationController(options)
     endpoints = VTEPController(dependencies)
+    queries = QueryInbox(isLimited: options.isLimited)
+    views = ViewExchange(isLimited: options.isLimited)
     if let allocation = options.allocation, allocation.blocker == nil, let mesh = options.mesh,
       let name = mesh.name
     {
@@ -126,7 +129,7 @@ final class Dispatcher {
     guard !isRetired else { return [peers, tables] }
     var order: [(any Component)?] = [
       underlay, hostPort, hostAddresses, containers, vlans, isolation, endpoints, peers, members,
-      queries, addresses, networks, names,
+      queries, views, addresses, networks, names,
     ]
     for component in cluster.deliveryOrder { order.append(component) }
     return order + [firewall, secondaryInterfaces, tables]
@@ -151,6 +154,7 @@ final class Dispatcher {
     case .hostAddressFreed(let address):
       _ = addresses?.release(address, of: AddressOwnerReport.host, at: now, &outbox)
     case .containers(let request): containers.handle(request, at: now, &outbox)
+    case .views(let part, let all): views.replace(part, by: all, &outbox)
     case .onVLAN(let port, let member):
       vlans.add(member, at: port, &outbox)
       secondaryInterfaces.vlanAttachmentChanged()
@@ -274,6 +278,10 @@ final class Dispatcher {
     try underlay.begin(on: found, at: now, &outbox)
     deliverAll(&outbox)
     try containers.takeOver(&outbox)
+    // Before any address is allocated, and before a network without claims is released.
+    let limited: [LimitedHost] =
+      options.enrolment?.limitedHosts(now: dependencies.wallClock()) ?? []
+    if !limited.isEmpty { outbox.emit(.grants(limited)) }
     outbox.emit(.configured(options))
     deliverAll(&outbox)
     guard !tables.isShortOfEndpoints else { throw .tablesFull }

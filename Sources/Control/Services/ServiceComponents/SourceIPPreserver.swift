@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Policy
 package import Components
 package import Forwarding
 internal import HostNetwork
@@ -68,7 +69,7 @@ package final class SourceIPPreserver: Component {
       since: view?.containerEntries ?? ShardedDictionary())
     for address in local.symmetricDifference(found.local).union(moved) {
       let isServer: Bool =
-        local.contains(address) || new.containerEntries[address]?.hostRecord.gateway != nil
+        local.contains(address) || new.takesVisitors(at: address)
       guard isServer != found.all.contains(address) else { continue }
       found.all.formSymmetricDifference([address])
     }
@@ -78,6 +79,7 @@ package final class SourceIPPreserver: Component {
 
   private func returnPaths(in view: ClusterView) -> GatewayReturnPaths {
     var paths = GatewayReturnPaths()
+    paths.gateways = view.limitedGateways
     for hostEntry in view.hostEntries {
       if let mac = hostEntry.hostRecord.gateway {
         paths.gateways[mac] = hostEntry.hostRecord.addresses
@@ -91,5 +93,16 @@ package final class SourceIPPreserver: Component {
       }
     }
     return paths
+  }
+}
+
+extension ClusterView {
+  /// Whether a remote container's host accepts the clients' own addresses from this host.
+  fileprivate func takesVisitors(at address: IPv4Address) -> Bool {
+    guard let entry = containerEntries[address], entry.hostRecord.gateway != nil else {
+      return false
+    }
+    guard let own: LimitedHost = limitedHosts.first, own.isLocal else { return true }
+    return entry.member.declaration?.parsed?.published.contains(where: own.publishes) == true
   }
 }

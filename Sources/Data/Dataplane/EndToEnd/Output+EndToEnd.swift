@@ -27,8 +27,8 @@ extension OutputStage {
     for index in 0..<endpoints.count {
       let record: EndpointRecord = endpoints[index]
       guard record.endToEnd.contains(.encrypts) || record.endToEnd.contains(.needsUnicastCopy),
-        record.isResolved,
-        let copy: Frame = countedCopy(of: frame, &io)
+        !record.endToEnd.contains(.isOutsideTrees),
+        record.isResolved, let copy: Frame = countedCopy(of: frame, &io)
       else { continue }
       let peer = Location(peer: EndpointIndex(UInt16(truncatingIfNeeded: index)))
       sendUnicast(copy, to: peer, ingress, isFlood: true, &io, snapshot: snapshot)

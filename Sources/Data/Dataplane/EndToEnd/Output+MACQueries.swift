@@ -111,15 +111,16 @@ extension FrameMemory {
 
 extension ForwardingSnapshot {
   @inline(__always)
-  fileprivate func location(of mac: MACAddress) -> Location? {
+  func location(of mac: MACAddress) -> Location? {
     let value: UInt64 = stations.value(for: SnapshotTableKey.station(mac))
     return value == PagedTableReader.missing ? nil : MACTableEntry(value: value).location
   }
 
-  /// Whether the location is a peer with a key and a running daemon.
+  /// Whether the location is a peer in the broadcast trees, with a key and a running daemon.
   @inline(__always)
   func answersQueries(_ location: Location) -> Bool {
     guard let record = record(of: location) else { return false }
     return record.endToEnd.contains(.verifies) && !record.isUnattended
+      && !record.endToEnd.contains(.isOutsideTrees)
   }
 }

@@ -309,6 +309,12 @@ struct OutputStage: ~Copyable {
     _ frame: Frame, _ ingress: Ingress, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     let origin: Location = ingress.origin
+    if snapshot.hasLimitedHosts {
+      if let name: UInt64 = snapshot.limitedHost(at: origin) {
+        return flood(frame, ingress, fromLimitedHost: name, &io, snapshot: snapshot)
+      }
+      if !origin.isEndpoint { floodOutsideTrees(frame, ingress, &io, snapshot: snapshot) }
+    }
     let hasIsolatedPorts = snapshot.hasIsolatedPorts
     var waiting: Location?
     let floodPorts = snapshot.floodPorts
@@ -402,7 +408,7 @@ struct OutputStage: ~Copyable {
   }
 
   @inline(always)
-  private mutating func sendCopy(
+  mutating func sendCopy(
     of frame: Frame, to receiver: Location, _ ingress: Ingress, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
@@ -420,7 +426,7 @@ struct OutputStage: ~Copyable {
   }
 
   @inline(always)
-  private mutating func deliver(
+  mutating func deliver(
     _ frame: Frame, to receiver: Location, _ ingress: Ingress, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {

@@ -90,6 +90,22 @@ struct HostSetup {
     return found.map { ["underlay.interface": TOMLString.quoted($0)] } ?? [:]
   }
 
+  /// Throws if the host has the state of the other role. A limited host must not keep a full
+  /// member's records, and its own addresses and policies must not enter the cluster.
+  func checkRole(isLimited: Bool) throws {
+    var wasLimited: Bool = false
+    if let file: [UInt8] = try FileIO.read("\(directory)/\(KeyFiles.membership)") {
+      wasLimited = try KeyTask(.readMembership, secret: file).run().isLimited == true
+    }
+    guard isLimited != wasLimited else { return }
+    let store: String =
+      file?.texts(of: "store.path").first ?? "\(DaemonLauncher.logDirectory)/weft.db"
+    guard try hasCertificate || status != nil || DaemonTasks.hasAddresses.run(store) else { return }
+    throw LaunchFailure(
+      "the token is for a \(isLimited ? "limited host" : "full member"), and this host has the state of another role: "
+        + "stop its containers, and run 'weft reset --force' first")
+  }
+
   func install(_ new: GeneratedConfigFile) throws {
     guard new != file else { return }
     try StagedConfiguration(file: new, password: nil, old: file, isQuiet: isInUse || file == nil)
@@ -102,9 +118,10 @@ struct HostSetup {
     try FileIO.makeDirectory(directory, mode: 0o700)
     // A daemon with keys would rewrite its files.
     if status?.mesh?.membership != nil { _ = try service.stop() }
-    let paths: [String] = [KeyFiles.token, KeyFiles.membership, KeyFiles.hostKey].map {
-      "\(directory)/\($0)"
-    }
+    let paths: [String] = [KeyFiles.token, KeyFiles.membership, KeyFiles.limited, KeyFiles.hostKey]
+      .map {
+        "\(directory)/\($0)"
+      }
     let backups: [String?] = try paths.map(FileIO.setAside)
     let record: [UInt8]? = try FileIO.read(ClosedMeshRecord.defaultPath)
     var isInstalled: Bool = false

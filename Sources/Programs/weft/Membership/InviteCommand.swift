@@ -20,6 +20,7 @@ struct InviteCommand: ParsableCommand {
         weft invite
         weft invite --install
         weft invite --reusable --expires 7d --note workers > token
+        weft invite --limited vps --network web
         weft invite --address 203.0.113.7
         weft invite list
         weft invite withdraw 3f9c
@@ -69,6 +70,12 @@ struct InviteCommand: ParsableCommand {
     @Flag(help: "Let hosts start a cluster that has no member yet. Implies --offline --reusable.")
     var bootstrap: Bool = false
 
+    @Option(
+      help: ArgumentHelp(
+        "Invite a limited host of this name; see 'weft limit --help'.", valueName: "name"))
+    var limited: String?
+
+    @OptionGroup var grant: GrantOptions
     @OptionGroup var installLine: InstallLineOptions
 
     @OptionGroup var root: RootKeyOptions
@@ -86,6 +93,16 @@ struct InviteCommand: ParsableCommand {
 
     func validate() throws {
       _ = try lifetime()
+      if let limited {
+        _ = try grant.request(for: limited)
+        guard !reusable, !offline, !bootstrap else {
+          throw ValidationError(
+            "a running member invites one limited host at a time: omit --reusable, --offline and --bootstrap"
+          )
+        }
+      } else if !grant.network.isEmpty || grant.addresses != nil {
+        throw ValidationError("a full member has all networks: add --limited NAME")
+      }
       guard address.count <= 3, address.allSatisfy({ PeerTarget($0) != nil }) else {
         throw ValidationError("give --address at most three times, as \(PeerTarget.accepted)")
       }
@@ -105,8 +122,19 @@ struct InviteCommand: ParsableCommand {
       task.invitation.expiry = try lifetime().map { Int(Date().timeIntervalSince1970) + $0 }
       (task.invitation.isReusable, task.invitation.isFounding) = (reusable || bootstrap, bootstrap)
       task.invitation.note = note
+      let limit: LimitRequest? = try limited.map(grant.request)
+      task.invitation.limited = limit?.host
       let result: KeyTask.Result = try task.run()
-      if !isOffline { try root.publish(result) }
+      // Versions before 0.6.0 would invite a full member.
+      guard limit == nil || result.isLimited == true else {
+        throw LaunchFailure("the installed weftd does not know limited hosts: upgrade it")
+      }
+      if var limit {
+        limit.invitation = result.records
+        StandardError.write(try grant.apply(limit, through: root.daemon))
+      } else if !isOffline {
+        try root.publish(result)
+      }
       let advice: String =
         isOffline || !address.isEmpty
         ? InvitationAdvice.text(naming: task.invitation.addresses)
@@ -125,17 +153,22 @@ struct InviteCommand: ParsableCommand {
           ?? result.token)
     }
 
+    /// A new full member can join through a limited host, but another limited host cannot.
+    private func isContact(_ host: HostReport) -> Bool {
+      limited == nil ? host.isAdmitted : host.state == .member
+    }
+
     /// Returns the peers that this host dials, unless the new host can dial another member.
     private func awaitedTargets() -> [String] {
       let hosts: [HostReport] = (try? root.daemon.client.call(API.listHosts)) ?? []
-      let others: [HostReport] = hosts.filter { $0.state == .member && !$0.isLocal }
+      let others: [HostReport] = hosts.filter { isContact($0) && !$0.isLocal }
       guard !others.contains(where: { $0.isReachable && $0.isBehindNAT != true }) else { return [] }
       return (try? root.daemon.client.call(API.listTargets)) ?? []
     }
 
     /// Returns this host and then the others that can be dialled, reachable ones first.
     private func members() throws -> [(id: String, address: String)] {
-      var hosts: [HostReport] = try root.daemon.call(API.listHosts).filter { $0.state == .member }
+      var hosts: [HostReport] = try root.daemon.call(API.listHosts).filter(isContact)
       guard let own = hosts.firstIndex(where: \.isLocal) else {
         throw LaunchFailure("this host is not a member: see 'weft status', or add --offline")
       }
@@ -246,7 +279,7 @@ struct InviteCommand: ParsableCommand {
         let names: String = TextTable.printable(invitation.hosts.joined(separator: ", "))
         print("Hosts that have already joined are not affected: \(names).")
       }
-      try root.reportDelivery(otherwise: "they accept the token")
+      try root.daemon.reportDelivery(otherwise: "they accept the token")
     }
   }
 }

@@ -89,6 +89,7 @@ struct JoinCommand: CommandWithShortHelp {
       options.name = "\(PeerName(bits: bits))"
     }
     let host = try HostSetup()
+    if !isCopy { try host.checkRole(isLimited: token.isLimited == true) }
     if host.hasCertificate, !force, !isCopy, try isMember(host, of: token.cluster) {
       print("This host is already a member of cluster \(token.cluster).")
       if options.advertise != nil {
@@ -115,7 +116,7 @@ struct JoinCommand: CommandWithShortHelp {
           + (Self.hasExpired(token) ? "; by this host's clock, the token has expired" : ""),
         code: .unavailable)
     }
-    print("Joined cluster \(token.cluster).")
+    print("Joined cluster \(token.cluster)\(token.isLimited == true ? " as a limited host" : "").")
     guard host.status?.mesh?.membership?.state == .removed,
       (try? host.service.client.call(API.listAttachments))?.isEmpty == false
     else { return }

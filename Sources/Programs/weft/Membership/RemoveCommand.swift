@@ -38,6 +38,8 @@ struct RemoveCommand: ParsableCommand {
   func run() throws {
     KeyTask.forbidDumps()
     let hosts: [HostReport] = try daemon.call(API.listHosts)
+    // A limited host refuses this request.
+    _ = try daemon.call(API.roster)
     let removed: [HostReport] = hosts.with(ids: try names.map { try id(of: $0, among: hosts) })
     if let own = removed.first(where: \.isLocal) {
       throw LaunchFailure(
@@ -51,8 +53,9 @@ struct RemoveCommand: ParsableCommand {
     let wasOpen: [String] = try openInvitations()
     try change.apply(removing: removed, among: hosts, replacesRoot: replaceRoot)
     print("Removed \(removed.nicknames).")
-    let remaining: [HostReport] = try change.root
-      .reportDelivery(otherwise: "they accept \(removed.nicknames)").filter { $0.state == .member }
+    let remaining: [HostReport] = try daemon.reportDelivery(
+      otherwise: "they accept \(removed.nicknames)"
+    ).filter(\.isAdmitted)
     if let kept = remaining.with(ids: removed.compactMap(\.id)).first {
       throw LaunchFailure(
         "the root key was replaced meanwhile, so \([kept].nicknames) is a member again: run the "

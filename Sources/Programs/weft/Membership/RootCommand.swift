@@ -84,7 +84,7 @@ struct RootCommand: ParsableCommand {
       KeyTask.forbidDumps()
       let hosts: [HostReport] = try change.root.daemon.call(API.listHosts)
       try change.apply(removing: [], among: hosts, replacesRoot: true, trustsOldKey: !stolen)
-      try change.root.reportDelivery(otherwise: "they trust the old root key")
+      try change.root.daemon.reportDelivery(otherwise: "they trust the old root key")
     }
   }
 }

@@ -66,13 +66,15 @@ struct RootKeyOptions: ParsableArguments {
   func publish(_ result: KeyTask.Result) throws {
     try daemon.call(API.publishRecords, PublishRecordsRequest(records: result.records))
   }
+}
 
+extension DaemonSocketOptions {
   /// Polls the members, prints which ones lack the latest records, and returns all hosts.
   @discardableResult
   func reportDelivery(otherwise consequence: String) throws -> [HostReport] {
     var (hosts, late): ([HostReport], [HostReport]) = ([], [])
     _ = try DaemonLauncher.wait(seconds: 1) {
-      hosts = try daemon.call(API.listHosts)
+      hosts = try call(API.listHosts)
       late = hosts.filter { $0.state == .member && $0.isInSync != true }
       return !late.contains(where: \.isReachable)
     }

@@ -42,6 +42,8 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case routeLoop = "route_loop"
   case hostReset = "host_reset"
   case hostRemoved = "host_removed"
+  case grantSuspended = "grant_suspended"
+  case outsideGrant = "outside_grant"
   case hostRefused = "host_refused"
   case hostNotAdmitted = "host_not_admitted"
   case tokenMismatch = "token_mismatch"

@@ -127,9 +127,18 @@ struct DNSBalancingRegistry: Sendable {
     return hasUnsentChanges ? [gob(localPeer)] : []
   }
 
-  private func gob(_ origin: PeerName) -> [UInt8] {
+  /// Encodes some of this host's settings. The address is nil for a name's policy.
+  func ownSettings(where isIncluded: (String, IPv4Address?) -> Bool) -> [UInt8] {
+    var list = HostSettings(version: 1)
+    for (name, settings) in lists[localPeer]?.settings ?? [:] {
+      list.settings[name] = settings.filter { isIncluded(name, $0.address) }
+    }
+    return gob(localPeer, list)
+  }
+
+  private func gob(_ origin: PeerName, _ settings: HostSettings? = nil) -> [UInt8] {
     var encoder = GobEncoder()
-    let list: GobValue = lists[origin, default: HostSettings()].gobValue(origin: origin)
+    let list: GobValue = (settings ?? lists[origin] ?? HostSettings()).gobValue(origin: origin)
     encoder.encode(.sequence([list]), as: DNSBalancingRegistry.type)
     return encoder.bytes
   }

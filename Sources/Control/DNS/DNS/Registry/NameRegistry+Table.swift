@@ -159,6 +159,9 @@ extension NameRegistry {
     if addresses.isEmpty, let address = addressNames[hostname] {
       return [NameAddress(address: address)]
     }
+    if addresses.isEmpty, let limited: [IPv4Address] = limitedNames[hostname] {
+      return limited.map { NameAddress(address: $0, needsFullName: true) }
+    }
     guard addresses.isEmpty, let owned = addressesOfDockerID[hostname] else { return addresses }
     return owned.keys.sorted().prefix(NameTable.addressesMax).map { NameAddress(address: $0) }
   }

@@ -59,6 +59,8 @@ public struct NameRegistry: Sendable {
   var networkOverrides: [String: [IPv4Prefix: NetworkOverride]] = [:]
   /// The addresses of imported names, each with the prefix length of its network.
   var imports: [String: [IPv4Prefix]] = [:]
+  /// The addresses of the containers of limited hosts, by hostname. Any other record wins.
+  var limitedNames: [String: [IPv4Address]] = [:]
   /// By hostname, the addresses of aliases taken over from Docker, with their prefix lengths.
   var preferredAddresses: [String: [IPv4Address: UInt8]] = [:]
   /// By the hostname of a Docker container's short ID, the number of live entries of each address.

@@ -42,6 +42,7 @@ struct ClientVisibleAddresses {
 
   /// Returns nil if the name is not visible to the client.
   init?(of record: PackedRecord, askedAs form: QueryNameForm, by client: DNSClientProfile) {
+    guard form == .full || form == .short || !record.needsFullName else { return nil }
     let isStrict: Bool = form == .bare
     (self.client, self.isStrict, isRelative) = (client, isStrict, form != .full)
     let places: Range<Int> = 0..<(record.kind == .addresses ? record.count : 0)
@@ -70,7 +71,7 @@ struct ClientVisibleAddresses {
 
   /// Returns nil if the name has no address in `subnet`.
   init?(of record: PackedRecord, in subnet: IPv4Prefix, for client: DNSClientProfile) {
-    guard record.hasAddress(in: subnet) else { return nil }
+    guard record.hasAddress(in: subnet), !record.needsFullName else { return nil }
     isRelative = true
     (self.client, isStrict, kind) = (client, false, Self.kind(of: record, in: subnet, for: client))
     guard (0..<record.count).contains(where: { contains($0, of: record) }) else { return nil }

@@ -93,6 +93,9 @@ extension PackedRecord {
 
   func isRetained(_ index: Int) -> Bool { words[first + index] >> 51 & 1 == 1 }
 
+  /// The same for all addresses of a name.
+  var needsFullName: Bool { kind == .addresses && words[first] >> 52 & 1 == 1 }
+
   func isPreferred(_ index: Int, by client: DNSClientProfile) -> Bool {
     let length = UInt8(truncatingIfNeeded: words[first + index] >> 56)
     return length != 0 && client.isInNetwork(of: address(index), length: length)

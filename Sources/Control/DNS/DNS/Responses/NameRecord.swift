@@ -56,12 +56,15 @@ struct NameAddress: Hashable, Sendable {
   var preferredLength: UInt8 = 0
   /// Whether the container's host is unreachable, so that the address is a last resort.
   var isRetained: Bool = false
+  /// Whether only the fully qualified name leads to the address, as for a limited host.
+  var needsFullName: Bool = false
   static let defaultWeight: UInt16 = 1
 
   /// The packed form: address in bits 0-31, weight in 32-47, `isLocal` in 48, scope in 49-50,
-  /// `isRetained` in 51, `preferredLength` in 56-63.
+  /// `isRetained` in 51, `needsFullName` in 52, `preferredLength` in 56-63.
   var word: UInt64 {
-    let high: UInt64 = UInt64(preferredLength) << 56 | (isRetained ? 1 << 51 : 0)
+    var high: UInt64 = UInt64(preferredLength) << 56 | (isRetained ? 1 << 51 : 0)
+    if needsFullName { high |= 1 << 52 }
     return UInt64(address.bits) | UInt64(weight) << 32 | (isLocal ? 1 : 0) << 48 | scope.rawValue
       << 49
       | high

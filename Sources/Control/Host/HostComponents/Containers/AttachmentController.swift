@@ -48,7 +48,8 @@ package final class AttachmentController: Component {
     devices = options.config.ports.compactMap(\.dpdk)
     resolver = options.names.map { _ in OverlayDNS.resolverAddresses }
     factory = InterfaceFactory(
-      random: random, isEncrypted: options.mesh?.isEncrypted == true, dependencies)
+      random: random, isEncrypted: options.mesh?.isEncrypted == true, macPrefix: options.macPrefix,
+      dependencies)
     faults = PortFaultInjection(options.config.faults, dependencies)
   }
 

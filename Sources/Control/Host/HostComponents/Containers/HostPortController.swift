@@ -28,6 +28,8 @@ package final class HostPortController: Component {
   private var audits = AuditSchedule()
   private var random: any RandomNumberGenerator & Sendable
   private var faults: PortFaultInjection
+  /// The MAC address that full members expect of a limited host; nil on any other host.
+  private let fixedMAC: MACAddress?
   private var overlayMTU = 0
   /// The weft0 veth pair; nil until it is set up and after its deletion.
   private var pair: HostVethPair?
@@ -42,6 +44,7 @@ package final class HostPortController: Component {
   ) {
     self.dependencies = dependencies
     self.random = random
+    fixedMAC = options.isLimited ? MACAddress.zero.withPrefix(options.macPrefix) : nil
     faults = PortFaultInjection(options.config.faults, dependencies)
   }
 
@@ -128,6 +131,7 @@ package final class HostPortController: Component {
     do {
       var options = HostVethPair.Options(
         queueCount: dependencies.engine.workerCount, mtu: overlayMTU)
+      options.mac = fixedMAC
       options.keepsOffloads = dependencies.engine.kernelTable != nil
       found = try dependencies.host.makeHostPair(options)
       pair = found

@@ -11,12 +11,16 @@ internal import Wire
 package struct InterfaceFactory {
   private let dependencies: Dependencies
   private let isMeshEncrypted: Bool
+  /// See `ControlPlaneOptions.macPrefix`.
+  private let macPrefix: UInt32?
   private var random: any RandomNumberGenerator & Sendable
 
   init(
-    random: any RandomNumberGenerator & Sendable, isEncrypted: Bool, _ dependencies: Dependencies
+    random: any RandomNumberGenerator & Sendable, isEncrypted: Bool, macPrefix: UInt32? = nil,
+    _ dependencies: Dependencies
   ) {
     self.random = random
+    self.macPrefix = macPrefix
     isMeshEncrypted = isEncrypted
     self.dependencies = dependencies
   }
@@ -51,7 +55,7 @@ package struct InterfaceFactory {
     _ request: AttachRequest.Validated, at port: PortIndex, mtu: Int,
     for endpoint: DockerEndpoint? = nil
   ) throws(ControlPlaneError) -> PendingInterface {
-    let mac = request.mac ?? .randomStation(using: &random)
+    let mac = request.mac ?? .randomStation(using: &random).withPrefix(macPrefix)
     let usesXDP: Bool = dependencies.engine.kernelTable == nil
     let queueCountMax: Int = usesXDP ? MemoryBudget.containerQueueCountMax : .max
     var specification = AttachSpecification(

@@ -54,6 +54,9 @@ public struct AddressAllocator: Sendable {
   var used = UsedAddresses()
   /// Subnets whose addresses are never allocated for an enclosing subnet.
   public var reservedSubnets: Set<IPv4Prefix> = []
+  /// The addresses that grants keep from this host although it may own them, sorted: the blocks of
+  /// limited hosts or, on a limited host, the rest of its subnets.
+  var withheld: [AddressRange] = []
 
   // MARK: Pending requests
 

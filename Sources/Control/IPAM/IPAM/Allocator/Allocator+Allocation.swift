@@ -27,7 +27,8 @@ extension AddressAllocator {
     if claimsOnlyDeadline != nil { return .wait(.listening) }
     let hosts = AddressRange(hostsOf: subnet)
     let open: [AddressRange] = [hosts.intersection(allocationRange)].subtracting(
-      reservedSubnets.filter { $0.length > subnet.length }.map { AddressRange($0) }.joined())
+      reservedSubnets.filter { $0.length > subnet.length }.map { AddressRange($0) }.joined()
+    ).subtracting(withheld)
     let address: UInt32
     if let local = availableAddress(in: open, of: subnet, preferring: request.preferred) {
       address = local
@@ -64,6 +65,9 @@ extension AddressAllocator {
     let known = allocations[address]
     if let known, known.holder != request.holder {
       return .done(.failure(.held(prefix.address, holder: known.holder)))
+    }
+    if known == nil, withheld.contains(address) {
+      return .done(.failure(.held(prefix.address, holder: "another host (see `weft hosts`)")))
     }
     guard allocationRange.contains(address), known == nil || ring.owner(of: address) != name else {
       if known?.prefix != prefix { hold(prefix, for: request.holder) }

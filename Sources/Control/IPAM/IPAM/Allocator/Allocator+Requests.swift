@@ -142,7 +142,9 @@ extension AddressAllocator {
   /// All local allocations, sorted by address.
   public var held: [AllocatedAddress] { allocations.all }
 
-  public func isFree(_ address: IPv4Address) -> Bool { free.contains(address.bits) }
+  public func isFree(_ address: IPv4Address) -> Bool {
+    free.contains(address.bits) && !withheld.contains(address.bits)
+  }
 
   /// Returns the addresses allocated to a holder, sorted.
   public func addresses(of holder: String) -> [IPv4Prefix] { allocations.addresses(of: holder) }

@@ -51,6 +51,7 @@ public struct AllocatorSet: Sendable {
       now: now)
     allocator.peersFound(main.peers.filter(\.value.isHere).keys.sorted())
     allocator.setRevoked(main.revoked)
+    allocator.withheld = main.withheld
     if main.hasLeft { allocator.leave(at: now) }
     return Member(ring: ring, allocator: allocator, storedKeys: Set(saved.rows.keys))
   }
@@ -143,6 +144,16 @@ public struct AllocatorSet: Sendable {
     members[index(of: address)].allocator.release(address, of: holder, at: now)
   }
 
+  /// Replaces the addresses that this host must not allocate.
+  public mutating func withhold(_ prefixes: [IPv4Prefix], except open: [IPv4Prefix]) {
+    let ranges: [AddressRange] = prefixes.map { AddressRange($0) }.joined()
+      .subtracting(open.map { AddressRange($0) }.joined())
+    withEach {
+      $0.withheld = ranges
+      $0.settle()
+    }
+  }
+
   /// See `AddressAllocator.setRank`. Repeat it for all addresses after `setRings`.
   public mutating func setRank(_ rank: ReuseRank?, of address: IPv4Address) {
     members[index(of: address)].allocator.setRank(rank, of: address)
@@ -155,7 +166,8 @@ public struct AllocatorSet: Sendable {
 
   public func hasSpareAddress(in subnet: IPv4Prefix) -> Bool {
     members[index(of: subnet.address)].allocator.availableAddress(
-      in: [AddressRange(hostsOf: subnet)], of: subnet, preferring: nil) != nil
+      in: [AddressRange(hostsOf: subnet)].subtracting(main.withheld), of: subnet, preferring: nil)
+      != nil
   }
 
   public func holder(of address: IPv4Address) -> String? {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Membership
 internal import Components
 internal import IPAMAPI
 internal import Inet
@@ -36,6 +37,16 @@ struct HostNetworkClaims: Codable, Equatable {
       && claims.allSatisfy {
         NetworkRequest.isName($0.name) && AddressArgument.problem(ofSubnet: $0.subnet) == nil
       }
+  }
+}
+
+extension HostNetworkClaims {
+  init(_ host: LimitedHost) {
+    self.init(host: .unknown, nickname: host.nickname)
+    // On the limited host, a granted network is older than any of the host's own.
+    claims = host.networks.map {
+      NetworkClaim(name: $0.name, subnet: $0.subnet, created: host.isLocal ? 1 : $0.created)
+    }
   }
 }
 

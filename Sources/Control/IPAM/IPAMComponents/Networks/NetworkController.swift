@@ -63,6 +63,10 @@ package final class NetworkController: Component {
   private let title: (PeerName) -> String
   private var own: HostNetworkClaims
   private var others: [PeerName: HostNetworkClaims] = [:]
+  /// The networks that grants hold, as the claims of no peer. They are not gossiped here.
+  private var granted: [HostNetworkClaims] = []
+  /// Whether this is a limited host, which asks no peer.
+  private var isAlone: Bool = false
   private var reachable: Set<PeerName> = []
   /// The peers whose containers are reachable while their daemon is down.
   private var restarting: Set<PeerName> = []
@@ -116,6 +120,10 @@ package final class NetworkController: Component {
       let wanted: [HostNetworkClaims] = records.filter { recipients.lacks(Self.hash($0).bucket) }
       if !wanted.isEmpty { send(NetworkMessage(records: wanted), to: recipients, &outbox) }
     case .digestWanted(Self.channel): outbox.send(.peers(.digest(Self.channel, digest)))
+    case .grants(let hosts):
+      (granted, isAlone) = (hosts.map(HostNetworkClaims.init), hosts.contains(where: \.isLocal))
+      rebuild(&outbox)
+    case .peersFound where isAlone, .peersRestarting where isAlone: break
     case .peersFound(let peers):
       reachable.formUnion(peers)
       restarting.subtract(peers)
@@ -161,7 +169,7 @@ package final class NetworkController: Component {
   /// `records` without expired proposals. Should one have been committed after all, the older
   /// network wins once its host is back.
   private var validRecords: [HostNetworkClaims] {
-    records.map { record in
+    (records + granted).map { record in
       var record: HostNetworkClaims = record
       if secondsAbsent[record.host, default: 0] >= Self.proposalTimeout,
         !reachable.contains(record.host)
@@ -669,9 +677,14 @@ package final class NetworkController: Component {
     table.networks.map(\.report).sorted { $0.name < $1.name }
   }
 
+  /// Returns the network that further hosts join, with its creation time in Unix seconds.
+  package func network(named name: String) -> (subnet: IPv4Prefix, created: Int)? {
+    table.network(named: name).map { ($0.report.subnet, $0.created) }
+  }
+
   /// The subnets that any host has claimed, known as soon as the store is read.
   package var claimedSubnets: [IPv4Prefix] {
-    ([own] + others.values).flatMap(\.claims).map(\.subnet)
+    ([own] + others.values + granted).flatMap(\.claims).map(\.subnet)
   }
 
   package var problems: [Problem] {

@@ -32,8 +32,11 @@ struct NetworkTable {
         let report = NetworkReport(name: claim.name, subnet: claim.subnet, state: .ok, hosts: [])
         var network = merged.removeValue(forKey: key) ?? Network(report: report, created: created)
         network.created = min(network.created, created)
-        network.report.hosts.append(record.nickname.isEmpty ? "\(record.host)" : record.nickname)
-        network.users.hosts.append(record.host)
+        let isGrant: Bool = record.host == .unknown
+        if !isGrant || network.report.hosts.last != record.nickname {
+          network.report.hosts.append(record.nickname.isEmpty ? "\(record.host)" : record.nickname)
+        }
+        if !isGrant { network.users.hosts.append(record.host) }
         if claim.isChosen == true { network.users.isChosen = true }
         merged[key] = network
       }
@@ -77,7 +80,8 @@ struct NetworkTable {
   /// choice.
   func users(_ chooser: SubnetChooser) -> [IPv4Prefix: SubnetUsers] {
     var users: [IPv4Prefix: SubnetUsers] = [:]
-    for var network in networks where network.report.state != .blocked {
+    for var network in networks
+    where network.report.state != .blocked && !network.users.hosts.isEmpty {
       let (name, subnet) = (network.report.name, network.report.subnet)
       network.users.isChosen =
         network.users.isChosen

@@ -10,8 +10,11 @@ package struct HostIdentity: Hashable, Sendable {
   package let nickname: String
   package let handshakeKey: PublicKey
   let signingKey: PublicKey
+  /// Nil for a full member. As a part of the identity, the limit is in every later certificate too.
+  package private(set) var grant: Grant.ID?
 
-  package init(name: PeerName, nickname: String, keys: HostKeys) {
+  package init(name: PeerName, nickname: String, keys: HostKeys, grant: Grant.ID? = nil) {
+    self.grant = grant
     self.name = name
     self.nickname = nickname.asLabel
     handshakeKey = keys.handshake.publicKey
@@ -25,9 +28,17 @@ package struct HostIdentity: Hashable, Sendable {
     signingKey = try reader.key()
   }
 
-  var bytes: [UInt8] {
-    [UInt8](fields: [name.octets, .init(text: nickname), handshakeKey, signingKey])
+  init(_ reader: inout ByteReader, isLimited: Bool) throws(MembershipError) {
+    try self.init(&reader)
+    if isLimited { grant = Grant.ID(try reader.number(width: 3)) }
   }
+
+  var bytes: [UInt8] {
+    let limit: [UInt8] = grant.map { .init(number: Int($0), width: 3) } ?? []
+    return [UInt8](fields: [name.octets, .init(text: nickname), handshakeKey, signingKey, limit])
+  }
+
+  package var isLimited: Bool { grant != nil }
 
   package var id: String { fingerprint(of: bytes) }
   package var title: String { "\(nickname) (\(name))" }

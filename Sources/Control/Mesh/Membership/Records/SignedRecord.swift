@@ -10,7 +10,7 @@ enum Statement: Sendable {
   /// Certifies a host's name and keys. Signed by a ticket or by the root.
   case certificate(HostIdentity)
   /// A member's countersignature of the certificate with this ID.
-  case admission(SignedRecord.ID)
+  case admission(SignedRecord.ID, isLimited: Bool = false)
   /// Stops further admissions with a ticket, and voids the certificates of a founding ticket. With
   /// the key of a former root, it keeps that root's removals valid.
   case withdrawal(ticket: PublicKey)
@@ -31,35 +31,52 @@ enum Statement: Sendable {
     }
   }
 
+  /// Marks the tag of a record about a limited host, so that versions before 0.6.0 reject it.
+  private static let limitedBit: UInt8 = 0x10
+
+  var isLimited: Bool {
+    switch self {
+    case .succession, .withdrawal: false
+    case .ticket(let ticket): ticket.terms.limit != nil
+    case .certificate(let host), .removal(let host, _): host.isLimited
+    case .admission(_, let isLimited): isLimited
+    }
+  }
+
+  fileprivate var wireTag: UInt8 { isLimited ? kind.tag | Self.limitedBit : kind.tag }
+
   fileprivate var body: [UInt8] {
     switch self {
     case .succession(let root, let holder): root + (holder.map { [1] + $0.bytes } ?? [0])
     case .ticket(let ticket): ticket.bytes
     case .certificate(let host): host.bytes
-    case .admission(let bytes), .withdrawal(let bytes): bytes
+    case .admission(let bytes, _), .withdrawal(let bytes): bytes
     case .removal(let host, let tickets): host.bytes + [UInt8](list: tickets)
     }
   }
 
   fileprivate init(_ reader: inout ByteReader) throws(MembershipError) {
-    switch try reader.number(width: 1) {
-    case 1:
+    let tag = UInt8(try reader.number(width: 1))
+    let isLimited: Bool = tag & Self.limitedBit != 0
+    switch tag & ~Self.limitedBit {
+    case 1 where !isLimited:
       self = .succession(
         root: try reader.key(), holder: try reader.flag() ? try HostIdentity(&reader) : nil)
-    case 2: self = .ticket(try Ticket(&reader))
-    case 3: self = .certificate(try HostIdentity(&reader))
-    case 4: self = .admission(try reader.key())
-    case 5: self = .withdrawal(ticket: try reader.key())
+    case 2: self = .ticket(try Ticket(&reader, isLimited: isLimited))
+    case 3: self = .certificate(try HostIdentity(&reader, isLimited: isLimited))
+    case 4: self = .admission(try reader.key(), isLimited: isLimited)
+    case 5 where !isLimited: self = .withdrawal(ticket: try reader.key())
     case 6:
       self = .removal(
-        try HostIdentity(&reader),
+        try HostIdentity(&reader, isLimited: isLimited),
         tickets: try reader.list { reader throws(MembershipError) in try reader.key() })
     default: throw .malformed
     }
   }
 
   fileprivate func message(by signer: PublicKey) -> [UInt8] {
-    [UInt8](fields: [Array("weft membership 1 \(kind.label)\0".utf8), signer, body])
+    let label: String = isLimited ? "limited \(kind.label)" : kind.label
+    return [UInt8](fields: [Array("weft membership 1 \(label)\0".utf8), signer, body])
   }
 }
 
@@ -87,7 +104,7 @@ package final class SignedRecord: Sendable {
   }
 
   private init(_ statement: Statement, signer: PublicKey, signature: [UInt8]) {
-    let content = [UInt8](fields: [[statement.kind.tag], statement.body, signer])
+    let content = [UInt8](fields: [[statement.wireTag], statement.body, signer])
     self.statement = statement
     self.signer = signer
     id = SHA256.digest(of: content)
@@ -130,6 +147,16 @@ package struct RecordBundle: Sendable {
     cluster = try reader.key()
     records = try reader.list(SignedRecord.init)
   }
+
+  package var hasLimitedHosts: Bool { records.contains(where: \.statement.isLimited) }
+
+  /// The records that versions before 0.6.0 can read.
+  package var withoutLimitedHosts: RecordBundle {
+    RecordBundle(cluster: cluster, records: records.filter { !$0.statement.isLimited })
+  }
+
+  /// The SHA-256 digest of the records in their order.
+  package var digest: [UInt8] { SHA256.digest(of: [UInt8](fields: [cluster] + records.map(\.id))) }
 
   package var bytes: [UInt8] { cluster + [UInt8](list: records.map(\.bytes)) }
 }

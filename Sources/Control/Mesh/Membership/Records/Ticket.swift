@@ -2,6 +2,12 @@
 
 /// The public part of an invitation: a key that may sign certificates.
 package struct Ticket: Hashable, Sendable {
+  /// What the certificate of a limited host must say.
+  package struct Limit: Hashable, Sendable {
+    package let nickname: String
+    package let grant: Grant.ID
+  }
+
   package struct Terms: Hashable, Sendable {
     /// When the ticket expires, in Unix seconds; nil if it never does.
     package var expiry: Int?
@@ -10,6 +16,8 @@ package struct Ticket: Hashable, Sendable {
     /// no member to ask.
     package var isFounding: Bool
     package let note: String
+    /// Nil for an invitation of full members.
+    package internal(set) var limit: Limit?
 
     package init(
       expiry: Int? = nil, isReusable: Bool = false, isFounding: Bool = false, note: String = ""
@@ -35,17 +43,34 @@ package struct Ticket: Hashable, Sendable {
 }
 
 extension Ticket {
-  init(_ reader: inout ByteReader) throws(MembershipError) {
+  init(_ reader: inout ByteReader, isLimited: Bool) throws(MembershipError) {
     key = try reader.key()
     let expiry: Int = try reader.number(width: 5)
-    terms = Terms(
+    var terms = Terms(
       expiry: expiry == 0 ? nil : expiry, isReusable: try reader.flag(),
       isFounding: try reader.flag(), note: try reader.text(lengthMax: String.labelLengthMax))
+    if isLimited {
+      guard !terms.isReusable, !terms.isFounding else { throw .malformed }
+      terms.limit = Limit(
+        nickname: try reader.text(lengthMax: String.labelLengthMax),
+        grant: Grant.ID(try reader.number(width: 3)))
+    }
+    self.terms = terms
   }
 
   var bytes: [UInt8] {
     let flags: [UInt8] = [terms.isReusable ? 1 : 0, terms.isFounding ? 1 : 0]
-    return [UInt8](
-      fields: [key, .init(number: terms.expiry ?? 0, width: 5), flags, .init(text: terms.note)])
+    var fields: [[UInt8]] = [
+      key, .init(number: terms.expiry ?? 0, width: 5), flags, .init(text: terms.note),
+    ]
+    if let limit: Limit = terms.limit {
+      fields += [.init(text: limit.nickname), .init(number: Int(limit.grant), width: 3)]
+    }
+    return [UInt8](fields: fields)
+  }
+
+  /// A limited ticket certifies only the limited host that it names, and no other ticket does.
+  func mayCertify(_ host: HostIdentity) -> Bool {
+    terms.limit == host.grant.map { Limit(nickname: host.nickname, grant: $0) }
   }
 }

@@ -67,6 +67,8 @@ struct MeshConnection: Sendable {
   @CopyOnWrite var codec: SessionCodec
   /// What the peer proved by Noise; nil for a password or open session.
   @CopyOnWrite var credential: PeerCredential?
+  /// The certified nickname of a limited host; nil for any other peer.
+  var limitedNickname: String?
   /// The peer's features and overlays; nil until the handshake completes.
   var peering: PeerState?
   var reflection = AddressReflection()
@@ -88,6 +90,7 @@ struct MeshConnection: Sendable {
   var hasGreeted: Bool { headerLength >= 7 }
 
   var isOutbound: Bool { dialed != nil }
+  var isLimited: Bool { limitedNickname != nil }
 
   init(
     remote: UnderlaySocketAddress, local: UnderlaySocketAddress, dialed: UnderlaySocketAddress?,

@@ -57,6 +57,10 @@ extension SessionMachine {
   func objection(
     to features: HandshakeFeatures, _ connection: MeshConnection, _ context: MeshContext
   ) -> String? {
+    if connection.isLimited, connection.isTrusting {
+      return "a limited host inside mesh.trusted_subnets could forge the members' frames: narrow "
+        + "those subnets, or move the host"
+    }
     if let peer: PeerCredential = connection.credential {
       return peer.name == features.name
         ? nil : "the peer calls itself \(features.name), but its certificate is for \(peer.name)"

@@ -125,7 +125,10 @@ extension SessionMachine {
       if !progress.reply.isEmpty { context.effects.append(.send(session, progress.reply)) }
       switch progress.outcome {
       case nil: break
-      case .accepted(let peer)?: connections[session]?.credential = peer
+      case .accepted(let peer)?:
+        let nickname: String? = context.options.identity?.judge.limitedNickname(of: peer)
+        connections[session]?.credential = peer
+        connections[session]?.limitedNickname = nickname
       case let refusal?: endRefused(session, refusal, &context)
       }
       limitPartialMessages(grownBy: session, &context)

@@ -59,7 +59,14 @@ extension SessionMachine {
       let address = UnderlaySocketAddress(wireBytes: data)
     else { return context.counts.overlays.badControls += 1 }
     guard address != connection.reflection.own else { return }
-    connections[session]?.reflection.own = address
+    // Other members would probe the address.
+    if !connection.isLimited || address.address.isPublic
+      || address.address == connection.local.address
+    {
+      connections[session]?.reflection.own = address
+    } else if connection.reflection.queryAt != nil {
+      return
+    }
     outputs.append(.traversalChanged)
     if connection.isOutbound, address.address != connection.local.address {
       scheduleQuery(session, context)
@@ -133,8 +140,12 @@ extension SessionMachine {
     _ data: ArraySlice<UInt8>, on session: SessionIdentifier, _ context: inout MeshContext
   ) {
     guard let peering = connections[session]?.peering, peering.isMeasured,
-      let message = PathMessage(Array(data))
+      var message = PathMessage(Array(data))
     else { return context.counts.overlays.badControls += 1 }
+    if connections[session]?.isLimited == true {
+      if case .addresses(let all) = message { message = .addresses(all.withoutPrivateAddresses) }
+      if case .seenAt(let seen) = message, !seen.address.isPublic { return }
+    }
     switch message {
     case .addresses(let remote): connections[session]?.reflection.peerAddresses = remote.all
     case .seenAt(let address):

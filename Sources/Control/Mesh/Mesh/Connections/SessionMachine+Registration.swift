@@ -48,7 +48,7 @@ extension SessionMachine {
   func check(
     _ map: HandshakeFeatureMap, _ connection: MeshConnection, _ context: MeshContext
   ) throws(SessionCloseReason) -> HandshakeFeatures {
-    let features: HandshakeFeatures
+    var features: HandshakeFeatures
     do throws(HandshakeFeatureError) { features = try HandshakeFeatures(map) } catch {
       throw SessionCloseReason(refusal: .features, problem: error.description)
     }
@@ -68,6 +68,7 @@ extension SessionMachine {
     guard features.name != .unknown, features.uid != 0 else {
       throw SessionCloseReason(refusal: .features, problem: "its name and UID may not be 0")
     }
+    if let nickname: String = connection.limitedNickname { features.nickname = nickname }
     return features
   }
 
@@ -108,10 +109,13 @@ extension SessionMachine {
     overlayOptions.rests =
       isDistant && offersFallback && !context.options.needsVXLAN
       && !features.extensions.contains(HandshakeFeatureFlag.vxlan)
+    // Only sleeve tells the data plane on which link a frame has arrived.
+    let overlays: [OverlayKind] =
+      connection.isLimited || context.options.isLimited ? [.sleeve] : context.options.overlays
     let overlay: OverlaySelector
     do throws(OverlayError) {
       overlay = try OverlaySelector(
-        overlayOptions, ownOverlays: context.options.overlays, remoteOverlays: features.overlays)
+        overlayOptions, ownOverlays: overlays, remoteOverlays: features.overlays)
     } catch {
       throw SessionCloseReason(refusal: .overlay, problem: error.description)
     }

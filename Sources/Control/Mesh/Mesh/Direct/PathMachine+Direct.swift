@@ -218,7 +218,10 @@ extension PathMachine {
       let hadSession: Bool = peer.sessions.current != nil
       handshake(with: name, mesh, &context).receive(message, from: &peer.sessions, &context)
       if !hadSession, peer.sessions.current != nil { peer.finder.restart(now: mesh.now) }
-    } else if let offer: PathOffer = peer.sessions.openNote(message).flatMap({ PathOffer($0) }) {
+    } else if var offer: PathOffer = peer.sessions.openNote(message).flatMap({ PathOffer($0) }) {
+      if mesh.topology.limited.contains(name) {
+        offer.candidates = offer.candidates.withoutPrivateAddresses
+      }
       guard var table: PathTable = tables.removeValue(forKey: name) else { return }
       peer.finder.receive(
         offer, &direct.host, &table.prober, random: &context.random, now: mesh.now)

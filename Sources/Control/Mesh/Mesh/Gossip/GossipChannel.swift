@@ -23,6 +23,7 @@ public import Inet
 ///   afterwards it gets the state once.
 /// - **Unicasts are best effort.** The owner must retry requests.
 /// - **Any peer can forge any message.** The owner must bound its state, ideally per known peer.
+/// - **Limited hosts take no part**, unless the channel is among `Options.limitedChannels`.
 /// - Payloads over 10 MiB, including the envelope, are not sent.
 public struct GossipChannel: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// The name on the wire, up to 256 bytes of UTF-8.
@@ -44,6 +45,8 @@ public struct GossipChannel: Hashable, Comparable, Sendable, CustomStringConvert
   static let relayed = GossipChannel("weft-relayed")
   /// The built-in channel that negotiates direct paths.
   static let paths = GossipChannel("weft-paths")
+  /// The built-in channel for the gossip of two full members through a limited host.
+  static let tunnels = GossipChannel("weft-tunnels")
 }
 
 /// The destination of a gossip message.

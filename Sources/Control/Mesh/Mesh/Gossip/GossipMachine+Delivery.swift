@@ -29,11 +29,12 @@ extension GossipMachine {
       !context.options.refuses(
         envelope.source, hasProvedKey: neighbours[envelope.source]?.hasProvedKey == true)
     else { return }
+    let channel = GossipChannel(envelope.channel)
     if let destination = envelope.destination, destination != context.options.name {
-      return relay(payload, to: destination, from: neighbour, &context)
+      return relay(payload, on: channel, to: destination, from: neighbour, &context)
     }
     let message = GossipMessage(
-      envelope.payload, on: GossipChannel(envelope.channel), by: way,
+      envelope.payload, on: channel, by: way,
       source: way == .gossip ? neighbour : envelope.source, neighbour: neighbour)
     switch message.channel {
     case .topology: try handleTopology(message, &context)
@@ -78,7 +79,7 @@ extension GossipMachine {
     case .nobody: break
     case .neighbours(let except):
       if let except { exchanges[channel]?.recordUpdate(from: except) }
-      var chosen = randomNeighbours(except: except, &context)
+      var chosen = randomNeighbours(except: except, for: channel, &context)
       // When relaying, send only a digest where possible: most neighbours already have the data.
       for neighbour in chosen where except != nil && compares(channel, with: neighbour) {
         exchanges[channel]?.offer(to: neighbour, wantsAnswer: false)
@@ -98,7 +99,7 @@ extension GossipMachine {
       for payload in payloads {
         let envelope = GossipEnvelope(
           channel: channel.name, source: context.options.name, destination: name, payload: payload)
-        relay(envelope.gob, to: name, from: context.options.name, &context)
+        relay(envelope.gob, on: channel, to: name, from: context.options.name, &context)
       }
     }
   }
@@ -117,11 +118,21 @@ extension GossipMachine {
   }
 
   /// Picks random neighbours for gossip, weighted by the number of peers routed through each.
-  mutating func randomNeighbours(except: PeerName?, _ context: inout MeshContext) -> [PeerName] {
-    let targets = topology.own.withoutRelayMarker.connections.map(\.peer).filter { $0 != except }
+  mutating func randomNeighbours(
+    except: PeerName?, for channel: GossipChannel = .topology, _ context: inout MeshContext
+  ) -> [PeerName] {
+    let targets = topology.own.withoutRelayMarker.connections.map(\.peer).filter {
+      $0 != except && shares(channel, with: $0)
+    }
     return GossipFanout.choose(
       GossipFanout.count(peers: topology.peers.count),
       of: GossipFanout.weights(of: targets, routes.all.unicast), random: &context.random)
+  }
+
+  /// Whether a channel's state passes between this host and a peer.
+  private func shares(_ channel: GossipChannel, with name: PeerName) -> Bool {
+    !topology.limited.contains(name) && !topology.limited.contains(topology.ownName)
+      || channel == .topology
   }
 
   mutating func nextHop(to destination: PeerName) -> PeerName? {
@@ -132,8 +143,12 @@ extension GossipMachine {
 
   /// Forwards a unicast unchanged to its next hop, but never back to the previous hop.
   private mutating func relay(
-    _ payload: [UInt8], to destination: PeerName, from: PeerName, _ context: inout MeshContext
+    _ payload: [UInt8], on channel: GossipChannel, to destination: PeerName, from: PeerName,
+    _ context: inout MeshContext
   ) {
+    guard shares(channel, with: destination) || context.options.isOpenToLimitedHosts(channel),
+      channel != .tunnels || neighbours[destination] != nil
+    else { return }
     guard let hop: PeerName = nextHop(to: destination), hop != from,
       let session = neighbours[hop]?.session
     else {
@@ -153,6 +168,7 @@ extension GossipMachine {
     _ tag: MessageTag, _ payloads: [[UInt8]], _ channel: GossipChannel, source: PeerName,
     to targets: [PeerName], _ context: inout MeshContext
   ) {
+    let targets: [PeerName] = targets.filter { shares(channel, with: $0) }
     let congested =
       context.options.channels.contains(channel) ? targets.filter { isCongested($0) } : []
     for name in congested { neighbours[name]?.channelsToResync.insert(channel) }
@@ -197,7 +213,7 @@ extension GossipMachine {
   /// Runs a periodic gossip round, sending full state or digests to some neighbours.
   mutating func gossipEverything(_ context: inout MeshContext) {
     for channel in [.topology] + context.options.channels.sorted() {
-      let recipients = randomNeighbours(except: nil, &context).filter {
+      let recipients = randomNeighbours(except: nil, for: channel, &context).filter {
         !compares(channel, with: $0)
       }
       if !recipients.isEmpty { emitState(of: channel, to: recipients, &context) }
@@ -220,7 +236,7 @@ extension GossipMachine {
   ) {
     if compares(channel, with: neighbour) {
       offerState(of: channel, to: neighbour, &context)
-    } else {
+    } else if shares(channel, with: neighbour) {
       emitState(of: channel, to: [neighbour], &context)
     }
   }

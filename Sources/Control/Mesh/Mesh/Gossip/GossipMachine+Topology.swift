@@ -9,11 +9,16 @@ extension GossipMachine {
   /// Adds a connection to the topology, and synchronises all channels with the new neighbour.
   /// `isBack` means that the neighbour has just restarted.
   mutating func add(
-    _ neighbour: Neighbour, as peer: PeerDescription, address: UnderlaySocketAddress,
+    _ neighbour: Neighbour, as peer: PeerDescription, address: some CustomStringConvertible,
     isOutbound: Bool, isBack: Bool, _ context: inout MeshContext
   ) {
     let name: PeerName = peer.name
     neighbours[name] = neighbour
+    if neighbour.isLimited != topology.limited.contains(name) { renewLimitedHosts(&context) }
+    // No full member accepts a limited host's word that it has had a higher version.
+    if context.options.isLimited, topology.peers[name]?.uid ?? peer.uid != peer.uid {
+      topology.restoredPeers.insert(name)
+    }
     // Without digests, current routes are needed to tell whether the peer needs our full state.
     if routes.dueAt != nil, !compares(.topology, with: name) { calculateRoutes(context) }
     let known: PeerDescription? = topology.peers[name]
@@ -22,9 +27,11 @@ extension GossipMachine {
       .compactMap(\.self).first { $0.uid != peer.uid && $0.uid != 0 }
     if earlier != nil || isBack { convergeQuickly(context) }
     topology.addConnection(to: peer, address: address.description, isOutbound: isOutbound)
-    if known == nil { context.ownerEffects.append(.peersFound([name])) }
+    if known == nil { report([name], as: MeshEffect.peersFound, &context) }
     topologyChanged(about: [name], context)
-    if let earlier, earlier.uid != known?.uid { remind(of: earlier, &context) }
+    if let earlier, earlier.uid != known?.uid, !context.options.isLimited {
+      remind(of: earlier, &context)
+    }
     sendEverything(to: name, mayLack: isNew, &context)
   }
 
@@ -53,6 +60,38 @@ extension GossipMachine {
     } else {
       collectGarbage(&context)
     }
+  }
+
+  // MARK: Limited hosts
+
+  /// Takes the limited hosts from the judge. A session's own certificate is more recent.
+  mutating func renewLimitedHosts(_ context: inout MeshContext) {
+    var names: Set<PeerName> = context.options.identity?.judge.limitedHosts ?? []
+    for (name, neighbour) in neighbours where neighbour.hasProvedKey {
+      if neighbour.isLimited { names.insert(name) } else { names.remove(name) }
+    }
+    names.remove(topology.ownName)
+    if context.options.isLimited { names.insert(topology.ownName) }
+    guard names != topology.limited else { return }
+    let changed: Set<PeerName> = names.symmetricDifference(topology.limited).filter {
+      topology.peers[$0] != nil && $0 != topology.ownName
+    }
+    report(changed, as: MeshEffect.peersForgotten, &context)
+    topology.limited = names
+    report(changed, as: MeshEffect.peersFound, &context)
+    topologyChannel.scheduleCollection(now: context.now)
+    // The cached routes may lead floods through a limited host.
+    routes.invalidate(now: context.now)
+    calculateRoutes(context)
+  }
+
+  /// Tells the channels' owners about peers, except limited hosts, which are in no ring or quorum.
+  func report(
+    _ names: some Sequence<PeerName>, as effect: ([PeerName]) -> MeshEffect,
+    _ context: inout MeshContext
+  ) {
+    let members: [PeerName] = names.filter { !topology.limited.contains($0) }.sorted()
+    if !members.isEmpty { context.ownerEffects.append(effect(members)) }
   }
 
   // MARK: Announcements and routes
@@ -95,7 +134,7 @@ extension GossipMachine {
     outputs.append(.peersForgotten(forgotten))
     topologyChannel.merged = GossipDeduplicationCache()
     routes.invalidate(now: context.now, fastConvergence: fastInterval(context))
-    context.ownerEffects.append(.peersForgotten(forgotten.sorted()))
+    report(forgotten, as: MeshEffect.peersForgotten, &context)
   }
 
   /// Recomputes the gossip routes if they are stale.

@@ -50,7 +50,7 @@ extension GossipMachine {
     if !merge.changed.isEmpty {
       routes.invalidate(now: context.now, fastConvergence: routeInterval(context))
     }
-    if !merge.found.isEmpty { context.ownerEffects.append(.peersFound(merge.found.sorted())) }
+    report(merge.found, as: MeshEffect.peersFound, &context)
     return merge
   }
 

@@ -26,6 +26,8 @@ struct GossipMachine: Sendable {
     /// Whether the link sends only keepalives while it is idle.
     var rests: Bool = false
     var hasProvedKey: Bool = false
+    /// Whether the session's certificate is that of a limited host.
+    var isLimited: Bool = false
     /// Whether the send queue is backed up, so that gossip is deferred.
     var isCongested: Bool = false
     /// The channels to resynchronise when congestion clears.

@@ -15,6 +15,8 @@ public struct MeshIdentity: Sendable {
   /// Whether a host without a password still accepts peers that have no key, unauthenticated and
   /// unencrypted, while an open cluster migrates to keys.
   public var acceptsOpenPeers: Bool = false
+  /// Whether this is a limited host (docs/internals/limited-hosts.md).
+  public var isLimited: Bool = false
 
   public init(key: KeyPair, credential: [UInt8], judge: any PeerJudge) {
     self.key = key
@@ -33,10 +35,18 @@ public protocol PeerJudge: Sendable {
 
   /// What ends a refusal by either end; nil if the reason says so, or if nothing needs to be done.
   func remedy(for refusal: PeerRefusal) -> String?
+
+  /// The known limited hosts.
+  var limitedHosts: Set<PeerName> { get }
+
+  /// Returns the certified nickname of a limited host, even of a new one; nil for any other peer.
+  func limitedNickname(of peer: PeerCredential) -> String?
 }
 
 extension PeerJudge {
   public func remedy(for refusal: PeerRefusal) -> String? { nil }
+  public var limitedHosts: Set<PeerName> { [] }
+  public func limitedNickname(of peer: PeerCredential) -> String? { nil }
 }
 
 /// What a peer presented in a Noise handshake.

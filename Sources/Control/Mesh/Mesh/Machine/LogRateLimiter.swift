@@ -11,6 +11,8 @@ struct LogRateLimiter: Sendable {
     case peers
     /// Individual messages from peers.
     case messages
+    /// What limited hosts send or relay.
+    case limitedHosts
   }
 
   private var budgets = [LogBudget](

@@ -80,6 +80,8 @@ public struct MeshReport: Sendable, Equatable {
     public var unknownMessages: UInt64 = 0
     /// Overlay control frames from peers without a connection.
     public var unknownDatagrams: UInt64 = 0
+    /// Messages that limited hosts were not allowed to send.
+    public var refusedMessages: UInt64 = 0
     /// Overlay counters, summed over current and past connections.
     public var overlays = OverlaySelector.Counts()
     /// The traffic sent over TCP while UDP fails. Set outside `MeshStateMachine`.

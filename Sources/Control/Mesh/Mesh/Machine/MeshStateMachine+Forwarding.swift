@@ -19,10 +19,20 @@ extension MeshStateMachine {
     if !changed.isEmpty { context.effects.append(.forwardingChanged) }
   }
 
-  /// The UID of every daemon in `forwarding`, and of this one.
+  /// The UID of this daemon, and of every daemon in `forwarding` but those of limited hosts.
   public var peerUIDs: [PeerName: UInt64] {
     forwarding.peers.reduce(into: [context.options.name: context.options.uid]) {
-      $0[$1.name] = $1.uid
+      if !forwarding.limitedHosts.contains($1.name) { $0[$1.name] = $1.uid }
+    }
+  }
+
+  /// The UIDs of the limited hosts in `forwarding` or, on a limited host, of the full members.
+  public var viewPeers: [PeerName: UInt64] {
+    guard !forwarding.limitedHosts.isEmpty else { return [:] }
+    return forwarding.peers.reduce(into: [:]) {
+      if forwarding.limitedHosts.contains($1.name) != context.options.isLimited {
+        $0[$1.name] = $1.uid
+      }
     }
   }
 
@@ -58,6 +68,11 @@ extension MeshStateMachine {
     }
     var renewed = MeshForwardingState(
       shortID: shortID, neighbours: neighbours, peers: peers, broadcast: own)
+    renewed.limitedHosts = gossip.topology.limited
+    if !renewed.limitedHosts.isEmpty {
+      renewed.peersOutsideTrees = Set(
+        peers.map(\.name).filter { !gossip.routes.established.isInTrees($0) })
+    }
     renewed.endToEnd = forwarding.endToEnd
     renewed.directLinks = forwarding.directLinks
     guard renewed != forwarding else { return }

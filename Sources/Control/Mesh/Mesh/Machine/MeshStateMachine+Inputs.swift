@@ -108,7 +108,9 @@ extension MeshStateMachine {
     context.options.identity = identity
     let hasNewKey: Bool = identity?.key.publicKey != former?.key.publicKey
     sessions.identityChanged(hasNewKey: hasNewKey, &context)
+    tunnels.review(&context)
     dispatch()
+    gossip.renewLimitedHosts(&context)
     relayed.review(hasNewKey: hasNewKey, view)
     paths.reviewDirectPeers(hasNewCredential: hasNewKey, view)
     if hasNewKey || identity?.credential != former?.credential {

@@ -65,6 +65,8 @@ extension MeshStateMachine {
     public var channels: Set<GossipChannel> = []
     /// The `channels` that are synchronised by digests. Their names must not contain spaces.
     public var digestedChannels: Set<GossipChannel> = []
+    /// The `channels` on which limited hosts and full members may exchange unicasts.
+    public var limitedChannels: Set<GossipChannel> = []
     /// Whether to offer digests and the `quiet` feature, rather than gossip as Weave Net does.
     public var hasDigests: Bool = true
     /// Whether to advertise that our ports accept GSO packets.
@@ -93,6 +95,7 @@ extension MeshStateMachine.Options {
   public var requiresEncryption: Bool { passwords != nil || identity?.acceptsOpenPeers == false }
   var acceptsKeylessPeers: Bool { passwords != nil || !requiresEncryption }
   var hasIdentity: Bool { identity != nil }
+  var isLimited: Bool { identity?.isLimited == true }
 
   /// The channels for which this host offers digests.
   var offeredDigests: Set<GossipChannel> {

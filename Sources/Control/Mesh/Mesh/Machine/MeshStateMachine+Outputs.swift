@@ -11,12 +11,15 @@ extension MeshStateMachine {
         gossip.emit(channel, payloads, to: .peer(peer), &context)
       }
     }
-    if !context.messages.isEmpty {
-      for (tag, payload, session) in context.messages.takeAll() {
+    // A message for a tunnel becomes messages for its relay.
+    while !context.messages.isEmpty {
+      for (tag, payload, session) in context.messages.takeAll()
+      where !tunnels.send(tag, payload, on: session, &context) {
         sessions.send(tag, payload, on: session, &context)
       }
     }
     if !sessions.outputs.isEmpty { dispatch(sessions.outputs.takeAll()) { $0.apply($1) } }
+    if !tunnels.outputs.isEmpty { dispatch(tunnels.outputs.takeAll()) { $0.apply($1) } }
     if !gossip.outputs.isEmpty { dispatch(gossip.outputs.takeAll()) { $0.apply($1) } }
     if !nameConflicts.outputs.isEmpty { dispatch(nameConflicts.outputs.takeAll()) { $0.apply($1) } }
     if !paths.outputs.isEmpty { dispatch(paths.outputs.takeAll()) { $0.apply($1) } }
@@ -46,9 +49,13 @@ extension MeshStateMachine {
     case .ended(let session, let connection, let ending):
       nameConflicts.ended(session, connection, isClosed: ending.isClosed, now: context.now)
       if let peering: MeshConnection.PeerState = connection.peering {
+        let name: PeerName = peering.features.name
+        let mayReturn: Bool = tunnels.mayReach(name, in: gossip.topology)
         gossip.remove(
-          peering.features.name, wasEstablished: peering.isEstablished,
-          isReplaced: ending.isReplaced, &context)
+          name, wasEstablished: peering.isEstablished, isReplaced: ending.isReplaced || mayReturn,
+          &context)
+        if connection.isLimited { tunnels.setSession(nil, with: name, &context) }
+        connectByTunnel(to: name)
         isForwardingStale = true
       }
       dialling.ended(connection, ending, &context)
@@ -65,17 +72,24 @@ extension MeshStateMachine {
   private mutating func addNeighbour(_ session: SessionIdentifier, _ connection: MeshConnection) {
     guard let peering: MeshConnection.PeerState = connection.peering else { return }
     let features: HandshakeFeatures = peering.features
+    let sharesState: Bool = !connection.isLimited && !context.options.isLimited
     let neighbour = GossipMachine.Neighbour(
       session: session, uid: features.uid,
       readsIPv6: features.extensions.contains(HandshakeFeatureFlag.ipv6),
-      comparedChannels: context.options.offeredDigests.filter {
-        features.digests.contains($0.name)
-      },
+      comparedChannels: sharesState
+        ? context.options.offeredDigests.filter { features.digests.contains($0.name) }
+        : [.topology],
       isDistant: peering.isDistant, rests: peering.overlay.rests,
-      hasProvedKey: connection.credential != nil)
-    let peer = PeerDescription(
-      name: features.name, nickname: features.nickname, uid: features.uid, version: 0,
-      shortID: features.shortID, connections: [])
+      hasProvedKey: connection.credential != nil, isLimited: connection.isLimited)
+    var peer = PeerDescription(features)
+    if connection.isLimited {
+      peer = LimitedHostGate.sanitised(peer, nickname: features.nickname, in: gossip.topology)
+      tunnels.setSession(session, with: features.name, &context)
+    }
+    // The session replaces a tunnel.
+    if gossip.neighbours[features.name] != nil {
+      gossip.remove(features.name, wasEstablished: false, isReplaced: true, &context)
+    }
     let isBack: Bool = nameConflicts.added(
       features, at: connection.remote.address, now: context.now)
     dialling.replan { if let target = connection.dialed { $0.connected(target, session) } }
@@ -101,6 +115,7 @@ extension MeshStateMachine {
     case .routesCalculated:
       paths.scheduleEchoes(context)
       dialling.routesChanged()
+      tunnels.scheduleMaintenance(at: context.now)
       isForwardingStale = true
     case .peersForgotten(let names):
       nameConflicts.forget(names)

@@ -31,6 +31,9 @@ extension MeshStateMachine {
     do throws(SessionCloseReason) {
       let features: HandshakeFeatures = try sessions.check(map, connection, context)
       if let target = connection.dialed { try recordAnswer(of: features.name, at: target) }
+      guard !connection.isLimited || gate.admitsSession(of: features.name, now: context.now) else {
+        throw SessionCloseReason(refusal: .limit, problem: "the limited host reconnects too often")
+      }
       let address: UnderlayAddress = connection.remote.address
       let isDisputed: Bool = nameConflicts.isDisputed(features, from: address, view)
       guard isDisputed, gossip.nextHop(to: features.name) != nil else {
@@ -93,7 +96,10 @@ extension MeshStateMachine {
   }
 
   mutating func deliver(_ tag: MessageTag, _ payload: [UInt8], on session: SessionIdentifier) {
-    guard let peer: PeerName = sessions.connections[session]?.peering?.features.name else { return }
+    guard let features = sessions.connections[session]?.peering?.features else { return }
+    let peer: PeerName = features.name
+    let isLimited: Bool = sessions.connections[session]?.isLimited == true
+    guard let payload = isLimited ? passGate(tag, payload, from: features) : payload else { return }
     do throws(GossipError) {
       switch tag {
       case .heartbeat: sessions.receiveHeartbeat(payload, on: session)

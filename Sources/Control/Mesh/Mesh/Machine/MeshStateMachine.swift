@@ -26,16 +26,19 @@ public struct MeshStateMachine: Sendable {
   var nameConflicts = NameConflictMachine()
   var paths = PathMachine()
   var relayed = EndToEndMachine()
+  var gate = LimitedHostGate()
+  var tunnels = TunnelMachine()
 
   public init(_ options: Options, random: any RandomNumberGenerator & Sendable) {
     context = MeshContext(options: options, random: random)
     // The built-in channels cannot have an external owner.
-    context.options.channels.subtract([.topology, .nameConflicts, .relayed, .paths])
+    context.options.channels.subtract([.topology, .nameConflicts, .relayed, .paths, .tunnels])
     let shortID: ShortID =
       if let fixed = options.shortID { fixed } else { ShortID(truncating: context.random.next()) }
     gossip = GossipMachine(context.options, shortID: shortID)
     dialling = DialMachine(port: options.port)
     forwarding = MeshForwardingState(shortID: shortID, neighbours: [], peers: [], broadcast: [])
+    gossip.renewLimitedHosts(&context)
   }
 
   var view: MeshView {
@@ -49,6 +52,7 @@ public struct MeshStateMachine: Sendable {
   public var nextDeadline: MeshInstant? {
     sessions.deadline.earlier(gossip.deadline).earlier(dialling.deadline)
       .earlier(nameConflicts.deadline).earlier(paths.deadline).earlier(relayed.deadline)
+      .earlier(tunnels.deadline)
   }
 
   /// Sets the lifetime of frame keys for future connections.
@@ -128,6 +132,10 @@ public struct MeshStateMachine: Sendable {
   private mutating func settleForwarding() {
     if gossip.routes.dueAt.isDue(context.now) {
       gossip.calculateRoutes(context)
+      dispatch()
+    }
+    if tunnels.deadline.isDue(context.now) {
+      tunnels.maintain(view, &context)
       dispatch()
     }
     if dialling.isPlanNeeded {

@@ -36,6 +36,8 @@ struct MeshView {
       known.connection(with: name)?.isEstablished == true, relay != name,
       topology.peers[name]?.connection(with: relay)?.isEstablished == true
     else { return false }
+    // Floods on the broadcast trees take the chosen path, and have no envelope.
+    if topology.limited.contains(relay), routes.established.isInTrees(name) { return false }
     return defaultHop(to: relay) == relay && options.standing(of: name) == .certified
   }
 

@@ -141,3 +141,12 @@ public struct HandshakeFeatureError: Error, Equatable, Sendable, CustomStringCon
 
   public var description: String { "the peer's feature \(key) \(problem)" }
 }
+
+extension PeerDescription {
+  /// What is known of a neighbour until it describes itself.
+  init(_ features: HandshakeFeatures) {
+    self.init(
+      name: features.name, nickname: features.nickname, uid: features.uid, version: 0,
+      shortID: features.shortID, connections: [])
+  }
+}

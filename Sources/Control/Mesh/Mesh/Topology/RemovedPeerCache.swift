@@ -41,7 +41,7 @@ extension Topology {
         known.version == 0, known.uid == 0 || known.uid == peer.uid
       else { continue }
       found[name] = peer
-      names += peer.connections.map(\.peer)
+      if !limited.contains(name) { names += peer.connections.map(\.peer) }
     }
     guard !found.isEmpty else { return }
     let more: MergeResult = merge(TopologyUpdate(peers: Array(found.values)), random: &random)

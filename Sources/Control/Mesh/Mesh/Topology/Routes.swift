@@ -23,30 +23,46 @@ public struct Routes: Sendable {
   private let graph: TopologyGraph
   /// This host's index in `graph`; nil if absent.
   private let ownIndex: Int?
+  /// The limited hosts, and the peers that only a limited host connects to this one.
+  private var outsideTrees: Set<PeerName>
   /// The cached results of `broadcast`, by source.
   private var broadcasts: [PeerName: [PeerName]] = [:]
 
   /// Computes the unicast routes from this host.
   public init(_ topology: Topology, edges: EdgeFilter) {
     self.edges = edges
-    graph = TopologyGraph(topology.peers, edges: edges)
+    graph = TopologyGraph(topology.peers, edges: edges, leaves: topology.limited)
+    outsideTrees = topology.limited
     ownIndex = graph.index(of: topology.ownName)
     guard let ownIndex else { return }
     unicast.reserveCapacity(graph.names.count)
     for (index, firstHop) in graph.firstHops(from: ownIndex).enumerated() where index != ownIndex {
       if let firstHop { unicast[graph.names[index]] = graph.names[firstHop] }
     }
+    if topology.limited.contains(topology.ownName) { outsideTrees = Set(graph.names) }
+    guard edges == .established, !topology.limited.isEmpty else { return }
+    // A frame that has reached the destination's part of the mesh stays there, so no loop forms.
+    let hops: [Int?] = TopologyGraph(topology.peers, edges: edges).firstHops(from: ownIndex)
+    for (name, hop) in zip(graph.names, hops) where unicast[name] == nil && name != topology.ownName
+    {
+      guard let hop else { continue }
+      unicast[name] = graph.names[hop]
+      outsideTrees.insert(name)
+    }
   }
+
+  /// Whether the broadcast trees connect this host with a reachable peer.
+  func isInTrees(_ name: PeerName) -> Bool { !outsideTrees.contains(name) }
 
   /// Returns the sorted neighbours to which broadcasts from `source` are relayed; empty if the
   /// source is unknown or unreachable. Results are cached.
   public mutating func broadcast(from source: PeerName) -> [PeerName] {
     if let known = broadcasts[source] { return known }
-    guard let ownIndex, let start = graph.index(of: source) else { return [] }
+    guard let ownIndex, let start = graph.index(of: source), isInTrees(source) else { return [] }
     // Established edges are symmetric. This avoids a traversal for each bogus, unreachable peer.
     if edges == .established, start != ownIndex, unicast[source] == nil { return [] }
     let neighbours = graph.neighbours(of: ownIndex, notReachedFrom: start, steps: &stepCount)
-    let names = neighbours.map { graph.names[$0] }
+    let names = neighbours.map { graph.names[$0] }.filter { isInTrees($0) }
     broadcasts[source] = names
     return names
   }

@@ -30,7 +30,7 @@ extension Topology {
   /// as their placeholders would be unreachable.
   private func namesMentionedFirst(by news: [PeerName: PeerDescription]) -> Set<PeerName> {
     var names: Set<PeerName> = []
-    for peer in news.values {
+    for peer in news.values where !limited.contains(peer.name) {
       for name in peer.connections.lazy.map(\.peer) where !peers.keys.contains(name) {
         if !news.keys.contains(name) { names.insert(name) }
       }

@@ -37,7 +37,7 @@ extension Topology {
       guard news[peer.name].map(peer.isNewer) ?? isNew(peer) else { continue }
       news[peer.name] = peer
     }
-    return news.mapValues(limited)
+    return news.mapValues(trimmed)
   }
 
   /// Advances our version past that of a previous run of this peer, so that our description
@@ -50,11 +50,17 @@ extension Topology {
     return self.own.version != own.version
   }
 
-  /// Picks a new short ID if a peer with a lower name claims ours, and returns whether it did. If
-  /// none is free, garbage collection retries.
+  func isTaken(_ shortID: ShortID, besides name: PeerName) -> Bool {
+    peers.values.contains { $0.shortID == shortID && $0.name != name }
+  }
+
+  /// Picks a new short ID if a peer with a lower name claims ours, and returns whether it did. A
+  /// limited host yields to any peer. If no ID is free, garbage collection retries.
   mutating func resolveShortIDCollision(random: inout some RandomNumberGenerator) -> Bool {
     var own = own
-    guard let shortID = own.shortID, owner(of: shortID) != ownName,
+    guard let shortID = own.shortID,
+      owner(of: shortID) != ownName
+        || limited.contains(ownName) && isTaken(shortID, besides: ownName),
       let unused = owners.unused(random: &random)
     else { return false }
     own.shortID = unused
@@ -88,6 +94,7 @@ extension Topology {
     var missing: Set<PeerName> = Set(peers.keys).subtracting([ownName])
     var reached: ArraySlice<PeerName> = [ownName]
     while !missing.isEmpty, let name = reached.popFirst() {
+      guard name == ownName || !limited.contains(name) else { continue }
       for connection in peers[name]?.connections ?? [] where missing.remove(connection.peer) != nil
       {
         reached.append(connection.peer)
@@ -102,17 +109,17 @@ extension Topology {
 extension Topology {
   /// Returns a compact copy of an untrusted description, with connections sorted and deduplicated
   /// and all limits applied.
-  func limited(_ peer: PeerDescription) -> PeerDescription {
-    var limited = peer
-    limited.nickname = peer.nickname.prefix(utf8Length: limits.nicknameLength)
+  func trimmed(_ peer: PeerDescription) -> PeerDescription {
+    var result = peer
+    result.nickname = peer.nickname.prefix(utf8Length: limits.nicknameLength)
     let connections = connectionsByName(peer.connections).prefix(limits.connectionCountOfPeer)
-    limited.connections = connections.map { connection in
+    result.connections = connections.map { connection in
       guard connection.address.utf8.count > limits.addressLength else { return connection }
       var connection = connection
       connection.address = ""
       return connection
     }
-    return limited
+    return result
   }
 
   private func connectionsByName(

@@ -54,6 +54,8 @@ public struct Topology: Sendable {
   var restoredPeers: Set<PeerName> = []
   /// Our version at the last `takeOwnChange`, and the peers whose connections changed since.
   var unreported: (base: UInt64, names: Set<PeerName>) = (0, [])
+  /// The limited hosts. A peer that only their connections name does not count as present.
+  var limited: Set<PeerName> = []
   var owners = ShortIDOwners()
   private let initialOwnDescription: PeerDescription
 
@@ -102,7 +104,7 @@ extension Topology {
     if peers[remote.name] == nil {
       var peer = remote
       peer.connections = []
-      replace(limited(peer))
+      replace(trimmed(peer))
     }
     let connection = PeerDescription.Connection(
       peer: remote.name, address: address, isOutbound: isOutbound, isEstablished: false)

@@ -13,12 +13,14 @@ struct TopologyGraph: Sendable {
   /// Whether paths may lead through each peer.
   private var isTransit: [Bool] = []
 
-  init(_ peers: [PeerName: PeerDescription], edges: Routes.EdgeFilter) {
+  /// No path leads through the `leaves`.
+  init(_ peers: [PeerName: PeerDescription], edges: Routes.EdgeFilter, leaves: Set<PeerName> = []) {
     names = peers.keys.sorted()
     starts.reserveCapacity(names.count + 1)
     for (index, name) in names.enumerated() {
       starts.append(neighbours.count)
-      isTransit.append(edges == .all || peers[name]?.declinesToRelay != true)
+      let relays: Bool = edges == .all || peers[name]?.declinesToRelay != true
+      isTransit.append(relays && !leaves.contains(name))
       appendNeighbours(of: index, peers[name]?.connections ?? [], edges)
     }
     starts.append(neighbours.count)

@@ -7,6 +7,7 @@ package enum KeyFiles {
   package static let defaultDirectory: String = "/etc/weft/keys"
   package static let hostKey: String = "host.key"
   package static let membership: String = "membership"
+  package static let limited: String = "limited"
   package static let token: String = "token"
 }
 
@@ -14,7 +15,7 @@ package enum KeyFiles {
 /// cryptographic library. The running daemon never receives a task.
 package struct KeyTask: Codable, Sendable {
   package enum Operation: String, Codable, Sendable {
-    case createRoot, checkRoot, replaceRoot, readToken, invite, withdraw, remove
+    case createRoot, checkRoot, replaceRoot, readToken, readMembership, invite, withdraw, remove
   }
 
   package struct Invitation: Codable, Sendable {
@@ -24,6 +25,8 @@ package struct KeyTask: Codable, Sendable {
     /// Whether hosts join without a member's countersignature, as a cluster's first hosts must.
     package var isFounding: Bool = false
     package var note: String = ""
+    /// The name of a limited host; nil for full members.
+    package var limited: String?
     /// The addresses to dial. `KeyTask.ids` has the host at each address, or an empty string.
     package var addresses: [String] = []
 
@@ -34,6 +37,8 @@ package struct KeyTask: Codable, Sendable {
     package var error: String?
     /// Whether the error is an incomplete token, which more input could complete.
     package var isTruncated: Bool = false
+    /// Whether the token or the membership file is that of a limited host; nil means false.
+    package var isLimited: Bool?
     /// The cluster's ID.
     package var cluster: String = ""
     package var settings: [String: String] = [:]
@@ -52,7 +57,7 @@ package struct KeyTask: Codable, Sendable {
   }
 
   package var operation: Operation
-  /// The contents of the root key file or of the token file.
+  /// The contents of the file with the root key, the token or the membership.
   package var secret: Data
   /// The cluster's membership records; nil without a running member.
   package var roster: RosterReport?

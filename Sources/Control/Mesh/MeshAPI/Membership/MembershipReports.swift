@@ -23,6 +23,10 @@ package struct MembershipReport: Codable, Sendable, Equatable {
   package var migration: String?
   /// True if peers refuse this host because a running host has its name, as after cloning a disk.
   package var duplicate: Bool?
+  /// The limited hosts and their open invitations, if any. A limited host lists only itself.
+  package var limited: [LimitedHostReport]?
+  /// The messages that limited hosts were not allowed to send; nil if there were none.
+  package var refusedMessages: UInt64?
 
   package init(cluster: String, state: State, members: Int, refusal: String?) {
     self.cluster = cluster
@@ -32,7 +36,8 @@ package struct MembershipReport: Codable, Sendable, Equatable {
   }
 
   private enum CodingKeys: String, CodingKey {
-    case cluster, state, members, refusal, migration, duplicate
+    case cluster, state, members, refusal, migration, duplicate, limited
+    case refusedMessages = "refused_messages"
     case refusalCode = "refusal_code"
   }
 }
@@ -40,7 +45,7 @@ package struct MembershipReport: Codable, Sendable, Equatable {
 /// A host that has or had a certificate, or a peer without a certificate.
 package struct HostReport: Codable, Sendable, Equatable {
   package enum State: String, Codable, Sendable {
-    case member, removed
+    case member, limited, removed
     /// The certificate depended on a removed host.
     case void
     case withoutKey = "no_key"
@@ -69,6 +74,8 @@ package struct HostReport: Codable, Sendable, Equatable {
   package var lastContactSeconds: UInt64?
   /// The policies and services that were last written in the host's name.
   package var authored: [String] = []
+  /// What a limited host was given; nil for other hosts.
+  package var networks: [LimitedHostReport.Network]?
 
   package init(id: String?, name: PeerName, nickname: String, state: State) {
     self.id = id
@@ -77,8 +84,11 @@ package struct HostReport: Codable, Sendable, Equatable {
     self.state = state
   }
 
+  /// Whether the host is a full or a limited member.
+  package var isAdmitted: Bool { state == .member || state == .limited }
+
   private enum CodingKeys: String, CodingKey {
-    case id, name, nickname, state, address, protection, authored
+    case id, name, nickname, state, address, protection, authored, networks
     case isLocal = "local"
     case isBehindNAT = "behind_nat"
     case isReachable = "reachable"
@@ -99,6 +109,8 @@ package struct InvitationReport: Codable, Sendable, Equatable {
   package var note: String
   /// The nicknames of the hosts that joined with the invitation.
   package var hosts: [String]
+  /// The name of the limited host that the invitation is for; nil for full members.
+  package var limited: String?
 
   package init(
     id: String, state: String, expires: Int?, reusable: Bool, note: String, hosts: [String]

@@ -11,7 +11,8 @@ extension TextReport {
     for host in hosts {
       let remarks: [String?] = [
         host.isLocal ? "this host" : nil, host.holdsRoot ? "made the root key" : nil,
-        host.state == .member && !host.isReachable ? "unreachable" : nil,
+        host.networks.map(summary),
+        host.isAdmitted && !host.isReachable ? "unreachable" : nil,
         host.isInSync == false ? "not in sync" : nil,
         host.requiresKeys == false ? "accepts hosts without a key" : nil,
       ]
@@ -29,6 +30,27 @@ extension TextReport {
     return table.text()
   }
 
+  private static func summary(of networks: [LimitedHostReport.Network]) -> String {
+    let entries: [String] = networks.map {
+      "\($0.name) (\($0.suspended == nil ? "\($0.block)" : "suspended"))"
+    }
+    return entries.isEmpty ? "only relays" : "has \(entries.joined(separator: ", "))"
+  }
+
+  /// `weft limit` and `weft invite --limited`.
+  package static func text(limited host: LimitedHostReport) -> String {
+    guard !host.networks.isEmpty else { return "\(host.nickname) has no network, and only relays." }
+    var lines: [String] = [
+      "\(host.nickname) reaches the containers and services of these networks, and reads their labels:"
+    ]
+    for network in host.networks {
+      lines.append("  \(network.name) (\(network.subnet)), from \(network.block)")
+      lines += network.imports.map { "    including the import \($0)" }
+      if let reason: String = network.suspended { lines.append("    suspended: \(reason)") }
+    }
+    return lines.map(TextTable.printable).joined(separator: "\n")
+  }
+
   /// `weft invite list`. `now` is Unix time in seconds.
   package static func text(invitations: [InvitationReport], now: Int) -> String {
     var table = TextTable(titles: "ID", "STATE", "FOR", "EXPIRES", "USED BY", "NOTE")
@@ -38,7 +60,8 @@ extension TextReport {
       let users: String =
         one.hosts.count > 4 ? "\(one.hosts.count) hosts" : one.hosts.joined(separator: ", ")
       table.append([
-        one.id, one.state, one.reusable ? "many hosts" : "one host",
+        one.id, one.state,
+        one.limited.map { "\($0), limited" } ?? (one.reusable ? "many hosts" : "one host"),
         one.state == "open" ? expiry : "-", users.isEmpty ? "-" : users, one.note,
       ])
     }
@@ -65,6 +88,15 @@ extension TextReport {
     guard let report = mesh.membership else { return rows }
     let state: String = report.state == .member ? "" : "; this host is \(report.state.rawValue)"
     rows.append(("Members", "\(report.members) in cluster \(report.cluster)\(state)"))
+    for host in report.limited ?? [] {
+      let title: String =
+        host.local
+        ? "this host" : host.name == nil ? "\(host.nickname), once it joins," : host.nickname
+      rows.append(("Limited", "\(title) \(summary(of: host.networks))"))
+    }
+    if let count = report.refusedMessages {
+      rows.append(("Refused", "\(count) messages of limited hosts"))
+    }
     return rows + (report.migration.map { [("To do", $0)] } ?? [])
   }
 }

@@ -63,8 +63,9 @@ extension Enrolment {
     let addresses = Dictionary(contacts.map { ($0.name, $0.address) }) { first, _ in first }
     let holder: HostIdentity? = roster.rootHolder
     var reports: [HostReport] = roster.hosts.map { one in
+      let admitted: HostReport.State = one.isLimited ? .limited : .member
       let state: HostReport.State =
-        roster.isMember(one) ? .member : roster.removed.contains(one) ? .removed : .void
+        roster.isMember(one) ? admitted : roster.removed.contains(one) ? .removed : .void
       var report = HostReport(id: one.id, name: one.name, nickname: nickname(one), state: state)
       (report.isLocal, report.holdsRoot) = (one == host, one == holder)
       return report
@@ -76,8 +77,8 @@ extension Enrolment {
       report.isLocal = name == host.name
       reports.append(report)
     }
-    for (index, report) in reports.enumerated() where [.member, .withoutKey].contains(report.state)
-    {
+    for (index, report) in reports.enumerated()
+    where [.member, .limited, .withoutKey].contains(report.state) {
       reports[index].isReachable = nicknames[report.name] != nil
       reports[index].address = addresses[report.name]
       if translated.contains(report.name) { reports[index].isBehindNAT = true }
@@ -133,11 +134,14 @@ extension Roster {
   /// Omits the ticket with which `weft init` certified the first host.
   func invitationReports(now: Int, called nickname: (HostIdentity) -> String) -> [InvitationReport]
   {
-    tickets.filter { !$0.terms.isFounding || $0.terms.isReusable }.map { ticket in
-      InvitationReport(
+    tickets.filter { !$0.terms.isFounding || $0.terms.isReusable }.map {
+      ticket -> InvitationReport in
+      var report = InvitationReport(
         id: ticket.id, state: state(of: ticket, now: now).rawValue, expires: ticket.terms.expiry,
         reusable: ticket.terms.isReusable, note: ticket.terms.note,
         hosts: users(of: ticket).map(nickname).sorted())
+      report.limited = ticket.terms.limit?.nickname
+      return report
     }.sorted { ($0.expires ?? .max, $0.id) < ($1.expires ?? .max, $1.id) }
   }
 }

@@ -10,12 +10,17 @@ struct RosterJudge: PeerJudge {
   /// Whether to accept only the members that the token names. A newcomer knows no removals, so a
   /// removed host could otherwise pose as the cluster.
   let requiresPin: Bool
+  /// Whether this host accepts only peers with keys. Otherwise, a limited host could omit its key.
+  var requiresKeys: Bool = true
   /// Returns Unix time in seconds.
   let wallClock: @Sendable () -> Int
 
   func refusal(of peer: PeerCredential, on occasion: JudgingOccasion) -> PeerRefusal? {
     do throws(Refusal) {
       _ = try verdict(on: peer, isReview: occasion == .review)
+      if let nickname: String = limitedNickname(of: peer) {
+        return refusal(ofLimitedHost: nickname)
+      }
       guard requiresPin, occasion == .handshake, !enrolment.isPinned(peer.key) else { return nil }
       throw Refusal(
         .cannotAdmit, "the token of \(enrolment.host.title) does not name \(peer.name) as a member")
@@ -24,6 +29,23 @@ struct RosterJudge: PeerJudge {
       refusal.isRemoval = error.cause == .removed
       return refusal
     }
+  }
+
+  /// Needs no pin, because a newcomer trusts a limited host with nothing.
+  private func refusal(ofLimitedHost nickname: String) -> PeerRefusal? {
+    guard enrolment.host.isLimited || !requiresKeys else { return nil }
+    let cause: String =
+      enrolment.host.isLimited
+      ? "is limited too" : "accepts hosts without a key: run 'weft require-keys' there"
+    return PeerRefusal(
+      code: Refusal.Cause.cannotAdmit.rawValue,
+      reason: "\(nickname) is a limited host, and \(enrolment.host.nickname) \(cause)")
+  }
+
+  var limitedHosts: Set<PeerName> { enrolment.roster.limitedNames }
+
+  func limitedNickname(of peer: PeerCredential) -> String? {
+    enrolment.limitedHost(name: peer.name, key: peer.key, credential: peer.credential)?.nickname
   }
 
   func verdict(on peer: PeerCredential, isReview: Bool) throws(Refusal) -> Enrolment.Verdict {
@@ -40,6 +62,10 @@ struct RosterJudge: PeerJudge {
 
   func standing(of name: PeerName) -> PeerStanding {
     if enrolment.roster.isRevoked(name) { return .removed }
-    return enrolment.roster.members(named: name).isEmpty ? .unknown : .certified
+    let hosts: [HostIdentity] = enrolment.roster.members(named: name)
+    guard !hosts.isEmpty else { return .unknown }
+    // Two limited hosts exchange nothing.
+    let isOtherLimited: Bool = name != enrolment.host.name && hosts.allSatisfy(\.isLimited)
+    return enrolment.host.isLimited && isOtherLimited ? .removed : .certified
   }
 }

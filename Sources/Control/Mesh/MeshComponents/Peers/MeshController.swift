@@ -53,6 +53,7 @@ package final class MeshController: Component {
     var ports: [UInt16] = []
     var peerPaths: [PeerName: PeerPath]?
     var peerUIDs: [PeerName: UInt64] = [:]
+    var viewPeers: [PeerName: UInt64] = [:]
     var silentPeers: Set<PeerName> = []
     var distances: [PeerName: PeerDistance] = [:]
     var encryptedPackets: Set<InboundSAIdentifier> = []
@@ -109,8 +110,8 @@ package final class MeshController: Component {
       }
     }
     wanted.channels.insert(CrashGateways.channel)
-    wanted.channels.insert(GracefulRestartMessage.upgradeChannel)
-    wanted.channels.insert(.queries)
+    wanted.limitedChannels = [.views, .limitedQueries, GracefulRestartMessage.upgradeChannel]
+    wanted.channels.formUnion(wanted.limitedChannels.union([.queries]))
     wanted.shortID = inherited.first?.network.source
     machine = MeshStateMachine(wanted, random: random)
     transport.setLimitsBySource(identity != nil)
@@ -553,10 +554,13 @@ package final class MeshController: Component {
     }
     lastEmitted.silentPeers = machine.silentPeers
     for name in machine.silentPeers where !restarting.isExpected(name) { paths[name] = .silent }
+    for name in known.limitedHosts { paths[name] = nil }
     if paths != lastEmitted.peerPaths { outbox.send(.replicator(.peerPaths(paths))) }
     let uids: [PeerName: UInt64] = machine.peerUIDs
     if uids != lastEmitted.peerUIDs { outbox.send(.replicator(.peerUIDs(uids))) }
-    (lastEmitted.peerPaths, lastEmitted.peerUIDs) = (paths, uids)
+    let viewPeers: [PeerName: UInt64] = machine.viewPeers
+    if viewPeers != lastEmitted.viewPeers { outbox.emit(.viewPeers(viewPeers)) }
+    (lastEmitted.peerPaths, lastEmitted.peerUIDs, lastEmitted.viewPeers) = (paths, uids, viewPeers)
   }
 
   // MARK: Data plane state
@@ -636,6 +640,8 @@ package final class MeshController: Component {
     meshState.keepStations(behind: restarting.awaitedPeers)
     if machine.hasIdentity { paths.addEndToEnd(to: &meshState) { machine.endToEnd(with: $0) } }
     paths.addDirectLinks(of: machine.forwarding, to: &meshState)
+    meshState.confine(
+      machine.forwarding.limitedHosts, outsideTrees: machine.forwarding.peersOutsideTrees)
     outbox.send(.tables(.meshState(meshState)))
   }
 

@@ -45,7 +45,7 @@ package struct ExtraHosts: Codable, Hashable, Sendable {
     case .name(let name): Set(self[name])
     case .domain(let pattern):
       Set(entries.filter { DomainPattern($0.key)?.intersection(pattern) != nil }.values.joined())
-    case .any, .ipv4, .ipv6: []
+    case .any, .host, .ipv4, .ipv6: []
     }
   }
 }

@@ -11,6 +11,8 @@ package struct LabelRule: Equatable, Sendable {
     case name(String)
     /// An external DNS name or pattern. Also matches containers of that name, which may have dots.
     case domain(DomainPattern)
+    /// `@NAME`: the containers of that host in the same network.
+    case host(String)
     case ipv4(IPv4Prefix)
     case ipv6(IPv6Prefix)
   }
@@ -39,6 +41,10 @@ package struct LabelRule: Equatable, Sendable {
 
   private static func peer(_ text: String, _ direction: NetworkPolicy.Direction) -> Peer? {
     if text == "*" { return .any }
+    if text.hasPrefix("@") {
+      let name = String(text.dropFirst())
+      return NetworkLabels.isName(name) ? .host(name) : nil
+    }
     if let prefix = IPv4Prefix(text) ?? IPv4Prefix("\(text)/32") { return .ipv4(prefix) }
     if text.hasPrefix("["), text.hasSuffix("]") {
       let inner = String(text.dropFirst().dropLast())
@@ -53,6 +59,7 @@ package struct LabelRule: Equatable, Sendable {
       switch peer {
       case .any: nil
       case .name(let name): [.init(podSelector: LabelSelector(matchNames: [name]))]
+      case .host(let name): [.init(podSelector: LabelSelector(matchNames: ["@\(name)"]))]
       case .domain(let pattern): [.init(domainNames: [pattern.description])]
       case .ipv4(let prefix): [.init(ipBlock: .init(cidr: "\(prefix)"))]
       case .ipv6(let prefix): [.init(ipBlock: .init(cidr: "\(prefix)"))]

@@ -25,7 +25,7 @@ package struct NetworkLabels: Equatable, Sendable {
         "a host port, a port of weft.service and optionally a host, like 443:80@vps, or after an "
           + "interface or address, like wg0:443:80@vps; a range is 7000-7099@vps or "
           + "wg0:7000-7099:7000-7099, but not at a loopback address"
-      case .allow: "none, or clients like web, web:5432, 192.0.2.0/24:53/udp or *:80"
+      case .allow: "none, or clients like web, web:5432, @vps:80, 192.0.2.0/24:53/udp or *:80"
       case .egress: "none, or servers like db:5432, *.example.com:443, 192.0.2.0/24 or *:123/udp"
       case .bridges: "names of bridge networks of Docker or podman, or of bridge interfaces"
       }
@@ -138,7 +138,7 @@ package struct NetworkLabels: Equatable, Sendable {
       case .any where entry.transport == nil: return false
       case .any, .ipv4, .ipv6: hasAddresses = true
       case .domain: hasDomains = true
-      case .name: break
+      case .name, .host: break
       }
     }
     return hasDomains || !hasAddresses

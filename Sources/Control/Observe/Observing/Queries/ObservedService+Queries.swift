@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import ContainerRuntimeAPI
+import Membership
 import APICore
 import APIServer
 import ControlPlane
@@ -47,6 +49,21 @@ extension ObservedService {
         if await control.isMeshAuthenticated { await queries.greet(peers) }
         for peer in peers { await onConnect(peer) }
       case .peersLost(let peers): await queries.forget(peers)
+      case .messageOfLimitedHost(let payload, let peer):
+        await queries.receive(payload, from: peer) { [control] request in
+          let networks: [String] = await control.networks(grantedTo: peer).map {
+            ContainerListRequest.word(for: $0.name, at: $0.subnet)
+          }
+          guard let allowed = request.confined(to: networks, of: peer) else {
+            return RemoteResponse(
+              refusal:
+                "shows a limited host only the Docker socket's list of the networks that the host was given"
+            )
+          }
+          let policy = await RemoteAccessPolicy(
+            access: control.peerAccess, isMeshAuthenticated: true)
+          return await handler.respond(to: allowed, under: policy)
+        }
       case .message(let payload, let peer):
         if QueryExchange.isGreeting(payload) { await onConnect(peer) }
         await queries.receive(payload, from: peer) { [control] request in

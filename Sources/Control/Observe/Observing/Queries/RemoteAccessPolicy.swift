@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Inet
+import FoundationEssentials
 import APICore
 import Config
 import ContainerRuntimeAPI
@@ -53,5 +55,18 @@ struct RemoteAccessPolicy {
     }
     guard isListed(in: Self.captureRequests) else { return HostFailure.notServed.message }
     return access == .capture ? nil : "does not allow captures by other hosts; \(advice(.capture))"
+  }
+}
+
+extension RemoteRequest {
+  /// Returns the only request that is served to a limited host, for the networks that the host was
+  /// given, whichever it has named. Returns nil for any other request.
+  func confined(to networks: [String], of host: PeerName) -> RemoteRequest? {
+    guard method == "POST", target == API.listContainers.metadata.path, !networks.isEmpty,
+      let asked = try? JSONCoding.decode(ContainerListRequest.self, from: Data(body)),
+      let json = try? JSONCoding.compact(
+        ContainerListRequest(networks: networks, version: asked.version, watcher: host))
+    else { return nil }
+    return RemoteRequest(method: method, target: target, body: Array(json))
   }
 }

@@ -37,6 +37,7 @@ struct LabelServiceRegistry {
   }
 
   private let localPeer: PeerName
+  private let isLimited: Bool
   private var record: HostLabelRecord
   /// This host's announcements. All dictionaries are keyed by `LabelService.id`.
   private var own: [String: LabelService]
@@ -53,6 +54,7 @@ struct LabelServiceRegistry {
 
   init(_ options: ControlPlaneOptions, saved: HostLabelRecord?) {
     localPeer = options.mesh?.name ?? .unknown
+    isLimited = options.isLimited
     record = HostLabelRecord(
       nickname: options.config.mesh.nickname.lowercased(),
       publishesForPeers: options.config.firewall.publishesForPeers,
@@ -244,8 +246,11 @@ struct LabelServiceRegistry {
   }
 
   private func publishes(_ entry: NetworkLabels.Port, of id: String) -> Bool {
-    [nil, record.nickname, "\(localPeer)"].contains(entry.host)
-      && (record.publishesForPeers || own[id]?.published.contains(entry) == true)
+    // See `LimitedHost.publishes`.
+    let isForPeer: Bool =
+      record.publishesForPeers && (!isLimited || entry.host != nil || entry.scope == nil)
+    return [nil, record.nickname, "\(localPeer)"].contains(entry.host)
+      && (isForPeer || own[id]?.published.contains(entry) == true)
   }
 
   // MARK: Reports
@@ -262,7 +267,13 @@ struct LabelServiceRegistry {
     }
     for (id, service) in own where declaredServices[id] != nil {
       for name in Set(service.published.compactMap(\.host)) {
-        guard let obstacle = Self.obstacle(toPublishing: id, at: name, in: view) else { continue }
+        let found: String? =
+          if let host = view.limitedHosts.first(where: { $0.isNamed(name) && !$0.isLocal }) {
+            obstacle(toPublishing: service, at: host)
+          } else {
+            Self.obstacle(toPublishing: id, at: name, in: view)
+          }
+        guard let obstacle = found else { continue }
         problems.append(
           Problem(
             .serviceNotPublished, "the service \(id) is not published at \(name): \(obstacle)"))
@@ -271,10 +282,24 @@ struct LabelServiceRegistry {
     return Array(problems.sorted().prefix(8))
   }
 
+  /// Replicas in several networks have a service in each, and one of those suffices.
+  private func obstacle(toPublishing service: LabelService, at host: LimitedHost) -> String? {
+    let isGranted: Bool = own.values.contains {
+      $0.name == service.name && $0.project == service.project && host.subnets.contains($0.subnet)
+    }
+    return isGranted
+      ? nil
+      : "that limited host has none of the container's networks; add the container to one that "
+        + "`weft hosts` lists, or see `weft limit --help`"
+  }
+
   private static func obstacle(
     toPublishing id: String, at name: String, in view: ClusterView
   ) -> String? {
     let host: ClusterView.HostEntry? = view.hostEntries.first { $0.isNamed(name) }
+    if view.limitedHosts.first?.isLocal == true, host?.isLocal != true {
+      return "a limited host publishes ports only on itself"
+    }
     guard let record = host?.hostRecord.labels else {
       return "no host has that name, or that host runs Weft before 0.4.0; see `weft status peers`"
     }

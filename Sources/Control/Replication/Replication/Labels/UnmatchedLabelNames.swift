@@ -45,7 +45,9 @@ struct UnmatchedLabelNames {
       let index: [ScopedName: [IPv4Address]] = view.addressesByScopedName()
       for one in all
       where one.subnets.contains(where: {
-        index.addresses(of: ScopedName(text: one.name, subnet: $0)) != nil
+        one.name.hasPrefix("@")
+          ? view.addresses(ofHost: String(one.name.dropFirst()), in: $0) != nil
+          : index.addresses(of: ScopedName(text: one.name, subnet: $0)) != nil
       }) {
         matched.insert(one)
       }
@@ -56,6 +58,10 @@ struct UnmatchedLabelNames {
 
   var problems: [Problem] {
     let problems: [String] = secondsUnmatched.filter { $1 >= Self.graceSeconds }.keys.map {
+      guard !$0.name.hasPrefix("@") else {
+        return
+          "the label \($0.key.rawValue) of \($0.container) names '\($0.name)', which is no host; see `weft hosts`"
+      }
       let subnets: String = $0.subnets.map(\.description).joined(separator: " or ")
       let remedy: String =
         importNetworks[$0.name]?.abridged.map { "the import of that name is for \($0)" }
@@ -78,6 +84,7 @@ struct UnmatchedLabelNames {
         let name: String
         switch entry.peer {
         case .name(let text): name = text
+        case .host(let text): name = "@\(text)"
         case .domain(let pattern) where view.short("\(pattern)") != "\(pattern)":
           name = "\(pattern)"
         case .any, .domain, .ipv4, .ipv6: continue
