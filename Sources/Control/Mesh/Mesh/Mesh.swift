@@ -17,3 +17,5 @@
 // - `NameConflictMachine` (NameConflicts/): two hosts with one name.
 // - `PathMachine` (Paths/, Direct/, Reachability/): the tables of paths, and NAT traversal.
 // - `EndToEndMachine` (Relayed/): the keys for peers behind relays.
+// - `TunnelMachine` (Limited/): gossip between members through a limited host, whose own messages
+//   pass `LimitedHostGate` first.
