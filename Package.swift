@@ -419,7 +419,7 @@ let upperLayers: [Target] = [
     "MeshComponents",
     [
       "Components", "Config", "Forwarding", "HostNetwork", "Inet", "Membership", "Mesh", "MeshAPI",
-      "Routing", "Sealing", "Store", "Transport", "Wire", logging,
+      "Routing", "Sealing", "Store", "Telemetry", "Transport", "Wire", logging,
     ]),
   module(
     "ForwardingComponents",

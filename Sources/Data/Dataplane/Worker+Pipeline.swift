@@ -87,7 +87,8 @@ extension Worker {
   ) {
     observer.observe(.decapsulated, in: &self, snapshot)
     if isFromUnderlay, snapshot.hasLimitedHosts {
-      GrantStage.admit(&batch, memory: io.memory, snapshot: snapshot)
+      GrantStage.admit(
+        &batch, solicitations: &limitedSolicitations, memory: io.memory, snapshot: snapshot)
     }
     batch.isOneConversation =
       batch.count > ParseStage.shortBatchMax

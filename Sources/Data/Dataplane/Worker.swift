@@ -56,6 +56,7 @@ public struct Worker: ~Copyable {
   private let strayLosses: DriverDropCounter
   /// Signalled after new learning events. -1 in tests that poll the ring.
   private let learnEventFD: CInt
+  var limitedSolicitations: TokenBucket = GrantStage.solicitationBudget
 
   /// Creates a worker without ports.
   ///

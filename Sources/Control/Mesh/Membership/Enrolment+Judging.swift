@@ -80,6 +80,10 @@ extension Enrolment {
     guard trial.isMember(host) else {
       throw Refusal(.cannotAdmit, "neither \(host.title) nor \(peer.title) is a member yet")
     }
+    // Under a root that only the peer has shown, no name looks taken and no ticket used.
+    guard !peer.isLimited || trial.root == roster.root else {
+      throw Refusal(.cannotAdmit, "\(host.title) has not yet heard of the new root key")
+    }
     guard !isReview || !roster.contains(certificate) else {
       throw Refusal(.cannotAdmit, "the host that admitted \(peer.title) was removed")
     }

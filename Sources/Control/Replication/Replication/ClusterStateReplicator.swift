@@ -459,7 +459,7 @@ package final class ClusterStateReplicator: Component {
       // Cannot overflow: a tombstone is smaller than the record it replaces.
       try? write(.host, ["\(name)": ""], &outbox)
       view = ClusterView()
-      grants.update(&view, documents, networks: networks, writer: name, &outbox)
+      grants.update(&view, documents, localContainers, networks: networks, writer: name, &outbox)
       return outbox.send(.clusterViewChanged)
     }
     if let objects = base.kubernetes {
@@ -488,7 +488,7 @@ package final class ClusterStateReplicator: Component {
     if base.own.labels != nil { labelServices.addServices(to: &view) }
     if !labelServices.publishesForPeers { declineServices(after: before) }
     view.indexContainers(hostEntries, after: before)
-    grants.update(&view, documents, networks: networks, writer: name, &outbox)
+    grants.update(&view, documents, localContainers, networks: networks, writer: name, &outbox)
     storeAvailability(&outbox)
     outbox.send(.clusterViewChanged)
     // This view may have ended the last service of labels.

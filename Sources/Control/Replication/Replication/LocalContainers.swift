@@ -150,14 +150,20 @@ struct LocalContainers {
     identifiedMembers.insert(new, at: index)
   }
 
+  /// Returns the value of `ContainerRecord.names` for a container with these addresses.
+  func shortNames(at addresses: [IPv4Address]) -> [String] {
+    let hostnames: [String] = addresses.flatMap { names[$0] ?? [] }.map(\.hostname)
+    return MemberNames.puttingLast(
+      in: Set(hostnames.map { ClusterView.short($0, suffix: suffix) }).sorted())
+  }
+
   private func member(at port: PortIndex) -> ContainerRecord? {
     guard let identity = permittedSources[port] else { return nil }
     let addresses: [IPv4Address] = identity.addresses.map(\.address)
-    let hostnames: [String] = addresses.flatMap { names[$0] ?? [] }.map(\.hostname)
+
     return ContainerRecord(
       mac: identity.mac, addresses: addresses,
-      names: MemberNames.puttingLast(
-        in: Set(hostnames.map { ClusterView.short($0, suffix: suffix) }).sorted()),
+      names: shortNames(at: addresses),
       labels: containerIdentities[port]?.labels, pod: containerIdentities[port]?.pod,
       lengths: identity.addresses.map(\.length),
       declaration: containerIdentities[port]?.declaration)

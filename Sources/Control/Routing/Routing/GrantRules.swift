@@ -19,10 +19,10 @@ public struct GrantRules: Equatable, Sendable {
 
   /// Ports of a local container to which the limited host may pass visitors from outside.
   public struct PublishedPorts: Equatable, Sendable {
-    let address: IPv4Address
+    public let address: IPv4Address
     /// The IP protocol number.
-    let transport: UInt8
-    let ports: ClosedRange<UInt16>
+    public let transport: UInt8
+    public let ports: ClosedRange<UInt16>
 
     public init(address: IPv4Address, transport: UInt8, ports: ClosedRange<UInt16>) {
       (self.address, self.transport, self.ports) = (address, transport, ports)

@@ -69,11 +69,12 @@ package final class SourceIPPreserver: Component {
       since: view?.containerEntries ?? ShardedDictionary())
     for address in local.symmetricDifference(found.local).union(moved) {
       let isServer: Bool =
-        local.contains(address) || new.takesVisitors(at: address)
+        local.contains(address) || new.containerEntries[address]?.hostRecord.gateway != nil
       guard isServer != found.all.contains(address) else { continue }
       found.all.formSymmetricDifference([address])
     }
     found.local = local
+    found.remotePorts = new.portsForVisitors
     return found
   }
 
@@ -97,12 +98,11 @@ package final class SourceIPPreserver: Component {
 }
 
 extension ClusterView {
-  /// Whether a remote container's host accepts the clients' own addresses from this host.
-  fileprivate func takesVisitors(at address: IPv4Address) -> Bool {
-    guard let entry = containerEntries[address], entry.hostRecord.gateway != nil else {
-      return false
-    }
-    guard let own: LimitedHost = limitedHosts.first, own.isLocal else { return true }
-    return entry.member.declaration?.parsed?.published.contains(where: own.publishes) == true
+  /// On a limited host, the ports at which members accept the clients' own addresses; else nil.
+  fileprivate var portsForVisitors: [FirewallRules.BackendPorts]? {
+    guard let own: LimitedHost = limitedHosts.first, own.isLocal else { return nil }
+    return hostEntries.flatMap(\.hostRecord.members).flatMap { member in
+      own.subnets.flatMap { member.publishedPorts(in: $0, at: own) }
+    }.map { .init(address: $0.address, transport: $0.transport, ports: $0.ports) }
   }
 }

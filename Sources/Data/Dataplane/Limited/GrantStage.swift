@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import CIntrinsics
+import Telemetry
 import Forwarding
 import Inet
 import Tables
@@ -11,6 +13,9 @@ import Wire
 enum GrantStage {
   /// Linux's lowest ephemeral port. Lower ports of weft0 belong to servers.
   private static var clientPortMin: UInt16 { 32_768 }
+
+  /// About 8 a second, in CPU ticks. All namespaces share the kernel's 1,024 IPv6 neighbours.
+  static var solicitationBudget: TokenBucket { TokenBucket(countMax: 64, interval: 1 << 28) }
 
   /// Drops all but envelopes among the frames that a limited neighbour relays, or wants relayed.
   /// Runs before envelopes are opened.
@@ -33,7 +38,8 @@ enum GrantStage {
   /// frames from the underlay are parsed, so that no address is learned from a refused frame.
   @inline(never)
   static func admit(
-    _ batch: inout Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
+    _ batch: inout Batch, solicitations: inout TokenBucket, memory: borrowing FrameMemory,
+    snapshot: ForwardingSnapshot
   ) {
     for row in batch.rows {
       let (frame, origin): (Frame, Location) = (
@@ -46,7 +52,7 @@ enum GrantStage {
         batch.verdicts[row] = .drop(.notGranted)
       } else if batch.verdicts[row] == .undecided,
         let name: UInt64 = snapshot.limitedHost(at: origin),
-        let reason = objection(to: memory.bytes(of: frame), from: name, snapshot)
+        let reason = objection(to: memory.bytes(of: frame), from: name, &solicitations, snapshot)
       {
         batch.verdicts[row] = .drop(reason)
       }
@@ -54,9 +60,13 @@ enum GrantStage {
   }
 
   private static func objection(
-    to frame: Span<UInt8>, from name: UInt64, _ snapshot: ForwardingSnapshot
+    to frame: Span<UInt8>, from name: UInt64, _ solicitations: inout TokenBucket,
+    _ snapshot: ForwardingSnapshot
   ) -> DropReason? {
     guard let sent = Permit(sending: frame, by: name, snapshot) else { return .notGranted }
+    if sent.packet.addsNeighbour, !solicitations.take(at: cintrinsics_ticks()) {
+      return .floodLimited
+    }
     guard frame[0] & 1 == 0 else { return nil }
     guard let receiver = snapshot.location(of: frame.loadMACAddress(at: 0)), !receiver.isEndpoint
     else {

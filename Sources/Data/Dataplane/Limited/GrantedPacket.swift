@@ -31,6 +31,8 @@ struct GrantedPacket: BitwiseCopyable {
   private(set) var transport: UInt8 = 0
   /// Whether the destination is an `OnLinkIPv6` address, whose prefix nothing has checked.
   private(set) var isOnLink: Bool = false
+  /// Whether this is a solicitation from one of countless addresses, such as a link-local one.
+  private(set) var addsNeighbour: Bool = false
 
   /// Returns nil for what no grant covers: other protocols, tags, multicast, source routing, router
   /// advertisements and redirects.
@@ -112,6 +114,7 @@ struct GrantedPacket: BitwiseCopyable {
       return !packet.destination.isUnicast || destination.address != nil
     }
     destination.address = target
+    addsNeighbour = packet.source != .unspecified && prefix.embedded(in: packet.source) == nil
     // Duplicate address detection claims the target (RFC 4862, section 5.4.3).
     if packet.source == .unspecified { source.address = target }
     return packet.destination.isMulticast || packet.destination == message.target

@@ -191,8 +191,12 @@ struct InviteCommand: ParsableCommand {
         PeerTarget($0).flatMap { UnderlayAddress($0.host) }?.isPrivate == false
       }
       var all: [String] = []
-      all += try root.daemon.call(API.listPeers).flatMap(\.connections)
-        .filter { $0.outbound && $0.peer.name == name }.map(\.address)
+      let limited: [PeerName] = try root.daemon.call(API.listHosts).filter { $0.state == .limited }
+        .map(\.name)
+      all += try root.daemon.call(API.listPeers).filter { !limited.contains($0.name) }.flatMap(
+        \.connections
+      )
+      .filter { $0.outbound && $0.peer.name == name }.map(\.address)
       all.append(LaunchSummary.ownAddress(status, file: file))
       if file.texts(of: "mesh.listen").allSatisfy({ UnderlayAddress($0)?.isAny == true }) {
         all += (status.underlay.ipv6Addresses ?? []).map(\.address)

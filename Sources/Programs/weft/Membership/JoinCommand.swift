@@ -84,12 +84,14 @@ struct JoinCommand: CommandWithShortHelp {
     let token: KeyTask.Result = try readToken()
     var options: LaunchOptions = options
     let isCopy: Bool = try resetCopy()
-    if isCopy, options.name == nil {
+    let host = try HostSetup()
+    if !isCopy { try host.checkRole(isLimited: token.isLimited == true) }
+    // A member that has missed the removal of a former relay would refuse that relay's name.
+    let isNewRelay: Bool = token.isLimited == true && !host.isInUse && host.status == nil
+    if isCopy || isNewRelay, options.name == nil {
       let bits: UInt64 = 0x02 << 40 | UInt64.random(in: 0..<1 << 40)
       options.name = "\(PeerName(bits: bits))"
     }
-    let host = try HostSetup()
-    if !isCopy { try host.checkRole(isLimited: token.isLimited == true) }
     if host.hasCertificate, !force, !isCopy, try isMember(host, of: token.cluster) {
       print("This host is already a member of cluster \(token.cluster).")
       if options.advertise != nil {

@@ -67,8 +67,21 @@ package struct FirewallRules: Equatable, Sendable {
     package var all: Set<IPv4Address> = []
     /// The subset on this host.
     package var local: Set<IPv4Address> = []
+    /// The only ports of the other backends that need no source NAT; nil for all ports.
+    package var remotePorts: [BackendPorts]?
 
     package init() {}
+  }
+
+  package struct BackendPorts: Equatable, Sendable {
+    let address: IPv4Address
+    /// The IP protocol number.
+    let transport: UInt8
+    let ports: ClosedRange<UInt16>
+
+    package init(address: IPv4Address, transport: UInt8, ports: ClosedRange<UInt16>) {
+      (self.address, self.transport, self.ports) = (address, transport, ports)
+    }
   }
 
   /// The host's addresses on the overlay; without one there is no table.
@@ -345,7 +358,17 @@ extension FirewallRules {
     rules += exposures.map {
       NFTRule(.match(.source, $0.subnet), .match(.destination, $0.subnet), mark, .return)
     }
-    return rules + [NFTRule(unrouted.isEmpty ? nil : isUnrouted(.source, negated: true), mark)]
+    let external = NFTRule(unrouted.isEmpty ? nil : isUnrouted(.source, negated: true))
+    guard let ports: [BackendPorts] = servers?.remotePorts else {
+      return rules + [external.then(mark)]
+    }
+    return rules
+      + ports.map {
+        external.then(
+          .match(.destination, .address($0.address)),
+          .match(.transport, .number(UInt32($0.transport))),
+          .match(.destinationPort, .ports($0.ports)), mark)
+      }
   }
 
   private var publicationExemptions: [NFTRule] {

@@ -161,7 +161,9 @@ extension SessionMachine {
       let dialed: UnderlaySocketAddress? = connections[session]?.dialed
       context.ownerEffects.append(.authentication(.refused(peer, refusal, dialed: dialed)))
     case .refusedBy(let peer, let refusal):
-      context.ownerEffects.append(.authentication(.refusedBy(peer, refusal)))
+      // A renewal checks only the key, so a limited host could omit its certificate.
+      let proven: PeerCredential = connections[session]?.credential ?? peer
+      context.ownerEffects.append(.authentication(.refusedBy(proven, refusal)))
     }
     abandonUpgrade(on: session, &context)
   }

@@ -156,6 +156,8 @@ extension GossipMachine {
         .messages, .debug, "no route for a gossip message",
         ["peer": from.description, "destination": destination.description])
     }
+    // Replies to a limited host must not overflow a session between members.
+    guard !isCongested(hop) || !topology.limited.contains(destination) else { return }
     context.counts.gossipSent += 1
     context.send(.gossipUnicast, payload, on: session)
   }

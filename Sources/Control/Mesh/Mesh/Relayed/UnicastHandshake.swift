@@ -83,6 +83,10 @@ struct UnicastHandshake {
       attempt.opening = []
       peer.attempt = attempt
     case .accepted(let credential, let keys, let attachment):
+      // The data plane confines only the limited hosts in the roster.
+      if judge.limitedNickname(of: credential) != nil, !judge.limitedHosts.contains(remote) {
+        return recordFailure("the limited host \(credential.name) is not known yet", &context)
+      }
       // A relay is a member too, and could answer with its own certificate.
       guard credential.name == remote,
         let session = RelayedSession(

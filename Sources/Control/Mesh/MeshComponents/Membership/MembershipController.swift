@@ -181,6 +181,8 @@ package final class MembershipController: Component {
       if judge?.limitedNickname(of: peer) == nil { refusal = nil }
       dialer.needsAddresses = true
       let isKnown: Bool = enrolment?.roster.members(named: peer.name).isEmpty == false
+      // A limited relay could pass the admission, which ends the pin, and then drop the removals.
+      if !isKnown, digests.hasLimitedHosts { sendRoster(to: .peer(peer.name), &outbox) }
       switch try? judge?.verdict(on: peer, isReview: false) {
       case .newcomer(let records)?: update(announcingTo: .everybody, &outbox) { $0.admit(records) }
       // Another host used the invitation during the handshake. A review closes the session.

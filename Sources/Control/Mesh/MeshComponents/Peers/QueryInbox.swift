@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Telemetry
 package import Components
 package import Inet
 package import Mesh
@@ -30,6 +31,8 @@ package final class QueryInbox: Component {
   private let isLimited: Bool
   /// The UIDs of the limited hosts in the topology.
   private var limitedPeers: [PeerName: UInt64] = [:]
+  /// Each message of a limited host can run a handler, or draw 64 KiB.
+  private var budgets: [PeerName: TokenBucket] = [:]
 
   package init(isLimited: Bool = false) { self.isLimited = isLimited }
 
@@ -46,6 +49,8 @@ package final class QueryInbox: Component {
     case .gossipDelivered(let message) where message.channel == channel(to: message.source):
       guard message.way == .unicast, message.payload.count <= Self.payloadLengthMax else { return }
       if limitedPeers[message.source] != nil {
+        let budget = TokenBucket(countMax: 128, pause: .milliseconds(100))
+        guard budgets[message.source, default: budget].take(now: now) else { return }
         queue.continuation.yield(.messageOfLimitedHost(message.payload, from: message.source))
       } else if connected.contains(message.source) {
         queue.continuation.yield(.message(message.payload, from: message.source))

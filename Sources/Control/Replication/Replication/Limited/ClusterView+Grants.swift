@@ -7,7 +7,7 @@ package import Inet
 import Membership
 package import Policy
 import PolicyRules
-import Routing
+package import Routing
 import ServiceAPI
 
 extension ClusterView {
@@ -99,7 +99,7 @@ extension NetworkLabels {
 }
 
 extension ContainerRecord {
-  fileprivate func publishedPorts(
+  package func publishedPorts(
     in subnet: IPv4Prefix, at host: LimitedHost
   ) -> [GrantRules.PublishedPorts] {
     guard declaration?.service != nil, let labels: NetworkLabels = declaration?.parsed else {

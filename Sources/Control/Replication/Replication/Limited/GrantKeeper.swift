@@ -41,7 +41,8 @@ struct GrantKeeper {
   /// Completes a new view, and tells the other components what has changed. `networks` has the
   /// subnets of the usable networks, or is nil on a host that allocates no addresses.
   mutating func update(
-    _ view: inout ClusterView, _ records: ReplicatedRecords, networks: [String: [IPv4Prefix]]?,
+    _ view: inout ClusterView, _ records: ReplicatedRecords, _ containers: LocalContainers,
+    networks: [String: [IPv4Prefix]]?,
     writer: PeerName, _ outbox: inout EventOutbox
   ) {
     guard !hosts.isEmpty || !inForce.isEmpty else { return }
@@ -71,7 +72,7 @@ struct GrantKeeper {
     if isLimited {
       sendAddresses(in: view, &outbox)
     } else {
-      sendViews(of: view, records, writer: writer, &outbox)
+      sendViews(of: view, records, containers, writer: writer, &outbox)
     }
   }
 
@@ -102,12 +103,15 @@ struct GrantKeeper {
   }
 
   private mutating func sendViews(
-    of view: ClusterView, _ records: ReplicatedRecords, writer: PeerName,
+    of view: ClusterView, _ records: ReplicatedRecords, _ containers: LocalContainers,
+    writer: PeerName,
     _ outbox: inout EventOutbox
   ) {
     var wanted: [PeerName: LimitedView] = [:]
     for host in inForce {
-      if let peer: PeerName = host.peer { wanted[peer] = LimitedView(for: host, of: view, records) }
+      if let peer: PeerName = host.peer {
+        wanted[peer] = LimitedView(for: host, of: view, records, containers)
+      }
     }
     guard wanted != views else { return }
     views = wanted

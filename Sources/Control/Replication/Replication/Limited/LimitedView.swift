@@ -14,7 +14,10 @@ struct LimitedView: Equatable {
   private var services: [String: String] = [:]
   private var imports: [ImportRecord] = []
 
-  init(for grantee: LimitedHost, of view: ClusterView, _ records: ReplicatedRecords) {
+  init(
+    for grantee: LimitedHost, of view: ClusterView, _ records: ReplicatedRecords,
+    _ containers: LocalContainers
+  ) {
     let (subnets, own): ([IPv4Prefix], HostRecord) = (grantee.subnets, view.own)
     for service in records.services
     where service.prefix.map({ subnets.contains($0.subnet) }) == true {
@@ -23,7 +26,7 @@ struct LimitedView: Equatable {
     }
     imports = view.imports.records.compactMap { $0.restricted(to: grantee.networks) }
     host.addresses = view.hostPrefixes.filter { subnets.contains($0.subnet) }.map(\.address)
-    host.members = own.members.compactMap { $0.restricted(to: subnets) }
+    host.members = own.members.compactMap { $0.restricted(to: subnets, among: containers) }
     (host.gateway, host.forwardsTo) = (own.gateway, [])
     (host.differenceReader, host.revision) = (own.differenceReader, own.revision)
     host.health = own.health.filter { services[String($0.key.prefix { $0 != " " })] != nil }
@@ -61,14 +64,17 @@ extension Grant.Network {
 }
 
 extension ContainerRecord {
-  fileprivate func restricted(to subnets: [IPv4Prefix]) -> ContainerRecord? {
+  fileprivate func restricted(
+    to subnets: [IPv4Prefix], among all: LocalContainers
+  ) -> ContainerRecord? {
     let kept: [IPv4Prefix] = prefixes.filter { subnets.contains($0.subnet) }
     guard !kept.isEmpty else { return nil }
     var shown: ContainerDeclaration? = declaration
     shown?.extraHosts = nil
     shown?.bridgeInterfaces = nil
     return ContainerRecord(
-      mac: mac, addresses: kept.map(\.address), names: names, labels: labels,
+      mac: mac, addresses: kept.map(\.address), names: all.shortNames(at: kept.map(\.address)),
+      labels: labels,
       lengths: kept.map(\.length), declaration: shown)
   }
 }
