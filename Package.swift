@@ -651,7 +651,8 @@ let upperTests: [Target] = [
   tests(
     "ObservingTests",
     [
-      "APICore", "Config", "Flows", "Inet", "Observing", "Policy", "PolicyRules", "Routing",
+      "APICore", "Config", "Flows", "Inet", "MeshAPI", "Observing", "Policy", "PolicyRules",
+      "Routing",
       "StatusAPI",
     ]),
   tests("QueriesTests", ["APICore", "Flows", "Inet", "Queries"]),

@@ -118,6 +118,8 @@ import Testing
     #expect(form.value("weave_connection_terminations_total") == 7)
     #expect(form.value("weft_sessions_refused_total", ["reason": "another password"]) == 3)
     #expect(form.value("weft_peers") == 4)
+    #expect(form.value("weft_limited_hosts") == 0)
+    #expect(form.value("weft_limited_messages_refused_total") == 0)
   }
 
   @Test func encryptionIsToldByPeer() throws {

@@ -63,6 +63,19 @@ struct PolicySuggestionTests {
     }
   }
 
+  @Test func flowsFromALimitedHostAreIgnored() {
+    var (sent, received): (FlowReport, FlowReport) = (flow(7, 0, 80), flow(0, 7, 80))
+    (sent.client.limited, received.server.limited) = (true, true)
+    var (refused, midstream): (FlowReport, FlowReport) = (sent, received)
+    (refused.verdict, midstream.midstream) = (.refused, true)
+    refused.refusingLabels = [.init(owner: "web", key: "weft.allow", value: "none", entry: "a:80")]
+    var suggestion = PolicySuggestion(directions: [.ingress, .egress])
+    for one in [sent, refused, midstream] { suggestion.add(one) }
+    #expect(suggestion.isEmpty && suggestion.labels.isEmpty && suggestion.limitedCount == 3)
+    suggestion.add(received)
+    #expect(!suggestion.isEmpty)
+  }
+
   @Test func admitsWhatWasSeenAndItsReplicasAndNothingElse() throws {
     let seen = [flow(0, 2, 80), flow(2, 3, 53, "udp"), flow(3, 4, nil, "icmp"), flow(5, 0, 443)]
     let policies = try policies(seen)

@@ -20,6 +20,9 @@ package struct MeshPeerReport: Codable, Sendable, Equatable {
       self.outbound = outbound
       self.established = established
     }
+
+    /// Whether this is a session through a limited host, which never has a data path of its own.
+    package var isTunnel: Bool { address.hasPrefix("via ") }
   }
 
   package var name: PeerName

@@ -120,7 +120,7 @@ extension WeaveCompatibleRenderer {
             return [
               "   " + arrow(connection.outbound), padded(connection.address, to: 21),
               padded(name, to: 37),
-              connection.established ? "established" : "pending",
+              connection.established ? "established" : connection.isTunnel ? "tunnel" : "pending",
             ].joined(separator: " ")
           }
       })

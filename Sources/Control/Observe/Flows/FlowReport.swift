@@ -8,7 +8,7 @@ package struct FlowReport: Codable, Equatable, Sendable {
   /// The forwarding decision for a flow.
   package enum Verdict: String, Codable, CaseIterable, Sendable {
     case forwarded
-    /// Denied by a network policy.
+    /// Denied by a network policy, or by a limited host's grant.
     case refused
     /// Dropped for a reason other than policy.
     case dropped
@@ -54,6 +54,8 @@ package struct FlowReport: Codable, Equatable, Sendable {
     package var host: String?
     /// Whether the endpoint is on the host that recorded the flow.
     package var local: Bool = false
+    /// True if `host` is a limited host, which can invent the endpoint; otherwise nil.
+    package var limited: Bool?
 
     package init(address: IPv4Address) { self.address = address }
 

@@ -63,6 +63,8 @@ package struct PolicySuggestion {
   package private(set) var connectionCount: UInt64 = 0
   /// The number of connections omitted because they failed.
   package private(set) var failedCount: UInt64 = 0
+  /// The number of connections omitted because they came from a limited host.
+  package private(set) var limitedCount: UInt64 = 0
 
   /// `keys` are the preferred label keys for selectors.
   package init(keys: [String] = [], directions: [NetworkPolicy.Direction]) {
@@ -74,9 +76,13 @@ package struct PolicySuggestion {
 
   /// Adds rules that allow a flow or summary row, unless the connection failed.
   package mutating func add(_ flow: FlowReport) {
-    labels.add(flow)
     // Count a connection only at its final record.
     let count: UInt64 = flow.connections ?? (flow.ended == false ? 0 : 1)
+    // A limited host must not write its own rules. In a midstream flow it can pose as the server.
+    guard flow.client.limited != true, flow.midstream != true || flow.server.limited != true else {
+      return limitedCount &+= count
+    }
+    labels.add(flow)
     // Delivered UDP needs no reply. Unanswered TCP may be a scan, and allowing ping would open all
     // ports.
     let isAnswered: Bool =

@@ -6,8 +6,9 @@ package import Config
 internal import IPAMAPI
 package import Inet
 internal import Mesh
-internal import MeshAPI
+package import MeshAPI
 package import MeshComponents
+internal import Replication
 
 /// The hosts that a cluster query can address.
 package struct ClusterHosts: Sendable {
@@ -30,6 +31,24 @@ extension ControlPlane {
   package var isMeshAuthenticated: Bool { dispatcher.peers?.requiresEncryption == true }
 
   package var peerAccess: PeerAccess { dispatcher.options.config.api.peerAccess }
+
+  /// A limited host lists only itself.
+  package var limitedHostReports: [LimitedHostReport] {
+    dispatcher.cluster.replicator.limitedHostReports
+  }
+
+  /// Throws if a nickname or peer name is that of another, limited host.
+  package func requireFullMembers(_ words: [String]) throws(RequestValidationError) {
+    for host in limitedHostReports where !host.local {
+      guard
+        words.contains(host.nickname)
+          || words.compactMap({ PeerName($0) }).contains(where: { $0 == host.name })
+      else { continue }
+      throw RequestValidationError(
+        "\(host.nickname) is a limited host, and limited hosts are not asked", field: "hosts",
+        accepted: "a full member, or run the command on \(host.nickname)")
+    }
+  }
 
   package nonisolated func sendQueryMessage(_ payload: [UInt8], to peer: PeerName) {
     enqueue {

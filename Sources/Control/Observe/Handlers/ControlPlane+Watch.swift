@@ -5,6 +5,7 @@ package import Components
 internal import Config
 internal import Forwarding
 internal import ForwardingComponents
+internal import IPAM
 internal import Inet
 internal import MeshComponents
 internal import PolicyComponents
@@ -50,7 +51,8 @@ extension ControlPlane {
       view: view, names: dispatcher.traceNames, namePort: options.names?.config.port,
       peers: located,
       nicknames: nicknames, hostName: options.mesh?.nickname ?? options.hostName,
-      resolvedNames: dispatcher.cluster.egress.resolvedNames)
+      resolvedNames: dispatcher.cluster.egress.resolvedNames, limitedHosts: limitedHostReports,
+      allocationRange: options.allocation?.settings.range)
   }
 
   /// Returns the new refusals of secondary interfaces and of the resolver, which the flow table

@@ -6,6 +6,7 @@ package import Forwarding
 internal import ForwardingAPI
 package import Inet
 internal import KubernetesAPI
+package import MeshAPI
 package import Policy
 internal import PolicyComponents
 internal import Replication
@@ -25,6 +26,8 @@ package struct FlowDisplayNames: Sendable {
     package var isHost: Bool = false
     /// Whether the owner is on this host.
     package var isLocal: Bool = false
+    /// Set if the address is in a block of another, limited host.
+    package var limitedHost: LimitedHostReport?
   }
 
   let view: ClusterView
@@ -35,12 +38,16 @@ package struct FlowDisplayNames: Sendable {
   package let nicknames: [PeerName: String]
   package let hostName: String
   var resolvedNames: [IPv4Address: ResolvedNameCache] = [:]
+  /// A limited host lists only itself.
+  package let limitedHosts: [LimitedHostReport]
+  let allocationRange: IPv4Prefix?
 
   package var hasReportOnlyPolicies: Bool { !view.reportOnlyPolicies.isEmpty }
 
   package func isSame(as other: FlowDisplayNames) -> Bool {
     view == other.view && names.ports == other.names.ports && peers == other.peers
       && nicknames == other.nicknames && resolvedNames == other.resolvedNames
+      && limitedHosts == other.limitedHosts
   }
 
   // MARK: Addresses
@@ -56,6 +63,7 @@ package struct FlowDisplayNames: Sendable {
       // A container with unknown labels is not in any host record yet.
       guard let port = view.ports.first(where: { $0.value.addresses.contains(address) }) else {
         return pod.map { AddressOwner(workload: view.workload(at: address), name: $0) }
+          ?? limitedOwner(of: address)
       }
       let name: String? = port.value.names.first ?? label(of: port.key)
       return AddressOwner(name: name, peer: view.hostEntries.first?.peer, isLocal: true)
@@ -88,7 +96,8 @@ package struct FlowDisplayNames: Sendable {
 
   /// Returns all prefixes of the container interface that has `address`; empty if unknown.
   package func subnets(at address: IPv4Address) -> [IPv4Prefix] {
-    view.containerEntries[address]?.member.prefixes ?? []
+    view.containerEntries[address]?.member.prefixes
+      ?? grant(of: address).map { [IPv4Prefix(address, clamping: $0.subnet.length)] } ?? []
   }
 
   /// Returns the name of the Weft or Kubernetes service, or the import, at an address.
@@ -119,7 +128,10 @@ package struct FlowDisplayNames: Sendable {
 
   /// Returns the overlay addresses of the host with a nickname.
   package func addresses(ofHost name: String) -> [IPv4Address] {
-    view.hostEntries.filter { ($0.isLocal ? hostName : nicknames[$0.peer]) == name }
+    if let host = view.limitedHosts.first(where: { !$0.isLocal && $0.nickname == name }) {
+      return view.limitedGateways[host.gateway] ?? []
+    }
+    return view.hostEntries.filter { ($0.isLocal ? hostName : nicknames[$0.peer]) == name }
       .flatMap(\.hostRecord.addresses)
   }
 
@@ -215,9 +227,11 @@ package struct FlowDisplayNames: Sendable {
 /// Evaluates observed flows against the policies in a `FlowDisplayNames` snapshot.
 package struct FlowPolicyEvaluator {
   private var evaluator: ContainerFilterBuilder
+  private let flowLabels: FlowDisplayNames
 
   /// With `hasReportOnly`, report-only policies are treated as enforced.
   package init(_ flowLabels: FlowDisplayNames, hasReportOnly: Bool) {
+    self.flowLabels = flowLabels
     var view: ClusterView = flowLabels.view
     if hasReportOnly {
       let replaced: Set<String> = Set(view.reportOnlyPolicies.map(\.fullName))
@@ -233,6 +247,8 @@ package struct FlowPolicyEvaluator {
     from client: IPv4Address, to server: SocketAddress, transport: UInt8,
     ipv6: (client: IPv6Address?, server: IPv6Address?)
   ) -> PolicyVerdict {
-    evaluator.answer(from: client, to: server, transport: transport, typed: ipv6).verdict
+    let result: PolicyTestResult = evaluator.answer(
+      from: client, to: server, transport: transport, typed: ipv6)
+    return flowLabels.applyingGrants(to: result, transport: transport).verdict
   }
 }

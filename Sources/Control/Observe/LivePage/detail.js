@@ -66,6 +66,7 @@ function drawRules(flow, { policies, results, error }, endpoints) {
   const checks = checksOf(flow, results, endpoints);
   return [
     flow.outcome.verdict === "refused" && results && checks.every((check) => check.admits)
+      && !flow.outcome.reason.startsWith("grant of ")
       && html("h3", { class: "good" }, "The current policies allow this flow"),
     checks.map((check) => drawCheck(check, policies)),
   ];

@@ -16,7 +16,8 @@ export const OUTSIDE = "(outside)";
 
 export const roleOf = (labels) => ROLES.find((keys) => keys.every((key) => key in labels));
 
-function projectOf({ kind, name, labels }) {
+function projectOf({ kind, name, labels, limited, host }) {
+  if (limited && kind === "container") return `(on ${host})`;
   if (kind === "pod") return name.split("/")[0];
   return { host: "(hosts)", service: "(services)", other: OUTSIDE }[kind]
     ?? labels[COMPOSE_PROJECT] ?? labels["com.docker.stack.namespace"] ?? "(no project)";
@@ -70,21 +71,24 @@ export class Endpoints {
     const address = identity.ipv6 ?? identity.address;
     // The server of a refused DNS query has only a name.
     const isQuery = address === "0.0.0.0";
-    if (identity.kind === "other" && !isQuery && this.#byAddress.has(address)) {
+    if (identity.kind === "other" && !isQuery && !identity.limited
+      && this.#byAddress.has(address)) {
       return this.at(address);
     }
     // Addresses are reused, and only these names are the same on all hosts.
     const name = identity.kind === "pod" || isQuery ? identity.name : identity.names?.[0];
+    // A limited host can forge the address of a container.
+    if (identity.limited) raw.id ??= `${address}@${identity.host}`;
     const id = raw.id ??= name ? `${name}@${address}` : address;
     return entry(this.#byID, id, () => {
       const facts = { ...identity, labels: Object.fromEntries(labels.map((i) => table.labels[i])) };
       const attached = this.#attached.get(address);
-      if (attached && !identity.name) {
+      if (attached && !identity.name && !identity.limited) {
         for (const key of ["kind", "labels", "host"]) facts[key] = attached[key];
         facts.name = attached.title;
       }
       const endpoint = describe(facts, id);
-      this.#byAddress.set(address, endpoint);
+      if (!identity.limited) this.#byAddress.set(address, endpoint);
       return endpoint;
     });
   }

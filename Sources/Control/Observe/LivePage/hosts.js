@@ -16,8 +16,9 @@ const LINE_COUNT_MAX = 400;
 
 const toggle = ({ title }) => ({ host: route.host === title ? "" : title });
 
-function health({ links, error, snapshot }) {
+function health({ links, error, snapshot, isAsked, grant }) {
   if (!links) return { tint: "bad", summary: error };
+  if (!isAsked) return { tint: "good", summary: grant ? "limited" : "connected" };
   if (!snapshot) return { tint: error ? "doubtful" : "faint", summary: error ?? "loading" };
   const summary = snapshot.problems.join("; ");
   return summary ? { tint: "doubtful", summary } : { tint: "good", summary: "ok" };
@@ -93,6 +94,21 @@ const PATH_COLUMNS = [
   ["details", (path) => path.remark],
 ];
 
+const GRANT_COLUMNS = [
+  ["host", (grant) => grant.host.title],
+  ["network", (grant) => grant.name],
+  ["subnet", (grant) => grant.subnet],
+  ["own addresses", (grant) => grant.block],
+  ["imports", (grant) => grant.imports?.join(", ")],
+  ["suspended", (grant) => grant.suspended, (reason) => reason && tinted("bad", reason)],
+];
+
+function grantRows(host) {
+  const { networks } = host.grant;
+  return (networks.length > 0 ? networks : [{ name: "none, only relays" }])
+    .map((one) => ({ ...one, host, text: searchText(host.title, one.name, "limited") }));
+}
+
 const DROP_COLUMNS = [
   ["host", (drop) => drop.host.title],
   ["frames", (drop) => drop.frames],
@@ -113,6 +129,7 @@ export function hostsView(cluster) {
   const drops = hosts.flatMap((host) => (host.snapshot?.drops ?? [])
     .map((drop) => ({ ...drop, host, text: searchText(host.title, drop.reason) })))
     .sort((a, b) => b.frames - a.frames);
+  const grants = hosts.filter((host) => host.grant).flatMap(grantRows);
   const states = [...new Set(paths.map((path) => path.state))]
     .map((state) => `${paths.filter((path) => path.state === state).length} ${state}`);
   return [
@@ -123,6 +140,8 @@ export function hostsView(cluster) {
       legend({ good: "direct", doubtful: "relayed, over TCP or pending", bad: "silent or down" })),
       section("Paths", states.join(", "), table("paths", PATH_COLUMNS, paths, "No paths."))),
     section("Hosts", "", table("hosts", HOST_COLUMNS, searched(hosts), "No host matches.")),
+    grants.length > 0 && section("Limited hosts", "they share no containers, flows or counters",
+      table("grants", GRANT_COLUMNS, searched(grants), "No host matches.")),
     section("Drops", "", table("drops", DROP_COLUMNS, searched(drops), "No drops.")),
   ];
 }

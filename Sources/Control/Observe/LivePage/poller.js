@@ -46,7 +46,9 @@ export class Poller {
   /** A hidden tab does not poll, so that hosts can stop recording. */
   get #isActive() { return !this.isPaused && !document.hidden; }
 
-  get isLoading() { return [...this.hosts.values()].some((one) => !one.snapshot && !one.error); }
+  get isLoading() {
+    return [...this.hosts.values()].some((one) => one.isAsked && !one.snapshot && !one.error);
+  }
 
   async run() {
     for (;;) {
@@ -84,14 +86,20 @@ export class Poller {
       host.links = new Set(peer.links.map((other) => peers[other].name));
       for (const other of host.links) host.everLinked.add(other);
     });
+    const limited = this.state.limited ?? [];
     for (const host of this.hosts.values()) {
+      host.grant = limited.find((one) => one.name === host.name);
+      // Limited hosts neither ask nor are asked.
+      host.isAsked = host.isLocal || !(host.grant || limited[0]?.local);
       if (!host.links) this.#record(host, undefined, "not connected to the mesh");
+      else if (!host.isAsked) this.#record(host, undefined, undefined);
     }
   }
 
   #pollDueHosts() {
     if (!this.#isActive || this.error) return;
-    const hosts = [...this.hosts.values()].sort((a, b) => a.due - b.due);
+    const hosts = [...this.hosts.values()].filter((host) => host.isAsked)
+      .sort((a, b) => a.due - b.due);
     const busy = hosts.filter((host) => host.isBusy);
     for (const host of hosts) {
       if (busy.length >= REQUEST_COUNT_MAX || host.due > performance.now()) break;

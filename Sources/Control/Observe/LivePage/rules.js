@@ -116,6 +116,7 @@ function explainLabel(owner, { direction, subject, peer, port, transport }, repo
 
 /** Returns `{definition, instruction, line, subjects}`, or null for a built-in rule. */
 export function explain(check, reports) {
+  if (check.rule.startsWith("grant of ")) return null;
   const owner = check.rule.match(/label weft\.(?:allow|egress) of ([\w.-]+)/)?.[1];
   return owner ? explainLabel(owner, check, reports) : explainPolicy(check, reports);
 }

@@ -256,6 +256,9 @@ struct ConnectionPath {
 extension FlowDisplayNames {
   /// Returns an end's name, with the address and host if another container has the same name.
   func distinctName(of party: FlowReport.Endpoint) -> String? {
+    if party.limited == true, party.name == nil, let host: String = party.host {
+      return "\(party.title) on \(host)"
+    }
     guard let name: String = party.name, party.kind == .container else { return party.name }
     let own: [IPv4Address] = subnets(at: party.address).map(\.address) + [party.address]
     guard !addresses(called: name).allSatisfy(own.contains) else { return name }

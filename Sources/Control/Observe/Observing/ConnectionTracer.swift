@@ -72,7 +72,7 @@ struct ConnectionTracer {
       if servers.isEmpty { servers = await resolve(to) }
     }
     for server in servers {
-      for client in forwarder == nil ? await resolve(from) : [from] {
+      for client in forwarder == nil ? await resolve(client: from) : [from] {
         pairs += try await test(from: client, to: server, port: port)
       }
     }
@@ -86,6 +86,8 @@ struct ConnectionTracer {
       }
       var client = end(pair.from, at: pair.fromIPv6.map { UnderlayAddress($0) })
       let isOwn: Bool = client.isThisHost && forwarder == nil
+      // This host's source address is only chosen below.
+      if !client.isThisHost, await !checkGrant(of: pair) { continue }
       if forwarder == nil, !checkRouting(of: client, to: frontend ?? server) { continue }
       var forwarder: ConnectionPath.End? = forwarder
       let replica: IPv4Address = server.party.address
@@ -102,6 +104,7 @@ struct ConnectionTracer {
           try await test(from: "\(address)", to: "\(pair.to.address)", port: pair.to.port).first
           ?? pair
       }
+      if client.isThisHost, await !checkGrant(of: pair) { continue }
       if let frontend, !server.isKnown, client.isThisHost || forwarder != nil,
         !isOwn || !local.balances(frontend.party.address)
       {
@@ -113,6 +116,21 @@ struct ConnectionTracer {
       }
       try await inspect(pair, from: client, to: server, through: frontend, forwarder: forwarder)
     }
+  }
+
+  /// Returns false if the grant of a limited host refuses the connection.
+  private mutating func checkGrant(of pair: PolicyTestResult) async -> Bool {
+    guard let grant: GrantVerdict = labels.grantVerdict(on: pair, transport: transport) else {
+      if let host: LimitedHostReport = labels.owner(of: pair.from)?.limitedHost {
+        diagnosis.add(.note, "host", host.scope)
+      }
+      return true
+    }
+    diagnosis.record(grant)
+    guard !grant.admits else { return true }
+    verdicts.append(pair)
+    flows += await latestFlow(of: pair)
+    return false
   }
 
   /// A conflict is a problem if it gives the traced port of a service to another service.
@@ -236,6 +254,14 @@ struct ConnectionTracer {
     return 1...Self.pairCountMax ~= found.count ? found : [text]
   }
 
+  /// A limited host that has no overlay address of its own stands for its blocks.
+  private func resolve(client text: String) async -> [String] {
+    let found: [String] = await resolve(text)
+    let blocks: [String] = labels.limitedHosts.filter { $0.nickname == text }.flatMap(\.networks)
+      .map { "\($0.block.network)" }
+    return found == [text] && !blocks.isEmpty ? blocks : found
+  }
+
   /// Reports on an external name. Returns whether there is an address to go on with.
   private mutating func checkDomain(_ domain: String, of pair: PolicyTestResult) -> Bool {
     let client: ConnectionPath.End = end(pair.from, at: nil)
@@ -303,6 +329,7 @@ struct ConnectionTracer {
     from: String, to: String, port: UInt16
   ) async throws(ControlPlaneError) -> [PolicyTestResult] {
     try await control.test(PolicyTestRequest(from: from, to: to, port: portText(port)))
+      .map { labels.applyingGrants(to: $0, transport: transport) }
   }
 
   /// Chooses the pairs to report on, denied ones first. Ends with several addresses use those that

@@ -4,6 +4,7 @@ import APICore
 package import Components
 package import ControlPlane
 package import Flows
+import MeshAPI
 package import Policy
 
 extension ConnectivityDiagnosis {
@@ -23,6 +24,10 @@ extension ConnectivityDiagnosis {
       guard case .request(let mistake) = error else { throw error }
       self = tracer.diagnosis
       if !hasProblem { record(unanswerable: mistake.message, connections: tracer.connections) }
+      for host in tracer.labels.limitedHosts
+      where host.local || [question.from, question.to].contains(host.nickname) {
+        add(.note, "host", host.scope)
+      }
       return
     }
     self = tracer.diagnosis

@@ -3,6 +3,7 @@
 import ControlPlane
 import Flows
 import Inet
+import MeshAPI
 import Policy
 import Watching
 
@@ -15,6 +16,13 @@ final class FlowMetadata: Sendable {
 
   init(_ report: FlowReport, isDenied: Bool = false) {
     (self.report, self.isDenied) = (report, isDenied)
+  }
+
+  /// The rule of a flow that a grant has refused. Its addresses do not always show the reason.
+  var grantRefusal: String {
+    if isDenied, let rule = report.rule, rule.hasPrefix(GrantVerdict.rulePrefix) { return rule }
+    let host: String? = [report.client, report.server].first { $0.limited == true }?.host
+    return GrantVerdict.rulePrefix + (host ?? "a limited host")
   }
 
   var knownEndCount: Int {
@@ -37,6 +45,8 @@ struct FlowEnricher {
     /// The client, server and service addresses of an IPv6 flow.
     let ipv6: [IPv6Address?]?
     let query: String?
+    /// The limited host that the client's frames came from.
+    let sender: String?
   }
 
   /// The maximum number of entries in each cache.
@@ -60,7 +70,8 @@ struct FlowEnricher {
     let key = Key(
       client: address(of: flow.client), server: server, transport: flow.transport,
       service: flow.service,
-      ipv6: flow.server.ipv6.map { [flow.client.ipv6, $0, flow.ipv6Service] }, query: query)
+      ipv6: flow.server.ipv6.map { [flow.client.ipv6, $0, flow.ipv6Service] }, query: query,
+      sender: flow.client.location.flatMap(flowLabels.limitedHost))
     if let known = metadataCache[key] { return known }
     var report = FlowReport(
       FlowReport.transport(flow.transport), from: party(at: flow.client),
@@ -125,6 +136,11 @@ struct FlowEnricher {
     if owners.count >= Self.keptCountMax { owners = [:] }
     var party: FlowReport.Endpoint = owners[address] ?? flowLabels.party(at: address)
     owners[address] = party
+    if let host: String = end.location.flatMap(flowLabels.limitedHost), party.host != host {
+      // A visitor's address, or a forged one.
+      party = FlowReport.Endpoint(address: address)
+      (party.host, party.limited) = (host, true)
+    }
     party.ipv6 = end.ipv6
     if party.host == nil, let location = end.location { party.host = flowLabels.host(at: location) }
     return party
@@ -140,6 +156,7 @@ extension FlowDisplayNames {
       return party
     }
     party.host = owner.isLocal ? hostName : owner.peer.map { nicknames[$0] ?? "\($0)" }
+    if let host = owner.limitedHost { (party.host, party.limited) = (host.nickname, true) }
     party.local = owner.isLocal
     party.name = owner.isHost ? party.host : owner.name
     party.kind = owner.isHost ? .host : .container

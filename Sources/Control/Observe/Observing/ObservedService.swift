@@ -25,7 +25,10 @@ extension ObservedService {
   package static var observingRoutes: [APIRoute<Self>] {
     [
       .metrics, .pageSnapshot,
-      .on(API.query) { try await ClusterAnswer($0.ask($1)).splicedJSON() },
+      .on(API.query) {
+        try await $0.control.requireFullMembers($1.hosts ?? [])
+        return try await ClusterAnswer($0.ask($1)).splicedJSON()
+      },
       .on(API.locate) { await $0.locate($1.name, for: $1.client) },
       .on(API.testPolicies) {
         try await $0.context.resolvingDockerNames(in: $1).verdicts(

@@ -11,8 +11,12 @@ extension PolicyTestRequest {
   package func verdicts(
     control: ControlPlane, recorder: FlowRecorder
   ) async throws(ControlPlaneError) -> [PolicyTestResult] {
-    let direct: [PolicyTestResult] = try await control.test(self)
+    var direct: [PolicyTestResult] = try await control.test(self)
     guard let (transport, port) = try? numbers() else { return direct }
+    if await !control.limitedHostReports.isEmpty {
+      let labels: FlowDisplayNames = await control.flowLabels()
+      direct = direct.map { labels.applyingGrants(to: $0, transport: transport) }
+    }
     let local: LocalNetwork = await control.localNetwork()
     let resolved: [UnderlayAddress] = direct.filter { $0.toDomain != nil }
       .map { UnderlayAddress($0.to.address) }.filter { !$0.isAny }

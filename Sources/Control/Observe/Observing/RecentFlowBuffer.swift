@@ -15,7 +15,8 @@ struct FlowRecord: Sendable {
   let refusal: String?
 
   var verdict: FlowReport.Verdict {
-    flow.drop.map { $0.reason == .policyRefused ? .refused : .dropped } ?? kind.report.verdict
+    flow.drop.map { $0.reason == .policyRefused || $0.reason == .notGranted ? .refused : .dropped }
+      ?? kind.report.verdict
   }
 
   var state: FlowReport.State {
@@ -201,10 +202,12 @@ struct RecentFlowBuffer {
   }
 
   private mutating func record(of flow: Flow) -> FlowRecord {
+    let kind: FlowMetadata = kind(of: flow)
     let refusal: String? = flow.drop.flatMap {
-      interpreters[0].interpreter.flowLabels.rule($0.rule)
+      $0.reason == .notGranted
+        ? kind.grantRefusal : interpreters[0].interpreter.flowLabels.rule($0.rule)
     }
-    return FlowRecord(flow: flow, kind: kind(of: flow), refusal: refusal)
+    return FlowRecord(flow: flow, kind: kind, refusal: refusal)
   }
 
   private mutating func kind(of flow: Flow, query: String? = nil) -> FlowMetadata {

@@ -7,7 +7,7 @@ package import Inet
 /// The body of `POST /queries`: an API request and the hosts that are to answer it.
 package struct ClusterQuery: StrictRequest {
   /// The nicknames or peer names of the hosts to ask; nil for all hosts.
-  private let hosts: [String]?
+  package let hosts: [String]?
   /// The HTTP method; nil for GET.
   private let method: String?
   private let path: String

@@ -7,6 +7,7 @@ import Inet
 import MeshAPI
 import Policy
 import Queries
+import StatusAPI
 
 /// Asks the hosts of both ends of a connection for their diagnoses.
 struct ClusterDiagnosis {
@@ -42,8 +43,12 @@ struct ClusterDiagnosis {
     var diagnosis: ConnectivityDiagnosis = try daemon.call(API.diagnose, wording(for: \.local))
     var hosts: [PeerName] = remoteHosts(of: clients)
     hosts += remoteHosts(of: servers).filter { !hosts.contains($0) }
+    // Limited hosts neither ask nor are asked.
+    let limited: [LimitedHostReport] = daemon.limitedHosts()
+    func isClosed(_ host: PeerName) -> Bool { limited.contains { $0.local || $0.name == host } }
+    hosts.removeAll(where: isClosed)
     if let owner: PeerReference = hostAtDestination {
-      if clients.isEmpty {
+      if clients.isEmpty || isClosed(owner.name) {
         diagnosis.add(.note, "host", advice(toAsk: owner))
       } else if !hosts.contains(owner.name) {
         hosts.append(owner.name)
@@ -75,9 +80,16 @@ struct ClusterDiagnosis {
     for question: PolicyTestRequest, daemon: APIClient
   ) throws(APIClientError) -> (results: [PolicyTestResult], advice: String?) {
     let direct: [PolicyTestResult] = try daemon.call(API.testPolicies, question)
-    guard direct.allSatisfy(\.verdict.admits),
-      let owner: PeerReference = daemon.peer(at: question.to)
-    else { return (direct, nil) }
+    guard direct.allSatisfy(\.verdict.admits) else { return (direct, nil) }
+    guard let owner: PeerReference = daemon.peer(at: question.to) else {
+      let ends: [IPv4Address] = direct.flatMap { [$0.from, $0.to.address] }
+      let limited: LimitedHostReport? = daemon.limitedHosts().first { host in
+        host.networks.contains { network in
+          ends.contains { network.subnet.contains($0) && network.block.contains($0) != host.local }
+        }
+      }
+      return (direct, limited?.adviceOnOtherEnd)
+    }
     let cluster = ClusterDiagnosis(question, daemon: daemon)
     guard !cluster.clients.isEmpty,
       let remote: [PolicyTestResult] = try? daemon.ask(
@@ -111,6 +123,10 @@ struct ClusterDiagnosis {
 }
 
 extension APIClient {
+  fileprivate func limitedHosts() -> [LimitedHostReport] {
+    (try? call(API.status))?.mesh?.membership?.limited ?? []
+  }
+
   /// Returns the connected host that has an underlay address, unless hosts behind NAT share it.
   fileprivate func peer(at text: String) -> PeerReference? {
     guard let address = UnderlayAddress(text), let all = try? call(API.listConnections, ()) else {

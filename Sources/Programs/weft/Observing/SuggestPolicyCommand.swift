@@ -74,9 +74,15 @@ struct SuggestPolicyCommand: ParsableCommand {
     } catch {
       throw LaunchFailure("\(error)")
     }
+    if suggestion.limitedCount > 0 {
+      print(
+        "# \(suggestion.limitedCount) connections from limited hosts are omitted; add rules "
+          + "for those that you want."
+      )
+    }
     print(suggestion.labels.text, terminator: "")
     guard !suggestion.isEmpty else {
-      if !suggestion.labels.isEmpty { return }
+      if !suggestion.labels.isEmpty || suggestion.limitedCount > 0 { return }
       throw LaunchFailure(
         "no connection of a container has been seen"
           + (files.isEmpty ? "; flows are being recorded, so try again after some traffic" : ""))

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Components
 import DNSAPI
 import IPAMAPI
 import Inet
 import Mesh
+import MeshAPI
 
 extension WeaveCompatibleRenderer {
   /// Renders the output of `weave status`.
@@ -73,8 +75,8 @@ extension WeaveCompatibleRenderer {
   }
 
   private static func peerCounts(_ mesh: MeshReport) -> String {
-    let connections = mesh.peers.flatMap(\.connections)
-    let established = connections.count { $0.isEstablished }
+    let connections = MeshPeerReport.all(in: mesh).flatMap(\.connections).filter { !$0.isTunnel }
+    let established = connections.count { $0.established }
     let counts = [(established, "established"), (connections.count - established, "pending")]
       .filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" }
     let total = "\(mesh.peers.count)"

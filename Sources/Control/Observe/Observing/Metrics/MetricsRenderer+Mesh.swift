@@ -26,6 +26,14 @@ extension MetricsRenderer {
     counter(
       "weft_relayed_bytes_total", "Bytes of frames relayed between other hosts.",
       [Sample(mesh.relayedBytes ?? 0)])
+    let limited: [LimitedHostReport] = mesh.membership?.limited ?? []
+    gauge(
+      "weft_limited_hosts", "Limited hosts that have joined.",
+      [Sample(UInt64(limited.count { $0.name != nil }))])
+    counter(
+      "weft_limited_messages_refused_total",
+      "Messages that limited hosts were not allowed to send.",
+      [Sample(mesh.membership?.refusedMessages ?? 0)])
     let paths: [PeerPathReport] = mesh.paths ?? []
     gauge(
       "weft_peer_path_info", "How frames reach the peer.",

@@ -22,11 +22,13 @@ struct WebUIState: Encodable {
   let hosts: [Host]
   let connections: [ConnectionReport]
   let services: [BalancedServiceReport]
+  let limited: [LimitedHostReport]
 
   init(of service: any ObservedService) async {
     // The replies appear in the next poll.
     await service.control.requestSilentLinks()
     services = await service.control.balancedServices()
+    limited = await service.control.limitedHostReports
     let mesh: MeshReport? = await service.meshReport()
     connections = await service.peerConnections(in: mesh)
     let peers = mesh?.peers ?? []
