@@ -196,7 +196,7 @@ struct InviteCommand: ParsableCommand {
       all += try root.daemon.call(API.listPeers).filter { !limited.contains($0.name) }.flatMap(
         \.connections
       )
-      .filter { $0.outbound && $0.peer.name == name }.map(\.address)
+      .filter { $0.outbound && !$0.isTunnel && $0.peer.name == name }.map(\.address)
       all.append(LaunchSummary.ownAddress(status, file: file))
       if file.texts(of: "mesh.listen").allSatisfy({ UnderlayAddress($0)?.isAny == true }) {
         all += (status.underlay.ipv6Addresses ?? []).map(\.address)
