@@ -32,6 +32,9 @@
       'Linux aarch64') architecture=arm64 ;;
       *) fail "Weft is for Linux on amd64 and arm64, not for $(uname -sm)" ;;
     esac
+    # Raspberry Pi OS runs its 32-bit edition on a 64-bit kernel.
+    [ "$(getconf LONG_BIT 2>/dev/null)" != 32 ] ||
+      fail "this is a 32-bit system on a 64-bit kernel: Weft needs the 64-bit edition"
     [ "$(id -u)" = 0 ] || fail "installing needs root: repeat the line as root, or pipe to sudo sh"
   }
 
@@ -85,6 +88,10 @@
     put "$key" <weft.gpg
     printf '%s\n' 'Types: deb' "URIs: $url/apt" 'Suites: stable' 'Components: main' \
       "Architectures: $architecture" "Signed-By: $key" >repository
+    # The repository may supply only Weft. A pin by host name would also hit a mirror on the same
+    # server, and apt refuses a repository that changes its Origin.
+    printf 'Package: %s\nPin: release o=Weft\nPin-Priority: %s\n\n' 'weft weft-*' 500 '*' -1 >pins
+    put /etc/apt/preferences.d/weft.pref <pins
     put "$list" <repository
     update_lists --error-on=any --no-list-cleanup \
       -o "Dir::Etc::SourceList=$list" -o Dir::Etc::SourceParts=-
@@ -98,7 +105,7 @@
     fetch_checked weft.asc
     put "$key" <weft.asc
     printf '%s\n' '[weft]' name=Weft "baseurl=$url/rpm" gpgcheck=1 repo_gpgcheck=1 \
-      "gpgkey=file://$key" skip_if_unavailable=1 priority=1 >repository
+      "gpgkey=file://$key" skip_if_unavailable=1 priority=1 'includepkgs=weft,weft-*' >repository
     put /etc/yum.repos.d/weft.repo <repository
     if rpm --quiet -q weft; then action=upgrade; else action=install; fi
     dnf -y --refresh --setopt=weft.skip_if_unavailable=0 "$action" weft
