@@ -8,7 +8,7 @@ import Routing
 import TestSupport
 import Testing
 
-/// Tests the table of checks for unencrypted frames in docs/internals/wire.md, cell by cell.
+/// Tests the checks for unencrypted frames in docs/internals/wire.md, one by one.
 struct TrustedSubnetTests {
   enum Packet: CaseIterable { case vxlan, vxlanHeartbeat, sleeve, sleeveHeartbeat }
 
