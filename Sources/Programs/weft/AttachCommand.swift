@@ -174,7 +174,7 @@ struct AttachCommand: ParsableCommand {
     docker?.labels = plain.labels
     docker?.isolated = plain.isolated
     docker?.multicastRoute = plain.multicastRoute
-    docker?.hosts = writesHosts ? addedHosts : nil
+    docker?.hosts = writesHosts ? addedHosts.map { $0 + DockerHostsEntries.marker } : nil
     return (plain, docker)
   }
 

@@ -48,7 +48,8 @@ struct ResetCommand: ParsableCommand {
         "no other host is there to take over \(count) IPs: connect one, or give --force")
     }
     let client: APIClient = connection.daemon.client
-    let attached: [AttachmentReport] = (try? client.call(API.listAttachments)) ?? []
+    let restorer = EtcFileRestorer(client: client)
+    let attached: [AttachmentReport] = restorer.attachments() ?? []
     try connection.show(
       API.leave, force,
       as: { report in
@@ -57,7 +58,7 @@ struct ResetCommand: ParsableCommand {
         let name = TextTable.printable("\(heir.name)(\(heir.nickname))")
         return "\(count) IPs handed over to \(name)\n"
       })
-    EtcFileRestorer(client: client).restore(after: attached)
+    restorer.restore(after: attached)
     guard status.mesh?.membership != nil else { return }
     StandardError.write(
       "weft: this host has given up its key. If other members remain, run 'weft remove' for this "

@@ -1,28 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import DockerClient
 
 /// A Docker container's `/etc/hosts` before an attach request, during which weftd edits the file.
 struct DockerHostsSnapshot {
-  private struct Container: Decodable {
-    let state: State
-
-    enum CodingKeys: String, CodingKey { case state = "State" }
-  }
-
-  private struct State: Decodable {
-    let pid: Int32
-
-    enum CodingKeys: String, CodingKey { case pid = "Pid" }
-  }
-
   let pid: Int32
   let contents: [UInt8]?
 
+  /// Only warns if Docker does not answer, because weftd may use another socket.
   init?(container name: String) {
-    let docker: DockerClient = GeneratedConfigFile.dockerClient
-    guard let container: Container = try? docker.get("/containers/\(name)/json") else { return nil }
-    pid = container.state.pid
+    let container: DockerHostsEntries?
+    do { container = try DockerHostsEntries.inspect(name) } catch {
+      StandardError.write(
+        TerminalSanitiser.line(
+          "weft: cannot save the /etc/hosts of \(name) for 'weft detach': \(error.message)"))
+      return nil
+    }
+    guard let process: Int32 = container?.pid else { return nil }
+    pid = process
     contents = ContainerEtcFiles(pid: pid, netns: nil).contents(of: "hosts")
   }
 }

@@ -2,6 +2,7 @@
 
 import APIClient
 import APICore
+import DockerClient
 import HostAPI
 import Inet
 import Posix
@@ -14,6 +15,25 @@ struct EtcFileRestorer {
   func restore(after taken: [AttachmentReport]) {
     for report in taken {
       restore(pid: report.process, netns: report.netns, freed: report.addresses)
+    }
+    do throws(DockerError) {
+      for report in taken { try restoreDockerHosts(after: report) }
+    } catch {
+      StandardError.write(
+        TerminalSanitiser.line(
+          "weft: Weft's entries may stay in a container's /etc/hosts until it restarts: "
+            + error.message))
+    }
+  }
+
+  /// Warns and returns nil if weftd does not answer.
+  func attachments() -> [AttachmentReport]? {
+    do { return try client.call(API.listAttachments) } catch {
+      StandardError.write(
+        TerminalSanitiser.line(
+          "weft: containers' resolv.conf and hosts are not restored: \(error); run 'weft detach' "
+            + "with --netns or --pid for each"))
+      return nil
     }
   }
 
@@ -39,11 +59,23 @@ struct EtcFileRestorer {
     files.restore("hosts", to: isNeeded ? pruned : ReplacedFile(pruned)?.original)
   }
 
-  /// Returns nil if weftd does not answer.
+  /// The symlink of a Docker container's namespace is named by the container's short ID.
+  private func restoreDockerHosts(after report: AttachmentReport) throws(DockerError) {
+    let path: String = Self.path(pid: nil, netns: report.netns)
+    guard let process: Int32 = Self.process(linkedBy: path),
+      let name: Substring = path.split(separator: "/").last,
+      name.count == DockerName.shortLength, name.allSatisfy(\.isHexDigit),
+      let entries = try DockerHostsEntries.inspect(String(name)), entries.pid == process,
+      let left: [AttachmentReport] = attachments()?.filter({ $0.netns == path })
+    else { return }
+    let freed = Set<IPv4Prefix>(report.addresses).subtracting(left.flatMap(\.addresses))
+    entries.restore(freed: Set(freed.map(\.address)), isAttached: !left.isEmpty)
+  }
+
   private func attachments(in path: String) -> [AttachmentReport]? {
     func identity(_ path: String) -> FileIdentity? { try? Files.status(of: path).identity }
     let wanted: FileIdentity? = identity(path)
-    return (try? client.call(API.listAttachments))?.filter { report in
+    return attachments()?.filter { report in
       let other: String = Self.path(pid: report.process, netns: report.netns)
       return other == path || (wanted != nil && identity(other) == wanted)
     }
