@@ -25,13 +25,14 @@ slow_parts=(
   clients:{names:compose,firewalls,resolvers,prometheus,page}
   'clients:accidents:machines,ruleset,docker29' 'clients:imports:homes,compose,takeover'
   clients:histories:10 'clients:stable-addresses:nginx,full,outage,standby,podman4,podman5'
-  clients:databases 'clients:members:podman,silence'
+  clients:databases 'clients:members:podman,silence' clients:{installer,advice}
+  'clients:published-ports:bystander,routing'
 )
 # Likewise, but they count frames or requests, and therefore never run beside a compiler.
 lossless_parts=(
   clients:{chaos,tester,observing:ports,keyed-mesh:encrypted,restarts:lease,drops,bench-page}
   'clients:compose:settings,application,restart,partition'
-  'clients:published-ports:exports,sockets,changes'
+  'clients:published-ports:exports,sockets,changes' clients:moving-in
   'clients:discovery:parity,states,traefik,prometheus,podman,power'
   'clients:nat:renewal:session,renewal:direct,renewal:relayed'
   'clients:paths:cloud:advertise,policer,unnoticed:b,unnoticed:server,blackhole'
@@ -47,6 +48,7 @@ night_parts=(
   clients:{drops,firewalls,resolvers,prometheus,libmemif,runtimes,package,from-weave,bench-page}
   clients:{newer-dockers,podman,growth,chaos,combinations,page,how-to-containers}
   clients:{tester,vps-and-home,release,claims,from-weave:release}
+  clients:{moving-in,installer,advice,published-ports:bystander}
   clients:kubernetes{,-scale,-services,-dual-stack,-keys}
   vm:{default,nics,pair,vhost,weave} vm:{kernel,firewall}:{bullseye,trixie}
   test:{integration,pktbench,unit,mesh,hosts,names,growth} sanitize fuzz hostile bench

@@ -4,6 +4,8 @@ import APIClient
 import ArgumentParser
 import DNSAPI
 import FoundationEssentials
+import Glibc
+import HostAPI
 
 /// The `--socket` option, with helpers for calling weftd.
 struct DaemonSocketOptions: ParsableArguments {
@@ -71,6 +73,10 @@ enum ErrorReporter {
     if case .notRunning(let path) = error {
       message = APIClientError.notRunningMessage(
         path, advice: "run \(InstalledHost.current.startCommand)")
+    } else if case .permissionDenied(let path) = error, geteuid() == 0 {
+      message =
+        "no permission to open \(path), even as root"
+        + (HostRestrictions.selinux.map { ": \($0.sentence)" } ?? "")
     }
     StandardError.write(TerminalSanitiser.line("weft: \(message)"))
     return code(error)

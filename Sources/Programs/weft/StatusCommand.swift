@@ -111,8 +111,9 @@ struct StatusCommand: ParsableCommand {
     case .ipam: try show(API.allocation) { TextReport.text($0, hasHeader: isTerminal) }
     case .dns: try show(API.names) { TextReport.text($0, hasHeader: isTerminal) }
     case nil where hosts.allHosts: try showAll(API.status, as: \.overview)
-    case nil where isTerminal && !verbose: try show(API.status, as: TextReport.summary)
-    case nil: try show(API.status) { TextReport.text($0, names: names) }
+    case nil where isTerminal && !verbose:
+      try show(API.status) { TextReport.summary($0.consideringOwnLine) }
+    case nil: try show(API.status) { TextReport.text($0.consideringOwnLine, names: names) }
     }
   }
 

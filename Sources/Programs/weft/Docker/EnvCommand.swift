@@ -68,6 +68,9 @@ struct EnvCommand: ParsableCommand {
   private var receipt: String { settings + ".by-weft" }
 
   func run() throws {
+    if change != .restore, change != .uninstall, let found = HostRestrictions.docker {
+      StandardError.write(TerminalSanitiser.line("weft: \(found.sentence)"))
+    }
     guard let change else { return DockerProxyShellCommands.enter() }
     guard change != .context else { return try DockerContext.select() }
     guard change != .restore else { return DockerProxyShellCommands.leave() }

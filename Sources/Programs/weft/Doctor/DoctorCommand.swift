@@ -8,6 +8,7 @@ import HostAPI
 import MeshAPI
 import Posix
 import Queries
+import ServiceAPI
 import StatusAPI
 
 struct DoctorCommand: ParsableCommand {
@@ -69,7 +70,18 @@ struct DoctorCommand: ParsableCommand {
       config ?? GeneratedConfigFile.path)
     let client = APIClient(
       socketPath: daemon.chosenPath ?? file?.socketPath ?? APIClient.defaultSocketPath)
-    try show(completing(ofHost(file), by: HostClient(daemon: client)))
+    let local: [HostCheckResult?] = [
+      HostRestrictions.docker, HostRestrictions.selinux, bans(client),
+    ]
+    try show(completing(ofHost(file) + local.compactMap(\.self), by: HostClient(daemon: client)))
+  }
+
+  /// `ofDaemon` reports a daemon that does not answer.
+  private func bans(_ client: APIClient) -> HostCheckResult? {
+    guard let mesh: MeshSummaryReport = try? client.call(API.status).mesh, mesh.peers > 1,
+      let services: [BalancedServiceReport] = try? client.call(API.listBalancedServices)
+    else { return nil }
+    return SourceBans.finding(for: services, on: mesh.peer)
   }
 
   private func show(_ found: [HostCheckResult]) throws {
@@ -133,7 +145,7 @@ struct DoctorCommand: ParsableCommand {
       return [HostCheckResult(.daemon, .note, text, advice: advice)]
     }
     let status: StatusReport
-    do { status = try client.call(API.status) } catch {
+    do { status = try client.call(API.status).consideringOwnLine } catch {
       return [HostCheckResult(.daemon, .problem, "\(error)")]
     }
     let paths: [HostCheckResult] = ((try? client.call(API.listConnections)) ?? []).compactMap {
