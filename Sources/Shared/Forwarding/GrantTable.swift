@@ -7,7 +7,8 @@ import Tables
 ///
 /// Each record takes consecutive patterns, whose two words are:
 ///
-///     host:     peer name │ MAC prefix;  networks │ published ports;  imports │ cluster's subnets
+///     host:     peer name │ MAC prefix;  networks │ published ports;  imports │ cluster's subnets;
+///               claimed MAC addresses │ 0
 ///     network:  the block;  the subnet;  bitmap of the local ports in the subnet │ 0
 ///     port:     address 32, protocol 8 │ first port 16, last port 16
 public struct GrantTable: BitwiseCopyable {
@@ -17,11 +18,14 @@ public struct GrantTable: BitwiseCopyable {
     fileprivate let ports: BitPatternRange
   }
 
-  /// The number of patterns of a host or a network.
-  private static var recordLength: Int { 3 }
+  /// The numbers of patterns of a host and of a network.
+  private static var hostLength: Int { 4 }
+  private static var networkLength: Int { 3 }
 
   private let snapshot: ForwardingSnapshot
   private let macPrefix: UInt64
+  /// In ascending order.
+  private let macs: BitPatternRange
   private let networks: BitPatternRange
   private let published: BitPatternRange
   /// The addresses of the imports that this host serves in the granted networks.
@@ -34,13 +38,14 @@ public struct GrantTable: BitwiseCopyable {
     let patterns: PagedArrayReader<BitPattern> = snapshot.patterns
     let hosts: Range<Int> = snapshot.isolationParameters.grants.places(of: patterns.count)
     var place: Int = hosts.lowerBound
-    while place < hosts.upperBound, patterns[place].value != name { place &+= Self.recordLength }
-    guard place &+ Self.recordLength <= hosts.upperBound else { return nil }
+    while place < hosts.upperBound, patterns[place].value != name { place &+= Self.hostLength }
+    guard place &+ Self.hostLength <= hosts.upperBound else { return nil }
     (self.snapshot, macPrefix) = (snapshot, patterns[place].mask)
     networks = BitPatternRange(bits: patterns[place &+ 1].value)
     published = BitPatternRange(bits: patterns[place &+ 1].mask)
     imports = BitPatternRange(bits: patterns[place &+ 2].value)
     clusterSubnets = BitPatternRange(bits: patterns[place &+ 2].mask)
+    macs = BitPatternRange(bits: patterns[place &+ 3].value)
   }
 
   /// Returns the granted network whose subnet contains an address.
@@ -48,22 +53,31 @@ public struct GrantTable: BitwiseCopyable {
     let patterns: PagedArrayReader<BitPattern> = snapshot.patterns
     let places: Range<Int> = networks.places(of: patterns.count)
     var place: Int = places.lowerBound
-    while place &+ Self.recordLength <= places.upperBound {
+    while place &+ Self.networkLength <= places.upperBound {
       if patterns[place &+ 1].matches(UInt64(address.bits)) {
         return Network(
           block: patterns[place], subnet: patterns[place &+ 1],
           ports: BitPatternRange(bits: patterns[place &+ 2].value))
       }
-      place &+= Self.recordLength
+      place &+= Self.networkLength
     }
     return nil
   }
 
-  /// The host owns its prefix, and the addresses that Docker derives from those of its blocks.
+  public func hasPrefix(of mac: MACAddress) -> Bool { mac.bits >> 24 == macPrefix }
+
+  /// Whether an address has the host's prefix, or is one of `GrantRules.macs`.
   public func owns(_ mac: MACAddress) -> Bool {
-    guard mac.bits >> 32 == 0x0242 else { return mac.bits >> 24 == macPrefix }
-    let address = IPv4Address(bits: UInt32(truncatingIfNeeded: mac.bits))
-    return network(of: address)?.block.matches(UInt64(address.bits)) == true
+    if hasPrefix(of: mac) { return true }
+    let places: Range<Int> = macs.places(of: snapshot.patterns.count)
+    var (low, high): (Int, Int) = (places.lowerBound, places.upperBound)
+    while low < high {
+      let middle: Int = (low &+ high) >> 1
+      let found: UInt64 = snapshot.patterns[middle].value
+      if found == mac.bits { return true }
+      if found < mac.bits { low = middle &+ 1 } else { high = middle }
+    }
+    return false
   }
 
   public func contains(_ port: PortIndex, in network: Network) -> Bool {

@@ -254,8 +254,8 @@ public struct SnapshotWriter: ~Copyable {
     unsafe root.pointee.endToEndRules = mesh.endToEndRules
     unsafe root.pointee.name = mesh.name
     unsafe root.pointee.otherMeshPorts = mesh.otherPorts
-    // A new page is zeroed, which means no isolation.
-    if isolation.guards.count > 0 {
+    // A new page is zeroed, which means no isolation and no grants.
+    if isolation.guards.count > 0 || isolation.patterns.count > 0 {
       unsafe root.pointee.guards = isolation.guards.header
       unsafe root.pointee.patterns = isolation.patterns.header
       unsafe root.pointee.isolationParameters = isolation.terms

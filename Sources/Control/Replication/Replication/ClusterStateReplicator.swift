@@ -219,7 +219,7 @@ package final class ClusterStateReplicator: Component {
     case .viewReceived(.records, let bytes, _) where grants.isLimited:
       replaceRecords(by: bytes, &outbox)
     case .viewReceived(.records, let bytes, let host):
-      if grants.recordAddresses(bytes, of: host) { pendingWork.view.isWanted = true }
+      if grants.recordClaims(bytes, of: host) { pendingWork.view.isWanted = true }
     case .stateWanted(Self.channel, let audience):
       let turn = UInt8(truncatingIfNeeded: now.seconds)
       sendGossip(

@@ -32,6 +32,8 @@ public struct GrantRules: Equatable, Sendable {
   public let peer: PeerName
   /// The first 24 bits of the host's MAC addresses.
   let macPrefix: UInt32
+  /// Further MAC addresses that the host has claimed, and that no other host is known to use.
+  public var macs: Set<MACAddress> = []
   public var networks: [Network] = []
   public var published: [PublishedPorts] = []
   /// The addresses of the imports that this host serves in those networks.
@@ -66,10 +68,12 @@ extension CompiledIsolationRules {
     where !subnets.contains(where: { $0.covers(subnet) }) {
       subnets.append(subnet)
     }
+    let macs: [BitPattern] = grant.macs.map(\.bits).sorted().map { BitPattern(value: $0, mask: 0) }
     return [
       BitPattern(value: grant.peer.bits, mask: UInt64(grant.macPrefix)),
       BitPattern(value: list(networks).bits, mask: list(published).bits),
       BitPattern(value: list(imports).bits, mask: list(subnets.map(Self.pattern)).bits),
+      BitPattern(value: list(macs).bits, mask: 0),
     ]
   }
 }

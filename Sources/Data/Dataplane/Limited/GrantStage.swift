@@ -134,8 +134,14 @@ enum GrantStage {
     init?(sending frame: Span<UInt8>, by name: UInt64, _ snapshot: ForwardingSnapshot) {
       guard let grant = GrantTable(of: name, in: snapshot),
         let packet = GrantedPacket(frame, prefix: snapshot.isolationParameters.prefix),
-        grant.owns(frame.loadMACAddress(at: 6))
+        case let mac = frame.loadMACAddress(at: 6), grant.owns(mac)
       else { return nil }
+      // A claim never takes an address from a station that only the MAC table knows.
+      if !grant.hasPrefix(of: mac), let known: Location = snapshot.location(of: mac),
+        snapshot.limitedHost(at: known) != name
+      {
+        return nil
+      }
       let found: GrantTable.Network? =
         packet.kind == .resolution
         ? Self.network(resolvedBy: packet, isARP: frame.loadUInt16(at: 12) == 0x0806, grant)

@@ -46,7 +46,9 @@ package final class ViewExchange: Component {
   private var transfers: [Key: Transfer] = [:]
   /// The peers that have sent no part since they appeared, each with the requests left for it.
   private var awaited: [PeerName: Int] = [:]
-  /// A limited host causes work at most once a second: its parts and requests wait here.
+  /// The parts of limited hosts that were applied in this second. Further versions and requests wait
+  /// in `received` and `requesting`, which bounds the work that such a host causes.
+  private var applied: Set<Key> = []
   private var received: [Key: [UInt8]] = [:]
   private var requesting: Set<PeerName> = []
 
@@ -84,7 +86,9 @@ package final class ViewExchange: Component {
     case .part:
       send(.acknowledgement, key, serial: payload[2], &outbox)
       if part == (isLimited ? .membership : .records) { awaited[key.peer] = nil }
-      guard isLimited else { return received[key] = Array(payload[3...]) }
+      guard isLimited || applied.insert(key).inserted else {
+        return received[key] = Array(payload[3...])
+      }
       outbox.emit(.viewReceived(part, Array(payload[3...]), from: key.peer))
     case .acknowledgement:
       guard transfers[key]?.serial == payload[2] else { return }
@@ -102,7 +106,7 @@ package final class ViewExchange: Component {
       let repeated: Int? = requesting.contains(key.peer) ? 0 : nil
       transfers[key]?.secondsToRetry = transfer.secondsToRetry.map { $0 - 1 } ?? repeated
     }
-    (received, requesting) = ([:], [])
+    (applied, received, requesting) = (Set(received.keys), [:], [])
     awaited = awaited.filter { peers[$0] != nil && $1 > 0 }.mapValues { $0 - 1 }
     for peer in awaited.keys.sorted() {
       send(.resend, Key(peer: peer, part: .records), serial: 0, &outbox)

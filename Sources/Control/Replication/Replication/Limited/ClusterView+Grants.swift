@@ -68,17 +68,11 @@ extension ClusterView {
     ports.values.compactMap { member -> Problem? in
       guard let address = member.prefixes.first(where: { $0.subnet == network.subnet })?.address
       else { return nil }
-      let hasOwnMAC: Bool =
-        member.mac == member.mac.withPrefix(host.macPrefix)
-        || member.mac.bits == 0x0242 << 32 | UInt64(address.bits)
-      guard !hasOwnMAC || !host.owns(address) else { return nil }
-      let cause: String =
-        hasOwnMAC
-        ? "is outside this host's block \(network.block): create the container again"
-        : "has the MAC address \(member.mac): choose one like \(member.mac.withPrefix(host.macPrefix)), or none"
+      guard !host.owns(address) else { return nil }
       return Problem(
         .outsideGrant,
-        "other hosts refuse \(address) in the network \(network.name), which \(cause)")
+        "other hosts refuse \(address) in the network \(network.name), which is outside this "
+          + "host's block \(network.block): create the container again")
     }.sorted()
   }
 }

@@ -15,14 +15,13 @@ struct GrantKeeper {
   var hosts: [LimitedHost] = []
   /// The allocation range, if any.
   private let range: IPv4Prefix?
-  /// The addresses that each limited host says its weft0 has.
-  private var claimedAddresses: [PeerName: [IPv4Address]] = [:]
+  private var claims: [PeerName: LimitedHostClaims] = [:]
   /// Why a network is closed to its host, by the network's block.
   private var suspensions: [IPv4Prefix: String] = [:]
   private var inForce: [LimitedHost] = []
   private var rules: [GrantRules] = []
   private var views: [PeerName: LimitedView] = [:]
-  private var ownAddresses: [IPv4Address]?
+  private var ownClaims: LimitedHostClaims?
 
   init(range: IPv4Prefix?) { self.range = range }
 
@@ -30,12 +29,12 @@ struct GrantKeeper {
   var isLimited: Bool { hosts.first?.isLocal == true }
 
   /// Takes the `records` part of a limited host's view. Returns whether it has changed.
-  mutating func recordAddresses(_ bytes: [UInt8], of peer: PeerName) -> Bool {
-    guard let all = try? JSONCoding.decode([IPv4Address].self, from: Data(bytes)) else {
+  mutating func recordClaims(_ bytes: [UInt8], of peer: PeerName) -> Bool {
+    guard var new = try? JSONCoding.decode(LimitedHostClaims.self, from: Data(bytes)) else {
       return false
     }
-    let kept = Array(all.prefix(LimitRequest.networkCountMax))
-    return claimedAddresses.updateValue(kept, forKey: peer) != kept
+    new.truncate()
+    return claims.updateValue(new, forKey: peer) != new
   }
 
   /// Completes a new view, and tells the other components what has changed. `networks` has the
@@ -51,9 +50,9 @@ struct GrantKeeper {
     for index in hosts.indices {
       view.limitedHosts[index].networks.removeAll { suspensions[$0.block] != nil }
     }
-    claimedAddresses = claimedAddresses.filter { hosts.map(\.peer).contains($0.key) }
+    claims = claims.filter { hosts.map(\.peer).contains($0.key) }
     for host in view.limitedHosts where !host.isLocal {
-      view.limitedGateways[host.gateway] = host.peer.flatMap { claimedAddresses[$0] }?.filter(
+      view.limitedGateways[host.gateway] = host.peer.flatMap { claims[$0] }?.addresses.filter(
         host.owns)
     }
     if view.limitedHosts != inForce { outbox.emit(.grantsInForce(view.limitedHosts)) }
@@ -64,13 +63,16 @@ struct GrantKeeper {
     }
     let subnets: [IPv4Prefix] =
       [range].compactMap(\.self) + outside.sorted { $0.address < $1.address }
-    let wanted: [GrantRules] = inForce.compactMap {
+    var wanted: [GrantRules] = inForce.compactMap {
       view.rules(of: $0, at: writer, clusterSubnets: subnets)
+    }
+    for index in wanted.indices {
+      wanted[index].macs = view.uncontestedMACs(of: wanted[index].peer, among: claims)
     }
     if wanted != rules { outbox.send(.tables(.grants(wanted))) }
     rules = wanted
     if isLimited {
-      sendAddresses(in: view, &outbox)
+      sendClaims(in: view, &outbox)
     } else {
       sendViews(of: view, records, containers, writer: writer, &outbox)
     }
@@ -93,13 +95,11 @@ struct GrantKeeper {
     }
   }
 
-  private mutating func sendAddresses(in view: ClusterView, _ outbox: inout EventOutbox) {
-    let addresses: [IPv4Address] = view.own.addresses.filter { address in
-      inForce.contains { $0.owns(address) }
-    }
-    guard addresses != ownAddresses else { return }
-    ownAddresses = addresses
-    outbox.send(.views(.records, [nil: Array(ReplicatedRecord.body(addresses).utf8)]))
+  private mutating func sendClaims(in view: ClusterView, _ outbox: inout EventOutbox) {
+    guard let own = inForce.first.map({ LimitedHostClaims(of: $0, in: view) }), own != ownClaims
+    else { return }
+    ownClaims = own
+    outbox.send(.views(.records, [nil: Array(ReplicatedRecord.body(own).utf8)]))
   }
 
   private mutating func sendViews(
