@@ -7,16 +7,20 @@ import Testing
 
 /// Reporting of unresponsive links before they time out.
 @Suite struct SilenceTests {
-  private func world(_ count: Int) -> World {
-    let world = World(WorldRun(seed: testSeed(), peerCount: count))
+  /// Each pair is dialled from one end. Discovery would add crossing dials, and their tie-break can
+  /// replace a connection that is already established, which counts as a loss.
+  private func world(_ count: Int, seed: UInt64 = testSeed()) -> World {
+    let world = World(WorldRun(seed: seed, peerCount: count))
     for number in 0..<count {
-      world.add { $0.hasDigests = true }; world.connect(number, to: Array(0..<number))
+      world.add { ($0.hasDigests, $0.hasDiscovery) = (true, false) }
+      world.connect(number, to: Array(0..<number))
     }
     return world
   }
 
-  @Test func linkBetweenTwoOthersIsSilentThreeSecondsAfterItWasCut() {
-    let world = world(5)
+  @Test(arguments: worldSeeds(1, known: [3, 6, 1000]))
+  func linkBetweenTwoOthersIsSilentThreeSecondsAfterItWasCut(seed: UInt64) {
+    let world = world(5, seed: seed)
     func sendQuery() -> [PeerName: [PeerName]] {
       world.give(.silentLinksWanted, to: 0)
       world.pass(.milliseconds(200))
