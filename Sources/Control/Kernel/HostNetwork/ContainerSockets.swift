@@ -5,9 +5,7 @@ internal import Forwarding
 internal import Glibc
 internal import Inet
 
-/// The TCP and UDP sockets of a network namespace, parsed from /proc/net (proc(5)).
-///
-/// Those files exist on every kernel, whereas sock_diag needs modules.
+/// The TCP and UDP sockets of a network namespace.
 struct ContainerSockets {
   private var connected: [(key: ConnectionKey, ipv6: ExistingConnection.Addresses?)] = []
   /// Listening sockets, as `protocol << 16 | port`.
@@ -25,7 +23,30 @@ struct ContainerSockets {
     return (range.flatMap { UInt16($0.prefix(while: \.isNumber)) } ?? 32_768)...
   }
 
-  /// Reads the calling thread's namespace. IPv6 sockets may also hold IPv4 connections.
+  /// Reads the listening sockets of the calling thread's namespace. With a `port`, the result may
+  /// omit the others.
+  ///
+  /// /proc/net/tcp walks the connection table of the whole machine, which takes milliseconds even
+  /// if it is empty. It serves only kernels that lack the modules for sock_diag.
+  static func readListeners(
+    transports: Set<UInt8>, port: UInt16? = nil
+  ) throws(HostNetworkError) -> ContainerSockets {
+    do throws(HostNetworkError) {
+      var netlink = try NetlinkSocket(family: .socketDiagnostics)
+      var sockets = ContainerSockets()
+      for transport in transports {
+        for local in try netlink.listeners(transport: transport, port: port) {
+          sockets.addListener(at: local.address, port: local.port, transport: transport)
+        }
+      }
+      return sockets
+    } catch {
+      return try read(transports: transports)
+    }
+  }
+
+  /// Reads all sockets of the calling thread's namespace from /proc/net (proc(5)). IPv6 sockets may
+  /// also hold IPv4 connections.
   static func read(transports: Set<UInt8> = [6, 17]) throws(HostNetworkError) -> ContainerSockets {
     var sockets = ContainerSockets()
     for (name, transport) in [("tcp", UInt8(6)), ("tcp6", 6), ("udp", 17), ("udp6", 17)]
@@ -48,10 +69,9 @@ struct ContainerSockets {
         let local = Self.end(fields[1]), let remote = Self.end(fields[2])
       else { continue }
       if remote.port == 0 {
-        listenAddresses[UInt32(transport) << 16 | UInt32(local.port), default: []].append(
-          Self.ipv6(fields[1]).map { UnderlayAddress($0) } ?? UnderlayAddress(local.address))
-        guard local.address.bits >> 24 != 127 else { continue }
-        listening.insert(UInt32(transport) << 16 | UInt32(local.port))
+        let address: UnderlayAddress =
+          Self.ipv6(fields[1]).map { UnderlayAddress($0) } ?? UnderlayAddress(local.address)
+        addListener(at: address, port: local.port, transport: transport)
       } else if state != 6, local.address.bits != 0 {
         // State 6 is TIME-WAIT, in which nothing is sent any more.
         connected.append((ConnectionKey(local: local, remote: remote, transport: transport), nil))
@@ -60,6 +80,12 @@ struct ContainerSockets {
         connected.append((key, ExistingConnection.Addresses(local: own, remote: other)))
       }
     }
+  }
+
+  private mutating func addListener(at address: UnderlayAddress, port: UInt16, transport: UInt8) {
+    let key: UInt32 = UInt32(transport) << 16 | UInt32(port)
+    listenAddresses[key, default: []].append(address)
+    if address.isIPv6 || !address.isLoopback { listening.insert(key) }
   }
 
   /// Parses a hex address and port, with the address in native-endian words. An IPv6 address yields

@@ -16,6 +16,7 @@ package struct NetlinkSocket: ~Copyable, @unchecked Sendable {
   /// The netlink protocol (`NETLINK_…`).
   package enum Family: Int32 {
     case route = 0
+    case socketDiagnostics = 4
     case xfrm = 6
     case netfilter = 12
   }

@@ -75,6 +75,25 @@ package struct NetworkNamespace: ~Copyable, Sendable {
     return try visit.perform()
   }
 
+  /// Runs `body` in the namespace of each item, all on one temporary thread, as a thread costs more
+  /// than a short query. The result is nil for an item that fails.
+  static func run<Item: Sendable, Value: Sendable>(
+    forEach items: [Item],
+    in namespace: @escaping @Sendable (Item) throws(HostNetworkError) -> NetworkNamespace,
+    _ body: @escaping @Sendable (Item) throws(HostNetworkError) -> Value
+  ) throws(HostNetworkError) -> [Value?] {
+    @Sendable func visit(_ item: Item) throws(HostNetworkError) -> Value {
+      try namespace(item).enter()
+      return try body(item)
+    }
+    return try NamespaceCall<[Value?]> { items.map { try? visit($0) } }.perform()
+  }
+
+  private borrowing func enter() throws(HostNetworkError) {
+    let target: Int32 = descriptor.rawValue
+    try shimCall("setns", subject: path) { clinux_enter_network_namespace(target) }
+  }
+
   private static func open(_ path: String) throws(HostNetworkError) -> FileDescriptor {
     do {
       let look = try FileDescriptor.open(path, flags: Int32(CLINUX_O_PATH))

@@ -39,8 +39,14 @@ package struct NetworkStack: Sendable {
     port: UInt16, transport: UInt8
   ) throws(HostNetworkError) -> [UnderlayAddress] {
     try run { () throws(HostNetworkError) in
-      try ContainerSockets.read().listenAddresses(port: port, transport: transport)
+      try ContainerSockets.readListeners(transports: [transport], port: port)
+        .listenAddresses(port: port, transport: transport)
     }
+  }
+
+  /// Returns nil for the host's stack.
+  package func listenerQuery(port: UInt16, transport: UInt8) -> ListenerQuery? {
+    container.map { ListenerQuery(container: $0, port: port, transport: transport) }
   }
 
   private func run<Value: Sendable>(

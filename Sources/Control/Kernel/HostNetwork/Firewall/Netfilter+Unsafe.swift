@@ -26,11 +26,12 @@ enum Netfilter {
     port: UInt16, at address: UnderlayAddress? = nil, isUDP: Bool, isIPv6: Bool = false
   ) -> Bool {
     guard isBound(port: port, at: address, isUDP: isUDP, isIPv6: isIPv6) else { return false }
+    let transport: UInt8 = isUDP ? 17 : 6
     // The ephemeral port of an outgoing connection is bound, too.
     guard ContainerSockets.ephemeralPorts().contains(port),
-      let sockets: ContainerSockets = try? ContainerSockets.read()
+      let sockets: ContainerSockets = try? .readListeners(transports: [transport], port: port)
     else { return true }
-    return !sockets.listenAddresses(port: port, transport: isUDP ? 17 : 6).isEmpty
+    return !sockets.listenAddresses(port: port, transport: transport).isEmpty
   }
 
   private static func isBound(

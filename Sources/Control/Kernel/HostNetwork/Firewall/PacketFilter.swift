@@ -111,9 +111,12 @@ package final class KernelPacketFilter: PacketFilter {
   }
 
   package func takenPort(among ports: ClosedRange<UInt16>, isUDP: Bool) -> UInt16? {
-    guard ports.count > 1, let sockets = try? ContainerSockets.read() else {
+    let transport: UInt8 = isUDP ? 17 : 6
+    guard ports.count > 1,
+      let sockets = try? ContainerSockets.readListeners(transports: [transport])
+    else {
       return ports.first { Netfilter.isTaken(port: $0, isUDP: isUDP) }
     }
-    return sockets.listeningPorts(among: ports, transport: isUDP ? 17 : 6).first
+    return sockets.listeningPorts(among: ports, transport: transport).first
   }
 }

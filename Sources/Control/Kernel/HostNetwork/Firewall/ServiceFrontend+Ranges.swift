@@ -45,7 +45,7 @@ extension [ServiceFrontend] {
     let ranges: [Int] = indices.filter { self[$0].key.isRange && self[$0].yieldsToListeners }
     guard !ranges.isEmpty else { return [] }
     func transport(_ index: Int) -> UInt8 { self[index].key.transport == .udp ? 17 : 6 }
-    let sockets: ContainerSockets = try .read(transports: Set(ranges.map(transport)))
+    let sockets: ContainerSockets = try .readListeners(transports: Set(ranges.map(transport)))
     for index in ranges {
       self[index].excludedPorts = sockets.listeningPorts(
         among: self[index].key.ports.numbers, transport: transport(index))
