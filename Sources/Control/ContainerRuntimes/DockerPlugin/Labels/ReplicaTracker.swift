@@ -4,7 +4,6 @@ import APICore
 package import Components
 package import ControlPlane
 import HostNetwork
-import Inet
 package import Policy
 
 /// Passes the declarations of running containers to the control plane, with each replica's state.
@@ -36,11 +35,22 @@ package actor ReplicaTracker {
     var isStopping: Bool = false
   }
 
+  /// One run of a container, and the port at which it is expected to listen.
+  fileprivate struct AwaitedPort: Sendable {
+    let id: String
+    let observation: Observation
+    let number: UInt16
+    let transport: UInt8
+  }
+
+  private static let pollIntervalMax: Duration = .seconds(2)
   /// After this time, a replica that has survived a stop gets connections again.
   private static let stopTimeout: Duration = .seconds(600)
 
   private let control: ControlPlane
   private var replicas: [String: Replica] = [:]
+  /// The replicas that have reached `pollIntervalMax`. Some never listen, so they share one timer.
+  private var overdue: [AwaitedPort] = []
 
   package init(_ control: ControlPlane) { self.control = control }
 
@@ -56,10 +66,7 @@ package actor ReplicaTracker {
       replicas[id] = Replica(observation: seen)
     }
     replicas[id]?.observation = seen
-    if seen.health == nil, await awaitsListening(id, seen), replicas[id]?.isPolled == false {
-      replicas[id]?.isPolled = true
-      Task { await poll(id, seen) }
-    }
+    if seen.health == nil { await watchForListener(id, seen) }
     return try await publish(id)
   }
 
@@ -89,29 +96,76 @@ package actor ReplicaTracker {
     return try await control.declare(declaration, inNamespaces: replica.observation.namespaces)
   }
 
-  private func poll(_ id: String, _ seen: Observation) async {
-    var pause: Duration = .milliseconds(50)
-    repeat {
-      try? await Task.sleep(for: pause)
-      pause = min(pause * 1.25, .seconds(2))
-    } while await awaitsListening(id, seen)
-    if replicas[id]?.hasListened == true { _ = try? await publish(id) }
+  /// Watches the service's first single port, as the ports of a range are opened on demand.
+  private func watchForListener(_ id: String, _ seen: Observation) async {
+    guard isStarting(id, seen), let ports = seen.declaration?.parsed?.ports else { return }
+    guard let port = ports.first(where: { !$0.isRange }) else {
+      replicas[id]?.hasListened = true
+      return
+    }
+    let awaited = AwaitedPort(
+      id: id, observation: seen, number: port.target, transport: port.transport.number)
+    _ = await recordListeners(among: [awaited])
+    guard isStarting(id, seen), replicas[id]?.isPolled == false else { return }
+    replicas[id]?.isPolled = true
+    Task { await poll(awaited) }
   }
 
-  /// Checks the service's first single port, as the ports of a range are opened on demand. Returns
-  /// false once the replica listens or has ended.
-  private func awaitsListening(_ id: String, _ seen: Observation) async -> Bool {
-    let stack: NetworkStack? = await control.networkStack(inNamespaces: seen.namespaces)
-    guard replicas[id]?.observation.process == seen.process, replicas[id]?.hasListened == false,
-      NamespaceSymlinks.lives(seen.process), let ports = seen.declaration?.parsed?.ports
-    else { return false }
-    if let port = ports.first(where: { !$0.isRange }) {
-      let addresses: [UnderlayAddress]? = try? stack?.listenAddresses(
-        port: port.target, transport: port.transport.number)
-      guard addresses?.contains(where: { !$0.isLoopback }) == true else { return true }
+  private func poll(_ awaited: AwaitedPort) async {
+    var pause: Duration = .milliseconds(50)
+    while pause < Self.pollIntervalMax {
+      try? await Task.sleep(for: pause)
+      await publishListeners(among: [awaited])
+      guard isStarting(awaited.id, awaited.observation) else { return }
+      pause = pause * 1.25
     }
-    replicas[id]?.hasListened = true
-    return false
+    overdue.append(awaited)
+    if overdue.count == 1 { await pollOverdue() }
+  }
+
+  private func pollOverdue() async {
+    while !overdue.isEmpty {
+      try? await Task.sleep(for: Self.pollIntervalMax)
+      await publishListeners(among: overdue)
+      overdue.removeAll { !isStarting($0.id, $0.observation) }
+    }
+  }
+
+  private func publishListeners(among ports: [AwaitedPort]) async {
+    for id in await recordListeners(among: ports) { _ = try? await publish(id) }
+  }
+
+  /// Returns the replicas that have begun to listen.
+  private func recordListeners(among ports: [AwaitedPort]) async -> [String] {
+    let queries: [(port: AwaitedPort, query: ListenerQuery)] = await control.queries(for: ports)
+    // After a failure, the next poll asks again.
+    let answers: [Bool] = (try? ListenerQuery.run(queries.map { $0.query })) ?? []
+    var ready: [String] = []
+    for ((port, _), listens) in zip(queries, answers)
+    where listens && isStarting(port.id, port.observation) {
+      replicas[port.id]?.hasListened = true
+      ready.append(port.id)
+    }
+    return ready
+  }
+
+  /// Whether this run of the container has neither listened nor ended.
+  private func isStarting(_ id: String, _ seen: Observation) -> Bool {
+    guard let replica = replicas[id] else { return false }
+    return replica.observation.process == seen.process && !replica.hasListened
+      && NamespaceSymlinks.lives(seen.process)
+  }
+}
+
+extension ControlPlane {
+  /// Omits the containers that are not attached yet.
+  fileprivate func queries(
+    for ports: [ReplicaTracker.AwaitedPort]
+  ) -> [(port: ReplicaTracker.AwaitedPort, query: ListenerQuery)] {
+    ports.compactMap { port in
+      networkStack(inNamespaces: port.observation.namespaces)?
+        .listenerQuery(port: port.number, transport: port.transport).map { (port, $0) }
+    }
   }
 }
 
