@@ -18,7 +18,7 @@ import Testing
     return world
   }
 
-  @Test(arguments: worldSeeds(1, known: [3, 6, 1000]))
+  @Test(arguments: Set([testSeed(), 3, 6, 1000]).sorted())
   func linkBetweenTwoOthersIsSilentThreeSecondsAfterItWasCut(seed: UInt64) {
     let world = world(5, seed: seed)
     func sendQuery() -> [PeerName: [PeerName]] {
