@@ -419,7 +419,7 @@ let upperLayers: [Target] = [
     "MeshComponents",
     [
       "Components", "Config", "Forwarding", "HostNetwork", "Inet", "Membership", "Mesh", "MeshAPI",
-      "Routing", "Sealing", "Store", "Transport", "Wire", logging,
+      "Routing", "Sealing", "Store", "Telemetry", "Transport", "Wire", logging,
     ]),
   module(
     "ForwardingComponents",
@@ -651,7 +651,8 @@ let upperTests: [Target] = [
   tests(
     "ObservingTests",
     [
-      "APICore", "Config", "Flows", "Inet", "Observing", "Policy", "PolicyRules", "Routing",
+      "APICore", "Config", "Flows", "Inet", "MeshAPI", "Observing", "Policy", "PolicyRules",
+      "Routing",
       "StatusAPI",
     ]),
   tests("QueriesTests", ["APICore", "Flows", "Inet", "Queries"]),

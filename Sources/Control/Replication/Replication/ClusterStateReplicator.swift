@@ -219,7 +219,7 @@ package final class ClusterStateReplicator: Component {
     case .viewReceived(.records, let bytes, _) where grants.isLimited:
       replaceRecords(by: bytes, &outbox)
     case .viewReceived(.records, let bytes, let host):
-      if grants.recordAddresses(bytes, of: host) { pendingWork.view.isWanted = true }
+      if grants.recordClaims(bytes, of: host) { pendingWork.view.isWanted = true }
     case .stateWanted(Self.channel, let audience):
       let turn = UInt8(truncatingIfNeeded: now.seconds)
       sendGossip(
@@ -459,7 +459,7 @@ package final class ClusterStateReplicator: Component {
       // Cannot overflow: a tombstone is smaller than the record it replaces.
       try? write(.host, ["\(name)": ""], &outbox)
       view = ClusterView()
-      grants.update(&view, documents, networks: networks, writer: name, &outbox)
+      grants.update(&view, documents, localContainers, networks: networks, writer: name, &outbox)
       return outbox.send(.clusterViewChanged)
     }
     if let objects = base.kubernetes {
@@ -488,7 +488,7 @@ package final class ClusterStateReplicator: Component {
     if base.own.labels != nil { labelServices.addServices(to: &view) }
     if !labelServices.publishesForPeers { declineServices(after: before) }
     view.indexContainers(hostEntries, after: before)
-    grants.update(&view, documents, networks: networks, writer: name, &outbox)
+    grants.update(&view, documents, localContainers, networks: networks, writer: name, &outbox)
     storeAvailability(&outbox)
     outbox.send(.clusterViewChanged)
     // This view may have ended the last service of labels.
