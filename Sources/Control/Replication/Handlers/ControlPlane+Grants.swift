@@ -28,10 +28,11 @@ extension ControlPlane {
     if request.invitation != nil {
       try checkInvitation(of: request.host, among: await hostReports())
     } else if try !membership().grantees.contains(where: { $0.nickname == request.host }) {
+      let known: String = try membership().grantees.map(\.nickname).abridged ?? "none"
       throw .refused(
         .notFound,
-        "there is no limited host '\(request.host)' (`weft hosts`); a full member becomes one by "
-          + "`weft remove` and `weft invite --limited`")
+        "there is no limited host '\(request.host)' (limited: \(known)); "
+          + "a full member becomes one by `weft remove` and `weft invite --limited`")
     }
     for name in request.networks where dispatcher.networks?.network(named: name) == nil {
       _ = try await claimNetwork(NetworkRequest(name: name))
@@ -53,7 +54,8 @@ extension ControlPlane {
       let other: String = host.state == .limited ? "; `weft limit` changes its networks" : ""
       throw .refused(
         .nameTaken,
-        "the cluster has a host \(nickname): choose another name, or run `weft remove` first\(other)"
+        "the cluster has a host \(nickname): choose another name, "
+          + "or run `weft remove` first\(other)"
       )
     }
     let keyless: [HostReport] = hosts.filter { $0.state == .withoutKey || $0.requiresKeys == false }
@@ -106,17 +108,19 @@ extension Dispatcher {
     func isFree(_ block: IPv4Prefix) -> Bool {
       !others.contains { $0.covers(block) || block.covers($0) }
         && view.usedAddress(in: block) == nil
-        && !block.contains(subnet.broadcast) && !block.contains(subnet.network)
     }
-    if let current, case let kept = IPv4Prefix(current.network, clamping: length).subnet,
-      isFree(kept)
-    {
-      return kept
-    }
+
     // Stopped containers, and those of absent hosts, expect their addresses back.
     let reserved: [IPv4Address] =
       (names?.retainedAddresses ?? []) + (addresses?.containerAddresses.map(\.prefix.address) ?? [])
-    for number in (0..<UInt32(1) << UInt32(length - subnet.length)).reversed() {
+    if let current, case let kept = IPv4Prefix(current.network, clamping: length).subnet,
+      isFree(kept), kept == current || !reserved.contains(where: { kept.contains($0) })
+    {
+      return kept
+    }
+    // The first block has the lowest addresses, and the last one loses the broadcast address.
+    let last: UInt32 = max(1, UInt32(1) << UInt32(length - subnet.length) - 2)
+    for number in (1...last).reversed() {
       let block = IPv4Prefix(
         IPv4Address(bits: subnet.network.bits | number << UInt32(32 - length)), clamping: length)
       if isFree(block), !reserved.contains(where: { block.contains($0) }) { return block }

@@ -569,7 +569,8 @@ package final class ClusterStateReplicator: Component {
     {
       throw .refused(
         .forbidden,
-        "this is a limited host, which cannot change the \(other.key): run the command on a full member"
+        "this is a limited host, which cannot change the \(other.key): "
+          + "run the command on a full member"
       )
     }
     if let stuck = drafts.first(where: { !$0.hasPossibleVersion }) {

@@ -102,8 +102,9 @@ struct HostSetup {
       file?.texts(of: "store.path").first ?? "\(DaemonLauncher.logDirectory)/weft.db"
     guard try hasCertificate || status != nil || DaemonTasks.hasAddresses.run(store) else { return }
     throw LaunchFailure(
-      "the token is for a \(isLimited ? "limited host" : "full member"), and this host has the state of another role: "
-        + "stop its containers, and run 'weft reset --force' first")
+      "the token is for a \(isLimited ? "limited host" : "full member"), and this host "
+        + "has the state of another role: stop its containers, "
+        + "and run 'weft reset --force' first")
   }
 
   func install(_ new: GeneratedConfigFile) throws {

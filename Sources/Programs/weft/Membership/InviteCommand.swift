@@ -97,7 +97,8 @@ struct InviteCommand: ParsableCommand {
         _ = try grant.request(for: limited)
         guard !reusable, !offline, !bootstrap else {
           throw ValidationError(
-            "a running member invites one limited host at a time: omit --reusable, --offline and --bootstrap"
+            "a running member invites one limited host at a time: "
+              + "omit --reusable, --offline and --bootstrap"
           )
         }
       } else if !grant.network.isEmpty || grant.addresses != nil {
@@ -162,7 +163,8 @@ struct InviteCommand: ParsableCommand {
     private func awaitedTargets() -> [String] {
       let hosts: [HostReport] = (try? root.daemon.client.call(API.listHosts)) ?? []
       let others: [HostReport] = hosts.filter { isContact($0) && !$0.isLocal }
-      guard !others.contains(where: { $0.isReachable && $0.isBehindNAT != true }) else { return [] }
+      guard limited != nil || !others.contains(where: { $0.isReachable && $0.isBehindNAT != true })
+      else { return [] }
       return (try? root.daemon.client.call(API.listTargets)) ?? []
     }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Inet
 import APIClient
 import APICore
 import ArgumentParser
@@ -45,7 +46,7 @@ struct GrantOptions: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "The limited host's addresses in each network (default: \(LimitRequest.defaultAddressCount)).",
+      "The host's addresses in each network (default: \(LimitRequest.defaultAddressCount)).",
       valueName: "count"))
   var addresses: Int?
 
@@ -63,9 +64,24 @@ struct GrantOptions: ParsableArguments {
   /// Returns a description of the result.
   func apply(_ request: LimitRequest, through daemon: DaemonSocketOptions) throws -> String {
     let existing: [String] = try daemon.call(API.listNetworks).map(\.name)
-    let text: String = TextReport.text(limited: try daemon.call(API.limitHost, request))
+    let former: [LimitedHostReport.Network] =
+      try daemon.call(API.listHosts).first { $0.state == .limited && $0.nickname == request.host }?
+      .networks ?? []
+    let report: LimitedHostReport = try daemon.call(API.limitHost, request)
+    let losses: [String] = former.compactMap { old in
+      guard let new = report.networks.first(where: { $0.name == old.name }) else {
+        return "\(request.host) no longer has the network \(old.name)."
+      }
+      return new.block.covers(old.block)
+        ? nil
+        : "The block in \(old.name) was \(old.block): restart the containers that 'weft status' "
+          + "names on \(request.host)."
+    }
     let created: [String] = Set(network).subtracting(existing).sorted()
-    return (created.map { "Created the network \($0), which no host had." } + [text]).joined(
-      separator: "\n")
+    return
+      (created.map { "Created the network \($0), which no host had." } + losses + [
+        TextReport.text(limited: report)
+      ]).joined(
+        separator: "\n")
   }
 }

@@ -44,6 +44,8 @@ package final class HostAddressController: Component {
   private var access = HostAccess()
   private var leases: HostAddressLeases
   private var claims: Set<HostAddressClaim> = []
+  /// Nil unless this is a limited host.
+  private var grant: LimitedHost?
   /// The addresses of local containers, which may use the host's address as router or DNS server.
   private var containers: [PortIndex: [IPv4Prefix]] = [:]
   /// Both are keyed by subnet.
@@ -73,12 +75,14 @@ package final class HostAddressController: Component {
       let former: [IPv4Prefix] = outsideSubnets
       outsideSubnets = subnets
       yieldToRoutes(leaving: former.filter { !outsideSubnets.contains($0) }, &outbox)
+    case .grants(let hosts): grant = hosts.first(where: \.isLocal)
     case .minute: yieldToRoutes(&outbox)
     case .second:
       if !stored.isEmpty { restore(stored, &outbox) }
       stored = []
       for subnet in allocations.keys { allocations[subnet]?.secondsToRetry? -= 1 }
       giveBackUnused(&outbox)
+      if let grant { moveAddresses(into: grant, &outbox) }
       takeMissing(&outbox)
     default: break
     }
@@ -140,6 +144,17 @@ package final class HostAddressController: Component {
       let unpinned: [IPv4Prefix] = held(in: subnet).filter { !lease.pinned.contains($0.address) }
       if unpinned.isEmpty { leases.set(nil, in: subnet, &outbox) }
       giveBack(unpinned, &outbox)
+    }
+  }
+
+  /// Replaces the leased addresses that members refuse, because this host has got another block.
+  private func moveAddresses(into grant: LimitedHost, _ outbox: inout EventOutbox) {
+    for old in exposed where grant.subnets.contains(old.subnet) && !grant.owns(old.address) {
+      guard let former = leases.bySubnet[old.subnet], former.pinned.isEmpty else { continue }
+      giveBack([old], &outbox)
+      lease(old.subnet, isRestricted: former.isRestricted, &outbox)
+      allocations[old.subnet] = Allocation()
+      outbox.perform(.allocateHostAddress(in: old.subnet))
     }
   }
 

@@ -159,6 +159,9 @@ extension AddressAllocator {
     case .unreachable(let peers):
       "all free addresses are owned by unreachable hosts: \(list(peers)); if one is permanently "
         + "gone, run 'weft remove' or 'weft rmpeer' for it"
+    case .space where !withheld.isEmpty:
+      "all addresses that this host may use are taken; release some, or resize a limited host's "
+        + "block with 'weft limit --addresses'"
     case .space: "all addresses are in use; release some"
     case .stranger(let peer):
       "this host and \(title(of: peer)) divide the range differently; see 'weft status ipam'"

@@ -41,7 +41,8 @@ extension TextReport {
   package static func text(limited host: LimitedHostReport) -> String {
     guard !host.networks.isEmpty else { return "\(host.nickname) has no network, and only relays." }
     var lines: [String] = [
-      "\(host.nickname) reaches the containers and services of these networks, and reads their labels:"
+      "\(host.nickname) reaches the containers and services of these networks, "
+        + "and reads their labels:"
     ]
     for network in host.networks {
       lines.append("  \(network.name) (\(network.subnet)), from \(network.block)")

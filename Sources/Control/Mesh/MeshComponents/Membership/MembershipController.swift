@@ -365,7 +365,8 @@ package final class MembershipController: Component {
     guard try enrolled().host.isLimited else { return }
     throw .refused(
       .forbidden,
-      "this is a limited host, which cannot invite, limit or remove hosts: run the command on a full member"
+      "this is a limited host, which cannot invite, limit or remove hosts: "
+        + "run the command on a full member"
     )
   }
 

@@ -46,8 +46,8 @@ package final class ViewExchange: Component {
   private var transfers: [Key: Transfer] = [:]
   /// The peers that have sent no part since they appeared, each with the requests left for it.
   private var awaited: [PeerName: Int] = [:]
-  /// The parts of limited hosts that were applied in this second. Further versions and requests wait
-  /// in `received` and `requesting`, which bounds the work that such a host causes.
+  /// The parts of limited hosts that were applied in this second. Further versions and requests
+  /// wait in `received` and `requesting`, which bounds the work that such a host causes.
   private var applied: Set<Key> = []
   private var received: [Key: [UInt8]] = [:]
   private var requesting: Set<PeerName> = []

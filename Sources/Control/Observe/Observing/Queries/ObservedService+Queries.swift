@@ -57,7 +57,9 @@ extension ObservedService {
           guard let allowed = request.confined(to: networks, of: peer) else {
             return RemoteResponse(
               refusal:
-                "shows a limited host only the Docker socket's list of the networks that the host was given"
+                networks.isEmpty
+                ? "this limited host has no network; see `weft limit`"
+                : "shows a limited host only the Docker socket's list of its networks"
             )
           }
           let policy = await RemoteAccessPolicy(

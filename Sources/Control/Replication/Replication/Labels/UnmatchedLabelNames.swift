@@ -59,8 +59,8 @@ struct UnmatchedLabelNames {
   var problems: [Problem] {
     let problems: [String] = secondsUnmatched.filter { $1 >= Self.graceSeconds }.keys.map {
       guard !$0.name.hasPrefix("@") else {
-        return
-          "the label \($0.key.rawValue) of \($0.container) names '\($0.name)', which is no host; see `weft hosts`"
+        return "the label \($0.key.rawValue) of \($0.container) names '\($0.name)', which is no "
+          + "host; see `weft hosts`"
       }
       let subnets: String = $0.subnets.map(\.description).joined(separator: " or ")
       let remedy: String =

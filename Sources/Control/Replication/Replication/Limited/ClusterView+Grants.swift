@@ -69,10 +69,11 @@ extension ClusterView {
       guard let address = member.prefixes.first(where: { $0.subnet == network.subnet })?.address
       else { return nil }
       guard !host.owns(address) else { return nil }
+      let name: String = member.declaration?.names.last ?? member.names.first ?? "a container"
       return Problem(
         .outsideGrant,
-        "other hosts refuse \(address) in the network \(network.name), which is outside this "
-          + "host's block \(network.block): create the container again")
+        "other hosts refuse \(name), whose address \(address) is outside this host's block "
+          + "\(network.block) in the network \(network.name): restart the container")
     }.sorted()
   }
 }
