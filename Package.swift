@@ -609,8 +609,9 @@ let upperTests: [Target] = [
       "APICore", "CLinux", "Components", "Config", "ControlPlane", "ControlPlaneTestSupport", "DNS",
       "DNSComponents", "Dataplane", "DataplaneTestSupport", "Forwarding", "ForwardingComponents",
       "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet",
-      "Mesh", "MeshTestSupport", "Policy", "PolicyComponents", "Replication", "Routing", "Sealing",
-      "ServiceAPI", "ServiceComponents", "Store", "Tables", "Telemetry", "Transport", logging,
+      "Membership", "Mesh", "MeshAPI", "MeshComponents", "MeshTestSupport", "Policy",
+      "PolicyComponents", "Replication", "Routing", "Sealing", "ServiceAPI", "ServiceComponents",
+      "Store", "Tables", "Telemetry", "Transport", logging,
     ], settings: optimised),
   tests(
     "TransportTests",
@@ -651,9 +652,8 @@ let upperTests: [Target] = [
   tests(
     "ObservingTests",
     [
-      "APICore", "Config", "Flows", "Inet", "MeshAPI", "Observing", "Policy", "PolicyRules",
-      "Routing",
-      "StatusAPI",
+      "APICore", "Config", "ContainerRuntimeAPI", "Flows", "Inet", "MeshAPI", "Observing", "Policy",
+      "PolicyRules", "Queries", "Routing", "StatusAPI",
     ]),
   tests("QueriesTests", ["APICore", "Flows", "Inet", "Queries"]),
   tests(

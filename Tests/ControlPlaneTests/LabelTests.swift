@@ -5,6 +5,7 @@ import ControlPlaneTestSupport
 import Forwarding
 import HostNetwork
 import Inet
+import Membership
 import Mesh
 import Policy
 import PolicyRules
@@ -30,6 +31,23 @@ import Testing
     b.start(4, "web", length: 24)
     a.meet(b)
     #expect(a.admits(3, port: 5432) && !a.admits(3, port: 22) && !a.admits(4, port: 5432))
+  }
+
+  @Test func aLimitedHostsNameMeansItsBlockWhileTheGrantIsInForce() {
+    let network = Grant.Network(
+      name: "web", subnet: read("10.32.0.0/24"), block: read("10.32.0.224/28"), created: 1)
+    let vps = LimitedHost(
+      nickname: "vps", peer: PeerName(bits: 9), macPrefix: 0x0A_0000, isLocal: false,
+      networks: [network])
+    a.start(2, "db", ["weft.allow": "@vps:80, vps:81"], length: 24)
+    a.pass(.grants([vps]))
+    a.meet(b)
+    #expect([223, 224, 239, 240].filter { a.admits($0, port: 80) } == [224, 239])
+    #expect(!a.admits(224, port: 81))
+    b.start(230, "older", length: 24)
+    a.meet(b)
+    #expect(!a.admits(224, port: 80), "a member's container in the block suspends the grant")
+    #expect(a.parts.replicator.problems.contains { $0.message.contains("is closed to vps") })
   }
 
   @Test func aNameThatHasNeverMatchedIsReported() {

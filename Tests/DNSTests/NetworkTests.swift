@@ -54,6 +54,20 @@ import Testing
       ? "none" : answer.addresses.sorted().map(\.description).joined(separator: " ")
   }
 
+  @Test func aLimitedHostsNameResolvesOnlyInFullAndHidesNoOther() throws {
+    var registry: NameRegistry = try registry()
+    let own: [IPv4Address] = [address("10.40.0.224")]
+    registry.setLimitedNames(["app.vps.weave.local.": own, "api.v2.weave.local.": own])
+    #expect(try hears("app.vps.weave.local", from: shop, in: registry) == "10.40.0.224")
+    #expect(try hears("api.v2.weave.local", from: shop, in: registry) == "10.40.0.14")
+    var (with, without) = (asking(registry, from: shop), asking(try self.registry(), from: shop))
+    for name in ["app", "app.weave.local", "app.vps", "app.vps.dns.podman"] {
+      #expect(with.outcome(of: name) == without.outcome(of: name), "\(name)")
+    }
+    registry.setLimitedNames([:])
+    #expect(try hears("app.vps.weave.local", from: shop, in: registry) == "none")
+  }
+
   /// Adds another host with a Docker container `db` and a namespace `tool` in the shop's network.
   private func registryWithPeer(isStopped: Bool = false) throws -> NameRegistry {
     var (registry, peer) = (

@@ -31,7 +31,7 @@ import Testing
     let absent: [DropReason] = [
       .portGone, .nextHopUnresolved, .nobodyToFloodTo, .faultInjected, .handOverRingFull,
       .piecesMissing, .controlRingFull, .keyMissing, .descriptorInvalid, .linkDown,
-      .congestionWithoutECN, .floodLimited,
+      .congestionWithoutECN, .floodLimited, .notGranted,
     ]
     for reason in DropReason.allCases
     where !absent.contains(reason)

@@ -81,7 +81,9 @@ struct TestCluster {
   }
 
   mutating func restart(_ index: Int) throws {
+    let limited: [UInt8]? = hosts[index].limitedFile
     hosts[index] = try Enrolment(file: hosts[index].file, keys: hosts[index].keys)
+    if let limited { try hosts[index].merge(limitedFile: limited) }
   }
 
   func members(at index: Int) -> [Int] {

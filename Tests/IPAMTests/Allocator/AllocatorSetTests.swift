@@ -100,6 +100,26 @@ private struct TwoHosts {
     #expect(pair.request(on: 0) == nil)
   }
 
+  @Test func membersNeitherAllocateNorClaimInTheBlockOfALimitedHost() {
+    var pair = TwoHosts()
+    let block: IPv4Prefix = .of("172.22.1.8/30")
+    for host in 0..<2 { pair.hosts[host].withhold([block], except: []) }
+    #expect(pair.request("172.22.1.9/28", on: 0) == nil && !pair.hosts[0].isFree(block.address))
+    let given: [IPv4Prefix] = (0..<10).compactMap { pair.request(on: $0 % 2) }
+    #expect(given.count == 10 && !given.contains { block.contains($0.address) })
+    #expect(!pair.hosts.contains { $0.hasSpareAddress(in: TwoHosts.ring.subnet) })
+    #expect(pair.request(on: 0) == nil)
+    for host in 0..<2 { pair.hosts[host].withhold([], except: []) }
+    #expect(pair.request("172.22.1.10/28", on: 0) != nil)
+  }
+
+  @Test func aLimitedHostAllocatesOnlyInItsBlock() {
+    var pair = TwoHosts()
+    pair.hosts[0].withhold([TwoHosts.ring.subnet], except: [.of("172.22.1.8/30")])
+    let given: [IPv4Prefix] = (0..<5).compactMap { _ in pair.request(on: 0) }
+    #expect(given.map { $0.address.bits & 0xFF }.sorted() == [8, 9, 10, 11])
+  }
+
   @Test func aFixedAddressIsGivenOnce() {
     var pair = TwoHosts()
     #expect(pair.request("172.22.1.9/28", on: 1) == .of("172.22.1.9/28"))

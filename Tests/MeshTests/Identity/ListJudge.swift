@@ -10,6 +10,11 @@ struct ListJudge: PeerJudge {
 
   var certified: [UInt8] = []
   var removed: [UInt8] = []
+  var limitedHosts: Set<PeerName> = []
+
+  func limitedNickname(of peer: PeerCredential) -> String? {
+    limitedHosts.contains(peer.name) ? "vps" : nil
+  }
 
   func refusal(of peer: PeerCredential, on occasion: JudgingOccasion) -> PeerRefusal? {
     if standing(of: peer.name) == .removed { return Self.removal }

@@ -23,6 +23,24 @@ import Testing
     #expect(world.network.report(1).counts.terminations == 0)
   }
 
+  @Test(arguments: [SimulatedNAT.Kind.masquerade, .random])
+  func aLimitedRelayCostsAnIdleHostLittleMore(kind: SimulatedNAT.Kind) {
+    let counts: [Int] = [[MachineNetwork.name(1)], []].map { (limited: Set<PeerName>) in
+      var world = PathWorld(
+        publicCount: 1, nats: [kind, kind],
+        options: {
+          $0.identity?.judge = ListJudge(certified: [1, 2, 3], limitedHosts: limited)
+          if limited.contains($0.name) { $0.identity?.isLimited = true }
+        })
+      world.run(seconds: 120)
+      world.network.internet?.sentBytes = [:]
+      world.run(seconds: 600)
+      #expect(world.way(from: 2, to: 3) != nil)
+      return [2, 3].compactMap { world.network.internet?.sentBytes[$0] }.max() ?? 0
+    }
+    #expect(2 * counts[0] <= 3 * counts[1])
+  }
+
   @Test(arguments: [1, 3] as [UInt8], [0, 5, 11])
   func framesFlowSoonAfterAnIdlePathHasDied(peer: UInt8, phase: Int) {
     var world = PathWorld(publicCount: 1, nats: [.masquerade, .masquerade])

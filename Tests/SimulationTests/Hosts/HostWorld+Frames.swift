@@ -16,6 +16,8 @@ struct Wire {
   var lossPer10000 = 0
   /// Packets dropped by loss injection or for lack of a receiver.
   var lostCount: UInt64 = 0
+  /// The pairs of hosts between which nothing passes.
+  var cuts: Set<Set<Int>> = []
 
   func delay(_ random: inout SeededGenerator) -> Duration {
     .nanoseconds(
@@ -35,10 +37,13 @@ struct SimulatedContainer {
   /// Nil for the default: isolated if the address was allocated.
   var isIsolated: Bool?
 
-  var mac: MACAddress { MACAddress(bits: 0x0200_0C00_0000 + UInt64(number)) }
+  var mac: MACAddress
+  var name: String
+  var furtherAddresses: [IPv4Prefix] = []
 
   init(number: Int) {
     self.number = number
+    (mac, name) = (MACAddress(bits: 0x0200_0C00_0000 + UInt64(number)), "c\(number)")
     address = IPv4Address(bits: 0x0A20_0001 + UInt32(number))
   }
 }
@@ -70,13 +75,14 @@ extension HostWorld {
     containers[container].host = machine.number
     do {
       var request = AttachRequest(
-        netns: SimulatedHost.path(of: container), addresses: [.address(address)],
+        netns: SimulatedHost.path(of: container),
+        addresses: ([address] + containers[container].furtherAddresses).map { .address($0) },
         mac: containers[container].mac)
       request.labels = containers[container].labels
       request.isolated = containers[container].isIsolated
       let report = try daemon.dispatcher.attach(
         request.validated(), allocated: isAllocated ? [address] : [], isRetry: false)
-      request.names = ["c\(container)"]
+      request.names = [containers[container].name]
       try daemon.dispatcher.setIdentity(report, as: request)
     } catch {
       fail("container \(container) cannot be attached to host \(machine.number): \(error)")
@@ -185,6 +191,7 @@ extension HostWorld {
   /// Routes a frame transmitted by a worker.
   func leave(_ departure: SimulatedEngine.Departure, _ machine: Machine) {
     mix(departure.bytes.count)
+    onDeparture?(machine, departure)
     switch departure.port {
     case .host: reach(nil, departure.bytes)
     case .underlay, .sockets: carry(departure.bytes, from: machine)
@@ -198,11 +205,11 @@ extension HostWorld {
   }
 
   /// Delivers an encapsulated packet over the underlay.
-  private func carry(_ bytes: [UInt8], from source: Machine) {
+  func carry(_ bytes: [UInt8], from source: Machine) {
     let destination = bytes[30..<34].reduce(0) { $0 << 8 | UInt32($1) }
     let isLost = wire.lossPer10000 > 0 && random.number(below: 10_000) < wire.lossPer10000
     guard !isLost, let machine = machines.first(where: { $0.address.bits == destination }),
-      machine.side == source.side
+      machine.side == source.side, !wire.cuts.contains([machine.number, source.number])
     else {
       wire.lostCount += 1
       return

@@ -79,6 +79,10 @@ final class HostWorld {
   var witness: ((_ container: Int, _ bytes: [UInt8]) -> Void)?
   /// Called after each control plane step, before the workers run.
   var afterTurn: ((Machine) -> Void)?
+  /// Called for each frame that a worker transmits.
+  var onDeparture: ((Machine, SimulatedEngine.Departure) -> Void)?
+  /// The underlay address of host 0.
+  var firstAddress = HostWorld.address(0)
   /// Scenario changes so far.
   var changeCount = 0
   /// The first failure.
@@ -146,7 +150,7 @@ final class HostWorld {
   /// Returns the network state of a freshly booted host.
   func network(_ number: Int) -> SimulatedHost {
     SimulatedHost(
-      address: IPv4Prefix(Self.address(number), length: 16) ?? IPv4Prefix.none,
+      address: IPv4Prefix(IPv4Address(bits: firstAddress.bits + UInt32(number)), clamping: 16),
       underlayQueueCount: 1 + number % workerCount
     ) { [unowned self] container in
       after(.zero) { $0.announce(container) }
@@ -275,12 +279,5 @@ final class HostWorld {
     after(.microseconds(100)) { world in
       if machine.daemon === daemon { world.emit(.workersReported, to: machine) }
     }
-  }
-}
-
-extension IPv4Prefix {
-  fileprivate static var none: IPv4Prefix {
-    guard let prefix = IPv4Prefix("0.0.0.0/0") else { preconditionFailure("it is a prefix") }
-    return prefix
   }
 }

@@ -29,6 +29,16 @@ struct SimulatedDisk {
   /// Whether a starting daemon can open the store.
   var opens: Bool { condition != .unreachable }
 
+  /// A line of text for each stored item.
+  var lines: [String] {
+    let parts: [[String]] = [
+      state.records.map { "record \($0) \($1)" },
+      state.ring.map { "ring \($0) \(String(decoding: $1, as: UTF8.self))" },
+      held.values.map { "\($0)" }, names.map { "\($0)" }, state.targets.wanted,
+    ]
+    return parts.flatMap(\.self)
+  }
+
   /// Loads the saved state, mirroring `Daemon.openStore` in weftd.
   func open(for options: inout ControlPlaneOptions) throws -> ControlPlane.SavedState {
     var state = state

@@ -32,7 +32,8 @@ final class SimulatedEngine: IdleEngine, @unchecked Sendable {
   private static let underlayFrameLength = 1514
 
   let snapshot: SnapshotMemory
-  private let keys = FrameKeys()
+  let keys = FrameKeys()
+  private(set) var installedKeys: [UInt16: FrameKey] = [:]
   private let workers: [SimulatedWorker]
   private var ports: [PortIndex: Port] = [:]
   /// UDP ports that the underlay's BPF program punts to workers.
@@ -149,8 +150,15 @@ final class SimulatedEngine: IdleEngine, @unchecked Sendable {
   }
 
   func order(_ controlRequests: [ControlFrameRequest]) -> Bool { workers[0].order(controlRequests) }
-  func addKey(_ key: FrameKey) -> UInt16? { keys.add(key) }
-  func removeKey(_ place: UInt16) { keys.remove(place) }
+  func addKey(_ key: FrameKey) -> UInt16? {
+    guard let place = keys.add(key) else { return nil }
+    installedKeys[place] = key
+    return place
+  }
+  func removeKey(_ place: UInt16) {
+    keys.remove(place)
+    installedKeys[place] = nil
+  }
   func counts(ofKey place: UInt16) -> KeyUsageCounters { keys.counts(of: place) }
 
   func openPort(_ request: PortRequest) throws(EngineFailure) {

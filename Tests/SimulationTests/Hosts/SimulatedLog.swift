@@ -23,6 +23,8 @@ final class SimulatedLog: @unchecked Sendable {
   private let clock: WorldClock
   private var lines: [String] = []
   private(set) var firstError: String?
+  /// By host.
+  fileprivate(set) var lineCounts: [Int: Int] = [:]
 
   /// Hosts that are expected to log errors.
   var excused: Set<Int> = []
@@ -52,6 +54,7 @@ final class SimulatedLog: @unchecked Sendable {
     func log(event: LogEvent) {
       let details = (event.metadata ?? [:]).sorted { $0.key < $1.key }
         .map { " \($0.key)=\($0.value)" }.joined()
+      log.lineCounts[host, default: 0] += 1
       log.record(
         "host \(host): \(event.level) \(event.message)\(details)",
         isError: event.level >= .error && !log.excused.contains(host))

@@ -21,6 +21,11 @@ struct SimulatedSessions {
   /// The latest scheduled delivery to each end, to preserve ordering.
   var lastArrivals: [DaemonEnd: MeshInstant] = [:]
   var acceptedCount: UInt64 = 0
+  var dialledAddresses: Set<UnderlayAddress> = []
+  /// Returns the bytes to carry in place of those that a daemon sends.
+  var rewrite: ((DaemonEnd, [UInt8]) -> [UInt8])?
+  /// Called just before a daemon receives bytes.
+  var onReceive: ((DaemonEnd, [UInt8]) -> Void)?
 }
 
 /// A mesh transport over simulated TCP connections.
@@ -42,7 +47,9 @@ final class SimulatedTransport: MeshTransport, @unchecked Sendable {
   func dial(_ session: SessionIdentifier, _ remote: UnderlaySocketAddress) {
     world.dial(remote, end(session))
   }
-  func send(_ bytes: [UInt8], on session: SessionIdentifier) { world.send(bytes, end(session)) }
+  func send(_ bytes: [UInt8], on session: SessionIdentifier) {
+    world.send(world.sessions.rewrite?(end(session), bytes) ?? bytes, end(session))
+  }
   func consumed(_ count: Int, on session: SessionIdentifier) {}
   func close(_ session: SessionIdentifier) { world.close(end(session)) }
   func stop() { world.cutSessions(of: world.machines[machine]) }
@@ -57,6 +64,7 @@ extension HostWorld {
 
   fileprivate func dial(_ remote: UnderlaySocketAddress, _ end: DaemonEnd) {
     sessions.dialling.insert(end)
+    sessions.dialledAddresses.insert(remote.address)
     after(wire.delay(&random)) { $0.answer(remote, end) }
   }
 
@@ -64,7 +72,7 @@ extension HostWorld {
   private func answer(_ remote: UnderlaySocketAddress, _ end: DaemonEnd) {
     guard isAlive(end), sessions.dialling.contains(end) else { return }
     guard let other = machines.first(where: { $0.address == remote.address.ipv4 }), !other.isDark,
-      other.side == machines[end.machine].side
+      other.side == machines[end.machine].side, !wire.cuts.contains([other.number, end.machine])
     else {
       return failDial(end, "timed out", after: .seconds(10))
     }
@@ -100,12 +108,13 @@ extension HostWorld {
     after(wait) { world in
       guard world.isAlive(end), world.sessions.others[end] != nil else { return }
       if case .closed = input { world.forget(end) }
+      if case .received(_, let bytes) = input { world.sessions.onReceive?(end, bytes) }
       world.mix(end.machine)
       world.send(.peers(.mesh(input)), to: world.machines[end.machine])
     }
   }
 
-  fileprivate func send(_ bytes: [UInt8], _ end: DaemonEnd) {
+  func send(_ bytes: [UInt8], _ end: DaemonEnd) {
     guard let other = sessions.others[end] else { return }
     if isAlive(other), sessions.others[other] != nil {
       arrive(.received(other.session, bytes), at: other)
