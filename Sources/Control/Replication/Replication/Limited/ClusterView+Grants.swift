@@ -63,6 +63,16 @@ extension ClusterView {
     return rules
   }
 
+  /// Names the addresses of `weft expose` on a limited host that the members refuse.
+  func problems(ofHostIn network: Grant.Network, of host: LimitedHost) -> [Problem] {
+    hostPrefixes.filter { $0.subnet == network.subnet && !host.owns($0.address) }.map {
+      Problem(
+        .outsideGrant,
+        "other hosts refuse this host's address \($0.address), which is outside its block "
+          + "\(network.block): run `weft hide \($0)` and `weft expose net:\($0.subnet)`")
+    }
+  }
+
   /// Names a limited host's own containers whose frames the members refuse.
   func problems(ofContainersIn network: Grant.Network, of host: LimitedHost) -> [Problem] {
     ports.values.compactMap { member -> Problem? in

@@ -142,7 +142,10 @@ struct GrantKeeper {
     var problems: [Problem] = []
     for host in hosts {
       for network in host.networks {
-        if host.isLocal { problems += view.problems(ofContainersIn: network, of: host) }
+        if host.isLocal {
+          problems += view.problems(ofHostIn: network, of: host)
+          problems += view.problems(ofContainersIn: network, of: host)
+        }
         guard let reason: String = suspensions[network.block] else { continue }
         problems.append(
           Problem(
