@@ -11,7 +11,7 @@ mixed_parts=(
   clients:nat:renewal:release clients:paths:release clients:bridge-parity:upgrade
   clients:{published-ports,discovery,stable-addresses,members}:release
   clients:{subnets,imports}:released clients:claims
-  clients:release
+  clients:release clients:limited:released
 )
 # The parts of CI's scripts that CI leaves out, and clients that are slow to set up. These run while
 # the sanitizers' tests and the fuzzer compile.
@@ -27,6 +27,7 @@ slow_parts=(
   clients:histories:10 'clients:stable-addresses:nginx,full,outage,standby,podman4,podman5'
   clients:databases 'clients:members:podman,silence' clients:{installer,advice}
   'clients:published-ports:bystander,routing'
+  'clients:limited:frames,commands,services,blocks,docker,secrets,relayed,restarts,backups'
 )
 # Likewise, but they count frames or requests, and therefore never run beside a compiler.
 lossless_parts=(
@@ -48,10 +49,10 @@ night_parts=(
   clients:{drops,firewalls,resolvers,prometheus,libmemif,runtimes,package,from-weave,bench-page}
   clients:{newer-dockers,podman,growth,chaos,combinations,page,how-to-containers}
   clients:{tester,vps-and-home,release,claims,from-weave:release}
-  clients:{moving-in,installer,advice,published-ports:bystander}
+  clients:{moving-in,installer,advice,published-ports:bystander,limited:idle}
   clients:kubernetes{,-scale,-services,-dual-stack,-keys}
   vm:{default,nics,pair,vhost,weave} vm:{kernel,firewall}:{bullseye,trixie}
-  test:{integration,pktbench,unit,mesh,hosts,names,growth} sanitize fuzz hostile bench
+  test:{integration,pktbench,unit,mesh,hosts,names,limited,growth} sanitize fuzz hostile bench
 )
 
 # `outdated` means passed on another tree.

@@ -38,7 +38,7 @@ struct DropReasonTests {
     case .faultInjected: try lost()
     case .congestionWithoutECN: (try ECNTests.provoked(), 1)
     case .floodLimited: try FloodLimiterTests.provoked()
-    case .notGranted: (try GrantTests.provoked(), 1)
+    case .notGranted: (try GrantTests.provoked(), 3)
     case .nestedTag: (try VLANSwitchTests.provoked(), 1)
     case .outerNotUDP, .outerMalformed, .outerChecksumWrong, .outerFragment, .networkFlagMissing,
       .innerTooShort, .endpointUnknown:

@@ -61,6 +61,7 @@ import Testing
     for number in 0..<3 { bridge.learn(number, at: behind(port: number)) }
   }
 
+  /// Drops one frame that arrives alone, and two that arrive coalesced.
   static func provoked() throws -> MemorySwitch {
     let tests = try GrantTests()
     _ = try tests.ports(tests.inward(to: other, at: 2).echoRequest())
