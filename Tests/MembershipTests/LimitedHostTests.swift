@@ -141,13 +141,14 @@ import Testing
     #expect(!Enrolment.isLimited(file: member.file) && Enrolment.isLimited(file: vps.file))
   }
 
-  @Test mutating func theStoredFilesOfAMemberStayReadable() throws {
+  @Test(arguments: [1])
+  func theStoredFilesOfAMemberStayReadable(regressionSeed: UInt64) throws {
     func file(_ name: String) throws -> [UInt8] {
       let folder: URL = URL(filePath: #filePath).deletingLastPathComponent()
       return Array(try Data(contentsOf: folder.appending(path: "../Fixtures/limited/\(name)")))
     }
     // The files are those of host 0 with this seed.
-    let keys: HostKeys = try TestCluster(seed: 1).hosts[0].keys
+    let keys: HostKeys = try TestCluster(seed: regressionSeed).hosts[0].keys
     var member = try Enrolment(file: file("membership"), keys: keys)
     let limited: [UInt8] = try file("limited")
     try member.merge(limitedFile: limited)
