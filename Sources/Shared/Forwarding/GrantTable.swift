@@ -3,7 +3,7 @@
 public import Inet
 import Tables
 
-/// The grant of one limited host, as a snapshot's `patterns` hold it.
+/// Reads a limited host's permitted networks, addresses and ports from a snapshot's `patterns`.
 ///
 /// Each record takes consecutive patterns, whose two words are:
 ///

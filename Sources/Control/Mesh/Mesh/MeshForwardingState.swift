@@ -141,7 +141,8 @@ public struct MeshForwardingState: Sendable, Equatable {
   public var directLinks: [PeerName: DirectLink] = [:]
   /// The known limited hosts, present or not.
   public var limitedHosts: Set<PeerName> = []
-  /// The peers that need their own copy of each flood, because no limited host may relay one.
+  /// Limited hosts and the members behind them. Limited hosts may not relay broadcasts, so these
+  /// peers are not in the broadcast trees, and get their copies by unicast.
   public var peersOutsideTrees: Set<PeerName> = []
   /// This host's ID in VXLAN headers; nil during a collision, which disables VXLAN.
   public var shortID: ShortID?

@@ -37,7 +37,7 @@ extension ControlPlane {
     dispatcher.cluster.replicator.limitedHostReports
   }
 
-  /// Throws if a nickname or peer name is that of another, limited host.
+  /// Throws if one of these host names or peer names refers to a remote limited host.
   package func requireFullMembers(_ words: [String]) throws(RequestValidationError) {
     for host in limitedHostReports where !host.local {
       guard

@@ -18,7 +18,8 @@ final class FlowMetadata: Sendable {
     (self.report, self.isDenied) = (report, isDenied)
   }
 
-  /// The rule of a flow that a grant has refused. Its addresses do not always show the reason.
+  /// The rule to show for a flow that a grant has refused. Names only the limited host if the
+  /// IP addresses do not explain the refusal, as with a forged MAC address.
   var grantRefusal: String {
     if isDenied, let rule = report.rule, rule.hasPrefix(GrantVerdict.rulePrefix) { return rule }
     let host: String? = [report.client, report.server].first { $0.limited == true }?.host

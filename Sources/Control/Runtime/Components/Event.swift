@@ -114,7 +114,8 @@ package indirect enum Event {
 
   // MARK: Limited hosts
 
-  /// All limited hosts; on a limited host, only itself. No event about peers names one.
+  /// The limited hosts and their networks; a limited host gets only its own entry. Events such as
+  /// `peersFound` omit limited hosts.
   case grants([LimitedHost])
   /// `grants` without the suspended networks. These decide what a limited host may see.
   case grantsInForce([LimitedHost])

@@ -41,7 +41,7 @@ struct DockerHostsEntries {
     return found.map { DockerHostsEntries(inspection: $0) }
   }
 
-  /// Failures are only printed.
+  /// Prints a warning instead of throwing, because the detach has already succeeded.
   func restore(freed: Set<IPv4Address>, isAttached: Bool) {
     do {
       try DockerHostsFile.edit(file.path, of: inspection["Id"].string ?? "") {

@@ -49,7 +49,8 @@ package actor ReplicaTracker {
 
   private let control: ControlPlane
   private var replicas: [String: Replica] = [:]
-  /// The replicas that have reached `pollIntervalMax`. Some never listen, so they share one timer.
+  /// The replicas that still do not listen after the polling has slowed to `pollIntervalMax`.
+  /// Some never will, so one timer polls them all.
   private var overdue: [AwaitedPort] = []
 
   package init(_ control: ControlPlane) { self.control = control }

@@ -25,7 +25,7 @@ package struct LimitRequest: StrictRequest {
   package var networks: [String]
   /// The size of the host's block in each network; nil keeps existing blocks.
   package var addresses: Int?
-  /// Published together with the grant, or not at all.
+  /// A new invitation's signed records, which are gossiped only if the grant can be made.
   package var invitation: Data?
 
   package init(host: String, networks: [String], addresses: Int? = nil) {
