@@ -43,7 +43,9 @@ struct LimitedHostNames {
       if all.isEmpty { outbox.send(.views(.names, [:])) }
     case .viewPeers(let uids): claimed = claimed.filter { uids[$0.key] != nil }
     case .viewReceived(.names, let bytes, let peer):
-      guard let view = try? JSONCoding.decode(View.self, from: Data(bytes)) else { return }
+      guard let view = try? JSONCoding.decode(View.self, from: Data(bytes)) else {
+        return outbox.refuseUnicast(from: peer, problem: "a malformed list of names")
+      }
       guard !isLimited else { return adopt(view, of: peer, &registry) }
       claimed[peer] = Array(view.entries.prefix(Self.countMax))
     default: return

@@ -63,6 +63,9 @@ public enum MeshInput: Sendable {
   case sendGossip(GossipChannel, [UInt8], to: GossipRecipients)
   /// Rejects a malformed gossip message and closes the connection that delivered it.
   case refuse(GossipMessage, problem: String)
+  /// A unicast between a limited host and a member was refused. No session ends, because the
+  /// neighbour may only have relayed the unicast.
+  case refuseUnicast(from: PeerName, problem: String)
   /// The owner of a channel answers `MeshEffect.digestWanted`.
   case digest(GossipChannel, GossipDigest)
   /// The time in `MeshStateMachine.nextDeadline` is reached.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Mesh
 package import Inet
 package import Membership
 
@@ -37,6 +38,13 @@ package enum ViewPart: UInt8, CaseIterable, Sendable {
   case records
   /// From either: the DNS names of its containers in the granted networks.
   case names
+}
+
+extension EventOutbox {
+  /// Counts and logs a refused unicast between a limited host and a full member.
+  package mutating func refuseUnicast(from peer: PeerName, problem: String) {
+    send(.peers(.mesh(.refuseUnicast(from: peer, problem: problem))))
+  }
 }
 
 extension Enrolment {

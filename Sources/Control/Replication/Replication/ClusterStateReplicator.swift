@@ -216,10 +216,13 @@ package final class ClusterStateReplicator: Component {
     switch event {
     case .gossipDelivered(let message) where message.channel == Self.channel:
       handle(message, &outbox)
-    case .viewReceived(.records, let bytes, _) where grants.isLimited:
-      replaceRecords(by: bytes, &outbox)
+    case .viewReceived(.records, let bytes, let member) where grants.isLimited:
+      guard let shown = ReplicatedRecord.read(withAges: bytes)?.map(\.document) else {
+        return outbox.refuseUnicast(from: member, problem: "a malformed list of records")
+      }
+      replaceRecords(by: shown, &outbox)
     case .viewReceived(.records, let bytes, let host):
-      if grants.recordClaims(bytes, of: host) { pendingWork.view.isWanted = true }
+      if grants.recordClaims(bytes, of: host, &outbox) { pendingWork.view.isWanted = true }
     case .stateWanted(Self.channel, let audience):
       let turn = UInt8(truncatingIfNeeded: now.seconds)
       sendGossip(
@@ -322,8 +325,7 @@ package final class ClusterStateReplicator: Component {
   }
 
   /// Takes a `LimitedView`. Members agree on services and imports, so the last view decides.
-  private func replaceRecords(by payload: [UInt8], _ outbox: inout EventOutbox) {
-    guard let shown = ReplicatedRecord.read(withAges: payload)?.map(\.document) else { return }
+  private func replaceRecords(by shown: [ReplicatedRecord], _ outbox: inout EventOutbox) {
     let keys = Set(shown.map(\.key))
     let gone = documents.all.filter { $1.kind != .host && $1.writer != name && !keys.contains($0) }
     let news: [ReplicatedRecord] = shown.filter { record in

@@ -34,6 +34,7 @@ package actor ControlPlane {
   nonisolated let executor: SerialQueueExecutor
   let dispatcher: Dispatcher
   let dependencies: Dependencies
+  package var logger: Logger { dependencies.logger }
   var storeState: StoreWriterState
   private let startup: StartupParameters
   private var monitors: HostNetlinkMonitors

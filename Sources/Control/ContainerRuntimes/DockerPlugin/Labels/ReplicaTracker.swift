@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Logging
 import APICore
 package import Components
 package import ControlPlane
@@ -52,6 +53,8 @@ package actor ReplicaTracker {
   /// The replicas that still do not listen after the polling has slowed to `pollIntervalMax`.
   /// Some never will, so one timer polls them all.
   private var overdue: [AwaitedPort] = []
+  /// The error of the last query for listeners, so that a lasting failure is logged once.
+  private var queryProblem: String?
 
   package init(_ control: ControlPlane) { self.control = control }
 
@@ -78,14 +81,25 @@ package actor ReplicaTracker {
     guard let replica = replicas[id] else { return nil }
     replicas[id]?.isStopping = true
     if !replica.isStopping { Task { await resume(id, process: replica.observation.process) } }
-    return (try? await publish(id)) == true ? replica.observation.declaration?.service : nil
+    return await publishOrLog(id) ? replica.observation.declaration?.service : nil
   }
 
   private func resume(_ id: String, process: Int32) async {
     try? await Task.sleep(for: Self.stopTimeout)
     guard replicas[id]?.observation.process == process else { return }
     replicas[id]?.isStopping = false
-    _ = try? await publish(id)
+    await publishOrLog(id)
+  }
+
+  /// Returns false if the state was not published.
+  @discardableResult
+  private func publishOrLog(_ id: String) async -> Bool {
+    do { return try await publish(id) } catch {
+      await control.logger.warning(
+        "cannot update the state of a replica",
+        metadata: ["container": "\(id.prefix(12))", "error": "\(error)"])
+      return false
+    }
   }
 
   private func publish(_ id: String) async throws(ControlPlaneError) -> Bool {
@@ -133,14 +147,13 @@ package actor ReplicaTracker {
   }
 
   private func publishListeners(among ports: [AwaitedPort]) async {
-    for id in await recordListeners(among: ports) { _ = try? await publish(id) }
+    for id in await recordListeners(among: ports) { await publishOrLog(id) }
   }
 
   /// Returns the replicas that have begun to listen.
   private func recordListeners(among ports: [AwaitedPort]) async -> [String] {
     let queries: [(port: AwaitedPort, query: ListenerQuery)] = await control.queries(for: ports)
-    // After a failure, the next poll asks again.
-    let answers: [Bool] = (try? ListenerQuery.run(queries.map { $0.query })) ?? []
+    let answers: [Bool] = await run(queries.map { $0.query })
     var ready: [String] = []
     for ((port, _), listens) in zip(queries, answers)
     where listens && isStarting(port.id, port.observation) {
@@ -148,6 +161,22 @@ package actor ReplicaTracker {
       ready.append(port.id)
     }
     return ready
+  }
+
+  /// Returns no answers after a failure; the next poll asks again.
+  private func run(_ queries: [ListenerQuery]) async -> [Bool] {
+    do {
+      let answers: [Bool] = try ListenerQuery.run(queries)
+      queryProblem = nil
+      return answers
+    } catch {
+      guard queryProblem != "\(error)" else { return [] }
+      queryProblem = "\(error)"
+      await control.logger.warning(
+        "cannot tell whether replicas listen; they get no connections yet",
+        metadata: ["error": "\(error)"])
+      return []
+    }
   }
 
   /// Whether this run of the container has neither listened nor ended.

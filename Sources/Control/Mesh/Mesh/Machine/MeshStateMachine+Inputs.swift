@@ -71,6 +71,8 @@ extension MeshStateMachine {
     case .refuse(let message, let problem):
       disconnect(
         message.neighbour, because: GossipError(channel: message.channel, problem: problem))
+    case .refuseUnicast(let peer, let problem):
+      recordRefusal(of: gossip.topology.peers[peer]?.nickname ?? "\(peer)", because: problem)
     case .digest(let channel, let digest): gossip.take(digest, of: channel, &context)
     case .silentLinksWanted: gossip.requestSilentLinks(&context)
 

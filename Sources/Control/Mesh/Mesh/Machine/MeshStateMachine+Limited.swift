@@ -13,13 +13,17 @@ extension MeshStateMachine {
     case .ignore: break
     case .tunnel(let part, let peer):
       tunnels.receive(part, on: TunnelMachine.Route(relay: host.name, peer: peer), view, &context)
-    case .refuse(let reason):
-      context.counts.refusedMessages += 1
-      context.record(
-        .limitedHosts, .warning, "message of a limited host refused",
-        ["host": host.nickname, "reason": reason])
+    case .refuse(let reason): recordRefusal(of: host.nickname, because: reason)
     }
     return nil
+  }
+
+  mutating func recordRefusal(of nickname: String, because reason: String) {
+    let sender: String = context.options.identity?.isLimited == true ? "member" : "limited host"
+    context.counts.refusedMessages += 1
+    context.record(
+      .limitedHosts, .warning, "message of a \(sender) refused",
+      ["host": nickname, "reason": reason])
   }
 
   mutating func apply(_ output: TunnelMachine.Output) {

@@ -239,7 +239,7 @@ package final class MembershipController: Component {
   /// Takes a limited host's roster and grant. A newcomer's word about the grant does not count.
   private func receiveView(_ bytes: [UInt8], from sender: PeerName, _ outbox: inout EventOutbox) {
     guard case .withGrants(let bundle, let grants)? = try? RosterMessage(bytes: bytes) else {
-      return
+      return outbox.refuseUnicast(from: sender, problem: "a malformed roster")
     }
     update(announcingTo: .nobody, &outbox) { enrolment in
       let added: [SignedRecord] = enrolment.roster.merge(bundle.records)

@@ -50,7 +50,9 @@ package final class QueryInbox: Component {
       guard message.way == .unicast, message.payload.count <= Self.payloadLengthMax else { return }
       if limitedPeers[message.source] != nil {
         let budget = TokenBucket(countMax: 128, pause: .milliseconds(100))
-        guard budgets[message.source, default: budget].take(now: now) else { return }
+        guard budgets[message.source, default: budget].take(now: now) else {
+          return outbox.refuseUnicast(from: message.source, problem: "too many queries")
+        }
         queue.continuation.yield(.messageOfLimitedHost(message.payload, from: message.source))
       } else if connected.contains(message.source) {
         queue.continuation.yield(.message(message.payload, from: message.source))

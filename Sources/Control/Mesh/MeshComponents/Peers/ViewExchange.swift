@@ -77,9 +77,12 @@ package final class ViewExchange: Component {
 
   private func receive(_ message: GossipMessage, _ outbox: inout EventOutbox) {
     let payload: [UInt8] = message.payload
-    guard message.way == .unicast, peers[message.source] != nil, payload.count >= 3,
-      isLimited || payload.count <= Self.limitedLengthMax,
-      let kind = Kind(rawValue: payload[0]), let part = ViewPart(rawValue: payload[1])
+    guard message.way == .unicast, peers[message.source] != nil else { return }
+    guard payload.count >= 3, isLimited || payload.count <= Self.limitedLengthMax else {
+      return outbox.refuseUnicast(from: message.source, problem: "a view of an invalid length")
+    }
+    // A later version may add kinds and parts.
+    guard let kind = Kind(rawValue: payload[0]), let part = ViewPart(rawValue: payload[1])
     else { return }
     let key = Key(peer: message.source, part: part)
     switch kind {

@@ -29,8 +29,11 @@ struct GrantKeeper {
   var isLimited: Bool { hosts.first?.isLocal == true }
 
   /// Takes the `records` part of a limited host's view. Returns whether it has changed.
-  mutating func recordClaims(_ bytes: [UInt8], of peer: PeerName) -> Bool {
+  mutating func recordClaims(
+    _ bytes: [UInt8], of peer: PeerName, _ outbox: inout EventOutbox
+  ) -> Bool {
     guard var new = try? JSONCoding.decode(LimitedHostClaims.self, from: Data(bytes)) else {
+      outbox.refuseUnicast(from: peer, problem: "a malformed list of addresses")
       return false
     }
     new.truncate()
