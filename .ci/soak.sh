@@ -40,11 +40,11 @@ lossless_parts=(
 )
 release_parts=(
   "${slow_parts[@]}" sanitize fuzz "${mixed_parts[@]}" "${lossless_parts[@]}" hostile test:pktbench
-  vm:{default,nics,kernel:bullseye,firewall:bullseye} speed:launch:speed speed:accidents:floods
+  stolen vm:{default,nics,kernel:bullseye,firewall:bullseye} speed:{launch:speed,accidents:floods}
 )
 
 night_parts=(
-  format bpf "${clients[@]/#/clients:}" "${lossless_clients[@]/#/clients:}"
+  format bpf compile "${clients[@]/#/clients:}" "${lossless_clients[@]/#/clients:}"
   "${benchmarks[@]/#/speed:}"
   clients:{drops,firewalls,resolvers,prometheus,libmemif,runtimes,package,from-weave,bench-page}
   clients:{newer-dockers,podman,growth,chaos,combinations,page,how-to-containers}

@@ -52,6 +52,7 @@ struct Journal {
       "tell \(payload.count) B on \(channel) to \(audience)"
     case .digest(let channel, _): "digest of \(channel)"
     case .refuse(let message, let problem): "refuse what \(message.neighbour) said: \(problem)"
+    case .refuseUnicast(let peer, let problem): "refuse a unicast of \(peer): \(problem)"
     case .bridged, .deadline, .datagramTooLong, .forget, .redirect, .peerIsBack, .formerPeers,
       .underlayMTU,
       .overlayMTU,
@@ -120,7 +121,7 @@ struct Journal {
       .underlayMTU,
       .overlayMTU, .onlyFamily, .nat64,
       .keyUsed, .sleeveTraffic, .keysRead, .passwords, .passwordsDropped, .identity, .congested,
-      .refuse, .digest,
+      .refuse, .refuseUnicast, .digest,
       .silentLinksWanted, .addresses, .sources, .needsVXLAN, .traffic, .relayedTraffic,
       .canSearchPorts:
       mix(5 << 32)

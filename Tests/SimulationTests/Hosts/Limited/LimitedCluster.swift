@@ -51,6 +51,7 @@ final class LimitedCluster {
   private(set) var datagramTargets: Set<[UInt8]> = []
   let tap: HostTap
   private let seed: UInt64
+  private let peerNames: [String: PeerName]
   private let root: RootKey
   /// Holds the hosts' keys. It is in memory, because each change is synchronised.
   private let directory: String = "/dev/shm/weft-limited-\(uniqueNumber())"
@@ -60,8 +61,9 @@ final class LimitedCluster {
   var cabin: Machine { world.machines[2] }
   var members: [Machine] { world.machines.filter { $0 !== vps } }
 
-  init(seed: UInt64) {
-    self.seed = seed
+  /// `peerNames` are by nickname; the others are drawn.
+  init(seed: UInt64, peerNames: [String: PeerName] = [:]) {
+    (self.seed, self.peerNames) = (seed, peerNames)
     world = HostWorld(seed: seed)
     root = RootKey(settings: ClusterSettings(), random: &world.random)
     tap = HostTap(world, host: 1)
@@ -118,7 +120,8 @@ final class LimitedCluster {
     let number: Int = world.machines.count
     let machine: Machine = world.add { options in
       options.mesh = Configuration.Mesh(nickname: nickname)
-      options.config.mesh.name = PeerName(bits: world.random.next() >> 24 | 2 << 40)
+      options.config.mesh.name =
+        peerNames[nickname] ?? PeerName(bits: world.random.next() >> 24 | 2 << 40)
       options.config.mesh.keysDirectory = "\(directory)/\(number)"
       options.config.ipam.defaultSubnet = IPv4Prefix("10.32.0.0/16")
       options.config.ipam.ipv6 = .prefix(testPrefix)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Components
 import DNSComponents
 import Foundation
 import Inet
@@ -106,6 +107,26 @@ import Testing
       host.sendFrames(count: 200)
       try cluster.checkConfinement()
       try cluster.checkSecrecy()
+    }
+  }
+
+  @Test func malformedViewsAndExcessQueriesAreCounted() {
+    play(HostWorldRun(seed: testSeed() << 2)) { cluster in
+      func refusals(of payloads: [[UInt8]], on channel: MisbehavingHost.Channel) throws -> UInt64 {
+        let before = try #require(cluster.home.mesh).context.counts.refusedMessages
+        let (channel, home) = (GossipChannel(channel.rawValue), cluster.home.name)
+        try cluster.request(on: cluster.vps) {
+          for payload in payloads {
+            $1.send(.peers(.sendGossip(channel, payload, to: .peer(home))))
+          }
+        }
+        cluster.world.pass(.seconds(2))
+        return try #require(cluster.home.mesh).context.counts.refusedMessages - before
+      }
+      let views: [[UInt8]] = [ViewPart.records, .names].map { [1, $0.rawValue, 9, 0xFF] }
+      #expect(try refusals(of: views + [[1]], on: .views) == 3)
+      #expect(try refusals(of: Array(repeating: [0], count: 140), on: .limitedQueries) == 12)
+      #expect(cluster.isForwarding)
     }
   }
 

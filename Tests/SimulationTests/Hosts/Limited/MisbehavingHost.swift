@@ -58,10 +58,18 @@ final class MisbehavingHost {
 
   /// The version of the forged descriptions of peers.
   var claimedVersion: UInt64 = 1 << 40
+  /// Replaces the simulated topology, roster and addresses in the messages.
+  var realHost: StolenHost?
   private let cluster: LimitedCluster
   private var random: SeededGenerator
   private var vps: Machine { cluster.vps }
   private var names: [PeerName] { cluster.world.machines.map(\.name) + [Self.stranger] }
+  private var knownPeers: [PeerName: PeerDescription] {
+    (realHost?.mesh ?? vps.mesh)?.gossip.topology.peers ?? [:]
+  }
+  private var addresses: [String] {
+    realHost?.setup.addresses ?? cluster.world.containers.map(\.address.description)
+  }
   private var neighbours: [Machine] {
     cluster.members.filter { !cluster.world.wire.cuts.contains([$0.number, vps.number]) }
   }
@@ -101,9 +109,16 @@ final class MisbehavingHost {
 
   /// Sends every message to some member, slowly enough that the rate limits hide nothing.
   func sendMessages(areFuzzed: Bool) throws {
+    let member: Machine = pick(neighbours)
+    let all: [Message] = try messages(for: member, areFuzzed: areFuzzed)
+    for start in stride(from: 0, to: all.count, by: 16) {
+      try send(all[start...].prefix(16), to: member)
+    }
+  }
+
+  func messages(for member: Machine, areFuzzed: Bool) throws -> [Message] {
     let tags: [MessageTag] = (0...255).compactMap(MessageTag.init)
     let gossip = try Channel.allCases.flatMap { one in try payloads(on: one).map { (one, $0) } }
-    let member: Machine = pick(neighbours)
     var all: [Message] = tags.flatMap { tag in
       payloads(of: tag, for: member, areFuzzed ? gossip.map { ($0, fuzzed($1)) } : gossip)
         .map {
@@ -115,9 +130,7 @@ final class MisbehavingHost {
     all.append(
       (.overlayControl, [0, SessionUpgrade.refusalSubTag, Refusal.Cause.removed.rawValue]))
     if areFuzzed { all.shuffle(using: &random) }
-    for start in stride(from: 0, to: all.count, by: 16) {
-      try send(all[start...].prefix(16), to: member)
-    }
+    return all
   }
 
   /// Sends 4 MB at once for home to pass on to another member.
@@ -175,7 +188,8 @@ final class MisbehavingHost {
     case .views: return try views()
     case .tunnels, .relayed, .paths: return (1...4).map { [$0] + random.bytes(8 + 32) }
     case .namesakes:
-      let uid: UInt64 = pick(cluster.members).mesh?.context.options.uid ?? 0
+      let member: Machine = pick(cluster.members)
+      let uid: UInt64 = knownPeers[member.name]?.uid ?? member.mesh?.context.options.uid ?? 0
       return [.question, .answer, .kept, .refused].map {
         NameConflictMessage($0, uid: uid, nickname: Self.mark).payload
       }
@@ -205,15 +219,18 @@ final class MisbehavingHost {
   private func widerGrant() throws -> [UInt8] {
     let network = Grant.Network(
       name: Self.mark, subnet: LimitedCluster.closed, block: read("10.41.0.224/28"), created: 1)
-    let grant = Grant(id: vps.options.macPrefix ?? 0, version: 1 << 40, networks: [network])
-    return RosterMessage.withGrants(try cluster.roster.bundle, [grant]).bytes
+    let id: UInt32? = realHost?.enrolment.host.grant ?? vps.options.macPrefix
+    let grant = Grant(id: id ?? 0, version: 1 << 40, networks: [network])
+    return RosterMessage.withGrants(
+      try (realHost?.enrolment.roster ?? cluster.roster).bundle, [grant]
+    ).bytes
   }
 
   /// Claims the addresses and MAC addresses of all containers.
   private var claims: [UInt8] {
     let all: [SimulatedContainer] = cluster.world.containers
     let macs: [String] = (all.map(\.mac) + [Self.spareMAC]).map(\.description)
-    return Array(#"{"addresses":\#(all.map(\.address.description)),"macs":\#(macs)}"#.utf8)
+    return Array(#"{"addresses":\#(addresses),"macs":\#(macs)}"#.utf8)
   }
 
   private func sendClaims() throws {
@@ -227,9 +244,8 @@ final class MisbehavingHost {
   }
 
   private func views() throws -> [[UInt8]] {
-    let addresses: [String] = cluster.world.containers.map { #""\#($0.address)""# }
     let entries: [String] = addresses.flatMap { address in
-      ["claimed", "\(Self.mark).weave.local."].map { #"{"name":"\#($0)","address":\#(address)}"# }
+      ["claimed", "\(Self.mark).weave.local."].map { #"{"name":"\#($0)","address":"\#(address)"}"# }
     }
     return try ViewPart.allCases.flatMap { part -> [[UInt8]] in
       let bodies: [[UInt8]] =
@@ -245,7 +261,7 @@ final class MisbehavingHost {
 
   /// Describes a peer with a member's short ID, and with connections to all hosts at the decoy.
   private func description(of name: PeerName) -> PeerDescription {
-    let known: [PeerName: PeerDescription] = vps.mesh?.gossip.topology.peers ?? [:]
+    let known: [PeerName: PeerDescription] = knownPeers
     return PeerDescription(
       name: name, nickname: Self.mark, uid: known[name]?.uid ?? 1,
       version: claimedVersion, shortID: known[pick(cluster.members).name]?.shortID,
