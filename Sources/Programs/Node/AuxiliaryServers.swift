@@ -80,6 +80,7 @@ struct AuxiliaryServers {
       shutdown: shutdown, logger: logger)
     let discovery = DiscoveryService(
       networks: configuration.discovery.networks, saved: found.discovery,
+      inherited: found.inheritedList,
       isAfterBoot: !SystemFiles().exists("\(directory)/discovery"),
       publisher: ContainerPublisher(runtimes, environment), environment)
     var random = SystemRandomNumberGenerator()

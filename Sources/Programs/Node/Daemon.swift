@@ -116,10 +116,12 @@ package struct Daemon: Sendable {
     found.doctor = HostCheckRunner { [file, cores] in
       try HostDiagnostics.findings(inDaemonWith: file, workerCores: cores)
     }
+    found.inheritedList = predecessor?.containerList(at: configuration.api.socket, logger: logger)
     let control = try await startControlPlane(&found, claim)
     closedMesh.record(configuration, logger: logger)
     logger.notice("workers", metadata: ["count": "\(cores.count)", "cores": "\(coreList)"])
     let side = AuxiliaryServers(configuration, control, found, logger: logger)
+    found.inheritedList = nil
     var server = ControlServer(
       side.service, socketPath: configuration.api.socket, logger: logger
     ) { [logger, configuration] in
@@ -136,7 +138,7 @@ package struct Daemon: Sendable {
     var watch: HandoverListener?
     do {
       try server.prepare()
-      watch = watchForSuccessor()
+      watch = watchForSuccessor(side.service.discovery)
       if let watch { runner.services.append(watch.run) }
       let survey = Task { await hostProblems.run() }
       defer { survey.cancel() }
@@ -153,6 +155,7 @@ package struct Daemon: Sendable {
       throw DaemonError(.unavailable, "the API cannot be served at api.socket: \(error)")
     }
     guard let successor = watch?.end() else {
+      await side.service.discovery.stop()
       await control.stop()
       if await control.isReset {
         HostReset.removeKernelState(underlay: configuration.underlay.interface)
@@ -166,7 +169,7 @@ package struct Daemon: Sendable {
       isRolling ? await ReplacedDaemonStandby(logger: logger) : nil
     do {
       try await successor.track(
-        control, canOverlap: canOverlap && found.fastPathBlocker == nil,
+        control, side.service.discovery, canOverlap: canOverlap && found.fastPathBlocker == nil,
         interim: InterimAPI(
           service: side.service, socket: configuration.api.socket, logger: logger),
         release: claim.release)
@@ -177,8 +180,8 @@ package struct Daemon: Sendable {
   }
 
   /// Opens the handover socket. If that fails, a new daemon has to stop this one with SIGTERM.
-  private func watchForSuccessor() -> HandoverListener? {
-    do { return try HandoverListener(beside: configuration.api.socket) } catch {
+  private func watchForSuccessor(_ discovery: DiscoveryService) -> HandoverListener? {
+    do { return try HandoverListener(beside: configuration.api.socket, discovery) } catch {
       logger.warning("an upgrade will lose frames", metadata: ["problem": "\(error)"])
       return nil
     }
@@ -229,6 +232,7 @@ package struct Daemon: Sendable {
   struct StartupResults {
     var records = SavedDockerPluginState()
     var discovery: SavedDiscovery?
+    var inheritedList: InheritedList?
     /// Why the configured kernel fast path is unavailable.
     var fastPathBlocker: String?
     var hostProblems: HostProblemMonitor?

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Glibc
+internal import HostNetwork
 internal import APICore
 internal import APIServer
 internal import Components
@@ -26,6 +28,10 @@ struct DaemonDiscovery: DiscoveryEnvironment {
   let logger: Logger
 
   var outage: String? { outages.problem(of: socketPath) }
+
+  var isTakenOver: Bool {
+    DescriptorPassingSocket.listener(at: socketPath).map { $0 != getpid() } ?? false
+  }
 
   func hosts() async -> DiscoveryHosts {
     let cluster: ClusterHosts = await control.clusterHosts()
@@ -58,6 +64,8 @@ struct DaemonDiscovery: DiscoveryEnvironment {
         socketPath: socketPath, logger: logger, onRunning: onRunning, route: route)
       (server.limitLog, server.shutdown) = (limitLog, shutdown)
       (server.isDirectoryShared, server.group) = (true, group)
+      // The previous daemon answers until this one does.
+      server.replacesListener = true
       try await server.run()
     }
     retrying.advice = "if Docker made a directory there for a mount, delete that directory"

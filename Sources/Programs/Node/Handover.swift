@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import FoundationEssentials
 internal import Components
 internal import Forwarding
 internal import HostNetwork
@@ -9,6 +10,8 @@ internal import Inet
 ///
 /// Future versions must keep supporting them. An unknown initial message is ignored.
 enum HandoverMessage: String {
+  /// New to old, on a connection of its own: asks for the next part of the Docker socket's list.
+  case containers
   /// New to old: the new daemon is ready, so exit. This is the commit point.
   case stop
   /// New to old: like `stop`, but the old daemon may keep forwarding during the switch.
@@ -34,6 +37,27 @@ extension DescriptorPassingSocket {
   /// Returns nil on timeout, disconnection or an unknown message.
   func receiveMessage(seconds: Int32) -> HandoverMessage? {
     receive(seconds: seconds).flatMap { HandoverMessage(rawValue: $0.text) }
+  }
+
+  /// Answers `containers` in base64. Each part awaits a request, so a hung peer blocks no send.
+  func sendContainerList(_ json: Data) {
+    let partLength: Int = 48 << 10
+    for start in stride(from: 0, to: json.count, by: partLength) {
+      guard send(json.dropFirst(start).prefix(partLength).base64EncodedString()),
+        receiveMessage(seconds: 2) == .containers
+      else { return }
+    }
+  }
+
+  /// Returns no bytes if the old daemon has no list, or does not know the message.
+  func requestContainerList() -> Data {
+    var json = Data()
+    while sendMessage(.containers), let text: String = receive(seconds: 5)?.text,
+      let part = Data(base64Encoded: text)
+    {
+      json += part
+    }
+    return json
   }
 
   /// Sends `retired` with the mapping from forwarding locations to peers.

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Logging
+internal import APICore
+internal import Discovery
 internal import Components
 internal import Config
 internal import Forwarding
@@ -80,6 +83,21 @@ package struct PreviousDaemon: Sendable {
   private var hasEnded: Bool {
     guard let lines: [Substring] = status?.split(separator: "\n") else { return true }
     return lines.contains("State:\tZ (zombie)") && lines.contains("Threads:\t1")
+  }
+
+  /// Returns the list of the old daemon's Docker socket, if there is one.
+  func containerList(at socket: String, logger: Logger) -> InheritedList? {
+    let path: String = HandoverMessage.path(beside: socket)
+    guard let connection = DescriptorPassingSocket.connect(to: path), connection.peer == process
+    else { return nil }
+    let json: Data = connection.requestContainerList()
+    // The decoder's error could quote a label.
+    let list: InheritedList? = try? JSONCoding.decode(InheritedList.self, from: json)
+    if list == nil, !json.isEmpty {
+      logger.warning(
+        "cannot read the old weftd's containers; the Docker socket waits for the hosts")
+    }
+    return list
   }
 
   /// Becomes systemd's main process and waits for the old daemon to release the host.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
+internal import Discovery
 internal import Components
 internal import ControlPlane
 internal import FoundationEssentials
@@ -11,32 +13,42 @@ internal import Synchronization
 final class HandoverListener: Sendable {
   private let path: String
   private let listener: DescriptorPassingSocket
+  private let discovery: DiscoveryService
   private let replacement: Mutex<ReplacementDaemon?> = Mutex(nil)
 
   /// `socket` is the API socket's path.
-  init(beside socket: String) throws(HostNetworkError) {
+  init(beside socket: String, _ discovery: DiscoveryService) throws(HostNetworkError) {
+    self.discovery = discovery
     path = HandoverMessage.path(beside: socket)
     listener = try DescriptorPassingSocket.listen(at: path)
   }
 
   func run() async {
     await withTaskCancellationHandler {
-      await onThread { self.wait() }
+      while let connection: DescriptorPassingSocket = await onThread({ self.wait() }) {
+        // Without a list, the new daemon waits for the hosts, as after a restart.
+        if let list = await discovery.handOver(), let json = try? JSONCoding.compact(list) {
+          await onThread { connection.sendContainerList(json) }
+        }
+        connection.shutDown()
+      }
     } onCancel: {
       self.listener.shutDown()
     }
   }
 
-  private func wait() {
+  /// Returns a connection that asks for the container list; nil once this daemon is to end.
+  private func wait() -> DescriptorPassingSocket? {
     while let connection = listener.accept() {
-      guard let word = connection.receiveMessage(seconds: 2), word == .stop || word == .retire
-      else {
-        continue
-      }
-      return replacement.withLock {
+      let word: HandoverMessage? = connection.receiveMessage(seconds: 2)
+      if word == .containers { return connection }
+      guard word == .stop || word == .retire else { continue }
+      replacement.withLock {
         $0 = ReplacementDaemon(connection: connection, allowsOverlap: word == .retire)
       }
+      break
     }
+    return nil
   }
 
   /// Stops listening and returns the new daemon, if one has connected.
@@ -62,10 +74,12 @@ struct ReplacementDaemon: Sendable {
   /// Throws if the new daemon exits before it forwards traffic. The kernel fast path then keeps
   /// running, as after a crash.
   func track(
-    _ control: ControlPlane, canOverlap: Bool, interim: InterimAPI, release: () -> Void
+    _ control: ControlPlane, _ discovery: DiscoveryService, canOverlap: Bool, interim: InterimAPI,
+    release: () -> Void
   ) async throws(DaemonError) {
     defer { connection.shutDown() }
     guard canOverlap, allowsOverlap else {
+      await discovery.stop()
       await control.stop(forSuccessor: true)
       return release()
     }
@@ -83,6 +97,7 @@ struct ReplacementDaemon: Sendable {
       connection.shutDown()
     }
     await control.finishDraining()
+    await discovery.stop(awaitsSuccessor: hasSwitched)
     guard !hasSwitched else { return }
     throw DaemonError(
       .failed,

@@ -31,6 +31,12 @@ package struct ControlServer: Sendable {
     set { socket.isDirectoryShared = newValue }
   }
 
+  /// Whether to take the path from a process that still listens there.
+  package var replacesListener: Bool {
+    get { socket.replacesListener }
+    set { socket.replacesListener = newValue }
+  }
+
   /// The ID of a group that may connect besides root.
   package var group: Int? {
     get { socket.group }

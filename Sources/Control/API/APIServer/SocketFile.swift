@@ -8,7 +8,7 @@ import Posix
 ///
 /// A socket is reachable as soon as it is bound, with a mode set by the umask. It is therefore
 /// bound in a private directory, changed to mode 0600 and then renamed into place. A stale socket
-/// file is replaced, but only after a connection to it was refused.
+/// file is replaced, but only after a connection to it was refused, or with `replacesListener`.
 struct SocketFile: Sendable {
   /// The public path that clients connect to.
   let path: String
@@ -17,6 +17,7 @@ struct SocketFile: Sendable {
   var isDirectoryShared: Bool = false
   /// The ID of a group that may connect besides the owner.
   var group: Int?
+  var replacesListener: Bool = false
 
   /// The length in bytes of the temporary name `.XXXXXX/s`.
   private static let hiddenNameLength = 9
@@ -34,7 +35,7 @@ struct SocketFile: Sendable {
     try makeDirectory(directory, mode: 0o755)
     guard let type = attributes(path)?[.type] as? FileAttributeType else { return }
     guard type == .typeSocket else { throw .notASocket(path) }
-    if APIClient(socketPath: path, timeout: .seconds(2)).isServed() {
+    if !replacesListener, APIClient(socketPath: path, timeout: .seconds(2)).isServed() {
       throw .anotherServer(path)
     }
   }
@@ -66,9 +67,11 @@ struct SocketFile: Sendable {
       let mode: Int = group == nil ? 0o600 : 0o660
       try FileManager.default.setAttributes([.posixPermissions: mode], ofItemAtPath: hidden)
       if attributes(path)?[.type] as? FileAttributeType == .typeSocket {
-        try FileManager.default.removeItem(atPath: path)
+        // In one step, so that clients always find a socket.
+        try Files.move(hidden, to: path)
+      } else {
+        try FileManager.default.moveItem(atPath: hidden, toPath: path)
       }
-      try FileManager.default.moveItem(atPath: hidden, toPath: path)
     } catch {
       throw .fileSystem("cannot create the socket at \(path)", reason(error))
     }

@@ -48,10 +48,12 @@ struct ClusterContainers {
   /// Whether the list is complete enough to be served. Stays true.
   private(set) var isReady: Bool = false
   /// The IDs of the containers that have changed since the last `takeChanges`.
-  private var changed: Set<String> = []
+  private var changed: Set<String>
   private var hasPublished: Bool = false
 
-  init(expecting expected: [PeerName]?) {
+  /// `inherited` has the IDs that the socket already lists, which the first changes must include.
+  init(expecting expected: [PeerName]?, inherited: Set<String> = []) {
+    changed = inherited
     self.expected = expected.map(Set.init)
     for name in expected ?? [] { hosts[name] = Host() }
   }

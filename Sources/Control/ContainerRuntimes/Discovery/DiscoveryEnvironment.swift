@@ -12,6 +12,8 @@ package protocol DiscoveryEnvironment: Sendable {
   var socketPath: String { get }
   /// Why nothing listens at `socketPath` although `serve` runs.
   var outage: String? { get }
+  /// Whether another process listens at `socketPath`.
+  var isTakenOver: Bool { get }
 
   func hosts() async -> DiscoveryHosts
   /// The names of the cluster's named networks, by subnet.

@@ -41,14 +41,19 @@ package actor DiscoveryService {
   private var configured: [String]
   private var saved: SavedDiscovery
   private var session: Session?
+  /// The previous daemon's list, which the socket serves until the hosts have answered.
+  private var inherited: InheritedList?
+  private var hasHandedOver: Bool = false
   private let waiters = WaitQueue()
 
   /// After a boot no client has an earlier list to keep, so the socket waits for no absent host.
   package init(
-    networks: [String], saved: SavedDiscovery?, isAfterBoot: Bool, publisher: ContainerPublisher,
+    networks: [String], saved: SavedDiscovery?, inherited: InheritedList?, isAfterBoot: Bool,
+    publisher: ContainerPublisher,
     _ environment: any DiscoveryEnvironment
   ) {
     (configured, self.saved) = (networks, saved ?? SavedDiscovery())
+    self.inherited = inherited
     if isAfterBoot { self.saved.hosts = nil }
     (self.publisher, self.environment) = (publisher, environment)
   }
@@ -140,11 +145,12 @@ package actor DiscoveryService {
 
   // MARK: Running
 
-  /// Runs until the task is cancelled.
+  /// Runs until the task is cancelled. After `handOver`, the socket answers until `stop`.
   package func run() async {
     wakeups.continuation.yield()
     for await _ in wakeups.stream {
       if networks.isEmpty { await stop() } else { await advance() }
+      inherited = nil
       waiters.recheck()
       // The socket may be off, or on and not ready, in which case the stored hosts still count.
       let hosts: [PeerName]? =
@@ -154,7 +160,14 @@ package actor DiscoveryService {
       // The store retries a failed write and reports it in the status.
       Task { try? await save() }
     }
-    await Task { await stop() }.value
+    if !hasHandedOver { await Task { await stop() }.value }
+  }
+
+  /// Returns the list for the next daemon; nil if the socket has none.
+  package func handOver() -> InheritedList? {
+    let list: InheritedList? = session?.socket.listForSuccessor
+    hasHandedOver = list != nil
+    return list
   }
 
   private func advance() async {
@@ -175,8 +188,11 @@ package actor DiscoveryService {
     let timer = Task { [continuation = wakeups.continuation] in
       while (try? await Task.sleep(for: .seconds(1))) != nil { continuation.yield() }
     }
+    let listed: [String: HostedContainer?] = inherited?.containers(on: networks) ?? [:]
+    if inherited != nil { socket.publish(listed) }
     return Session(
-      cluster: ClusterContainers(expecting: saved.hosts), socket: socket,
+      cluster: ClusterContainers(expecting: saved.hosts, inherited: Set(listed.keys)),
+      socket: socket,
       server: Task { [environment] in await environment.serve(socket.handler) }, timer: timer)
   }
 
@@ -204,10 +220,14 @@ package actor DiscoveryService {
     }
   }
 
-  private func stop() async {
+  /// With `awaitsSuccessor`, first waits up to 5 s for the next daemon to take the socket's path.
+  package func stop(awaitsSuccessor: Bool = false) async {
     guard let ending = session else { return }
+    for _ in 0..<100 where awaitsSuccessor && !environment.isTakenOver {
+      try? await Task.sleep(for: .milliseconds(50))
+    }
     for task in Array(ending.requests.values) + [ending.timer] { task.cancel() }
-    await ending.socket.close()
+    if environment.isTakenOver { ending.socket.endStreams() } else { await ending.socket.close() }
     ending.server.cancel()
     await ending.server.value
     session = nil

@@ -47,6 +47,13 @@ struct DockerCatalog {
     return events
   }
 
+  var listForSuccessor: InheritedList {
+    InheritedList(
+      entries: entries.values.map {
+        .init(container: $0.container, host: $0.rank.host, isLocal: $0.rank.0 == 0)
+      })
+  }
+
   var newestFirst: [ListedContainer] {
     let keys: [(Double, String)] = entries.map { (-$0.value.container.creationTime, $0.key) }
     return keys.sorted { $0 < $1 }.compactMap { entries[$0.1]?.container }

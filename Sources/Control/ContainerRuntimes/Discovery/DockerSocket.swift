@@ -20,6 +20,7 @@ final class DockerSocket: Sendable {
     var recentEvents: [DockerEvent] = []
     var listeners: [UUID: Listener] = [:]
     var isClosing: Bool = false
+    var hasEndedStreams: Bool = false
     /// When a client has last listed or inspected containers.
     var lastRead: ContinuousClock.Instant?
   }
@@ -57,14 +58,23 @@ final class DockerSocket: Sendable {
     for listener in listeners { Self.send(events, to: listener) }
   }
 
-  /// Refuses further lists, and waits up to 2 s for clients to inspect what they have listed.
-  /// Traefik would drop the routes of the containers that it fails to inspect.
-  func close() async {
+  /// Nil until the first list.
+  var listForSuccessor: InheritedList? { state.withLock { $0.catalog }?.listForSuccessor }
+
+  /// Ends the streams of events, and goes on answering other requests.
+  func endStreams() {
     let listeners: [Listener] = state.withLock {
-      $0.isClosing = true
+      $0.hasEndedStreams = true
       return Array($0.listeners.values)
     }
     for listener in listeners { listener.chunks.finish() }
+  }
+
+  /// Refuses further lists, and waits up to 2 s for clients to inspect what they have listed.
+  /// Traefik would drop the routes of the containers that it fails to inspect.
+  func close() async {
+    state.withLock { $0.isClosing = true }
+    endStreams()
     let quiet: Duration = .milliseconds(200)
     for _ in 1...40 {
       guard let last = state.withLock({ $0.lastRead }), last.duration(to: .now) < quiet else {
@@ -137,10 +147,10 @@ final class DockerSocket: Sendable {
     let (id, listener, now) = (UUID(), Listener(filters: filters, chunks: chunks), wallClock())
     let start: Double = since ?? (until == nil ? now - Self.replaySeconds : 0)
     let end: Double = until ?? .infinity
-    let isClosing: Bool = state.withLock {
+    let hasEnded: Bool = state.withLock {
       Self.send($0.recentEvents.filter { $0.time >= start && $0.time <= end }, to: listener)
       $0.listeners[id] = listener
-      return $0.isClosing
+      return $0.hasEndedStreams
     }
     let timer: Task<Void, Never>? = until.map { end in
       Task {
@@ -152,7 +162,7 @@ final class DockerSocket: Sendable {
       timer?.cancel()
       self.state.withLock { $0.listeners[id] = nil }
     }
-    if isClosing { chunks.finish() }
+    if hasEnded { chunks.finish() }
     return stream
   }
 
