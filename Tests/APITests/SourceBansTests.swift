@@ -12,6 +12,8 @@ import Testing
       -A f2b-sshd -s 192.0.2.7/32 -j REJECT --reject-with icmp-port-unreachable
       -A FORWARD ! -s 172.19.0.0/16 -o br-1 -j DROP
       -A FORWARD -j DOCKER-USER
+      -A FORWARD -j ts-forward
+      -A ts-forward -s 100.64.0.0/10 -o tailscale0 -j DROP
       -A DOCKER-USER -s 192.0.2.8/32 -j ACCEPT
       -A DOCKER-USER -m set --match-set servers dst -j DROP
       -A DOCKER-USER -j f2b-web

@@ -82,7 +82,13 @@ struct Weft: ParsableCommand {
 
   static func main() {
     // Ignore --local, which told Weave Net's script not to run in a container.
-    let words = CommandLine.arguments.dropFirst().drop { $0 == "--local" }
+    var words = CommandLine.arguments.dropFirst().drop { $0 == "--local" }
+    // These commands only list, so the verb adds nothing.
+    if ["hosts", "networks"].contains(words.first),
+      ["ls", "list"].contains(words.dropFirst().first)
+    {
+      words.remove(at: words.startIndex + 1)
+    }
     // Dispatch before the slow parser setup, because Docker runs these several times per start.
     switch words.first {
     case OCIRuntimeWrapper.command: OCIRuntimeWrapper.run(Array(words.dropFirst()))

@@ -127,7 +127,7 @@ package struct HostDiagnostics {
         guard isNeeded else {
           return add(.kernel, .note, "no \(name), which this configuration does not need")
         }
-        add(.kernel, .problem, "no \(name): \(error)", "use a kernel with \(option)")
+        add(.kernel, .problem, "no \(name): \(error)", Self.advice(for: error, option: option))
       }
     }
     attempt("AF_XDP", "CONFIG_XDP_SOCKETS", isNeeded: needsXDP) {
@@ -151,6 +151,17 @@ package struct HostDiagnostics {
     if HostFacts.number("net/core/bpf_jit_enable") == 0 {
       add(.kernel, .note, "XDP programs are interpreted", "run: sysctl net.core.bpf_jit_enable=1")
     }
+  }
+
+  /// Returns nothing if the error shows no lack in the kernel.
+  private static func advice(for error: any Error, option: String) -> String {
+    if case ProgramError.permission = error { return "" }
+    guard case HostNetworkError.system(let failure) = error else {
+      return "use a kernel with \(option)"
+    }
+    let isLack: Bool = [EOPNOTSUPP, EAFNOSUPPORT, EPROTONOSUPPORT, ENOSYS, EINVAL].contains(
+      failure.errno)
+    return isLack ? "use a kernel with \(option), and install its modules" : ""
   }
 
   private mutating func tryFastPath() {

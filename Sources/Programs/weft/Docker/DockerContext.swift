@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import DockerClient
+import APICore
 import ArgumentParser
 
 /// The Docker context that points the current user's docker client at the proxy.
@@ -8,6 +10,13 @@ enum DockerContext {
   /// Without this flag, the client of Docker 20.10 pings the daemon for any command, which starts a
   /// stopped one.
   static let offline: String = "--host=unix:///dev/null"
+
+  /// False also if the client's configuration cannot be read.
+  static var isSelected: Bool {
+    let directory: String =
+      LaunchOptions.variable("DOCKER_CONFIG") ?? "\(LaunchOptions.variable("HOME") ?? "")/.docker"
+    return (try? JSONValue(file: "\(directory)/config.json"))?["currentContext"] == .text(name)
+  }
 
   /// Creates or updates the context, and makes it the current one.
   static func select() throws {

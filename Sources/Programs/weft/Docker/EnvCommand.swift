@@ -70,6 +70,12 @@ struct EnvCommand: ParsableCommand {
   func run() throws {
     if change != .restore, change != .uninstall, let found = HostRestrictions.docker {
       StandardError.write(TerminalSanitiser.line("weft: \(found.sentence)"))
+      if change == .install, settings == Self.defaultSettings,
+        found.sentence == HostRestrictions.snap.sentence
+      {
+        throw LaunchFailure(
+          "add --settings /var/snap/docker/current/config/daemon.json, or use 'weft env --context'")
+      }
     }
     guard let change else { return DockerProxyShellCommands.enter() }
     guard change != .context else { return try DockerContext.select() }
@@ -83,7 +89,8 @@ struct EnvCommand: ParsableCommand {
     } catch let error as RequestValidationError {
       throw LaunchFailure("\(error)")
     }
-    print("\(settings) is changed; restart Docker: systemctl restart docker")
+    let manager: String = settings.hasPrefix("/var/snap/") ? "snap" : "systemctl"
+    print("\(settings) is changed; restart Docker: \(manager) restart docker")
     guard change == .install else { return }
     print("All Docker containers will then need weftd for DNS. To undo: weft env --uninstall")
   }

@@ -17,6 +17,12 @@ enum HostRestrictions {
   /// Describes a Docker that Weft cannot fully serve. Nil also if Docker does not answer, which
   /// `weft status` and the proxy report.
   static var docker: HostCheckResult? {
+    if let host: String = DockerProxyShellCommands.ownDockerHost,
+      host.hasPrefix("unix:///run/user/"),
+      host.hasSuffix("/docker.sock")
+    {
+      return rootless(at: String(host.dropFirst("unix://".count)))
+    }
     let client: DockerClient = GeneratedConfigFile.dockerClient.with(timeout: .seconds(2))
     guard Files.exists(client.socketPath) else {
       return Files.entries(of: "/run/user").map { "/run/user/\($0)/docker.sock" }
@@ -26,8 +32,11 @@ enum HostRestrictions {
     if info["SecurityOptions"].elements.contains(.text("name=rootless")) {
       return rootless(at: client.socketPath)
     }
-    guard info["DockerRootDir"].string?.hasPrefix("/var/snap/") == true else { return nil }
-    return HostCheckResult(
+    return info["DockerRootDir"].string?.hasPrefix("/var/snap/") == true ? snap : nil
+  }
+
+  static var snap: HostCheckResult {
+    HostCheckResult(
       .configuration, .note,
       "Docker is a snap, which does not read \(EnvCommand.defaultSettings) and is "
         + "untested with Weft",

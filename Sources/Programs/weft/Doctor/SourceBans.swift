@@ -17,6 +17,9 @@ struct SourceBans {
     var targets: [String] = []
   }
 
+  /// Drops spoofed addresses of Tailscale's own range, which is no ban.
+  private static let tailscaleChain: String = "ts-forward"
+
   private var chains: [String: Chain] = [:]
 
   /// The chains with a ban that forwarded packets can reach.
@@ -26,7 +29,8 @@ struct SourceBans {
     while let name: String = pending.popLast() {
       if reached.insert(name).inserted { pending += chains[name]?.targets ?? [] }
     }
-    return reached.filter { chains[$0]?.hasBan == true }.sorted()
+    return reached.filter { chains[$0]?.hasBan == true && !$0.hasSuffix(Self.tailscaleChain) }
+      .sorted()
   }
 
   /// Reads the output of `iptables-save`.

@@ -14,11 +14,20 @@ enum UnknownCommand {
     "policies": ["policy"], "observe": ["flows"], "tcpdump": ["capture"], "ping": ["why"],
   ]
 
+  /// What to use in place of `rm` after a command that only lists.
+  private static let removals: [String: String] = [
+    "weft hosts": "'weft remove' revokes a host permanently.",
+    "weft networks": "Use 'docker network rm' or 'podman network rm'.",
+  ]
+
   /// Returns nil if the leading words are valid commands.
   static func message(for words: ArraySlice<String>) -> String? {
     var (parent, path): (any ParsableCommand.Type, String) = (Weft.self, "weft")
     for word in words.prefix(while: { !$0.hasPrefix("-") && $0 != "help" }) {
       let commands: [any ParsableCommand.Type] = parent.configuration.subcommands
+      if ["rm", "remove"].contains(word), let advice: String = removals[path] {
+        return "\(path): no command '\(word)'. \(advice)"
+      }
       guard !commands.isEmpty else { return nil }
       if let command = commands.first(where: {
         $0._commandName == word || $0.configuration.aliases.contains(word)

@@ -61,6 +61,9 @@ struct StopCommand: ParsableCommand {
       StandardError.write(
         "weft: to use docker in this shell meanwhile: eval $(weft env --restore)")
     }
+    if path == own, DockerContext.isSelected {
+      StandardError.write("weft: to use docker meanwhile: docker context use default")
+    }
   }
 
   /// Removes the Docker endpoints that a reset has left without interfaces, while their driver
