@@ -33,14 +33,15 @@ slow_parts=(
 lossless_parts=(
   clients:{chaos,tester,observing:ports,keyed-mesh:encrypted,restarts:lease,drops,bench-page}
   'clients:compose:settings,application,restart,partition'
-  'clients:published-ports:exports,sockets,changes' clients:moving-in
+  'clients:published-ports:exports,sockets,changes'
   'clients:discovery:parity,states,traefik,prometheus,podman,power'
   'clients:nat:renewal:session,renewal:direct,renewal:relayed'
   'clients:paths:cloud:advertise,policer,unnoticed:b,unnoticed:server,blackhole'
 )
 release_parts=(
   "${slow_parts[@]}" sanitize fuzz "${mixed_parts[@]}" "${lossless_parts[@]}" hostile test:pktbench
-  stolen vm:{default,nics,kernel:bullseye,firewall:bullseye} speed:{launch:speed,accidents:floods}
+  stolen vm:{default,nics,kernel:bullseye,firewall:bullseye}
+  speed:{launch:speed,accidents:floods,moving-in}
 )
 
 night_parts=(
