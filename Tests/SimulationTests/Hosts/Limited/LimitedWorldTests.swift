@@ -124,8 +124,10 @@ import Testing
         return try #require(cluster.home.mesh).context.counts.refusedMessages - before
       }
       let views: [[UInt8]] = [ViewPart.records, .names].map { [1, $0.rawValue, 9, 0xFF] }
-      #expect(try refusals(of: views + [[1]], on: .views) == 3)
-      #expect(try refusals(of: Array(repeating: [0], count: 140), on: .limitedQueries) == 12)
+      let ofViews = try refusals(of: views + [[1]], on: .views)
+      let ofQueries = try refusals(of: Array(repeating: [0], count: 140), on: .limitedQueries)
+      #expect(ofViews == 3)
+      #expect(ofQueries == 12)
       #expect(cluster.isForwarding)
     }
   }
