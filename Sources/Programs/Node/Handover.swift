@@ -39,7 +39,8 @@ extension DescriptorPassingSocket {
     receive(seconds: seconds).flatMap { HandoverMessage(rawValue: $0.text) }
   }
 
-  /// Answers `containers` in base64. Each part awaits a request, so a hung peer blocks no send.
+  /// Sends the list in base64 parts, one for each `containers` request. A new daemon that hangs
+  /// therefore cannot fill the socket buffer and block this one.
   func sendContainerList(_ json: Data) {
     let partLength: Int = 48 << 10
     for start in stride(from: 0, to: json.count, by: partLength) {

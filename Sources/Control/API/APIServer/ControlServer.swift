@@ -31,7 +31,7 @@ package struct ControlServer: Sendable {
     set { socket.isDirectoryShared = newValue }
   }
 
-  /// Whether to take the path from a process that still listens there.
+  /// Whether to replace the socket file even if another process still listens on that socket.
   package var replacesListener: Bool {
     get { socket.replacesListener }
     set { socket.replacesListener = newValue }

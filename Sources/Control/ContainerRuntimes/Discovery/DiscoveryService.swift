@@ -163,7 +163,7 @@ package actor DiscoveryService {
     if !hasHandedOver { await Task { await stop() }.value }
   }
 
-  /// Returns the list for the next daemon; nil if the socket has none.
+  /// Returns the listed containers for an upgrade; nil if the socket is off or not yet ready.
   package func handOver() -> InheritedList? {
     let list: InheritedList? = session?.socket.listForSuccessor
     hasHandedOver = list != nil

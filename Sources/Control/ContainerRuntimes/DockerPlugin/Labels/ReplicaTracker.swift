@@ -53,7 +53,7 @@ package actor ReplicaTracker {
   /// The replicas that still do not listen after the polling has slowed to `pollIntervalMax`.
   /// Some never will, so one timer polls them all.
   private var overdue: [AwaitedPort] = []
-  /// The error of the last query for listeners, so that a lasting failure is logged once.
+  /// Why the last check for listening sockets failed, so that a lasting failure is logged once.
   private var queryProblem: String?
 
   package init(_ control: ControlPlane) { self.control = control }
@@ -163,7 +163,7 @@ package actor ReplicaTracker {
     return ready
   }
 
-  /// Returns no answers after a failure; the next poll asks again.
+  /// Returns whether each port has a listening socket. Empty after a failure, which is logged.
   private func run(_ queries: [ListenerQuery]) async -> [Bool] {
     do {
       let answers: [Bool] = try ListenerQuery.run(queries)
