@@ -56,6 +56,28 @@ import Testing
     #expect(try ClusterHost(1, disk: next.disk).serving == [2, 3])
   }
 
+  enum SignOfLife: CaseIterable { case session, restart, rejoin, outlivedTimeout }
+
+  @Test(arguments: SignOfLife.allCases)
+  func relayedRouteDoesNotReviveAHostThatWasDown(until sign: SignOfLife) throws {
+    b.send(.replicator(.peerUIDs([b.name: 7])))
+    a.meet(b)
+    #expect(serving(a, b: .silent, c: .routed) == [3])
+    let next = try ClusterHost(1, disk: a.disk)
+    next.pass(.peersFound([b.name, c.name]))
+    next.send(.replicator(.peerUIDs([b.name: 7])))
+    #expect(serving(next, b: .relayed, c: .relayed) == [3])
+    next.wait(30)
+    #expect(next.serving == [3])
+    switch sign {
+    case .session: next.paths[b.name] = .routed
+    case .restart: next.send(.replicator(.peerUIDs([b.name: 8])))
+    case .rejoin: next.pass(.peersForgotten([b.name]), .peersFound([b.name]))
+    case .outlivedTimeout: next.wait(30)
+    }
+    #expect(serving(next, b: .relayed, c: .relayed) == [2, 3])
+  }
+
   @Test func hostThatFailedDuringARestartGetsNoConnections() throws {
     #expect(serving(try ClusterHost(1, disk: a.disk), b: nil, c: .routed) == [3])
   }

@@ -25,14 +25,18 @@ package indirect enum MeshRequest {
 
 /// How frames reach a peer.
 package enum PeerPath: Sendable {
-  /// The mesh has a verified route, direct or relayed.
+  /// The mesh has a verified route, and the peer has answered this daemon.
   case routed
+  /// Only other hosts have a session with the peer, and such a session outlasts a power loss.
+  case relayed
   /// The daemon at one end is handing over to its successor, and the route is about to return.
   case upgrading
   /// The session is gone, and only the peer's kernel fast path is known to forward.
   case retained
   /// The route still exists, but the peer has stopped answering under traffic.
   case silent
+
+  package var hasRoute: Bool { self == .routed || self == .relayed }
 }
 
 /// How far away a peer is. Step 0 is a round trip of up to 4 ms, and each step doubles that.

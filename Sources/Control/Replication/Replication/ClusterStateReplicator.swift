@@ -97,10 +97,8 @@ package final class ClusterStateReplicator: Component {
     let stored = ReplicatedRecords(Array(saved.documents.values), clock: saved.clock)
     documents = stored
     labelServices = LabelServiceRegistry(options, saved: stored.hostRecords[name]?.labels)
-    let wasServing = stored.hostRecords.keys.map { ($0, !stored.downHosts.contains($0)) }
     membership = MeshMembership(
-      wasServing: Dictionary(uniqueKeysWithValues: wasServing),
-      handedOver: dependencies.engine.kernelTable?.inheritance?.peers ?? [],
+      stored: stored, handedOver: dependencies.engine.kernelTable?.inheritance?.peers ?? [],
       at: dependencies.clock())
     log = ClusterAuditLog(dependencies.logger)
     grants = GrantKeeper(range: options.allocation?.settings.range)
@@ -250,6 +248,7 @@ package final class ClusterStateReplicator: Component {
       if labelServices.tick() { renew(&outbox) }
       unmatchedNames.tick(view)
       if isAwake { revisions.update(from: documents.hostRecords, uids: peerUIDs) }
+      if membership.clearSuspects(uids: peerUIDs, at: now), isAwake { renew(&outbox) }
       if membership.endStartupGrace(at: now) && isAwake || pendingWork.activeSecondsLeft == 1 {
         renew(&outbox)
       }

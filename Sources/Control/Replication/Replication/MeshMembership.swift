@@ -24,6 +24,8 @@ struct MeshMembership {
   private static let memory: Duration = .seconds(600)
   /// The grace period after startup during which all hosts are assumed reachable.
   private static let trust: Duration = .seconds(10)
+  /// How long a dead host can stay in the topology: `MeshTiming.silence`.
+  private static let sessionTimeout: Duration = .seconds(60)
 
   /// The peers currently in the mesh topology.
   private(set) var present: Set<PeerName> = []
@@ -40,20 +42,36 @@ struct MeshMembership {
   private var paths: [PeerName: PeerPath]
   /// Whether each stored host was serving when the previous daemon ended, until more is known.
   private var wasServing: [PeerName: Bool]
+  /// The UIDs of the daemons that were down when the previous daemon ended, and may still be.
+  private var suspects: [PeerName: UInt64]
+  private let suspicionEnd: MeshInstant
 
   /// `handedOver` are the peers of the daemon that this one replaces in an upgrade.
-  init(wasServing: [PeerName: Bool], handedOver: [PeerName], at now: MeshInstant) {
-    self.wasServing = wasServing
+  init(stored: ReplicatedRecords, handedOver: [PeerName], at now: MeshInstant) {
+    wasServing = Dictionary(stored.hostRecords.keys.map { ($0, !stored.downHosts.contains($0)) }) {
+      $1
+    }
+    suspects = stored.hostRecords.filter { stored.downHosts.contains($0.key) }
+      .compactMapValues(\.differenceReader)
+    suspicionEnd = now.advanced(by: Self.sessionTimeout)
     paths = Dictionary(handedOver.map { ($0, .upgrading) }) { $1 }
     startupGraceEnd = now.advanced(by: Self.trust)
   }
 
   /// Returns whether a peer has gained a route.
   mutating func setPaths(_ new: [PeerName: PeerPath]) -> Bool {
-    let routed = new.filter { $1 == .routed && paths[$0] != .routed }.keys
+    let routed = new.filter { $1.hasRoute && paths[$0]?.hasRoute != true }.keys
     for peer in routed { wasServing[peer] = nil }
+    suspects = suspects.filter { new[$0.key] != .routed }
     paths = new
     return !routed.isEmpty
+  }
+
+  /// Clears the suspects that have restarted or outlived the timeout. Returns true if any did.
+  mutating func clearSuspects(uids: [PeerName: UInt64], at now: MeshInstant) -> Bool {
+    let count: Int = suspects.count
+    suspects = suspects.filter { now < suspicionEnd && uids[$0] ?? $1 == $1 }
+    return suspects.count < count
   }
 
   var silentPeers: Set<PeerName> { Set(paths.filter { $1 == .silent }.keys) }
@@ -62,6 +80,7 @@ struct MeshMembership {
     switch (paths[peer], wasServing[peer]) {
     case (.silent?, _): .unattended
     case (.upgrading?, false?): .unattended
+    case (.relayed?, _): suspects[peer] == nil ? .serving : .unattended
     case (.routed?, _), (.upgrading?, _): .serving
     case (_, true?): .resuming
     case (.retained?, _): .unattended
@@ -73,7 +92,7 @@ struct MeshMembership {
     if arePresent { present.formUnion(peers) } else { present.subtract(peers) }
     expired.subtract(peers)
     for peer in peers { missed[peer] = nil }
-    for peer in peers where !arePresent { wasServing[peer] = nil }
+    for peer in peers where !arePresent { (wasServing[peer], suspects[peer]) = (nil, nil) }
   }
 
   /// Whether a host counts as a member of the mesh.

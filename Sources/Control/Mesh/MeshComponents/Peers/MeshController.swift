@@ -548,7 +548,9 @@ package final class MeshController: Component {
       paths[name] = .retained
       if !previous.contains(name), !machine.knows(name) { absent.insert(name) }
     }
-    for peer in known.peers where peer.nextHop != nil { paths[peer.name] = .routed }
+    for peer in known.peers where peer.nextHop != nil {
+      paths[peer.name] = peer.nextHop == peer.name ? .routed : .relayed
+    }
     for (name, link) in known.directLinks where link.neighbour.isEstablished {
       paths[name] = .routed
     }
