@@ -87,9 +87,10 @@ struct ContainerCreateInterceptor {
     let isJoining: Bool = isAsked || settings.attachesAll && networks == ["bridge"]
     guard isJoining || isOnOverlay else {
       guard settings.attachesAll, request.isOnComposeDefaultNetwork else { return nil }
+      // Compose may still connect the container to a second network, which is a Weft network.
       let advice: String =
-        "not attached to Weft; add this line to the Compose file: networks: {default: "
-        + "{driver: \(settings.driver)}}"
+        "the project's default network is not attached to Weft; to attach it, add this line to "
+        + "the Compose file: networks: {default: {driver: \(settings.driver)}}"
       return RewrittenRequest(body: message.content, isJoining: false, warnings: [advice])
     }
     var warnings: [String] = isJoining && networks.contains("bridge") ? bridgeWarnings() : []

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Glibc
 internal import Components
 internal import DNSAPI
 internal import HostNetwork
@@ -81,8 +82,12 @@ struct ResolverAddressBinder {
     do throws(HostNetworkError) {
       needsRetry = try !interface.serve(clients, on: link)
       failure = nil
+    } catch .system(let error) where error.errno == EBUSY {
+      record("\(error); remove weft0 from its bridge or bond")
+    } catch .system(let error) where error.errno == EOPNOTSUPP {
+      record("\(error); the kernel needs the module macvlan")
     } catch {
-      record("\(error); the kernel needs macvlan, and weft0 must not be in a bridge")
+      record("\(error)")
     }
   }
 

@@ -133,10 +133,11 @@ package final class TCPrograms: @unchecked Sendable {
   ) throws(HostNetworkError) -> Bool {
     let result = ctraffic_attach(index, descriptor(of: program))
     guard result < 0 else { return result == 1 }
-    throw .system(
-      SystemError(
-        call: "tc filter", errno: -result, subject: name,
-        detail: "it needs sch_ingress and cls_bpf, and priority 7 at its ingress"))
+    let detail: String =
+      -result == ENOENT
+      ? "the kernel needs the modules sch_ingress and cls_bpf"
+      : "Weft's filter takes priority 7; see 'tc filter show dev \(name) ingress'"
+    throw .system(SystemError(call: "tc filter", errno: -result, subject: name, detail: detail))
   }
 
   /// Whether an interface has one of our programs.

@@ -70,9 +70,7 @@ struct EnvCommand: ParsableCommand {
   func run() throws {
     if change != .restore, change != .uninstall, let found = HostRestrictions.docker {
       StandardError.write(TerminalSanitiser.line("weft: \(found.sentence)"))
-      if change == .install, settings == Self.defaultSettings,
-        found.sentence == HostRestrictions.snap.sentence
-      {
+      if change == .install, settings == Self.defaultSettings, found == HostRestrictions.snap {
         throw LaunchFailure(
           "add --settings /var/snap/docker/current/config/daemon.json, or use 'weft env --context'")
       }
