@@ -52,6 +52,16 @@ import Testing
     #expect(world.users.count == 1)
   }
 
+  @Test func aRestartedHostGivesSpaceBeforeANeighbourHasSentItsRing() throws {
+    var world = try threeHosts(owners: [0])
+    try world.crash(0)
+    try world.start(0)
+    world.packets = []
+    try world.allocate(1, "c")
+    try world.run(for: .seconds(2))
+    #expect(world.users.count == 1)
+  }
+
   @Test func whatAFullHostTakesBackIsGivenToAnotherAtOnce() throws {
     var world = try threeHosts(owners: [0])
     for number in 0..<62 { try world.allocate(0, "c\(number)") }

@@ -13,6 +13,14 @@ extension AddressAllocator {
   mutating func donate(_ wanted: AddressRange, to peer: PeerName) {
     guard !ring.isEmpty else { return }
     if wanted.count == 1, duplicates[wanted.start] == peer { duplicates[wanted.start] = nil }
+    if restartWaitDeadline != nil, deferredRequests[peer] ?? wanted == wanted,
+      deferredRequests.count < IPAMMessageLimits.peerCount,
+      !wanted.intersection(allocationRange).isEmpty
+    {
+      // A refusal would mean that the range is full. The peer's ring ends the wait.
+      deferredRequests[peer] = wanted
+      return sendQuery(peer)
+    }
     updateSpace()
     // A host that has left may be about to delete its record of donations.
     let mayGive =
@@ -26,6 +34,14 @@ extension AddressAllocator {
       if !wanted.intersection(allocationRange).isEmpty { hasRefused = true }
     }
     outbox.add(.state(peer))
+  }
+
+  mutating func answerDeferredRequests() {
+    guard restartWaitDeadline == nil, !deferredRequests.isEmpty else { return }
+    for peer in deferredRequests.keys.sorted() where isHere(peer) {
+      if let wanted: AddressRange = deferredRequests[peer] { donate(wanted, to: peer) }
+    }
+    deferredRequests = [:]
   }
 
   /// Chooses unused space if there is any, and otherwise a single address.
