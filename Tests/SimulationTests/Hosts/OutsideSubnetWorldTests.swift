@@ -12,12 +12,23 @@ import Testing
 
 /// A network outside the allocation range that hosts create, use and remove under random faults.
 @Suite struct OutsideSubnetWorldTests {
-  @Test(arguments: HostWorldRun.seeds(usually: 1, inSoak: 1000, known: [1, 2]))
+  @Test(arguments: HostWorldRun.seeds(usually: 1, inSoak: 1000, known: [1, 2, 251]))
   func noAddressIsGivenTwice(run: HostWorldRun) throws {
     let story = SubnetStory(seed: run.seed, subnet: try #require(IPv4Prefix("172.22.1.0/26")))
     story.play(steps: 600)
     story.heal()
     story.world.expectSound("OutsideSubnetWorldTests", run)
+  }
+
+  @Test func hostsOfANetworkKeepTheirVotesAfterItsRingEnds() throws {
+    let story = SubnetStory(seed: 251, subnet: try #require(IPv4Prefix("172.22.1.0/26")))
+    story.heal()
+    story.world.machines.forEach(story.removeNetwork)
+    story.world.pass(.seconds(40))
+    for machine in story.world.machines {
+      #expect(machine.daemon?.dispatcher.addresses?.outsideSubnets == [])
+      #expect(machine.daemon?.dispatcher.allocationReport()?.shares.count == 4)
+    }
   }
 }
 
@@ -92,7 +103,7 @@ private final class SubnetStory {
     }
   }
 
-  private func removeNetwork(on machine: HostWorld.Machine) {
+  func removeNetwork(on machine: HostWorld.Machine) {
     guard let dispatcher = machine.daemon?.dispatcher else { return }
     given = given.filter { $0.value.host != machine.number }
     for one in dispatcher.addresses?.holders ?? [] {

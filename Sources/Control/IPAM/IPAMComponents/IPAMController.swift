@@ -149,6 +149,9 @@ package final class IPAMController: Component {
       for (address, holder) in leases.due(at: now) { release(address, of: holder, at: now) }
       pendingWrites.tryAgain(at: now)
       announceRangeOwners(at: now, &outbox)
+      if !allocator.rings.isEmpty, rangeOwners?.contains(allocator.main.name) == true {
+        becomeVoter(at: now)
+      }
     case .minute:
       claimAgain(at: now)
       history.trim { allocator.holder(of: $0) != nil }
@@ -166,6 +169,15 @@ package final class IPAMController: Component {
     rangeOwners = owners
     outbox.emit(.rangeOwners(owners))
     distribute(subnetUsers, at: now)
+  }
+
+  /// Asks for a part of the allocation range if this host has none.
+  ///
+  /// The owners of all rings vote on new rings. A host that owned addresses only in a subnet's ring
+  /// would lose its vote where that ring has ended, and both sides of a partition could win a vote.
+  private func becomeVoter(at now: MeshInstant) {
+    guard !allocator.main.rangeOwners.contains(allocator.main.name) else { return }
+    allocator.prefetchSpace(in: defaultSubnet, at: now.time)
   }
 
   /// Takes the result of an awaited `Effect.save`. `problem` is nil on success.
@@ -346,6 +358,12 @@ package final class IPAMController: Component {
       if let address = order.claimed { refusals[address] = nil }
       return
     }
+    // The owner of the range holds a service's address. This host's ring was outdated.
+    if order.holder.hasPrefix(AddressOwnerReport.service("")),
+      order.claimed.map(allocator.belongsToPeer) == true
+    {
+      return
+    }
     guard order.claimed.map({ refusals[$0] == nil }) ?? true else { return }
     dependencies.logger.warning(
       "address in doubt", metadata: ["holder": "\(order.holder)", "problem": "\(error)"])
@@ -514,6 +532,7 @@ package final class IPAMController: Component {
     allocator.with(ring) {
       if isNew || isAlone { $0.seed(at: now.time) } else { $0.join(at: now.time) }
     }
+    becomeVoter(at: now)
     establish(at: now, &outbox)
     claimServiceAddresses(at: now, &outbox)
   }
