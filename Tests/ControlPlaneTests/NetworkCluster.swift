@@ -48,7 +48,8 @@ final class NetworkCluster {
       saved: try SavedNetworks(stores[host], from: ""),
       logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() }, at: now,
       wallClock: { [unowned self] in Int(now.seconds) },
-      route: { [unowned self] _ in routes[host] }, title: { "h\($0.bits - 1)" })
+      route: { [unowned self] _ in routes[host] }, title: { "h\($0.bits - 1)" },
+      recentPeers: { [] })
   }
 
   func on<Value>(

@@ -670,6 +670,11 @@ extension IPAMController {
   /// The subnets outside the allocation range in which the hosts allocate addresses.
   package var outsideSubnets: [IPv4Prefix] { allocator.rings.map(\.subnet) }
 
+  /// See `AddressAllocator.recentPeers`.
+  package var recentPeers: Set<PeerName> {
+    allocator.main.recentPeers(at: dependencies.clock().time)
+  }
+
   /// See `AddressAllocator.reachableSpace`.
   package var reachableSpace: [AddressRange]? { allocator.main.reachableSpace }
 

@@ -89,6 +89,11 @@ extension AddressAllocator {
       .filter { isHere($0) || (takeovers[$0] == nil && !isLongGone($0)) }
   }
 
+  /// Returns the other hosts that run IPAM and were seen within `memory`, with or without ranges.
+  public func recentPeers(at now: Duration) -> Set<PeerName> {
+    others().filter { now - (peers[$0]?.goneSince ?? now) < Self.memory }
+  }
+
   /// Whether a peer has been unreachable for at least `takesOverAfter`.
   private func isLongGone(_ peer: PeerName) -> Bool {
     guard let limit = settings.takesOverAfter, let since = peers[peer]?.goneSince else {

@@ -61,6 +61,8 @@ package final class NetworkController: Component {
   private let route: (IPv4Prefix) -> String?
   /// Returns a peer's name for messages.
   private let title: (PeerName) -> String
+  /// Returns the peers that could obtain addresses, whether or not they own any.
+  private let recentPeers: () -> Set<PeerName>
   private var own: HostNetworkClaims
   private var others: [PeerName: HostNetworkClaims] = [:]
   /// The networks that grants hold, as the claims of no peer. They are not gossiped here.
@@ -96,10 +98,12 @@ package final class NetworkController: Component {
   package init(
     _ settings: AddressAllocator.Settings, name: PeerName, nickname: String, saved: SavedNetworks,
     logger: Logger, at now: MeshInstant, wallClock: @escaping () -> Int,
-    route: @escaping (IPv4Prefix) -> String?, title: @escaping (PeerName) -> String
+    route: @escaping (IPv4Prefix) -> String?, title: @escaping (PeerName) -> String,
+    recentPeers: @escaping () -> Set<PeerName>
   ) {
     chooser = SubnetChooser(range: settings.range, defaultSubnet: settings.defaultSubnet)
     (self.logger, self.wallClock, self.route, self.title) = (logger, wallClock, route, title)
+    self.recentPeers = recentPeers
     for record in saved.records { others[record.host] = record }
     own = others.removeValue(forKey: name) ?? HostNetworkClaims(host: name, nickname: nickname)
     own.nickname = nickname
@@ -501,7 +505,8 @@ package final class NetworkController: Component {
     // A joining host needs a majority too: the others may have replaced the network and its ring.
     let informed: Set<PeerName> = claimAttempts[name]?.proposal?.answered.union([own.host]) ?? []
     guard isMajority(informed) else {
-      let absent: [String] = (rangeOwners ?? []).subtracting(informed).sorted().map(title)
+      let absent: [String] = recentPeers().union(rangeOwners ?? []).subtracting(informed).sorted()
+        .map(title)
       return "a subnet outside \(chooser.range) needs a majority of the hosts; bring back or "
         + "remove \(absent.abridged ?? "those that are missing") (`weft status ipam`)"
     }
@@ -546,10 +551,15 @@ package final class NetworkController: Component {
   }
 
   /// Whether these are most of the hosts that own addresses. The lowest name breaks a tie.
+  ///
+  /// An absent owner may have made other hosts owners meanwhile, so those hosts then count too.
   private func isMajority(_ hosts: Set<PeerName>) -> Bool {
-    guard let owners = rangeOwners, let lowest = owners.min() else { return false }
-    let here: Set<PeerName> = owners.intersection(hosts)
-    return 2 * here.count + (here.contains(lowest) ? 1 : 0) > owners.count
+    func areMost(of voters: Set<PeerName>) -> Bool {
+      let hasLowest: Bool = voters.min().map(hosts.contains) ?? false
+      return 2 * voters.intersection(hosts).count + (hasLowest ? 1 : 0) > voters.count
+    }
+    guard let owners = rangeOwners, areMost(of: owners) else { return false }
+    return owners.isSubset(of: hosts) || areMost(of: owners.union(recentPeers()).union([own.host]))
   }
 
   /// Answers once the forwarding tables isolate the subnet.
