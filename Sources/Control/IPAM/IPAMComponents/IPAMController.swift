@@ -153,6 +153,8 @@ package final class IPAMController: Component {
         becomeVoter(at: now)
       }
     case .minute:
+      // An idle allocator has no timer, but must still forget departed peers.
+      allocator.withEach { if $0.deadline == nil { $0.tick(at: now.time) } }
       claimAgain(at: now)
       history.trim { allocator.holder(of: $0) != nil }
       distribute(subnetUsers, at: now)

@@ -81,8 +81,8 @@ public struct AddressAllocator: Sendable {
   var isProposed = false
   /// After a restart, allocation is suspended until this time or until a peer's ring arrives.
   var restartWaitDeadline: Duration?
-  /// Each peer's first request for space during that wait, which is answered when the wait ends.
-  var deferredRequests: [PeerName: AddressRange] = [:]
+  /// Peers' requests for space during that wait, which are answered when the wait ends.
+  var deferredRequests: [(peer: PeerName, range: AddressRange)] = []
   /// After a lost ring was replaced, only specific addresses are given out until this time.
   var claimsOnlyDeadline: Duration?
   /// When a majority of peers, including this host, was last reachable.

@@ -8,17 +8,18 @@ extension AddressAllocator {
   private static let prefetchThreshold: UInt32 = 8
   /// Ring entries are never merged, so a ring of this size gets no further reserves.
   private static let reserveEntryCountMax: Int = 2048
+  private static let deferredCountMax: Int = 256
 
   /// Donates space to a peer or refuses, and sends our ring in either case.
   mutating func donate(_ wanted: AddressRange, to peer: PeerName) {
     guard !ring.isEmpty else { return }
     if wanted.count == 1, duplicates[wanted.start] == peer { duplicates[wanted.start] = nil }
-    if restartWaitDeadline != nil, deferredRequests[peer] ?? wanted == wanted,
-      deferredRequests.count < IPAMMessageLimits.peerCount,
+    if restartWaitDeadline != nil, deferredRequests.count < Self.deferredCountMax,
       !wanted.intersection(allocationRange).isEmpty
     {
       // A refusal would mean that the range is full. The peer's ring ends the wait.
-      deferredRequests[peer] = wanted
+      deferredRequests.removeAll { $0 == (peer, wanted) }
+      deferredRequests.append((peer, wanted))
       return sendQuery(peer)
     }
     updateSpace()
@@ -38,10 +39,8 @@ extension AddressAllocator {
 
   mutating func answerDeferredRequests() {
     guard restartWaitDeadline == nil, !deferredRequests.isEmpty else { return }
-    for peer in deferredRequests.keys.sorted() where isHere(peer) {
-      if let wanted: AddressRange = deferredRequests[peer] { donate(wanted, to: peer) }
-    }
-    deferredRequests = [:]
+    for (peer, wanted) in deferredRequests where isHere(peer) { donate(wanted, to: peer) }
+    deferredRequests = []
   }
 
   /// Chooses unused space if there is any, and otherwise a single address.
