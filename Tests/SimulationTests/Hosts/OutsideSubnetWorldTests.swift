@@ -23,13 +23,14 @@ import Testing
   }
 
   @Test func hostsOfANetworkKeepTheirVotesAfterItsRingEnds() throws {
-    let story = SubnetStory(seed: 251, subnet: try #require(IPv4Prefix("172.22.1.0/26")))
+    let story = SubnetStory(seed: testSeed(), subnet: try #require(IPv4Prefix("172.22.1.0/26")))
     story.heal()
     story.world.machines.forEach(story.removeNetwork)
     story.world.pass(.seconds(40))
+    let count = story.world.machines.count
     for machine in story.world.machines {
       #expect(machine.daemon?.dispatcher.addresses?.outsideSubnets == [])
-      #expect(machine.daemon?.dispatcher.allocationReport()?.shares.count == 4)
+      #expect(machine.daemon?.dispatcher.allocationReport()?.shares.count == count)
     }
   }
 }
