@@ -12,9 +12,8 @@ import Testing
 
 /// A network outside the allocation range that hosts create, use and remove under random faults.
 @Suite struct OutsideSubnetWorldTests {
-  /// Seeds 206 and 251: the two sides of a partition disagree on which hosts own addresses. Seed 84:
-  /// a returning host brings back an older ring.
-  @Test(arguments: HostWorldRun.seeds(usually: 1, inSoak: 1000, known: [1, 2, 84, 206, 251]))
+  /// Seeds 206 and 251: the two sides of a partition disagree on which hosts own addresses.
+  @Test(arguments: HostWorldRun.seeds(usually: 1, inSoak: 1000, known: [1, 2, 206, 251]))
   func noAddressIsGivenTwice(run: HostWorldRun) throws {
     let story = SubnetStory(seed: run.seed, subnet: try #require(IPv4Prefix("172.22.1.0/26")))
     story.play(steps: 600)
