@@ -67,7 +67,8 @@ struct MeshMembership {
     return !routed.isEmpty
   }
 
-  /// Clears the suspects that have restarted or outlived the timeout. Returns true if any did.
+  /// Stops treating a host as down once its daemon has restarted or `sessionTimeout` has passed.
+  /// Returns whether that applied to any host.
   mutating func clearSuspects(uids: [PeerName: UInt64], at now: MeshInstant) -> Bool {
     let count: Int = suspects.count
     suspects = suspects.filter { now < suspicionEnd && uids[$0] ?? $1 == $1 }

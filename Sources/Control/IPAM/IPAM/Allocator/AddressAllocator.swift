@@ -81,7 +81,7 @@ public struct AddressAllocator: Sendable {
   var isProposed = false
   /// After a restart, allocation is suspended until this time or until a peer's ring arrives.
   var restartWaitDeadline: Duration?
-  /// Peers' requests for space during that wait, which are answered when the wait ends.
+  /// Peers' requests for addresses, which are answered once `restartWaitDeadline` is cleared.
   var deferredRequests: [(peer: PeerName, range: AddressRange)] = []
   /// After a ring was replaced, only specific addresses are given out until this time.
   var claimsOnlyDeadline: Duration?

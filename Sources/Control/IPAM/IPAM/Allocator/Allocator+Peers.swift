@@ -89,7 +89,7 @@ extension AddressAllocator {
       .filter { isHere($0) || (takeovers[$0] == nil && !isLongGone($0)) }
   }
 
-  /// Returns the other hosts that run IPAM and were seen within `memory`, with or without ranges.
+  /// Returns the other hosts that run IPAM and were seen in the last hour, with or without ranges.
   public func recentPeers(at now: Duration) -> Set<PeerName> {
     others().filter { now - (peers[$0]?.goneSince ?? now) < Self.memory }
   }
