@@ -29,6 +29,9 @@ final class NetworkCluster {
   var routes: [Int: String] = [:]
   /// A host whose messages lack the fields that 0.4.0 does not know.
   var older: Int?
+  /// The hosts that own addresses when a subnet is given, and the hosts seen in the last hour.
+  lazy var owners = Set(peers)
+  var recentPeers: Set<PeerName> = []
   var now = MeshInstant(nanoseconds: 1)
   /// A host that neither sends nor receives.
   var silent: Int?
@@ -49,7 +52,7 @@ final class NetworkCluster {
       logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() }, at: now,
       wallClock: { [unowned self] in Int(now.seconds) },
       route: { [unowned self] _ in routes[host] }, title: { "h\($0.bits - 1)" },
-      recentPeers: { [] })
+      recentPeers: { [unowned self] in recentPeers })
   }
 
   func on<Value>(
@@ -127,7 +130,7 @@ final class NetworkCluster {
   /// Creates networks with a given subnet concurrently. Returns why each other host has failed.
   func create(_ names: [Int: String], at subnet: IPv4Prefix) -> [Int: String] {
     var (open, failures): ([Int: String], [Int: String]) = (names, [:])
-    for host in 0..<3 { on(host) { $0.setRangeOwners(Set(peers), &$1) } }
+    for host in 0..<3 { on(host) { $0.setRangeOwners(owners, &$1) } }
     for _ in 0..<2000 where !open.isEmpty {
       now = now.advanced(by: .milliseconds(10))
       deliver(number(below: 3))

@@ -46,6 +46,42 @@ import Testing
     #expect(cluster.isolated[0].isEmpty && cluster.create([0: "mail"], at: subnet) == [:])
   }
 
+  @Test(arguments: [2, 3])
+  func aHostThatMayHaveCommittedUnseenPreventsASecondRing(ownerCount: Int) {
+    cluster.owners = Set(cluster.peers.prefix(ownerCount))
+    cluster.recentPeers = Set(cluster.peers)
+    for host in 0..<3 { cluster.on(host) { $0.setRangeOwners(cluster.owners, &$1) } }
+    // Only host 1 learns of the proposal.
+    cluster.silent = 0
+    cluster.on(2) { _ = try? $0.propose("mail", at: subnet, at: cluster.now, &$1) }
+    cluster.deliver()
+    cluster.cutOff(2)
+    cluster.pass(seconds: 60)
+    cluster.pass(.minute, to: 1)
+    #expect(cluster.create([0: "mail"], at: subnet)[0]?.contains("h2 is unreachable") == true)
+    #expect(cluster.founders.isEmpty)
+    cluster.owners.remove(cluster.peers[2])
+    cluster.recentPeers = cluster.owners
+    #expect(cluster.create([0: "mail"], at: subnet) == [:])
+  }
+
+  @Test func aHostThatAnotherHasRemovedPreventsNothing() {
+    cluster.recentPeers = Set(cluster.peers)
+    #expect(cluster.create([2: "mail"], at: subnet) == [:])
+    cluster.cutOff(2)
+    cluster.owners.remove(cluster.peers[2])
+    #expect(cluster.create([0: "mail"], at: subnet) == [:] && cluster.founders == [2, 0])
+  }
+
+  @Test func hostsWithoutAddressesVoteWhileAnOwnerIsAbsent() {
+    cluster.owners = Set(cluster.peers.prefix(2))
+    cluster.recentPeers = Set(cluster.peers)
+    cluster.cutOff(0)
+    #expect(cluster.create([0: "mail"], at: subnet)[0]?.contains("needs a majority") == true)
+    cluster.recentPeers = cluster.owners
+    #expect(cluster.create([0: "mail"], at: subnet) == [:])
+  }
+
   @Test func aRouteOfAnyHostIsARefusalThatLeavesNothingIsolated() {
     for (host, title) in [(0, "this host"), (2, "h2")] {
       cluster.routes = [host: "a route"]

@@ -139,9 +139,6 @@ private struct TwoHosts {
     pair.isConnected = true
     pair.hosts[0].with(next) { $0.seed(at: .zero) }
     pair.settle()
-    #expect(pair.hosts[1].held.isEmpty, "claims come first in a ring that replaces another")
-    pair.hosts[1].withEach { $0.tick(at: .seconds(3)) }
-    pair.settle()
     #expect(pair.hosts[1].held.count == 1 && pair.hosts[1].held.first?.prefix != first)
     #expect(pair.rows.map { $0[TwoHosts.ring]?.count } == [0, 0])
   }

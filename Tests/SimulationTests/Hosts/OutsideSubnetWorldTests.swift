@@ -12,8 +12,9 @@ import Testing
 
 /// A network outside the allocation range that hosts create, use and remove under random faults.
 @Suite struct OutsideSubnetWorldTests {
+  /// Seed 84: a host without addresses joins the network as a partition begins.
   /// Seeds 206 and 251: the two sides of a partition disagree on which hosts own addresses.
-  @Test(arguments: HostWorldRun.seeds(usually: 1, inSoak: 1000, known: [1, 2, 206, 251]))
+  @Test(arguments: HostWorldRun.seeds(usually: 1, inSoak: 1000, known: [1, 2, 84, 206, 251]))
   func noAddressIsGivenTwice(run: HostWorldRun) throws {
     let story = SubnetStory(seed: run.seed, subnet: try #require(IPv4Prefix("172.22.1.0/26")))
     story.play(steps: 600)

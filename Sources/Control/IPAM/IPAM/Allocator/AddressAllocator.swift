@@ -83,7 +83,7 @@ public struct AddressAllocator: Sendable {
   var restartWaitDeadline: Duration?
   /// Peers' requests for addresses, which are answered once `restartWaitDeadline` is cleared.
   var deferredRequests: [(peer: PeerName, range: AddressRange)] = []
-  /// After a ring was replaced, only specific addresses are given out until this time.
+  /// After a lost ring was replaced, only specific addresses are given out until this time.
   var claimsOnlyDeadline: Duration?
   /// When a majority of peers, including this host, was last reachable.
   var majoritySeen: Duration

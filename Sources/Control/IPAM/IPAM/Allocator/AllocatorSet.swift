@@ -79,10 +79,6 @@ public struct AllocatorSet: Sendable {
     var moved: [AllocatedAddress] = []
     for ring in wanted where !rings.contains(ring) {
       members.append(member(for: ring, saved: SavedAllocatorState(), at: now))
-      // The other hosts have yet to claim the addresses that they got from the replaced ring.
-      if gone.contains(where: { $0.ring?.subnet == ring.subnet }) {
-        members[members.count - 1].allocator.claimsOnlyDeadline = now + AddressAllocator.claimTime
-      }
       for held in main.held where ring.subnet.contains(held.prefix.address) {
         members[0].allocator.allocations.remove(held.prefix.address.bits)
         moved.append(held)

@@ -74,6 +74,8 @@ package final class NetworkController: Component {
   private var restarting: Set<PeerName> = []
   /// The peers that own addresses, whose claims count even while unreachable; nil until known.
   private var rangeOwners: Set<PeerName>?
+  /// The hosts that have left or were removed, as the loss of all their addresses shows.
+  private var formerOwners: Set<PeerName> = []
   private var table = NetworkTable()
   private var usage = LocalSubnetUsage()
   private var claimAttempts: [String: Attempt] = [:]
@@ -148,8 +150,10 @@ package final class NetworkController: Component {
       maintainRings(&outbox)
       expireProposals(&outbox)
     case .minute:
-      for host in others.keys where !counts(host) {
+      let kept = Set(absentClaimants { !chooser.range.covers($0.subnet) }.map(\.host))
+      for host in others.keys where !counts(host) && !kept.contains(host) {
         others[host] = nil
+        formerOwners.remove(host)
         outbox.save([StoreChange(.networkClaims, "\(host)", HostNetworkClaims?.none)])
       }
     default: break
@@ -158,6 +162,8 @@ package final class NetworkController: Component {
 
   func setRangeOwners(_ owners: Set<PeerName>, _ outbox: inout EventOutbox) {
     guard owners != rangeOwners else { return }
+    formerOwners = formerOwners.union(rangeOwners ?? []).subtracting(owners)
+      .intersection(others.keys)
     rangeOwners = owners
     if !others.isEmpty { rebuild(&outbox) }
   }
@@ -291,6 +297,7 @@ package final class NetworkController: Component {
       guard record.version > known?.version ?? 0, growth <= room else { continue }
       room -= growth
       others[record.host] = record
+      formerOwners.remove(record.host)
       news.append(record)
     }
     if !news.isEmpty {
@@ -499,6 +506,12 @@ package final class NetworkController: Component {
         ?? "\(title(peer)) does not confirm that it isolates the subnet; every connected host must "
         + "run weftd 0.5.0 or newer, with an allocation range"
     }
+    if !isJoining,
+      let host = absentClaimants({ $0.name == name && $0.subnet.intersects(subnet) }).first?.host
+    {
+      return "\(title(host)) is unreachable and may have this network; bring that host back, or "
+        + "run `weft rmpeer \(host)` here if the host is gone for good"
+    }
     if !isJoining, let other = occupant(of: subnet, besides: own.host) {
       return Self.objection(other, on: "this host")
     }
@@ -550,6 +563,20 @@ package final class NetworkController: Component {
     return (usage.interfaceSubnets + claimed).first(where: subnet.intersects)
   }
 
+  /// Returns the records of unreachable hosts with a matching claim or proposal, sorted by host.
+  ///
+  /// Such a host may have committed, or obtained its first addresses, just after it was cut off. A
+  /// second ring for the network would then give out the same addresses. Unlike `validRecords`, the
+  /// result therefore has expired proposals, and hosts that own no addresses.
+  private func absentClaimants(_ matches: (NetworkClaim) -> Bool) -> [HostNetworkClaims] {
+    let absent: [HostNetworkClaims] = others.values.filter {
+      !reachable.contains($0.host) && $0.claims.contains(where: matches)
+    }
+    guard !absent.isEmpty else { return [] }
+    let expected: Set<PeerName> = recentPeers().subtracting(formerOwners).union(rangeOwners ?? [])
+    return absent.filter { expected.contains($0.host) }.sorted { $0.host < $1.host }
+  }
+
   /// Whether these are most of the hosts that own addresses. The lowest name breaks a tie.
   ///
   /// An absent owner may have made other hosts owners meanwhile, so those hosts then count too.
@@ -566,8 +593,13 @@ package final class NetworkController: Component {
   private func answer(
     outside query: NetworkMessage.Query, of peer: PeerName, _ outbox: inout EventOutbox
   ) {
+    // Gossip omits some of these records. Only a host that would create a ring needs them.
+    let absent: [HostNetworkClaims] =
+      table.subnets.contains(query.subnet)
+      ? [] : absentClaimants { $0.subnet.intersects(query.subnet) }
     let answer = NetworkMessage(
-      records: ownRecords, answered: query, occupied: occupant(of: query.subnet, besides: peer),
+      records: ownRecords + absent, answered: query,
+      occupied: occupant(of: query.subnet, besides: peer),
       isolates: isolatedSubnets.contains(query.subnet),
       route: query.version == 0 ? nil : route(query.subnet))
     guard let payload = try? JSONCoding.compact(answer) else { return }
