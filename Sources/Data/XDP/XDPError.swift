@@ -19,7 +19,7 @@ public struct XDPError: Error, Equatable, CustomStringConvertible {
   public var description: String {
     let reason = "\(call) for \(subject) failed: \(errorText(number))"
     switch number {
-    case EPERM, EACCES: return reason + "; it needs CAP_NET_RAW and CAP_BPF: run as root"
+    case EPERM, EACCES: return reason + "; it needs CAP_NET_RAW and CAP_BPF on the host"
     case EBUSY:
       return reason + "; this queue is bound already, by another program or by a socket whose "
         + "memory is still in use"

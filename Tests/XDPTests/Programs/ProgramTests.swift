@@ -38,7 +38,7 @@ import XDP
     let error = ProgramError.permission(call: "loading the XDP program 'port'")
     #expect(
       error.description == "loading the XDP program 'port' was not permitted: "
-        + "needs CAP_BPF and CAP_NET_ADMIN: run as root")
+        + "needs CAP_BPF and CAP_NET_ADMIN on the host")
     let refused = AttachError.refused(
       call: "attaching", interface: "eth0", mode: .native, errno: EOPNOTSUPP, detail: "")
     #expect(

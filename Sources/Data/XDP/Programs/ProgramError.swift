@@ -25,7 +25,7 @@ extension ProgramError: CustomStringConvertible {
   public var description: String {
     switch self {
     case .permission(let call):
-      "\(call) was not permitted: needs CAP_BPF and CAP_NET_ADMIN: run as root"
+      "\(call) was not permitted: needs CAP_BPF and CAP_NET_ADMIN on the host"
     case .loading(let kind, let errno, let detail):
       "loading the XDP program '\(kind)' failed: \(ErrorText(errno, detail)); "
         + (limitAdvice(errno) ?? "needs Linux 5.10 or newer with CONFIG_XDP_SOCKETS")
@@ -74,7 +74,7 @@ extension AttachError: CustomStringConvertible {
     switch self {
     case .permission(let call, let interface):
       "\(call) on \(interface) was not permitted: "
-        + "needs CAP_BPF and CAP_NET_ADMIN: run as root"
+        + "needs CAP_BPF and CAP_NET_ADMIN on the host"
     case .noInterface(let index):
       "no interface has the index \(index): see ip link"
     case .foreignProgram(let interface, let id, let name):
