@@ -29,9 +29,11 @@ final class NetworkCluster {
   var routes: [Int: String] = [:]
   /// A host whose messages lack the fields that 0.4.0 does not know.
   var older: Int?
-  /// The hosts that own addresses when a subnet is given, and the hosts seen in the last hour.
+  /// The hosts that own addresses when a subnet is given.
   lazy var owners = Set(peers)
-  var recentPeers: Set<PeerName> = []
+  /// By host, the hosts seen in the last hour.
+  var recentPeers: [Int: Set<PeerName>] = [:]
+  var departed: Set<PeerName> = []
   var now = MeshInstant(nanoseconds: 1)
   /// A host that neither sends nor receives.
   var silent: Int?
@@ -52,7 +54,8 @@ final class NetworkCluster {
       logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() }, at: now,
       wallClock: { [unowned self] in Int(now.seconds) },
       route: { [unowned self] _ in routes[host] }, title: { "h\($0.bits - 1)" },
-      recentPeers: { [unowned self] in recentPeers })
+      recentPeers: { [unowned self] in recentPeers[host] ?? [] },
+      hasDeparted: { [unowned self] in departed.contains($0) })
   }
 
   func on<Value>(
@@ -139,7 +142,7 @@ final class NetworkCluster {
       do {
         failures[host] = try on(host) { try $0.propose(name, at: subnet, at: now, &$1) }
         guard failures[host] == nil else { continue }
-        if founders.isEmpty {
+        if founders.isEmpty, host != silent {
           #expect((0..<3).allSatisfy { $0 == silent || isolated[$0].contains(subnet) })
         }
         _ = try on(host) { try $0.claim(name, at: subnet, at: now, &$1) }

@@ -49,7 +49,7 @@ import Testing
   @Test(arguments: [2, 3])
   func aHostThatMayHaveCommittedUnseenPreventsASecondRing(ownerCount: Int) {
     cluster.owners = Set(cluster.peers.prefix(ownerCount))
-    cluster.recentPeers = Set(cluster.peers)
+    cluster.recentPeers[1] = Set(cluster.peers)
     for host in 0..<3 { cluster.on(host) { $0.setRangeOwners(cluster.owners, &$1) } }
     // Only host 1 learns of the proposal.
     cluster.silent = 0
@@ -61,24 +61,42 @@ import Testing
     #expect(cluster.create([0: "mail"], at: subnet)[0]?.contains("h2 is unreachable") == true)
     #expect(cluster.founders.isEmpty)
     cluster.owners.remove(cluster.peers[2])
-    cluster.recentPeers = cluster.owners
+    cluster.departed = [cluster.peers[2]]
     #expect(cluster.create([0: "mail"], at: subnet) == [:])
   }
 
-  @Test func aHostThatAnotherHasRemovedPreventsNothing() {
-    cluster.recentPeers = Set(cluster.peers)
-    #expect(cluster.create([2: "mail"], at: subnet) == [:])
-    cluster.cutOff(2)
+  @Test func theRingOfAnAbsentHostWithoutAddressesIsReplacedOnceThatHostIsForgotten() {
     cluster.owners.remove(cluster.peers[2])
-    #expect(cluster.create([0: "mail"], at: subnet) == [:] && cluster.founders == [2, 0])
+    for host in [2, 0] { #expect(cluster.create([host: "mail"], at: subnet) == [:]) }
+    cluster.setDockerSubnets([subnet], on: 0)
+    cluster.cutOff(2)
+    cluster.pass(seconds: 20)
+    #expect(cluster.founders == [2])
+    cluster.pass(.minute, to: 0)
+    cluster.pass(seconds: 20)
+    #expect(cluster.founders == [2, 0])
+  }
+
+  @Test func aHostWithOutdatedRecordsDoesNotReviveAnEndedRing() {
+    #expect(cluster.create([0: "mail"], at: subnet) == [:])
+    cluster.cutOff(2)
+    for used in [[subnet], []] { cluster.setDockerSubnets(used, on: 0) }
+    #expect(cluster.create([1: "mail"], at: subnet) == [:])
+    let current = cluster.rings[1]
+    cluster.cutOff(0)
+    for (host, peer) in [(1, 2), (2, 1)] {
+      cluster.pass(.peersFound([cluster.peers[peer]]), to: host)
+    }
+    #expect(cluster.create([2: "mail"], at: subnet)[2] != nil)
+    #expect(cluster.rings[1] == current)
   }
 
   @Test func hostsWithoutAddressesVoteWhileAnOwnerIsAbsent() {
     cluster.owners = Set(cluster.peers.prefix(2))
-    cluster.recentPeers = Set(cluster.peers)
+    cluster.recentPeers[0] = Set(cluster.peers)
     cluster.cutOff(0)
     #expect(cluster.create([0: "mail"], at: subnet)[0]?.contains("needs a majority") == true)
-    cluster.recentPeers = cluster.owners
+    cluster.recentPeers[0] = cluster.owners
     #expect(cluster.create([0: "mail"], at: subnet) == [:])
   }
 

@@ -677,6 +677,9 @@ extension IPAMController {
     allocator.main.recentPeers(at: dependencies.clock().time)
   }
 
+  /// See `AddressAllocator.hasDeparted`.
+  package func hasDeparted(_ peer: PeerName) -> Bool { allocator.main.hasDeparted(peer) }
+
   /// See `AddressAllocator.reachableSpace`.
   package var reachableSpace: [AddressRange]? { allocator.main.reachableSpace }
 

@@ -97,7 +97,8 @@ final class Dispatcher {
         title: { [addresses] peer in
           let nickname: String = addresses?.nickname(of: peer) ?? ""
           return nickname.isEmpty ? "\(peer)" : nickname
-        }, recentPeers: { [addresses] in addresses?.recentPeers ?? [] })
+        }, recentPeers: { [addresses] in addresses?.recentPeers ?? [] },
+        hasDeparted: { [addresses] in addresses?.hasDeparted($0) ?? true })
     }
     if let names = options.names, let mesh = options.mesh, let name = mesh.name {
       self.names = DNSController(

@@ -131,6 +131,7 @@ extension AddressAllocator {
     yieldShared(in: lost)
     for held in lost.flatMap({ allocations.ranges(in: $0) }) { retainRange(on: held, in: &next) }
     let isUnexpected = ring.isEmpty && (election?.vote?.accepted.round ?? 0) == 0
+    for peer in ring.owners.subtracting(next.owners) { peers[peer]?.hasLostRanges = true }
     ring = next
     election = nil
     let earlier = ring.ranges(of: name)

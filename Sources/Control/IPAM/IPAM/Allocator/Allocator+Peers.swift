@@ -11,6 +11,8 @@ struct KnownPeer: Sendable, Equatable {
   var wasHere = false
   /// When the peer became unreachable, in the allocator's monotonic time; nil if reachable.
   var goneSince: Duration?
+  /// Whether the peer has lost all its ranges since it last became reachable, as by a removal.
+  var hasLostRanges: Bool = false
 }
 
 /// Address ranges reclaimed from a permanently removed peer.
@@ -50,6 +52,7 @@ extension AddressAllocator {
       peers[peer, default: KnownPeer()].isHere = true
       peers[peer]?.wasHere = true
       peers[peer]?.goneSince = nil
+      peers[peer]?.hasLostRanges = false
       // A removed peer may be back. Its next message shows which ranges it still claims.
       if takeovers[peer]?.ranges.isEmpty == false {
         takeovers[peer]?.awaits.insert(peer)
@@ -92,6 +95,12 @@ extension AddressAllocator {
   /// Returns the other hosts that run IPAM and were seen in the last hour, with or without ranges.
   public func recentPeers(at now: Duration) -> Set<PeerName> {
     others().filter { now - (peers[$0]?.goneSince ?? now) < Self.memory }
+  }
+
+  /// Whether an unreachable peer has left or was removed, on this host or another.
+  public func hasDeparted(_ peer: PeerName) -> Bool {
+    revoked.contains(peer) || takeovers[peer] != nil || isLongGone(peer)
+      || peers[peer]?.hasLostRanges == true
   }
 
   /// Whether a peer has been unreachable for at least `takesOverAfter`.

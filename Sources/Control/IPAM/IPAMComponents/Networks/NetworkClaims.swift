@@ -71,6 +71,9 @@ struct NetworkMessage: Codable {
   var isolates: Bool?
   /// Describes the sender's route that such a subnet overlaps, if any.
   var route: String?
+  /// The creation time of the sender's ring for such a subnet, if any. Versions before 0.6.0 omit
+  /// the field.
+  var ringCreated: Int?
 }
 
 /// The stored state of `NetworkController`.

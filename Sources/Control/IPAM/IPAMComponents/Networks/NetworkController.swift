@@ -63,6 +63,8 @@ package final class NetworkController: Component {
   private let title: (PeerName) -> String
   /// Returns the peers that could obtain addresses, whether or not they own any.
   private let recentPeers: () -> Set<PeerName>
+  /// Returns whether an unreachable peer has left or was removed.
+  private let hasDeparted: (PeerName) -> Bool
   private var own: HostNetworkClaims
   private var others: [PeerName: HostNetworkClaims] = [:]
   /// The networks that grants hold, as the claims of no peer. They are not gossiped here.
@@ -74,8 +76,6 @@ package final class NetworkController: Component {
   private var restarting: Set<PeerName> = []
   /// The peers that own addresses, whose claims count even while unreachable; nil until known.
   private var rangeOwners: Set<PeerName>?
-  /// The hosts that have left or were removed, as the loss of all their addresses shows.
-  private var formerOwners: Set<PeerName> = []
   private var table = NetworkTable()
   private var usage = LocalSubnetUsage()
   private var claimAttempts: [String: Attempt] = [:]
@@ -101,11 +101,11 @@ package final class NetworkController: Component {
     _ settings: AddressAllocator.Settings, name: PeerName, nickname: String, saved: SavedNetworks,
     logger: Logger, at now: MeshInstant, wallClock: @escaping () -> Int,
     route: @escaping (IPv4Prefix) -> String?, title: @escaping (PeerName) -> String,
-    recentPeers: @escaping () -> Set<PeerName>
+    recentPeers: @escaping () -> Set<PeerName>, hasDeparted: @escaping (PeerName) -> Bool
   ) {
     chooser = SubnetChooser(range: settings.range, defaultSubnet: settings.defaultSubnet)
     (self.logger, self.wallClock, self.route, self.title) = (logger, wallClock, route, title)
-    self.recentPeers = recentPeers
+    (self.recentPeers, self.hasDeparted) = (recentPeers, hasDeparted)
     for record in saved.records { others[record.host] = record }
     own = others.removeValue(forKey: name) ?? HostNetworkClaims(host: name, nickname: nickname)
     own.nickname = nickname
@@ -150,10 +150,10 @@ package final class NetworkController: Component {
       maintainRings(&outbox)
       expireProposals(&outbox)
     case .minute:
-      let kept = Set(absentClaimants { !chooser.range.covers($0.subnet) }.map(\.host))
+      let kept: Set<PeerName> = recentPeers().intersection(
+        absentClaimants { !chooser.range.covers($0.subnet) }.map(\.host))
       for host in others.keys where !counts(host) && !kept.contains(host) {
         others[host] = nil
-        formerOwners.remove(host)
         outbox.save([StoreChange(.networkClaims, "\(host)", HostNetworkClaims?.none)])
       }
     default: break
@@ -162,8 +162,6 @@ package final class NetworkController: Component {
 
   func setRangeOwners(_ owners: Set<PeerName>, _ outbox: inout EventOutbox) {
     guard owners != rangeOwners else { return }
-    formerOwners = formerOwners.union(rangeOwners ?? []).subtracting(owners)
-      .intersection(others.keys)
     rangeOwners = owners
     if !others.isEmpty { rebuild(&outbox) }
   }
@@ -277,6 +275,11 @@ package final class NetworkController: Component {
       }
       guard let query = message.answered, reachable.contains(gossip.source) else { return }
       if message.isolates != nil { confirmations.confirm(gossip.source) }
+      // A host with outdated records would revive a ring that has ended.
+      if let theirs = message.ringCreated, let ours = ringCreated(of: query.subnet), theirs != ours
+      {
+        return
+      }
       guard let name = claimAttempts.first(where: { $1.proposal?.query == query })?.key,
         claimAttempts[name]?.isJoining != false || isConsent(message, of: gossip.source, to: name),
         claimAttempts[name]?.proposal?.answered.insert(gossip.source).inserted == true
@@ -297,7 +300,6 @@ package final class NetworkController: Component {
       guard record.version > known?.version ?? 0, growth <= room else { continue }
       room -= growth
       others[record.host] = record
-      formerOwners.remove(record.host)
       news.append(record)
     }
     if !news.isEmpty {
@@ -569,12 +571,10 @@ package final class NetworkController: Component {
   /// second ring for the network would then give out the same addresses. Unlike `validRecords`, the
   /// result therefore has expired proposals, and hosts that own no addresses.
   private func absentClaimants(_ matches: (NetworkClaim) -> Bool) -> [HostNetworkClaims] {
-    let absent: [HostNetworkClaims] = others.values.filter {
+    others.values.filter {
       !reachable.contains($0.host) && $0.claims.contains(where: matches)
-    }
-    guard !absent.isEmpty else { return [] }
-    let expected: Set<PeerName> = recentPeers().subtracting(formerOwners).union(rangeOwners ?? [])
-    return absent.filter { expected.contains($0.host) }.sorted { $0.host < $1.host }
+        && (counts($0.host) || !hasDeparted($0.host))
+    }.sorted { $0.host < $1.host }
   }
 
   /// Whether these are most of the hosts that own addresses. The lowest name breaks a tie.
@@ -597,13 +597,19 @@ package final class NetworkController: Component {
     let absent: [HostNetworkClaims] =
       table.subnets.contains(query.subnet)
       ? [] : absentClaimants { $0.subnet.intersects(query.subnet) }
+    let expected: Set<PeerName> = absent.isEmpty ? [] : recentPeers().union(rangeOwners ?? [])
     let answer = NetworkMessage(
-      records: ownRecords + absent, answered: query,
+      records: ownRecords + absent.filter { expected.contains($0.host) }, answered: query,
       occupied: occupant(of: query.subnet, besides: peer),
       isolates: isolatedSubnets.contains(query.subnet),
-      route: query.version == 0 ? nil : route(query.subnet))
+      route: query.version == 0 ? nil : route(query.subnet),
+      ringCreated: ringCreated(of: query.subnet))
     guard let payload = try? JSONCoding.compact(answer) else { return }
     outbox.sendOncePublished(.peers(.sendGossip(Self.channel, Array(payload), to: .peer(peer))))
+  }
+
+  private func ringCreated(of subnet: IPv4Prefix) -> Int? {
+    rings?.first { $0.subnet == subnet }?.created
   }
 
   /// Whether an answer accepts the proposal for `name`. If not, records why.
@@ -660,7 +666,7 @@ package final class NetworkController: Component {
 
   /// Whether this is the lowest of a network's hosts, and reaches all of them and a majority.
   private func isInCharge(of subnet: IPv4Prefix) -> Bool {
-    isMajority(reachable.union([own.host]))
+    isMajority(reachable.union([own.host])) && absentClaimants { $0.subnet == subnet }.isEmpty
       && others.values.allSatisfy { record in
         !record.claims.contains { $0.subnet == subnet } || !counts(record.host)
           || record.host > own.host && reachable.contains(record.host)
