@@ -42,6 +42,20 @@ import Testing
     return cluster.isReady ? cluster.count(on: "web") : nil
   }
 
+  @Test func theListThatVersion060HandsOverIsRead() throws {
+    let json = """
+      {"entries": [{"host": "b", "isLocal": false, "container": {
+        "id": "\(web.id)", "name": "web-1", "image": "box", "created": 1,
+        "labels": {"tier": "front"}, "ports": [{"number": 80, "transport": "tcp"}],
+        "endpoints": [{"network": "web", "isWeft": true, "address": "10.40.0.2/24"}]}}]}
+      """
+    let list = try JSONCoding.decode(InheritedList.self, from: Data(json.utf8))
+    let container = list.containers(on: ["web"])[web.id]??.container
+    #expect(container?.labels == ["tier": "front", "weft.host": "b"])
+    #expect(container?.endpoints == [web.endpoints[0]])
+    #expect(list.containers(on: ["other"]).isEmpty)
+  }
+
   @Test mutating func aStartWaitsForTheHostsOfTheLastList() {
     var late = self
     let counts = [

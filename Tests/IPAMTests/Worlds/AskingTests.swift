@@ -52,6 +52,16 @@ import Testing
     #expect(world.users.count == 1)
   }
 
+  @Test func aThirdHostLearnsOfARemovalFromTheRing() throws {
+    var world = try threeHosts(owners: [0])
+    try world.lose(0)
+    #expect(world.hosts[2].allocator?.hasDeparted(World.name(0)) == false)
+    let now = world.now
+    try world.act(1) { try $0.takeOver(World.name(0), at: now) }
+    try world.run(for: .seconds(2))
+    #expect(world.hosts[2].allocator?.hasDeparted(World.name(0)) == true)
+  }
+
   @Test func aRestartedHostGivesSpaceBeforeANeighbourHasSentItsRing() throws {
     var world = try threeHosts(owners: [0])
     try world.crash(0)
