@@ -36,7 +36,7 @@ lossless_parts=(
   'clients:published-ports:exports,sockets,changes'
   'clients:discovery:parity,states,traefik,prometheus,podman,power'
   'clients:nat:renewal:session,renewal:direct,renewal:relayed'
-  'clients:paths:cloud:advertise,policer,unnoticed:b,unnoticed:server,blackhole'
+  'clients:paths:cloud:advertise,family:password,policer,unnoticed:b,unnoticed:server,blackhole'
 )
 release_parts=(
   "${slow_parts[@]}" sanitize fuzz "${mixed_parts[@]}" "${lossless_parts[@]}" hostile test:pktbench

@@ -176,6 +176,10 @@ struct NeighbourPathBuilder {
       previousReceiveKey: known.dropFirst().first?.1,
       identifiers: overlay == .fastdp ? known.map(\.0.identifier) : [])
     state.isTrusted = neighbour.trustedAddress != nil
+    // The accepting end has no path until a heartbeat arrives, but must probe other addresses.
+    if overlay == .sleeve {
+      state.probeKey = neighbour.sleeve?.security?.sealing.flatMap { keySlots[$0] }
+    }
     return state
   }
 
