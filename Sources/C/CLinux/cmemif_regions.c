@@ -14,6 +14,7 @@
 #include <stdatomic.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -32,7 +33,10 @@ static struct watched {
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct sigaction former;
 
-static void on_bus_error(int number, siginfo_t* info, void* context) {
+/// The fault may occur while the thread sanitizer holds its lock for an atomic access. The handler
+/// would then deadlock in instrumented code, or in the sanitizer's wrappers of `mmap` and `write`.
+__attribute__((disable_sanitizer_instrumentation)) static void
+on_bus_error(int number, siginfo_t* info, void* context) {
   int saved = errno;
   // Only the kernel's signals have an address.
   for (struct watched* one = watched; info->si_code > 0 && one < watched + WATCHED_MAX; one++) {
@@ -40,11 +44,11 @@ static void on_bus_error(int number, siginfo_t* info, void* context) {
     size_t length = one->length;
     if (!base || (uintptr_t)info->si_addr - base >= length || one->base != base)
       continue;
-    if (mmap((void*)base, length, PROT_READ | PROT_WRITE,
-             MAP_FIXED | MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0) == MAP_FAILED)
+    if (syscall(SYS_mmap, base, length, (long)(PROT_READ | PROT_WRITE),
+                (long)(MAP_FIXED | MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE), -1L, 0L) == -1)
       break;
     one->is_lost = true;
-    (void)!write(one->alarm, &(uint64_t){1}, sizeof(uint64_t));
+    syscall(SYS_write, one->alarm, &(uint64_t){1}, sizeof(uint64_t));
     errno = saved;
     return;
   }
