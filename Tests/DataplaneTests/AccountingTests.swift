@@ -38,11 +38,16 @@ struct AccountingTests {
     bridge.setNeighbours([1: false, 2: false, 3: true])
     for station in 0..<6 { bridge.learn(station, at: location(station)) }
     var arrived = 0
-    for _ in 0..<AccountingTests.frameCount {
-      arrived += try arrive(bridge, &frames, &random) ? 1 : 0
-      if random.number(below: 4) == 0 { try runIteration(bridge, random) }
-      if random.number(below: 60) == 0 { _ = bridge.drain() }
-      if random.number(below: 200) == 0 { try replacePort(bridge, &random) }
+    // Some seeds need further rounds to meet the rarest reasons.
+    for _ in 0..<5 {
+      for _ in 0..<AccountingTests.frameCount {
+        arrived += try arrive(bridge, &frames, &random) ? 1 : 0
+        if random.number(below: 4) == 0 { try runIteration(bridge, random) }
+        if random.number(below: 60) == 0 { _ = bridge.drain() }
+        if random.number(below: 200) == 0 { try replacePort(bridge, &random) }
+      }
+      let account = try bridge.account
+      if AccountingTests.commonReasons.allSatisfy({ account.dropped($0) > 0 }) { break }
     }
     try settle(bridge, random)
     #expect(try bridge.account.received <= UInt64(arrived), "\(random)")
