@@ -18,25 +18,32 @@ import Testing
 
   private static let seedCount = 4
 
+  /// These reasons need conditions that the random frames do not create.
+  private static let absentReasons: [DropReason] =
+    [
+      .portGone, .nextHopUnresolved, .nobodyToFloodTo, .faultInjected, .handOverRingFull,
+      .piecesMissing, .controlRingFull, .keyMissing, .descriptorInvalid, .linkDown,
+      .congestionWithoutECN, .floodLimited, .notGranted, .nestedTag,
+    ] + IsolateTests.reasons + FilterBed.reasons
+
+  private static let expectedReasons = DropReason.allCases.filter { !absentReasons.contains($0) }
+
   @Test(arguments: testSeeds(HostileFrameTests.seedCount))
   func everyHostileFrameHasAnEnd(seed: UInt64) throws {
     var flood = try HostileFlood(seed: seed)
     while flood.arrived < Self.frameCount / Self.seedCount { try flood.pass() }
+    // The few frames of a run under a sanitizer can miss the rarest reasons.
+    while flood.arrived < 25_000 {
+      let account = try flood.bridge.account
+      if Self.expectedReasons.allSatisfy({ account.dropped($0) > 0 }) { break }
+      try flood.pass()
+    }
     try flood.settle()
     print(flood)
     let account = try flood.bridge.account
     #expect(account.received == UInt64(flood.arrived), "\(flood)")
     #expect(account.sent == UInt64(flood.left), "\(flood)")
-    // These reasons need conditions that the random frames do not create.
-    let absent: [DropReason] = [
-      .portGone, .nextHopUnresolved, .nobodyToFloodTo, .faultInjected, .handOverRingFull,
-      .piecesMissing, .controlRingFull, .keyMissing, .descriptorInvalid, .linkDown,
-      .congestionWithoutECN, .floodLimited, .notGranted,
-    ]
-    for reason in DropReason.allCases
-    where !absent.contains(reason)
-      && !(IsolateTests.reasons + FilterBed.reasons + [.nestedTag]).contains(reason)
-    {
+    for reason in Self.expectedReasons {
       #expect(account.dropped(reason) > 0, "\(flood): no frame met \(reason)")
     }
   }
