@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck shell=bash disable=SC2154
 #
-# The two soaks. `.ci/run soak` is required for a release: it takes at most two hours, and fails if
-# a part is skipped. `.ci/run night` has every part at full counts, and takes many hours.
+# The two soaks. `.ci/run soak` is required for a release, and fails if a part is skipped.
+# `.ci/run night` has every part at full counts, and takes many hours.
 
 # Upgrades from the last release, and meshes with its hosts.
 mixed_parts=(
