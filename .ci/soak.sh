@@ -34,14 +34,16 @@ lossless_parts=(
   clients:{chaos,tester,observing:ports,keyed-mesh:encrypted,restarts:lease,drops,bench-page}
   'clients:compose:settings,application,restart,partition'
   'clients:published-ports:exports,sockets,changes'
-  'clients:discovery:parity,states,traefik,prometheus,podman,power'
+  'clients:discovery:parity,states,prometheus,podman,power'
   'clients:nat:renewal:session,renewal:direct,renewal:relayed'
-  'clients:paths:cloud:advertise,family:password,policer,unnoticed:b,unnoticed:server,blackhole'
+  'clients:paths:cloud:advertise,family:password,unnoticed:b,unnoticed:server,blackhole'
 )
+# These depend on timing, and run alone. Traefik has 3 s to drop a replica, and a host takes the
+# delays of a busy machine for a full line instead of a policer.
+timed_parts=(speed:{launch:speed,accidents:floods,moving-in,discovery:traefik,paths:policer})
 release_parts=(
   "${slow_parts[@]}" sanitize fuzz "${mixed_parts[@]}" "${lossless_parts[@]}" hostile test:pktbench
-  stolen vm:{default,nics,kernel:bullseye,firewall:bullseye}
-  speed:{launch:speed,accidents:floods,moving-in}
+  stolen vm:{default,nics,kernel:bullseye,firewall:bullseye} "${timed_parts[@]}"
 )
 
 night_parts=(
