@@ -38,7 +38,7 @@ lossless_parts=(
   'clients:nat:renewal:session,renewal:direct,renewal:relayed'
   'clients:paths:cloud:advertise,family:password,unnoticed:b,unnoticed:server,blackhole'
 )
-# These depend on timing, and run alone. Traefik has 3 s to drop a replica, and a host takes the
+# These depend on timing, and run alone. Traefik has 3 s to drop a replica, and a host may take the
 # delays of a busy machine for a full line instead of a policer.
 timed_parts=(speed:{launch:speed,accidents:floods,moving-in,discovery:traefik,paths:policer})
 release_parts=(
