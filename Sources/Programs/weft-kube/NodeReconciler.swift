@@ -5,7 +5,7 @@ import HostAPI
 import IPAMAPI
 import Inet
 import MeshAPI
-import StatusAPI
+import Posix
 
 /// Reconciles weftd's peers, address takeovers and node conditions with the node list. Runs on each
 /// change and every few seconds, because weftd may restart.
@@ -39,8 +39,8 @@ struct NodeReconciler {
   private var quietUntil: ContinuousClock.Instant?
   private var nodes: [String: ClusterNode] = [:]
   private var lastRound: ContinuousClock.Instant?
-  /// weftd's uptime at the last round, to detect restarts; nil if it did not respond.
-  private var uptime: UInt64?
+  /// The API socket at the last round, which a restart replaces; nil if weftd did not respond.
+  private var socket: FileStatus?
   /// Whether the running weftd has given this node an overlay address.
   private var isExposed: Bool = false
   /// The last round's errors, kept to avoid logging them repeatedly.
@@ -66,7 +66,7 @@ struct NodeReconciler {
     var (found, quiet): (Set<String>, ContinuousClock.Instant?) = ([], quietUntil)
     var shares: [AllocationReport.PeerTotal]?
     do { shares = try reconcile(at: now) } catch {
-      (uptime, isExposed) = (nil, false)
+      (socket, isExposed) = (nil, false)
       found.insert("\(error)")
     }
     // Steps run independently: getting the host's address may depend on a takeover.
@@ -96,14 +96,16 @@ struct NodeReconciler {
   private mutating func reconcile(
     at now: ContinuousClock.Instant
   ) throws -> [AllocationReport.PeerTotal] {
-    let status = try APIClient(socketPath: daemon.socketPath, timeout: .seconds(10)).call(
-      API.status)
-    if status.uptimeSeconds < uptime ?? .max {
+    let client = APIClient(socketPath: daemon.socketPath, timeout: .seconds(10))
+    let report: AllocationReport = try client.call(API.allocation)
+    // After the call, so that a new daemon's report is never attributed to the previous daemon.
+    let current: FileStatus? = try? Files.status(of: daemon.socketPath)
+    if current == nil || current != socket {
       isExposed = false
       departures.postponeAll(at: now)
     }
-    uptime = status.uptimeSeconds
-    return status.allocation?.shares ?? []
+    socket = current
+    return report.shares
   }
 
   private func dial() throws {
