@@ -277,6 +277,12 @@ is_preparation() { [[ $1 =~ ^(install|build|compile|release)(:|$) ]]; }
 # Client scripts mostly wait, so they run side by side, unless WEFT_SOAK makes them judge times.
 is_shared() { [[ $1 == clients:* && -z ${WEFT_SOAK-} ]]; }
 
+# Whether the step needs the background builds, or must not run beside a compiler.
+awaits_builds() {
+  [[ $1 =~ ^(sanitize|fuzz|speed|vm) ||
+    " ${lossless_parts[*]} ${lossless_clients[*]/#/clients:} " == *" $1 "* ]]
+}
+
 # Whether an earlier whole run passed this step on the same tree. A checkpoint holds the step's test
 # counts. The steps that prepare the machine and the build always run.
 has_passed() {
@@ -301,7 +307,7 @@ start_step() {
   WEFT_LOGS=$(logs_of "$step")
   mkdir -p "$WEFT_LOGS"
   if ! is_shared "$step"; then echo "== $step"; fi
-  if [[ -n $beside && $step =~ ^(sanitize|fuzz|speed|vm) ]]; then
+  if [[ -n $beside ]] && awaits_builds "$step"; then
     wait "$beside" || true
     beside=
   fi
@@ -377,9 +383,13 @@ clean_up() {
   wait "${enders[@]}" || true
   for group in "${!running[@]}"; do
     tail -v -n 200 "$(logs_of "${running[$group]}")/output" 2>/dev/null || true
-    rm -rf "$(logs_of "${running[$group]}")"
+    # Any other signal may come from the time limit of a step that hangs.
+    if [[ $stop_signal == INT ]]; then rm -rf "$(logs_of "${running[$group]}")"; fi
   done
-  rmdir "$logs" 2>/dev/null || true
+  rmdir "$logs"/* "$logs" 2>/dev/null || true
+  if ((${#running[@]} > 0)) && [[ -d $logs ]]; then
+    echo "== logs: ${logs#"$root"/}" >&2 || true
+  fi
   rm -rf "$scratch"
 }
 

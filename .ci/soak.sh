@@ -51,7 +51,7 @@ night_parts=(
   "${benchmarks[@]/#/speed:}"
   clients:{drops,firewalls,resolvers,prometheus,libmemif,runtimes,package,from-weave,bench-page}
   clients:{newer-dockers,podman,growth,chaos,combinations,page,how-to-containers}
-  clients:{tester,vps-and-home,release,claims,from-weave:release}
+  clients:{tester,vps-and-home,release,claims,from-weave:release,databases}
   clients:{moving-in,installer,advice,published-ports:bystander,limited:idle}
   clients:kubernetes{,-scale,-services,-dual-stack,-keys}
   vm:{default,nics,pair,vhost,weave} vm:{kernel,firewall}:{bullseye,trixie}
