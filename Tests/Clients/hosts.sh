@@ -226,7 +226,7 @@ show_drops() {
     {
       metrics=$(metrics_of "$name" 5) || (($? != 28)) || echo "unknown, as weftd does not answer"
       grep -E '^weft_.*(drop|refused|lost).* [1-9][0-9]*$' <<<"$metrics"
-      nsenter "--net=$namespace" nstat -as | awk '/Drop|Errors|Discards/ { print $1, $2 }'
+      nsenter "--net=$namespace" nstat -as | awk '/Drop|Errors|Discards|RateLim/ { print $1, $2 }'
       nsenter "--net=$namespace" ip -j -s link | jq -r '.[] | .ifname as $link | .stats64
         | to_entries[] | select(.value.dropped > 0) | "\($link) \(.key) \(.value.dropped)"'
     } | sed "s/^/dropped on $name: /"
