@@ -91,7 +91,7 @@ struct AuxiliaryServers {
       fastPathBlocker: found.fastPathBlocker,
       pageAccess: configuration.ui.ifPresent.map { WebUIAccess(at: $0.address, random: &random) },
       hostProblems: found.hostProblems, doctor: found.doctor, docker: dockerWatcher,
-      outages: outages, limitLog: limitLog, closedMesh: found.closedMesh)
+      outages: outages, limitLog: limitLog, closedMesh: found.closedMesh, drift: found.drift)
     for case (let key, let address?, let isReadOnly) in [
       ("api.address", configuration.api.address, false),
       ("metrics.address", configuration.metrics.ifPresent?.address, true),

@@ -8,6 +8,7 @@ package import HostNetwork
 internal import Inet
 internal import Membership
 internal import MeshAPI
+internal import TOML
 internal import Tuning
 
 /// Loads the daemon's configuration file and validates it against the host.
@@ -44,7 +45,7 @@ package struct ConfigurationLoader: Sendable {
         path: path, against: facts, environment: ProcessInfo.processInfo.environment, waits: waits
       ) { try KeyDirectory($0)?.check(configuredName: $0.name).values ?? [:] }
     } catch {
-      throw DaemonError(.configuration, "\(error)")
+      throw DaemonError(invalid: error)
     }
     try checkNotOpened(configuration)
     return configuration

@@ -17,6 +17,7 @@ struct ConfigurationReloader: Sendable {
   let read: @Sendable (_ running: Configuration) throws(DaemonError) -> Configuration
   /// Applies the reloadable values.
   let apply: @Sendable (Configuration) async -> Void
+  var drift: ConfigurationDriftMonitor?
 
   func run() async {
     let hangups = await SignalStream(SIGHUP)
@@ -29,6 +30,7 @@ struct ConfigurationReloader: Sendable {
     do {
       file = try read(running)
     } catch {
+      await drift?.record(running)
       let problems = error.description.split(separator: "\n")
       for problem in problems {
         logger.error("configuration", metadata: ["problem": "\(problem)"])
@@ -40,6 +42,8 @@ struct ConfigurationReloader: Sendable {
     file.remarks.log(to: logger)
     let levelBefore = running.logLevel
     let changes = running.adopt(file)
+    // First, so that no status shows the effects of a reload and still asks for it.
+    await drift?.record(running)
     // Log the reload at the more verbose of the old and new levels.
     threshold.level = min(levelBefore, running.logLevel)
     // In a separate task, so that a shutdown does not leave the change half applied.

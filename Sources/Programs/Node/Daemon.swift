@@ -116,6 +116,7 @@ package struct Daemon: Sendable {
     found.doctor = HostCheckRunner { [file, cores] in
       try HostDiagnostics.findings(inDaemonWith: file, workerCores: cores)
     }
+    found.drift = driftMonitor()
     found.inheritedList = predecessor?.containerList(at: configuration.api.socket, logger: logger)
     let control = try await startControlPlane(&found, claim)
     closedMesh.record(configuration, logger: logger)
@@ -140,7 +141,10 @@ package struct Daemon: Sendable {
       try server.prepare()
       watch = watchForSuccessor(side.service.discovery)
       if let watch { runner.services.append(watch.run) }
-      let survey = Task { await hostProblems.run() }
+      let survey = Task { [drift = found.drift] in
+        _ = await drift?.current()
+        await hostProblems.run()
+      }
       defer { survey.cancel() }
       try await runner.run()
     } catch {
@@ -216,7 +220,16 @@ package struct Daemon: Sendable {
         await service.recorder.configure($0.flows)
         await service.discovery.configure(networks: $0.discovery.networks)
         if $0.api.peerAccess == .off { await service.discovery.publisher.dismissWatchers() }
-      })
+      }, drift: service.drift)
+  }
+
+  private func driftMonitor() -> ConfigurationDriftMonitor {
+    ConfigurationDriftMonitor(running: configuration, clock: { .now }) {
+      [file, closedMesh] () throws(DaemonError) -> Configuration in
+      let next: Configuration = try file.read(isServed: true)
+      try closedMesh.check(next)
+      return next
+    }
   }
 
   private func warnIfNoCoreIsLeft() {
@@ -236,6 +249,7 @@ package struct Daemon: Sendable {
     /// Why the configured kernel fast path is unavailable.
     var fastPathBlocker: String?
     var hostProblems: HostProblemMonitor?
+    var drift: ConfigurationDriftMonitor?
     var doctor: HostCheckRunner?
     var closedMesh: ClosedMeshGuard?
   }

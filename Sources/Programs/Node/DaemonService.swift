@@ -49,6 +49,7 @@ struct DaemonService: ObservedService {
   let outages: AuxiliaryServerErrors
   let limitLog: RecentlyLimitedClients
   let closedMesh: ClosedMeshGuard?
+  let drift: ConfigurationDriftMonitor?
   let refusalCounter = RefusalCounter()
 
   private func watcher() throws(ServiceError) -> ContainerWatcher {
@@ -66,7 +67,12 @@ struct DaemonService: ObservedService {
     if let fastPathBlocker { report.fastPath = FastPathReport(reason: fastPathBlocker) }
     report.add(outages.problems + (await hostProblems?.current() ?? []))
     report.add(limitLog.problems + (await recorder.problems))
-    if await control.isReset { report.add([Problem(.hostReset, ControlPlane.resetNotice)]) }
+    if await control.isReset {
+      report.add([Problem(.hostReset, ControlPlane.resetNotice)])
+    } else if let drift {
+      // A reset removes the keys that the file names.
+      report.add(await drift.current())
+    }
     report.add(await podman.problems() + discovery.problems)
     report.docker = docker != nil
     if let docker { report.add(await docker.watcher.problems(settings: docker.settings)) }

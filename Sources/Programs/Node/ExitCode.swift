@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import TOML
+
 /// weftd's exit codes, following sysexits.h where applicable.
 package enum ExitCode: Int32, Sendable {
   /// An internal error.
@@ -17,9 +19,16 @@ package enum ExitCode: Int32, Sendable {
 package struct DaemonError: Error, Equatable, CustomStringConvertible {
   package let code: ExitCode
   package let description: String
+  /// The errors of an invalid configuration file.
+  private(set) var issues: [ConfigurationIssue] = []
 
   package init(_ code: ExitCode, _ description: String) {
     self.code = code
     self.description = description
+  }
+
+  init(invalid errors: ConfigurationErrors) {
+    self.init(.configuration, "\(errors)")
+    issues = errors.issues
   }
 }

@@ -28,7 +28,8 @@ struct Weftd: ParsableCommand {
       SIGHUP reloads the configuration and the password files. Keys that \
       docs/reference/configuration.md \
       marks "reload" are applied without packet loss; changed keys that need a restart are logged. \
-      If the configuration is invalid, the errors are logged and nothing changes.
+      If the configuration is invalid, the errors are logged and nothing changes. \
+      `weft status` reports a problem for as long as weftd differs from its file.
 
       Core dumps are disabled to protect secrets.
 

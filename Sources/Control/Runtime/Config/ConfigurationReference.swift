@@ -88,7 +88,7 @@ package enum ConfigurationReference {
     empty; other empty sections can be omitted.
 
     On SIGHUP, `weftd` rereads the file and the password files. Keys marked "reload" take effect
-    without packet loss. Keys marked "restart" keep their values, and the log names the ones that
+    without packet loss. Keys marked "restart" keep their values, and `weft status` names those that
     changed. If the new file has an error, nothing changes.
 
     This page is generated from `Sources/Control/*/Settings`. To update it, run

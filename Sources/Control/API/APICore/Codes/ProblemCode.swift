@@ -20,6 +20,9 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case firewallDisabled = "firewall_disabled"
 
   // Daemon and forwarding.
+  case restartNeeded = "restart_needed"
+  case reloadNeeded = "reload_needed"
+  case configurationInvalid = "configuration_invalid"
   case storeFailed = "store_failed"
   case removalsLost = "removals_lost"
   case listenerFailed = "listener_failed"

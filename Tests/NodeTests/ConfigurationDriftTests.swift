@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import APICore
+import Config
+import Foundation
+import Logging
+import Synchronization
+import TOML
+import Testing
+
+@testable import Node
+
+@Suite struct ConfigurationDriftTests {
+  /// A directory with a configuration file and a password file.
+  private final class Host: Sendable {
+    let directory: String = NSTemporaryDirectory() + "weft-drift-\(UUID())"
+    let readCount = Mutex<Int>(0)
+    let now = Mutex<ContinuousClock.Instant>(.now)
+    var path: String { "\(directory)/weft.toml" }
+
+    init(_ mesh: String = "") throws {
+      try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
+      try write(password: "first secret")
+      try write(mesh)
+    }
+
+    deinit { try? FileManager.default.removeItem(atPath: directory) }
+
+    /// `mesh` begins at line 3.
+    func write(_ mesh: String) throws {
+      try "[mesh]\npassword_file = \"\(directory)/password\"\n\(mesh)\n"
+        .write(toFile: path, atomically: true, encoding: .utf8)
+    }
+
+    func write(password: String, to name: String = "password") throws {
+      let path: String = "\(directory)/\(name)"
+      try password.write(toFile: path, atomically: true, encoding: .utf8)
+      try FileManager.default.setAttributes([.posixPermissions: 0o600], ofItemAtPath: path)
+    }
+
+    func read() throws(DaemonError) -> Configuration {
+      readCount.withLock { $0 += 1 }
+      let machine = MachineFacts(cores: [0], interfaces: [], addresses: [], udpReceivers: [])
+      do { return try Configuration.load(path: path, against: machine, waits: true) } catch {
+        throw DaemonError(invalid: error)
+      }
+    }
+
+    func monitor() throws -> ConfigurationDriftMonitor {
+      ConfigurationDriftMonitor(
+        running: try read(), clock: { self.now.withLock { $0 } },
+        read: { () throws(DaemonError) in try self.read() })
+    }
+  }
+
+  @Test func aKeyThatAReloadCannotApplyIsNamedUntilItIsPutBack() async throws {
+    let trusted: String = "trusted_subnets = [\"192.0.2.0/24\"]\n"
+    let host = try Host(trusted)
+    var running = try host.read()
+    let monitor = try host.monitor()
+    #expect(await monitor.current().isEmpty)
+    try host.write("rekey_seconds = 600")
+    #expect(await monitor.current().map(\.code) == [.restartNeeded, .reloadNeeded])
+    await ConfigurationReloader(
+      configuration: running, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
+      threshold: LogThreshold(.info), read: { (_) throws(DaemonError) in try host.read() },
+      apply: { _ in }, drift: monitor
+    ).reload(&running)
+    let problems: [Problem] = await monitor.current()
+    #expect(problems.map(\.code) == [.restartNeeded])
+    #expect("\(problems)".contains("changes to mesh.trusted_subnets in \(host.path)"))
+    #expect("\(problems)".contains("to keep containers attached"))
+    try host.write(trusted + "rekey_seconds = 600")
+    #expect(await monitor.current().isEmpty)
+  }
+
+  @Test(arguments: [
+    ("rekey_second = 600", "line 3 (mesh.rekey_second)"), ("hunter2", "line 3;"),
+    ("rekey_seconds = \"hunter2\"", "line 3 (mesh.rekey_seconds)"),
+  ])
+  func anInvalidFileIsReportedWithoutItsValues(line: String, place: String) async throws {
+    let host = try Host()
+    let monitor = try host.monitor()
+    try host.write(line)
+    let problems: [Problem] = await monitor.current()
+    #expect(problems.map(\.code) == [.configurationInvalid])
+    #expect("\(problems)".contains(place) && !"\(problems)".contains("hunter2"))
+    try host.write("# corrected")
+    #expect(await monitor.current().isEmpty)
+  }
+
+  @Test func aDeletedFileIsReported() async throws {
+    let host = try Host()
+    let monitor = try host.monitor()
+    try FileManager.default.removeItem(atPath: host.path)
+    #expect(await monitor.current().first?.message.contains("does not exist") == true)
+  }
+
+  @Test func aChangedPasswordIsNamedByItsKey() async throws {
+    let host = try Host()
+    let monitor = try host.monitor()
+    #expect(await monitor.current().isEmpty)
+    try host.write(password: "second secret")
+    let problems: [Problem] = await monitor.current()
+    #expect(problems.map(\.code) == [.reloadNeeded])
+    #expect("\(problems)".contains("mesh.password_file") && !"\(problems)".contains("secret"))
+  }
+
+  @Test func anUnchangedFileIsValidatedAgainOnlyWhileItHasAProblem() async throws {
+    let host = try Host()
+    let monitor = try host.monitor()
+    for _ in 0..<3 {
+      _ = await monitor.current()
+      host.now.withLock { $0 += .seconds(60) }
+    }
+    #expect(host.readCount.withLock { $0 } == 2)
+    try host.write("accepted_password_files = [\"\(host.directory)/next\"]")
+    #expect(await monitor.current().map(\.code) == [.configurationInvalid])
+    try host.write(password: "second secret", to: "next")
+    host.now.withLock { $0 += .seconds(5) }
+    #expect(await monitor.current().map(\.code) == [.reloadNeeded])
+  }
+}
