@@ -677,9 +677,9 @@ let upperTests: [Target] = [
   tests(
     "NodeTests",
     [
-      "APICore", "Components", "Config", "ContainerRuntimeAPI", "ControlPlane", "Forwarding",
-      "HostAPI", "HostComponents", "HostNetwork", "Inet", "MeshAPI", "Nftables", "Node", "Sealing",
-      "TOML", "Tuning", logging,
+      "APICore", "Components", "Config", "ContainerRuntimeAPI", "ControlPlane", "DockerPlugin",
+      "Forwarding", "HostAPI", "HostComponents", "HostNetwork", "Inet", "MeshAPI", "Nftables",
+      "Node", "Sealing", "TOML", "Tuning", logging,
     ]),
   tests(
     "PktbenchTests",

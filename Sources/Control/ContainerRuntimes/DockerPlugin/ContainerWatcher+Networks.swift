@@ -4,6 +4,7 @@ import ContainerRuntimeAPI
 import ControlPlane
 import DNSAPI
 import DockerClient
+import IPAMAPI
 import Inet
 
 // Tells the resolver which networks each container is on.
@@ -15,6 +16,8 @@ extension ContainerWatcher {
     var EnableIPv6: Bool?
     var IPAM: JSONValue?
     var Driver: String?
+    var Name: String?
+    var Labels: [String: String]?
   }
 
   private static let cachedNetworkCountMax: Int = 1024
@@ -67,6 +70,16 @@ extension ContainerWatcher {
       described.append(network)
     }
     return described
+  }
+
+  /// Covers the networks in which containers have run, so that the status never waits for Docker.
+  func unnamedNetworkProblems() async -> [Problem] {
+    guard !networkDescriptions.isEmpty,
+      let subnet: IPv4Prefix = await control.allocationReport()?.defaultSubnet
+    else { return [] }
+    let identifiers: [String] = await networks.localIdentifiers(in: subnet)
+    return NetworkNaming.problems(
+      inDefaultSubnet: identifiers.compactMap { networkDescriptions[$0] })
   }
 
   /// Before a container's first start, `id` may be empty.

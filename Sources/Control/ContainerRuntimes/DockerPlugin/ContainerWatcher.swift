@@ -550,7 +550,7 @@ extension ContainerWatcher {
     var found: [Problem] = failures.sorted { $0.key < $1.key }.map { "the container \($0): \($1)" }
       .coded(.containerSetupFailed)
     found += await networks.problems + labelProblems() + duplicatedVolumeProblems()
-    found += await outdatedMarkProblems()
+    found += await outdatedMarkProblems() + unnamedNetworkProblems()
     if let list = known.values.filter(\.hasExcessNames).compactMap(\.name).sorted().abridged {
       found.append(
         Problem(

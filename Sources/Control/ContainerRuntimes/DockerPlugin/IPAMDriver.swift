@@ -26,11 +26,12 @@ struct IPAMDriver: Sendable {
     let named = try Self.subnet(request.Pool)
     var subnet: IPv4Prefix = named ?? allocation.defaultSubnet
     if scope == .local, let name = request.Options?[NetworkRequest.option] {
+      try NetworkNaming.check(name)
       subnet = try await control.claimNetwork(NetworkRequest(name: name, subnet: named))
     } else if !allocation.range.covers(subnet) {
       let advice: String =
-        ", so the network needs a name in the cluster: run `eval $(weft env)` first, or add "
-        + "--ipam-opt name=NAME (compose: ipam: {options: {name: NAME}})"
+        ", so the network needs a name in the cluster: run `eval $(weft env)` first, or "
+        + NetworkNaming.advice
       throw ServiceError(
         .invalidRequest,
         "\(subnet) is not within \(allocation.range), Weft's allocation range"

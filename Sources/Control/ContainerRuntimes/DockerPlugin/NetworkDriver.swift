@@ -68,6 +68,11 @@ actor NetworkDriver {
     networks[identifier].map { $0.vlan == nil && !$0.isSwarms } ?? false
   }
 
+  /// The IDs of the networks with this subnet whose addresses this host allocates.
+  func localIdentifiers(in subnet: IPv4Prefix) -> [String] {
+    networks.filter { $0.value.subnet.subnet == subnet && isAllocatedHere($0.key) }.map(\.key)
+  }
+
   /// A warning for each network with restrictive options that Weft does not enforce.
   var problems: [Problem] {
     networks.sorted { $0.key < $1.key }.compactMap { identifier, network in
@@ -102,7 +107,8 @@ actor NetworkDriver {
     else {
       throw ServiceError(
         .invalidRequest,
-        "IPv6 addresses must be allocated by Weft: add --ipam-driver weft, or omit --ipv6")
+        "IPv6 addresses must be allocated by Weft: omit --ipv6"
+          + (scope == .local ? ", or \(NetworkNaming.advice)" : ""))
     }
     // The proxy's network needs no record: each endpoint carries its own settings.
     guard request.Options?.given?[DockerProxyEndpointOptions.networkOption] == nil else { return }
@@ -123,7 +129,7 @@ actor NetworkDriver {
       throw ServiceError(
         .invalidRequest,
         "Docker's IPAM would allocate the same addresses on every host: run "
-          + "`eval $(weft env)` first, or add --ipam-driver weft (compose: ipam: {driver: weft})")
+          + "`eval $(weft env)` first, or \(NetworkNaming.advice)")
     }
     guard networks.count < Self.countMax else {
       throw ServiceError(

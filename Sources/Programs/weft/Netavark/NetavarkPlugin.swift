@@ -39,7 +39,7 @@ enum NetavarkPlugin {
   }
 
   private static func input() throws -> JSONValue {
-    let accepted = "'weft' to podman as a driver: podman network create -d weft NAME"
+    let accepted = "'weft' to podman as a driver: podman network create -d weft -o name=NAME NAME"
     guard isatty(STDIN_FILENO) == 0 else {
       throw RequestValidationError("this command is for podman and netavark", accepted: accepted)
     }

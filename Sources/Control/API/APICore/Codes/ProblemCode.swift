@@ -111,6 +111,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case dockerSettingsUnreadable = "docker_settings_unreadable"
   case dockerResolverMissing = "docker_resolver_missing"
   case networkOptionIgnored = "network_option_ignored"
+  case networkUnnamed = "network_unnamed"
   case volumeDuplicated = "volume_duplicated"
   case podmanUnreadable = "podman_unreadable"
   case discoveryIncomplete = "discovery_incomplete"
