@@ -12,6 +12,8 @@ struct TestCluster {
   var root: RootKey
   /// Host 0 has created the cluster.
   var hosts: [Enrolment] = []
+  /// The hosts that have no address ring yet.
+  var awaitingRing: Set<Int> = []
   var now = 1_000_000
 
   init(seed: UInt64 = testSeed()) throws {
@@ -41,7 +43,8 @@ struct TestCluster {
   func judge(_ peer: Int, by judge: Int) throws(Refusal) -> Enrolment.Verdict {
     try hosts[judge].judge(
       name: hosts[peer].host.name, key: hosts[peer].keys.handshake.publicKey,
-      credential: hosts[peer].credential(lengthMax: 8192), now: now)
+      credential: hosts[peer].credential(lengthMax: 8192), now: now,
+      awaitsRing: awaitingRing.contains(judge))
   }
 
   /// A handshake and, if both hosts accept, an exchange of rosters.

@@ -33,6 +33,7 @@ extension ControlPlane {
     if isStopping { throw .stopping }
     try IPAMController.check(holder: holder)
     try dispatcher.checkNotRemoved()
+    try dispatcher.members?.checkMayCreateRing()
     guard grants.count < Self.waitingCountMax else {
       throw .addressAwaited("\(grants.count) other requests are already waiting")
     }
@@ -192,11 +193,16 @@ extension ControlPlane {
     return released ?? []
   }
 
+  /// Starts the election of the IPAM ring, unless the ring exists.
+  func establishRing() throws(ControlPlaneError) {
+    try dispatcher.members?.checkMayCreateRing()
+    try change { $0.addresses?.establish(at: dependencies.clock(), &$1) }
+  }
+
   /// Waits until the IPAM ring has been established.
   package func prime() async throws(ControlPlaneError) {
-    try change { dispatcher, outbox throws(ControlPlaneError) in
-      try dispatcher.requireAddresses().establish(at: dependencies.clock(), &outbox)
-    }
+    _ = try dispatcher.requireAddresses()
+    try establishRing()
     try await wait(for: "the address ring", timeout: nil) { $0.addresses?.hasRing != false }
   }
 

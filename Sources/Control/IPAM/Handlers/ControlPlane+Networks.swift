@@ -52,7 +52,7 @@ extension ControlPlane {
   }
 
   private func agreeOnSubnet(of name: String) async throws(ControlPlaneError) -> IPv4Prefix {
-    try change { $0.addresses?.establish(at: dependencies.clock(), &$1) }
+    try establishRing()
     var subnet: Result<IPv4Prefix?, ControlPlaneError> = .success(nil)
     try? await wait(for: "a subnet for the network \(name)", timeout: NetworkRequest.timeout) {
       subnet = $0.advanceClaim(ofNetwork: name)
@@ -67,7 +67,7 @@ extension ControlPlane {
   private func agree(on subnet: IPv4Prefix, of name: String) async throws(ControlPlaneError) {
     var obstacle = try change { dispatcher, _ in dispatcher.advanceProposal(of: subnet, for: name) }
     guard try obstacle.get() != nil else { return }
-    try change { $0.addresses?.establish(at: dependencies.clock(), &$1) }
+    try establishRing()
     try? await wait(for: "the hosts to accept \(subnet)", timeout: Self.agreementTimeout) {
       obstacle = $0.advanceProposal(of: subnet, for: name)
       return (try? obstacle.get()) == nil

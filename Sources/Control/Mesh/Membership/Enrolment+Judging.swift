@@ -36,9 +36,11 @@ extension Enrolment {
 
   /// Judges a peer that has proved possession of `key`. Only newcomers depend on `now`.
   ///
-  /// `isReview` is true for a running session, after the roster has changed.
+  /// `isReview` is true for a running session, after the roster has changed. `awaitsRing` is true
+  /// if this host allocates addresses and has no ring yet.
   package func judge(
-    name: PeerName, key: PublicKey, credential: [UInt8], now: Int, isReview: Bool = false
+    name: PeerName, key: PublicKey, credential: [UInt8], now: Int, isReview: Bool = false,
+    awaitsRing: Bool = false
   ) throws(Refusal) -> Verdict {
     func isPeer(_ host: HostIdentity) -> Bool { host.name == name && host.handshakeKey == key }
     if let peer = roster.members(named: name).first(where: isPeer) {
@@ -49,6 +51,9 @@ extension Enrolment {
       throw Refusal(.removed, "\(removed.title) was removed from the cluster")
     }
     let records: [SignedRecord] = try parse(credential)
+    if let expiry: Refusal = ownExpiry(now: now, awaitsRing: awaitsRing) {
+      throw Refusal(.cannotAdmit, expiry.reason)
+    }
     // The token vouches for its contacts, whose chains may be too long for a credential.
     if contacts.contains(where: { $0.name == name && name != .unknown && $0.accepts(key) }),
       !hasJoined
@@ -65,11 +70,7 @@ extension Enrolment {
         : Refusal(.rootReplaced, "\(name) was invited under a root key that has been replaced")
     }
     if trial.isMember(peer) {
-      // No member has checked the terms of a founding certificate that is new to the cluster.
-      for record in added where isMember {
-        guard trial.ticket(record.signer)?.terms.isFounding == true else { continue }
-        try Self.checkTerms(of: record, in: trial, now: now)
-      }
+      if isMember { try checkFounders(among: added, in: trial, now: now, awaitsRing: awaitsRing) }
       try Self.checkName(of: peer, in: trial)
       // A succession alone would void the other members, so it has to arrive by gossip.
       guard trial.root == roster.root else { return .member([]) }
@@ -113,6 +114,29 @@ extension Enrolment {
     return bundle.records
   }
 
+  /// No member has checked the terms of a founding certificate that is new to the cluster.
+  private func checkFounders(
+    among added: [SignedRecord], in trial: Roster, now: Int, awaitsRing: Bool
+  ) throws(Refusal) {
+    let ignoresExpiry: Bool = mayLackEarlierMembers(now: now, awaitsRing: awaitsRing)
+    for record in added where trial.ticket(record.signer)?.terms.isFounding == true {
+      do throws(Refusal) {
+        try Self.checkTerms(of: record, in: trial, now: ignoresExpiry ? 0 : now)
+      } catch {
+        guard error.cause == .expired, awaitsRing, bootstrapTicket != nil else { throw error }
+        // The roster that lists the peer may still be on its way.
+        throw Refusal(.cannotAdmit, error.reason)
+      }
+    }
+  }
+
+  /// Returns a text like "3 hours ago".
+  static func age(_ seconds: Int) -> String {
+    let (unit, length): (String, Int) =
+      [("days", 86_400), ("hours", 3600), ("minutes", 60)].first { seconds >= 2 * $0.1 } ?? ("s", 1)
+    return "\(seconds / length) \(unit) ago"
+  }
+
   private static func checkTerms(
     of certificate: SignedRecord, in roster: Roster, now: Int
   ) throws(Refusal) {
@@ -130,11 +154,7 @@ extension Enrolment {
       throw Refusal(.used, "\(invitation) was already used by \(user)")
     case .expired:
       let seconds: Int = now - (ticket.terms.expiry ?? now)
-      let (unit, length): (String, Int) =
-        [("days", 86_400), ("hours", 3600), ("minutes", 60)].first { seconds >= 2 * $0.1 }
-        ?? ("s", 1)
-      throw Refusal(
-        .expired, "\(invitation) expired \(seconds / length) \(unit) ago by the member's clock")
+      throw Refusal(.expired, "\(invitation) expired \(age(seconds)) by the member's clock")
     }
     try checkName(of: peer, in: roster)
   }

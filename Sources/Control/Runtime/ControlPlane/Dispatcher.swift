@@ -211,6 +211,7 @@ final class Dispatcher {
       drain(&outbox, at: now)
       cluster.egress.reconcile(self, &outbox)
       updateInterceptedNames(&outbox)
+      members?.setAwaitsRing(addresses?.hasRing == false, &outbox)
       drain(&outbox, at: now)
       tables.publish()
       peers?.tablesPublished()
@@ -314,7 +315,8 @@ final class Dispatcher {
     }
     let isCarried: Bool = options.isKernelCarrying && dependencies.engine.kernelTable != nil
     if mesh.isEncrypted {
-      members = MembershipController(options, name: name, random: random, dependencies)
+      members = MembershipController(
+        options, name: name, random: random, awaitsRing: addresses?.hasRing == false, dependencies)
     }
     peers = MeshController(
       mesh, name: name, vxlanPort: options.config.underlay.vxlanPort,

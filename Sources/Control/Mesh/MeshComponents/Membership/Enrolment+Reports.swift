@@ -37,7 +37,9 @@ extension Enrolment {
   }
 
   func problems(refusal: PeerRefusal?) -> [Problem] {
-    let remedy: String = "run 'weft join --force' with a new token from 'weft invite'"
+    let remedy: String =
+      "run 'weft join --force' with a new token from 'weft invite'"
+      + (hasJoined ? "" : ", or put one into mesh.token_file and reload")
     if state(refusal: refusal) == .removed {
       return [Problem(.hostRemoved, "this host was removed from the cluster: to return, \(remedy)")]
     }

@@ -35,6 +35,8 @@ package final class MembershipController: Component {
   private var summaries: [PeerName: (digest: [UInt8], requiresKeys: Bool)] = [:]
   /// Why a member last refused this host; nil once a member has accepted this host.
   private var refusal: PeerRefusal?
+  /// Whether this host allocates addresses and has no ring yet.
+  private var awaitsRing: Bool
   private var storageProblem: String?
   private var tokenProblem: String?
   /// The members' current nicknames. A certificate has the nickname at the time of joining.
@@ -46,12 +48,13 @@ package final class MembershipController: Component {
 
   package init(
     _ options: ControlPlaneOptions, name: PeerName, random: any RandomNumberGenerator & Sendable,
-    _ dependencies: Dependencies
+    awaitsRing: Bool = false, _ dependencies: Dependencies
   ) {
     self.dependencies = dependencies
     self.name = name
     self.options = options.config.mesh
     self.random = random
+    self.awaitsRing = awaitsRing
     enrolment = options.enrolment
     digests = RosterDigests(enrolment)
     checkToken()
@@ -73,6 +76,22 @@ package final class MembershipController: Component {
   /// Whether this host knows that it was removed from the cluster.
   package var isRemoved: Bool { enrolment?.state(refusal: refusal) == .removed }
 
+  /// Set if this host's bootstrap token expired before the host joined or started a cluster.
+  private var ownExpiry: PeerRefusal? {
+    enrolment?.ownExpiry(now: dependencies.wallClock(), awaitsRing: awaitsRing).map {
+      PeerRefusal(code: $0.cause.rawValue, reason: $0.reason)
+    }
+  }
+
+  /// Throws if an address ring of this host would start a cluster with an expired token.
+  package func checkMayCreateRing() throws(ControlPlaneError) {
+    guard let reason: String = ownExpiry?.reason else { return }
+    throw .refused(
+      .forbidden,
+      "this host has not joined a cluster, and \(reason): run 'weft join' with a new token, or "
+        + "put one into mesh.token_file and reload")
+  }
+
   private var judge: RosterJudge? {
     guard let enrolment else { return nil }
     // A peer that the operator has named is as trustworthy as one that the token names.
@@ -80,7 +99,7 @@ package final class MembershipController: Component {
     return RosterJudge(
       enrolment: enrolment,
       requiresPin: options.requiresKeys && !hasOwnPeers && !enrolment.hasJoined,
-      requiresKeys: options.requiresKeys, wallClock: dependencies.wallClock)
+      requiresKeys: options.requiresKeys, awaitsRing: awaitsRing, wallClock: dependencies.wallClock)
   }
 
   // MARK: Events
@@ -90,6 +109,12 @@ package final class MembershipController: Component {
     if let enrolment { outbox.emit(.peersRemoved(enrolment.namesWithoutState)) }
     announceLimitedHosts(&outbox)
     dial(isRepeating: true, &outbox)
+  }
+
+  package func setAwaitsRing(_ isWaiting: Bool, _ outbox: inout EventOutbox) {
+    guard awaitsRing != isWaiting else { return }
+    awaitsRing = isWaiting
+    if enrolment?.bootstrapTicket != nil { outbox.send(.peers(.mesh(.identity(identity)))) }
   }
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
@@ -471,7 +496,7 @@ package final class MembershipController: Component {
   }
 
   package func report(in mesh: MeshReport) -> MembershipReport? {
-    var report: MembershipReport? = enrolment?.report(refusal: refusal)
+    var report: MembershipReport? = enrolment?.report(refusal: refusal ?? ownExpiry)
     if mesh.counts.refusedMessages > 0 { report?.refusedMessages = mesh.counts.refusedMessages }
     if !options.requiresKeys { report?.migration = enrolment?.migrationStep(in: mesh) }
     return report
@@ -481,7 +506,7 @@ package final class MembershipController: Component {
     let own: [Problem] = Problem.present([
       .keysNotStored: storageProblem, .tokenMismatch: tokenProblem, .memberAbsent: absenceProblem,
     ])
-    return own + (enrolment?.problems(refusal: refusal) ?? [])
+    return own + (enrolment?.problems(refusal: refusal ?? ownExpiry) ?? [])
   }
 
   private var absenceProblem: String? {

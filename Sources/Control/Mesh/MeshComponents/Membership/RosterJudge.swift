@@ -12,6 +12,8 @@ struct RosterJudge: PeerJudge {
   let requiresPin: Bool
   /// Whether this host accepts only peers with keys. Otherwise, a limited host could omit its key.
   var requiresKeys: Bool = true
+  /// Whether this host allocates addresses and has no ring yet.
+  var awaitsRing: Bool = false
   /// Returns Unix time in seconds.
   let wallClock: @Sendable () -> Int
 
@@ -51,7 +53,7 @@ struct RosterJudge: PeerJudge {
   func verdict(on peer: PeerCredential, isReview: Bool) throws(Refusal) -> Enrolment.Verdict {
     try enrolment.judge(
       name: peer.name, key: peer.key, credential: peer.credential, now: wallClock(),
-      isReview: isReview)
+      isReview: isReview, awaitsRing: awaitsRing)
   }
 
   func remedy(for refusal: PeerRefusal) -> String? {
