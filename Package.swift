@@ -672,7 +672,7 @@ let upperTests: [Target] = [
       "APIClient", "APICore", "APIServer", "Components", "Config", "ContainerRuntimeAPI",
       "ControlPlane", "DNSAPI", "Forwarding", "ForwardingAPI", "HTTP", "HTTPServer", "HostAPI",
       "IPAMAPI", "Inet", "Mesh", "MeshAPI", "Node", "Observing", "Sealing", "ServiceAPI",
-      "StatusAPI", "weft", nioCore, logging,
+      "StatusAPI", "weft", arguments, nioCore, logging,
     ]),
   tests(
     "NodeTests",

@@ -56,5 +56,8 @@ struct GrantVerdictTests {
     diagnosis.record(try #require(grant))
     #expect(diagnosis.hasProblem)
     #expect(diagnosis.text.contains("weft limit vps --network web --network NAME"))
+    let suspended = GrantVerdict(
+      from: limited(suspended: "of a conflict"), to: (address(1), .member), transport: 6)
+    #expect(suspended?.advice.contains("`weft limit vps --network web`") == true)
   }
 }

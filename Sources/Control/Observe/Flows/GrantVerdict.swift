@@ -52,17 +52,19 @@ package struct GrantVerdict: Equatable, Sendable {
     }
   }
 
+  private var command: String {
+    LimitRequest.command(host: host.nickname, networks: host.networks.map(\.name))
+  }
+
   private mutating func checkNetwork(of other: IPv4Address, for own: IPv4Address) {
     guard let network = host.networks.first(where: { $0.subnet.contains(other) }) else {
-      let kept: String = host.networks.map { " --network \($0.name)" }.joined()
       reason = "\(other) is in no granted network"
-      advice =
-        "to add one, run `weft limit \(host.nickname)\(kept) --network NAME` on a full member"
+      advice = "to add one, run `\(command) --network NAME` on a full member"
       return
     }
     if let cause: String = network.suspended {
       reason = "the network \(network.name) is suspended, because \(cause)"
-      advice = "run `weft limit` again for another block"
+      advice = "for another block, run `\(command)` on a full member"
     } else if !network.block.contains(own) {
       reason = "\(own) is outside the block \(network.block)"
       advice = "create the container again in the network \(network.name)"

@@ -51,7 +51,8 @@ extension ControlPlane {
     of nickname: String, among hosts: [HostReport]
   ) throws(ControlPlaneError) {
     if let host = hosts.first(where: { $0.isAdmitted && $0.nickname.lowercased() == nickname }) {
-      let other: String = host.state == .limited ? "; `weft limit` changes its networks" : ""
+      let other: String =
+        host.state == .limited ? "; to change its networks, see `weft limit --help`" : ""
       throw .refused(
         .nameTaken,
         "the cluster has a host \(nickname): choose another name, "

@@ -6,19 +6,21 @@ import APICore
 import ArgumentParser
 import IPAMAPI
 import MeshAPI
+import StatusAPI
 
 struct LimitCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "limit", abstract: "Replace the networks of a limited host.",
+    commandName: "limit", abstract: "Replace a limited host's networks, or resize its blocks.",
     discussion: """
       A limited host reaches and sees only what is in the networks that you give it, and only from \
-      its own addresses. Without --network, it only relays. Its connections in other networks \
-      stop at once.
+      its own addresses. Name all its networks: its connections in others stop at once. With only \
+      --addresses, it keeps its networks. With neither option, it loses them all and only relays.
 
       Run this command on any full member. 'weft invite --limited' adds a limited host.
 
       EXAMPLES
         weft limit vps --network web --network shop
+        weft limit vps --addresses 32
         weft limit vps
 
       \(ExitCodeHelp.section(failure: "the request was rejected"))
@@ -32,8 +34,22 @@ struct LimitCommand: ParsableCommand {
 
   func validate() throws { _ = try grant.request(for: host) }
 
+  /// Asks for the cluster's limited hosts if the command only resizes blocks.
+  func request(among limited: () throws -> [LimitedHostReport]) throws -> LimitRequest {
+    var request: LimitRequest = try grant.request(for: host)
+    guard request.networks.isEmpty, request.addresses != nil else { return request }
+    // Like weftd, prefer a host that has joined to an invitation of the same name.
+    let named: [LimitedHostReport] = try limited().filter { $0.nickname == request.host }
+    let current: LimitedHostReport? = named.first { $0.name != nil } ?? named.first
+    request.networks = current?.networks.map(\.name) ?? []
+    return request
+  }
+
   func run() throws {
-    print(try grant.apply(grant.request(for: host), through: daemon))
+    let wanted: LimitRequest = try request {
+      try daemon.call(API.status).mesh?.membership?.limited ?? []
+    }
+    print(try grant.apply(wanted, through: daemon))
     try daemon.reportDelivery(otherwise: "\(host) keeps its former networks there")
   }
 }

@@ -161,7 +161,7 @@ extension AddressAllocator {
         + "gone, run 'weft remove' or 'weft rmpeer' for it"
     case .space where !withheld.isEmpty:
       "all addresses that this host may use are taken; release some, or resize a limited host's "
-        + "block with 'weft limit --addresses'"
+        + "block with 'weft limit HOST --addresses COUNT' on a full member"
     case .space: "all addresses are in use; release some"
     case .stranger(let peer):
       "this host and \(title(of: peer)) divide the range differently; see 'weft status ipam'"

@@ -32,6 +32,11 @@ package struct LimitRequest: StrictRequest {
     (self.host, self.networks, self.addresses) = (host, networks, addresses)
   }
 
+  /// The command that grants `networks`. Advice must name them all, as the host loses the others.
+  package static func command(host: String, networks: [String]) -> String {
+    "weft limit \(host)" + networks.map { " --network \($0)" }.joined()
+  }
+
   package func check() throws(RequestValidationError) {
     guard 1...63 ~= host.utf8.count, host.contains(where: \.isLetter),
       host.utf8.allSatisfy({ 48...57 ~= $0 || 97...122 ~= $0 || $0 == UInt8(ascii: "-") })

@@ -150,11 +150,13 @@ struct GrantKeeper {
           problems += view.problems(ofContainersIn: network, of: host)
         }
         guard let reason: String = suspensions[network.block] else { continue }
+        let command: String = LimitRequest.command(
+          host: host.nickname, networks: host.networks.map(\.name))
         problems.append(
           Problem(
             .grantSuspended,
             "the network \(network.name) is closed to \(host.nickname), because \(reason); "
-              + "run `weft limit` again for another block"))
+              + "for another block, run `\(command)`"))
       }
     }
     return Array(problems.prefix(8))
