@@ -86,10 +86,11 @@
     fetch_checked weft.gpg
     update_lists || echo "install.sh: continuing, as only Weft's repository must work" >&2
     put "$key" <weft.gpg
-    printf '%s\n' 'Types: deb' "URIs: $url/apt" 'Suites: stable' 'Components: main' \
+    printf '%s\n' 'Types: deb' "URIs: $url/apt" 'Suites: weft' 'Components: main' \
       "Architectures: $architecture" "Signed-By: $key" >repository
     # The repository may supply only Weft. A pin by host name would also hit a mirror on the same
-    # server, and apt refuses a repository that changes its Origin.
+    # server, and apt refuses a repository that changes its Origin. A host's preference for a suite
+    # overrides the pin, so the suite has a name that no distribution uses.
     printf 'Package: %s\nPin: release o=Weft\nPin-Priority: %s\n\n' 'weft weft-*' 500 '*' -1 >pins
     put /etc/apt/preferences.d/weft.pref <pins
     put "$list" <repository
