@@ -29,4 +29,19 @@ package enum JSONCoding {
   {
     try JSONDecoder().decode(type, from: data)
   }
+
+  /// Like `decode`, but a `StrictRequest` skips unknown fields too, at any depth.
+  package static func decodeLeniently<Value: Decodable>(
+    _ type: Value.Type, from data: Data
+  ) throws -> Value {
+    let decoder = JSONDecoder()
+    if let key = lenientKey { decoder.userInfo[key] = true }
+    return try decoder.decode(type, from: data)
+  }
+
+  static func isLenient(_ decoder: any Decoder) -> Bool {
+    lenientKey.map(decoder.userInfo.keys.contains) == true
+  }
+
+  private static let lenientKey = CodingUserInfoKey(rawValue: "lenient")
 }

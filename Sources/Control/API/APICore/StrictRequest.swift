@@ -28,6 +28,7 @@ extension StrictRequest {
   /// `RequestDecoder` calls this for a whole body. A type that is also nested or stored calls it in
   /// its own `init(from:)`.
   package static func rejectUnknownFields(_ decoder: any Decoder) throws {
+    guard !JSONCoding.isLenient(decoder) else { return }
     let known = Set(fields.map(\.name))
     let given = try decoder.container(keyedBy: AnyKey.self).allKeys.map(\.stringValue)
     guard let unknown = given.filter({ !known.contains($0) }).min() else { return }

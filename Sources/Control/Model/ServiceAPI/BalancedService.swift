@@ -95,8 +95,7 @@ package struct BalancedService: StrictRequest {
     if try values.decodeIfPresent(Bool.self, forKey: .nearby) == true { nearby = true }
     if try values.decodeIfPresent(Reset.self, forKey: .reset) == .failing { reset = .failing }
     publish = try values.decodeIfPresent([PortMapping].self, forKey: .publish) ?? []
-    // The order in which a record returns them.
-    publish = publish.filter { !needsMarker($0) } + publish.filter(needsMarker)
+    publish = publishInRecordOrder
     mode = try values.decodeIfPresent(Mode.self, forKey: .mode) ?? mode
     check = try values.decodeIfPresent(HealthCheck.self, forKey: .check)
     interval = try values.decodeNumber(UInt16.self, forKey: .interval, of: Self.self) ?? interval
@@ -108,6 +107,8 @@ package struct BalancedService: StrictRequest {
 
   /// The published ports that are open at one address or interface only.
   package var privatePorts: [PortMapping] { publish.filter { $0.scope != nil } }
+
+  package var prefersNearby: Bool { nearby == true }
 
   package var hasRanges: Bool { ports.contains(where: \.isRange) }
 

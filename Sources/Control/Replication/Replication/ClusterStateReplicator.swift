@@ -574,6 +574,15 @@ package final class ClusterStateReplicator: Component {
           + "run the command on a full member"
       )
     }
+    // An update would start from the fallback, and so lift the restriction.
+    if kind == .service,
+      let newer = drafts.first(where: { !$0.isRemoval && documents.fallbacks.contains($0.key) })
+    {
+      throw .refused(
+        .conflict,
+        "the \(newer.key) has a restriction of a newer Weft version; change it on a host with "
+          + "that version, or remove it")
+    }
     if let stuck = drafts.first(where: { !$0.hasPossibleVersion }) {
       throw .refused(
         .limitReached,
@@ -726,7 +735,11 @@ extension ClusterStateReplicator {
     let unreadable: [String] = documents.unreadable.sorted().prefix(8).map {
       "the \($0) cannot be read and is ignored here; run the same Weft version on all hosts"
     }
-    return found + unreadable.coded(.recordUnreadable)
+    let closed: [String] = documents.fallbacks.sorted().prefix(8).map {
+      "the \($0) has a restriction of a newer Weft version, and allows nothing here; "
+        + "upgrade this host"
+    }
+    return found + (unreadable + closed).coded(.recordUnreadable)
   }
 }
 

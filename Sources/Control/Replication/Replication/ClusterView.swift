@@ -33,7 +33,7 @@ package struct HostRecord: Codable, Equatable {
   /// The mesh UID of the host's daemon, if that daemon reads a `HostRecordDifference`. After a
   /// downgrade, the stored value no longer matches the daemon's UID.
   var differenceReader: UInt64?
-  /// 1 since Weft 0.6.0; see `PeerRevisions`.
+  /// 1 in Weft 0.6.0, and 2 since 0.7.0, which skips unknown fields; see `PeerRevisions`.
   var revision: Int?
   /// What still counts of a host that has long been absent: its services keep their addresses.
   var withOnlyServices: HostRecord {

@@ -13,6 +13,7 @@ struct HostRecordEncoder {
   private(set) var encodedCount: Int = 0
 
   mutating func body(of record: HostRecord) -> String {
+    guard record.usedRestrictions.isEmpty else { return ReplicatedRecord.body(record) }
     let (removed, added) = record.members.changedSlices(since: members)
     // The slices include the unchanged containers between the first change and the last.
     let positions: [MACAddress: Int] = Dictionary(zip(removed.map(\.mac), removed.indices)) { $1 }

@@ -5,7 +5,7 @@ import Inet
 /// Remembers which peers run Weft before 0.6.0, also after they have withdrawn their host records.
 struct PeerRevisions {
   /// This version's `HostRecord.revision`.
-  static let current: Int = 1
+  static let current: Int = 2
   /// A broadcast may not reach a peer in its first seconds.
   private static let requestSeconds: Int = 5
 

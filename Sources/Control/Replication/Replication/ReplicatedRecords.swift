@@ -74,13 +74,18 @@ package struct ReplicatedRecord: Codable, Equatable {
   }
 
   /// Decodes the body. Returns nil for a tombstone or an invalid body.
-  func value<Value: Decodable>(_ type: Value.Type) -> Value? {
-    try? JSONCoding.decode(type, from: Data(body.utf8))
+  func value<Value: RecordValue>(_ type: Value.Type) -> Value? { envelope(of: type)?.value }
+
+  fileprivate func envelope<Value: RecordValue>(of type: Value.Type) -> RecordEnvelope<Value>? {
+    try? JSONCoding.decodeLeniently(RecordEnvelope<Value>.self, from: Data(body.utf8))
   }
 
   /// Encodes a record body. A failure yields `null`, so that it is not mistaken for a tombstone.
   package static func body(_ value: some Encodable) -> String {
-    (try? JSONCoding.compact(value)).map { String(decoding: $0, as: UTF8.self) } ?? "null"
+    var content: any Encodable = value
+    if let record = value as? any RecordValue { content = record.envelope }
+    guard let json: Data = try? JSONCoding.compact(content) else { return "null" }
+    return String(decoding: json, as: UTF8.self)
   }
 
   /// Encodes records as a gossip message. `age` supplies tombstone ages in seconds.
@@ -148,6 +153,8 @@ struct ReplicatedRecords {
   private(set) var labelledHosts: Set<PeerName> = []
   /// Keys of records that cannot be decoded here. They are still stored and relayed.
   private(set) var unreadable: Set<String> = []
+  /// Keys of records with an unknown restriction, of which only `RecordValue.fallback` applies.
+  private(set) var fallbacks: Set<String> = []
   /// Keys of policies that are disabled because their newer version did not fit.
   private var superseded: Set<String> = []
   var removals = Tombstones()
@@ -283,7 +290,10 @@ struct ReplicatedRecords {
     if let hostRecord {
       hostRecords[document.writer] = hostRecord
     } else if !document.isRemoval {
-      if !decodeBody(document) { unreadable.insert(key) }
+      if !decodeBody(document) {
+        unreadable.insert(key)
+        fallbacks.remove(key)
+      }
     } else if document.kind != .host {
       removals.add(key, size: document.size, at: document.removedAt ?? removals.clock)
     }
@@ -327,6 +337,7 @@ struct ReplicatedRecords {
       if !document.isRemoval { crowdedDigest.remove(hash, from: bucket) }
     }
     unreadable.remove(key)
+    fallbacks.remove(key)
     removals.remove(key)
     switch document.kind {
     case .policy: policies[document.name] = nil
@@ -337,28 +348,37 @@ struct ReplicatedRecords {
     }
   }
 
+  private mutating func decode<Value: RecordValue>(
+    _ type: Value.Type, in document: ReplicatedRecord
+  ) -> Value? {
+    let envelope: RecordEnvelope<Value>? = document.envelope(of: type)
+    if envelope?.isFallback == true { fallbacks.insert(document.key) }
+    return envelope?.value
+  }
+
   private mutating func decodeBody(_ document: ReplicatedRecord) -> Bool {
     switch document.kind {
     case .policy:
-      guard let policy = document.value(NetworkPolicy.self), policy.fullName == document.name
+      guard let policy = decode(NetworkPolicy.self, in: document), policy.fullName == document.name
       else { return false }
       policies[document.name] = policy
     case .reportOnly:
-      guard let policy = document.value(NetworkPolicy.self), policy.fullName == document.name
+      guard let policy = decode(NetworkPolicy.self, in: document), policy.fullName == document.name
       else { return false }
       reportOnlyPolicies[document.name] = policy
     case .service:
-      guard let service = document.value(BalancedService.self), service.name == document.name,
+      guard let service = decode(BalancedService.self, in: document), service.name == document.name,
         service.prefix != nil, (try? service.validate()) != nil
       else { return false }
       services[document.name] = service.fromRecord
     case .import:
-      guard let record = document.value(ImportRecord.self), record.recordName == document.name,
+      guard let record = decode(ImportRecord.self, in: document),
+        record.recordName == document.name,
         record.host == document.writer, record.isValid
       else { return false }
       imports[document.name] = record
     case .host:
-      guard let hostRecord = document.value(HostRecord.self) else { return false }
+      guard let hostRecord = decode(HostRecord.self, in: document) else { return false }
       hostRecords[document.writer] = hostRecord
     }
     return true

@@ -3,16 +3,16 @@
 import APICore
 import Inet
 
-// Released hosts reject a record with an unknown field or syntax, and would stop serving the
-// service. Records therefore carry later features as markers: selectors that match no container.
-// Label values have no colons, so the parts of a marker are joined with hyphens.
+// Hosts before Weft 0.7.0 reject a service with an unknown field or syntax. Five options therefore
+// travel as markers: selectors that match no container. Label values have no colons, so the parts
+// of a marker are joined with hyphens.
+//
+// Add no marker: a new option is an ordinary field (see `RecordValue`).
 extension BalancedService {
   private static let nearbyMarker: String = "weft.nearby=true@0"
   private static let resetMarker: String = "weft.reset=failing@0"
 
-  package var prefersNearby: Bool { nearby == true }
-
-  /// A released host serves only the first port of a range, and publishes none of it.
+  /// A host before 0.6.0 serves only the first port of a range, and publishes none of it.
   package var forRecord: BalancedService {
     var markers: [String] = publish.filter(needsMarker).map(\.publishMarker)
     markers += ports.filter(\.isRange).map { "weft.range=\($0.ports)-\($0.transport)@0" }
@@ -48,7 +48,7 @@ extension BalancedService {
         service.replicas.append(selector)
       }
     }
-    // A released host may have changed the other ports without knowing of these.
+    // An older host may have changed the other ports without knowing of these.
     service.publish += published.filter {
       service.port(behind: $0) != nil && !publish.contains(where: $0.collides)
     }
@@ -57,7 +57,12 @@ extension BalancedService {
     return service
   }
 
-  func needsMarker(_ published: PortMapping) -> Bool {
+  /// `publish` in the order in which `fromRecord` returns it.
+  var publishInRecordOrder: [PortMapping] {
+    publish.filter { !needsMarker($0) } + publish.filter(needsMarker)
+  }
+
+  private func needsMarker(_ published: PortMapping) -> Bool {
     published.scope != nil || port(behind: published)?.isRange == true
   }
 
