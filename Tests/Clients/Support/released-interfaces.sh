@@ -154,6 +154,12 @@ query_everything() {
     for path in /imports /discovery /status/paths; do request GET "$path"; done
     request DELETE /imports/nas
   fi
+  if has_command limit; then
+    request GET /attachments/all
+    run_weft ps --all --json
+    request POST /cluster/services '{"name":"wide","ports":["7000-7009"],"reset":"failing"}'
+    request DELETE /cluster/services/wide
+  fi
   kill "$pinger"
 }
 
