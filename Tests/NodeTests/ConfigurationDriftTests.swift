@@ -40,7 +40,7 @@ import Testing
 
     func read() throws(DaemonError) -> Configuration {
       readCount.withLock { $0 += 1 }
-      let machine = MachineFacts(cores: [0], interfaces: [], addresses: [], udpReceivers: [])
+      let machine = MachineFacts(cores: [0], interfaces: [])
       do { return try Configuration.load(path: path, against: machine, waits: true) } catch {
         throw DaemonError(invalid: error)
       }
