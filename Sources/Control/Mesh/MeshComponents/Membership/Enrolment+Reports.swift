@@ -39,7 +39,7 @@ extension Enrolment {
   func problems(refusal: PeerRefusal?) -> [Problem] {
     let remedy: String =
       "run 'weft join --force' with a new token from 'weft invite'"
-      + (hasJoined ? "" : ", or put one into mesh.token_file and reload")
+      + (hasJoined ? "" : ", or put one into mesh.token_file and restart weftd")
     if state(refusal: refusal) == .removed {
       return [Problem(.hostRemoved, "this host was removed from the cluster: to return, \(remedy)")]
     }

@@ -89,7 +89,7 @@ package final class MembershipController: Component {
     throw .refused(
       .forbidden,
       "this host has not joined a cluster, and \(reason): run 'weft join' with a new token, or "
-        + "put one into mesh.token_file and reload")
+        + "put one into mesh.token_file and restart weftd")
   }
 
   private var judge: RosterJudge? {
@@ -181,7 +181,11 @@ package final class MembershipController: Component {
     guard directory != nil || enrolment != nil else { return }
     if directory == nil || enrolment?.hasJoined != true {
       do {
-        enrolment = try directory?.open(name: name, nickname: options.nickname, random: &random)
+        let new: Enrolment? = try directory?.open(
+          name: name, nickname: options.nickname, random: &random)
+        // A token's addresses apply only at a start. Without them, the host could found a cluster.
+        let hasNewPeers: Bool = !Set(new?.permanentPeers ?? []).isSubset(of: options.peers)
+        if ownExpiry == nil || !hasNewPeers { enrolment = new }
         (refusal, storageProblem) = (nil, nil)
       } catch {
         storageProblem = error.description
