@@ -15,7 +15,8 @@ import Testing
   }
 
   @Test func theAdviceNamesTheNetworkAndItsPlaceholderIsRefused() throws {
-    #expect(NetworkNaming.advice.contains("ipam: {driver: weft, options: {name: NETWORK_NAME}}"))
+    #expect(NetworkNaming.advice.contains("--ipam-opt name=NETWORK_NAME"))
+    #expect(NetworkNaming.advice.contains("{external: true, name: NETWORK_NAME}"))
     #expect(throws: (any Error).self) { try NetworkNaming.check("NETWORK_NAME") }
     try NetworkNaming.check("shop_default")
   }

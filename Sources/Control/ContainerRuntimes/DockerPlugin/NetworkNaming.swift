@@ -9,10 +9,12 @@ import IPAMAPI
 enum NetworkNaming {
   static let placeholder: String = "NETWORK_NAME"
 
-  /// How to create a separate network without the proxy.
+  /// How to create a separate network without the proxy. A Compose file cannot give the name,
+  /// because Compose 2 accepts `ipam.options` but does not pass them to Docker.
   static let advice: String =
-    "add --ipam-driver weft --ipam-opt name=\(placeholder) "
-    + "(compose: ipam: {driver: weft, options: {name: \(placeholder)}}), and \(choice)"
+    "run `docker network create -d weft --ipam-driver weft --ipam-opt name=\(placeholder) "
+    + "\(placeholder)` with the network's other options (compose: then declare the network as "
+    + "{external: true, name: \(placeholder)}); \(choice)"
 
   private static let choice: String =
     "replace \(placeholder) with a name that only this network has, such as shop_default for the "
