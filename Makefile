@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# The usual targets; what they do is in .ci/run, so that CI and people run the same.
+# The usual targets; what they do is in .ci, so that CI and people run the same.
 
 .PHONY: help build quick test check demo bench soak chaos install uninstall deb rpm tarball image
 .PHONY: manifests plugin clean soak-night soak-parts bench-clients release site
 
 FOLDER = public
+SHARDS = soak
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' Makefile
@@ -16,10 +17,11 @@ build: ## install what is missing, build the programs as they ship
 quick: ## linters, house rules and unit tests for what has changed
 	@.ci/run install lint tidy changed
 
-test: ## linters and tests; the last line counts them
-	@.ci/run install format bpf build clients compile test bench
+test: ## the unit tests, and the main job on real hosts; the last line counts them
+	@.ci/run install
+	@.ci/test test
 
-check: ## all that CI runs: make test and make demo
+check: ## all that CI runs: make demo, make test, linters, and a real test of every feature
 	@.ci/run
 
 demo: ## two hosts with two containers each, on this machine
@@ -33,16 +35,19 @@ bench: build ## measure this machine: .build/bench.html and docs/reference/perfo
 		--markdown docs/reference/performance.md README.md
 
 bench-clients: ## hold restarts, NAT paths, queries, the proxy and more to their speed targets
-	@.ci/run install:soak speed
+	@.ci/run install:soak
+	@.ci/test --again speed-hosts speed-containers speed-paths
 
-soak: ## required for a release: upgrades, virtual machines, sanitizers, fuzzer, slow clients
-	@.ci/run soak $(PARTS)
+soak: ## all other tests, which a release requires; SHARDS="kubernetes weave" runs only those
+	@.ci/run install:soak
+	@.ci/test $(SHARDS)
 
-soak-night: ## all tests at full counts; takes many hours
-	@.ci/run night $(PARTS)
+soak-night: ## all tests at full counts, one at a time; takes many hours
+	@.ci/run install:soak
+	@WEFT_SOAK=1 .ci/test --lanes 1 test ci soak
 
-soak-parts: ## list the parts that make soak PARTS="..." takes, and which have passed
-	@.ci/run soak list
+soak-parts: ## list the tests of each shard, and which have passed
+	@.ci/test --list $(SHARDS)
 
 chaos: build ## random combinations of features, then injected faults, for 30 minutes each
 	@.ci/run install

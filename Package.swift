@@ -23,7 +23,7 @@ let stamps: [SwiftSetting] =
 enum Part: String {
   /// The whole package (the default).
   case whole
-  /// Below layer 4, the tests of modules with unsafe code, for the address sanitizer.
+  /// Below layer 4, the tests that `WEFT_ONLY` names, for the address sanitizer.
   case unsafe
   /// Below layer 4, the tests that start threads, for the thread sanitizer.
   case threads
@@ -35,16 +35,11 @@ enum Part: String {
   /// Returns a test target's source files: nil for all, empty to skip the target.
   func sources(of tests: String) -> [String]? {
     switch self {
-    case .whole, .fuzzing, .tidy: nil
-    case .unsafe: Self.unsafeTests.contains(tests) ? nil : []
+    case .whole, .unsafe, .fuzzing, .tidy: nil
     case .threads: Self.threadTests[tests] ?? []
     }
   }
 
-  private static let unsafeTests: Set = [
-    "TablesTests", "TelemetryTests", "SealingTests", "ForwardingTests", "XDPTests",
-    "DataplaneTests",
-  ]
   private static let threadTests = [
     "TablesTests": ["BareRing.swift", "RingTests.swift"],
     "SealingTests": [
@@ -752,7 +747,10 @@ let targets =
   case .whole: needed(by: chosen, of: whole)
   case .fuzzing: needed(by: [fuzzer], of: modules)
   case .tidy: [houseRules]
-  case .unsafe, .threads: needed(by: lowerTests.filter { $0.sources != [] }, of: modules)
+  case .unsafe, .threads:
+    needed(
+      by: lowerTests.filter { $0.sources != [] && chosen.map(\.name).contains($0.name) },
+      of: modules)
   }
 
 let package = Package(

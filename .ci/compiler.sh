@@ -17,7 +17,7 @@ export SWIFT_DETERMINISTIC_HASHING=1 PYTHONHASHSEED=0
 run_swift() (
   if [ "$1" = build ]; then
     # The package manager compiles all manifests again for each new environment.
-    unset WEFT_CHECKPOINTS WEFT_LATER WEFT_LOGS WEFT_SEED
+    unset WEFT_LOGS WEFT_SEED
     GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=16777216
     export GLIBC_TUNABLES="$GLIBC_TUNABLES:glibc.malloc.tcache_count=4096"
   fi

@@ -37,6 +37,12 @@ soak_packages=(
   etcd-server postgresql python3-psycopg2 python3-redis
 )
 
+# What the soak takes from conda-forge. The sysroot has the glibc of RHEL 9.
+conda_packages=(
+  actionlint cni cni-plugins coredns etcd kubernetes-{client,node,server}=1.34 kubernetes-helm
+  sysroot_linux-64=2.34 traefik
+)
+
 # install_packages PACKAGE...: those that are missing.
 install_packages() {
   local package missing=() apt=(apt-get -o DPkg::Lock::Timeout=500 -q -y)
@@ -65,9 +71,23 @@ unpack_docker() {
   mkdir -p "$folder"
   is_debian_12 || wanted+=(docker-cli)
   if ! (cd "$folder" && apt-get -q download "${wanted[@]}"); then
-    echo "Docker's packages cannot be had; its tests are skipped"
+    echo "Docker's packages cannot be downloaded; run apt-get update, or install Docker"
     return
   fi
   for package in "$folder"/*.deb; do dpkg-deb -x "$package" "$folder"; done
   rm -f "$folder"/*.deb
+}
+
+install_tools() {
+  local folder=$PWD/.build/conda program=${WEFT_MICROMAMBA:-micromamba}
+  if [[ -n ${WEFT_TOOLS_PATH-} ]] || grep -qsxF "${conda_packages[*]}" "$folder/packages"; then
+    return
+  fi
+  if ! command -v "$program" >/dev/null; then
+    echo ".ci/run: install micromamba, or name it in WEFT_MICROMAMBA. The soak needs these" \
+      "packages of conda-forge: ${conda_packages[*]}" >&2
+    return 1
+  fi
+  "$program" create -q -y -p "$folder" --override-channels -c conda-forge "${conda_packages[@]}"
+  echo "${conda_packages[*]}" >"$folder/packages"
 }

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# The steps of `make check`, side by side from one build, and the build for arm64.
+# `make check`, and the build for arm64.
 name: check
 
 on:
@@ -17,25 +17,18 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  lint:
+  check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 20
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
         with: {persist-credentials: false}
-      - run: .ci/container .ci/run install:lint format bpf
-
-  build:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v4
-        with: {persist-credentials: false}
-      - run: .ci/container .ci/run install compile
-      # An artifact by itself would lose modes and links.
-      - run: sudo tar --zstd -cf build.tar.zst .build .build-quick
-      - uses: actions/upload-artifact@v4
-        with: {name: build, path: build.tar.zst, compression-level: 0, retention-days: 1}
+      - run: .ci/container make check
+      - if: failure()
+        run: sudo tar --zstd -cf logs.tar.zst -C .build logs
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with: {name: logs-check, path: logs.tar.zst}
 
   # That compiler is older, and rejects some code that the one for amd64 accepts.
   arm64:
@@ -45,25 +38,3 @@ jobs:
       - uses: actions/checkout@v4
         with: {persist-credentials: false}
       - run: .ci/container .ci/run install:release arm64
-
-  test:
-    needs: build
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    strategy:
-      fail-fast: false
-      matrix:
-        step: [test, clients, bench, demo]
-    steps:
-      - uses: actions/checkout@v4
-        with: {persist-credentials: false}
-      - uses: actions/download-artifact@v4
-        with: {name: build}
-      - run: sudo tar -xf build.tar.zst && rm build.tar.zst
-      - run: .ci/container .ci/run install build ${{ matrix.step }}
-        env: {WEFT_PREBUILT: "1"}
-      - if: failure()
-        run: sudo tar --zstd -cf logs.tar.zst -C .build logs
-      - if: failure()
-        uses: actions/upload-artifact@v4
-        with: {name: "logs-${{ matrix.step }}", path: logs.tar.zst}

@@ -11,21 +11,40 @@ permissions:
   contents: read
 
 jobs:
-  soak:
+  shards:
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+        with: {persist-credentials: false}
+      - id: list
+        shell: bash
+        run: |
+          names=$(python3 -B .ci/test --list soak |
+            jq -cnR '[inputs | split(" ")[0]] | unique')
+          echo "names=$names" >>"$GITHUB_OUTPUT"
+
+  soak:
+    needs: shards
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: ${{ fromJSON(needs.shards.outputs.names) }}
     steps:
       # The last release is built from the history.
       - uses: actions/checkout@v4
         with: {fetch-depth: 0, persist-credentials: false}
-      - name: Take Traefik from its image
+      - name: Take micromamba from its image
         run: |
           mkdir .build-tools
-          docker cp "$(docker create traefik:v3.7):/usr/local/bin/traefik" .build-tools
-      - run: .ci/container make soak
-        env: {WEFT_TRAEFIK: /weft/.build-tools/traefik}
+          docker cp "$(docker create mambaorg/micromamba:2):/usr/bin/micromamba" .build-tools
+      - run: .ci/container make soak SHARDS=${{ matrix.shard }}
+        env: {WEFT_MICROMAMBA: /weft/.build-tools/micromamba}
       - if: failure()
         run: sudo tar --zstd --ignore-failed-read -cf logs.tar.zst .build/logs .build-fuzz/findings
       - if: failure()
         uses: actions/upload-artifact@v4
-        with: {name: logs-soak, path: logs.tar.zst}
+        with: {name: "logs-${{ matrix.shard }}", path: logs.tar.zst}

@@ -16,7 +16,6 @@
 # shellcheck source=Tests/Clients/verdict.sh
 source "$(dirname "${BASH_SOURCE[0]}")/verdict.sh"
 
-script=$(realpath "$0")
 script_arguments=("$@")
 top=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
 cd "$top" || exit
@@ -209,7 +208,7 @@ repeating_command() {
   for name in $(compgen -e WEFT_); do
     case ${name#WEFT_} in
       *PASSWORD | *TOKEN) [[ ${!name} != 1 ]] || words+=("$name=1") ;;
-      CHECKPOINTS | LOGS | SANDBOX | TOTALS) ;;
+      LOGS | SANDBOX) ;;
       *) words+=("$name=${!name}") ;;
     esac
   done

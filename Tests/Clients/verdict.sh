@@ -4,6 +4,7 @@
 # The outcome of a test script. Its last line is "NAME: PASS" only if every part ran and passed, and
 # "NAME: SKIPPED" if a part could not run. A script that fails exits with 1.
 
+script=$(realpath -m "$0")
 title=${0##*/}
 skipped_count=0
 too_slow=() # the measurements that missed their bars
@@ -26,6 +27,17 @@ fail() {
   failure=$*
   redact <<<"$title: FAIL: $failure" >&2
   exit 1
+}
+
+# select_parts PART[:ARGUMENT]...: fails unless the script has these parts, as functions `part_NAME`
+# or in a line `known_parts=(...)`. Tests/list says which parts run in which tier.
+select_parts() {
+  local part known
+  known=$(sed -nE 's/^part_(\w+)\(\).*/\1/p; s/^known_parts=\((.*)\)/\1/p' "$script" | xargs)
+  (($# > 0)) || fail "name some of the parts $known; or run .ci/test -k ${script##*/Tests/}"
+  for part in "$@"; do
+    [[ " $known " == *" ${part%%:*} "* ]] || fail "there is no part '$part'; accepted: $known"
+  done
 }
 
 # skip REASON: a part cannot run. Not for use in a subshell.

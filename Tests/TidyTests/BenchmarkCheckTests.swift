@@ -23,13 +23,13 @@ import Testing
   @Test func machineWithoutTheCounterIsSkippedAndNotFine() throws {
     let output = try run(
       """
-      sys.argv[1:] = ["--totals", "/dev/stdout"]
+      sys.argv[1:] = []
       check["shutil"].which = lambda tool: None
       check["toolchain"].__globals__["toolchain"] = lambda: "swift-6.3.1-x86_64"
       print("ended with", check["main"]())
       """)
     #expect(output.contains("not measured: valgrind is missing"))
-    #expect(output.contains(try Regex("0 0 [1-9][0-9]*\nended with 77")))
+    #expect(output.contains("ended with 77"))
   }
 
   private func compare(counts: String, thresholds: String) throws -> String? {

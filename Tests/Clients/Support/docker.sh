@@ -2,9 +2,13 @@
 # shellcheck shell=bash disable=SC2154
 #
 # Docker on the machines of hosts.sh: the system's, that which `.ci/run install` has unpacked, or
-# that in the folder WEFT_DOCKER, as `unpack-docker` makes one.
+# that of WEFT_DOCKER, which is a folder of `unpack-docker` or a suite of `.ci/run dockers`.
 
-PATH=${WEFT_DOCKER:-$top/.build/docker}/usr/sbin:${WEFT_DOCKER:-$top/.build/docker}/usr/bin:$PATH
+docker_folder=${WEFT_DOCKER:-$top/.build/docker}
+if [[ $docker_folder != */* ]]; then docker_folder=$top/.build/docker-$docker_folder; fi
+[[ -z ${WEFT_DOCKER-} || -d $docker_folder ]] ||
+  fail "WEFT_DOCKER: there is no $docker_folder; .ci/run dockers unpacks trixie and sid"
+PATH=$docker_folder/usr/sbin:$docker_folder/usr/bin:$PATH
 
 # start_dockerd MACHINE [FLAG...]
 start_dockerd() {

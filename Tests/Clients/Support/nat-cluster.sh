@@ -91,8 +91,6 @@ run_parts() {
   local part words
   for part in "$@"; do
     IFS=: read -ra words <<<"$part"
-    declare -F "part_${words[0]}" >/dev/null ||
-      fail "there is no part '$part'; the header lists them"
     "part_${words[0]}" "${words[@]:1}"
   done
 }

@@ -1,0 +1,127 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The queue: runs the steps that tests need one at a time, and the tests longest first."""
+
+import os
+import re
+import shutil
+import signal
+import time
+from pathlib import Path
+
+from . import catalogue, records
+from .catalogue import Entry
+from .job import Job, built_tests
+from .outcome import Outcome
+
+FAILURE = re.compile(r"^(✘ .* recorded an issue|[\w-]+: FAIL: |.*: error: ).*(\n.*){0,12}", re.M)
+
+
+def step_entry(step: str, entries: list[Entry]) -> Entry:
+    targets: set[str] = {t for e in entries if e.compile_step == step for t in e.targets}
+    # Not nice: as root, the package manager's threads reset their nice value.
+    entry = Entry("step", 0, "busy", [], f"chrt --idle 0 .ci/run {step}")
+    entry.name = step
+    if targets:
+        entry.variables["WEFT_ONLY"] = ",".join(sorted(targets))
+    return entry
+
+
+def may_join(entry: Entry, running: list[Entry], lanes: int) -> bool:
+    loads: set[str] = {other.load for other in (entry, *running)}
+    if running and ("alone" in loads or {"busy", "calm"} <= loads):
+        return False
+    tests: list[Entry] = [other for other in running if other.tier != "step"]
+    if entry.tier == "step":
+        return len(tests) == len(running)
+    return not tests or sum(2 if t.load == "busy" else 1 for t in (entry, *tests)) <= lanes
+
+
+def hangs(job: Job) -> bool:
+    """The list has no times for builds, or for the counts of WEFT_SOAK."""
+    has_cost: bool = job.entry.tier != "step" and not os.environ.get("WEFT_SOAK")
+    return has_cost and job.seconds > 900 + 5 * job.entry.seconds
+
+
+class Queue:
+    def __init__(self, entries: list[Entry], lanes: int) -> None:
+        self.lanes: int = lanes
+        self.steps: list[Entry] = [
+            step_entry(step, entries) for step in catalogue.STEPS
+            if any(step in entry.steps for entry in entries)
+        ]
+        self.waiting: list[Entry] = self.steps + sorted(entries, key=lambda entry: -entry.seconds)
+        self.size: int = len(self.waiting)
+        self.running: list[Job] = []
+        self.prepared: set[str] = set()
+        self.outcomes: dict[Entry, Outcome] = {}
+        # Excerpts for the end of the run, which may be all that is left of its output.
+        self.failures: list[str] = []
+        self.logs = Path(f".build/logs/{time.strftime('%Y%m%d-%H%M%S')}-{os.getpid()}")
+        self.interrupt: int = 0
+
+    def run(self) -> None:
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            signal.signal(number, lambda received, _: setattr(self, "interrupt", received))
+        try:
+            while not self.interrupt and self.start_jobs():
+                time.sleep(0.1)
+                for job in list(self.running):
+                    if job.has_ended():
+                        self.finish(job)
+                    elif hangs(job):
+                        job.stop(signal.SIGTERM)
+        finally:
+            self.stop_jobs()
+        for entry in self.waiting:
+            self.outcomes[entry] = Outcome(skips=["a step that the test needs has failed"])
+
+    def start_jobs(self) -> bool:
+        """Returns whether any job runs."""
+        for entry in list(self.waiting):
+            running: list[Entry] = [job.entry for job in self.running]
+            if may_join(entry, running, self.lanes) and entry.steps <= self.prepared:
+                self.waiting.remove(entry)
+                self.running.append(Job(entry, self.logs))
+                if entry in self.steps:
+                    print(f"starting the step {entry.name}; see {self.running[-1].logs}/output")
+        return bool(self.running)
+
+    def finish(self, job: Job) -> None:
+        self.running.remove(job)
+        entry, outcome = job.entry, job.judge()
+        word: str = "FAILED" if outcome.failed else "SKIPPED" if outcome.skips else "ok"
+        self.outcomes[entry] = outcome
+        print(f"[{len(self.outcomes):3}/{self.size}] {word:7} {job.seconds:4} s  {entry.name}")
+        if outcome.failed:
+            print(*job.output.splitlines()[-150:], *outcome.errors, sep="\n")
+            found: list[str] = [match[0] for match in FAILURE.finditer(job.output)]
+            lines: list[str] = "\n".join(found or job.output.splitlines()[-12:]).splitlines()
+            self.failures += [f"== FAILED: {entry.name}; its logs are in {job.logs}"]
+            self.failures += [line[:300] for line in lines[:40] + outcome.errors[:10]]
+        else:
+            # The figures of a benchmark are its result.
+            print(*re.findall(r".*\(bar: .*\n", job.output), sep="", end="")
+            shutil.rmtree(job.logs)
+        if entry not in self.steps:
+            result: str = "skipped" if outcome.skips and entry.absent_peers else "passed"
+            records.save(entry, "failed" if outcome.failed else result, job.seconds)
+        elif not outcome.failed:
+            outcome.passed = 0
+            self.prepared.add(entry.name)
+            if entry.name == "compile":
+                catalogue.refuse(*catalogue.suite_faults(catalogue.read(), built_tests(None)))
+
+    def stop_jobs(self) -> None:
+        for job in self.running:
+            job.stop(self.interrupt or signal.SIGTERM)
+        while not all([job.has_ended() for job in self.running]):
+            time.sleep(0.1)
+        for job in self.running:
+            # Any other signal may come from a time limit, and the job may hang.
+            if self.interrupt == signal.SIGINT:
+                shutil.rmtree(job.logs)
+            else:
+                print(f"== unfinished: {job.entry.name}; its logs are in {job.logs}")
+                print(*job.output.splitlines()[-40:], sep="\n")
+        if self.logs.exists() and not any(self.logs.iterdir()):
+            self.logs.rmdir()
