@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck shell=bash disable=SC2154,SC2016
 #
-# Runs pages of the guide on the machines of hosts.sh. A page may contain three kinds of code block:
+# Runs pages of the guide on the machines of hosts.sh. A page may contain four kinds of code block:
 #
 #     console   "PROMPT$ COMMAND" lines. A command must succeed, or fail if it ends in "# fails"
 #               or "# refused". Lines without a prompt are its exact standard output.
 #     yaml      a file for every host, named by a comment in its first line
+#     toml      a file for one host, with the first line "# PATH on PROMPT"
 #     text      a diagram
 #
 # The script defines `machines_of PROMPT`, the pattern `runnable`, and two tables by command:
@@ -25,6 +26,8 @@ typed() {
     typed "$1" "${parts[1]}" | typed "$(machines_of "${parts[2]}")" "${parts[3]}"
     return
   fi
+  # A mock of systemd. Tests/Clients/package runs the real unit.
+  if [[ $2 == 'systemctl enable --now weft' ]]; then set -- "$1" 'weft launch'; fi
   if [[ $2 =~ $probe ]]; then limit=15; fi
   # Debian 12's Compose is no plugin of Docker's client, but every version runs as a program.
   on "$1" timeout "$limit" bash -c \
@@ -85,15 +88,19 @@ run_page() {
   while ((index < ${#lines[@]})); do
     line=${lines[index++]} place=$1:$index body=''
     case $block:$line in
-      :'```console' | :'```yaml' | :'```text') block=${line:3} ;;
-      :*'```'* | :'~~~'* | :'    '*) fail "$place: code must be in a console, yaml or text block" ;;
+      :'```console' | :'```yaml' | :'```toml' | :'```text') block=${line:3} ;;
+      :*'```'* | :'~~~'* | :'    '*) fail "$place: use a console, yaml, toml or text block" ;;
       *:'```') block='' ;;
-      console:* | yaml:*)
+      console:* | yaml:* | toml:*)
         until [[ ${lines[index]-'```'} == '```' || ${lines[index]} =~ $prompt ]]; do
           body+=${lines[index++]}$'\n'
         done
         if [[ $block == console ]]; then
           run_command "$place" "$line" "$body"
+        elif [[ $block == toml ]]; then
+          [[ $line =~ ^#\ (/etc/[^ ]+)\ on\ (.+)$ ]] || fail "$place: expected '# PATH on HOST'"
+          on "$(machines_of "${BASH_REMATCH[2]}")" install -D -m 644 /dev/stdin \
+            "${BASH_REMATCH[1]}" <<<"$body"
         else
           [[ $line =~ ^#\ [a-z-]+\.yaml$ ]] || fail "$place: expected '# NAME.yaml'"
           for host in "${hosts[@]}"; do on "$host" tee "$home/${line:2}" <<<"$body"; done >/dev/null
