@@ -13,7 +13,7 @@ from .catalogue import Entry
 from .job import Job, built_tests
 from .outcome import Outcome
 
-FAILURE = re.compile(r"^(✘ .* recorded an issue|[\w-]+: FAIL: |.*: error: ).*(\n.*){0,12}", re.M)
+FAILURE = re.compile(r"^(✘ .* recorded an issue|.*: (FAIL|error): ).*(\n.*){0,24}", re.M)
 
 
 def step_entry(step: str, entries: list[Entry]) -> Entry:
@@ -93,11 +93,11 @@ class Queue:
         self.outcomes[entry] = outcome
         print(f"[{len(self.outcomes):3}/{self.size}] {word:7} {job.seconds:4} s  {entry.name}")
         if outcome.failed:
-            print(*job.output.splitlines()[-150:], *outcome.errors, sep="\n")
             found: list[str] = [match[0] for match in FAILURE.finditer(job.output)]
-            lines: list[str] = "\n".join(found or job.output.splitlines()[-12:]).splitlines()
-            self.failures += [f"== FAILED: {entry.name}; its logs are in {job.logs}"]
-            self.failures += [line[:300] for line in lines[:40] + outcome.errors[:10]]
+            lines: list[str] = "\n".join(found or job.output.splitlines()[-40:]).splitlines()
+            lines = [line[:300] for line in lines[:60] + outcome.errors[:10]]
+            print(*lines, sep="\n")
+            self.failures += [f"== FAILED: {entry.name}; its logs are in {job.logs}", *lines]
         else:
             # The figures of a benchmark are its result.
             print(*re.findall(r".*\(bar: .*\n", job.output), sep="", end="")
