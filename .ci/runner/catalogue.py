@@ -115,7 +115,7 @@ def write_costs(costs: dict[Entry, int]) -> None:
 
 
 def scripts() -> list[Path]:
-    """The test scripts. `…guest` and `…host` are the halves of a test with a virtual machine."""
+    """The test scripts, without the `…guest` and `…host` halves of tests in virtual machines."""
     return [
         path for path in sorted(Path("Tests").glob("*/*"))
         if path.is_file() and not re.fullmatch(r".*/VirtualMachine/.*(guest|host)", str(path))

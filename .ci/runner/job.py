@@ -97,6 +97,9 @@ class Job:
         # In the soak, each daemon orders its hash tables differently, as in production.
         if self.entry.tier not in GATE and not self.entry.is_swift:
             del variables["SWIFT_DETERMINISTIC_HASHING"]
+        # At full counts, packages are compiled from source instead of being linked from this build.
+        if variables.get("WEFT_SOAK") and self.entry.script.name in ("package", "release"):
+            del variables["WEFT_BIN_DIR"]
         return variables | self.entry.variables
 
     @property

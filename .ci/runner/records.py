@@ -67,7 +67,8 @@ def fingerprint(entry: Entry) -> str:
 
 
 def file_of(entry: Entry) -> Path:
-    return FOLDER / hashlib.sha256(f"{entry.tier} {entry.name}".encode()).hexdigest()[:16]
+    key: str = f"{entry.tier} {entry.name}{os.environ.get('WEFT_SOAK', '')}"
+    return FOLDER / hashlib.sha256(key.encode()).hexdigest()[:16]
 
 
 def load(entry: Entry) -> dict:
