@@ -117,7 +117,9 @@ extension RealHosts {
 
     @Test(.timeLimit(.minutes(5))) func detachOfWhatIsNotAttachedIsRefused() throws {
       try Testbed.run(containers: 1) { bed in
-        let stranger = try TestContainer(62)
+        // A name close to that of an attached container would add a line with a suggestion.
+        let stranger = TestContainer(
+          try TestNamespace("never-attached-stranger"), address: "10.32.0.62")
         try expectRefusal(
           bed.a, ["detach", "--netns", stranger.namespace.path], naming: stranger.namespace.name)
         #expect(try bed.a.attachments().count == 1)
