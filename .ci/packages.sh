@@ -39,7 +39,7 @@ soak_packages=(
 
 # What the soak takes from conda-forge. The sysroot has the glibc of RHEL 9.
 conda_packages=(
-  actionlint cni cni-plugins coredns etcd kubernetes-{client,node,server}=1.34 kubernetes-helm
+  actionlint cni cni-plugins coredns etcd kubernetes-{client,node,server}'=1.34' kubernetes-helm
   sysroot_linux-64=2.34 traefik
 )
 
