@@ -39,6 +39,7 @@ bench-clients: ## hold restarts, NAT paths, queries, the proxy and more to their
 	@.ci/test --again speed-hosts speed-containers speed-paths
 
 soak: ## all other tests, which a release requires; SHARDS="kubernetes weave" runs only those
+	@if command -v python3 >/dev/null; then .ci/test --list $(SHARDS) >/dev/null; fi
 	@.ci/run install:soak
 	@.ci/test $(SHARDS)
 

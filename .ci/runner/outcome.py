@@ -35,7 +35,7 @@ class Outcome:
         for reason in [r for r in self.skips if not any(text in r for text in declared)]:
             self.skips.remove(reason)
             self.failed += 1
-            self.errors.append(f"skipped for a reason that Tests/list does not declare: {reason}")
+            self.errors.append(f"no 'may skip:' line of Tests/list allows this skip: {reason}")
 
 
 def of_swift(report: Path, output: str, status: int, expected_count: int) -> Outcome:
