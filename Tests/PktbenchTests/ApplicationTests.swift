@@ -45,6 +45,22 @@ import Testing
     #expect(outcome.p99Microseconds.rounded() == microseconds)
   }
 
+  @Test func theRoundTripIsTheMedianOfPingsAnswers() throws {
+    let output = """
+      64 bytes from 10.32.0.4: icmp_seq=1 ttl=64 time=0.250 ms
+      64 bytes from 10.32.0.4: icmp_seq=2 ttl=64 time=512 ms
+      64 bytes from 10.32.0.4: icmp_seq=4 ttl=64 time=24.5 ms
+      4 packets transmitted, 3 received, 25% packet loss, time 30ms
+      """
+    #expect(try FullNetworkLoad.medianMicroseconds(ofPing: output) == 24_500)
+    #expect(throws: ScenarioError.self) { try FullNetworkLoad.medianMicroseconds(ofPing: "") }
+  }
+
+  @Test func aLargerShareIsBetter() {
+    let unit = BenchmarkResult.Unit.percentOfRate
+    #expect(unit.ratio(of: Sample(value: 50), to: Sample(value: 5)) == 10)
+  }
+
   @Test(arguments: ApplicationLoad.allCases)
   func outputWithoutAnswersIsAnError(load: ApplicationLoad) {
     for output in [
@@ -67,6 +83,18 @@ extension LiveScenarioTests {
     #expect(measures.count == 20 && measures.allSatisfy { $0.ours > 0 })
     let loaded = try #require(measures.first { $0.name == "cost.calls-2000" })
     #expect(measures[0].name == "cost.idle" && measures[0].ours < loaded.ours)
+  }
+
+  @Test(.enabled(if: (try? ApplicationLoad.redisOne.check()) != nil))
+  func aFullNetworkIsMeasuredAtBothLimits() throws {
+    let run = ScenarioRun()
+    defer { run.cleanUps.run() }
+    let plan = try FullNetworkScenario.description.plan(
+      for: ScenarioRequest(against: ["kernel-vxlan"], pairs: 1, seconds: 0.2))
+    let measures = try FullNetworkScenario.measure(plan, in: run)
+    #expect(measures.count == 12 && measures.allSatisfy { $0.ours > 0 && $0.ratio?.pairs == 1 })
+    #expect(measures.first?.subject == "full-network.worker.round-trip, against kernel-vxlan")
+    #expect(measures.last?.title == "Full card, 32 streams")
   }
 
   @Test(.enabled(if: ApplicationLoad.allCases.allSatisfy { (try? $0.check()) != nil }))

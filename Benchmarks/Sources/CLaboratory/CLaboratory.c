@@ -15,6 +15,7 @@
 #include <pthread.h>
 #include <sched.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <time.h>
@@ -215,6 +216,48 @@ int64_t claboratory_receive(int descriptor, uint64_t offset, uint64_t until) {
     received += length;
   }
   return received;
+}
+
+int claboratory_open_group(void) { return result_or_error(epoll_create1(EPOLL_CLOEXEC)); }
+
+int claboratory_add_to_group(int group, int descriptor, bool is_sender) {
+  struct linger reset = {.l_onoff = 1};
+  if (setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &reset, sizeof reset) < 0)
+    return -errno;
+  struct epoll_event event = {.events = is_sender ? EPOLLOUT : EPOLLIN, .data.fd = descriptor};
+  return result_or_error(epoll_ctl(group, EPOLL_CTL_ADD, descriptor, &event));
+}
+
+int64_t claboratory_serve_group(int group) {
+  struct epoll_event event;
+  int count = epoll_wait(group, &event, 1, 10);
+  if (count <= 0)
+    return count == 0 || errno == EINTR ? 0 : -errno;
+  uint8_t chunk[CHUNK];
+  ssize_t length = event.events & EPOLLOUT
+                       ? send(event.data.fd, stream_at(0), CHUNK, MSG_DONTWAIT | MSG_NOSIGNAL)
+                       : recv(event.data.fd, chunk, sizeof chunk, MSG_DONTWAIT);
+  if (length < 0)
+    return errno == EAGAIN ? 0 : -errno;
+  return length;
+}
+
+int claboratory_redis_get(int descriptor) {
+  static const char request[] = "*2\r\n$3\r\nGET\r\n$3\r\nkey\r\n", nil[] = "$-1\r\n";
+  char answer[sizeof nil];
+  uint64_t started = now();
+  if (send(descriptor, request, strlen(request), MSG_NOSIGNAL) < 0)
+    return -errno;
+  while (now() < started + 5000000000) {
+    ssize_t length = recv(descriptor, answer, sizeof answer, 0);
+    if (length == (ssize_t)strlen(nil) && memcmp(answer, nil, strlen(nil)) == 0)
+      return 0;
+    if (length >= 0)
+      return -EBADMSG;
+    if (errno != EAGAIN && errno != EINTR)
+      return -errno;
+  }
+  return -ETIMEDOUT;
 }
 
 int claboratory_finish(int descriptor) { return result_or_error(shutdown(descriptor, SHUT_WR)); }

@@ -48,6 +48,18 @@ int claboratory_finish(int descriptor);
 /// Returns the socket's total number of TCP retransmissions.
 int64_t claboratory_retransmissions(int descriptor);
 
+/// Opens a group of connections that one thread serves.
+int claboratory_open_group(void);
+
+/// Adds one end of a connection. Closing it afterwards discards unsent data.
+int claboratory_add_to_group(int group, int descriptor, bool is_sender);
+
+/// Sends or receives once on the next connection that is ready within 10 ms. Returns the bytes.
+int64_t claboratory_serve_group(int group);
+
+/// Asks Redis for a key that does not exist, and waits up to 5 s for the answer.
+int claboratory_redis_get(int descriptor);
+
 /// Returns a connected UDP socket with 50 ms I/O timeouts.
 int claboratory_open_datagrams(uint32_t local, uint32_t remote, uint16_t port);
 

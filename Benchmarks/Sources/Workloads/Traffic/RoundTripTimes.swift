@@ -39,6 +39,24 @@ package struct RoundTripTimes: Equatable, Sendable {
     return times
   }
 
+  /// Times one GET after another. One that times out counts with its wait, and ends the series.
+  package static func queryRedis(
+    _ socket: Int32, seconds: Double, in run: ScenarioRun
+  ) throws -> RoundTripTimes {
+    var times = RoundTripTimes()
+    let end: UInt64 = Stopwatch.now + UInt64(seconds * 1e9)
+    var result: Int32
+    repeat {
+      try run.check()
+      let start: UInt64 = Stopwatch.now
+      result = claboratory_redis_get(socket)
+      guard result == 0 || result == -ETIMEDOUT else { throw error("GET", Int64(result)) }
+      times.sent += 1
+      times.nanoseconds.append(Double(Stopwatch.now - start))
+    } while result == 0 && Stopwatch.now < end
+    return times
+  }
+
   package static func error(_ call: String, _ result: Int64) -> ScenarioError {
     ScenarioError(.failed, "round trip: \(call): errno \(-result)")
   }

@@ -29,31 +29,21 @@ enum ApplicationScenario: Scenario {
 
         kernel-vxlan does not encrypt. Loads and competitors that are not installed are skipped.
       """,
-    entries: nil, competitors: ["kernel-vxlan", "wireguard-go", "nebula", "plain"],
+    entries: nil, competitors: ["kernel-vxlan", "wireguard-go", "nebula", "plain", "other-build"],
     defaultCompetitors: ["kernel-vxlan", "wireguard-go", "nebula"], pairs: 7, seconds: 1,
     needsRoot: true)
 
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
-    func isInstalled(_ name: String, _ check: () throws -> Void) -> Bool {
-      do { try check() } catch {
-        run.report("skipping \(name): \(error)")
+    let loads: [ApplicationLoad] = ApplicationLoad.allCases.filter { load in
+      do { try load.check() } catch {
+        run.report("skipping \(load.rawValue): \(error)")
         return false
       }
       return true
     }
-    let loads: [ApplicationLoad] = ApplicationLoad.allCases.filter { load in
-      isInstalled(load.rawValue) { try load.check() }
-    }
     // With nothing to run, the first missing program is the error.
     if loads.isEmpty { try ApplicationLoad.redisOne.check() }
-    let others: [ApplicationTestbed.Network] = plan.against.flatMap { name in
-      guard let network = ApplicationTestbed.Network(rawValue: name) else {
-        return [ApplicationTestbed.Network.policy, .service]
-      }
-      let isUsable: Bool =
-        network == .kernel || isInstalled(name) { try RoutedTunnelHost.check(name) }
-      return isUsable ? [network] : []
-    }
+    let others: [ApplicationTestbed.Network] = try ApplicationTestbed.competitors(of: plan, in: run)
     let available: BenchmarkCores = try BenchmarkCores.available()
     let cores: [Int] = [available.generator, available.worker]
     let sides: [ApplicationTestbed] = try ([.weft] + others).map {
@@ -76,11 +66,7 @@ enum ApplicationScenario: Scenario {
     for side in sides {
       for account in try side.installation.accounts() { run.report("\(side.network): \(account)") }
     }
-    let version: String? = others.contains(.wireGuard) ? try WireGuardGo.find().version() : nil
-    for index in results.indices where results[index].against == "wireguard-go" {
-      results[index].theirVersion = version
-    }
-    return results
+    return try WireGuardGo.addingVersion(to: results)
   }
 
   /// Measures one load on all sides, and compares the first side with each of the others.

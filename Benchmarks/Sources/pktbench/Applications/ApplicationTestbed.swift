@@ -17,6 +17,7 @@ final class ApplicationTestbed {
     case weft, policy, service, nebula
     case kernel = "kernel-vxlan"
     case wireGuard = "wireguard-go"
+    case otherBuild = "other-build"
   }
 
   let network: Network
@@ -34,9 +35,11 @@ final class ApplicationTestbed {
     switch network {
     case .kernel: kind = .kernel
     case .wireGuard, .nebula: kind = .routed(network.rawValue, cores: cores)
-    case .weft, .policy, .service:
+    case .weft, .policy, .service, .otherBuild:
       let token: String = try LabDaemon.makeCluster(in: directory)
-      kind = .weftd(["client", "server"].map { .init(tokenFile: token, label: "app=\($0)") })
+      let program: String? = network == .otherBuild ? try DaemonStreamBenchmark.otherProgram() : nil
+      kind = .weftd(
+        ["client", "server"].map { .init(program: program, tokenFile: token, label: "app=\($0)") })
     }
     installation = try EndToEndTestbed(
       network.rawValue, kind, .init(path: .overlay, competitor: nil, setting: .init()), in: run)
@@ -49,21 +52,6 @@ final class ApplicationTestbed {
     if network == .policy { try applyPolicy(in: directory) }
     // Both Redis loads use one server.
     for load in loads where load != .redisFifty { try serve(load, in: directory) }
-  }
-
-  /// Samples each side once per round, in alternating order. Returns the samples by side.
-  static func takeTurns<Value>(
-    _ sides: [ApplicationTestbed], as name: String, _ plan: ScenarioPlan, in run: ScenarioRun,
-    sample: (ApplicationTestbed) throws -> Value
-  ) rethrows -> [[Value]] {
-    var samples: [[Value]] = sides.map { _ in [] }
-    for round in 0..<plan.pairs {
-      run.report("\(name): round \(round + 1) of \(plan.pairs)")
-      for index in round % 2 == 0 ? Array(sides.indices) : sides.indices.reversed() {
-        samples[index].append(try sample(sides[index]))
-      }
-    }
-    return samples
   }
 
   /// The address to which clients connect. Each server has its own service.

@@ -4,8 +4,6 @@ import Workloads
 
 /// `pktbench cost`: what a tunnel takes from a host at everyday loads.
 enum CostScenario: Scenario {
-  private typealias Figure = (suffix: String, unit: BenchmarkResult.Unit, value: Double)
-
   static let description = ScenarioDescription(
     name: "cost", abstract: "CPU time, latency and memory at fixed loads, on two hosts with keys.",
     method: """
@@ -21,17 +19,11 @@ enum CostScenario: Scenario {
       requests a second beside it
         cost.memory                  resident memory and BPF maps after these loads
       """,
-    entries: nil, competitors: ["wireguard-go", "nebula"], defaultCompetitors: ["wireguard-go"],
-    pairs: 7, seconds: 1, needsRoot: true)
+    entries: nil, competitors: ["wireguard-go", "nebula", "other-build"],
+    defaultCompetitors: ["wireguard-go"], pairs: 7, seconds: 1, needsRoot: true)
 
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
-    let others: [ApplicationTestbed.Network] = plan.against.compactMap { name in
-      do { try RoutedTunnelHost.check(name) } catch {
-        run.report("skipping \(name): \(error)")
-        return nil
-      }
-      return ApplicationTestbed.Network(rawValue: name)
-    }
+    let others: [ApplicationTestbed.Network] = try ApplicationTestbed.competitors(of: plan, in: run)
     let cores: BenchmarkCores = try BenchmarkCores.available()
     let sides: [ApplicationTestbed] = try ([.weft] + others).map {
       try ApplicationTestbed($0, loads: [], cores: [cores.generator, cores.worker], in: run)
@@ -46,25 +38,21 @@ enum CostScenario: Scenario {
         // An idle daemon works in bursts that are seconds apart.
         let seconds: Double = plan.seconds * (load == .idle ? 4 : 1)
         let name: String = "cost.\(load.rawValue)" + (isShared ? ".shared" : "")
-        results += try compare(sides, as: name, plan, in: run) {
-          try sample(load, on: $0, cores: ends, seconds: seconds, in: run)
+        results += try ApplicationTestbed.compare(sides, as: name, plan, in: run) {
+          try sample(load, on: $0.installation, cores: ends, seconds: seconds, in: run)
         }
       }
     }
-    results += try compare(sides, as: "cost.memory", plan, in: run) {
-      [("", .mebibytes, try $0.firstTunnel.mebibytes())]
+    results += try ApplicationTestbed.compare(sides, as: "cost.memory", plan, in: run) {
+      [("", .mebibytes, try $0.installation.firstTunnel.mebibytes())]
     }
-    let version: String? = others.contains(.wireGuard) ? try WireGuardGo.find().version() : nil
-    for index in results.indices where results[index].against == "wireguard-go" {
-      results[index].theirVersion = version
-    }
-    return results
+    return try WireGuardGo.addingVersion(to: results)
   }
 
   private static func sample(
     _ load: FixedLoad, on testbed: EndToEndTestbed, cores: BenchmarkCores, seconds: Double,
     in run: ScenarioRun
-  ) throws -> [Figure] {
+  ) throws -> [ApplicationTestbed.Figure] {
     var course: TCPTestStream.Parameters = try testbed.courses(count: 1)[0]
     course.cores = cores
     let tunnel: ProcessUsage = testbed.firstTunnel
@@ -86,28 +74,5 @@ enum CostScenario: Scenario {
       ("", .percentOfCore, percent), (".p50", .microseconds, p50 / 1e3),
       (".p99", .microseconds, p99 / 1e3),
     ]
-  }
-
-  /// Samples all sides in turns, and compares the first with each of the others.
-  private static func compare(
-    _ sides: [ApplicationTestbed], as name: String, _ plan: ScenarioPlan, in run: ScenarioRun,
-    sample: (EndToEndTestbed) throws -> [Figure]
-  ) throws -> [BenchmarkResult] {
-    let samples: [[[Figure]]] = try ApplicationTestbed.takeTurns(sides, as: name, plan, in: run) {
-      try sample($0.installation)
-    }
-    return try samples[0][0].enumerated().flatMap { place, figure in
-      try sides.indices.dropFirst(sides.count > 1 ? 1 : 0).map { index in
-        try PairedBenchmark.measure(
-          of: .init(
-            name: name + figure.suffix, against: index > 0 ? sides[index].network.rawValue : nil,
-            unit: figure.unit),
-          from: zip(samples[0], samples[index]).map {
-            .init(
-              ours: Sample(value: $0[place].value),
-              theirs: index > 0 ? Sample(value: $1[place].value) : nil)
-          })
-      }
-    }
   }
 }

@@ -70,6 +70,6 @@ enum Scenarios {
     StreamScenario.self, SleeveScenario.self, EncryptedScenario.self, LatencyScenario.self,
     LossScenario.self, IdleScenario.self, IdlePortsScenario.self, FilterOverheadScenario.self,
     DNSScenario.self, IPAMScenario.self, RestartGapScenario.self, ApplicationScenario.self,
-    CostScenario.self,
+    CostScenario.self, FullNetworkScenario.self,
   ]
 }

@@ -28,6 +28,10 @@ struct StandardSuite {
     Step(
       title: "cost at fixed loads", scenario: CostScenario.self,
       requested: .init(against: ["wireguard-go"]), samples: 24, brevity: 2, setUp: 15),
+    Step(
+      title: "a full network", scenario: FullNetworkScenario.self,
+      requested: .init(against: ["kernel-vxlan", "wireguard-go", "nebula"]), samples: 36,
+      tools: ["redis-server"]),
     stream(
       "TCP over a wire, encrypted", .init(isWire: true), isEncrypted: true,
       against: ["kernel-vxlan", "wireguard-go"], samples: 10),

@@ -112,6 +112,31 @@ final class EndToEndTestbed {
     }
   }
 
+  /// Gives each host of an IPv4 overlay a second container. The two reach each other.
+  func addSecondContainers() throws -> [TCPTestStream.Endpoint] {
+    try hosts.sides.enumerated().map { number, side in
+      let (container, address): (LabNamespace, IPv4Address) =
+        (try LabNamespace("further container"), side.secondAddress)
+      guard daemons.isEmpty else {
+        try daemons[number].attach(container, as: address)
+        return .init(netns: container, address: address)
+      }
+      let mtu: Int = routed.isEmpty ? side.tunnel.innerMTU : RoutedTunnelHost.mtu(over: side.tunnel)
+      try side.host.run(
+        "ip link add port3 mtu \(mtu) up type veth"
+          + " peer name eth0 mtu \(mtu) netns \(container.path)")
+      try container.run("ip address add \(address)/24 dev eth0", "ip link set eth0 up")
+      if routed.isEmpty {
+        try side.host.run("ip link set port3 master bridge0")
+      } else {
+        try side.host.run("ip address add \(Self.gateway) peer \(address) dev port3")
+        try container.run(
+          "ip route add \(hosts.sides[1 - number].secondAddress) via \(Self.gateway)")
+      }
+      return .init(netns: container, address: address)
+    }
+  }
+
   /// The host ports that are forwarded to the same ports on the container.
   private func publishedPorts() throws -> [UInt16] {
     path == .inward ? try courses(count: setting.counts.max() ?? 1).map { $0.port } : []

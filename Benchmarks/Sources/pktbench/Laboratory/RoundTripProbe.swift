@@ -96,7 +96,7 @@ final class RoundTripProbe: Sendable {
   }
 }
 
-private final class AtomicFlag: Sendable {
+final class AtomicFlag: Sendable {
   private let value = Atomic<Bool>(false)
 
   var isSet: Bool { value.load(ordering: .relaxed) }

@@ -52,7 +52,7 @@ final class RoutedTunnelHost: Sendable {
     var values = [
       "own=\(side.address)", "other=\(other.address)", "mac=\(side.mac)", "taken=\(other.mac)",
       "remote=\(side.tunnel.remote)", "number=\(number)", "folder=\(directory.path)",
-      "mtu=\(RoutedTunnelHost.mtu(over: side.tunnel))",
+      "mtu=\(RoutedTunnelHost.mtu(over: side.tunnel))", "second=\(other.secondAddress)",
     ]
     if name != "nebula" {
       let found = try WireGuardGo.find()
@@ -85,9 +85,10 @@ final class RoutedTunnelHost: Sendable {
     {
       until ip link show wg0 > /dev/null 2>&1; do kill -0 $$; sleep 0.05; done
       "$wg" set wg0 listen-port 51820 private-key $folder/key$number \
-        peer $peer endpoint $remote:51820 allowed-ips $other/32
+        peer $peer endpoint $remote:51820 allowed-ips $other/32,$second/32
       ip link set wg0 mtu $mtu up
       ip route replace $other/32 dev wg0
+      ip route replace $second/32 dev wg0
     } &
     WG_PROCESS_FOREGROUND=1 exec "$program" -f wg0
     """
@@ -100,7 +101,7 @@ final class RoutedTunnelHost: Sendable {
       nebula-cert ca -name bench -out-crt ca.crt -out-key ca.key
       for host in 0 1; do
         nebula-cert sign -name host$host -ip 10.99.0.$((host + 1))/24 -subnets \
-          10.32.0.$((host + 1))/32 -ca-crt ca.crt -ca-key ca.key -out-crt host$host.crt \
+          10.32.0.0/24 -ca-crt ca.crt -ca-key ca.key -out-crt host$host.crt \
           -out-key host$host.key
       done
       touch ready
@@ -112,7 +113,12 @@ final class RoutedTunnelHost: Sendable {
     static_host_map: {"$via": ["$remote:4242"]}
     lighthouse: {am_lighthouse: false}
     listen: {host: 0.0.0.0, port: 4242}
-    tun: {dev: nebula0, mtu: $mtu, unsafe_routes: [{route: $other/32, via: $via, mtu: $mtu}]}
+    tun:
+      dev: nebula0
+      mtu: $mtu
+      unsafe_routes:
+        - {route: $other/32, via: $via, mtu: $mtu}
+        - {route: $second/32, via: $via, mtu: $mtu}
     firewall:
       outbound: [{port: any, proto: any, host: any, local_cidr: 0.0.0.0/0}]
       inbound: [{port: any, proto: any, host: any, local_cidr: 0.0.0.0/0}]

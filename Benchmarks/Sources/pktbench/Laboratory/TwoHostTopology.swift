@@ -25,6 +25,9 @@ final class TwoHostTopology: Sendable {
     let address: IPv4Address
     /// The tunnel as this host sees it.
     let tunnel: Tunnel
+
+    /// The address of the host's second container, if it gets one.
+    var secondAddress: IPv4Address { IPv4Address(bits: address.bits + 2) }
   }
 
   /// The name of the implementation under test, for messages.

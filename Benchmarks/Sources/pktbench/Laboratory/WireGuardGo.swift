@@ -39,6 +39,16 @@ struct WireGuardGo: Equatable, Sendable {
     return WireGuardGo(program: program.path, tool: tool.path)
   }
 
+  /// Records the program's version in the results that were measured against it.
+  static func addingVersion(to results: [BenchmarkResult]) throws -> [BenchmarkResult] {
+    var (results, version): ([BenchmarkResult], String?) = (results, nil)
+    for index in results.indices where results[index].against == "wireguard-go" {
+      version = try version ?? find().version()
+      results[index].theirVersion = version
+    }
+    return results
+  }
+
   /// Returns the reported version, such as `v0.0.20250522`.
   func version() throws -> String {
     let text: String = try LabNamespace("wireguard-go").output(of: [program, "--version"])

@@ -64,9 +64,10 @@ extension BenchmarkResult {
     return alone.subject + size
   }
 
-  /// Whether this is the latency or CPU time that accompanies an application's rate or cost.
+  /// Whether this figure only accompanies another, as a percentile does an application's rate.
   var isApplicationDetail: Bool {
     name.hasPrefix("apps.") && isSmallerBetter || name.hasPrefix("cost.") && name.contains(".p")
+      || name.hasPrefix("full-network.") && (name.contains(".p") || name.hasSuffix(".streams"))
   }
 
   private var partTitle: String? {
@@ -83,6 +84,13 @@ extension BenchmarkResult {
         ([load.title] + words[2...].map { $0 == "shared" ? "shared core" : "round trip \($0)" })
         .joined(separator: ", ")
     }
+    if words.count > 2, words[0] == "full-network" {
+      let phrases: [String: String] = [
+        "worker": "Full worker", "card": "Full card", "round-trip": "round trip", "redis": "Redis",
+        "streams": "32 streams", "share": "one stream beside 32",
+      ]
+      return words[1...].map { phrases[$0] ?? $0 }.joined(separator: ", ")
+    }
     if let match = name.wholeMatch(of: /(seal|open)-(.+)/) {
       return "\(match.1 == "seal" ? "Encrypting" : "Decrypting") by \(match.2)"
     }
@@ -97,7 +105,8 @@ extension BenchmarkResult {
   var competitor: String {
     guard let against else { return "" }
     if name == "connections.service", against == "kernel-vxlan" { return "DNAT on kernel VXLAN" }
-    let isEncrypted: Bool = name.contains("encrypted") || name.hasPrefix("apps.")
+    let isEncrypted: Bool =
+      name.contains("encrypted") || name.hasPrefix("apps.") || name.hasPrefix("full-network.")
     let isInClear: Bool = isEncrypted && against.hasPrefix("kernel")
     return (Self.competitors[against] ?? against) + (isInClear ? ", in clear" : "")
   }
@@ -107,6 +116,7 @@ extension BenchmarkResult {
     switch Unit(rawValue: unit) {
     case .bytesPerSecond: ("Gbit/s", 1e9 / 8)
     case .framesPerSecond: ("Mframes/s", 1e6)
+    case .requestsPerSecond where name.hasPrefix("full-network."): (unit, 1)
     case .connectionsPerSecond, .queriesPerSecond, .requestsPerSecond: ("k " + unit, 1e3)
     default: (unit, 1)
     }

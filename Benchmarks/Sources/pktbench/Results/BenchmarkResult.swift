@@ -13,6 +13,7 @@ struct BenchmarkResult: Codable, Equatable, Sendable {
     case queriesPerSecond = "queries/s"
     case requestsPerSecond = "requests/s"
     case percentOfCore = "% of a core"
+    case percentOfRate = "% of the rate"
     case mebibytes = "MiB"
     case milliseconds = "ms"
     case microseconds = "µs"
@@ -20,8 +21,8 @@ struct BenchmarkResult: Codable, Equatable, Sendable {
     case nanosecondsPerKey = "ns/key"
     case nanosecondsPerChange = "ns/change"
 
-    /// True for durations and costs, false for rates.
-    var isLessBetter: Bool { !rawValue.hasSuffix("/s") }
+    /// True for durations and costs, false for rates and their shares.
+    var isLessBetter: Bool { !rawValue.hasSuffix("/s") && self != .percentOfRate }
 
     /// Returns the sample's explicit value, or else one derived from its rate.
     func figure(of sample: Sample) -> Double {

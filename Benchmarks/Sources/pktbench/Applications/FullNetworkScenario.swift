@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Workloads
+
+/// `pktbench full-network`: what other traffic gets while streams fill the network.
+enum FullNetworkScenario: Scenario {
+  static let description = ScenarioDescription(
+    name: "full-network", abstract: "Calls and shares beside 32 streams, on two hosts with keys.",
+    method: """
+      METHOD
+        Two daemons with host keys and default settings. Each host has one core, which its two \
+      containers and its tunnel share. One container uploads with 32 CUBIC streams. The warm-up, \
+      the share, the pings and Redis follow each other, and each takes --seconds. All networks \
+      take turns in each round.
+
+        full-network.worker  the cores limit the streams
+        full-network.card    the sender's interface does: 200 Mbit/s, a FIFO of 1,000 packets
+        .round-trip          the median of pings from the uploading container
+        .redis, .p50, .p99   one GET at a time from the other container
+        .share               one stream of the other container; 50 % is fair
+        .streams             the rate of the 32 streams during the pings
+
+        kernel-vxlan does not encrypt. other-build is the weftd in WEFT_OTHER_WEFTD. Tunnels that \
+      are not installed are skipped.
+      """,
+    entries: nil, competitors: ["kernel-vxlan", "wireguard-go", "nebula", "other-build"],
+    defaultCompetitors: ["kernel-vxlan", "wireguard-go", "nebula"], pairs: 7, seconds: 0.5,
+    needsRoot: true)
+
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
+    try ExternalTool.require("redis-server")
+    try ExternalTool.require("ping", package: "iputils-ping")
+    let others: [ApplicationTestbed.Network] = try ApplicationTestbed.competitors(of: plan, in: run)
+    let cores: BenchmarkCores = try BenchmarkCores.available()
+    let sides: [ApplicationTestbed] = try ([.weft] + others).map {
+      try ApplicationTestbed(
+        $0, loads: [.redisOne], cores: [cores.generator, cores.worker], in: run)
+    }
+    var loads: [ApplicationTestbed.Network: FullNetworkLoad] = [:]
+    for side in sides { loads[side.network] = try FullNetworkLoad(on: side.installation, in: run) }
+    func compare(limit: String) throws -> [BenchmarkResult] {
+      try ApplicationTestbed.compare(sides, as: "full-network.\(limit)", plan, in: run) {
+        try loads[$0.network]?.sample(seconds: plan.seconds) ?? []
+      }
+    }
+    // Let the daemons select an overlay.
+    try run.wait(seconds: min(3, 5 * plan.seconds))
+    var results: [BenchmarkResult] = try compare(limit: "worker")
+    for side in sides {
+      try side.installation.hosts.sides[0].host.run(
+        "tc qdisc add dev port1 root handle 1: tbf rate 200mbit burst 256k limit 1m",
+        "tc qdisc add dev port1 parent 1:1 pfifo limit 1000")
+    }
+    results += try compare(limit: "card")
+    for side in sides {
+      for account in try side.installation.accounts() { run.report("\(side.network): \(account)") }
+    }
+    return try WireGuardGo.addingVersion(to: results)
+  }
+}
