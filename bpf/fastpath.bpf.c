@@ -19,10 +19,12 @@
 #include "unattended.h"
 #include "watch.h"
 
-/// Punts a frame to the workers. The skb mark is `position | PortIndex.mark`.
-static __always_inline int punt(struct __sk_buff* buffer, __u32 port, __u32 position) {
+/// Punts a frame to the queue that `book` has chosen.
+static __always_inline int punt(struct __sk_buff* buffer, __u32 port, __u32 pair, __u32 mark) {
   struct cprograms_lease* terms = find(&lease_2, 0);
-  buffer->mark = position | (port + 1);
+  buffer->mark = mark | (port + 1);
+  // The socket's index in the fanout group of its side.
+  bpf_set_hash(buffer, (pair & ~1) | !!(mark & BULK_BIT));
   return terms ? bpf_redirect(terms->punt_device, 0) : TC_ACT_SHOT;
 }
 
@@ -176,15 +178,17 @@ int weft_station(struct __sk_buff* buffer) {
   int waits = verdict == FOLLOWS && frames.protocol != IPPROTO_TCP;
   if (waits && keep_waiting(flow, now))
     return miss(buffer, *number);
-  __s64 position = book(buffer, *number, hash, cost);
-  if (position < 0) {
+  __u32 pair = pair_for(FROM_ACCESS_PORTS, hash);
+  int mark = book(pair, flow, cost, buffer->gso_size && frames.protocol != IPPROTO_TCP, now);
+  if (mark == -1) {
     if (waits)
       begin_draining(flow, now);
+    count_refusal(*number);
     return miss(buffer, *number);
   }
   if (can_be_overtaken(&frames))
-    note_punted(flow, block_for(hash), position, verdict == FOLLOWS, now);
-  return punt(buffer, *number, position);
+    note_punted(flow, pair, mark, verdict == FOLLOWS, now);
+  return punt(buffer, *number, pair, mark);
 }
 
 /// Consumes punted frames after the workers' packet sockets have received them.
@@ -301,6 +305,33 @@ static __always_inline int read_outer(struct __sk_buff* buffer, struct outer* ou
   return outer->ip.version == 4 && outer->ip.ihl == 5 && !(outer->ip.frag_off & bpf_htons(0x3fff));
 }
 
+/// Whether the fast path may forward later packets of a punted packet's flow.
+enum ordering { NEVER_CARRIED, LEADS, FOLLOWS_BRIEFLY, FOLLOWS_UNTIL_SENT };
+
+/// Punts a packet from the underlay. Each source address has a share, and each lane is a flow.
+///
+/// The sum of source port and TTL spreads a peer's lanes evenly over the workers, whichever field
+/// marks them. In ESP, the port's place holds the half of the SPI that a rekey does not change.
+static __always_inline int punt_outer(struct __sk_buff* buffer, const struct outer* outer,
+                                      __u32 underlay, enum ordering ordering, __u64 now) {
+  __u32 flow = outer_flow(outer, underlay);
+  if (ordering == FOLLOWS_UNTIL_SENT && keep_waiting(flow, now))
+    return miss(buffer, underlay);
+  __u32 peer = bpf_ntohl(outer->ip.saddr) * 0x9e3779b1;
+  __u32 lane = bpf_ntohs(outer->udp.source) + outer->ip.ttl;
+  __u32 pair = pair_for(FROM_UNDERLAY, (peer >> 16) + lane);
+  int mark =
+      book(pair, flow_at(peer >> 21, lane & 0xffff), buffer->len / 1024 + 1, buffer->gso_size, now);
+  if (mark == -1) {
+    if (ordering == FOLLOWS_UNTIL_SENT)
+      begin_draining(flow, now);
+    return miss(buffer, underlay);
+  }
+  if (ordering != NEVER_CARRIED)
+    note_punted(flow, pair, mark, ordering != LEADS, now);
+  return punt(buffer, underlay, pair, mark);
+}
+
 /// Returns the verdict of `weft_outer`, or the location to pass to `stand_in`. Calling `stand_in`
 /// from here would exceed the BPF stack limit.
 __attribute__((noinline)) int judge_outer(struct __sk_buff* buffer) {
@@ -315,15 +346,16 @@ __attribute__((noinline)) int judge_outer(struct __sk_buff* buffer) {
     return TC_ACT_UNSPEC;
   if (outer.ip.protocol == IPPROTO_ESP) {
     struct cprograms_security_association association = {outer.ip.daddr, outer.security};
-    return bpf_map_lookup_elem(&associations, &association) ? punt(buffer, terms->underlay, 0)
-                                                            : TC_ACT_UNSPEC;
+    return bpf_map_lookup_elem(&associations, &association)
+               ? punt_outer(buffer, &outer, terms->underlay, NEVER_CARRIED, now)
+               : TC_ACT_UNSPEC;
   }
   if (!is_for_us(&outer))
     return TC_ACT_UNSPEC;
   __u32 underlay = terms->underlay;
   __u64 lapse = lapse_of(terms, now);
   if (outer.flags != bpf_htonl(VXLAN_FLAGS))
-    return lapse ? TC_ACT_UNSPEC : punt(buffer, underlay, 0);
+    return lapse ? TC_ACT_UNSPEC : punt_outer(buffer, &outer, underlay, NEVER_CARRIED, now);
   struct segments frames = {};
   int is_known = measure(buffer, outer_length(buffer), &frames) == SHAPE_KNOWN;
   int is_carrying = !terms->is_paused && port->length_max;
@@ -336,19 +368,11 @@ __attribute__((noinline)) int judge_outer(struct __sk_buff* buffer) {
     struct cprograms_source* source = is_carrying ? source_of(buffer, &outer) : 0;
     return source ? source->location : TC_ACT_UNSPEC;
   }
-  struct cprograms_backlog* backlog = find(&backlogs, underlay);
-  if (!backlog || !can_be_overtaken(&frames))
-    return punt(buffer, underlay, 0);
-  __u32 flow = outer_flow(&outer, underlay);
-  if (verdict == FOLLOWS && frames.protocol != IPPROTO_TCP) {
-    if (keep_waiting(flow, now))
-      return miss(buffer, underlay);
-    if (length_of(backlog) >= UNDERLAY_BACKLOG_MAX)
-      begin_draining(flow, now);
-  }
-  __u32 position = advance(backlog, 1);
-  note_punted(flow, 0, position, verdict == FOLLOWS, now);
-  return punt(buffer, underlay, position);
+  enum ordering ordering = !can_be_overtaken(&frames)       ? NEVER_CARRIED
+                           : verdict != FOLLOWS             ? LEADS
+                           : frames.protocol == IPPROTO_TCP ? FOLLOWS_BRIEFLY
+                                                            : FOLLOWS_UNTIL_SENT;
+  return punt_outer(buffer, &outer, underlay, ordering, now);
 }
 
 /// Ingress of the underlay interface. Handles overlay traffic and passes the rest to the next
@@ -469,8 +493,10 @@ int weft_datagram(struct __sk_buff* buffer) {
                     : NOT_CARRIED;
   if (verdict != NOT_CARRIED)
     return verdict;
-  __s64 position = book(buffer, terms->sockets, outer_source_port(buffer), buffer->len / 1024 + 1);
-  return position < 0 ? miss(buffer, terms->sockets) : punt(buffer, terms->sockets, position);
+  __u32 hash = outer_source_port(buffer), pair = pair_for(FROM_ACCESS_PORTS, hash);
+  int mark = book(pair, flow_at(terms->sockets, hash), buffer->len / 1024 + 1, buffer->gso_size,
+                  bpf_ktime_get_coarse_ns());
+  return mark == -1 ? miss(buffer, terms->sockets) : punt(buffer, terms->sockets, pair, mark);
 }
 
 char program_license[] SEC("license") = "Dual BSD/GPL";

@@ -14,8 +14,6 @@ enum {
   FLOW_COUNT = 8192,
   /// How long a flow waits for a worker that makes no progress, and TCP for any worker.
   ORDER_NANOSECONDS = 100000000,
-  /// The number of queued packets at which the underlay's socket is about to overflow.
-  UNDERLAY_BACKLOG_MAX = 6144,
 };
 
 /// The most recently punted frame of a flow.
@@ -27,8 +25,8 @@ struct punted {
   __u64 end;
   /// Until this time, frames that would overtake are dropped instead of punted.
   __u64 drain_end;
-  /// The block in `backlogs` of the flow's worker.
-  __u32 block;
+  /// The index in `backlogs` of the frame's queues.
+  __u32 pair;
   /// The worker's read position when `end` was set.
   __u32 drawn;
 };
@@ -36,24 +34,14 @@ struct punted {
 /// Indexed by flow hash. On a collision, the newer flow wins.
 MAP(last_punted, BPF_MAP_TYPE_ARRAY, 0, FLOW_COUNT, __u32, struct punted);
 
-/// Builds a flow ID from a port index and a 16-bit hash.
-static __always_inline __u32 flow_at(__u32 port, __u32 hash) { return port << 16 | hash; }
-
 static __always_inline struct punted* last_of(__u32 flow) {
   return find(&last_punted, (flow * 0x9e3779b1 >> 16) % FLOW_COUNT);
 }
 
-/// Whether a worker has sent the frame with this mark (see `PuntBacklogs.recordSent`).
-static __always_inline int is_sent(__u32 block, __u32 mark) {
-  __u32 slot = ((mark >> POSITION_SHIFT) + (mark & 0xfff) * 613) % CPROGRAMS_SENT_MARK_COUNT;
-  volatile __u64* words = find(&backlogs, block + CPROGRAMS_PORT_COUNT + slot / BACKLOG_WORDS);
-  return !words || words[slot % BACKLOG_WORDS] == mark;
-}
-
 /// Whether the port may have frames queued for a worker. If not, flow hashing can be skipped.
 static __always_inline int has_punted(__u32 port, __u64 now) {
-  struct cprograms_backlog* backlog = find(&backlogs, port);
-  return backlog && now < backlog->order_end;
+  struct cprograms_port_timers* timers = find(&port_timers, port);
+  return timers && now < timers->order_end;
 }
 
 /// Whether forwarding a frame now could overtake a punted frame of the same flow.
@@ -61,7 +49,8 @@ static __always_inline int would_overtake(__u32 flow, __u64 now) {
   struct punted* last = last_of(flow);
   if (!last || last->flow != flow || now >= last->end)
     return 0;
-  if (!is_sent(last->block, last->mark))
+  volatile struct punt_queue* queue = queue_of(last->pair, last->mark);
+  if (queue && !is_sent(queue, position_in(queue, last->mark)))
     return 1;
   last->end = 0;
   return 0;
@@ -74,11 +63,11 @@ __attribute__((noinline)) int keep_waiting(__u32 flow, __u64 now) {
   struct punted* last = last_of(flow);
   if (!last)
     return 0;
-  struct cprograms_backlog* port = find(&backlogs, flow >> 16);
-  struct cprograms_backlog* backlog = find(&backlogs, last->block + (flow >> 16));
-  if (port && backlog && last->drawn != backlog->drawn) {
-    last->drawn = backlog->drawn;
-    last->end = port->order_end = now + ORDER_NANOSECONDS;
+  struct cprograms_port_timers* timers = find(&port_timers, flow >> 16);
+  volatile struct punt_queue* queue = queue_of(last->pair, last->mark);
+  if (timers && queue && last->drawn != (__u32)queue->drawn) {
+    last->drawn = queue->drawn;
+    last->end = timers->order_end = now + ORDER_NANOSECONDS;
   }
   return now < last->drain_end;
 }
@@ -92,18 +81,20 @@ static __always_inline void begin_draining(__u32 flow, __u64 now) {
 
 /// Records a punted frame. `is_follower` means that it was punted only to preserve order. Global so
 /// that it is verified once.
-__attribute__((noinline)) int note_punted(__u32 flow, __u32 block, __u32 position, int is_follower,
+__attribute__((noinline)) int note_punted(__u32 flow, __u32 pair, __u32 mark, int is_follower,
                                           __u64 now) {
-  __u32 port = flow >> 16;
-  struct cprograms_backlog* backlog = find(&backlogs, port);
+  struct cprograms_port_timers* timers = find(&port_timers, flow >> 16);
   struct punted* last = last_of(flow);
-  if (!backlog || !last)
+  if (!timers || !last)
     return 0;
   last->flow = flow;
-  last->block = block;
-  last->mark = position | (port + 1);
+  last->pair = pair;
+  last->mark = mark;
   if (!is_follower) {
-    last->end = backlog->order_end = now + ORDER_NANOSECONDS;
+    last->end = now + ORDER_NANOSECONDS;
+    // Avoid dirtying a cache line shared with other CPUs.
+    if (timers->order_end != last->end)
+      timers->order_end = last->end;
     last->drain_end = 0;
   }
   return 0;

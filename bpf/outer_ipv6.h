@@ -230,6 +230,7 @@ __attribute__((noinline)) int read_ipv6_outer(struct __sk_buff* buffer, struct o
   outer->ip = (struct iphdr){
       .tos = head.ip.priority << 4 | head.ip.flow_lbl[0] >> 4,
       .tot_len = head.ip.payload_len,
+      .ttl = head.ip.hop_limit,
       .protocol = head.ip.nexthdr,
       .saddr = digest_of(&head.ip.saddr),
       .daddr = digest_of(&head.ip.daddr),

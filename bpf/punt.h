@@ -1,112 +1,182 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// Per-port quotas on the punt queue to the workers (`PuntBacklogs`).
+// Admits frames to the workers' punt queues (`PuntBacklogs`; docs/internals/queues.md).
+//
+// A worker has a pair of queues for the underlay, and another for all access ports. It reads the
+// sparse queue of a pair before the bulk queue. A position is the total size, in KiB, that has
+// entered a queue. Positions are cumulative, so lost frames need no repair.
 #pragma once
 
 #include "tables.h"
 
-#define BACKLOG_WORDS (sizeof(struct cprograms_backlog) / sizeof(__u64))
-
-/// The values of `backlogs` per worker: the ports, the sent marks and a `cprograms_punt_queue`.
-#define BLOCK_LENGTH (CPROGRAMS_PORT_COUNT + CPROGRAMS_SENT_MARK_COUNT / BACKLOG_WORDS + 1)
-
-/// The loader resizes this map to one block per worker. State that belongs to no single queue,
-/// including the underlay's, is in the first block.
-MAP(backlogs, BPF_MAP_TYPE_ARRAY, BPF_F_MMAPABLE, BLOCK_LENGTH, __u32, struct cprograms_backlog);
-
 enum {
-  /// The maximum backlog per port and worker, in KiB.
-  SHARE = 8192,
-  /// The backlog that all ports share, in KiB. The socket's 64 MiB also hold the kernel's overhead,
-  /// which can exceed the size of a frame.
-  POOL = 24576,
-  /// The backlog that a port may always have, and the interval between quota checks, in KiB.
+  /// An skb mark is `position << POSITION_SHIFT | BULK_BIT | PortIndex.mark`.
+  POSITION_SHIFT = 13,
+  POSITION_MASK = (1 << 19) - 1,
+  BULK_BIT = 1 << 12,
+  /// What all senders share of a bulk queue that is not congested, in KiB. The socket's 64 MiB also
+  /// hold the kernel's overhead, which can exceed the size of a frame.
+  BULK_CAPACITY = 24576,
+  /// Likewise for a sparse queue. The excess goes to the bulk queue.
+  SPARSE_CAPACITY = 512,
+  /// The largest charge of a sparse packet, in KiB.
+  SPARSE_COST_MAX = 17,
+  /// The backlog that a sender may have however long the others' are, in KiB.
   RESERVED = 64,
   /// The minimum charge for a flooded frame, in KiB, since its copies delay other ports.
   FLOOD_COST = 8,
-  POSITION_MASK = (1 << 20) - 1,
-  /// The bit offset of the queue position in the skb mark.
-  POSITION_SHIFT = 12,
+  SENT_COUNT = 4096,
+  BUCKET_COUNT = 4096,
+  /// The buckets that one sender's flows can occupy.
+  SENDER_BUCKET_COUNT = 512,
+  /// Far longer than a frame takes from its tc program to the socket.
+  HOLD_NANOSECONDS = 100000000,
 };
 
-/// Charges `cost` KiB to a port. Returns the queue position, shifted for the skb mark.
-static __always_inline __u32 advance(volatile struct cprograms_backlog* backlog, __u32 cost) {
-  return ((__sync_fetch_and_add(&backlog->punted, cost) + cost) & POSITION_MASK) << POSITION_SHIFT;
+/// One container's or peer's part of a queue. Positions are truncated.
+struct share {
+  /// The position of the sender's last frame.
+  __u32 end;
+  /// The worker's read position when `length` was last lowered.
+  __u32 drawn;
+  /// The sender's estimated backlog, in 1/256 KiB.
+  __u32 length;
+};
+
+/// Times are CLOCK_MONOTONIC nanoseconds.
+struct punt_queue {
+  __u64 punted;
+  /// The arrival time of one waiting frame, with its position in the low bits. The worker clears
+  /// it.
+  __u64 sample;
+  /// When a frame was last let through over the limit.
+  __u64 probe_time;
+  __u64 padding[5];
+  /// The highest position that the worker has read. Only workers write from here to `shares`.
+  __u64 drawn;
+  /// Replaces the capacity until `limit_end`, while the queue is congested.
+  __u64 limit;
+  __u64 limit_end;
+  __u64 more_padding[5];
+  /// The positions of sent frames. CPUs can enqueue frames in another order than their positions,
+  /// so `drawn` does not tell whether one particular frame has left.
+  __u64 sent[SENT_COUNT];
+  struct share shares[CPROGRAMS_PORT_COUNT];
+};
+
+/// The flows with one hash.
+struct bucket {
+  /// The position of their last frame in the bulk queue, above a 16-bit tag of that frame's flow.
+  __u64 last;
+  /// Until this time, an earlier frame may be queued behind that frame.
+  __u64 hold_end;
+};
+
+struct queue_pair {
+  struct punt_queue sparse, bulk;
+  /// This field and `refused` are used only in the first pair.
+  __u64 worker_count;
+  __u64 padding[7];
+  /// For each access port, the packets dropped for exceeding its share.
+  __u64 refused[CPROGRAMS_PORT_COUNT];
+  struct bucket buckets[BUCKET_COUNT];
+};
+
+_Static_assert(sizeof(struct punt_queue) == 7184 * 8, "PuntBacklogs.queueLength");
+_Static_assert(sizeof(struct queue_pair) == 24616 * 8, "PuntBacklogs.pairLength");
+
+enum side { FROM_UNDERLAY, FROM_ACCESS_PORTS };
+
+/// One pair for each side. The loader multiplies the size by the number of workers.
+MAP(backlogs, BPF_MAP_TYPE_ARRAY, BPF_F_MMAPABLE, 2, __u32, struct queue_pair);
+MAP(port_timers, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_port_timers);
+
+/// Builds a flow ID from a sender's index and a 16-bit hash.
+static __always_inline __u32 flow_at(__u32 sender, __u32 hash) { return sender << 16 | hash; }
+
+/// Returns the index in `backlogs` for frames with this hash.
+static __always_inline __u32 pair_for(enum side side, __u32 hash) {
+  struct queue_pair* first = find(&backlogs, 0);
+  return (first && first->worker_count ? hash % first->worker_count * 2 : 0) + side;
 }
 
-static __always_inline struct cprograms_punt_queue* queue_of(__u32 block) {
-  return find(&backlogs, block + BLOCK_LENGTH - 1);
+static __always_inline volatile struct punt_queue* queue_of(__u32 pair, __u32 mark) {
+  struct queue_pair* queues = find(&backlogs, pair);
+  return !queues ? 0 : mark & BULK_BIT ? &queues->bulk : &queues->sparse;
 }
 
-/// Returns the start of the block of the worker that receives frames with this skb hash.
-static __always_inline __u32 block_for(__u32 hash) {
-  struct cprograms_punt_queue* first = queue_of(0);
-  return first && first->worker_count ? hash % first->worker_count * BLOCK_LENGTH : 0;
+/// Whether the worker has sent the frame at this position (`PuntBacklogs.recordSent`).
+static __always_inline int is_sent(volatile struct punt_queue* queue, __u64 position) {
+  return queue->sent[position % SENT_COUNT] >= position;
 }
 
-static __always_inline __u32 length_of(volatile struct cprograms_backlog* backlog) {
+/// Restores the upper bits of the position in a recent frame's mark.
+static __always_inline __u64 position_in(volatile struct punt_queue* queue, __u32 mark) {
+  __u64 punted = queue->punted;
+  return punted - ((punted - (mark >> POSITION_SHIFT)) & POSITION_MASK);
+}
+
+/// Returns a sender's backlog in KiB. Its frames are assumed to be spread evenly over the queue, so
+/// that the worker needs no account for each sender.
+static __always_inline __u32 length_of(volatile struct share* share, __u32 drawn) {
+  __u32 end = share->end, before = end - share->drawn, left = end - drawn;
+  if (left != before) {
+    share->drawn = drawn;
+    share->length = left < before ? (__u64)share->length * left / before : 0;
+  }
+  return share->length >> 8;
+}
+
+/// Charges `cost` KiB to a sender. Returns the frame's position, or 0 if the sender has used its
+/// share. The share is the free part of the queue, so n senders that flood converge to 1/(n + 1)
+/// each and leave as much to the others (see `ConntrackQuotas`).
+static __always_inline __u64 enqueue(volatile struct punt_queue* queue, __u32 capacity,
+                                     __u32 sender, __u32 cost, __u64 now) {
+  volatile struct share* share = &queue->shares[sender % CPROGRAMS_PORT_COUNT];
   // Read `drawn` first, so that it is not ahead of `punted`.
-  __u64 drawn = backlog->drawn;
-  return (backlog->punted - drawn) & POSITION_MASK;
-}
-
-/// Updates a port's charge on the pool. Also a callback for `bpf_loop`.
-static long recount(__u32 port, __u32* block) {
-  struct cprograms_backlog* backlog = find(&backlogs, *block + port);
-  struct cprograms_punt_queue* queue = queue_of(*block);
-  // The underlay has a separate socket, and is never checked.
-  if (!backlog || !queue || !backlog->checked)
-    return 0;
-  __u64 length = length_of(backlog);
-  __u64 charge = length < RESERVED ? 0 : (length > SHARE ? SHARE : length) + RESERVED;
-  if (backlog->charged != charge)
-    __sync_fetch_and_add(&queue->charged,
-                         charge - __sync_lock_test_and_set(&backlog->charged, charge));
-  return 0;
-}
-
-/// Whether a port may add to its backlog. The limit is the free part of the pool, so n flooding
-/// ports converge to 1/(n + 1) each and leave as much to the others (see `ConntrackQuotas`).
-///
-/// Global so that it is verified once.
-__attribute__((noinline)) int is_within_quota(__u32 port, __u32 block) {
-  volatile struct cprograms_backlog* backlog = find(&backlogs, block + port);
-  volatile struct cprograms_punt_queue* queue = queue_of(block);
-  if (!backlog || !queue)
-    return 0;
-  recount(port, &block);
-  __s64 length = length_of(backlog);
-  __u64 now = bpf_ktime_get_coarse_ns();
-  // Ports that have stopped sending are still charged for their last backlog.
-  if (length >= POOL - queue->charged && queue->recount_time != now) {
-    queue->recount_time = now;
-    bpf_loop(CPROGRAMS_PORT_COUNT, recount, &block, 0);
+  __u64 drawn = queue->drawn, total = queue->punted - drawn;
+  __u32 length = length_of(share, drawn);
+  if (length < RESERVED ? total >= 2 * capacity
+                        : length + total >= (now < queue->limit_end ? queue->limit : capacity)) {
+    // Let one frame through per clock tick, in case the whole backlog was lost.
+    if (queue->probe_time == now)
+      return 0;
+    queue->probe_time = now;
   }
-  if (length < RESERVED || (length < SHARE && length < POOL - queue->charged)) {
-    backlog->checked = backlog->punted;
-    return 1;
-  }
-  // Let one frame through per clock tick, in case the whole backlog was lost.
-  if (backlog->probe_time == now)
-    return 0;
-  backlog->probe_time = now;
-  return 1;
+  __u64 position = __sync_fetch_and_add(&queue->punted, cost) + cost;
+  __sync_fetch_and_add(&share->length, cost << 8);
+  share->end = position;
+  if (!queue->sample)
+    queue->sample = bpf_ktime_get_ns() << 19 | (position & POSITION_MASK);
+  return position;
 }
 
-/// Selects a worker by the flow's `hash` and charges the port like `advance`. Returns -1 if the
-/// port is over its quota.
-static __always_inline __s64 book(struct __sk_buff* buffer, __u32 port, __u32 hash, __u32 cost) {
-  __u32 block = block_for(hash);
-  volatile struct cprograms_backlog* backlog = find(&backlogs, block + port);
-  if (!backlog)
+/// Chooses one of a pair's queues for a frame. Returns the skb mark without the port, or -1 if the
+/// frame must be dropped. `may_be_cut` means that the kernel may queue the packet as segments whose
+/// order matters. Global so that it is verified once.
+__attribute__((noinline)) int book(__u32 pair, __u32 flow, __u32 cost, int may_be_cut, __u64 now) {
+  struct queue_pair* queues = find(&backlogs, pair);
+  if (!queues)
     return -1;
-  if (backlog->punted - backlog->checked >= RESERVED && !is_within_quota(port, block)) {
-    backlog = find(&backlogs, port);
-    if (backlog)
-      __sync_fetch_and_add(&backlog->refused, 1);
+  __u32 sender = flow >> 16;
+  __u32 index = (sender * 0x9e3779b1 >> 20) + flow % SENDER_BUCKET_COUNT;
+  volatile struct bucket* bucket = &queues->buckets[index % BUCKET_COUNT];
+  __u64 position;
+  if (cost <= SPARSE_COST_MAX && is_sent(&queues->bulk, bucket->last >> 16) &&
+      now >= bucket->hold_end &&
+      (position = enqueue(&queues->sparse, SPARSE_CAPACITY, sender, cost, now)))
+    return position << POSITION_SHIFT;
+  if (!(position = enqueue(&queues->bulk, BULK_CAPACITY, sender, cost, now)))
     return -1;
-  }
-  // The fanout group of the punt sockets takes this hash modulo the number of workers.
-  bpf_set_hash(buffer, hash);
-  return advance(backlog, cost);
+  __u16 tag = flow * 0x9e3779b1 >> 16;
+  __u64 last = __sync_lock_test_and_set(&bucket->last, position << 16 | tag);
+  if (may_be_cut || ((__u16)last != tag && !is_sent(&queues->bulk, last >> 16)))
+    bucket->hold_end = now + HOLD_NANOSECONDS;
+  return position << POSITION_SHIFT | BULK_BIT;
+}
+
+static __always_inline void count_refusal(__u32 port) {
+  struct queue_pair* first = find(&backlogs, 0);
+  if (first)
+    __sync_fetch_and_add(&first->refused[port % CPROGRAMS_PORT_COUNT], 1);
 }

@@ -78,15 +78,15 @@ static long copy_to_ipv6_host(void* map, __u32* location, void* path, struct pas
 
 /// Rate-limits a port to `count_max` floods per 2³⁰ ns. Returns whether this one is allowed.
 static __always_inline int may_flood(__u32 port, __u64 count_max) {
-  volatile struct cprograms_backlog* backlog = find(&backlogs, port);
+  volatile struct cprograms_port_timers* timers = find(&port_timers, port);
   __u64 second = bpf_ktime_get_coarse_ns() >> 30;
-  if (!backlog)
+  if (!timers)
     return 0;
-  if (backlog->flood_second != second) {
-    backlog->flood_second = second;
-    backlog->flood_count = 0;
+  if (timers->flood_second != second) {
+    timers->flood_second = second;
+    timers->flood_count = 0;
   }
-  return __sync_fetch_and_add(&backlog->flood_count, 1) < count_max;
+  return __sync_fetch_and_add(&timers->flood_count, 1) < count_max;
 }
 
 /// Rewrites an ARP request for a service frontend into its reply, like `Conntrack.answerARP`.

@@ -37,6 +37,7 @@ struct DropReasonTests {
     case .handOverRingFull: try unwanted()
     case .faultInjected: try lost()
     case .congestionWithoutECN: (try ECNTests.provoked(), 1)
+    case .queueTooLong: (try CongestionTests.provoked(), 1)
     case .floodLimited: try FloodLimiterTests.provoked()
     case .notGranted: (try GrantTests.provoked(), 3)
     case .nestedTag: (try VLANSwitchTests.provoked(), 1)

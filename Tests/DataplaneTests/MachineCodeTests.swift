@@ -17,7 +17,7 @@ struct MachineCodeTests {
   private static let allowed: Set = [
     "memcpy", "memmove", "memset", "sendto", "write", "epoll_ctl", "epoll_wait",
     "recvmsg", "recvmmsg", "sendmmsg", "setsockopt", "read", "preadv2", "poll", "syscall",
-    "clock_gettime",
+    "clock_gettime", "ioctl",
     "crypto_stream_salsa20_xor_ic", "crypto_onetimeauth",
     "cciphers_aes256gcm_seal", "cciphers_aes256gcm_open", "cciphers_chacha20poly1305_seal",
     "cciphers_chacha20poly1305_open",

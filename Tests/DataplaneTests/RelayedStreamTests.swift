@@ -5,10 +5,12 @@ import DataplaneTestSupport
 import Forwarding
 import Inet
 import Routing
+import Routing
 import Sealing
 import Telemetry
 import TestSupport
 import Testing
+import Wire
 
 /// GSO packets between the switch and peer 3, in envelopes. The test plays the relay, peer 2.
 struct RelayedStreamTests {
@@ -29,7 +31,7 @@ struct RelayedStreamTests {
   }
 
   /// Injects one GRO packet from the relay, with a datagram for each record.
-  private func pass(_ records: [[UInt8]]) throws -> [PortIndex: [[UInt8]]] {
+  private func pass(_ records: [[UInt8]], outerClass: UInt8 = 0) throws -> [PortIndex: [[UInt8]]] {
     let datagrams = try records.map { record in
       var bytes = sleeveDatagram(from: MemorySwitch.peerName(2), [zeroFrame(24), record])
       var span = bytes.mutableSpan
@@ -39,7 +41,8 @@ struct RelayedStreamTests {
     var header = OffloadHeader()
     (header.kind, header.size, header.offset) = (5, UInt16(datagrams[0].count), 6)
     let packet = sleeveOuter(fromPeer: 2, Array(datagrams.joined()))
-    return bench.bridge.pass(packet, header, into: MemorySwitch.underlay)
+    return bench.bridge.pass(
+      withTrafficClass(outerClass, packet), header, into: MemorySwitch.underlay)
   }
 
   private func delivered(_ frames: [[UInt8]]) throws -> [[UInt8]] {
@@ -92,6 +95,47 @@ struct RelayedStreamTests {
     let sent = try pass(records + [header + octets(UInt16(forged.count)) + forged])
     #expect(sent[port(1)]?.count == 2)
     #expect(try bench.bridge.account.dropped(.notSealed) == 1)
+    try bench.check()
+  }
+
+  private func capableEnvelopes() throws -> [[UInt8]] {
+    let sent = try bench.pass(segments().map { withTrafficClass(2, $0) })
+    #expect(sent.allSatisfy { $0[15] == 2 })
+    return try bench.deliveries(sent.map { withTrafficClass(0, $0) })[2]?.map(\.frame) ?? []
+  }
+
+  @Test(arguments: [true, false], [1, 5])
+  func markOnTheDatagramOrTheEnvelopeReachesTheFrames(isOuter: Bool, count: Int) throws {
+    var envelopes = Array(try capableEnvelopes().prefix(count))
+    for index in envelopes.indices where !isOuter { envelopes[index][7] |= 0xC0 }
+    let records = envelopes.map { sleeveRecord(from: 3, to: 0, $0) }
+    let sent = try pass(records, outerClass: isOuter ? 3 : 2)[port(1)] ?? []
+    #expect(sent.count == count)
+    #expect(sent.allSatisfy { $0[15] == 3 && internetChecksum(Array($0[14..<34])) == 0 })
+    try bench.check()
+  }
+
+  @Test(arguments: [true, false], [2, 3] as [UInt8])
+  func relayPassesAMarkOnOrDropsIfTheNextHopWouldLoseIt(hasECN: Bool, outer: UInt8) throws {
+    var path = try bench.bridge.path(to: 1, bench.security, bench.mesh)
+    path.copiedClass = hasECN ? .ecn : .nothing
+    bench.bridge.model.setPeer(
+      try #require(bench.mesh.peers[1]), shortID: ShortID(MemorySwitch.peerShortID(1)), path: path,
+      broadcast: [])
+    bench.bridge.publish()
+    let records = try capableEnvelopes().prefix(2).map { sleeveRecord(from: 3, to: 1, $0) }
+    let sent = try pass(records, outerClass: outer)[MemorySwitch.underlay] ?? []
+    let expected: [UInt8] = hasECN ? [outer, outer] : outer == 3 ? [] : [0, 0]
+    let frames = try bench.deliveries(sent.map { withTrafficClass(0, $0) })[1] ?? []
+    #expect(sent.map { $0[15] } == expected && frames.map { $0.frame[7] >> 6 } == expected)
+    try bench.check()
+  }
+
+  @Test func congestedRelayDropsOneEnvelope() throws {
+    let frames = try envelopes()
+    bench.bridge.congest(peerAddress(1).bits)
+    let sent = try pass(frames.map { sleeveRecord(from: 3, to: 1, $0) })[MemorySwitch.underlay]
+    #expect(try bench.deliveries(sent ?? [])[1]?.map(\.frame) == Array(frames.dropFirst()))
     try bench.check()
   }
 

@@ -41,7 +41,7 @@ extension LoadedPrograms {
         #expect(bench.fastPath.quotaProblems.map { $0.message.contains("on own4 ") } == [true])
         let other = Site.builder(from: 1, to: 0).arpRequest()
         #expect(try bench.fate(of: other, at: port(5)) == .punted(other, from: port(5)))
-        backlogs.recordConsumed(try #require(marks.last))
+        for mark in marks { bench.recordSent(mark) }
         for _ in 0..<3 {
           #expect(try bench.fate(of: request, at: port(4)) == .punted(request, from: port(4)))
         }

@@ -211,8 +211,9 @@ final class FastPathBench {
   }
 
   /// Marks a punted frame as sent, as a worker does after an iteration.
-  func recordSent(_ mark: UInt32) {
-    let backlogs = PuntBacklogs(programs.backlogs.words)
+  func recordSent(_ mark: UInt32, worker: Int = 0) {
+    let queue = PuntQueue(isUnderlay: PortIndex(mark: mark) == .underlay, isBulk: isBulk(mark))
+    let backlogs = PuntBacklogs(programs.backlogs.words, worker: worker, queue: queue)
     backlogs.recordConsumed(mark)
     backlogs.recordSent(mark)
   }

@@ -25,7 +25,7 @@ final class OrderClock {
 
   /// Words 1 and 2 of a value are `end` and `drain_end`.
   private let flows: BPFMapHandle<UInt32, SIMD4<UInt64>>
-  private let backlogs: BPFMapHandle<UInt32, cprograms_backlog>
+  private let ports: BPFMapHandle<UInt32, cprograms_port_timers>
   private let port: UInt32
   private var usedSlots: [UInt32] = []
   private var deadlines: [String: UInt64] = [:]
@@ -34,7 +34,7 @@ final class OrderClock {
 
   init(_ bench: FastPathBench, at port: PortIndex) {
     flows = bench.programs.map("last_punted")
-    backlogs = bench.programs.map("backlogs")
+    ports = bench.programs.map("port_timers")
     self.port = UInt32(port.number)
   }
 
@@ -46,9 +46,9 @@ final class OrderClock {
       for word in 1...2 { flow[word] = rewritten(flow[word], named: "\(slot) \(word)", at: later) }
       flows[slot] = flow
     }
-    var backlog = try #require(backlogs[port])
-    backlog.order_end = rewritten(backlog.order_end, named: "port", at: later)
-    backlogs[port] = backlog
+    var timers = try #require(ports[port])
+    timers.order_end = rewritten(timers.order_end, named: "port", at: later)
+    ports[port] = timers
     (now, lastAdvance) = (later, coarseTime())
   }
 

@@ -136,6 +136,12 @@ void clinux_sleep(uint64_t nanoseconds) {
   nanosleep(&(struct timespec){.tv_nsec = (long)nanoseconds}, NULL);
 }
 
+uint64_t clinux_monotonic_time(void) {
+  struct timespec now = {0};
+  clock_gettime(CLOCK_MONOTONIC, &now);
+  return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
+}
+
 uint64_t clinux_yield(void) {
   struct rusage usage = {0};
   sched_yield();

@@ -10,13 +10,15 @@
 #include <linux/filter.h>
 #include <linux/if_ether.h>
 #include <linux/if_packet.h>
+#include <linux/sockios.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 /// The socket buffer size in bytes, per direction. The kernel doubles it.
 enum { WAITING_LENGTH = 8 << 20 };
-/// The receive buffer size for punts from all access ports. See `POOL` in `bpf/punt.h`.
+/// The receive buffer size of a punt socket. See `BULK_CAPACITY` in `bpf/punt.h`.
 enum { PUNTED_LENGTH = 32 << 20 };
 
 static int set(int descriptor, int level, int option, int value) {
@@ -36,38 +38,8 @@ static int set_filter(int descriptor, uint32_t mark, bool is_inverse) {
   return setsockopt(descriptor, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter);
 }
 
-/// Selects the socket of an underlay packet by adding its UDP source port and TTL to a hash of its
-/// source address. The sum spreads a peer's lanes evenly, whichever field marks them.
-///
-/// Punted underlay packets are unfragmented UDP or ESP without options or extension headers. In
-/// ESP, the port's place holds the half of the SPI that a rekey does not change.
-static int set_underlay_fanout(int descriptor) {
-#define HASH_WORD(offset)                                                                          \
-  BPF_STMT(BPF_LD | BPF_W | BPF_ABS, SKF_NET_OFF + offset),                                        \
-      BPF_STMT(BPF_ALU | BPF_MUL | BPF_K, 0x9e3779b1), BPF_STMT(BPF_ALU | BPF_RSH | BPF_K, 16)
-#define ADD_FIELD(size, offset)                                                                    \
-  BPF_STMT(BPF_MISC | BPF_TAX, 0), BPF_STMT(BPF_LD | size | BPF_ABS, SKF_NET_OFF + offset),        \
-      BPF_STMT(BPF_ALU | BPF_ADD | BPF_X, 0)
-  struct sock_filter code[] = {
-      BPF_STMT(BPF_LD | BPF_W | BPF_ABS, SKF_AD_OFF + SKF_AD_PROTOCOL),
-      BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ETH_P_IPV6, 10, 0),
-      HASH_WORD(12),
-      ADD_FIELD(BPF_H, 20),
-      ADD_FIELD(BPF_B, 8),
-      BPF_STMT(BPF_RET | BPF_A, 0),
-      HASH_WORD(20),
-      ADD_FIELD(BPF_H, 40),
-      ADD_FIELD(BPF_B, 7),
-      BPF_STMT(BPF_RET | BPF_A, 0),
-  };
-#undef HASH_WORD
-#undef ADD_FIELD
-  struct sock_fprog program = {sizeof code / sizeof *code, code};
-  return setsockopt(descriptor, SOL_PACKET, PACKET_FANOUT_DATA, &program, sizeof program);
-}
-
-/// Selects the socket of an access port's frame by the skb hash, which the tc programs set.
-static int set_access_fanout(int descriptor) {
+/// Selects a frame's socket by the skb hash, which the tc programs set.
+static int set_punt_fanout(int descriptor) {
   struct sock_filter code[] = {
       BPF_STMT(BPF_LD | BPF_W | BPF_ABS, SKF_AD_OFF + SKF_AD_RXHASH),
       BPF_STMT(BPF_RET | BPF_A, 0),
@@ -115,10 +87,23 @@ int clinux_open_segments(int interface_index, uint32_t mark, bool is_inverse, in
     return -errno;
   bool is_failed = set(descriptor, SOL_SOCKET, SO_RCVMARK, 1) ||
                    set_filter(descriptor, mark, is_inverse) ||
-                   begin(descriptor, interface_index, group,
-                         is_inverse ? set_access_fanout : set_underlay_fanout) ||
-                   (is_inverse && set(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, PUNTED_LENGTH));
+                   begin(descriptor, interface_index, group, set_punt_fanout) ||
+                   set(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, PUNTED_LENGTH);
   return is_failed ? give_up(descriptor) : descriptor;
+}
+
+int clinux_open_segment_sender(void) {
+  int descriptor = open_unbound();
+  if (descriptor < 0)
+    return -errno;
+  bool is_failed = set(descriptor, SOL_PACKET, PACKET_VNET_HDR, 1) ||
+                   set(descriptor, SOL_SOCKET, SO_SNDBUFFORCE, WAITING_LENGTH);
+  return is_failed ? give_up(descriptor) : descriptor;
+}
+
+uint32_t clinux_unsent_length(int descriptor) {
+  int length = 0;
+  return ioctl(descriptor, SIOCOUTQ, &length) || length < 0 ? 0 : length;
 }
 
 /// Matches on VLAN metadata, because the NIC or kernel strips the tag before sockets see it.
@@ -171,9 +156,9 @@ bool clinux_takes_udp_segments(int descriptor, int interface_index) {
   // Ethernet, IPv4 and UDP headers, and two 16-byte segments.
   uint8_t frame[74] = {[12] = 8, [14] = 0x45, [17] = 60, [22] = 1, [23] = IPPROTO_UDP, [39] = 40};
   struct iovec vectors[2] = {{0}, {frame, sizeof frame}};
-  struct clinux_sent_segment segment = {{1, CLINUX_SEGMENTS_UDP, 42, 16, 34, 6}, 0, 2, 2};
-  return !clinux_send_segments(descriptor, interface_index, vectors, &segment, 1) ||
-         errno != EINVAL;
+  struct clinux_sent_segment segment = {
+      {1, CLINUX_SEGMENTS_UDP, 42, 16, 34, 6}, 0, 2, 2, descriptor};
+  return !clinux_send_segments(interface_index, vectors, &segment, 1) || errno != EINVAL;
 }
 
 int clinux_receive_segments(int descriptor, void* buffers, size_t stride,
@@ -209,7 +194,7 @@ int clinux_receive_segments(int descriptor, void* buffers, size_t stride,
   return result;
 }
 
-uint32_t clinux_send_segments(int descriptor, int interface_index, struct iovec* vectors,
+uint32_t clinux_send_segments(int interface_index, struct iovec* vectors,
                               struct clinux_sent_segment* segments, uint32_t count) {
   struct mmsghdr messages[CLINUX_SEGMENTS_MAX];
   // The kernel reads the protocol from each frame.
@@ -222,10 +207,13 @@ uint32_t clinux_send_segments(int descriptor, int interface_index, struct iovec*
   }
   uint32_t lost = 0;
   for (uint32_t done = 0; done < count;) {
-    int sent = sendmmsg(descriptor, messages + done, count - done, 0);
+    uint32_t end = done + 1;
+    while (end < count && segments[end].descriptor == segments[done].descriptor)
+      end++;
+    int sent = sendmmsg(segments[done].descriptor, messages + done, end - done, 0);
     done += sent > 0 ? sent : 0;
     // sendmmsg stops at the first failure. Skip that message.
-    if (done < count)
+    if (done < end)
       lost += segments[done++].frame_count;
   }
   return lost;

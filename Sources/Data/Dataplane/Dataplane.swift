@@ -12,6 +12,7 @@
 // setup and teardown. `QueueDriverDispatch` lists the drivers. Offload/ implements GSO and GRO.
 //
 // A stage owns its state and has no access to the worker; shared state is in `StageResources`.
+// Congestion/ marks and drops frames to keep queues short.
 // Output/ is the last stage: flooding, MTU handling, sleeve packing and encryption.
 //
 // Faults/ injects faults. Handoff/ passes frames between workers. `TraceAndMonitorObserver` feeds

@@ -81,7 +81,9 @@ public struct Batch: ~Copyable {
   var indirectRows: UInt64 = 0
   /// A bitmap of the rows whose outer ECN mark has not been propagated yet.
   var markedRows: UInt64 = 0
-  /// The outer traffic class of the `markedRows`.
+  /// The former `markedRows` that are sleeve datagrams, whose records will get the mark.
+  var markedDatagrams: UInt64 = 0
+  /// The outer traffic class of the `markedRows` and `markedDatagrams`.
   var outerClasses = [64 of UInt8](repeating: 0)
   /// The security association of each ESP packet.
   var associations = [64 of InboundSAIdentifier](
@@ -132,6 +134,7 @@ public struct Batch: ~Copyable {
   public mutating func begin(from origin: Location) {
     relayCount = 0
     encryptedCount = 0
+    markedDatagrams = 0
     isUnpacked = false
     for row in rows {
       verdicts[row] = .undecided

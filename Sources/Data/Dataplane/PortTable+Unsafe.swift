@@ -51,7 +51,7 @@ public final class PortTable: @unchecked Sendable {
   /// The CPU timestamp counter at the last check for idle slots.
   private var settledTicks: UInt64 = 0
   /// The epoll descriptor. An idle slot's tag is its number, a punt socket's is `capacity` plus its
-  /// lane, and the command event's is `none`.
+  /// index, and the command event's is `none`.
   private let poller: CInt
   private var commandEvent: CInt = -1
   /// The descriptors for `poll`: those of the polled slots, then `poller`.
@@ -193,8 +193,8 @@ public final class PortTable: @unchecked Sendable {
   }
 
   /// Lets a punt socket end `wait`. Returns 0 or -errno.
-  func watch(puntSocket: CInt, lane: Int) -> CInt {
-    clinux_poller_add(poller, puntSocket, UInt32(PortTable.capacity + lane))
+  func watch(puntSocket: CInt, as queue: PuntQueue) -> CInt {
+    clinux_poller_add(poller, puntSocket, UInt32(PortTable.capacity + queue.index))
   }
 
   /// Resumes polling the slots that epoll reports as readable.
@@ -237,7 +237,7 @@ public final class PortTable: @unchecked Sendable {
         // Only after a wait, because an iteration must follow before the next.
         if isWaiting { clinux_event_clear(commandEvent) }
       } else if slot >= PortTable.capacity {
-        puntPath?.wake(Int(slot) &- PortTable.capacity)
+        puntPath?.wake(PuntQueue(index: Int(slot) &- PortTable.capacity))
       } else {
         unwatch(slot)
         poll(slot)

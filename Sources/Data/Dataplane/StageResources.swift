@@ -20,6 +20,8 @@ struct StageResources: ~Copyable {
   /// Shared because stages create frames that are in no batch, and captures must include them.
   var watcher: TrafficMonitor
   let worker: Int
+  /// Shared because envelopes get their lane before they are encrypted.
+  var lanes: LaneSelector
 
   @inline(__always)
   mutating func drop(_ frame: Frame, _ reason: DropReason) {
@@ -135,6 +137,12 @@ extension CounterBlock {
   @inline(__always)
   func add(_ count: Int, _ counter: WorkerCounter) {
     add(UInt64(truncatingIfNeeded: count), to: counter.rawValue)
+  }
+
+  /// Counts packets that have each waited about `wait` nanoseconds.
+  func add(wait: UInt64, packetCount: UInt64, in queue: QueueKind) {
+    add(packetCount, to: queue.packetsIndex)
+    add(wait &* packetCount / 1000, to: queue.waitIndex)
   }
 
   @inline(__always)

@@ -129,6 +129,9 @@ extension Worker {
       GrantStage.confine(&batch, memory: io.memory, snapshot: snapshot)
     }
     if snapshot.hasFilter { filter.filterIngress(&batch, &io, snapshot: snapshot) }
+    if congestion.isActive {
+      congestion.process(&batch, mayShorten: !isObserved, &io, snapshot: snapshot)
+    }
     observer.observe(.lookedUp, in: &self, snapshot)
   }
 
@@ -180,7 +183,8 @@ extension Worker {
     } else {
       unpack.append(
         DecryptedDatagram(
-          records: batch.frames[row], link: batch.links[row], sender: batch.senders[row]))
+          records: batch.frames[row], link: batch.links[row], sender: batch.senders[row],
+          outerClass: batch.outerClass(ofDatagram: row)))
     }
   }
 
@@ -226,6 +230,9 @@ extension Worker {
           forwardUnpacked(slot, snapshot: snapshot)
         }
         unpackAll(slot, snapshot: snapshot)
+        if congestion.isActive, let all = relayed {
+          relayed = congestion.process(all, &io, snapshot: snapshot)
+        }
         if let relayed { output.relay(relayed, &io, snapshot: snapshot) }
       }
     }
@@ -244,6 +251,7 @@ extension Worker {
   @inline(never)
   private mutating func forwardUnpacked(_ slot: UInt16, snapshot: ForwardingSnapshot) {
     guard batch.count > 0 else { return }
+    if batch.markedRows != 0 { DecapStage.passMarks(&batch, memory: &io.memory) }
     if snapshot.hasLimitedHosts {
       GrantStage.requireEnvelopes(&batch, memory: io.memory, snapshot: snapshot)
     }

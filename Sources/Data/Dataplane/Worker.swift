@@ -22,6 +22,7 @@ public struct Worker: ~Copyable {
   var learnEvents: LearnEventSender
   var filter = FilterStage()
   var checksums = ChecksumStage()
+  var congestion = CongestionStage()
   var output: OutputStage
   var heartbeats: HeartbeatStage
   var tracer: Tracer
@@ -44,16 +45,16 @@ public struct Worker: ~Copyable {
     didSet { io.counters.set(sharesCore ? 1 : 0, at: WorkerCounter.sharesCore.rawValue) }
   }
   /// What the last iteration has read from the punt path.
-  private(set) var arrivals = WakeupModerator.Arrivals()
+  var arrivals = WakeupModerator.Arrivals()
   /// Whether the last iteration may have left work, such as frames behind a full batch.
-  private(set) var mayHaveWork: Bool = false
+  var mayHaveWork: Bool = false
   /// Receives the frames of AF_PACKET ports. Nil until the punt path is opened.
   private var puntPath: PuntReader?
   private var commands: ConsumerRing<WorkerCommand>
   /// The number of commands executed, which the engine polls.
   private let commandsDone: CounterBlock
   /// Counts punted frames from ports that are not open.
-  private let strayLosses: DriverDropCounter
+  let strayLosses: DriverDropCounter
   /// Signalled after new learning events. -1 in tests that poll the ring.
   private let learnEventFD: CInt
   var limitedSolicitations: TokenBucket = GrantStage.solicitationBudget
@@ -70,7 +71,7 @@ public struct Worker: ~Copyable {
       memory: FrameMemory(memory: channels.frames), ports: channels.ports,
       counters: channels.counters,
       handoff: handoff, watcher: TrafficMonitor(captureControl: channels.captureControl),
-      worker: index)
+      worker: index, lanes: LaneSelector(worker: index))
     reader = SnapshotReader(memory: snapshot, worker: index)
     decrypt = DecryptStage(keys: keys)
     learnEvents = LearnEventSender(ring: channels.learnEvents.producerHalf())
@@ -156,45 +157,6 @@ public struct Worker: ~Copyable {
 
   /// The fewest frames that fill a driver's read: those of a UDP socket.
   private static var fullReadMin: Int { Int(CLINUX_RECEIVED_MAX) }
-  /// The frame budget per punt socket and iteration, for fairness to other ports.
-  private static var laneFramesMax: Int { 4 &* Batch.capacity }
-
-  /// Receives and forwards punted frames. Returns their count.
-  @inline(never)
-  private mutating func serve(_ path: PuntReader, isBusy: Bool, snapshot: ForwardingSnapshot) -> Int
-  {
-    var drawn = 0
-    arrivals = WakeupModerator.Arrivals(source: isBusy ? .mixed : .nothing)
-    for lane in 0..<PuntReader.laneCount {
-      path.refill(lane, isWorkerBusy: isBusy)
-      let limit = drawn &+ Self.laneFramesMax
-      while drawn < limit, let port = path.nextPort(lane) {
-        let slot = io.ports.slot(for: port)
-        guard slot < PortTable.capacity else {
-          drawn &+= max(discard(from: path, lane), 1)
-          continue
-        }
-        let bytes = path.draw(
-          lane, into: &batch, memory: &io.memory, losses: io.ports.losses(of: slot))
-        io.ports.recordReceived(TransmitCounts(count: batch.count, bytes: bytes), at: slot)
-        arrivals.add(packetCount: batch.count, bytes: bytes, from: slot)
-        // Without GRO, a stream arrives as single datagrams.
-        if bytes >= 1 << 14, !batch.isGSO { streamIteration = iterationNumber }
-        drawn &+= max(serve(slot, snapshot: snapshot), 1)
-      }
-      if !path.isDrained(lane) { mayHaveWork = true }
-    }
-    return drawn
-  }
-
-  /// Drops the next frames of a punt socket because their port is closed. Returns their count.
-  private mutating func discard(from path: PuntReader, _ lane: Int) -> Int {
-    _ = path.draw(lane, into: &batch, memory: &io.memory, losses: strayLosses)
-    let count = batch.takeOffload()?.segmentCount ?? batch.count
-    for row in batch.rows { io.memory.give(batch.frames[row]) }
-    strayLosses.add(count, .portGone)
-    return count
-  }
 
   /// Enables wakeups from ports and other workers. Returns false if a frame is already pending.
   mutating func enterSleep() -> Bool {
@@ -207,10 +169,6 @@ public struct Worker: ~Copyable {
     if io.ports.bypassCount > 0 { for _ in 0..<IdlePolicy.pausesMax { cintrinsics_pause() } }
     return maySleep && io.ports.isQuiet
   }
-
-  /// Makes the next iteration read the underlay's punt socket, however long it has been empty, and
-  /// the access ports' socket only rarely.
-  func expectReply() { puntPath?.favourUnderlay() }
 
   /// Undoes `enterSleep`.
   mutating func wakeUp() {
@@ -250,7 +208,7 @@ public struct Worker: ~Copyable {
 
   /// Flushes the queues and handoff rings. Returns true if a queue still has pending work.
   @inline(__always)
-  private mutating func flushQueues() -> Bool {
+  mutating func flushQueues() -> Bool {
     let flushSummary = io.ports.flushQueues(memory: &io.memory)
     io.handoff.publish()
     if flushSummary.wakeups > 0 {

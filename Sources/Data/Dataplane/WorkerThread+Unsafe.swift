@@ -70,6 +70,7 @@ final class WorkerThread: @unchecked Sendable {
           from: started, to: ended)
       }
       box.worker.output.floodLimiter.track(frameCount: drawn, at: ended)
+      box.worker.io.lanes.setTime(ticks: ended)
       if box.policy.pollingPays || box.worker.io.ports.bypassCount > 0,
         box.contention.allowsPolling(at: ended)
       {
@@ -105,7 +106,6 @@ final class WorkerThread: @unchecked Sendable {
       delay > 0 || !box.policy.pollingPays ? .sleep : box.replies.takeAction(at: ticks)
     guard action != .sleep else { return sleep(box, ignoringFramesFor: delay) }
     if action == .yield { sched_yield() }
-    box.worker.expectReply()
     return cintrinsics_ticks()
   }
 
@@ -141,6 +141,7 @@ final class WorkerThread: @unchecked Sendable {
     box.worker.reader.goOnline()
     let ticks: UInt64 = cintrinsics_ticks()
     box.worker.output.floodLimiter.track(frameCount: 0, at: ticks)
+    box.worker.io.lanes.setTime(ticks: ticks)
     box.worker.doPeriodicWork(afterWakeupAt: ticks)
     return ticks
   }

@@ -92,6 +92,8 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
   case floodLimited
   /// A frame from or to a limited host is outside the networks and addresses of its grant.
   case notGranted
+  /// A queue stays long, and the frame's flow is among those that fill it.
+  case queueTooLong
 
   /// A human-readable explanation.
   public var sentence: String {
@@ -141,6 +143,7 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
     case .congestionWithoutECN: "congestion mark on a packet that is not ECN-capable"
     case .floodLimited: "the worker is overloaded, and the sender floods more than its share"
     case .notGranted: "outside the networks and addresses that a limited host was given"
+    case .queueTooLong: "slows down a flow that keeps a queue long; normal at full load"
     }
   }
 

@@ -42,38 +42,67 @@ public struct Lane: BitwiseCopyable, Sendable, Equatable {
   @inlinable public var extraHops: UInt8 { marking == .timeToLive ? number : 0 }
 }
 
-/// Assigns the flows of each worker to that worker's own lanes.
+/// Divides the lanes among the workers, and each worker's lanes into two groups.
+///
+/// Flows of long frames are spread over most lanes, so that the network and the receiver can tell
+/// them apart. Flows of short frames share the last lanes, and therefore also datagrams.
 public struct LanePlan: BitwiseCopyable, Sendable, Equatable {
   /// 0 if all workers share lane 0.
   public let lanesPerWorker: UInt8
-  public let marking: Lane.Marking
+  /// The number of shared lanes, above a bit for open ports. `EndpointRecord` has no third byte.
+  @usableFromInline let bits: UInt8
 
   /// For a peer without lanes.
-  public static var single: LanePlan { LanePlan(lanesPerWorker: 0, marking: .unmarked) }
-  /// For a link whose datagrams all reach one worker.
-  public static var perWorker: LanePlan { LanePlan(lanesPerWorker: 1, marking: .unmarked) }
+  public static var single: LanePlan { LanePlan(lanesPerWorker: 0) }
+  /// One unmarked lane for each worker.
+  public static var perWorker: LanePlan { LanePlan(lanesPerWorker: 1) }
 
-  private init(lanesPerWorker: UInt8, marking: Lane.Marking) {
-    (self.lanesPerWorker, self.marking) = (lanesPerWorker, marking)
-  }
+  private init(lanesPerWorker: UInt8) { (self.lanesPerWorker, bits) = (lanesPerWorker, 0) }
 
-  /// Plans up to eight lanes for each pair of workers. More lanes balance an unknown RSS hash
-  /// better, but fewer small frames share a datagram.
+  /// Plans up to eight shared lanes for each pair of workers. More lanes balance an unknown RSS
+  /// hash better, but fewer short frames share a datagram.
   public init(workerCount: Int, remoteWorkerCount: Int, arePortsOpen: Bool) {
-    guard remoteWorkerCount > 1 else {
-      self = .perWorker
-      return
-    }
-    let count: Int = min(Lane.count / max(workerCount, 1), 8 * remoteWorkerCount)
-    self.init(
-      lanesPerWorker: UInt8(max(count, 1)), marking: arePortsOpen ? .sourcePort : .timeToLive)
+    let count: Int = max(Lane.count / max(workerCount, 1), 1)
+    let shared: Int = max(min(count / 2, remoteWorkerCount > 1 ? 8 * remoteWorkerCount : 2), 1)
+    (lanesPerWorker, bits) = (UInt8(count), UInt8(shared << 1 | (arePortsOpen ? 1 : 0)))
   }
 
+  /// The marking of the lanes for long frames.
+  @inlinable
+  public var marking: Lane.Marking {
+    bits == 0 ? .unmarked : bits & 1 != 0 ? .sourcePort : .timeToLive
+  }
+
+  @inlinable var sharedCount: Int { Int(bits >> 1) }
+  @inlinable var firstShared: Int { Int(lanesPerWorker) &- sharedCount }
+
+  /// Returns a worker's lane number `offset`, which must be less than `lanesPerWorker`, or 0.
+  @inlinable
+  @inline(__always)
+  public func lane(worker: Int, offset: Int) -> Lane {
+    // So few shared lanes need no RSS, and from the mesh port they pass wherever heartbeats do.
+    let keepsPort: Bool = offset > 0 && offset >= firstShared && sharedCount <= 2
+    return Lane(worker &* Int(lanesPerWorker) &+ offset, marking: keepsPort ? .timeToLive : marking)
+  }
+
+  /// Returns the lane for a flow of long frames.
   @inlinable
   @inline(__always)
   public func lane(worker: Int, flowHash: UInt16) -> Lane {
-    // The multiplication makes the lane independent of the bits that selected the worker.
-    let offset: Int = (Int(flowHash &* 0x9E37) &* Int(lanesPerWorker)) >> 16
-    return Lane(worker &* Int(lanesPerWorker) &+ offset, marking: marking)
+    lane(worker: worker, offset: Self.reduce(flowHash, to: firstShared))
   }
+
+  /// Returns the lane for a flow of short frames. Of two shared lanes, UDP has one to itself, since
+  /// a UDP flow keeps its lane even if it turns into a flood.
+  @inlinable
+  @inline(__always)
+  public func sharedLane(worker: Int, flowHash: UInt16, isUDP: Bool) -> Lane {
+    let offset: Int = sharedCount == 2 ? (isUDP ? 0 : 1) : Self.reduce(flowHash, to: sharedCount)
+    return lane(worker: worker, offset: firstShared &+ offset)
+  }
+
+  /// The multiplication makes the result independent of the bits that selected the worker.
+  @inlinable
+  @inline(__always)
+  static func reduce(_ hash: UInt16, to count: Int) -> Int { (Int(hash &* 0x9E37) &* count) >> 16 }
 }

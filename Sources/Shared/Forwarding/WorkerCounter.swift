@@ -42,6 +42,10 @@ public enum WorkerCounter: Int, CaseIterable, Sendable {
   case relayedBytes
   /// 1 while other threads want the worker's core, otherwise 0.
   case sharesCore
+  /// Frames marked with ECN instead of dropped as `queueTooLong`.
+  case congestionMarks
+  /// The packets that have passed each `QueueKind`, and their total wait in microseconds.
+  case sparsePackets, sparseWait, bulkPackets, bulkWait, transmitPackets, transmitWait
 
   public static var blockCount: Int { allCases.count + DropReason.allCases.count }
 
@@ -50,7 +54,21 @@ public enum WorkerCounter: Int, CaseIterable, Sendable {
     dropBase &+ Int(reason.rawValue)
   }
 
-  @usableFromInline static let dropBase = 19
+  @usableFromInline static let dropBase = 26
+}
+
+/// The queues whose delay a worker measures.
+public enum QueueKind: Int, CaseIterable, BitwiseCopyable, Sendable {
+  /// The punt queues of flows that have no backlog, and those of the other flows.
+  case sparse, bulk
+  /// The qdiscs and TX rings of the interfaces on which the worker sends.
+  case transmit
+
+  /// The indices of the queue's two counters in a worker's block.
+  @inlinable
+  public var packetsIndex: Int { WorkerCounter.sparsePackets.rawValue &+ 2 &* rawValue }
+  @inlinable
+  public var waitIndex: Int { packetsIndex &+ 1 }
 }
 
 /// The counters of one port queue.

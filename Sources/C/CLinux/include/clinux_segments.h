@@ -48,17 +48,26 @@ struct clinux_sent_segment {
   uint32_t vector_count;
   /// The number of frames after segmentation.
   uint32_t frame_count;
+  /// The socket that sends the frame.
+  int descriptor;
 };
 
 /// Opens a packet socket for frames whose skb mark has `mark` in its low 12 bits or, with
 /// `is_inverse`, any other nonzero value.
 ///
-/// If `group` is not NULL, joins that flow-hash fanout group. If `*group` is -1, creates a group
-/// and stores its ID.
+/// Joins a fanout group, in which the skb hash is the index of a frame's socket. If `*group` is -1,
+/// creates a group and stores its ID.
 int clinux_open_segments(int interface_index, uint32_t mark, bool is_inverse, int* group);
 
+/// Opens a packet socket that only sends.
+int clinux_open_segment_sender(void);
+
+/// Returns the memory, in bytes, of a socket's packets that a qdisc or driver still holds.
+uint32_t clinux_unsent_length(int descriptor);
+
 /// Like `clinux_open_segments`, for one VLAN's incoming frames, with the tag stripped. Excludes
-/// frames for the interface's own MAC address.
+/// frames for the interface's own MAC address. The kernel's flow hash selects the socket, and
+/// `group` may be NULL.
 int clinux_open_vlan(int interface_index, uint16_t number, int* group);
 
 /// Adds or drops the socket's membership for a unicast MAC address, or for all multicast if
@@ -76,5 +85,5 @@ int clinux_receive_segments(int descriptor, void* buffers, size_t stride,
                             struct clinux_received_segment* received, uint32_t count);
 
 /// Sends frames on an interface. Returns the number dropped, counting each GSO segment.
-uint32_t clinux_send_segments(int descriptor, int interface_index, struct iovec* vectors,
+uint32_t clinux_send_segments(int interface_index, struct iovec* vectors,
                               struct clinux_sent_segment* segments, uint32_t count);

@@ -41,6 +41,9 @@ void clinux_request_precise_timers(void);
 /// Sleeps for less than a second, or until a signal arrives.
 void clinux_sleep(uint64_t nanoseconds);
 
+/// Returns CLOCK_MONOTONIC in nanoseconds, the clock of the tc programs.
+uint64_t clinux_monotonic_time(void);
+
 /// Offers the core to other threads. Returns the calling thread's total of involuntary context
 /// switches, which includes an accepted offer.
 uint64_t clinux_yield(void);

@@ -225,43 +225,15 @@ struct cprograms_counts {
   __u64 queued;
 };
 
-/// A port's punt queue accounting (`PuntBacklogs`): a value of `backlogs`. Sizes are in KiB, modulo
-/// 2²⁰.
-struct cprograms_backlog {
-  /// The total size punted by the port.
-  __u64 punted;
-  /// `punted` as of the last successful quota check.
-  __u64 checked;
-  /// When a frame was last let through over the quota, in CLOCK_MONOTONIC nanoseconds.
-  __u64 probe_time;
-  /// Frames and GSO packets dropped for exceeding the quota.
-  __u64 refused;
-  /// The time until which the port's flows may still have frames queued for workers.
+/// A value of `port_timers`, indexed by port.
+struct cprograms_port_timers {
+  /// The time until which the port's flows may still have frames queued for workers, in
+  /// CLOCK_MONOTONIC nanoseconds.
   __u64 order_end;
   /// The ARP flood rate limit while no daemon runs: the count, and the second it applies to.
   __u64 flood_count;
   __u64 flood_second;
-  /// The port's part of `cprograms_punt_queue.charged`.
-  __u64 charged;
-  /// `punted` as of the last frame that a worker received. Only workers write this cache line.
-  __u64 drawn;
-  __u64 rest[7];
 };
-
-/// The state of one worker's punt queue: the last value of that worker's block in `backlogs`.
-struct cprograms_punt_queue {
-  /// The number of workers. Set only in the first block.
-  __u64 worker_count;
-  __u64 padding[7];
-  /// The sum of the ports' backlogs as of their last quota checks, in KiB.
-  __s64 charged;
-  /// When the backlogs of all ports were last recounted, in CLOCK_MONOTONIC nanoseconds.
-  __u64 recount_time;
-};
-
-/// The number of words after the port entries of `backlogs` that hold the marks of frames sent by
-/// workers.
-#define CPROGRAMS_SENT_MARK_COUNT 8192
 
 /// The number of connection slots in `connections`. `ConntrackTable` stores other data after them.
 #define CPROGRAMS_CONNECTION_COUNT 262144

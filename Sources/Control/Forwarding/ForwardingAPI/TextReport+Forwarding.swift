@@ -54,6 +54,20 @@ extension TextReport {
     return table
   }
 
+  /// The mean waits of the last second.
+  package static func queues(_ workers: [WorkerReport]) -> TextTable {
+    let names: [String] = workers.first?.queues?.map { "\($0.name.uppercased()) WAIT" } ?? []
+    var table = TextTable(columns: (["WORKER"] + names + ["ECN MARKS"]).map { ($0, .right) })
+    for worker in workers {
+      guard let queues: [QueueReport] = worker.queues, queues.count == names.count else { continue }
+      let waits: [String] = queues.map { queue in
+        queue.recentWaitMicroseconds.map { "\(Double($0 / 10) / 100) ms" } ?? "-"
+      }
+      table.append(["\(worker.index)"] + waits + ["\(worker.congestionMarks ?? 0)"])
+    }
+    return table
+  }
+
   package static func ports(
     _ ports: [PortReport], names: DisplayNames = DisplayNames()
   ) -> TextTable {

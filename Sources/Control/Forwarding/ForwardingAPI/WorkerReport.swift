@@ -35,6 +35,10 @@ package struct WorkerReport: Codable, Sendable, Equatable {
   /// The total number of frame buffers.
   package var framesTotal: UInt64
   package var frames: FrameAccountingReport
+  /// How long frames wait. Nil from versions before 0.7, as is `congestionMarks`.
+  package var queues: [QueueReport]?
+  /// Frames that the worker has marked with ECN to keep a queue short.
+  package var congestionMarks: UInt64?
 
   package init(
     index: UInt32, core: UInt32, idle: WorkerIdleStrategy, state: State, sharesCore: Bool? = nil,
@@ -55,12 +59,39 @@ package struct WorkerReport: Codable, Sendable, Equatable {
   }
 
   private enum CodingKeys: String, CodingKey {
-    case index, core, idle, state, breaths, frames
+    case index, core, idle, state, breaths, frames, queues
+    case congestionMarks = "congestion_marks"
     case sharesCore = "shares_core"
     case idleBreaths = "idle_breaths"
     case loadPercent = "load_percent"
     case framesFree = "frames_free"
     case framesTotal = "frames_total"
+  }
+}
+
+/// The wait in one kind of a worker's queues, estimated from samples. A GSO packet counts once.
+package struct QueueReport: Codable, Sendable, Equatable {
+  /// `sparse`, `bulk` or `transmit`.
+  package var name: String
+  package var packets: UInt64
+  /// The total wait of these packets.
+  package var waitMicroseconds: UInt64
+  /// The mean wait during the last interval. Nil if no packet was sampled.
+  package var recentWaitMicroseconds: UInt64?
+
+  package init(
+    name: String, packets: UInt64, waitMicroseconds: UInt64, recentWaitMicroseconds: UInt64?
+  ) {
+    self.name = name
+    self.packets = packets
+    self.waitMicroseconds = waitMicroseconds
+    self.recentWaitMicroseconds = recentWaitMicroseconds
+  }
+
+  private enum CodingKeys: String, CodingKey {
+    case name, packets
+    case waitMicroseconds = "wait_microseconds"
+    case recentWaitMicroseconds = "recent_wait_microseconds"
   }
 }
 

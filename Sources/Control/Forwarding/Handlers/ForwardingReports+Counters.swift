@@ -31,15 +31,23 @@ extension PortReport {
 }
 
 extension WorkerReport {
-  init(_ index: Int, _ worker: WorkerStatus, loadPercent: Double) {
+  init(_ index: Int, _ worker: WorkerStatus, loads: WorkerLoads) {
     func value(_ counter: WorkerCounter) -> UInt64 { worker.counters[counter.rawValue] }
     self.init(
       index: UInt32(index), core: UInt32(worker.core),
       idle: worker.isSpinning ? .spin : .adaptive,
       state: worker.isSleeping ? .sleeping : .running, sharesCore: value(.sharesCore) != 0,
-      breaths: value(.breaths), idleBreaths: value(.idleBreaths), loadPercent: loadPercent,
+      breaths: value(.breaths), idleBreaths: value(.idleBreaths),
+      loadPercent: loads.percent(of: index),
       framesFree: value(.framesFree), framesTotal: UInt64(worker.frameCount),
       frames: FrameAccountingReport(FrameAccounting(values: worker.counters)))
+    congestionMarks = value(.congestionMarks)
+    queues = QueueKind.allCases.map { kind in
+      QueueReport(
+        name: "\(kind)", packets: worker.counters[kind.packetsIndex],
+        waitMicroseconds: worker.counters[kind.waitIndex],
+        recentWaitMicroseconds: loads.wait(in: kind, of: index))
+    }
   }
 }
 
@@ -87,30 +95,29 @@ extension MemoryBudgetReport {
   }
 }
 
-/// Each worker's utilisation between the last two samples, taken a second apart.
+/// Each worker's utilisation and queueing delays between the last two samples, a second apart.
 struct WorkerLoads {
-  private struct Load {
-    var busyTicks: UInt64 = 0
-    /// The timestamp counter at the last sample; `busyTicks` uses the same clock.
-    var ticks: UInt64 = 0
-    var percent = 0.0
-  }
-
-  private var loads: [Load] = []
+  private var earlier: [WorkerStatus] = []
+  private var later: [WorkerStatus] = []
 
   mutating func measure(_ workers: [WorkerStatus]) {
-    if loads.count != workers.count { loads = workers.map { _ in Load() } }
-    for (index, worker) in workers.enumerated() {
-      let busy = worker.counters[WorkerCounter.busyTicks.rawValue]
-      let passed = worker.ticks &- loads[index].ticks
-      if loads[index].ticks != 0, passed > 0 {
-        loads[index].percent = Double(busy &- loads[index].busyTicks) * 100 / Double(passed)
-      }
-      loads[index].busyTicks = busy
-      loads[index].ticks = worker.ticks
-    }
+    (earlier, later) = (later.count == workers.count ? later : workers, workers)
   }
 
-  /// Returns a worker's utilisation, or 0 before it has been sampled.
-  func percent(of worker: Int) -> Double { worker < loads.count ? loads[worker].percent : 0 }
+  /// Returns a worker's utilisation, or 0 before it has been sampled twice.
+  func percent(of worker: Int) -> Double {
+    let busy: UInt64 = increase(of: WorkerCounter.busyTicks.rawValue, at: worker)
+    guard busy > 0 else { return 0 }
+    return Double(busy) * 100 / Double(max(later[worker].ticks &- earlier[worker].ticks, 1))
+  }
+
+  /// Returns the mean wait in microseconds, or nil if no packet has passed the queue.
+  func wait(in queue: QueueKind, of worker: Int) -> UInt64? {
+    let count: UInt64 = increase(of: queue.packetsIndex, at: worker)
+    return count > 0 ? increase(of: queue.waitIndex, at: worker) / count : nil
+  }
+
+  private func increase(of counter: Int, at worker: Int) -> UInt64 {
+    worker < later.count ? later[worker].counters[counter] &- earlier[worker].counters[counter] : 0
+  }
 }

@@ -46,7 +46,7 @@ extension Dispatcher {
       uptimeSeconds: UInt64(start.duration(to: now).components.seconds),
       underlay: underlayReport, overlayMTU: UInt32(clamping: underlay.overlayMTU),
       workers: workers.enumerated().map { index, worker in
-        WorkerReport(index, worker, loadPercent: loads.percent(of: index))
+        WorkerReport(index, worker, loads: loads)
       },
       ports: portReports(), endpoints: endpoints.reports(underlay: interfaceName(of: .underlay)),
       macs: tables.macCountReport(), budget: MemoryBudgetReport(dependencies.engine.budget()),

@@ -13,6 +13,7 @@ extension TextReport {
   package static func text(_ status: StatusReport, names: DisplayNames = DisplayNames()) -> String {
     let sections = [
       overview(status), section("Workers", workers(status.workers)),
+      section("Queues", queues(status.workers)),
       section("Ports", ports(status.ports, names: names)),
       section("Endpoints", endpoints(status.endpoints)),
       section("Drops", drops(status.drops)),

@@ -10,10 +10,10 @@ internal import Wire
 ///
 /// The result, an envelope, is a non-IP Ethernet frame that any relay forwards unchanged:
 ///
-///     fixed address 6 │ 0x02, lane 1, zeros 4 │ EtherType 2 │ sequence 8 │ tag 16 │ frame
+///     fixed address 6 │ label 2, zeros 4 │ EtherType 2 │ sequence 8 │ tag 16 │ frame
 ///
-/// From byte 8 on, an envelope has the layout of an encrypted sleeve datagram. Each worker sends on
-/// its own lane, which relays see as one flow and so keep in order.
+/// From byte 8 on, an envelope has the layout of an encrypted sleeve datagram. Relays see each lane
+/// in the `EnvelopeLabel` as one flow, and so keep it in order.
 struct EndToEndStage: ~Copyable {
   private static var address: UInt64 { 0x02_77_65_66_74_00 }
   /// The second local experimental EtherType of IEEE 802.
@@ -22,16 +22,11 @@ struct EndToEndStage: ~Copyable {
   private static var datagramOffset: UInt32 { overhead &- UInt32(FrameKey.Layout.sleeveTextOffset) }
 
   private let keys: FrameKeys
-  /// The number of this worker's lane, a stream of packets that relays keep in order.
-  private let lane: UInt8
   private var packets = CryptoBatch()
   /// The batch row of each entry in `packets`.
   private var rows = [64 of UInt8](repeating: 0)
 
-  init(worker: Int, keys: FrameKeys) {
-    self.keys = keys
-    lane = Lane(worker, marking: .unmarked).number
-  }
+  init(keys: FrameKeys) { self.keys = keys }
 
   /// Returns the part of an envelope that has the layout of a sleeve datagram.
   @inline(__always)
@@ -55,9 +50,10 @@ struct EndToEndStage: ~Copyable {
       if frame.length > record.ownFrameLengthMax {
         batch.verdicts[row] = .tooLong(receiver.endpoint)
       } else if !frame.isChained {
+        let label = EnvelopeLabel(for: frame, record, &io)
         var packet: CryptoBatch.Packet = Self.packet(
-          prependHeader(to: &batch.frames[row], record, &io.memory), key: record.endToEndKey)
-        packet.lane = lane
+          prependHeader(to: &batch.frames[row], label, record, &io.memory), key: record.endToEndKey)
+        packet.lane = label.lane
         enqueue(packet, row: row)
       } else if !encrypt(&batch.frames[row], for: record, &io) {
         batch.verdicts[row] = .drop(.keyMissing)
@@ -77,17 +73,19 @@ struct EndToEndStage: ~Copyable {
   mutating func encrypt(
     _ frame: inout Frame, for record: EndpointRecord, _ io: inout StageResources
   ) -> Bool {
-    let datagram: Frame = prependHeader(to: &frame, record, &io.memory)
+    let label = EnvelopeLabel(for: frame, record, &io)
+    let datagram: Frame = prependHeader(to: &frame, label, record, &io.memory)
     io.memory.gather(datagram, into: &io.scratch, at: 0)
-    guard io.scratch.seal(0..<Int(datagram.length), record.endToEndKey, of: keys, lane: lane) else {
-      return false
-    }
+    guard io.scratch.seal(0..<Int(datagram.length), record.endToEndKey, of: keys, lane: label.lane)
+    else { return false }
     io.memory.write(io.scratch, length: Int(datagram.length), into: datagram)
     return true
   }
 
   /// Reserves sequence numbers for `count` envelopes. Returns nil without a key or enough numbers.
-  mutating func sealer(for count: Int, to record: EndpointRecord) -> DatagramEncryptor? {
+  mutating func sealer(
+    for count: Int, to record: EndpointRecord, lane: UInt8
+  ) -> DatagramEncryptor? {
     guard let sealer = keys.sealer(for: count, key: record.endToEndKey, lane: lane),
       sealer.remainingCount == count
     else { return nil }
@@ -97,13 +95,15 @@ struct EndToEndStage: ~Copyable {
   /// Returns the part of the envelope to encrypt. Clamps the MSS first, as relays no longer can.
   @inline(__always) @discardableResult
   mutating func prependHeader(
-    to frame: inout Frame, _ record: EndpointRecord, _ memory: inout FrameMemory
+    to frame: inout Frame, _ label: EnvelopeLabel, _ record: EndpointRecord,
+    _ memory: inout FrameMemory
   ) -> Frame {
     if memory.mayBeSYN(frame) { memory.clampSegmentSize(of: frame, to: record.ownFrameLengthMax) }
     frame = Frame(address: frame.address &- Self.overhead, length: frame.length &+ Self.overhead)
     var header = memory.mutableBytes(at: frame.address, length: EthernetHeader.length)
     header.storeUInt48(Self.address, at: 0)
-    header.storeUInt48(0x02 << 40 | UInt64(lane) << 32, at: 6)
+    label.write(into: &header)
+    header.store(0 as UInt32, at: 8)
     header.store(Self.etherType, at: 12)
     return frame.dropping(Self.datagramOffset)
   }
@@ -166,7 +166,7 @@ struct EndToEndStage: ~Copyable {
       let datagram: Frame = frame.dropping(Self.datagramOffset)
       if frame.isChained {
         let outcome = io.scratch.open(datagram, in: &io.memory, ReceiveKeyIndices(record), of: keys)
-        Self.finish(row, outcome, &batch)
+        Self.finish(row, outcome, &batch, &io.memory)
       } else {
         var packet: CryptoBatch.Packet = Self.packet(datagram, key: record.opening)
         packet.formerKey = record.previousReceiveKey
@@ -177,7 +177,7 @@ struct EndToEndStage: ~Copyable {
     var bytes = io.memory.allBytes
     keys.open(&packets, in: &bytes)
     for place in 0..<packets.count {
-      Self.finish(Int(rows[place]), packets.outcome(of: place), &batch)
+      Self.finish(Int(rows[place]), packets.outcome(of: place), &batch, &io.memory)
     }
   }
 
@@ -188,11 +188,17 @@ struct EndToEndStage: ~Copyable {
   }
 
   @inline(__always)
-  private static func finish(_ row: Int, _ outcome: CryptoBatch.Outcome, _ batch: inout Batch) {
+  private static func finish(
+    _ row: Int, _ outcome: CryptoBatch.Outcome, _ batch: inout Batch, _ memory: inout FrameMemory
+  ) {
     if let reason = DropReason(datagram: outcome) {
       batch.verdicts[row] = .drop(reason)
     } else {
+      let marks: UInt8 = EnvelopeLabel(header: memory.bytes(of: batch.frames[row])).trafficClass
       batch.frames[row] = batch.frames[row].dropping(overhead)
+      if marks & ecnMask == ecnMask, !memory.passMark(marks, to: batch.frames[row]) {
+        batch.verdicts[row] = .drop(.congestionWithoutECN)
+      }
     }
   }
 

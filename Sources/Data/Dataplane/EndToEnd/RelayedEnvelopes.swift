@@ -13,6 +13,8 @@ struct RelayedEnvelopes: SleeveRecordSequence {
   let count: Int
   /// The buffer offset at which the last record ends.
   let end: Int
+  /// The peer that has encrypted the envelopes.
+  let origin: Location
   /// The peer that the envelopes are addressed to.
   let receiver: EndpointIndex
 
@@ -27,6 +29,13 @@ struct RelayedEnvelopes: SleeveRecordSequence {
   var frameBytes: Int {
     let between: Int = stride &- first.count
     return end &- first.lowerBound &- (count &- 1) &* between &- count &* SleeveRecordHeader.length
+  }
+
+  /// There must be at least two envelopes.
+  func droppingFirst() -> RelayedEnvelopes {
+    RelayedEnvelopes(
+      buffer: buffer, first: (first.lowerBound &+ stride)..<min(first.upperBound &+ stride, end),
+      stride: stride, count: count &- 1, end: end, origin: origin, receiver: receiver)
   }
 
   @inline(__always)

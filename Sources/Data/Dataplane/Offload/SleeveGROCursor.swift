@@ -19,6 +19,7 @@ struct SleeveGROCursor {
   private let link: EndpointIndex
   private let keys: ReceiveKeyIndices
   private let sender: UnderlaySocketAddress
+  private let outerClass: UInt8
   /// The indices of the most recently decrypted datagrams.
   private var opened: Range<Int> = 0..<0
   /// The index of the first unread datagram.
@@ -55,6 +56,7 @@ struct SleeveGROCursor {
     else { return nil }
     (self.offload, self.borrowed, self.link) = (offload, borrowed, link)
     (keys, sender) = (ReceiveKeyIndices(record), outer.source)
+    outerClass = io.memory.outerClass(of: packet, copying: ecnMask)
   }
 
   /// Returns the common sender of all datagrams, or nil if senders differ or a datagram is too
@@ -87,7 +89,8 @@ struct SleeveGROCursor {
     return true
   }
 
-  /// Replaces each envelope that fills a datagram with a record of the frame inside.
+  /// Replaces each envelope that fills a datagram with a record of the frame inside. An envelope
+  /// whose congestion mark the outer header lacks is left to `EndToEndStage`.
   @inline(never)
   private mutating func openEnvelopes(
     _ decrypt: inout DecryptStage, _ io: inout StageResources, _ snapshot: ForwardingSnapshot
@@ -95,6 +98,7 @@ struct SleeveGROCursor {
     var (buffer, found): (BorrowedBuffer, UInt64) = (borrowed.buffer, 0)
     failed |= decrypt.open(count: opened.count, in: buffer, &io) { [self] place in
       guard let (frame, fate) = envelope(in: next &+ place, snapshot), fate.isIndirect,
+        envelopeECN(of: frame) != ecnMask || outerClass == ecnMask,
         let peer = snapshot.record(of: fate.origin), peer.endToEnd.contains(.decrypts)
       else { return nil }
       found |= bit(next &+ place)
@@ -139,7 +143,8 @@ struct SleeveGROCursor {
       io.memory.scatter(buffer.bytes(records(of: next)), into: copy, at: 0)
       unpack.append(
         DecryptedDatagram(
-          records: copy, link: link, sender: sender, isFromEnvelope: isFromEnvelope(next)))
+          records: copy, link: link, sender: sender, isFromEnvelope: isFromEnvelope(next),
+          outerClass: outerClass))
     }
     return nil
   }
@@ -163,6 +168,7 @@ struct SleeveGROCursor {
       source: segments.source, destination: snapshot.name, frameLength: 0)
     var fate = SleeveRecordVerdict(fields, from: snapshot.endpoints[Int(link.number)], snapshot)
     if segments.areFromEnvelopes { fate.isIndirect = false }
+    DecapStage.recordMark(outerClass, &batch, 0)
     batch.append(packet, fate, via: link)
     batch.offload = segments.offload
   }
@@ -201,12 +207,14 @@ struct SleeveGROCursor {
   }
 
   /// Returns the envelopes in transit from datagram `next` on that have the same source peer,
-  /// destination peer and lane.
+  /// destination peer and label. Envelopes whose label must change are left to the stages.
   @inline(never)
   private func relayedEnvelopes(_ snapshot: ForwardingSnapshot) -> RelayedEnvelopes? {
     guard let (first, fate) = envelope(in: next, snapshot), let receiver = fate.verdict.relayed,
       first.count >= CoalescedSegments.sizeMin,
-      snapshot.endpoints[Int(receiver.number)].sealsSleeve(frameLength: first.count)
+      snapshot.endpoints[Int(receiver.number)].sealsSleeve(frameLength: first.count),
+      outerClass != ecnMask,
+      envelopeECN(of: first) & ~snapshot.endpoints[Int(receiver.number)].envelopeClassMask == 0
     else { return nil }
     let (buffer, fields): (BorrowedBuffer, SleeveRecordFields?) =
       (borrowed.buffer, onlyFrame(in: next)?.fields)
@@ -219,7 +227,7 @@ struct SleeveGROCursor {
     guard end &- next > 1 else { return nil }
     return RelayedEnvelopes(
       buffer: buffer, first: records(of: next), stride: borrowed.stride, count: end &- next,
-      end: last.upperBound, receiver: receiver)
+      end: last.upperBound, origin: fate.origin, receiver: receiver)
   }
 
   // MARK: One datagram
@@ -232,6 +240,12 @@ struct SleeveGROCursor {
 
   @inline(__always)
   private func isFromEnvelope(_ number: Int) -> Bool { envelopes & bit(number) != 0 }
+
+  @inline(__always)
+  private func envelopeECN(of envelope: Range<Int>) -> UInt8 {
+    let buffer: BorrowedBuffer = borrowed.buffer
+    return EnvelopeLabel(header: buffer.bytes(envelope)).trafficClass & ecnMask
+  }
 
   @inline(__always)
   private func records(of number: Int) -> Range<Int> {

@@ -40,19 +40,20 @@ extension EncryptStage {
         packet: packet, offload: offload, borrowed: borrowed, source: source,
         destination: record.finishesChecksums ? nil : destination)
       return record.sealsSleeve(frameLength: length)
-        && send(&records, hop(for: packet, record, in: io.memory), &io, snapshot: snapshot)
+        && send(&records, SleeveHop(record, for: packet, &io), &io, snapshot: snapshot)
     }
+    let label = EnvelopeLabel(for: packet, record, &io)
     guard length <= record.ownFrameLengthMax,
       record.sealsSleeve(frameLength: length &+ EndToEndState.overhead),
-      let sealer = endToEnd.sealer(for: offload.segmentCount, to: record)
+      let sealer = endToEnd.sealer(for: offload.segmentCount, to: record, lane: label.lane)
     else { return false }
     var envelope: Frame = packet
-    endToEnd.prependHeader(to: &envelope, record, &io.memory)
+    endToEnd.prependHeader(to: &envelope, label, record, &io.memory)
     var records = EnvelopeSegmenter(
       envelope: envelope, offload: offload, borrowed: borrowed, source: source,
       destination: destination, sealer: sealer)
     let isSent: Bool =
-      send(&records, hop(for: envelope, record, in: io.memory), &io, snapshot: snapshot)
+      send(&records, SleeveHop(record, for: label, &io), &io, snapshot: snapshot)
     // Destroying `records` as a whole would call the Swift runtime through a value witness.
     _ = consume records.sealer
     return isSent

@@ -12,17 +12,13 @@ internal import Wire
 /// call. Chains are encrypted in scratch memory.
 struct EncryptStage: ~Copyable {
   let keys: FrameKeys
-  private let worker: Int
   private var cryptoBatch = CryptoBatch()
   /// The queued packets; only `frames` and `verdicts` are used.
   private var packets = Batch()
   /// One bit for each queued packet that needs a UDP checksum over IPv6 after encryption.
   private var checksumRows: UInt64 = 0
 
-  init(worker: Int, keys: FrameKeys) {
-    self.worker = worker
-    self.keys = keys
-  }
+  init(keys: FrameKeys) { self.keys = keys }
 
   @inline(__always)
   var queuedCount: Int { packets.count }
@@ -84,18 +80,6 @@ struct EncryptStage: ~Copyable {
   }
 
   // MARK: Sleeve
-
-  /// Returns the next hop for a DF datagram, with the lane of the frame's flow.
-  @inline(__always)
-  mutating func hop(
-    for frame: Frame, _ record: EndpointRecord, in memory: borrowing FrameMemory
-  ) -> SleeveHop {
-    var hop = SleeveHop(record, isFragmentable: false)
-    let hash: UInt16 =
-      record.lanes.lanesPerWorker > 1 ? EncapsulateStage.sourcePort(of: frame, in: memory) : 0
-    hop.lane = record.lanes.lane(worker: worker, flowHash: hash)
-    return hop
-  }
 
   /// Queues the datagram `frame`, whose UDP payload is `payload`.
   @inline(__always)

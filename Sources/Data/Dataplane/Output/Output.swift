@@ -66,9 +66,9 @@ struct OutputStage: ~Copyable {
 
   init(worker: Int, keys: FrameKeys, loops: FloodLoopDetector) {
     self.loops = loops
-    encrypt = EncryptStage(worker: worker, keys: keys)
+    encrypt = EncryptStage(keys: keys)
     packer = SleevePacker(worker: worker)
-    endToEnd = EndToEndStage(worker: worker, keys: keys)
+    endToEnd = EndToEndStage(keys: keys)
   }
 
   /// The number of packets awaiting `flush`.
@@ -111,15 +111,9 @@ struct OutputStage: ~Copyable {
     _ envelopes: RelayedEnvelopes, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     var (records, count): (RelayedEnvelopes, Int) = (envelopes, envelopes.count)
-    // The header selects the same lane as for an envelope that is relayed by itself.
-    guard let header = io.memory.allocateFrame(length: EndToEndState.overhead) else {
-      return io.counters.add(count, dropped: .noFrameForCopy)
-    }
-    defer { io.memory.give(header) }
     let buffer: BorrowedBuffer = envelopes.buffer
-    io.memory.scatter(buffer.bytes(envelopes.firstHeader), into: header, at: 0)
-    let record: EndpointRecord = snapshot.endpoints[Int(envelopes.receiver.number)]
-    let hop: SleeveHop = encrypt.hop(for: header, record, in: io.memory)
+    let label = EnvelopeLabel(header: buffer.bytes(envelopes.firstHeader))
+    let hop = SleeveHop(snapshot.endpoints[Int(envelopes.receiver.number)], for: label, &io)
     io.counters.add(envelopes.frameBytes, .relayedBytes)
     if !encrypt.send(&records, hop, &io, snapshot: snapshot) {
       io.counters.add(count, dropped: .keyMissing)

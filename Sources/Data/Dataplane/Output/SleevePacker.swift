@@ -27,6 +27,8 @@ struct SleeveHop: BitwiseCopyable {
   /// Whether the underlay may fragment the datagrams.
   let isFragmentable: Bool
   var lane: Lane = .first
+  /// The outer DSCP and ECN fields.
+  var trafficClass: UInt8 = 0
 
   /// An unresolved placeholder.
   init() {
@@ -45,6 +47,20 @@ struct SleeveHop: BitwiseCopyable {
     sealing = record.sealing
     port = isFragmentable ? record.fragmentPort : record.port
     self.isFragmentable = isFragmentable
+  }
+
+  /// The next hop for a DF datagram, with the frame's lane and traffic class.
+  @inline(__always)
+  init(_ record: EndpointRecord, for frame: Frame, _ io: inout StageResources) {
+    self.init(record, isFragmentable: false)
+    lane = io.lanes.lane(for: frame, record.lanes, in: io.memory)
+    trafficClass = io.memory.outerClass(of: frame, copying: record.template.copiedClass)
+  }
+
+  init(_ record: EndpointRecord, for envelope: EnvelopeLabel, _ io: inout StageResources) {
+    self.init(record, isFragmentable: false)
+    lane = io.lanes.lane(for: envelope, record.lanes)
+    trafficClass = envelope.trafficClass & record.template.copiedClass
   }
 
   init(_ path: ProbePath) {
@@ -82,6 +98,7 @@ struct SleeveHop: BitwiseCopyable {
         identification: identification)
     }
     if lane.extraHops > 0 { template.raiseTimeToLive(in: &header, by: lane.extraHops) }
+    if trafficClass != 0 { TrafficClass(header.span)?.replace(with: trafficClass, in: &header) }
   }
 
   /// The longest frame that fits a maximum-size datagram.
@@ -164,7 +181,11 @@ struct SleevePacker: ~Copyable {
     _ encrypt: inout EncryptStage,
     _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
-    let hop: SleeveHop = encrypt.hop(for: frame, record, in: io.memory)
+    let hop = SleeveHop(record, for: frame, &io)
+    if io.lanes.hasMovedFlow {
+      io.lanes.hasMovedFlow = false
+      flush(&encrypt, &io, snapshot: snapshot)
+    }
     guard frame.length <= min(record.frameLengthMax, hop.frameLengthMax) else {
       return io.drop(frame, .tooLongForUnderlay)
     }
@@ -172,7 +193,11 @@ struct SleevePacker: ~Copyable {
       source: source.name, destination: PeerName(bits: record.name),
       frameLength: UInt16(truncatingIfNeeded: frame.length))
     let place = place(of: hop)
-    if let place, append(frame, fields, at: place, &io) { return }
+    if let place, datagrams[place].hop.trafficClass == hop.trafficClass,
+      append(frame, fields, at: place, &io)
+    {
+      return
+    }
     if let place { sendOpen(at: place, &encrypt, &io, snapshot: snapshot) }
     let payload = begin(frame, fields, overhead: hop.overhead, &io, snapshot: snapshot)
     guard !payload.isChained else {

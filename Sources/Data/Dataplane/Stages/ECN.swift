@@ -4,9 +4,46 @@ internal import Forwarding
 internal import Wire
 
 // Propagates ECN between inner and outer headers (RFC 6040), and optionally copies DSCP outwards.
-// `bpf/traffic_class.h` does the same. Sleeve does neither, because a datagram holds many frames.
+// `bpf/traffic_class.h` does the same. All frames in a sleeve datagram have one class.
+
+/// The ECN bits of a traffic class. Both together are the congestion mark, CE (RFC 3168).
+var ecnMask: UInt8 { 3 }
 
 extension FrameMemory {
+  /// Returns the traffic class for the outer header of a frame's or envelope's sleeve datagram.
+  @inline(__always)
+  func outerClass(of frame: Frame, copying copied: UInt8) -> UInt8 {
+    guard copied != 0, frame.length >= 16 else { return 0 }
+    let word: UInt64 = word(of: frame, at: 8)
+    let isIPv4: Bool = word >> 32 & 0xF0_FFFF == 0x40_0008
+    return copied & (isIPv4 ? UInt8(word >> 56) : trafficClass(of: frame))
+  }
+
+  @inline(never)
+  private func trafficClass(of frame: Frame) -> UInt8 {
+    TrafficClass(bytes(of: frame))?.bits ?? envelopeLabel(of: frame)?.trafficClass ?? 0
+  }
+
+  /// Sets CE in a frame or envelope. Returns false if it is not ECN-capable.
+  mutating func markCongestion(in frame: Frame) -> Bool {
+    trafficClass(of: frame) & ecnMask != 0 && passMark(ecnMask, to: frame)
+  }
+
+  /// Applies an outer ECN field to a frame or envelope. Returns false if it must be dropped.
+  @inline(never)
+  mutating func passMark(_ outer: UInt8, to frame: Frame) -> Bool {
+    if let inner = TrafficClass(bytes(of: frame)) {
+      guard let new: UInt8 = inner.behind(outer) else { return false }
+      var head = mutableBytes(at: frame.address, length: Int(frame.headLength))
+      inner.replace(with: new, in: &head)
+    } else if var label = envelopeLabel(of: frame), outer & ecnMask == ecnMask {
+      guard label.trafficClass & ecnMask != 0 else { return false }
+      label.trafficClass |= ecnMask
+      write(label, into: frame)
+    }
+    return true
+  }
+
   /// A quick test for whether a frame may have ECN or DSCP bits to copy to the outer header.
   @inline(__always)
   func mayPassClass(_ frame: Frame, by template: VXLANTemplate) -> Bool {
@@ -58,16 +95,22 @@ extension DecapStage {
   static func passMarks(_ batch: inout Batch, memory: inout FrameMemory) {
     for row in batch.rows where batch.markedRows &>> UInt64(truncatingIfNeeded: row) & 1 != 0 {
       let (frame, verdict): (Frame, Verdict) = (batch.frames[row], batch.verdicts[row])
-      guard verdict == .undecided || verdict.relayed != nil,
-        let inner = TrafficClass(memory.bytes(of: frame))
-      else { continue }
-      guard let new = inner.behind(batch.outerClasses[row]) else {
+      if verdict == .unpack {
+        batch.markedDatagrams |= 1 &<< UInt64(truncatingIfNeeded: row)
+      } else if verdict == .undecided || verdict.relayed != nil,
+        !memory.passMark(batch.outerClasses[row], to: frame)
+      {
         batch.verdicts[row] = .drop(.congestionWithoutECN)
-        continue
       }
-      var head = memory.mutableBytes(at: frame.address, length: Int(frame.headLength))
-      inner.replace(with: new, in: &head)
     }
     batch.markedRows = 0
+  }
+}
+
+extension Batch {
+  /// Returns a sleeve datagram's outer traffic class if it can affect the records, and otherwise 0.
+  @inline(__always)
+  mutating func outerClass(ofDatagram row: Int) -> UInt8 {
+    markedDatagrams &>> UInt64(truncatingIfNeeded: row) & 1 != 0 ? outerClasses[row] : 0
   }
 }

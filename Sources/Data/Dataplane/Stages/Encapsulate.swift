@@ -161,6 +161,10 @@ enum RelayStage {
     defer { io.counters.add(length, .relayedBytes) }
     for row in batch.rows {
       guard let peer = batch.verdicts[row].relayed else { continue }
+      guard io.memory.relabel(batch.frames[row], for: peer, snapshot) else {
+        batch.verdicts[row] = .drop(.queueTooLong)
+        continue
+      }
       length &+= Int(batch.frames[row].length)
       batch.verdicts[row] = EncapsulateStage.encapsulate(
         &batch.frames[row], for: peer, of: batch.networks[row].source, memory: &io.memory,

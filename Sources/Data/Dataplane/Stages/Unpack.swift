@@ -12,6 +12,7 @@ struct DecryptedDatagram: BitwiseCopyable {
   var sender = UnderlaySocketAddress(UnderlayAddress.any, port: 0)
   /// Whether the only record came out of an authentic envelope, and needs no end-to-end check.
   var isFromEnvelope: Bool = false
+  var outerClass: UInt8 = 0
 }
 
 /// Queues decrypted sleeve datagrams and turns their records into batches of frames.
@@ -87,6 +88,7 @@ struct SleeveUnpackStage: ~Copyable {
         }
         var fate = SleeveRecordVerdict(fields, from: link, snapshot)
         if datagram.isFromEnvelope { fate.isIndirect = false }
+        DecapStage.recordMark(datagram.outerClass, &batch, batch.count)
         batch.append(frame, fate, via: datagram.link)
       } else {
         io.counters.add(1, dropped: .noFrameForCopy)

@@ -148,6 +148,19 @@ struct MetricsRenderer {
     gauge(
       "weft_worker_free_chunks", "Free frame buffers.",
       workers.map { Sample($0.framesFree, $0.labels) })
+    let queues: [(report: QueueReport, labels: [(name: String, value: String)])] =
+      workers.flatMap { worker in
+        (worker.queues ?? []).map { ($0, worker.labels + [("queue", $0.name)]) }
+      }
+    counter(
+      "weft_queue_packets_total", "Packets that have passed the queue.",
+      queues.map { Sample($0.report.packets, $0.labels) })
+    counter(
+      "weft_queue_wait_seconds_total", "Total time that packets have waited in the queue.",
+      queues.map { Sample(Double($0.report.waitMicroseconds) / 1e6, $0.labels) })
+    counter(
+      "weft_frames_marked_total", "Frames marked with ECN to keep a queue short.",
+      workers.map { Sample($0.congestionMarks ?? 0, $0.labels) })
   }
 
   private mutating func write(_ ports: [PortReport]) {

@@ -45,10 +45,8 @@ final class AFPacketQueueOwner: QueueOwner {
   init(_ request: PortRequest, _ sockets: PacketSockets, supportsUDPGSO: Bool, ring: TransmitRing?)
   {
     let (isUplink, isUnderlay) = (request.vlanRole == .uplink, request.kind == .underlay)
-    // Use the other lane's socket: a socket never receives its own frames, but a bridging container
-    // may send them back.
     let exit = AFPacketTransmitter.Egress(
-      descriptor: sockets.descriptors[isUnderlay ? 1 : 0],
+      descriptor: sockets.sender(toUnderlay: isUnderlay), port: request.port,
       interface: Int32(clamping: request.interfaceIndex), isUnderlay: isUnderlay,
       supportsUDPGSO: supportsUDPGSO, tag: request.tag, ring: ring)
     self.ring = ring

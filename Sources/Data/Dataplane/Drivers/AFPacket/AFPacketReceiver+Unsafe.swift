@@ -22,14 +22,16 @@ struct AFPacketReceiver: ~Copyable {
   private static var stride: Int { (1 << 16) &+ 192 }
   /// The shortest frame that is taken for a segment with others behind it: TCP's default MSS.
   private static var segmentLengthMin: UInt32 { 536 }
-  /// Consecutive empty reads after which the socket is polled only every fourth iteration.
+  /// Consecutive empty reads after which a VLAN's socket is read only every fourth iteration.
   private static var emptyReadsMax: UInt32 { 16 }
 
   let descriptor: CInt
   /// Whether this is the underlay's socket, whose UDP checksums no stage verifies.
   private let isUnderlay: Bool
-  /// Publishes read progress to the tc programs that redirect frames here; nil without them.
-  private let backlogs: PuntBacklogs?
+  /// Nil unless tc programs redirect frames here.
+  var progress: PuntProgress?
+  /// Whether the tc programs send only short packets here.
+  private let isSparse: Bool
   /// The receive buffers: `stride` bytes for each element of `messages`.
   private let buffers: UnsafeMutablePointer<UInt8>
   private let messages: UnsafeMutablePointer<clinux_received_segment>
@@ -38,21 +40,22 @@ struct AFPacketReceiver: ~Copyable {
   private var message: Int = 0
   /// The index of that message's next GSO segment.
   private var segment: Int = 0
-  /// The number of messages whose progress was recorded for `backlogs`.
+  /// The number of messages whose progress was recorded as sent.
   private var sentCount: Int = 0
-  /// The last skb mark not yet published to `backlogs`, or 0 if none.
-  private var sentMark: UInt32 = 0
+  /// The position up to which frames must be forwarded before those of the bulk queue.
+  private var barrier: UInt64?
   /// Whether the last read returned a GSO packet.
   private var wasLarge: Bool = false
   /// Whether the socket may hold more messages: the last `recvmmsg` filled all its buffers, or
   /// the kernel may still be queueing the other segments of a GSO packet.
   private var mayHaveMore: Bool = false
-  /// Polls since data was last read; the socket is read less often as this grows.
+  /// Polls since data was last read, including that poll; 0 after `wake`.
   private var emptyReads: UInt32 = 0
 
-  init(descriptor: CInt, isUnderlay: Bool, backlogs: PuntBacklogs? = nil) {
+  init(descriptor: CInt, isUnderlay: Bool, isSparse: Bool = false, backlogs: PuntBacklogs? = nil) {
     self.descriptor = descriptor
-    self.backlogs = backlogs
+    progress = backlogs.map(PuntProgress.init)
+    self.isSparse = isSparse
     self.isUnderlay = isUnderlay
     let length: Int = BorrowedBuffer.headroom + Self.messageCountMax * Self.stride
     unsafe buffers =
@@ -65,56 +68,69 @@ struct AFPacketReceiver: ~Copyable {
     unsafe messages.deallocate()
   }
 
-  /// Reads the socket once all buffered messages are consumed.
+  /// Reads the socket once all buffered messages are consumed. Returns whether messages arrived.
   ///
-  /// An idle socket is polled even less often while the worker is busy, because a system call costs
-  /// as much as ten frames. Call once per iteration, so that consumed frames have been sent.
-  mutating func refill(isWorkerBusy: Bool = false) {
+  /// Call once per iteration, so that consumed frames have been sent.
+  @discardableResult
+  mutating func refill() -> Bool {
     recordConsumedAsSent()
-    guard message == messageCount else { return }
-    emptyReads &+= 1
-    guard emptyReads <= Self.emptyReadsMax || emptyReads & (isWorkerBusy ? 31 : 3) == 0 else {
-      return
-    }
-    let wanted = wasLarge || emptyReads > 1 ? Self.largeCountMax : Self.messageCountMax
+    guard isEmpty, isReadDue() else { return false }
+    let wanted: Int = wantedCount
     let count = unsafe clinux_receive_segments(
       descriptor, buffers, Self.stride, messages, UInt32(truncatingIfNeeded: wanted))
-    mayHaveMore = false
-    guard count > 0 else { return recordSent(before: 0) }
-    (message, messageCount, wasLarge, emptyReads) = (0, min(Int(count), wanted), false, 0)
-    sentCount = 0
+    (message, sentCount, messageCount) = (0, 0, min(max(Int(count), 0), wanted))
+    for index in 0..<messageCount { progress?.recordRead(unsafe messages[index].mark) }
+    mayHaveMore = messageCount == wanted
+    if let end: UInt64 = barrier, !mayHaveMore || progress?.backlogs.drawn ?? 0 > end {
+      barrier = nil
+    }
+    guard messageCount > 0 else { return false }
+    (wasLarge, emptyReads) = (false, 1)
     let last: clinux_received_segment = unsafe messages[messageCount &- 1]
-    mayHaveMore =
-      messageCount == wanted
-      || (last.offloads.kind == 0 && last.mark >> 12 != 0 && last.length >= Self.segmentLengthMin)
+    if last.offloads.kind == 0, last.mark != 0, last.length >= Self.segmentLengthMin {
+      mayHaveMore = true
+    }
+    return true
+  }
+
+  /// A system call costs as much as ten frames, so a socket that is probably empty is rarely read.
+  /// Positions reveal nearly all arrivals in a punt queue.
+  private mutating func isReadDue() -> Bool {
+    defer { emptyReads &+= 1 }
+    guard let progress else { return emptyReads <= Self.emptyReadsMax || emptyReads & 3 == 0 }
+    return mayHaveMore || progress.backlogs.length > 0 || emptyReads & 255 == 0
+  }
+
+  /// Each offered buffer costs time, even if it stays empty.
+  private var wantedCount: Int {
+    guard isSparse, let progress else {
+      return wasLarge || emptyReads != 2 ? Self.largeCountMax : Self.messageCountMax
+    }
+    return Int(min(progress.backlogs.length &+ 2, UInt64(Self.messageCountMax)))
   }
 
   private mutating func recordConsumedAsSent() {
     while sentCount < message {
-      recordSent(before: unsafe messages[sentCount].mark)
+      progress?.recordSent(before: unsafe messages[sentCount].mark)
       sentCount &+= 1
     }
+    if isDrained { progress?.recordSent(before: 0) }
   }
 
-  /// Publishes a mark only once it changes, because all segments of a kernel-segmented packet share
-  /// one mark.
-  private mutating func recordSent(before mark: UInt32) {
-    guard mark != sentMark else { return }
-    // Encrypted underlay packets carry no backlog position, and nothing waits for them.
-    if sentMark >> 12 != 0 { backlogs?.recordSent(sentMark) }
-    sentMark = mark
+  /// Makes `hasPassedBarrier` false until all frames that are now in the socket have been drawn.
+  mutating func setBarrier() {
+    barrier = progress?.backlogs.punted
+    wake()
   }
+
+  var hasPassedBarrier: Bool { barrier == nil && isEmpty }
 
   /// Prepares for a sleep: the socket is read only rarely until `wake`. Call between iterations.
   mutating func park() {
     guard isDrained else { return }
     recordConsumedAsSent()
-    recordSent(before: 0)
-    emptyReads = Self.emptyReadsMax
+    emptyReads = Self.emptyReadsMax &+ 1
   }
-
-  /// Reads the socket as rarely as an idle one, until it has data again.
-  mutating func slowDown() { emptyReads = max(emptyReads, Self.emptyReadsMax) }
 
   /// Forces the next `refill` to read the socket.
   mutating func wake() { emptyReads = 0 }
@@ -133,7 +149,7 @@ struct AFPacketReceiver: ~Copyable {
   mutating func draw(
     into batch: inout Batch, memory: inout FrameMemory, losses: DriverDropCounter
   ) -> UInt64 {
-    let (port, first) = (nextPort, message)
+    let port: PortIndex? = nextPort
     batch.count = 0
     while port != nil, nextPort == port, batch.count < Batch.capacity, case nil = batch.offload {
       let current = unsafe messages[message]
@@ -142,7 +158,6 @@ struct AFPacketReceiver: ~Copyable {
       guard draw(buffer, current.offloads, &batch, &memory, losses) else { break }
       message &+= 1
     }
-    if message > first { backlogs?.recordConsumed(unsafe messages[message &- 1].mark) }
     var bytes: UInt64 = 0
     for row in batch.rows { bytes &+= UInt64(batch.frames[row].length) }
     return bytes

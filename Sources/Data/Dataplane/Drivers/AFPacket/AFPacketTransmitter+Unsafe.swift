@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CLinux
+internal import Forwarding
 internal import Glibc
+internal import Inet
 internal import Wire
 internal import XDP
 
@@ -17,6 +19,7 @@ struct AFPacketTransmitter: ~Copyable {
   struct Egress: BitwiseCopyable {
     /// A socket opened by `clinux_open_segments`.
     let descriptor: CInt
+    let port: PortIndex
     /// The ifindex.
     let interface: Int32
     let isUnderlay: Bool
@@ -34,6 +37,7 @@ struct AFPacketTransmitter: ~Copyable {
   private let messages: UnsafeMutablePointer<clinux_sent_segment>
   private var vectorCount: Int = 0
   private var messageCount: Int = 0
+  var backlogs = SendBacklogs()
 
   init() {
     unsafe vectors = .allocate(capacity: Self.vectorCountMax)
@@ -70,8 +74,10 @@ struct AFPacketTransmitter: ~Copyable {
     if let borrowed = offload.borrowed { append(borrowed, offload) }
     message.offloads = Self.offloads(offload.layout, size: offload.segmentSize)
     message.frame_count = UInt32(truncatingIfNeeded: offload.segmentCount)
-    end(&message, first: head, exit, &memory)
-    if let ring = exit.ring, unsafe ring.send(messages, vectors) {
+    end(&message, first: head, length: offload.dataLength, exit, &memory)
+    if let ring = exit.ring, message.descriptor == exit.descriptor,
+      unsafe ring.send(messages, vectors)
+    {
       flush.calls &+= 1
       (vectorCount, messageCount) = (0, 0)
     } else {
@@ -98,7 +104,7 @@ struct AFPacketTransmitter: ~Copyable {
 
   private mutating func call(_ exit: Egress, _ flush: inout FlushResult) {
     let lost = unsafe clinux_send_segments(
-      exit.descriptor, exit.interface, vectors, messages, UInt32(truncatingIfNeeded: messageCount))
+      exit.interface, vectors, messages, UInt32(truncatingIfNeeded: messageCount))
     flush.calls &+= 1
     flush.droppedCount &+= UInt64(lost)
     (vectorCount, messageCount) = (0, 0)
@@ -128,7 +134,7 @@ struct AFPacketTransmitter: ~Copyable {
         message.offloads.checksum_offset = UInt16(
           OuterIPv6Addresses.checksumOffset - OuterIPv6Addresses.headerLength)
       }
-      end(&message, first: first, exit, &memory)
+      end(&message, first: first, length: Int(first.length &* message.frame_count), exit, &memory)
       place &+= Int(message.frame_count)
     }
     return place
@@ -149,12 +155,26 @@ struct AFPacketTransmitter: ~Copyable {
   }
 
   private mutating func end(
-    _ message: inout clinux_sent_segment, first: Frame, _ exit: Egress, _ memory: inout FrameMemory
+    _ message: inout clinux_sent_segment, first: Frame, length: Int, _ exit: Egress,
+    _ memory: inout FrameMemory
   ) {
+    let metering: CInt? = backlogs.recordSent(length: length, isUnderlay: exit.isUnderlay) {
+      exit.isUnderlay ? Self.nextHop(of: memory.bytes(of: first)) : exit.port.mark
+    }
+    message.descriptor = metering ?? exit.descriptor
     if exit.tag != 0 { push(exit.tag, into: first, &message, &memory) }
     message.vector_count = UInt32(truncatingIfNeeded: vectorCount) &- message.first_vector
     unsafe messages[messageCount] = message
     messageCount &+= 1
+  }
+
+  /// Returns the `UnderlayAddress.digest` of an outer packet's destination.
+  @inline(never)
+  private static func nextHop(of packet: Span<UInt8>) -> UInt32 {
+    guard packet.count >= 34 else { return 0 }
+    guard packet.count >= 54, packet[12] == 0x86 else { return packet.loadUInt32(at: 30) }
+    let address = IPv6Address(high: packet.loadUInt64(at: 38), low: packet.loadUInt64(at: 46))
+    return UnderlayAddress(address).digest
   }
 
   /// Inserts a VLAN tag after the MAC addresses (IEEE 802.1Q, clause 9).

@@ -8,13 +8,16 @@ internal import Synchronization
 struct PuntPathResources: Sendable {
   /// Indexed by worker.
   var sockets: [PacketSockets] = []
+  var meters: MeteringSockets?
   /// Whether the kernel supports UDP GSO on packet sockets.
   var takesUDP: Bool = false
   /// Drops accumulated by replaced sockets: the underlay's, then the access ports'.
   var droppedBefore: [UInt64] = [0, 0]
 
-  func droppedCount(of lane: Int) -> UInt64 {
-    sockets.reduce(droppedBefore[lane]) { $0 + $1.droppedCount(of: lane) }
+  func droppedCount(of side: Int) -> UInt64 {
+    sockets.reduce(droppedBefore[side]) {
+      $0 + $1.droppedCount(of: 2 * side) + $1.droppedCount(of: 2 * side + 1)
+    }
   }
 }
 
@@ -27,14 +30,18 @@ extension Engine {
   public func openPuntPath(
     at interface: Int32, underlay: PortIndex, backlogs: AtomicWordsMapping
   ) throws(EngineFailure) -> Bool {
-    let opened = try PacketSockets.open(at: interface, underlay: underlay, workerCount: workerCount)
     var open = puntPath.withLock { $0 }
+    let meters: MeteringSockets = if let old = open.meters { old } else { try .open() }
+    open.meters = meters
+    let opened = try PacketSockets.open(at: interface, underlay: underlay, workerCount: workerCount)
     let isFirst = open.sockets.isEmpty
     open.takesUDP = clinux_takes_udp_segments(opened[0][0], interface)
     open.droppedBefore = open.droppedBefore.indices.map(open.droppedCount)
     var results: [CInt] = []
     if isFirst {
-      open.sockets = opened.enumerated().map { PacketSockets($1, backlogs: backlogs, worker: $0) }
+      open.sockets = opened.enumerated().map {
+        PacketSockets($1, worker: $0, backlogs: backlogs, meters: meters)
+      }
     } else {
       results = zip(open.sockets.flatMap(\.descriptors), opened.joined()).map {
         clinux_replace_socket($0, $1)
@@ -46,8 +53,8 @@ extension Engine {
         host.channels.ports.puntPath = sockets.reader
         try host.command(WorkerCommand(.startPuntPath))
       }
-      results += sockets.descriptors.enumerated().map { lane, descriptor in
-        host.channels.ports.watch(puntSocket: descriptor, lane: lane)
+      results += sockets.descriptors.enumerated().map { index, descriptor in
+        host.channels.ports.watch(puntSocket: descriptor, as: PuntQueue(index: index))
       }
     }
     if let failure = results.first(where: { $0 < 0 }) { throw PacketSockets.failure(-failure) }
@@ -59,11 +66,12 @@ extension Engine {
     puntPath.withLock { $0.droppedCount(of: kind == .underlay ? 0 : 1) }
   }
 
-  /// A thread-safe closure to close each punt socket. The worker's reads then return nothing.
+  /// A thread-safe closure to close each packet socket. The worker's reads then return nothing.
   public var puntPathClosers: [@Sendable () -> Void] {
-    puntPath.withLock { $0.sockets }.flatMap { sockets in
-      sockets.descriptors.indices.map { lane in
-        { @Sendable in _ = clinux_replace_socket(sockets.descriptors[lane], clinux_event()) }
+    let path: PuntPathResources = puntPath.withLock { $0 }
+    return (path.sockets.flatMap(\.descriptors) + (path.meters?.descriptors ?? [])).map { socket in
+      { @Sendable in
+        withExtendedLifetime(path) { _ = clinux_replace_socket(socket, clinux_event()) }
       }
     }
   }

@@ -3,38 +3,49 @@
 internal import CLinux
 internal import Forwarding
 internal import Glibc
+internal import Telemetry
 internal import Wire
 
-/// Owns one worker's two punt sockets, or its single socket on a VLAN's parent interface.
+/// Owns one worker's punt sockets, or its single socket on a VLAN's parent interface.
 ///
-/// The underlay has a separate socket so that container traffic cannot starve heartbeats.
+/// The underlay has separate sockets so that container traffic cannot starve heartbeats.
 ///
 /// Proof of safety: `inboxes` and `outbox` live as long as this object, which the engine and each
 /// `AFPacketQueueOwner` retain until the worker exits. Only the worker dereferences them. The
 /// descriptor numbers stay valid equally long.
 @safe
 final class PacketSockets: @unchecked Sendable {
-  /// The VLAN parent's socket, or the underlay's socket and then that of all access ports.
+  /// The VLAN parent's socket, or a socket for each `PuntQueue`.
   let descriptors: [CInt]
   fileprivate let inboxes: UnsafeMutablePointer<AFPacketReceiver>
   fileprivate let outbox: UnsafeMutablePointer<AFPacketTransmitter>
-  /// The read progress shared with the tc programs. Retained for the receivers' pointers.
-  private let backlogs: AtomicWordsMapping?
+  /// Retained for the pointers and descriptors in `inboxes` and `outbox`.
+  private let shared: (backlogs: AtomicWordsMapping, meters: MeteringSockets)?
 
-  /// Takes ownership of the sockets. Punt sockets also need the memory of the `PuntBacklogs`.
-  init(_ descriptors: [CInt], backlogs: AtomicWordsMapping? = nil, worker: Int = 0) {
-    self.descriptors = descriptors
-    self.backlogs = backlogs
+  /// Takes ownership of a socket that serves one port.
+  init(_ descriptor: CInt, isUnderlay: Bool = false) {
+    (descriptors, shared) = ([descriptor], nil)
+    unsafe inboxes = .allocate(capacity: 1)
+    unsafe inboxes.initialize(to: AFPacketReceiver(descriptor: descriptor, isUnderlay: isUnderlay))
+    unsafe outbox = .allocate(capacity: 1)
+    unsafe outbox.initialize(to: AFPacketTransmitter())
+  }
+
+  /// Takes ownership of a worker's punt sockets. `backlogs` is the memory of the `PuntBacklogs`.
+  init(_ descriptors: [CInt], worker: Int, backlogs: AtomicWordsMapping, meters: MeteringSockets) {
+    (self.descriptors, shared) = (descriptors, (backlogs, meters))
     unsafe inboxes = .allocate(capacity: descriptors.count)
-    for lane in descriptors.indices {
-      let isUnderlay = lane == 0 && descriptors.count == PuntReader.laneCount
-      unsafe (inboxes + lane).initialize(
+    for queue in descriptors.indices.map(PuntQueue.init(index:)) {
+      unsafe (inboxes + queue.index).initialize(
         to: AFPacketReceiver(
-          descriptor: descriptors[lane], isUnderlay: isUnderlay,
-          backlogs: backlogs.map { PuntBacklogs($0.words, worker: isUnderlay ? 0 : worker) }))
+          descriptor: descriptors[queue.index], isUnderlay: queue.isUnderlay,
+          isSparse: !queue.isBulk,
+          backlogs: PuntBacklogs(backlogs.words, worker: worker, queue: queue)))
     }
     unsafe outbox = .allocate(capacity: 1)
     unsafe outbox.initialize(to: AFPacketTransmitter())
+    unsafe outbox.pointee.backlogs.start(
+      meters, underlay: sender(toUnderlay: true), accessPorts: sender(toUnderlay: false))
   }
 
   deinit {
@@ -48,13 +59,11 @@ final class PacketSockets: @unchecked Sendable {
     at interface: Int32, underlay: PortIndex, workerCount: Int
   ) throws(EngineFailure) -> [[CInt]] {
     var opened = [[CInt]](repeating: [], count: workerCount)
-    for lane in 0..<PuntReader.laneCount {
+    for isAccess in [false, true] {
       var group: CInt = -1
-      for worker in 0..<workerCount {
-        let descriptor =
-          unsafe workerCount > 1
-          ? clinux_open_segments(interface, underlay.mark, lane > 0, &group)
-          : clinux_open_segments(interface, underlay.mark, lane > 0, nil)
+      // The order of joining gives each socket the index that `punt` in the tc programs computes.
+      for worker in (0..<2 * workerCount).map({ $0 / 2 }) {
+        let descriptor = unsafe clinux_open_segments(interface, underlay.mark, isAccess, &group)
         guard descriptor >= 0 else {
           for one in opened.joined() { close(one) }
           throw failure(-descriptor)
@@ -75,7 +84,7 @@ final class PacketSockets: @unchecked Sendable {
         ? clinux_open_vlan(interface, uplink.tag, &group)
         : clinux_open_vlan(interface, uplink.tag, nil)
       guard descriptor >= 0 else { throw failure(-descriptor) }
-      opened.append(PacketSockets([descriptor]))
+      opened.append(PacketSockets(descriptor))
     }
     return opened
   }
@@ -86,45 +95,73 @@ final class PacketSockets: @unchecked Sendable {
         + "CAP_NET_RAW, CAP_NET_ADMIN and AF_PACKET")
   }
 
-  var reader: PuntReader { unsafe PuntReader(inboxes: inboxes) }
+  var reader: PuntReader { unsafe PuntReader(inboxes: inboxes, outbox: outbox) }
+
+  /// Returns a socket of the other side: a fanout group never receives its own frames, but a
+  /// bridging container may send them back.
+  func sender(toUnderlay: Bool) -> CInt {
+    descriptors[PuntQueue(isUnderlay: !toUnderlay, isBulk: false).index]
+  }
 
   /// Returns the number of messages dropped because the socket's receive buffer was full.
-  func droppedCount(of lane: Int) -> UInt64 {
+  func droppedCount(of socket: Int) -> UInt64 {
     var count: UInt32 = 0
-    return unsafe clinux_dropped_datagrams(descriptors[lane], &count) == 0 ? UInt64(count) : 0
+    return unsafe clinux_dropped_datagrams(descriptors[socket], &count) == 0 ? UInt64(count) : 0
   }
 }
 
-/// A worker's unowned handle to its punt sockets. A lane is the index of a socket.
+/// A worker's unowned handle to its punt sockets. See `AFPacketReceiver` for the methods.
 @safe
 struct PuntReader: BitwiseCopyable {
   fileprivate let inboxes: UnsafeMutablePointer<AFPacketReceiver>
+  fileprivate let outbox: UnsafeMutablePointer<AFPacketTransmitter>
 
-  static var laneCount: Int { 2 }
-
-  func refill(_ lane: Int, isWorkerBusy: Bool) {
-    unsafe inboxes[lane].refill(isWorkerBusy: isWorkerBusy)
-  }
+  func refill(_ queue: PuntQueue) -> Bool { unsafe inboxes[queue.index].refill() }
 
   func park() {
-    for lane in 0..<Self.laneCount { unsafe inboxes[lane].park() }
+    for index in 0..<PuntQueue.count { unsafe inboxes[index].park() }
   }
 
-  func wake(_ lane: Int) { unsafe inboxes[lane].wake() }
+  func wake(_ queue: PuntQueue) { unsafe inboxes[queue.index].wake() }
 
-  func favourUnderlay() {
-    wake(0)
-    unsafe inboxes[1].slowDown()
+  func setBarrier(_ queue: PuntQueue) { unsafe inboxes[queue.index].setBarrier() }
+
+  func hasPassedBarrier(_ queue: PuntQueue) -> Bool { unsafe inboxes[queue.index].hasPassedBarrier }
+
+  var isDrained: Bool {
+    for index in 0..<PuntQueue.count where unsafe !inboxes[index].isDrained { return false }
+    return true
   }
 
-  func isDrained(_ lane: Int) -> Bool { unsafe inboxes[lane].isDrained }
+  /// Whether frames have entered a sparse queue since its last read. Needs no system call.
+  var hasSparseFrames: Bool {
+    backlogs(PuntQueue(isUnderlay: true, isBulk: false))?.length != 0
+      || backlogs(PuntQueue(isUnderlay: false, isBulk: false))?.length != 0
+  }
 
-  func nextPort(_ lane: Int) -> PortIndex? { unsafe inboxes[lane].nextPort }
+  func backlogs(_ queue: PuntQueue) -> PuntBacklogs? {
+    unsafe inboxes[queue.index].progress?.backlogs
+  }
+
+  func sample(_ queue: PuntQueue, at now: UInt64, counters: CounterBlock) -> QueueSample? {
+    unsafe inboxes[queue.index].progress?.sample(
+      as: queue.isBulk ? .bulk : .sparse, at: now, counters: counters)
+  }
+
+  func nextPort(_ queue: PuntQueue) -> PortIndex? { unsafe inboxes[queue.index].nextPort }
 
   func draw(
-    _ lane: Int, into batch: inout Batch, memory: inout FrameMemory, losses: DriverDropCounter
+    _ queue: PuntQueue, into batch: inout Batch, memory: inout FrameMemory,
+    losses: DriverDropCounter
   ) -> UInt64 {
-    unsafe inboxes[lane].draw(into: &batch, memory: &memory, losses: losses)
+    unsafe inboxes[queue.index].draw(into: &batch, memory: &memory, losses: losses)
+  }
+
+  @inline(__always)
+  func measureSendBacklogs(for stage: inout CongestionStage, counters: CounterBlock) {
+    guard unsafe outbox.pointee.backlogs.needsMeasuring else { return }
+    let now: UInt64 = clinux_monotonic_time()
+    unsafe outbox.pointee.backlogs.measure(at: now, for: &stage, counters: counters)
   }
 }
 

@@ -27,10 +27,9 @@ public final class SocketPairPort {
       throw EngineFailure("cannot open a socket pair: error \(errno)")
     }
     (self.port, self.kind, farEndSocket) = (port, kind, ends[1])
-    // The first of two sockets is read as the underlay's.
-    sockets = PacketSockets(kind == .underlay ? [ends[0], clinux_event()] : [ends[0]])
+    sockets = PacketSockets(ends[0], isUnderlay: kind == .underlay)
     let exit = AFPacketTransmitter.Egress(
-      descriptor: ends[0], interface: 0, isUnderlay: kind == .underlay,
+      descriptor: ends[0], port: port, interface: 0, isUnderlay: kind == .underlay,
       supportsUDPGSO: supportsUDPGSO, tag: 0)
     memory = QueueMemory(AFPacketQueue(sockets, exit: exit, receives: true))
   }

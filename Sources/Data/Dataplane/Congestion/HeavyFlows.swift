@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Finds the flows that fill a queue: the largest flows of its largest senders.
+///
+/// Slowing down only those flows gives each container an equal share of one FIFO, however many
+/// connections it opens. Senders and flows whose hashes collide count as one.
+struct HeavyFlows: ~Copyable {
+  /// Recent traffic, in units of 64 bytes.
+  private typealias Volume = UInt32
+
+  /// Indexed by queue.
+  private var largestSenders = [16 of Volume](repeating: 0)
+  private var senders = [512 of Volume](repeating: 0)
+  /// Indexed like `senders`.
+  private var largestFlows = [512 of Volume](repeating: 0)
+  private var flows = [2048 of Volume](repeating: 0)
+  private var epoch: UInt64 = 0
+
+  /// Halves all volumes every 2²⁶ ns (67 ms).
+  mutating func age(at now: UInt64) {
+    let shift = Volume(min(now >> 26 &- epoch, 31))
+    guard shift > 0 else { return }
+    epoch = now >> 26
+    for index in 0..<16 { largestSenders[index] &>>= shift }
+    for index in 0..<512 {
+      senders[index] &>>= shift
+      largestFlows[index] &>>= shift
+    }
+    for index in 0..<2048 { flows[index] &>>= shift }
+  }
+
+  /// Counts a packet, and returns whether its flow is heavy.
+  mutating func add(_ packet: QueuedPacket, to queue: Int) -> Bool {
+    let factor: UInt64 = 0x9E37_79B9_7F4A_7C15
+    let key: UInt64 = (packet.sender &* 16 &+ UInt64(truncatingIfNeeded: queue)) &* factor
+    let (sender, flow) = (Int(key >> 55), Int(((key ^ UInt64(packet.flow)) &* factor) >> 53))
+    let volume = Volume(truncatingIfNeeded: packet.length / 64 &+ 1)
+    senders[sender] &+= volume
+    flows[flow] &+= volume
+    largestFlows[sender] = max(largestFlows[sender], min(flows[flow], senders[sender]))
+    let largest: Volume = max(largestSenders[queue], senders[sender])
+    largestSenders[queue] = largest
+    return senders[sender] >= largest &- largest / 8 && flows[flow] >= largestFlows[sender] / 2
+  }
+}
+
+/// What congestion control needs to know about a frame or GSO packet.
+struct QueuedPacket: BitwiseCopyable {
+  /// Identifies the container or, for an envelope in transit, the source peer.
+  let sender: UInt64
+  let flow: UInt16
+  let length: Int
+  let frameCount: Int
+}

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Telemetry
+
+/// Reports a worker's progress in one punt queue to the tc programs, and measures the wait.
+struct PuntProgress: BitwiseCopyable {
+  let backlogs: PuntBacklogs
+  /// The last skb mark not yet published as sent, or 0 if none.
+  private var sentMark: UInt32 = 0
+  /// The packets read since the last sampled frame, and that frame's wait in nanoseconds.
+  private var packetCount: UInt64 = 0
+  private var wait: UInt64 = 0
+
+  init(_ backlogs: PuntBacklogs) { self.backlogs = backlogs }
+
+  mutating func recordRead(_ mark: UInt32) {
+    backlogs.recordConsumed(mark)
+    packetCount &+= 1
+  }
+
+  /// Publishes a mark only once it changes, because all segments of a kernel-segmented packet share
+  /// one mark.
+  mutating func recordSent(before mark: UInt32) {
+    guard mark != sentMark else { return }
+    if sentMark != 0 { backlogs.recordSent(sentMark) }
+    sentMark = mark
+  }
+
+  /// Call after each read, with CLOCK_MONOTONIC in nanoseconds.
+  mutating func sample(as kind: QueueKind, at now: UInt64, counters: CounterBlock) -> QueueSample {
+    if let new: UInt64 = backlogs.takeWait(at: now) {
+      counters.add(wait: new, packetCount: packetCount, in: kind)
+      (wait, packetCount) = (new, 0)
+    }
+    return QueueSample(wait: wait, length: backlogs.length << 10)
+  }
+}
