@@ -72,6 +72,8 @@ public struct MeshForwardingState: Sendable, Equatable {
     public var lacksGSO: Bool
     /// Whether this is a Weft peer that discards outer ECN marks, unlike Weave Net's VXLAN.
     public var dropsECN: Bool
+    /// Whether the peer passes the outer ECN marks of sleeve datagrams on to their frames.
+    public var propagatesSleeveECN: Bool = false
     /// Whether the peer accepts encrypted sleeve records with a partial checksum.
     public var finishesChecksums: Bool
     /// Whether both ends keep forwarding on this path while a daemon is down.

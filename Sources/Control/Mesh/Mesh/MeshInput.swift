@@ -35,8 +35,6 @@ public enum MeshInput: Sendable {
   case addresses([UnderlayAddress], networks: [UnderlayPrefix])
   /// The source address of the kernel's route to each remote address changed.
   case sources([UnderlayAddress: UnderlayAddress])
-  /// `MeshStateMachine.Options.needsVXLAN` changed.
-  case needsVXLAN(Bool)
   /// Once a second, the counts of all current keys of the `peersWithPathTables`.
   case traffic([PeerName: PeerPacketCounts])
   /// Once a second, the peers in `MeshForwardingState.uncountedPeers` whose frames have arrived.

@@ -27,7 +27,7 @@ public struct TunnelEndpointPath: Sendable, Equatable {
   public var sealing: UInt16?
   /// The parameters of sleeve, Weave Net's UDP encapsulation; nil if the path uses VXLAN.
   public var sleeve: Sleeve?
-  /// The inner traffic class bits copied to the outer VXLAN or ESP packet.
+  /// The inner traffic class bits copied to the outer header.
   public var copiedClass: TrafficClass.CopiedBits = .ecn
   /// Whether the peer's kernel forwards without a daemon, with this host as its gateway.
   public var isUnattended: Bool = false

@@ -69,7 +69,10 @@ extension SessionMachine {
       shortID: greeting.shortID, isTrusting: isTrusting,
       overlays: OverlayKind.allCases.filter(context.options.overlays.contains).map(\.rawValue),
       extensions: context.options.hasFastHeartbeats
-        ? [HandshakeFeatureFlag.lively, HandshakeFeatureFlag.ecn, HandshakeFeatureFlag.ipv6] : [])
+        ? [
+          HandshakeFeatureFlag.lively, HandshakeFeatureFlag.ecn, HandshakeFeatureFlag.sleeveECN,
+          HandshakeFeatureFlag.ipv6,
+        ] : [])
     if context.options.hasSegments {
       features.extensions += [HandshakeFeatureFlag.segments, HandshakeFeatureFlag.checksums]
     }

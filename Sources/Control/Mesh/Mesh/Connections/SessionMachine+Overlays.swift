@@ -66,13 +66,6 @@ extension SessionMachine {
     }
   }
 
-  /// Ends the sessions that rest, because only new ones keep VXLAN ready.
-  mutating func endRestingSessions(_ context: inout MeshContext) {
-    for session in all(where: { $0.peering?.overlay.rests == true }) {
-      redial(session, because: "VXLAN is needed now", &context)
-    }
-  }
-
   /// Applies what the table of paths has found out about a measured session.
   mutating func steer(
     _ session: SessionIdentifier, _ steering: SessionSteering, _ context: inout MeshContext

@@ -78,6 +78,7 @@ extension SessionMachine {
       dropsECN: !words.isEmpty && !words.contains(HandshakeFeatureFlag.ecn),
       finishesChecksums: words.contains(HandshakeFeatureFlag.checksums))
     neighbour.trustedAddress = connection.trustedAddress
+    neighbour.propagatesSleeveECN = words.contains(HandshakeFeatureFlag.sleeveECN)
     neighbour.isDistant = peering.isDistant
     neighbour.outlivesDaemon =
       context.options.outlivesDaemon && words.contains(HandshakeFeatureFlag.restart)

@@ -92,6 +92,7 @@ extension MeshForwardingState.DirectLink {
       sleeve: sleeve, chosen: table.directPath == nil ? nil : .sleeve,
       finishesChecksums: path != nil && offer.finishesChecksums)
     neighbour.isDistant = true
+    neighbour.propagatesSleeveECN = path != nil && offer.propagatesSleeveECN
     (traversalPort, self.searchTarget) = (table.prober.searched?.route.localPort, searchTarget)
   }
 }

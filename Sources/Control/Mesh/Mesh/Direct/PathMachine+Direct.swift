@@ -132,6 +132,7 @@ extension PathMachine {
     {
       offer.workerCount = UInt8(clamping: mesh.options.workerCount ?? 1)
       offer.finishesChecksums = mesh.options.hasSegments
+      offer.propagatesSleeveECN = true
       let message: RelayedMessage? = peer.sessions.note(offer.bytes)
       context.send([message?.payload].compactMap(\.self), on: .paths, to: name)
     }

@@ -55,6 +55,7 @@ struct PathOffer: Sendable, Equatable {
   var finishesChecksums: Bool = false
   /// Whether the sender has recently exchanged frames with the receiver.
   var hasTraffic: Bool = false
+  var propagatesSleeveECN: Bool = false
   var workerCount: UInt8 = 0
   /// In a port search, the searcher's first local port, or the one the listener heard from; else 0.
   var port: UInt16 = 0
@@ -62,6 +63,7 @@ struct PathOffer: Sendable, Equatable {
   var bytes: [UInt8] {
     var flags: UInt8 = (hasPath ? 1 : 0) | (finishesChecksums ? 2 : 0) | (hasTraffic ? 4 : 0)
     if !candidates.canSearch { flags |= 8 }
+    if propagatesSleeveECN { flags |= 16 }
     var bytes: [UInt8] = round.bigEndianBytes + port.bigEndianBytes
     bytes += [completedSteps, role.rawValue, flags, workerCount, candidates.mapping.rawValue]
     bytes += [UInt8(candidates.local.count), UInt8(candidates.reflected.count)]
@@ -91,7 +93,7 @@ extension PathOffer {
     self.init(
       candidates: candidates, round: UInt32(bigEndianBytes: bytes[0..<4]), completedSteps: bytes[6],
       role: role, hasPath: bytes[8] & 1 != 0, finishesChecksums: bytes[8] & 2 != 0,
-      hasTraffic: bytes[8] & 4 != 0,
+      hasTraffic: bytes[8] & 4 != 0, propagatesSleeveECN: bytes[8] & 16 != 0,
       workerCount: bytes[9], port: UInt16(bigEndianBytes: bytes[4..<6]))
   }
 }

@@ -53,9 +53,6 @@ extension MeshStateMachine {
     case .addresses(let addresses, let networks): paths.setAddresses(addresses, networks: networks)
     case .sources(let sources): paths.sourcesChanged(sources, view)
     case .canSearchPorts(let can): paths.setCanSearchPorts(can)
-    case .needsVXLAN(let isNeeded):
-      context.options.needsVXLAN = isNeeded
-      if isNeeded { sessions.endRestingSessions(&context) }
 
     case .passwords(let passwords): setPasswords(passwords)
     case .passwordsDropped: dropPasswords()

@@ -120,6 +120,8 @@ enum HandshakeFeatureFlag {
   static let stream: String = "stream"
   /// The sender propagates ECN marks to the inner packet (RFC 6040).
   static let ecn: String = "ecn"
+  /// The sender does the same for every frame of a sleeve datagram.
+  static let sleeveECN: String = "sleeve-ecn"
   /// The sender accepts encrypted sleeve records with a partial checksum.
   static let checksums: String = "checksums"
   /// The sender keeps forwarding while its daemon is down, and keeps paths to neighbours that do

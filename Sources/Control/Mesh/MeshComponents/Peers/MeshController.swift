@@ -85,7 +85,7 @@ package final class MeshController: Component {
     var wanted: MeshStateMachine.Options = options.machineOptions(
       name: name, uid: uid, facts: facts, channels: channels, hasSegments: table != nil)
     // Without the fast path's UDP GSO, as with AF_XDP and DPDK, ESP is faster than sleeve.
-    (wanted.identity, wanted.needsVXLAN) = (identity, copiesDSCP || table == nil)
+    (wanted.identity, wanted.needsVXLAN) = (identity, table == nil)
     wanted.hasFrameStreams = transport.frameStreamCounts != nil
     // If encryption is now required, inherit unencrypted tunnels only within trusted subnets.
     let inherited: [InheritedFastPathState.Neighbour] = (table?.inheritance?.neighbours ?? [])
@@ -240,7 +240,6 @@ package final class MeshController: Component {
       restarting.timeout = .seconds(wanted.config.attachments.leaseSeconds)
       guard wanted.config.underlay.copiesDSCP != copiesDSCP else { break }
       copiesDSCP = wanted.config.underlay.copiesDSCP
-      take(.needsVXLAN(copiesDSCP || dependencies.engine.kernelTable == nil), at: now, &outbox)
       emitMeshState(&outbox)
     case .gossipDelivered(let message) where message.channel == CrashGateways.channel:
       handleGatewayMessage(message, &outbox)

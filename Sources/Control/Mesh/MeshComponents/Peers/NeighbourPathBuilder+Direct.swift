@@ -5,6 +5,7 @@ internal import Forwarding
 internal import Inet
 internal import Mesh
 internal import Routing
+internal import Wire
 
 // Direct links, whose probes go to addresses that the forwarding tables do not have.
 extension NeighbourPathBuilder {
@@ -33,6 +34,7 @@ extension NeighbourPathBuilder {
       route.localPort == nil || route.localPort == forwarding.directLinks[probe.peer]?.traversalPort
     guard hasSocket || path.underlayPort != .sockets else { return nil }
     path.sealing = transmitKey(to: probe.peer, in: forwarding)
+    path.copiedClass = .nothing
     path.hasChecksum = path.underlayPort != .sockets
     path.timeToLive = probe.timeToLive ?? path.timeToLive
     return path.probePath(sourcePort: route.localPort ?? sleevePort)

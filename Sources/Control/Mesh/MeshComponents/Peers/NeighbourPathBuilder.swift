@@ -18,7 +18,7 @@ struct NeighbourPathBuilder {
   let sleevePort: UInt16
   /// Whether sleeve can use UDP GSO, which ESP cannot.
   let sendsUDPGSO: Bool
-  /// Whether the inner DSCP is copied to the outer header, which sleeve does not support.
+  /// Whether the inner DSCP is copied to the outer header.
   let copiesDSCP: Bool
   let workerCount: Int
   var underlayInterface: String?
@@ -45,7 +45,9 @@ struct NeighbourPathBuilder {
     // Never fall back to plaintext because a key is missing.
     guard !neighbour.isEncrypted || sealing != nil else { return nil }
     path?.sealing = sealing
-    path?.copiedClass = TrafficClass.CopiedBits(ecn: !neighbour.dropsECN, dscp: copiesDSCP)
+    let copiesECN: Bool = overlay == .sleeve ? neighbour.propagatesSleeveECN : !neighbour.dropsECN
+    path?.copiedClass =
+      bridge == nil ? TrafficClass.CopiedBits(ecn: copiesECN, dscp: copiesDSCP) : .nothing
     guard overlay == .sleeve else {
       // ESP cannot be sent through UDP sockets.
       if sealing != nil, case .kernel? = way { return nil }
@@ -63,7 +65,7 @@ struct NeighbourPathBuilder {
     path?.sleeve = TunnelEndpointPath.Sleeve(
       sourcePort: link.localPort, datagramLengthMax: min(link.datagramLengthMax, payloadMax),
       fragmentPort: .sockets, mayFragment: link.mayFragment || bridge != nil)
-    path?.sleeve?.lanes = lanes(of: link)
+    path?.sleeve?.lanes = lanes(of: link, isOverTCP: bridge != nil)
     // The kernel computes the checksums for its sockets.
     if case .direct(let hop) = way {
       path?.hasChecksum = neighbour.isDistant || hop.neighbour != remote.address
@@ -75,16 +77,18 @@ struct NeighbourPathBuilder {
     .kernel(SocketRoute(interface: "lo", sourceAddress: bridge.address, mtu: 65_535), because: "")
   }
 
-  func lanes(of link: MeshForwardingState.Neighbour.Link) -> LanePlan {
+  /// A frame stream queues by lane, and so needs lanes although no header marks them.
+  func lanes(of link: MeshForwardingState.Neighbour.Link, isOverTCP: Bool = false) -> LanePlan {
     guard let lanes = link.lanes else { return .single }
-    // A UDP socket has one source port and one TTL.
-    guard link.bridge == nil, case .direct? = link.remote.flatMap({ underlayPaths[$0.address] })
-    else {
-      return .perWorker
+    if !isOverTCP {
+      // A UDP socket has one source port and one TTL.
+      guard case .direct? = link.remote.flatMap({ underlayPaths[$0.address] }) else {
+        return .perWorker
+      }
     }
     return LanePlan(
       workerCount: workerCount, remoteWorkerCount: lanes.remoteWorkerCount,
-      arePortsOpen: lanes.arePortsOpen)
+      arePortsOpen: lanes.arePortsOpen && !isOverTCP)
   }
 
   /// Returns the overlay for data frames to a neighbour.
@@ -105,9 +109,10 @@ struct NeighbourPathBuilder {
   /// Whether sleeve uses AES-GCM like ESP, and so wins through UDP GSO or by reaching several
   /// of the neighbour's workers.
   func isFasterBySleeve(_ neighbour: MeshForwardingState.Neighbour) -> Bool {
-    guard !copiesDSCP, let sleeve = neighbour.sleeve,
-      sendsUDPGSO || lanes(of: sleeve).marking == .sourcePort
-    else { return false }
+    guard let sleeve = neighbour.sleeve else { return false }
+    let reachesWorkers: Bool =
+      sleeve.lanes?.remoteWorkerCount ?? 1 > 1 && lanes(of: sleeve).marking == .sourcePort
+    guard sendsUDPGSO || reachesWorkers else { return false }
     // Sleeve's frame limit is lower until its MTU discovery completes.
     return sleeve.security?.sealing?.suite == .aes256gcm
       && sleeve.frameLengthMax >= neighbour.fastdp?.frameLengthMax ?? 0
