@@ -64,6 +64,7 @@ struct CryptoPass {
     let limit = attributes.seals ? attributes.numberLimit : 0
     var number = slot.takeNumbers(group.count, of: sequence, limit: limit)
     var encryptedCount: UInt64 = 0
+    var longCount: UInt64 = 0
     while let row = group.next() {
       guard number < limit else {
         batch.record(.exhausted, of: row)
@@ -78,8 +79,9 @@ struct CryptoPass {
       batch.record(.done, of: row)
       number &+= 1
       encryptedCount &+= 1
+      longCount &+= Int(packet.length) >= KeyUsageCounters.longLength ? 1 : 0
     }
-    slot.recordEncrypted(encryptedCount, of: sequence)
+    slot.recordEncrypted(short: encryptedCount &- longCount, long: longCount, of: sequence)
   }
 
   // MARK: Decryption

@@ -69,7 +69,7 @@ extension FrameKeys {
     let limit: UInt64 = attributes.numberLimit
     let first: UInt64 = min(slot.takeNumbers(count, of: sequence, limit: limit), limit)
     let end: UInt64 = min(first &+ UInt64(count), limit)
-    slot.recordEncrypted(end &- first, of: sequence)
+    slot.recordEncrypted(short: 0, long: end &- first, of: sequence)
     return DatagramEncryptor(
       slot: slot, attributes: attributes, sequence: sequence, number: first, end: end)
   }

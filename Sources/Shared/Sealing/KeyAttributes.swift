@@ -164,8 +164,13 @@ enum ExtendedSequenceNumber {
 
 /// The usage counters of a key.
 public struct KeyUsageCounters: Sendable, Equatable {
+  /// The length from which an encrypted packet is long. Shorter ones fit any path's MTU.
+  @inlinable public static var longLength: Int { 512 }
+
   /// Packets encrypted.
   public var sealed: UInt64 = 0
+  /// Those of `sealed` that were long, or segments of a GSO packet.
+  public var sealedLong: UInt64 = 0
   /// Packets decrypted successfully.
   public var opened: UInt64 = 0
   /// Packets that failed authentication.
@@ -179,6 +184,7 @@ public struct KeyUsageCounters: Sendable, Equatable {
 
   public mutating func add(_ other: KeyUsageCounters) {
     sealed &+= other.sealed
+    sealedLong &+= other.sealedLong
     opened &+= other.opened
     notAuthentic &+= other.notAuthentic
     replayed &+= other.replayed

@@ -65,7 +65,7 @@ struct KeySlot: BitwiseCopyable {
 
   /// The words that workers write.
   private enum CounterField: Int {
-    case nextNumber, sealed, opened, notAuthentic, replayed, newest
+    case nextNumber, sealedShort, sealedLong, opened, notAuthentic, replayed, newest
   }
 
   /// The memory that holds the key, its salt and its counters.
@@ -198,8 +198,9 @@ struct KeySlot: BitwiseCopyable {
   // MARK: Counts
 
   @inline(__always)
-  func recordEncrypted(_ count: UInt64, of sequence: PacketSequence) {
-    add(count, to: .sealed, sequence)
+  func recordEncrypted(short: UInt64, long: UInt64, of sequence: PacketSequence) {
+    add(short, to: .sealedShort, sequence)
+    add(long, to: .sealedLong, sequence)
   }
 
   /// Adds decryption results to the counters and raises `newest`.
@@ -230,7 +231,9 @@ struct KeySlot: BitwiseCopyable {
     guard attributes.isInUse else { return counts }
     for index in 0..<PacketSequence.count {
       let sequence = PacketSequence(index: UInt8(index))
-      counts.sealed &+= value(.sealed, sequence)
+      let long: UInt64 = value(.sealedLong, sequence)
+      counts.sealed &+= value(.sealedShort, sequence) &+ long
+      counts.sealedLong &+= long
       counts.opened &+= value(.opened, sequence)
       counts.notAuthentic &+= value(.notAuthentic, sequence)
       counts.replayed &+= value(.replayed, sequence)

@@ -343,7 +343,9 @@ struct MachineNetwork {
     }
     let own = link(hosts[number]?.machine.forwarding, UInt8(truncatingIfNeeded: probe.peer.bits))
     let now = now
-    lines.sentCounts[[number, UInt8(truncatingIfNeeded: probe.peer.bits)], default: 0] += 1
+    let hop = [number, UInt8(truncatingIfNeeded: probe.peer.bits)]
+    lines.sentCounts[hop, default: 0] += 1
+    if probe.isLong { lines.longCounts[hop, default: 0] += 1 }
     guard probe.overlay == .sleeve, let remote = probe.route?.remote ?? own?.remote,
       let (source, destination) = internet?.carry(probe, from: number, to: remote, now: now)
     else { return }

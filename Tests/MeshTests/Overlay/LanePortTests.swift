@@ -38,6 +38,37 @@ struct LanePortTests {
     #expect(pair.ends.allSatisfy { $0.counts == OverlaySelector.Counts() })
   }
 
+  private func sendBulk(_ pair: inout OverlayPair, during seconds: ClosedRange<Int>) {
+    for second in seconds {
+      pair.at(0) { $0.recordLongFrames(isBulk: true, now: $1) }
+      pair.run(until: .seconds(second))
+    }
+  }
+
+  @Test func portsToOneWorkerAreVerifiedAndUsedWhileBulkTrafficFlows() throws {
+    var pair = try pair(workers: 1)
+    var open: [Bool?] { pair.ends.map { $0.sleeveLink?.lanes?.arePortsOpen } }
+    var probeCount: Int { pair.probes.joined().count { $0.lane != nil } }
+    sendBulk(&pair, during: 2...2)
+    #expect(open == [true, false])
+    sendBulk(&pair, during: 3...300)
+    #expect(open == [true, false] && probeCount <= 64 + 150)
+    pair.run(until: .seconds(335))
+    let count = probeCount
+    pair.run(until: .seconds(400))
+    #expect(open == [false, false] && probeCount == count)
+    sendBulk(&pair, during: 401...401)
+    #expect(open == [true, false])
+    pair.endsBlockingLanePorts = [1]
+    sendBulk(&pair, during: 402...412)
+    #expect(open == [false, false])
+  }
+
+  @Test func roundsOnBlockedPortsBackOff() {
+    var monitor = LanePortMonitor()
+    #expect((0..<1000).filter { _ in monitor.takeRoundProbes(countMax: 64) > 0 } == [0, 1, 12, 113, 714])
+  }
+
   @Test func blockedPortsReopenOnlyWhenEveryLaneArrivesAgain() {
     var monitor = LanePortMonitor()
     for _ in 0..<2 {
@@ -60,7 +91,7 @@ struct LanePortTests {
   }
 
   @Test(arguments: [(nil, .aes256gcm), (2, .secretbox), (1, .aes256gcm)] as [(Int?, CipherSuite)])
-  func noPortIsProbedWhereFlowsCannotSpread(workers: Int?, suite: CipherSuite) throws {
+  func anIdleLinkProbesPortsOnlyToReachSeveralWorkers(workers: Int?, suite: CipherSuite) throws {
     let pair = try pair(workers: workers, suite: suite)
     #expect(pair.ends[0].sleeveLink?.isWorking == true)
     #expect(pair.probes.joined().allSatisfy { $0.lane == nil })

@@ -81,6 +81,24 @@ import Testing
     #expect(time != nil)
   }
 
+  @Test(arguments: [1, 3] as [UInt8])
+  func aTrickleOfShortFramesPaysForFewProbesAndNoLongOnes(peer: UInt8) {
+    var world = PathWorld(
+      publicCount: 1, nats: [.masquerade, .masquerade],
+      lines: { for (a, b) in [(1, 2), (1, 3), (2, 3)] { $0[UInt8(a), UInt8(b)].delay *= 10 } })
+    world.flows = [(2, peer), (peer, 2)].map {
+      .init(from: $0, to: $1, framesPerSecond: 1, isLong: false)
+    }
+    world.run(seconds: 10)
+    let before = world.network.lines.longCounts
+    world.network.internet?.sentBytes = [:]
+    world.run(seconds: 120)
+    #expect(world.network.lines.longCounts == before)
+    #expect((world.network.internet?.sentBytes[2] ?? 0) / 120 < 250)
+    world.network.datagramCuts = [[2, peer].sorted()]
+    #expect(world.run(seconds: 3) { $0.way(from: 2, to: peer) != .init(hosts: [2, peer]) } != nil)
+  }
+
   @Test func anIdleHostWithoutPowerIsForgotten() {
     var world = PathWorld(publicCount: 2)
     world.network.stop(2, isSilent: true)

@@ -11,6 +11,7 @@ struct PathWorld {
     var from: UInt8
     var to: UInt8
     var framesPerSecond: UInt64 = 20
+    var isLong = true
   }
 
   var network: MachineNetwork
@@ -109,6 +110,9 @@ struct PathWorld {
         let percent = network.lines[hop[0], hop[1]].lostFramePercent
         network.lines.missedCounts[hop, default: 0] += flow.framesPerSecond * percent / 100
       }
+      for hop in hops where flow.isLong {
+        network.lines.longCounts[hop, default: 0] += flow.framesPerSecond
+      }
       if hops.count > 1 { hops.append([flow.from, flow.to]) }
       for hop in hops {
         network.lines.sentCounts[hop, default: 0] += flow.framesPerSecond
@@ -123,6 +127,7 @@ struct PathWorld {
           sent: network.lines.sentCounts[[number, peer]] ?? 0,
           received: network.lines.receivedCounts[[peer, number]] ?? 0,
           missed: network.lines.missedCounts[[peer, number]] ?? 0)
+        counts[name]?.sentLong = network.lines.longCounts[[number, peer]] ?? 0
       }
       network.give(.traffic(counts), to: number)
     }

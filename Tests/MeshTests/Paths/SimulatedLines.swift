@@ -33,6 +33,7 @@ struct SimulatedLines {
   var loaded: Set<[UInt8]> = []
   /// By sender and receiver.
   var sentCounts: [[UInt8]: UInt64] = [:]
+  var longCounts: [[UInt8]: UInt64] = [:]
   var receivedCounts: [[UInt8]: UInt64] = [:]
   var missedCounts: [[UInt8]: UInt64] = [:]
   private var random: SeededGenerator

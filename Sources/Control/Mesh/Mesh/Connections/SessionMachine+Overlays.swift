@@ -5,8 +5,8 @@ import Inet
 /// A request of `PathMachine` to one session.
 enum SessionSteering: Sendable {
   case idle(Bool)
-  /// Frames use the session's route, and so pay for a probe of its MTU.
-  case checkMTU
+  /// Long frames use the session's route, and so pay for probes of its MTU and its lanes' ports.
+  case longFrames(isBulk: Bool)
   case requestHeartbeats
   case preferTCP(Bool)
   /// A ping has arrived from this address.
@@ -72,7 +72,8 @@ extension SessionMachine {
   ) {
     switch steering {
     case .idle(let isIdle): withOverlay(of: session, &context) { $0.setIdle(isIdle, now: $1) }
-    case .checkMTU: withOverlay(of: session, &context) { $0.checkMTU(now: $1) }
+    case .longFrames(let isBulk):
+      withOverlay(of: session, &context) { $0.recordLongFrames(isBulk: isBulk, now: $1) }
     case .requestHeartbeats: doubtUDP(of: session, &context)
     case .preferTCP(let isPreferred):
       connections[session]?.peering?.fallback?.isPreferred = isPreferred

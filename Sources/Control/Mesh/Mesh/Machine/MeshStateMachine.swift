@@ -78,7 +78,7 @@ public struct MeshStateMachine: Sendable {
     for probe in context.probes.takeAll()
     where sessions.sessionOfPeer[probe.peer] != nil || probe.route != nil {
       context.effects.append(.probe(probe))
-      paths.countProbe(to: probe.peer)
+      paths.countProbe(probe)
     }
     return context.effects.takeAll() + context.ownerEffects.takeAll()
   }

@@ -3,7 +3,7 @@
 /// Finds out within seconds that a path in use has begun to drop long packets without an ICMP
 /// error (RFC 8899, section 4.3).
 ///
-/// Traffic pays for a probe of the current MTU. Each repetition of that probe is followed by
+/// Long frames pay for a probe of the current MTU. Each repetition of that probe is followed by
 /// shorter ones, whose arrival tells a black hole from an outage or from random loss.
 struct BlackHoleDetector: Sendable {
   enum Step: Equatable {

@@ -178,10 +178,9 @@ public struct OverlaySelector: Sendable {
     return advance(now: now)
   }
 
-  /// Call while frames use the sleeve link's own route.
-  mutating func checkMTU(now: MeshInstant) -> [OverlayEffect] {
-    sleeve?.checkMTU(now: now)
-    return advance(now: now)
+  /// Call once a second while long frames use the sleeve link's own route.
+  mutating func recordLongFrames(isBulk: Bool, now: MeshInstant) -> [OverlayEffect] {
+    (sleeve?.recordLongFrames(isBulk: isBulk, now: now) ?? []) + advance(now: now)
   }
 
   mutating func doubt(now: MeshInstant) { sleeve?.doubt(now: now) }

@@ -109,7 +109,7 @@ struct PathMTUSearch: Sendable {
     return testNext(now: now)
   }
 
-  /// Call while frames use the path. May make a probe due.
+  /// Call while long frames use the path. May make a probe due.
   mutating func recordTraffic(now: MeshInstant) {
     guard isProven, candidate == nil, nextSearch != nil else { return }
     let common: [Int] = BlackHoleDetector.commonPathMTUs.map { $0 - overhead }.filter { $0 < mtu }

@@ -12,6 +12,11 @@ import Wire
 /// periodically. Secretbox uses the session key directly; other ciphers send nothing until the peer
 /// has offered a key.
 struct SleeveLink: Sendable {
+  /// How long the lanes' ports stay in use after bulk traffic to a peer with one worker.
+  private static let bulkLifetime: Duration = .seconds(30)
+  /// The lane probes a second that the rounds of all links share, so that heartbeats keep room.
+  private static let laneProbeRate: Int = 256
+
   private let options: OverlaySelector.Options
   private var search: PathMTUSearch
   private var fragmentation = FragmentDeliveryProber()
@@ -21,6 +26,9 @@ struct SleeveLink: Sendable {
   private var sharedSecurity: LinkKeySet?
   private var isStarted = false
   private var isProbing: Bool = false
+  /// Until when long frames count as flowing, and until when in bulk.
+  private var longFramesEnd: MeshInstant?
+  private var bulkEnd: MeshInstant?
   /// Limits how often the link follows a change of the peer's source address.
   private var roamingBudget = TokenBucket(countMax: 1, pause: .seconds(1))
   private var probeReplyRateLimit = TokenBucket(countMax: 50, pause: .milliseconds(20))
@@ -44,7 +52,7 @@ struct SleeveLink: Sendable {
   }
   /// Whether the link is on standby, which suspends fragmentation probes.
   var isSpare: Bool = false
-  /// Whether the link rests and has no frames to send, which suspends all periodic probes.
+  /// Whether the link rests and has no frames to send, which slows the heartbeats.
   private(set) var isIdle: Bool = false
   var counts = OverlaySelector.Counts()
 
@@ -109,8 +117,14 @@ struct SleeveLink: Sendable {
   /// Secretbox has no room for a lane in its sequence field.
   private var lanes: LinkLanes? {
     guard keyRotation != nil, let count = options.remoteWorkerCount else { return nil }
-    return LinkLanes(remoteWorkerCount: count, arePortsOpen: lanePorts.arePortsOpen)
+    return LinkLanes(remoteWorkerCount: count, arePortsOpen: wantsPorts && lanePorts.arePortsOpen)
   }
+
+  /// With one worker at the peer, source ports serve only the network's queues and links.
+  private var wantsPorts: Bool { options.remoteWorkerCount ?? 0 > 1 || bulkEnd != nil }
+
+  /// Whether the periodic probes of the MTU and of fragmentation are suspended.
+  private var skipsLongProbes: Bool { options.rests && longFramesEnd == nil }
 
   var nextDeadline: MeshInstant? {
     heartbeatMonitor.nextDeadline.earlier(searchDeadline).earlier(fragmentationDeadline)
@@ -118,11 +132,11 @@ struct SleeveLink: Sendable {
   }
 
   private var searchDeadline: MeshInstant? {
-    isIdle && search.isResting ? nil : search.nextDeadline
+    skipsLongProbes && search.isResting ? nil : search.nextDeadline
   }
 
   private var fragmentationDeadline: MeshInstant? {
-    isIdle && fragmentation.isResting ? nil : fragmentation.nextDeadline
+    skipsLongProbes && fragmentation.isResting ? nil : fragmentation.nextDeadline
   }
 
   // MARK: Inputs
@@ -168,7 +182,14 @@ struct SleeveLink: Sendable {
     if !isIdle { heartbeatMonitor.resume(now: now) }
   }
 
-  mutating func checkMTU(now: MeshInstant) { search.recordTraffic(now: now) }
+  mutating func recordLongFrames(isBulk: Bool, now: MeshInstant) -> [OverlayEffect] {
+    longFramesEnd = now.advanced(by: .seconds(2))
+    search.recordTraffic(now: now)
+    guard isBulk, heartbeatMonitor.isWorking else { return [] }
+    bulkEnd = now.advanced(by: Self.bulkLifetime)
+    let share: Int = max(1, Self.laneProbeRate / max(1, probeIntervals.neighbourCount))
+    return laneProbes(count: lanePorts.takeRoundProbes(countMax: UInt8(clamping: share)))
+  }
 
   mutating func doubt(now: MeshInstant) { heartbeatMonitor.doubt(now: now) }
 
@@ -216,6 +237,8 @@ struct SleeveLink: Sendable {
 
   mutating func advance(now: MeshInstant) -> [OverlayEffect] {
     var effects: [OverlayEffect] = []
+    if longFramesEnd.isDue(now) { longFramesEnd = nil }
+    if bulkEnd.isDue(now) { bulkEnd = nil }
     if heartbeatMonitor.expire(now: now) {
       rest()
       if options.hasFastHeartbeats {
@@ -292,7 +315,7 @@ struct SleeveLink: Sendable {
 
   /// Heartbeats with the inverted connection UID XOR the lane. The peer ignores their source.
   private mutating func laneProbes(count: UInt8) -> [OverlayEffect] {
-    guard let lanes, lanes.remoteWorkerCount > 1 else { return [] }
+    guard lanes != nil, wantsPorts else { return [] }
     return (0..<count).map { _ in
       let lane: UInt8 = lanePorts.takeLane()
       var probe = OverlayProbe(

@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Sealing
 import Telemetry
+import Wire
 
 /// The numbers of packets that have been encrypted for one peer and decrypted from that peer.
 public struct PeerPacketCounts: Sendable {
   public var sent: UInt64
+  /// The long sleeve datagrams among `sent`.
+  public var sentLong: UInt64 = 0
   public var received: UInt64
   /// The sequence numbers that have not arrived on the links from the peer.
   public var missed: UInt64
@@ -14,12 +18,38 @@ public struct PeerPacketCounts: Sendable {
   }
 }
 
+extension OverlayProbe {
+  /// Whether the probe counts in `PeerPacketCounts.sentLong`.
+  var isLong: Bool {
+    let overhead: Int = FrameKey.Layout.sleeveTextOffset + SleeveRecordHeader.length
+    return overlay == .sleeve && frameLength + overhead >= KeyUsageCounters.longLength
+  }
+}
+
+/// Subtracts the probes from a running count of encrypted packets.
+private struct FrameCounter: Sendable {
+  /// The probes sent since the last `record`.
+  var probeCount: UInt64 = 0
+  /// The frames between the last two calls of `record`.
+  private(set) var rate: UInt64 = 0
+  /// The packets at the last `record`, plus the probes then queued.
+  private var expectedCount: UInt64 = 0
+
+  mutating func record(_ count: UInt64) {
+    let expected: UInt64 = expectedCount &+ probeCount
+    (expectedCount, probeCount) = (max(count, min(expected, count &+ probeCount)), 0)
+    rate = count > expected ? count - expected : 0
+  }
+}
+
 /// The intervals between pings; nil means that no ping is sent.
 struct PingPauses: Sendable {
   /// For the path that frames use.
   var used: Duration?
   /// For the other candidates.
   var unused: Duration?
+  /// Whether the MTU of the path in use is verified as well.
+  var checksMTU: Bool = false
 }
 
 /// Derives the ping rate from the traffic to one peer, so that an idle peer costs next to nothing.
@@ -41,18 +71,18 @@ struct PathActivity: Sendable {
   private static let burstPause: Duration = .milliseconds(30)
   /// The frames per second from which traffic outweighs any pings, so that bursts need no budget.
   private static let bulkRate: UInt64 = 50
+  /// The ping interval at one frame a second, which still finds a failure within 3 s.
+  private static let tricklePause: Duration = .milliseconds(1500)
 
   private(set) var level: Level = .idle
   /// Whether any authentic datagram arrived in the last counted second.
   private(set) var isHeard: Bool = false
 
   private var levelEnd: MeshInstant?
-  private var frameRate: UInt64 = 0
+  private var frames = FrameCounter()
+  private var longFrames = FrameCounter()
+  private var longFramesEnd: MeshInstant?
   private var receivedCount: UInt64 = 0
-  /// The packets encrypted for the peer at the last `record`, plus the probes then queued.
-  private var expectedCount: UInt64 = 0
-  /// The probes sent since the last `record`, which must not count as traffic.
-  private var probeCount: UInt64 = 0
   /// The end of a burst: enough pings in a short time to tell loss from chance.
   private var burstEnd: MeshInstant?
   private var burstBudget = TokenBucket(countMax: 3, pause: .seconds(600))
@@ -60,23 +90,31 @@ struct PathActivity: Sendable {
   private var watchEnd: MeshInstant?
   private var watchBurstEnd: MeshInstant?
 
-  var isBulk: Bool { level == .steady && frameRate >= Self.bulkRate }
+  var isBulk: Bool { level == .steady && frames.rate >= Self.bulkRate }
+
+  /// Whether the last second had enough long frames to be worth spreading over source ports.
+  var isLongBulk: Bool { longFrames.rate >= Self.bulkRate }
+
+  var hasLongFrames: Bool { level > .sparse && longFramesEnd != nil }
 
   var isInBurst: Bool { burstEnd != nil }
 
   var deadline: MeshInstant? { levelEnd.earlier(burstEnd).earlier(watchEnd).earlier(watchBurstEnd) }
 
-  mutating func countProbe() { probeCount &+= 1 }
+  mutating func countProbe(isLong: Bool) {
+    frames.probeCount &+= 1
+    if isLong { longFrames.probeCount &+= 1 }
+  }
 
   /// Takes the counts once a second. Returns whether frames were sent.
   mutating func record(_ counts: PeerPacketCounts, now: MeshInstant) -> Bool {
-    let expected: UInt64 = expectedCount &+ probeCount
-    (expectedCount, probeCount) = (max(counts.sent, min(expected, counts.sent &+ probeCount)), 0)
     (isHeard, receivedCount) = (counts.received != receivedCount, counts.received)
-    let hadFrames: Bool = frameRate > 0
-    frameRate = counts.sent > expected ? counts.sent - expected : 0
-    guard frameRate > 0 else { return false }
-    level = frameRate >= 3 ? .steady : hadFrames || level > .sparse ? .light : .sparse
+    let hadFrames: Bool = frames.rate > 0
+    frames.record(counts.sent)
+    longFrames.record(counts.sentLong)
+    if longFrames.rate > 0 { longFramesEnd = now.advanced(by: Self.lingering) }
+    guard frames.rate > 0 else { return false }
+    level = frames.rate >= 3 ? .steady : hadFrames || level > .sparse ? .light : .sparse
     levelEnd = now.advanced(by: Self.lingering)
     return true
   }
@@ -94,21 +132,28 @@ struct PathActivity: Sendable {
 
   mutating func advance(now: MeshInstant) {
     if levelEnd.isDue(now) { (level, levelEnd) = (.idle, nil) }
+    if longFramesEnd.isDue(now) { longFramesEnd = nil }
     if burstEnd.isDue(now) { burstEnd = nil }
     if watchEnd.isDue(now) { watchEnd = nil }
     if watchBurstEnd.isDue(now) { watchBurstEnd = nil }
   }
 
-  /// `fastest` is the host's lower limit for the interval outside of bursts.
-  func pauses(fastest: Duration) -> PingPauses {
-    guard !isInBurst else { return PingPauses(used: Self.burstPause, unused: Self.burstPause) }
+  /// `fastest` is the host's lower limit for the interval outside of bursts. Beyond the local
+  /// network, where bytes may be metered, pings are also fewer than frames.
+  func pauses(fastest: Duration, isLocal: Bool) -> PingPauses {
+    guard !isInBurst else {
+      return PingPauses(used: Self.burstPause, unused: Self.burstPause, checksMTU: hasLongFrames)
+    }
+    let used: Duration = isLocal ? fastest : max(fastest, Self.tricklePause / max(frames.rate, 1))
     var pauses: PingPauses =
       switch level {
-      case .steady: PingPauses(used: fastest, unused: .seconds(1))
-      case .light: PingPauses(used: max(fastest, .milliseconds(400)), unused: .seconds(3))
-      case .sparse: PingPauses(used: watchEnd == nil ? Self.lingering : .seconds(1))
-      case .idle: PingPauses(used: watchEnd.map { _ in .seconds(1) })
+      case .steady: PingPauses(used: used, unused: .seconds(1))
+      case .light: PingPauses(used: used, unused: .seconds(3))
+      case .sparse: PingPauses(used: Self.lingering)
+      case .idle: PingPauses()
       }
+    pauses.checksMTU = hasLongFrames
+    if watchEnd != nil { pauses.used = min(pauses.used ?? .seconds(1), .seconds(1)) }
     if watchBurstEnd != nil { pauses.used = Self.burstPause }
     return pauses
   }

@@ -88,28 +88,32 @@ extension PathMachine {
   mutating func setCanSearchPorts(_ can: Bool) { (direct.canSearch, direct.isStale) = (can, true) }
 
   /// Keeps a probe from counting as traffic.
-  mutating func countProbe(to name: PeerName) { tables[name]?.activity.countProbe() }
+  mutating func countProbe(_ probe: OverlayProbe) {
+    tables[probe.peer]?.activity.countProbe(isLong: probe.isLong)
+  }
 
   mutating func recordTraffic(_ counts: [PeerName: PeerPacketCounts], _ mesh: MeshView) {
-    let wasBusy: Bool = busyCount > 0
     for (name, count) in counts {
       let hasFrames: Bool = tables[name]?.activity.record(count, now: mesh.now) == true
       if tables[name]?.frameLoss.record(count) == true { reportLostFrames(to: name, mesh) }
       direct.peers[name]?.finder.recordSecond(hasFrames: hasFrames, now: mesh.now)
       if hasFrames || tables[name]?.failureEnd != nil { deadlines[name] = mesh.now }
     }
-    for name in counts.keys.sorted() { checkSessionMTU(of: name) }
+    for name in counts.keys.sorted() { reportLongFrames(to: name) }
     busyCount = tables.values.count { $0.activity.level > .sparse }
-    if wasBusy != (busyCount > 0) { outputs.append(.busy(!wasBusy)) }
+    if hasSteadyTraffic != tables.values.contains(where: { $0.activity.level == .steady }) {
+      hasSteadyTraffic.toggle()
+      outputs.append(.busy(hasSteadyTraffic))
+    }
     if areAddressesStale { announceAddresses(mesh) }
   }
 
-  private mutating func checkSessionMTU(of name: PeerName) {
-    guard let table: PathTable = tables[name], table.activity.level > .sparse,
+  private mutating func reportLongFrames(to name: PeerName) {
+    guard let table: PathTable = tables[name], table.activity.hasLongFrames,
       let session = table.session, let route = table.choice.route,
       route == table.prober.sessionRoute
     else { return }
-    outputs.append(.steer(session, .checkMTU))
+    outputs.append(.steer(session, .longFrames(isBulk: table.activity.isLongBulk)))
   }
 
   private mutating func reportLostFrames(to name: PeerName, _ mesh: MeshView) {

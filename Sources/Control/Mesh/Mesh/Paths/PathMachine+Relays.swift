@@ -10,6 +10,8 @@ import Inet
 extension PathMachine {
   /// The round trip below which no relay can be enough of a gain.
   private static let nearRoundTrip: Duration = .milliseconds(8)
+  /// The interval between looks for a faster relay, for less than steady traffic on a sound path.
+  private static let trickleQueryPause: Duration = .seconds(30)
 
   func chosenRelays(_ mesh: MeshView) -> [PeerName: PeerName] {
     tables.keys.reduce(into: [:]) { $0[$1] = chosenRelay(to: $1, mesh) }
@@ -81,7 +83,11 @@ extension PathMachine {
     guard isComparing || (promiseEnd != nil && table.activity.level > .idle) else {
       return promiseEnd
     }
-    if let due = table.legsQueriedAt?.advanced(by: .seconds(1)), mesh.now < due {
+    let isUrgent: Bool =
+      table.activity.level == .steady || table.activity.isInBurst || table.isInDoubt
+      || choice.relay != nil || choice.challengingRelay != nil
+    let pause: Duration = isUrgent ? .seconds(1) : Self.trickleQueryPause
+    if let due = table.legsQueriedAt?.advanced(by: pause), mesh.now < due {
       return promiseEnd.earlier(due)
     }
     let wanted: [PeerName] = [choice.relay, choice.challengingRelay].compactMap(\.self)

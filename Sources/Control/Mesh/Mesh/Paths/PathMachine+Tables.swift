@@ -97,9 +97,10 @@ extension PathMachine {
     _ mesh: MeshView, _ context: inout MeshContext
   ) -> MeshInstant? {
     // On the local network, pings only have to find a host that has lost power.
-    let least: Int = peering?.isDistant == false ? 500 : 200
+    let isLocal: Bool = peering?.isDistant == false
+    let least: Int = isLocal ? 500 : 200
     var pauses: PingPauses = table.activity.pauses(
-      fastest: .milliseconds(min(max(least, 20 * busyCount), 1000)))
+      fastest: .milliseconds(min(max(least, 20 * busyCount), 1000)), isLocal: isLocal)
     if table.failureEnd != nil { pauses.used = min(pauses.used ?? .seconds(1), .seconds(1)) }
     // A neighbour also relays frames, which end-to-end encryption lengthens.
     let wantedMTU: Int =

@@ -10,7 +10,7 @@ struct PathMachine: Sendable {
     case steer(SessionIdentifier, SessionSteering)
     /// End a session before its timeout, so that frames and gossip take a relay.
     case abandon(SessionIdentifier, problem: String)
-    /// The host has begun or ceased to have more than sparse traffic.
+    /// The host has begun or ceased to have steady traffic.
     case busy(Bool)
     /// Tell the neighbours these addresses.
     case announce(PathCandidates)
@@ -33,6 +33,7 @@ struct PathMachine: Sendable {
   var silentPeers: Set<PeerName> = []
   /// The number of peers with more than sparse traffic.
   var busyCount: Int = 0
+  var hasSteadyTraffic: Bool = false
   /// Whether the addresses that neighbours were told may be outdated.
   var areAddressesStale: Bool = false
   /// The prefix by which an IPv6-only host reaches IPv4 addresses.

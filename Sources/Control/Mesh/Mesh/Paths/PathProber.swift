@@ -183,7 +183,7 @@ struct PathProber: Sendable {
       deadline = deadline.earlier(paths[index].monitor.pingAt(pause: pause))
       guard route != sessionRoute else { continue }
       if !isIdle { paths[index].searchSoonIfTooNarrow(now: now) }
-      let isBusy: Bool = !isIdle && route == usedRoute
+      let isBusy: Bool = pauses.checksMTU && route == usedRoute
       let mtu: Int? = paths[index].takeLengthProbe(
         underlayMTU: underlayMTU, overlayMTU: overlayMTU, isBusy: isBusy, now: now)
       probeLength(mtu, of: index)

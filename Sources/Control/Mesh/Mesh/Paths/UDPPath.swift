@@ -35,7 +35,7 @@ struct UDPPath: Sendable {
 
   var isTooNarrow: Bool { monitor.state.isWorking && isMTUMeasured && !canCarry }
 
-  /// The MTU of a path that carries no frames is not revalidated, unless it is too small.
+  /// The MTU of a path that carries no long frames is not revalidated, unless it is too small.
   func searchDeadline(isBusy: Bool) -> MeshInstant? {
     isAnswering && (isBusy || search.isProbing || !canCarry) ? search.nextDeadline : nil
   }

@@ -182,6 +182,7 @@ struct LinkKeyInstaller {
     for place in keySlots.values where peers.contains(place.peer) {
       let counts: KeyUsageCounters = dependencies.engine.counts(ofKey: place.number)
       sums[place.peer]?.sent &+= counts.sealed
+      if place.link?.overlay == .sleeve { sums[place.peer]?.sentLong &+= counts.sealedLong }
       sums[place.peer]?.received &+= counts.opened
       guard place.link?.overlay == .sleeve, counts.opened > 0 else { continue }
       sums[place.peer]?.missed &+= counts.newestNumber - min(counts.opened, counts.newestNumber)
