@@ -32,6 +32,16 @@ import Testing
     }
   }
 
+  @Test(arguments: PacketKind.sleeve)
+  func longDatagramsAreCounted(kind: PacketKind) throws {
+    let ends = try PacketEnds(kind)
+    for length in [100, 511, 512] {
+      #expect(ends.seal(Array(repeating: 0, count: length - 30))?.count == length)
+    }
+    let counts = ends.keys.counts(of: ends.sealing)
+    #expect(counts.sealed == 3 && counts.sealedLong == 1)
+  }
+
   @Test func processorWithoutAESLacksOnlyItsKeys() throws {
     let keys = FrameKeys(hasAES: false)
     let session = try sessionKey()

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
-import Mesh
+@testable import Mesh
 import Sealing
 import TestSupport
 import Testing

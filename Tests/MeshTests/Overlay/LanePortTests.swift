@@ -66,7 +66,8 @@ struct LanePortTests {
 
   @Test func roundsOnBlockedPortsBackOff() {
     var monitor = LanePortMonitor()
-    #expect((0..<1000).filter { _ in monitor.takeRoundProbes(countMax: 64) > 0 } == [0, 1, 12, 113, 714])
+    #expect(
+      (0..<1000).filter { _ in monitor.takeRoundProbes(countMax: 64) > 0 } == [0, 1, 12, 113, 714])
   }
 
   @Test func blockedPortsReopenOnlyWhenEveryLaneArrivesAgain() {

@@ -28,7 +28,8 @@ struct PathWorld {
 
   /// The hosts from 1 to `publicCount` are public. All others dial host 1 from behind their NATs.
   init(
-    publicCount: UInt8, nats: [SimulatedNAT.Kind] = [], seed: UInt64 = testSeed(),
+    publicCount: UInt8, nats: [SimulatedNAT.Kind] = [], isLAN: Bool = false,
+    seed: UInt64 = testSeed(),
     lines: (inout SimulatedLines) -> Void = { _ in },
     options: (inout MeshStateMachine.Options) -> Void = { _ in }
   ) {
@@ -51,7 +52,8 @@ struct PathWorld {
       }
       let address = MachineNetwork.address(number).address
       network.give(
-        .addresses([address], networks: [UnderlayPrefix(address, clamping: 32)]), to: number)
+        .addresses([address], networks: [UnderlayPrefix(address, clamping: isLAN ? 8 : 32)]),
+        to: number)
       if number > 1 { network.connect(number, to: 1) }
     }
     run(seconds: 30)

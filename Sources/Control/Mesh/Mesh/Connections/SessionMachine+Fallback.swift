@@ -15,6 +15,9 @@ extension SessionMachine {
     let latest: PathEvidence.Heartbeats? = connections[session]?.peering?.overlay.latestHeartbeats
     if fallback.requests.update(latest: latest, grace: context.overloadBackoff, now: context.now) {
       send(.heartbeatsWanted, on: session, &context)
+      if fallback.requests.needsReceipt, let number: Int = sendQuery(on: session, &context) {
+        fallback.requests.awaitReceipt(number: number, now: context.now)
+      }
     }
     if fallback.demand != fallback.announcedDemand, let peering = connections[session]?.peering {
       fallback.announcedDemand = fallback.demand

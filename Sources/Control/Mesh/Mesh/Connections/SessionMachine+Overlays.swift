@@ -8,6 +8,10 @@ enum SessionSteering: Sendable {
   /// Long frames use the session's route, and so pay for probes of its MTU and its lanes' ports.
   case longFrames(isBulk: Bool)
   case requestHeartbeats
+  /// A probe has arrived on the session's route, which is as good as a requested heartbeat.
+  case heard
+  /// Pings on the session's route wait this long in queues.
+  case queueDelay(Duration)
   case preferTCP(Bool)
   /// A ping has arrived from this address.
   case reflect(UnderlaySocketAddress)
@@ -75,6 +79,13 @@ extension SessionMachine {
     case .longFrames(let isBulk):
       withOverlay(of: session, &context) { $0.recordLongFrames(isBulk: isBulk, now: $1) }
     case .requestHeartbeats: doubtUDP(of: session, &context)
+    case .heard:
+      withOverlay(of: session, &context) { overlay, now in
+        overlay.recordSleeveTraffic(since: now)
+        return []
+      }
+    case .queueDelay(let delay):
+      connections[session]?.peering?.fallback?.requests.queueDelay = delay
     case .preferTCP(let isPreferred):
       connections[session]?.peering?.fallback?.isPreferred = isPreferred
       maintainFallback(of: session, &context)

@@ -15,6 +15,9 @@ struct AddressReflection: Sendable {
   /// When to query the neighbour, which keeps the session's NAT mapping and reveals its loss.
   var queryAt: MeshInstant?
   var unansweredCount: Int = 0
+  /// All queries of the session, and how many of them have been answered.
+  var queryCount: Int = 0
+  var answerCount: Int = 0
   /// This host's addresses as the neighbour sees them on routes other than the session's.
   var others: [UnderlaySocketAddress] = []
   /// The neighbour's such addresses that it was told.
@@ -58,6 +61,13 @@ extension SessionMachine {
     guard let connection = connections[session], connection.supportsReflection(context.options),
       let address = UnderlaySocketAddress(wireBytes: data)
     else { return context.counts.overlays.badControls += 1 }
+    if connection.reflection.answerCount < connection.reflection.queryCount {
+      let count: Int = connection.reflection.answerCount + 1
+      connections[session]?.reflection.answerCount = count
+      connections[session]?.peering?.fallback?.requests.recordAnswers(
+        count: count, now: context.now)
+      deadlineChanged(of: session)
+    }
     guard address != connection.reflection.own else { return }
     // Other members would probe the address.
     if !connection.isLimited || address.address.isPublic
@@ -79,8 +89,17 @@ extension SessionMachine {
       return redial(session, because: "no answer through the NAT", &context)
     }
     connections[session]?.reflection.unansweredCount = count + 1
-    send(.overlayControl, [0, AddressReflection.querySubTag], on: session, &context)
+    sendQuery(on: session, &context)
     scheduleQuery(session, context)
+  }
+
+  /// Returns the query's number, or nil if the neighbour does not answer queries.
+  @discardableResult
+  mutating func sendQuery(on session: SessionIdentifier, _ context: inout MeshContext) -> Int? {
+    guard connections[session]?.supportsReflection(context.options) == true else { return nil }
+    connections[session]?.reflection.queryCount += 1
+    send(.overlayControl, [0, AddressReflection.querySubTag], on: session, &context)
+    return connections[session]?.reflection.queryCount
   }
 
   private mutating func scheduleQuery(_ session: SessionIdentifier, _ context: MeshContext) {
@@ -93,7 +112,7 @@ extension SessionMachine {
     deadlineChanged(of: session)
   }
 
-  /// Traffic ends the long pauses, because frames must soon notice a lost NAT mapping.
+  /// Steady traffic ends the long pauses, because frames must soon notice a lost NAT mapping.
   mutating func setHostBusy(_ isBusy: Bool, _ context: inout MeshContext) {
     isHostBusy = isBusy
     guard isBusy else { return }

@@ -82,6 +82,7 @@ struct PathActivity: Sendable {
   private var frames = FrameCounter()
   private var longFrames = FrameCounter()
   private var longFramesEnd: MeshInstant?
+  private var loadEnd: MeshInstant?
   private var receivedCount: UInt64 = 0
   /// The end of a burst: enough pings in a short time to tell loss from chance.
   private var burstEnd: MeshInstant?
@@ -94,6 +95,9 @@ struct PathActivity: Sendable {
 
   /// Whether the last second had enough long frames to be worth spreading over source ports.
   var isLongBulk: Bool { longFrames.rate >= Self.bulkRate }
+
+  /// Whether bulk traffic flows in either direction.
+  var isLoaded: Bool { loadEnd != nil }
 
   var hasLongFrames: Bool { level > .sparse && longFramesEnd != nil }
 
@@ -108,11 +112,14 @@ struct PathActivity: Sendable {
 
   /// Takes the counts once a second. Returns whether frames were sent.
   mutating func record(_ counts: PeerPacketCounts, now: MeshInstant) -> Bool {
+    // The peer sends about as many probes as this host.
+    let receivesBulk: Bool = counts.received >= receivedCount &+ frames.probeCount &+ Self.bulkRate
     (isHeard, receivedCount) = (counts.received != receivedCount, counts.received)
     let hadFrames: Bool = frames.rate > 0
     frames.record(counts.sent)
     longFrames.record(counts.sentLong)
     if longFrames.rate > 0 { longFramesEnd = now.advanced(by: Self.lingering) }
+    if receivesBulk || frames.rate >= Self.bulkRate { loadEnd = now.advanced(by: Self.lingering) }
     guard frames.rate > 0 else { return false }
     level = frames.rate >= 3 ? .steady : hadFrames || level > .sparse ? .light : .sparse
     levelEnd = now.advanced(by: Self.lingering)
@@ -133,6 +140,7 @@ struct PathActivity: Sendable {
   mutating func advance(now: MeshInstant) {
     if levelEnd.isDue(now) { (level, levelEnd) = (.idle, nil) }
     if longFramesEnd.isDue(now) { longFramesEnd = nil }
+    if loadEnd.isDue(now) { loadEnd = nil }
     if burstEnd.isDue(now) { burstEnd = nil }
     if watchEnd.isDue(now) { watchEnd = nil }
     if watchBurstEnd.isDue(now) { watchBurstEnd = nil }

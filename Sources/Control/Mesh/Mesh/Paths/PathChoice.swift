@@ -120,8 +120,9 @@ struct PathChoice: Sendable {
       }
       return advantage != .policing || !hasTCP || one.kind == .tcp
     }
+    let loss: Double = current.quality?.withoutQueue.loss ?? 0
     next.needsSamples =
-      (usable.count > 1 && (current.isPoliced || current.quality?.loss ?? 0 >= Self.lossTolerance))
+      (usable.count > 1 && (current.isPoliced || loss >= Self.lossTolerance))
       || better.contains(where: isOnProbation)
     let proven: [PathCandidate] = better.filter { !isOnProbation($0) }
     guard
@@ -159,18 +160,20 @@ struct PathChoice: Sendable {
 
   // MARK: Comparing two paths
 
+  /// The current path's queue is left out, because it would move along with the traffic.
   private func advantage(of candidate: PathCandidate, over current: PathCandidate) -> Advantage? {
     let outranks: Bool = candidate.isUDP && candidate.order < current.order
-    guard let own = candidate.quality, let other = current.quality else {
+    guard let own = candidate.quality, let measured = current.quality else {
       return outranks ? .rank : nil
     }
+    let other: PathQuality = measured.withoutQueue
     if other.isClearlyLossier(than: own),
       own.roundTrip <= other.roundTrip + Self.lossCost * (other.loss - own.loss)
     {
       return .loss
     }
     guard !isLossier(candidate, than: current) else { return nil }
-    if current.isPoliced, !candidate.isUDP, own.loss < Self.lossTolerance,
+    if current.isPoliced, !measured.isFull, !candidate.isUDP, own.loss < Self.lossTolerance,
       own.sampleCount >= Self.probationCount
     {
       return .policing
@@ -178,10 +181,12 @@ struct PathChoice: Sendable {
     guard candidate.kind != .tcp else { return nil }
     // The first answers are often late, which must not keep frames on a relay.
     let isNew: Bool = own.sampleCount < 3
-    if outranks, current.kind == .tcp || (isNew && !current.isUDP) || Self.isCloseBehind(own, other)
-    {
-      return .rank
-    }
+    // A preferred path may never have been measured without a queue that both share, unless it has
+    // already lost by its round trip.
+    let isClose: Bool =
+      self.advantage == .roundTrip
+      ? Self.isCloseBehind(own.withoutQueue, other) : Self.isCloseBehind(own, measured)
+    if outranks, current.kind == .tcp || (isNew && !current.isUDP) || isClose { return .rank }
     return !isNew && own.roundTrip * 1.3 + .milliseconds(5) < other.roundTrip ? .roundTrip : nil
   }
 

@@ -28,6 +28,11 @@ extension PathMachine {
       if probe.kind == .ping, probe.value == 1 { table.activity.beginBurst(now: now) }
       if probe.kind == .framesLost { table.recordLostFrames(now: now) }
     }
+    if let session, peering?.fallback?.requests.isWaiting == true,
+      frame.source == tables[name]?.prober.sessionRoute?.remote
+    {
+      outputs.append(.steer(session, .heard))
+    }
     if let session, peering?.isMeasured == true, probe.kind == .ping {
       outputs.append(.steer(session, .reflect(frame.source)))
     }

@@ -128,7 +128,11 @@ extension PathMachine {
     guard leg.queriedAt <= mesh.now, mesh.isRelay(relay, to: name) else { return }
     let former: UInt16? = tables[name]?.legs[relay]?.frameLengthMax
     updateTable(name, now: mesh.now) { table, now in
+      let before: Duration? = table.legs[relay]?.quality?.withoutQueue.roundTrip
       table.legs[relay] = leg
+      if leg.flags.contains(.isFull), let time: Duration = leg.quality?.roundTrip {
+        table.legs[relay]?.quality?.emptyRoundTrip = min(before ?? time, time)
+      }
       guard table.choice.relay == relay else { return }
       if leg.flags.contains(.hasFailed) { table.recordFailure(now: now) }
       if leg.flags.contains(.isFresh) { table.failureEnd = nil }
@@ -152,6 +156,7 @@ extension PathMachine {
       clamping: (table?.directPath?.search.mtu ?? peering.overlay.mtu) + 14)
     let isStraight: Bool = table?.choice.relay == nil && table?.choice.challengingRelay == nil
     let hasFailed: Bool = monitor?.isUnresponsive == true || table?.failureEnd != nil
+    if leg.quality?.isFull == true { leg.flags.insert(.isFull) }
     if hasFailed { leg.flags.insert(.hasFailed) }
     if !hasFailed || table?.activity.isHeard == true { leg.flags.insert(.isUp) }
     if !hasFailed, monitor?.hasAnswered(within: .milliseconds(1100), now: mesh.now) == true {

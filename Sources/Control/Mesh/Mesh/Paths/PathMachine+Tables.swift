@@ -87,6 +87,8 @@ extension PathMachine {
     table.prober.setSessionRoute(
       link?.isWorking == true ? link?.remote.map { PathRoute(remote: $0) } : nil)
     table.prober.record(peering?.fallback?.requests.evidence ?? peering?.overlay.latestHeartbeats)
+    table.prober.setLoaded(table.activity.isLoaded)
+    table.stream.queue.isLoaded = table.activity.isLoaded
     table.prober.acceptsRoutes =
       !mesh.options.forcesTCP && (peering?.isDistant == true || direct.peers[name] != nil)
   }
@@ -188,6 +190,14 @@ extension PathMachine {
     if let problem: String = peering.isDistant ? deadEnd(of: name, peering, table, mesh) : nil {
       return outputs.append(.abandon(session, problem: problem))
     }
+    let queue: QueueDetector? =
+      isIdle ? nil : table.prober[table.prober.sessionRoute]?.monitor.queue
+    let delay: Duration = queue?.delay ?? .zero
+    if let known: Duration = peering.fallback?.requests.queueDelay,
+      max(known - delay, delay - known) > .milliseconds(100)
+    {
+      outputs.append(.steer(session, .queueDelay(delay)))
+    }
     // The queries for heartbeats run beside the last pings, so that TCP is ready when those fail.
     if table.isMissingAnswers, table.choice.kind != .tcp || table.stream.state.hasFailed {
       outputs.append(.steer(session, .requestHeartbeats))
@@ -216,7 +226,8 @@ extension PathMachine {
     let isReachable: Bool = table.legs.values.contains {
       $0.flags.contains(.isFresh) && $0.queriedAt.duration(to: mesh.now) < .seconds(2)
     }
-    let hasUDPFailed: Bool = table.directPath == nil && peering.fallback?.udpState == .down
+    let hasUDPFailed: Bool =
+      table.directPath == nil && peering.fallback?.requests.areUnanswered == true
     guard isReachable, table.isSilent, hasUDPFailed, table.stream.state.hasFailed else {
       return nil
     }

@@ -17,6 +17,8 @@ struct RelayLeg: Sendable, Equatable {
     static let isPromised = Flags(rawValue: 8)
     /// The relay's latest pings went unanswered.
     static let hasFailed = Flags(rawValue: 16)
+    /// The round trip and the loss include those of a full queue.
+    static let isFull = Flags(rawValue: 32)
   }
 
   var flags: Flags = []

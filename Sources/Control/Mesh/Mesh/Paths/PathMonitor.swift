@@ -11,6 +11,7 @@ struct PathMonitor: Sendable {
   /// The time constant with which pings lose their weight, down to a total of `sampleCountMin`.
   private static let memory: Duration = .seconds(10)
   private static let sampleCountMin: Double = 20
+  private static let queueAllowanceMax: Duration = .seconds(4)
 
   /// Whether the path retransmits, so that loss shows only as a late answer.
   private let isTCP: Bool
@@ -18,8 +19,7 @@ struct PathMonitor: Sendable {
   /// Since when the path needs an answer; nil while it answers.
   private(set) var downSince: MeshInstant?
   private(set) var answeredAt: MeshInstant?
-  /// When pings last waited in a queue, as on a full line.
-  private(set) var queuedAt: MeshInstant?
+  var queue = QueueDetector()
 
   /// The start of the pause before the next ping; nil if a ping is due at once.
   private var pauseStart: MeshInstant?
@@ -27,8 +27,6 @@ struct PathMonitor: Sendable {
   /// When the first ping since the last answer was sent.
   private var unansweredSince: MeshInstant?
   private var minima: (period: UInt64, current: Duration, previous: Duration)?
-  /// The shortest round trip since the last minute without an answer, and the moving average.
-  private var delays: (least: Duration, average: Duration)?
   private var sampleCount: Double = 0
   private var lostCount: Double = 0
 
@@ -46,7 +44,7 @@ struct PathMonitor: Sendable {
     minima.map {
       PathQuality(
         roundTrip: min($0.current, $0.previous), loss: lostCount / sampleCount,
-        sampleCount: sampleCount)
+        sampleCount: sampleCount, emptyRoundTrip: queue.emptyRoundTrip)
     }
   }
 
@@ -75,7 +73,10 @@ struct PathMonitor: Sendable {
     let since: MeshInstant = unansweredSince ?? now
     (unansweredSince, pauseStart) = (since, now)
     evidence.pings.unansweredCount += 1
-    evidence.pings.overdue = since.duration(to: now) - roundTrip
+    // A queue that the last answer has shown may grow, and drops several pings in a row.
+    let queued: Duration = hasAnswered(within: .seconds(2), now: since) ? queue.delay : .zero
+    evidence.pings.overdue =
+      since.duration(to: now) - roundTrip - min(queued * 4, Self.queueAllowanceMax)
     if isUnresponsive { suspend(now: now) }
     pending = pending.suffix(Self.pendingCountMax - 1) + [(sequence, now)]
   }
@@ -133,14 +134,18 @@ struct PathMonitor: Sendable {
   }
 
   private mutating func recordRoundTrip(_ time: Duration, now: MeshInstant) {
-    if !hasAnswered(within: .seconds(60), now: now) { delays = nil }
-    delays = delays.map { (min($0.least, time), ($0.average * 7 + time) / 8) } ?? (time, time)
-    if let delays, delays.average > delays.least * 1.25 + .milliseconds(10) { queuedAt = now }
     let period: UInt64 = now.nanoseconds / Self.periodNanoseconds
     switch minima {
     case (period, let current, let previous)?: minima = (period, min(current, time), previous)
     case (period &- 1, let current, _)?: minima = (period, time, current)
     default: minima = (period, time, time)
+    }
+    if !hasAnswered(within: .seconds(60), now: now) { queue.restart() }
+    let wasFull: Bool = queue.emptyRoundTrip != nil
+    queue.record(time, recentMin: roundTrip, now: now)
+    // What a queue has dropped says nothing about the empty path.
+    if wasFull, queue.emptyRoundTrip == nil {
+      (sampleCount, lostCount) = (min(sampleCount, Self.sampleCountMin), 0)
     }
   }
 }

@@ -97,6 +97,10 @@ struct PathProber: Sendable {
     paths[index].monitor.record(heartbeats)
   }
 
+  mutating func setLoaded(_ isLoaded: Bool) {
+    for index in paths.indices { paths[index].monitor.queue.isLoaded = isLoaded }
+  }
+
   mutating func setOpenAddresses(_ addresses: [UnderlaySocketAddress], pingsNow: Bool) {
     if pingsNow, !addresses.allSatisfy(openAddresses.contains) { addressRoundsLeft = 3 }
     openAddresses = addresses

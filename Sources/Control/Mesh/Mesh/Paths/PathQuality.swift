@@ -8,12 +8,23 @@ public struct PathQuality: Sendable, Equatable {
   public var loss: Double
   /// The number of pings behind `loss`, weighted by their age.
   var sampleCount: Double
+  /// The round trip before traffic filled the path; nil unless the path is full.
+  var emptyRoundTrip: Duration?
+
+  var isFull: Bool { emptyRoundTrip != nil }
+
+  /// Leaves out the delay and the loss of a full queue.
+  var withoutQueue: PathQuality {
+    emptyRoundTrip.map { PathQuality(roundTrip: $0, loss: 0, sampleCount: sampleCount) } ?? self
+  }
 
   /// Returns the quality of a relayed path that continues with `leg`.
   func followed(by leg: PathQuality) -> PathQuality {
     PathQuality(
       roundTrip: roundTrip + leg.roundTrip, loss: 1 - (1 - loss) * (1 - leg.loss),
-      sampleCount: min(sampleCount, leg.sampleCount))
+      sampleCount: min(sampleCount, leg.sampleCount),
+      emptyRoundTrip: isFull || leg.isFull
+        ? withoutQueue.roundTrip + leg.withoutQueue.roundTrip : nil)
   }
 
   /// Whether the loss is higher by at least 3 points, and by too much to be chance: a

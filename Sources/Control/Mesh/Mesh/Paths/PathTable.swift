@@ -76,7 +76,7 @@ struct PathTable: Sendable {
   func isPoliced(_ path: UDPPath, now: MeshInstant) -> Bool {
     let window: Duration = .seconds(FrameLossDetector.windowSeconds + 2)
     return lostFrames?.route == path.route
-      && path.monitor.queuedAt?.duration(to: now) ?? window >= window
+      && path.monitor.queue.raisedAt?.duration(to: now) ?? window >= window
   }
 
   mutating func expire(now: MeshInstant) {
