@@ -43,8 +43,8 @@ package final class UnderlaySchema: SectionSchema {
   package let copiesDSCP: Setting<Bool> = Setting(
     "copy_dscp", .flag, default: false, reload: .always,
     help: """
-      Copies the inner packet's DSCP to the outer header of VXLAN and ESP packets, so that the \
-      underlay applies the containers' QoS marks.
+      Copies the inner packet's DSCP to the outer header, so that the underlay applies the \
+      containers' QoS marks.
       """)
 
   package let usesTransmitRing: Setting<Bool> = Setting(
