@@ -3,6 +3,8 @@
 import DataplaneTestSupport
 import Forwarding
 import Inet
+import Sealing
+import Telemetry
 import TestSupport
 import Testing
 

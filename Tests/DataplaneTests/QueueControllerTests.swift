@@ -61,7 +61,8 @@ struct QueueControllerTests {
 
   /// Reno flows in one FIFO that forwards 100 segments per millisecond.
   @Test func oneFlowGetsAboutAsMuchAsAnotherContainersThirtyTwo() {
-    var (controller, heavy) = (QueueController(), HeavyFlows())
+    var controller = QueueController()
+    var heavy = HeavyFlows()
     var windows = [Double](repeating: 10, count: 33)
     var (credits, reducedAt) = (windows, [UInt64](repeating: 0, count: 33))
     var (share, meanWait) = (0.0, 0.0)
