@@ -154,6 +154,8 @@ extension RealHosts {
             #expect(try !bed.a.namespace.allInterfaces().contains { $0.hasPrefix("weft-near") })
             #expect(try bed.a.namespace.run("tc filter show dev eth0 ingress") == "")
           }
+          let egress: String = try bed.a.namespace.run("tc filter show dev eth0 egress")
+          #expect(egress.contains("weft_lanes") == (datapath == "automatic"))
           try Testbed.expectBalance(bed.a)
         }
         #expect(bed.a.stop() == 0)

@@ -17,6 +17,10 @@ _Alignas(8) static const unsigned char fastpath[] = {
 #embed "objects/fastpath.o"
 };
 
+_Alignas(8) static const unsigned char lanes[] = {
+#embed "objects/lanes.o"
+};
+
 _Static_assert(sizeof(underlay) > 64 && sizeof(port) > 64, "an object is longer than its header");
 
 struct cprograms_object cprograms_underlay(void) {
@@ -29,4 +33,8 @@ struct cprograms_object cprograms_port(void) {
 
 struct cprograms_object cprograms_fastpath(void) {
   return (struct cprograms_object){.bytes = fastpath, .size = sizeof(fastpath)};
+}
+
+struct cprograms_object cprograms_lanes(void) {
+  return (struct cprograms_object){.bytes = lanes, .size = sizeof(lanes)};
 }

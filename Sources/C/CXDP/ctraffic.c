@@ -12,6 +12,8 @@
 
 // The filter's handle is "weft" in ASCII. Its priority is early but avoids common values.
 #define PLACE .handle = 0x77656674, .priority = 7
+// An ingress qdisc, unlike clsact, puts both directions in one list, so the places must differ.
+#define EGRESS_PLACE .handle = 0x77656674, .priority = 8
 #define HOOK(name, interface)                                                                      \
   LIBBPF_OPTS(bpf_tc_hook, name, .ifindex = interface, .attach_point = BPF_TC_INGRESS)
 
@@ -24,6 +26,19 @@ int ctraffic_attach(int interface, int program) {
   return bpf_tc_attach(&hook, &filter) ?: !error;
 }
 
+int ctraffic_attach_egress(int interface, const void* bytes, size_t size) {
+  struct bpf_object* object = bpf_object__open_mem(bytes, size, NULL);
+  int error = object ? bpf_object__load(object) : -errno;
+  if (!error) {
+    LIBBPF_OPTS(bpf_tc_hook, hook, .ifindex = interface, .attach_point = BPF_TC_EGRESS);
+    LIBBPF_OPTS(bpf_tc_opts, filter, EGRESS_PLACE, .flags = BPF_TC_F_REPLACE);
+    filter.prog_fd = bpf_program__fd(bpf_object__next_program(object, NULL));
+    error = bpf_tc_attach(&hook, &filter);
+  }
+  bpf_object__close(object);
+  return error;
+}
+
 int ctraffic_is_attached(int interface) {
   HOOK(hook, interface);
   LIBBPF_OPTS(bpf_tc_opts, filter, PLACE);
@@ -31,6 +46,9 @@ int ctraffic_is_attached(int interface) {
 }
 
 int ctraffic_detach(int interface) {
+  LIBBPF_OPTS(bpf_tc_hook, egress, .ifindex = interface, .attach_point = BPF_TC_EGRESS);
+  LIBBPF_OPTS(bpf_tc_opts, egress_filter, EGRESS_PLACE);
+  bpf_tc_detach(&egress, &egress_filter);
   HOOK(hook, interface);
   LIBBPF_OPTS(bpf_tc_opts, filter, PLACE);
   return ctraffic_is_attached(interface) ? bpf_tc_detach(&hook, &filter) : 0;

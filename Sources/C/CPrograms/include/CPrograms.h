@@ -21,3 +21,6 @@ struct cprograms_object cprograms_port(void);
 
 /// The object with the fast path's tc programs and their maps.
 struct cprograms_object cprograms_fastpath(void);
+
+/// The object with the tc program `weft_lanes`.
+struct cprograms_object cprograms_lanes(void);

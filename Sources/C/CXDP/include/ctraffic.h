@@ -11,10 +11,14 @@
 /// Attaches or replaces Weft's ingress filter. Returns 1 if it had to create the clsact qdisc.
 int ctraffic_attach(int interface, int program);
 
+/// Loads the only program of an ELF object, and attaches or replaces it as Weft's egress filter.
+/// Call after `ctraffic_attach`.
+int ctraffic_attach_egress(int interface, const void* bytes, size_t size);
+
 /// Returns 1 if the interface has Weft's filter, otherwise 0.
 int ctraffic_is_attached(int interface);
 
-/// Removes Weft's filter, if present, leaving the qdisc and other filters in place.
+/// Removes Weft's filters, if present, leaving the qdisc and other filters in place.
 int ctraffic_detach(int interface);
 
 /// Whether the kernel supports `SO_RCVMARK` (Linux 5.19), which identifies a punted frame's port.

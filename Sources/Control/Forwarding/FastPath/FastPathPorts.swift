@@ -19,6 +19,8 @@ struct FastPathPorts {
     var hasForeignFilter: Bool = false
     /// Whether the port is an underlay on a bridge.
     var isBridge: Bool = false
+    /// Whether the port is an underlay whose qdisc sees the lanes marked by TTL as one flow.
+    var lacksEgressFilter: Bool = false
     /// The punt quota's drop count at the last check.
     var refusedCount: UInt64
     /// The number of checks for which the port is still reported as over quota.
@@ -96,11 +98,14 @@ struct FastPathPorts {
     setCarried(true, port: request.port)
   }
 
-  /// Attaches the tc program. Returns whether a clsact qdisc had to be created.
-  private func attach(_ port: Port) throws(HostNetworkError) -> Bool {
-    try programs.attach(
-      port.request.kind == .underlay ? .outer : .station, to: port.interface,
-      named: port.request.interface)
+  /// Attaches the tc programs. Returns whether a clsact qdisc had to be created.
+  private mutating func attach(_ port: Port) throws(HostNetworkError) -> Bool {
+    let isUnderlay: Bool = port.request.kind == .underlay
+    let hasOwnHook: Bool = try programs.attach(
+      isUnderlay ? .outer : .station, to: port.interface, named: port.request.interface)
+    ports[port.request.port]?.lacksEgressFilter =
+      isUnderlay && !TCPrograms.attachLanes(to: port.interface)
+    return hasOwnHook
   }
 
   /// Replaces each of the old daemon's filters atomically.
@@ -200,6 +205,7 @@ struct FastPathPorts {
       port.isCarried
       ? "kernel fast path where possible" : "workers only, because of fault injection"
     if port.request.vlanRole == .member { status.reason = "workers only, because it is on a VLAN" }
+    if port.lacksEgressFilter { status.reason += "; cannot add the tc egress filter at priority 8" }
     // The interface has no XDP program, so a non-zero ID makes the control plane reopen the port.
     status.programIdentifier =
       !port.hasForeignFilter && TCPrograms.isAttached(to: port.interface) ? 0 : .max

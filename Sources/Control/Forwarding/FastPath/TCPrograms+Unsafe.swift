@@ -140,10 +140,17 @@ package final class TCPrograms: @unchecked Sendable {
     throw .system(SystemError(call: "tc filter", errno: -result, subject: name, detail: detail))
   }
 
+  /// Attaches `bpf/lanes.bpf.c` at the egress of an interface that has an ingress program. Returns
+  /// whether that succeeded.
+  static func attachLanes(to index: Int32) -> Bool {
+    let file = unsafe cprograms_lanes()
+    return unsafe ctraffic_attach_egress(index, file.bytes, Int(file.size)) == 0
+  }
+
   /// Whether an interface has one of our programs.
   static func isAttached(to index: Int32) -> Bool { ctraffic_is_attached(index) == 1 }
 
-  /// Detaches Weft's filter. If that fails, the filter passes everything once its lease expires.
+  /// Detaches Weft's filters. If that fails, they pass everything once the lease expires.
   ///
   /// `withHook` also removes the clsact qdisc, unless it has other filters.
   static func detach(from index: Int32, withHook: Bool = false) {
