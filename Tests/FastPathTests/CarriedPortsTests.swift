@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import CPrograms
 import DataplaneTestSupport
 import Forwarding
 import ForwardingAPI
@@ -44,6 +45,16 @@ extension LoadedPrograms {
         for mark in marks { bench.recordSent(mark) }
         for _ in 0..<3 {
           #expect(try bench.fate(of: request, at: port(4)) == .punted(request, from: port(4)))
+        }
+      }
+    }
+
+    @Test func portGivesUpTheShortcutWhileItHasAQdisc() throws {
+      try FastPathBench.run { bench throws in
+        for hasQdisc in [true, false] {
+          bench.fastPath.setHasQdisc(hasQdisc, port: port(5))
+          #expect(bench.programs.ports[5]?.has_near_peer == (hasQdisc ? 1 : 0))
+          #expect(try bench.carries(from: 0, to: 1))
         }
       }
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Foundation
 import HostNetwork
 import Inet
@@ -50,6 +51,35 @@ extension KernelTests {
         #expect(found.map(\.broadcast) == ["10.47.255.255", "10.80.255.255"])
         let routes = try container.sendQuery("route show", as: [JudgedRoute].self)
         #expect(Set(routes.map(\.dst)) == ["10.32.0.0/12", "10.80.0.0/16", "224.0.0.0/4"])
+      }
+    }
+
+    @Test func limitsFollowTheLabel() throws {
+      try withNamespaces { namespaces in
+        let attached = try attach(try specification(namespaces[1].path), on: namespaces[0])
+        for (label, rates) in [
+          ("2mbit", ["2Mbit", "2Mbit"]), ("in-3mbit_out-4mbit", ["4Mbit", "3Mbit"]),
+          ("out-5mbit", ["5Mbit"]), ("in-6mbit", ["6Mbit"]), ("", []),
+        ] {
+          try attached.limit(to: Bandwidth(label: label))
+          let words: [String] = try namespaces[1].execute("tc qdisc").components(separatedBy: " ")
+          #expect(words.filter { $0.hasSuffix("Mbit") } == rates)
+          #expect(words.contains("ingress") == words.contains("ifb-ethwe"))
+        }
+      }
+    }
+
+    @Test func aLabelLeavesTheLimitsOfTheRequestAlone() throws {
+      try withNamespaces { namespaces in
+        var wanted = try specification(namespaces[1].path)
+        wanted.bandwidth = Bandwidth(label: "2mbit")
+        let attached = try attach(wanted, on: namespaces[0])
+        let before: String = try namespaces[1].execute("tc qdisc")
+        for label in ["in-9mbit", "out-9mbit"] {
+          #expect(throws: HostNetworkError.self) { try attached.limit(to: Bandwidth(label: label)) }
+        }
+        try attached.limit(to: nil)
+        #expect(try namespaces[1].execute("tc qdisc") == before)
       }
     }
 

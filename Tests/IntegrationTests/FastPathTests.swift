@@ -180,6 +180,39 @@ extension RealHosts {
       }
     }
 
+    @Test(.timeLimit(.minutes(5))) func limitsHoldForSendersOnTheSameHost() throws {
+      try Self.run(containers: 2) { bed in
+        let (one, near) = (bed.containersOfA[0], bed.containersOfA[1])
+        func limits() throws -> Int {
+          try near.namespace.run("tc qdisc").components(separatedBy: "rate 20Mbit").count - 1
+        }
+        func transmitted(at port: String) throws -> Int {
+          let text: String = try bed.a.namespace.run("tc -s qdisc show dev \(port) root")
+          return Int(text.split(separator: " ").prefix { $0 != "pkt" }.last ?? "") ?? 0
+        }
+        let port: String = try #require(try bed.a.attachments().first).host_interface
+        try Self.waitUntilCarried(one, near, by: bed.a)
+        try bed.a.namespace.run("tc qdisc add dev \(port) root tbf rate 1gbit burst 1m limit 1m")
+        _ = try bed.a.order("label \(near.address) weft.bandwidth=20mbit")
+        for isRestarted in [false, true] {
+          if isRestarted {
+            bed.a.kill()
+            try bed.a.start()
+            try Self.waitUntilCarried(one, near, by: bed.a)
+          }
+          try eventually("frames pass the qdisc") {
+            let before: Int = try transmitted(at: port)
+            try one.ping(near, count: 20)
+            return try transmitted(at: port) - before >= 20
+          }
+          #expect(try limits() == 2)
+        }
+        _ = try bed.a.order("label \(near.address) weft.bandwidth-")
+        #expect(try limits() == 0)
+        try one.ping(near)
+      }
+    }
+
     @Test(.timeLimit(.minutes(5))) func traceSeesFramesThatWereCarried() throws {
       try Self.run(containers: 1) { bed in
         let (one, far) = (bed.containersOfA[0], bed.containersOfB[0])

@@ -30,6 +30,24 @@ import Testing
     #expect((check.warning != nil) == isClosed)
   }
 
+  @Test func aBandwidthHasARateForEachDirection() {
+    let (low, high) = (Bandwidth.Limit(rate: 1500), Bandwidth.Limit(rate: 2_000_000_000))
+    #expect(Bandwidth(label: "1.5kbit") == Bandwidth(ingress: low, egress: low))
+    #expect(Bandwidth(label: "out-2Gbit") == Bandwidth(ingress: nil, egress: high))
+    for label in ["in-1.5kbit_out-2000mbit", "out-2gbit, in-1.5kbit"] {
+      #expect(Bandwidth(label: label) == Bandwidth(ingress: low, egress: high))
+    }
+  }
+
+  @Test(arguments: [
+    "", "20", "20mb", "mbit", "0.9kbit", "-1mbit", "1e3mbit", "1.2.3mbit", "up-1mbit",
+    "1mbit_in-2mbit", "99999999999999999999gbit",
+  ])
+  func anInvalidBandwidthIsRefused(value: String) {
+    #expect(throws: RequestValidationError.self) { try NetworkLabels(["weft.bandwidth": value]) }
+    #expect(throws: RequestValidationError.self) { try Labels.check(["weft.bandwidth": value]) }
+  }
+
   @Test func anImageOpensNoBridge() {
     let labels = ["weft.bridges": "shared"]
     #expect(ContainerDeclaration(name: "c", labels: labels, image: [:])?.openBridges == ["shared"])

@@ -344,7 +344,10 @@ package actor ContainerWatcher {
       guard let address = endpoint.prefix else { continue }
       await control.register(withheld: endpoint.withheldAliases, of: container.Id, at: address)
     }
-    var labels = (container.Config.Labels ?? [:]).merging(records[short]?.labels ?? [:]) { $1 }
+    var labels: [String: String] = container.Config.Labels ?? [:]
+    // The declaration has this label, unless it is the image's.
+    labels[Bandwidth.labelKey] = nil
+    labels.merge(records[short]?.labels ?? [:]) { $1 }
     labels[DockerProxyEndpointOptions.label] = nil
     await control.setIdentity(namespaces, labels: Labels.usable(labels))
     let imageKeys: Set<String> = await self.labels.imageKeys(of: container)

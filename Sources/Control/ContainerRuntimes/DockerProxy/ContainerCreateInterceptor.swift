@@ -59,7 +59,7 @@ struct ContainerCreateInterceptor {
     do { _ = try NetworkLabels(request.labels) } catch { throw DockerError(400, error.description) }
     if let rewritten = try attach(request, of: message) { return rewritten }
     if request.sharesNamespace,
-      let key = [NetworkLabels.Key.allow, .egress].first(where: {
+      let key = [NetworkLabels.Key.allow, .egress, .bandwidth].first(where: {
         request.labels[$0.rawValue] != nil
       })
     {

@@ -74,6 +74,10 @@ extension FastPath: FastPathTable {
 
   package func setCarrying(_ isCarrying: Bool) { writeLease { $0.isOff = !isCarrying } }
 
+  package func setHasQdisc(_ hasQdisc: Bool, port: PortIndex) {
+    ports.withLock { $0.setHasQdisc(hasQdisc, port: port) }
+  }
+
   package func setLease(seconds: Int) {
     terms.withLock { $0.leaseSeconds = seconds }
     renewLease()

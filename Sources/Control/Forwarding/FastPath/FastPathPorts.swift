@@ -21,6 +21,8 @@ struct FastPathPorts {
     var isBridge: Bool = false
     /// Whether the port is an underlay whose qdisc sees the lanes marked by TTL as one flow.
     var lacksEgressFilter: Bool = false
+    /// Whether the interface has a root qdisc, which `bpf_redirect_peer` would bypass.
+    var hasQdisc: Bool = false
     /// The punt quota's drop count at the last check.
     var refusedCount: UInt64
     /// The number of checks for which the port is still reported as over quota.
@@ -150,8 +152,14 @@ struct FastPathPorts {
     programs.ports[UInt32(index.number)] = cprograms_port(
       interface: port.request.interfaceIndex,
       length_max: isCarried ? UInt32(port.request.frameLengthMax) : 0,
-      has_near_peer: index == .host ? 1 : 0, is_behind_netfilter: port.isBridge ? 1 : 0,
-      has_own_hook: port.hasOwnHook ? 1 : 0)
+      has_near_peer: index == .host || port.hasQdisc ? 1 : 0,
+      is_behind_netfilter: port.isBridge ? 1 : 0, has_own_hook: port.hasOwnHook ? 1 : 0)
+  }
+
+  mutating func setHasQdisc(_ hasQdisc: Bool, port index: PortIndex) {
+    guard let port = ports[index], port.hasQdisc != hasQdisc else { return }
+    ports[index]?.hasQdisc = hasQdisc
+    setCarried(port.isCarried, port: index)
   }
 
   func isCarried(_ port: PortIndex) -> Bool { ports[port]?.isCarried == true }

@@ -199,7 +199,8 @@ extension AttachRequest {
     }
     try PortBinding.check(ports ?? [])
     try bandwidth?.check()
-    guard bandwidth == nil || memif == nil && dpdk == nil else {
+    let isLimited: Bool = bandwidth != nil || labels?[Bandwidth.labelKey] != nil
+    guard !isLimited || memif == nil && dpdk == nil else {
       throw RequestValidationError(
         "bandwidth limits need a veth", field: "bandwidth", accepted: "either memif or bandwidth")
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Claims
 package import Forwarding
 package import HostNetwork
@@ -45,6 +46,8 @@ package indirect enum HostAddressRequest {
 package indirect enum AttachmentsRequest {
   /// Rechecks the interfaces of these containers.
   case recheck([PortIndex])
+  /// The label `weft.bandwidth` of a container has changed; nil if it was removed.
+  case limit(PortIndex, Bandwidth?)
   /// ARP packets on the overlay claimed these addresses.
   case claims(Set<ARPClaim>)
   /// A confirmed address conflict: the claim did not come from the container itself.

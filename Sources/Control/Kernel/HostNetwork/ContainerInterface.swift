@@ -176,6 +176,13 @@ package struct ContainerInterface: Hashable, Sendable {
     }
   }
 
+  /// Replaces the limits of the label `weft.bandwidth`. Throws if another qdisc is in their place.
+  package func limit(to bandwidth: Bandwidth?) throws(HostNetworkError) {
+    try inside { (netlink, link) throws(HostNetworkError) in
+      try netlink.limit(link, to: bandwidth, for: .label)
+    }
+  }
+
   /// Adds a route through this interface. Existing routes to the same prefix take precedence.
   package func addRoute(to addresses: IPv4Prefix) throws(HostNetworkError) {
     try inside { (netlink, link) throws(HostNetworkError) in

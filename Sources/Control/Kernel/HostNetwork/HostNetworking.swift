@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Forwarding
 internal import Glibc
 package import Inet
@@ -162,6 +163,8 @@ package enum ContainerInterfaceChange: Equatable, Sendable {
   case route(IPv4Prefix)
   /// Derives the IPv6 addresses and route from the IPv4 ones, if IPv6 is enabled.
   case mirror
+  /// Replaces the limits of the label `weft.bandwidth`.
+  case limit(Bandwidth?)
 }
 
 /// A container's veth pair that has been created but is still down.
@@ -434,6 +437,7 @@ package final class KernelHost: HostNetworking {
     case .recordLoss(let addresses): try interface.recordLoss(of: addresses)
     case .disableOffloads: try interface.disableOffloads()
     case .route(let addresses): try interface.addRoute(to: addresses)
+    case .limit(let bandwidth): try interface.limit(to: bandwidth)
     case .mirror: if let ipv6 { try interface.mirror(in: ipv6) }
     }
   }

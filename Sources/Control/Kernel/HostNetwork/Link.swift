@@ -35,6 +35,8 @@ package struct Link: Equatable, Sendable {
   package var peerNamespace: Int32?
   /// The bridge or bond of which the link is a port.
   package var masterIndex: InterfaceIndex?
+  /// Whether the interface has a root qdisc that can queue, which a veth by default has not.
+  package var hasQdisc: Bool = false
   /// The attached XDP program, if any.
   package var program: AttachedProgram?
 
@@ -80,6 +82,7 @@ package struct Link: Equatable, Sendable {
     case IFLA_LINK: peerIndex = attribute.interfaceIndex
     case IFLA_LINK_NETNSID: peerNamespace = attribute.int32.flatMap { $0 >= 0 ? $0 : nil }
     case IFLA_MASTER: masterIndex = attribute.interfaceIndex
+    case IFLA_QDISC: hasQdisc = !["noqueue", "noop"].contains(attribute.text)
     case IFLA_LINKINFO:
       kind = try attribute.nested(call: call).first { $0.type == IFLA_INFO_KIND }?.text
     case IFLA_XDP: program = AttachedProgram(try attribute.nested(call: call))

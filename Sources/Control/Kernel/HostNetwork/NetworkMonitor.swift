@@ -24,7 +24,7 @@ package enum NetworkEvent: Equatable, Sendable {
   case ipv6Changed(addressOf: InterfaceIndex?, addsReachability: Bool)
   /// A policy routing rule of either address family was added or removed.
   case ruleChanged
-  /// A tc filter of the interface was added or removed, or a qdisc was removed with its filters.
+  /// A tc filter or a qdisc of the interface was added or removed.
   case filterChanged(InterfaceIndex)
   /// Events were lost: everything must be read again.
   case overflow
@@ -99,7 +99,7 @@ extension NetworkEvent {
     case RTM_NEWROUTE: event = try Route(reply).map { .routeChanged($0, .present) }
     case RTM_DELROUTE: event = try Route(reply).map { .routeChanged($0, .removed) }
     case RTM_NEWRULE, RTM_DELRULE: event = .ruleChanged
-    case RTM_NEWTFILTER, RTM_DELTFILTER, RTM_DELQDISC:
+    case RTM_NEWTFILTER, RTM_DELTFILTER, RTM_NEWQDISC, RTM_DELQDISC:
       event = reply.header(tcmsg.self).map {
         .filterChanged(InterfaceIndex(rawValue: $0.tcm_ifindex))
       }

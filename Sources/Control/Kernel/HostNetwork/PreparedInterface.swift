@@ -146,7 +146,9 @@ package struct PreparedInterface: ~Copyable {
       try netlink.mirror(record.addresses, on: link, in: ipv6)
       try netlink.setLinkLocalAddress(for: record.addresses, on: link)
     }
-    if let bandwidth = specification.bandwidth { try netlink.limit(link, to: bandwidth) }
+    if let bandwidth = specification.bandwidth {
+      try netlink.limit(link, to: bandwidth, for: .request)
+    }
     try netlink.change(link.index, .up)
     if let gateway = specification.gateway, let all = IPv4Prefix(IPv4Address(bits: 0), length: 0) {
       // A gateway outside the container's subnets needs an on-link route.

@@ -33,6 +33,7 @@ extension Dispatcher {
       .hostPortFailed: hostPort.report, .ipv6Disabled: hostPort.ipv6Problem,
     ])
     problems += addressProblems
+    problems += containers.problems
     let mesh: MeshSummaryReport? = meshSummary()
     problems += members?.problems ?? []
     problems += peers?.problems(at: now) ?? []

@@ -48,6 +48,9 @@ struct LocalContainers {
     guard let identity, containerIdentities[port] == nil else { return true }
     containerIdentities[port] =
       isComplete ? ContainerIdentity() : stored["\(identity.mac)"] ?? .plain
+    if let bandwidth: Bandwidth = containerIdentities[port]?.bandwidth {
+      outbox.send(.containers(.limit(port, bandwidth)))
+    }
     if isGuarded { set(containerIdentities[port], at: port, &outbox) }
     return true
   }
@@ -89,6 +92,9 @@ struct LocalContainers {
     _ containerIdentity: ContainerIdentity?, at port: PortIndex, _ outbox: inout EventOutbox
   ) {
     guard let identity = permittedSources[port] else { return }
+    if containerIdentities[port]?.bandwidth != containerIdentity?.bandwidth {
+      outbox.send(.containers(.limit(port, containerIdentity?.bandwidth)))
+    }
     containerIdentities[port] = containerIdentity
     updateMember(at: port)
     store(containerIdentity == .plain ? nil : containerIdentity, as: "\(identity.mac)", &outbox)
@@ -167,5 +173,13 @@ struct LocalContainers {
       labels: containerIdentities[port]?.labels, pod: containerIdentities[port]?.pod,
       lengths: identity.addresses.map(\.length),
       declaration: containerIdentities[port]?.declaration)
+  }
+}
+
+extension ContainerIdentity {
+  /// A label from `weft attach` or `weft label` overrides the runtime's.
+  fileprivate var bandwidth: Bandwidth? {
+    (labels?[Bandwidth.labelKey] ?? declaration?.labels?[Bandwidth.labelKey])
+      .flatMap(Bandwidth.init(label:))
   }
 }

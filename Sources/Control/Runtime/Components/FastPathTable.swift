@@ -22,6 +22,8 @@ package protocol FastPathTable: Sendable {
   var connectionPlace: AtomicWordsMapping.Backing { get }
   /// Enables kernel forwarding, or punts all frames to the workers.
   func setCarrying(_ isCarrying: Bool)
+  /// Sends an open port's frames through its interface's qdisc, or directly into the container.
+  func setHasQdisc(_ hasQdisc: Bool, port: PortIndex)
   /// Whether the workers send with UDP GSO.
   var sendsUDPGSO: Bool { get }
   /// Why traffic from other hosts cannot use the fast path, or nil if it can.

@@ -28,6 +28,11 @@ package enum Labels {
     for (key, value) in labels where !isValid(key, value) {
       throw validationError("\(key)=\(value)")
     }
+    if let value: String = labels[Bandwidth.labelKey], Bandwidth(label: value) == nil {
+      throw RequestValidationError(
+        "the label \(Bandwidth.labelKey) has the invalid value '\(value)'", field: "labels",
+        accepted: Bandwidth.acceptedInLabel)
+    }
   }
 
   /// Parses arguments like `app=web`.

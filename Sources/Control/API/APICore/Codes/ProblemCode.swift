@@ -87,6 +87,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case labelsIgnored = "labels_ignored"
   case labelUnknown = "label_unknown"
   case labelNameUnmatched = "label_name_unmatched"
+  case bandwidthNotApplied = "bandwidth_not_applied"
   case admittedByImageLabel = "admitted_by_image_label"
   case clusterStateFull = "cluster_state_full"
   case recordUnreadable = "record_unreadable"

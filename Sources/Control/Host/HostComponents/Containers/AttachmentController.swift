@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
 internal import Config
 package import Forwarding
@@ -76,6 +77,10 @@ package final class AttachmentController: Component {
       if let port = port(behind: report.hostInterface) { readRoutes(port, &outbox) }
     case .filters(let filters):
       connectionScanner.track(Set(filters.keys), attachments, dependencies, &outbox)
+    case .minute:
+      for port in ports where attachments[port]?.bandwidthError != nil {
+        attachments[port]?.limit(dependencies)
+      }
     case .second:
       connectionScanner.isAsking = true
       checkEnvironment(at: now, &outbox)
@@ -93,6 +98,9 @@ package final class AttachmentController: Component {
   ) {
     switch request {
     case .recheck(let ports): reconcile(at: ports, at: now, &outbox)
+    case .limit(let port, let bandwidth):
+      attachments[port]?.bandwidth = bandwidth
+      attachments[port]?.limit(dependencies)
     case .claims(let claims):
       for claim in claims {
         guard let holder = attachments.holder(of: claim.address),
@@ -255,6 +263,7 @@ package final class AttachmentController: Component {
       return warn(of: attachment, error)
     }
     attachment.problem = nil
+    if attachment.bandwidth != nil { attachment.limit(dependencies) }
     attachment.lead(to: resolver, dependencies)
     attachments[attachment.port] = attachment
     dependencies.logger.info("attached", metadata: attachment.metadata)
@@ -511,6 +520,13 @@ extension AttachmentController {
   package var ports: [PortIndex] { attachments.byPort.keys.sorted { $0.number < $1.number } }
 
   package var all: AttachmentTable { attachments }
+
+  package var problems: [Problem] {
+    let all: [String] = attachments.byPort.values.compactMap { one in
+      one.bandwidthError.map { "cannot apply the label weft.bandwidth to \(one.place): \($0)" }
+    }
+    return all.sorted().prefix(8).coded(.bandwidthNotApplied)
+  }
 
   /// The largest MTU of any overlay container.
   package var longestMTU: Int {

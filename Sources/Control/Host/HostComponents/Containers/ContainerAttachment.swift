@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
 package import Forwarding
 package import HostAPI
@@ -53,6 +54,10 @@ package struct ContainerAttachment {
   /// The MTU that the data plane enforces.
   var servedMTU = 0
   var routes = DefaultRouteRole()
+  /// The limits of the label `weft.bandwidth`.
+  var bandwidth: Bandwidth?
+  /// Why the interface's qdiscs do not match `bandwidth`.
+  private(set) var bandwidthError: String?
   /// The number of addresses removed externally.
   private(set) var lostCount = 0
   /// The earliest time, in seconds, to reopen the port for another MTU change.
@@ -79,6 +84,7 @@ package struct ContainerAttachment {
   mutating func serve(
     on hostEnd: Link, at now: MeshInstant, _ dependencies: Dependencies, _ outbox: inout EventOutbox
   ) -> String? {
+    defer { dependencies.engine.kernelTable?.setHasQdisc(hostEnd.hasQdisc, port: port) }
     if isOpen {
       let hasOtherMTU = hasOtherMTU(at: now.seconds)
       if hasOtherMTU {
@@ -182,6 +188,15 @@ package struct ContainerAttachment {
     var interface: ContainerInterface = interface
     if let resolver { try? dependencies.host.change(&interface, .route(resolver)) }
     mirror(dependencies)
+  }
+
+  /// Makes the qdiscs match `bandwidth`, if the interface is in its container.
+  mutating func limit(_ dependencies: Dependencies) {
+    bandwidthError = interface.record.isVeth || bandwidth == nil ? nil : "limits need a veth"
+    guard interface.record.isVeth, !interface.record.isAwaited else { return }
+    do { try dependencies.host.change(&interface, .limit(bandwidth)) } catch {
+      bandwidthError = "\(error)"
+    }
   }
 
   /// Syncs the container's IPv6 addresses with its IPv4 addresses.

@@ -111,7 +111,7 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
       "Weft ignores the unknown label "
         + keys.map { NetworkLabels.quoted($0[...]) }.joined(separator: ", ")
         + "; its labels are weft.service, weft.publish, weft.allow, weft.egress, weft.bridges, "
-        + "weft.reset and weft.names"
+        + "weft.reset, weft.bandwidth and weft.names"
     }
   }
 
@@ -156,6 +156,6 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
       }
   }
 
-  /// Whether the container declares a service, a policy or open bridges.
+  /// Whether the container declares a service, a policy, open bridges or a bandwidth.
   package var hasLabels: Bool { labels != nil || error != nil }
 }

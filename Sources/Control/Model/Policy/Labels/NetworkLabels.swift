@@ -11,6 +11,7 @@ package struct NetworkLabels: Equatable, Sendable {
     case egress = "weft.egress"
     case bridges = "weft.bridges"
     case reset = "weft.reset"
+    case bandwidth = "weft.bandwidth"
     package init(_ direction: NetworkPolicy.Direction) {
       self = direction == .ingress ? .allow : .egress
     }
@@ -27,6 +28,7 @@ package struct NetworkLabels: Equatable, Sendable {
           + "wg0:7000-7099:7000-7099, but not at a loopback address"
       case .allow: "none, or clients like web, web:5432, @vps:80, 192.0.2.0/24:53/udp or *:80"
       case .egress: "none, or servers like db:5432, *.example.com:443, 192.0.2.0/24 or *:123/udp"
+      case .bandwidth: Bandwidth.acceptedInLabel
       case .bridges: "names of bridge networks of Docker or podman, or of bridge interfaces"
       }
     }
@@ -123,6 +125,9 @@ package struct NetworkLabels: Equatable, Sendable {
       let choices: [String: Bool] = ["gone": false, "failing": true]
       resetsFailing = try Self.entries(of: .reset, in: value[...]) { choices[$0.lowercased()] }
         .contains(true)
+    }
+    if let value = labels[Key.bandwidth.rawValue], Bandwidth(label: value) == nil {
+      throw Key.bandwidth.error("has the invalid value \(Self.quoted(value[...]))")
     }
     if let value = labels[Key.bridges.rawValue] {
       bridges = try Self.entries(of: .bridges, in: value[...]) { Self.isNetwork($0) ? $0 : nil }
