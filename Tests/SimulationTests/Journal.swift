@@ -68,7 +68,7 @@ struct Journal {
     switch effect {
     case .dial(let link, let address): "dial \(number(link)) \(address)"
     case .send(let link, let bytes): "send \(bytes.count) B on \(number(link))"
-    case .bridge(let link, _): "bridge \(number(link))"
+    case .bridge(let link, _, _): "bridge \(number(link))"
     case .close(let link): "close \(number(link))"
     case .probe(let probe): "\(probe.overlay) of \(probe.frameLength) B to \(probe.peer)"
     case .forwardingChanged: "forwarding changed"
@@ -136,7 +136,7 @@ struct Journal {
     case .send(let link, let bytes):
       mix(link.number)
       mix(bytes)
-    case .close(let link), .bridge(let link, _): mix(link.number ^ 6 << 32)
+    case .close(let link), .bridge(let link, _, _): mix(link.number ^ 6 << 32)
     case .probe(let probe):
       mix(probe.peer.bits)
       mix(UInt64(probe.frameLength))

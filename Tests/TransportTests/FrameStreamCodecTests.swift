@@ -8,14 +8,11 @@ import Testing
 @Suite struct FrameStreamCodecTests {
   private let record = FrameStreamRecord(
     bytes: ByteBuffer(repeating: 7, count: 1020), segmentLength: 500)
-  private let start: NIODeadline = .uptimeNanoseconds(1)
 
   @Test(arguments: [1, 5, 4096]) func recordsFollowTheHelloHoweverReadsAreSplit(length: Int) {
     let sent: [FrameStreamRecord] = [record, FrameStreamRecord(), record]
-    var queue = FrameStreamQueue()
-    for one in sent { _ = queue.append(one, now: start) }
     var bytes = ByteBuffer(string: "weave hehello")
-    bytes.writeImmutableBuffer(queue.takeAll() ?? ByteBuffer())
+    for one in sent { one.encode(into: &bytes) }
     var decoder = FrameStreamDecoder(after: Array("hello".utf8))
     var received: [FrameStreamRecord] = []
     while let read = bytes.readSlice(length: max(1, min(length, bytes.readableBytes))),
@@ -39,14 +36,5 @@ import Testing
     var decoder = FrameStreamDecoder(after: Array("hello".utf8))
     let isAccepted: Bool = decoder.append(record.bytes)
     #expect(!isAccepted && !decoder.hasBegun)
-  }
-
-  @Test(arguments: [(0, 1024), (10, 11)])
-  func theQueueDropsWhenLongOrOld(millisecondsApart: Int, keptCount: Int) {
-    var queue = FrameStreamQueue()
-    let count: Int = (0..<2000).count {
-      queue.append(record, now: start + .milliseconds(Int64($0 * millisecondsApart)))
-    }
-    #expect(count == keptCount)
   }
 }

@@ -16,9 +16,8 @@ extension FuzzTarget {
     guard let start else { return try hold(whole ?? [] == [], "no record precedes the hello") }
     var rest: ArraySlice<UInt8> = stream[(start + hello.count)...]
     for record in whole ?? [] {
-      var queue = FrameStreamQueue()
-      try hold(queue.append(record, now: .uptimeNanoseconds(1)), "a record fits an empty queue")
-      let encoded: ByteBuffer = queue.takeAll() ?? ByteBuffer()
+      var encoded = ByteBuffer()
+      record.encode(into: &encoded)
       try hold(rest.starts(with: encoded.readableBytesView), "records have one encoding")
       rest = rest.dropFirst(encoded.readableBytes)
     }

@@ -283,7 +283,7 @@ struct MachineNetwork {
       emit(number, .keysRead(except: []), after: keyDelay)
     case .peersForgotten(let names): hosts[number]?.forgotten += names
     case .peersFound, .gossipDelivered, .stateWanted, .digestWanted: break
-    case .bridge(let link, _):
+    case .bridge(let link, _, _):
       emit(number, .bridged(link, Self.address(number, port: 1)), after: Self.latency)
     case .authentication(let outcome): hosts[number]?.outcomes.append(outcome)
     case .note(let note): hosts[number]?.notes.append(note)

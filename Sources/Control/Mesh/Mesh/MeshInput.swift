@@ -103,7 +103,7 @@ public enum MeshEffect: Sendable, Equatable {
   case dial(SessionIdentifier, UnderlaySocketAddress)
   case send(SessionIdentifier, [UInt8])
   /// Tunnel frames over the TCP connection after the given bytes; report `bridged` or `closed`.
-  case bridge(SessionIdentifier, after: [UInt8])
+  case bridge(SessionIdentifier, after: [UInt8], hasLanes: Bool)
   /// Close immediately, discarding unsent data. No `closed` input follows.
   case close(SessionIdentifier)
   /// Send a heartbeat or MTU probe over a link in `forwarding`.

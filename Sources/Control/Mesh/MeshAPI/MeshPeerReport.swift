@@ -83,6 +83,8 @@ package struct MeshSummaryReport: Codable, Sendable, Equatable {
   package var relayedBytes: UInt64?
   /// The number of handshakes that have rekeyed a running path; nil without host keys.
   package var renewals: UInt64?
+  /// The bytes of datagrams over TCP, by outcome; nil if there were none.
+  package var tcpFallbackBytes: [String: UInt64]?
 
   package init(
     peer: PeerReference, port: UInt16, encrypted: Bool, discovery: Bool, peers: Int,
@@ -102,6 +104,7 @@ package struct MeshSummaryReport: Codable, Sendable, Equatable {
     case peer, port, encrypted, discovery, peers, connections, terminations, refusals, membership
     case paths, renewals
     case relayedBytes = "relayed_bytes"
+    case tcpFallbackBytes = "tcp_fallback_bytes"
     case trustedSubnets = "trusted_subnets"
     case clearPeers = "clear_peers"
   }

@@ -29,7 +29,7 @@ package protocol MeshTransport: Sendable {
   /// Nil if the transport has no frame streams.
   var frameStreamCounts: MeshReport.FrameStreamCounts? { get }
   /// Performs `MeshEffect.bridge`.
-  func bridge(_ session: SessionIdentifier, after hello: [UInt8])
+  func bridge(_ session: SessionIdentifier, after hello: [UInt8], hasLanes: Bool)
 }
 
 extension MeshTransport {
@@ -39,7 +39,7 @@ extension MeshTransport {
     dial(session, remote)
   }
 
-  package func bridge(_ session: SessionIdentifier, after hello: [UInt8]) {}
+  package func bridge(_ session: SessionIdentifier, after hello: [UInt8], hasLanes: Bool) {}
 
   package func stopListening() {}
 

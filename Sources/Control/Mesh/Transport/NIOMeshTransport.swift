@@ -87,8 +87,10 @@ package final class NIOMeshTransport: MeshTransport {
 
   package var frameStreamCounts: MeshReport.FrameStreamCounts? { counts.frameStreams }
 
-  package func bridge(_ session: SessionIdentifier, after hello: [UInt8]) {
-    perform { [localPort] in $0.bridge(session, after: hello, meshPort: localPort) }
+  package func bridge(_ session: SessionIdentifier, after hello: [UInt8], hasLanes: Bool) {
+    perform { [localPort] in
+      $0.bridge(session, after: hello, hasLanes: hasLanes, meshPort: localPort)
+    }
   }
 
   package func stopListening() {

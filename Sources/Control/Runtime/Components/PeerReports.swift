@@ -172,6 +172,13 @@ extension MeshSummaryReport {
       peers: mesh.peers.count,
       connections: mesh.connections.reduce(into: [:]) { $0[$1.state.rawValue, default: 0] += 1 },
       terminations: mesh.counts.terminations, refusals: mesh.counts.refusals)
+    let streams: MeshReport.FrameStreamCounts = mesh.counts.frameStreams
+    if streams != MeshReport.FrameStreamCounts() {
+      tcpFallbackBytes = [
+        "sent": streams.sentBytes, "received": streams.receivedBytes,
+        "dropped": streams.droppedBytes, "congestion": streams.congestionDroppedBytes,
+      ]
+    }
     let routes = PeerRouteLookup(mesh)
     paths = mesh.paths.keys.sorted().compactMap { name in
       routes.path(to: name).map {

@@ -92,7 +92,7 @@ extension SessionMachine {
       guard let session = streamOwners[stream], let hello = self[fallbackOf: session]?.hello else {
         return false
       }
-      context.effects += [.bridge(stream, after: hello), .send(stream, hello)]
+      context.effects += [bridge(stream, of: session, after: hello), .send(stream, hello)]
     case .dialFailed(let stream, let reason), .closed(let stream, let reason):
       guard let session = streamOwners.removeValue(forKey: stream) else { return false }
       self[fallbackOf: session]?.closed(now: context.now)
@@ -103,6 +103,13 @@ extension SessionMachine {
     default: return false
     }
     return true
+  }
+
+  private func bridge(
+    _ stream: SessionIdentifier, of session: SessionIdentifier, after hello: [UInt8]
+  ) -> MeshEffect {
+    let lanes: LinkLanes? = connections[session]?.peering?.overlay.sleeveLink?.lanes
+    return .bridge(stream, after: hello, hasLanes: lanes != nil)
   }
 
   mutating func streamOpened(
@@ -146,7 +153,7 @@ extension SessionMachine {
     pendingHandshakes.remove(stream)
     self[fallbackOf: session]?.hello = nil
     self[fallbackOf: session]?.stream = stream
-    context.effects += [.send(stream, hello), .bridge(stream, after: [])]
+    context.effects += [.send(stream, hello), bridge(stream, of: session, after: [])]
     return true
   }
 

@@ -57,6 +57,8 @@ public struct MeshReport: Sendable, Equatable {
     public var receivedBytes: UInt64 = 0
     /// The bytes dropped because a queue was full.
     public var droppedBytes: UInt64 = 0
+    /// The bytes dropped to keep a queue short.
+    public var congestionDroppedBytes: UInt64 = 0
 
     public init() {}
   }

@@ -417,7 +417,8 @@ package final class MeshController: Component {
         let dial = PeerHostnameCache.PendingDial(link: link, remote: remote)
         if !targets.hold(dial, at: now) { transport.dial(link, remote) }
       case .send(let link, let bytes): transport.send(bytes, on: link)
-      case .bridge(let link, let hello): transport.bridge(link, after: hello)
+      case .bridge(let link, let hello, let hasLanes):
+        transport.bridge(link, after: hello, hasLanes: hasLanes)
       case .close(let link): transport.close(link)
       case .probe(let probe): probes.append(probe)
       case .forwardingChanged: syncForwarding(&outbox)

@@ -30,16 +30,17 @@ final class FrameBridge: ChannelInboundHandler {
   /// The callback for events; nil once closed.
   private var report: ((Event) -> Void)?
   private var decoder: FrameStreamDecoder
-  private var queue = FrameStreamQueue()
+  private var queue: FrameStreamQueue
   private var tuning = FrameStreamTuning()
   private var socket: ChannelHandlerContext?
+  /// Whether a write or a pause is in progress.
   private var isWriting: Bool = false
   /// Keepalive intervals since anything was received.
   private var silentIntervalCount: Int64 = 0
   private var timer: Scheduled<Void>?
 
   init(
-    stream: any Channel, after hello: [UInt8], meshAddress: UnderlaySocketAddress,
+    stream: any Channel, after hello: [UInt8], hasLanes: Bool, meshAddress: UnderlaySocketAddress,
     counter: TransportCountsStorage, report: @escaping (Event) -> Void
   ) {
     self.stream = stream
@@ -47,6 +48,7 @@ final class FrameBridge: ChannelInboundHandler {
     self.counter = counter
     self.report = report
     decoder = FrameStreamDecoder(after: hello)
+    queue = FrameStreamQueue(hasLanes: hasLanes)
   }
 
   func start() {
@@ -93,7 +95,10 @@ final class FrameBridge: ChannelInboundHandler {
       }
       scheduleKeepalive()
       if tuning.endInterval() { FrameStreamTuning.restartBBR(of: stream) }
-      if decoder.hasBegun, queue.append(FrameStreamRecord(), now: .now()) { writeQueue() }
+      guard decoder.hasBegun, !isWriting else { return }
+      var keepalive = ByteBuffer()
+      FrameStreamRecord().encode(into: &keepalive)
+      write(keepalive)
     }
   }
 
@@ -147,23 +152,33 @@ final class FrameBridge: ChannelInboundHandler {
     let envelope: AddressedEnvelope<ByteBuffer> = unwrapInboundIn(data)
     let record = FrameStreamRecord(
       bytes: envelope.data, segmentLength: UInt16(clamping: envelope.metadata?.segmentSize ?? 0))
-    let length = UInt64(record.bytes.readableBytes)
-    guard queue.append(record, now: .now()) else {
-      return counter.count { $0.frameStreams.droppedBytes += length }
-    }
-    counter.count { $0.frameStreams.sentBytes += length }
+    queue.append(record, now: .now())
     if queue.length >= MeshTCPSocketOptions.readLength { writeQueue() }
   }
 
   func channelReadComplete(context: ChannelHandlerContext) { writeQueue() }
 
   private func writeQueue() {
-    guard !isWriting, let bytes: ByteBuffer = queue.takeAll() else { return }
+    counter.count { queue.moveCounts(to: &$0.frameStreams) }
+    guard !isWriting, queue.length > 0, report != nil else { return }
+    isWriting = true
+    FrameStreamTuning.backlog(of: stream).assumeIsolated().whenSuccess { [self] backlog in
+      if let pause: TimeAmount = backlog.pause {
+        stream.eventLoop.assumeIsolated().scheduleTask(in: pause) { [self] in resume() }
+      } else {
+        write(queue.take(length: backlog.room, roundTrip: backlog.roundTrip, now: .now()))
+      }
+    }
+  }
+
+  private func write(_ bytes: ByteBuffer) {
     isWriting = true
     tuning.recordSent(bytes.readableBytes)
-    stream.writeAndFlush(bytes).assumeIsolated().whenSuccess { [self] in
-      isWriting = false
-      writeQueue()
-    }
+    stream.writeAndFlush(bytes).assumeIsolated().whenSuccess { [self] in resume() }
+  }
+
+  private func resume() {
+    isWriting = false
+    writeQueue()
   }
 }

@@ -7,6 +7,21 @@ struct FrameStreamRecord: Equatable {
   var bytes = ByteBuffer()
   /// The length of each datagram but the last; 0 for a single datagram.
   var segmentLength: UInt16 = 0
+
+  /// Splits off the first datagrams: at least one, and enough to reach `length` bytes.
+  mutating func takeDatagrams(length: Int) -> FrameStreamRecord {
+    let step: Int = segmentLength == 0 ? max(bytes.readableBytes, 1) : Int(segmentLength)
+    let taken: Int = min((max(length, 1) + step - 1) / step * step, bytes.readableBytes)
+    return FrameStreamRecord(
+      bytes: bytes.readSlice(length: taken) ?? ByteBuffer(),
+      segmentLength: taken > step ? segmentLength : 0)
+  }
+
+  /// The record must be shorter than 64 KiB.
+  func encode(into output: inout ByteBuffer) {
+    output.writeInteger(UInt32(bytes.readableBytes) << 16 | UInt32(segmentLength))
+    output.writeImmutableBuffer(bytes)
+  }
 }
 
 /// Splits the bytes of a frame stream into records. Buffers at most one record and one read.
@@ -43,35 +58,5 @@ struct FrameStreamDecoder {
     else { return nil }
     input.moveReaderIndex(forwardBy: 4 + bytes.readableBytes)
     return FrameStreamRecord(bytes: bytes, segmentLength: UInt16(truncatingIfNeeded: header))
-  }
-}
-
-/// The records that wait for the TCP socket. The wait is short, so that the containers' own
-/// congestion control sees loss instead of a growing delay.
-struct FrameStreamQueue {
-  /// A retransmission delays ACKs, and containers then send a burst that must fit the queue.
-  static let lengthMax: Int = 1 << 20
-  static let delayMax: TimeAmount = .milliseconds(100)
-
-  private var output = ByteBuffer()
-  private var oldestQueuedAt: NIODeadline = .distantPast
-
-  var length: Int { output.readableBytes }
-
-  /// Returns false if the record is dropped.
-  mutating func append(_ record: FrameStreamRecord, now: NIODeadline) -> Bool {
-    if length == 0 { oldestQueuedAt = now }
-    guard output.readableBytes < Self.lengthMax, now - oldestQueuedAt <= Self.delayMax,
-      let length = UInt16(exactly: record.bytes.readableBytes)
-    else { return false }
-    output.writeInteger(UInt32(length) << 16 | UInt32(record.segmentLength))
-    output.writeImmutableBuffer(record.bytes)
-    return true
-  }
-
-  mutating func takeAll() -> ByteBuffer? {
-    guard length > 0 else { return nil }
-    defer { output = ByteBuffer() }
-    return output
   }
 }

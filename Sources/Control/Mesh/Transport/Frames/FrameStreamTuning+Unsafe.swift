@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Safety: the kernel reads or writes at most the 16 bytes of a congestion control's name, which is
-// a plain value of that size.
+// Safety: each socket option is a plain value, and the kernel reads or writes at most its size.
 
 internal import Glibc
 internal import NIOCore
@@ -29,6 +28,21 @@ struct FrameStreamTuning {
     _ = set(.socketOption(.init(rawValue: SO_SNDBUFFORCE)), fixedBufferLength)
     _ = set(.socketOption(.init(rawValue: SO_RCVBUFFORCE)), fixedBufferLength)
     _ = set(.tcpOption(.init(rawValue: TCP_WINDOW_CLAMP)), fixedBufferLength)
+  }
+
+  /// Reads `struct tcp_info`, whose declaration in glibc lacks the newer fields.
+  static func backlog(of stream: any Channel) -> EventLoopFuture<FrameStreamBacklog> {
+    guard let socket = stream as? any SocketOptionProvider else {
+      return stream.eventLoop.makeSucceededFuture(FrameStreamBacklog())
+    }
+    let words: EventLoopFuture<SIMD64<UInt32>> = socket.unsafeGetSocketOption(
+      level: .tcp, name: .init(rawValue: TCP_INFO))
+    // `tcpi_notsent_bytes`, the halves of `tcpi_pacing_rate`, and `tcpi_rtt`.
+    return words.map {
+      FrameStreamBacklog(
+        unsentLength: Int($0[36]), rate: $0[27] == 0 ? Int($0[26]) : .max,
+        roundTrip: .microseconds(Int64($0[17])))
+    }.recover { _ in FrameStreamBacklog() }
   }
 
   mutating func recordSent(_ length: Int) { bytesSentInInterval += length }

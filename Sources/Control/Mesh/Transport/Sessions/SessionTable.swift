@@ -193,7 +193,8 @@ final class SessionTable {
     if has(handler) { syncCongestion(of: handler) }
   }
 
-  func bridge(_ session: SessionIdentifier, after hello: [UInt8], meshPort: UInt16) {
+  func bridge(_ session: SessionIdentifier, after hello: [UInt8], hasLanes: Bool, meshPort: UInt16)
+  {
     guard let handler: SessionHandler = sessions[session], let channel = handler.channel else {
       return
     }
@@ -202,8 +203,8 @@ final class SessionTable {
       options.listen.address.isAny
       ? UnderlayAddress(IPv4Address(bits: 0x7F00_0001)) : options.listen.address
     let bridge = FrameBridge(
-      stream: channel, after: hello, meshAddress: UnderlaySocketAddress(address, port: meshPort),
-      counter: counter
+      stream: channel, after: hello, hasLanes: hasLanes,
+      meshAddress: UnderlaySocketAddress(address, port: meshPort), counter: counter
     ) { [self] event in
       switch event {
       case .opened(let local): emit(session, .bridged(session, local))

@@ -65,6 +65,7 @@ extension MetricsRenderer {
         Sample(counts.frameStreams.sentBytes, [("what", "sent")]),
         Sample(counts.frameStreams.receivedBytes, [("what", "received")]),
         Sample(counts.frameStreams.droppedBytes, [("what", "dropped")]),
+        Sample(counts.frameStreams.congestionDroppedBytes, [("what", "congestion")]),
       ])
   }
 
