@@ -57,9 +57,11 @@ extension NetlinkSocket {
     let links: [Link] = try self.links(namespace: id)
     let bridges: [InterfaceIndex] = Self.internalBridges(among: links, weft: weft)
     let exempt: Set<InterfaceIndex> = Set(weft + bridges)
-    // Tunnel modules put a device such as tunl0 into every namespace, where it stays down.
+    // Tunnel modules put a device such as tunl0 into every namespace, where it stays down. The IFB
+    // device of a bandwidth limit leads nowhere.
     let secondary: [Link] = links.filter { $0.isUp || $0.peerNamespace != nil }.filter {
       !$0.isLoopback && !exempt.contains($0.index) && !exempt.contains($0.masterIndex ?? $0.index)
+        && $0.kind != "ifb"
     }
     guard !secondary.isEmpty else { return SecondaryLinks(internalBridges: bridges) }
     // Internal addresses, such as that of a nested Docker's bridge, recur in other containers.
