@@ -35,11 +35,13 @@ struct FullNetworkLoad {
     one.start()
     // Let the windows grow and the queues fill.
     try run.wait(seconds: seconds)
-    let share: Double = try percentage(of: one, beside: many, seconds: seconds)
-    try one.stop()
-    let (start, before): (UInt64, Double) = (Stopwatch.now, many.receivedBytes)
+    let (start, before): (UInt64, Double) = (Stopwatch.now, many.receivedBytes + one.receivedBytes)
     let roundTrip: Double = try ping(seconds: seconds)
-    let rate: Double = (many.receivedBytes - before) * 1e9 / Double(Stopwatch.now - start)
+    // Shares take longer to settle than queues.
+    let share: Double = try percentage(of: one, beside: many, seconds: seconds)
+    let bytes: Double = many.receivedBytes + one.receivedBytes - before
+    let rate: Double = bytes * 1e9 / Double(Stopwatch.now - start)
+    try one.stop()
     let times: RoundTripTimes = try query(redis, seconds: seconds)
     try many.stop()
     return [
