@@ -45,7 +45,7 @@ struct HeartbeatMonitor: Sendable {
   private var retryInterval: Duration
   private var fastRetryDeadline = MeshInstant(nanoseconds: 0)
 
-  /// On a link that `rests`, the peer sends only keepalives while it has no frames to send.
+  /// On a link that `rests`, the peer sends only keepalives while it has few frames to send.
   init(hasFastHeartbeats: Bool, rests: Bool = false) {
     peerInterval = rests ? PathProber.keepalivePause : Self.weftInterval
     self.hasFastHeartbeats = hasFastHeartbeats

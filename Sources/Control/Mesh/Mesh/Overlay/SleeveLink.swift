@@ -52,7 +52,7 @@ struct SleeveLink: Sendable {
   }
   /// Whether the link is on standby, which suspends fragmentation probes.
   var isSpare: Bool = false
-  /// Whether the link rests and has no frames to send, which slows the heartbeats.
+  /// Whether the link rests and has few frames to send, which slows the heartbeats.
   private(set) var isIdle: Bool = false
   var counts = OverlaySelector.Counts()
 

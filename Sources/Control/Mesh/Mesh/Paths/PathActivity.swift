@@ -71,8 +71,8 @@ struct PathActivity: Sendable {
   private static let burstPause: Duration = .milliseconds(30)
   /// The frames per second from which traffic outweighs any pings, so that bursts need no budget.
   private static let bulkRate: UInt64 = 50
-  /// The ping interval at one frame a second, which still finds a failure within 3 s.
-  private static let tricklePause: Duration = .milliseconds(1500)
+  /// The ping interval up to three frames a second, which still finds a failure within 3 s.
+  private static let tricklePause: Duration = .milliseconds(1700)
 
   private(set) var level: Level = .idle
   /// Whether any authentic datagram arrived in the last counted second.
@@ -152,7 +152,9 @@ struct PathActivity: Sendable {
     guard !isInBurst else {
       return PingPauses(used: Self.burstPause, unused: Self.burstPause, checksMTU: hasLongFrames)
     }
-    let used: Duration = isLocal ? fastest : max(fastest, Self.tricklePause / max(frames.rate, 1))
+    // A trickle comes with ARP, whose two frames must not raise the rate.
+    let proportional: Duration = Self.tricklePause / (max(frames.rate, 3) - 2)
+    let used: Duration = isLocal ? fastest : max(fastest, proportional)
     var pauses: PingPauses =
       switch level {
       case .steady: PingPauses(used: used, unused: .seconds(1))

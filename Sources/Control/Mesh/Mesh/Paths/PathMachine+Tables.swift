@@ -183,7 +183,7 @@ extension PathMachine {
     of name: PeerName, _ peering: MeshConnection.PeerState, _ mesh: MeshView
   ) {
     guard let table: PathTable = tables[name], let session = table.session else { return }
-    let isIdle: Bool = table.activity.level <= .sparse
+    let isIdle: Bool = table.activity.level < .steady
     if peering.overlay.rests, peering.overlay.isIdle != isIdle {
       outputs.append(.steer(session, .idle(isIdle)))
     }
@@ -191,7 +191,7 @@ extension PathMachine {
       return outputs.append(.abandon(session, problem: problem))
     }
     let queue: QueueDetector? =
-      isIdle ? nil : table.prober[table.prober.sessionRoute]?.monitor.queue
+      table.activity.level == .idle ? nil : table.prober[table.prober.sessionRoute]?.monitor.queue
     let delay: Duration = queue?.delay ?? .zero
     if let known: Duration = peering.fallback?.requests.queueDelay,
       max(known - delay, delay - known) > .milliseconds(100)
