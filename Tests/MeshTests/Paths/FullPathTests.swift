@@ -9,9 +9,9 @@ import Testing
 @Suite struct FullPathTests {
   private static let again = repeatCommand("FullPathTests")
 
-  private func moves(_ world: PathWorld) -> Int {
-    world.network.hosts.values.flatMap(\.notes).count {
-      ["overlay changed", "path changed", "direct path ended"].contains($0.text)
+  private func moves(_ world: PathWorld) -> [String] {
+    world.network.hosts.values.flatMap(\.notes).map(\.text).sorted().filter {
+      ["overlay changed", "path changed", "direct path ended"].contains($0)
     }
   }
 
@@ -36,7 +36,8 @@ import Testing
     }
     (world.network.lines.queues, world.flows[0].framesPerSecond) = ([:], 20)
     world.run(seconds: 20)
-    #expect(moves(world) == before && world.changeCount == 0, "\(Self.again)")
+    #expect(moves(world) == before, "\(Self.again)")
+    #expect(world.changeCount == 0, "\(Self.again)")
   }
 
   @Test(arguments: [false, true])
