@@ -7,6 +7,7 @@ import HostNetwork
 import TestSupport
 import Testing
 
+@testable import Components
 @testable import FastPath
 
 /// Whether a punted frame with this skb mark is in a bulk queue.

@@ -16,14 +16,16 @@ struct HeavyFlows: ~Copyable {
   private var flows = [2048 of Volume](repeating: 0)
   private var epoch: UInt64 = 0
 
-  /// Halves all volumes every 2²⁶ ns (67 ms).
+  /// Halves the flows' volumes every 2²⁶ ns (67 ms). Senders are remembered four times as long, so
+  /// that a single stream, which recovers slowly from a signal, can make up for its deficit.
   mutating func age(at now: UInt64) {
     let shift = Volume(min(now >> 26 &- epoch, 31))
     guard shift > 0 else { return }
+    let senderShift = Volume(min(now >> 28 &- epoch >> 2, 31))
     epoch = now >> 26
-    for index in 0..<16 { largestSenders[index] &>>= shift }
+    for index in 0..<16 { largestSenders[index] &>>= senderShift }
     for index in 0..<512 {
-      senders[index] &>>= shift
+      senders[index] &>>= senderShift
       largestFlows[index] &>>= shift
     }
     for index in 0..<2048 { flows[index] &>>= shift }
@@ -40,7 +42,7 @@ struct HeavyFlows: ~Copyable {
     largestFlows[sender] = max(largestFlows[sender], min(flows[flow], senders[sender]))
     let largest: Volume = max(largestSenders[queue], senders[sender])
     largestSenders[queue] = largest
-    return senders[sender] >= largest &- largest / 8 && flows[flow] >= largestFlows[sender] / 2
+    return senders[sender] >= largest &- largest / 16 && flows[flow] >= largestFlows[sender] / 2
   }
 }
 
