@@ -12,8 +12,6 @@ struct PathMonitor: Sendable {
   private static let memory: Duration = .seconds(10)
   private static let sampleCountMin: Double = 20
   private static let queueAllowanceMax: Duration = .seconds(4)
-  /// No frame waits for a keepalive, which may meet a queue that nothing has measured.
-  private static let keepaliveAllowance: Duration = .seconds(2)
 
   /// Whether the path retransmits, so that loss shows only as a late answer.
   private let isTCP: Bool
@@ -28,8 +26,6 @@ struct PathMonitor: Sendable {
   private var pending: [(sequence: UInt32, sentAt: MeshInstant)] = []
   /// When the first ping since the last answer was sent.
   private var unansweredSince: MeshInstant?
-  /// Whether `verify` was called since the last answer.
-  private var isDoubted: Bool = false
   private var minima: (period: UInt64, current: Duration, previous: Duration)?
   private var sampleCount: Double = 0
   private var lostCount: Double = 0
@@ -70,7 +66,7 @@ struct PathMonitor: Sendable {
     return pauseStart.advanced(by: min(retry, pause ?? retry))
   }
 
-  mutating func recordPing(_ sequence: UInt32, isKeepalive: Bool = false, now: MeshInstant) {
+  mutating func recordPing(_ sequence: UInt32, now: MeshInstant) {
     if !isAnswering, pending.last?.sentAt.duration(to: now) ?? .zero > Self.downPause * 4 {
       (unansweredSince, evidence.pings) = (nil, PathEvidence.Pings(needsAnswer: true))
     }
@@ -79,16 +75,14 @@ struct PathMonitor: Sendable {
     evidence.pings.unansweredCount += 1
     // A queue that the last answer has shown may grow, and drops several pings in a row.
     let queued: Duration = hasAnswered(within: .seconds(2), now: since) ? queue.delay : .zero
-    let allowance: Duration =
-      isKeepalive && !isDoubted ? Self.keepaliveAllowance : min(queued * 4, Self.queueAllowanceMax)
-    evidence.pings.overdue = since.duration(to: now) - roundTrip - allowance
+    evidence.pings.overdue =
+      since.duration(to: now) - roundTrip - min(queued * 4, Self.queueAllowanceMax)
     if isUnresponsive { suspend(now: now) }
     pending = pending.suffix(Self.pendingCountMax - 1) + [(sequence, now)]
   }
 
   /// Makes a ping due at once.
   mutating func verify() {
-    isDoubted = true
     if unansweredSince == nil { pauseStart = nil }
   }
 
@@ -128,7 +122,6 @@ struct PathMonitor: Sendable {
     pending.removeFirst(isAnswering ? overdue : index)
     count(lost: isAnswering ? overdue : 0, isLate: isAnswering && wasRetransmitted, now: now)
     recordRoundTrip(time, now: now)
-    isDoubted = false
     (unansweredSince, downSince, answeredAt, evidence.pings) = (nil, nil, now, PathEvidence.Pings())
     return true
   }

@@ -143,10 +143,10 @@ struct PathProber: Sendable {
     queuedProbes.append(one)
   }
 
-  mutating func ping(_ route: PathRoute, isKeepalive: Bool = false, now: MeshInstant) {
+  mutating func ping(_ route: PathRoute, now: MeshInstant) {
     sequence &+= 1
     if let index: Int = paths.firstIndex(where: { $0.route == route }) {
-      paths[index].monitor.recordPing(sequence, isKeepalive: isKeepalive, now: now)
+      paths[index].monitor.recordPing(sequence, now: now)
     } else {
       pendingPings = pendingPings.suffix(Self.pendingCountMax - 1) + [(sequence, route, now)]
     }
@@ -183,9 +183,7 @@ struct PathProber: Sendable {
     for index in paths.indices {
       let route: PathRoute = paths[index].route
       let pause: Duration? = pause(of: paths[index], pauses, isKept: route == kept)
-      if paths[index].monitor.pingAt(pause: pause).isDue(now) {
-        ping(route, isKeepalive: pauses.used == nil, now: now)
-      }
+      if paths[index].monitor.pingAt(pause: pause).isDue(now) { ping(route, now: now) }
       deadline = deadline.earlier(paths[index].monitor.pingAt(pause: pause))
       guard route != sessionRoute else { continue }
       if !isIdle { paths[index].searchSoonIfTooNarrow(now: now) }
