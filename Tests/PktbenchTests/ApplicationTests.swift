@@ -94,7 +94,7 @@ extension LiveScenarioTests {
     let measures = try FullNetworkScenario.measure(plan, in: run)
     #expect(measures.count == 12 && measures.allSatisfy { $0.ours > 0 && $0.ratio?.pairs == 1 })
     #expect(measures.first?.subject == "full-network.worker.round-trip, against kernel-vxlan")
-    #expect(measures.last?.title == "Full card, all streams")
+    #expect(measures.last?.title == "Full card, 32 streams")
   }
 
   @Test(.enabled(if: ApplicationLoad.allCases.allSatisfy { (try? $0.check()) != nil }))

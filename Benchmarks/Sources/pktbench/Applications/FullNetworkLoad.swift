@@ -21,7 +21,7 @@ struct FullNetworkLoad {
     self.run = run
   }
 
-  /// Takes all figures from one run of the streams, which lasts about four times `seconds`.
+  /// Takes all figures from one run of the streams: a warm-up and three phases of `seconds`.
   func sample(seconds: Double) throws -> [ApplicationTestbed.Figure] {
     let many = try TCPStreamGroup(count: 32, along: greedy, in: run)
     let one = try TCPStreamGroup(count: 1, along: modest, in: run)
@@ -33,15 +33,13 @@ struct FullNetworkLoad {
     defer { close(redis) }
     many.start()
     one.start()
-    // Let the windows grow and the queues fill.
-    try run.wait(seconds: seconds)
-    let (start, before): (UInt64, Double) = (Stopwatch.now, many.receivedBytes + one.receivedBytes)
-    let roundTrip: Double = try ping(seconds: seconds)
-    // Shares take longer to settle than queues.
+    // Slow start overshoots, and a full card takes a second to settle.
+    try run.wait(seconds: max(1, seconds))
     let share: Double = try percentage(of: one, beside: many, seconds: seconds)
-    let bytes: Double = many.receivedBytes + one.receivedBytes - before
-    let rate: Double = bytes * 1e9 / Double(Stopwatch.now - start)
     try one.stop()
+    let (start, before): (UInt64, Double) = (Stopwatch.now, many.receivedBytes)
+    let roundTrip: Double = try ping(seconds: seconds)
+    let rate: Double = (many.receivedBytes - before) * 1e9 / Double(Stopwatch.now - start)
     let times: RoundTripTimes = try query(redis, seconds: seconds)
     try many.stop()
     return [

@@ -9,8 +9,8 @@ enum FullNetworkScenario: Scenario {
     method: """
       METHOD
         Two daemons with host keys and default settings. Each host has one core, which its two \
-      containers and its tunnel share. One container uploads with 32 CUBIC streams. The warm-up, \
-      the pings, the share and Redis follow each other, and each takes --seconds. All networks \
+      containers and its tunnel share. One container uploads with 32 CUBIC streams. After a \
+      warm-up of at least 1 s, the share, the pings and Redis each take --seconds. All networks \
       take turns in each round.
 
         full-network.worker  the cores limit the streams
@@ -18,7 +18,7 @@ enum FullNetworkScenario: Scenario {
         .round-trip          the median of pings from the uploading container
         .redis, .p50, .p99   one GET at a time from the other container
         .share               one stream of the other container; 50 % is fair
-        .streams             the rate of all streams, until the single one ends before Redis
+        .streams             the rate of the 32 streams during the pings
 
         kernel-vxlan does not encrypt. other-build is the weftd in WEFT_OTHER_WEFTD. Tunnels that \
       are not installed are skipped.

@@ -30,7 +30,7 @@ struct StandardSuite {
       requested: .init(against: ["wireguard-go"]), samples: 24, brevity: 2, setUp: 15),
     Step(
       title: "a full network", scenario: FullNetworkScenario.self,
-      requested: .init(against: ["kernel-vxlan", "wireguard-go", "nebula"]), samples: 36,
+      requested: .init(against: ["kernel-vxlan", "wireguard-go", "nebula"]), samples: 44,
       tools: ["redis-server"]),
     stream(
       "TCP over a wire, encrypted", .init(isWire: true), isEncrypted: true,

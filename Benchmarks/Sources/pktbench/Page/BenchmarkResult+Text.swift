@@ -87,7 +87,7 @@ extension BenchmarkResult {
     if words.count > 2, words[0] == "full-network" {
       let phrases: [String: String] = [
         "worker": "Full worker", "card": "Full card", "round-trip": "round trip", "redis": "Redis",
-        "streams": "all streams", "share": "one stream beside 32",
+        "streams": "32 streams", "share": "one stream beside 32",
       ]
       return words[1...].map { phrases[$0] ?? $0 }.joined(separator: ", ")
     }
