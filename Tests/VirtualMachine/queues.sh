@@ -25,7 +25,8 @@ has_own_queue() {
 
 # Whether more than probes has come from the ports of the lanes.
 uses_lane_ports() {
-  tc -n b -s filter show dev eth0 ingress | awk '$1 == "Sent" { n += $2 } END { exit n < 200000 }'
+  tc -n b -s filter show dev eth0 ingress prio 1 |
+    awk '$1 == "Sent" { n += $2 } END { exit n < 200000 }'
 }
 
 try_qdisc() {
@@ -46,6 +47,8 @@ try_lanes() {
   tc -n b qdisc add dev eth0 clsact
   tc -n b filter add dev eth0 ingress prio 1 protocol ip u32 match ip protocol 17 0xff \
     match ip sport 0xf300 0xff80 action "$1" || fail "host b gets no filter"
+  # Before Linux 6.2, hosts in one network prefer ESP, which has no lanes.
+  tc -n b filter add dev eth0 ingress prio 2 protocol ip u32 match ip protocol 50 0xff action drop
   tc -n a qdisc add dev eth0 root handle 1: tbf rate 20mbit burst 3000 limit 100000
   for host in $hosts; do write_file "$host" automatic encrypted usual; done
   start a b
@@ -60,7 +63,8 @@ try_lanes() {
     /bin/ip netns exec c2 /bin/wget -q -O /dev/null http://10.32.0.1:5000/endless &
     loads="$loads $!"
   done
-  [ "$1" = drop ] || await 180 uses_lane_ports || fail "the streams stay on the mesh port"
+  [ "$1" = drop ] || await 60 uses_lane_ports ||
+    fail "the streams stay on the mesh port: $(weft a status connections | xargs)"
   tc -n a qdisc change dev eth0 root handle 1: tbf rate 1mbit burst 3000 limit 100000
   /bin/ip netns exec c1 /bin/ping -q -i 0.03 -s "$ping_length" 10.32.0.2 >/dev/null &
   loads="$loads $!"
