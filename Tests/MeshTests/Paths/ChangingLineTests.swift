@@ -53,6 +53,14 @@ import Testing
     }
   }
 
+  @Test(arguments: [1, 3] as [UInt8])
+  func theReceiverOfLongFramesFindsTheBlackHoleToo(peer: UInt8) {
+    var world = PathWorld(publicCount: 1, nats: [.masquerade, .masquerade])
+    let back = PathWorld.Flow(from: peer, to: 2, isLong: false)
+    (world.flows, world.network.lines[2, peer].mtu) = ([.init(from: 2, to: peer), back], 1400)
+    #expect(world.run(seconds: 4) { packetLength(back, in: $0) == 1400 } != nil)
+  }
+
   @Test func aPathThatIsTooNarrowIsNamedAndTakenAgainOnceItHasWidened() {
     var world = PathWorld(publicCount: 1, nats: [.masquerade, .masquerade])
     (world.flows, world.network.lines[2, 3].mtu) = ([.init(from: 2, to: 3)], 1300)

@@ -118,12 +118,16 @@ struct PathActivity: Sendable {
     let hadFrames: Bool = frames.rate > 0
     frames.record(counts.sent)
     longFrames.record(counts.sentLong)
-    if longFrames.rate > 0 { longFramesEnd = now.advanced(by: Self.lingering) }
+    if longFrames.rate > 0 { expectLongFrames(now: now) }
     if receivesBulk || frames.rate >= Self.bulkRate { loadEnd = now.advanced(by: Self.lingering) }
     guard frames.rate > 0 else { return false }
     level = frames.rate >= 3 ? .steady : hadFrames || level > .sparse ? .light : .sparse
     levelEnd = now.advanced(by: Self.lingering)
     return true
+  }
+
+  mutating func expectLongFrames(now: MeshInstant) {
+    longFramesEnd = now.advanced(by: Self.lingering)
   }
 
   mutating func watch(isInBurst: Bool, now: MeshInstant) {

@@ -16,6 +16,12 @@ extension PathMachine {
     // MTU probes do not say which of the two they belong to.
     if frame.content == .lengthTest {
       updateTable(name, now: mesh.now) { $0.prober.receiveLengthProbe(frame, now: $1) }
+      // So short a probe means that the peer suspects a black hole, which replies would meet too.
+      if frame.frameLength < PathMTUSearch.pathMTUMin, tables[name]?.activity.hasLongFrames == false
+      {
+        tables[name]?.activity.expectLongFrames(now: mesh.now)
+        reportLongFrames(to: name)
+      }
     }
     guard case .heartbeat(let bits, _) = frame.content else { return session == nil }
     if let uid = peering?.uid, bits == uid || bits ^ ~uid < UInt64(LanePortMonitor.laneCount) {
