@@ -115,13 +115,15 @@ struct PathActivity: Sendable {
     // The peer sends about as many probes as this host.
     let receivesBulk: Bool = counts.received >= receivedCount &+ frames.probeCount &+ Self.bulkRate
     (isHeard, receivedCount) = (counts.received != receivedCount, counts.received)
-    let hadFrames: Bool = frames.rate > 0
+    let formerRate: UInt64 = frames.rate
     frames.record(counts.sent)
     longFrames.record(counts.sentLong)
     if longFrames.rate > 0 { expectLongFrames(now: now) }
     if receivesBulk || frames.rate >= Self.bulkRate { loadEnd = now.advanced(by: Self.lingering) }
     guard frames.rate > 0 else { return false }
-    level = frames.rate >= 3 ? .steady : hadFrames || level > .sparse ? .light : .sparse
+    // One second in which ARP adds to a trickle is not steady traffic.
+    let isSteady: Bool = frames.rate >= (level == .light && formerRate < 3 ? 6 : 3)
+    level = isSteady ? .steady : formerRate > 0 || level > .sparse ? .light : .sparse
     levelEnd = now.advanced(by: Self.lingering)
     return true
   }
