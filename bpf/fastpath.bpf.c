@@ -305,20 +305,27 @@ static __always_inline int read_outer(struct __sk_buff* buffer, struct outer* ou
   return outer->ip.version == 4 && outer->ip.ihl == 5 && !(outer->ip.frag_off & bpf_htons(0x3fff));
 }
 
+/// `Lane.firstPort` and `Lane.count`.
+enum { FIRST_LANE_PORT = 62223, LANE_COUNT = 64 };
+
 /// Whether the fast path may forward later packets of a punted packet's flow.
 enum ordering { NEVER_CARRIED, LEADS, FOLLOWS_BRIEFLY, FOLLOWS_UNTIL_SENT };
 
 /// Punts a packet from the underlay. Each source address has a share, and each lane is a flow.
 ///
-/// The sum of source port and TTL spreads a peer's lanes evenly over the workers, whichever field
-/// marks them. In ESP, the port's place holds the half of the SPI that a rekey does not change.
+/// The sum of source port and TTL spreads a peer's lanes evenly over the workers. A lane keeps its
+/// queue when the other field begins to mark it. In ESP, the port's place holds the half of the SPI
+/// that a rekey does not change.
 static __always_inline int punt_outer(struct __sk_buff* buffer, const struct outer* outer,
                                       __u32 underlay, enum ordering ordering, __u64 now) {
   __u32 flow = outer_flow(outer, underlay);
   if (ordering == FOLLOWS_UNTIL_SENT && keep_waiting(flow, now))
     return miss(buffer, underlay);
   __u32 peer = bpf_ntohl(outer->ip.saddr) * 0x9e3779b1;
-  __u32 lane = bpf_ntohs(outer->udp.source) + outer->ip.ttl;
+  __u32 lane = bpf_ntohs(outer->udp.source);
+  if (outer->ip.protocol == IPPROTO_UDP && lane - FIRST_LANE_PORT < LANE_COUNT)
+    lane += bpf_ntohs(outer->udp.dest) - FIRST_LANE_PORT;
+  lane += outer->ip.ttl;
   __u32 pair = pair_for(FROM_UNDERLAY, (peer >> 16) + lane);
   int mark =
       book(pair, flow_at(peer >> 21, lane & 0xffff), buffer->len / 1024 + 1, buffer->gso_size, now);

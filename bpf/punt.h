@@ -76,7 +76,9 @@ struct queue_pair {
   struct punt_queue sparse, bulk;
   /// This field and `refused` are used only in the first pair.
   __u64 worker_count;
-  __u64 padding[7];
+  /// Whether the packet sockets take UDP GSO packets whole (Linux 6.2).
+  __u64 takes_udp_gso;
+  __u64 padding[6];
   /// For each access port, the packets dropped for exceeding its share.
   __u64 refused[CPROGRAMS_PORT_COUNT];
   struct bucket buckets[BUCKET_COUNT];
@@ -152,9 +154,8 @@ static __always_inline __u64 enqueue(volatile struct punt_queue* queue, __u32 ca
 }
 
 /// Chooses one of a pair's queues for a frame. Returns the skb mark without the port, or -1 if the
-/// frame must be dropped. `may_be_cut` means that the kernel may queue the packet as segments whose
-/// order matters. Global so that it is verified once.
-__attribute__((noinline)) int book(__u32 pair, __u32 flow, __u32 cost, int may_be_cut, __u64 now) {
+/// frame must be dropped. Global so that it is verified once.
+__attribute__((noinline)) int book(__u32 pair, __u32 flow, __u32 cost, int is_udp_gso, __u64 now) {
   struct queue_pair* queues = find(&backlogs, pair);
   if (!queues)
     return -1;
@@ -170,7 +171,9 @@ __attribute__((noinline)) int book(__u32 pair, __u32 flow, __u32 cost, int may_b
     return -1;
   __u16 tag = flow * 0x9e3779b1 >> 16;
   __u64 last = __sync_lock_test_and_set(&bucket->last, position << 16 | tag);
-  if (may_be_cut || ((__u16)last != tag && !is_sent(&queues->bulk, last >> 16)))
+  // The segments of a packet share one position, and other CPUs' frames can get between them.
+  if ((is_udp_gso && !queues->takes_udp_gso) ||
+      ((__u16)last != tag && !is_sent(&queues->bulk, last >> 16)))
     bucket->hold_end = now + HOLD_NANOSECONDS;
   return position << POSITION_SHIFT | BULK_BIT;
 }

@@ -50,10 +50,15 @@ struct CongestionTests {
     let other = Array(repeating: Self.datagram(to: 11), count: 30)
     let call = Self.datagram(to: 12, port: 2, length: 100)
     let sent = try bench.deliveries(bench.pass(flood + other + [call]))
-    #expect(sent.mapValues { $0.map(\.frame) } == [1: other, 2: [call]])
+    #expect(sent.mapValues { $0.map(\.frame) } == [1: other, 2: Array(flood.prefix(4)) + [call]])
     #expect(try bench.pass(Array(flood.prefix(20)), into: port(1)).count == 20)
-    #expect(try bench.bridge.account.dropped(.queueTooLong) == 30)
+    #expect(try bench.bridge.account.dropped(.queueTooLong) == 26)
     try bench.check()
+  }
+
+  @Test func callLosesNothingBehindTheBacklogOfAnEarlierBurst() throws {
+    bench.bridge.congest(peerAddress(2).bits, intervals: 3)
+    for _ in 0..<20 { #expect(try bench.pass([Self.datagram(to: 12, length: 160)]).count == 1) }
   }
 
   @Test func capableFlowIsMarkedAndLosesNothing() throws {

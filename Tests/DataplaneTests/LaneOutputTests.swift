@@ -17,7 +17,15 @@ struct LaneOutputTests {
     let lanes = (0..<workers).flatMap { worker -> [UInt8] in
       let hashes = UInt16(0xC000)..<0xC100
       let long = Set(hashes.map { plan.lane(worker: worker, flowHash: $0).number })
-      let short = hashes.map { plan.sharedLane(worker: worker, flowHash: $0, isUDP: $0 % 2 == 0) }
+      let short = hashes.map {
+        plan.sharedLane(worker: worker, flowHash: $0, senderHash: $0, isUDP: $0 % 2 == 0)
+      }
+      #expect(workers == 32 || !long.contains(0))
+      for number in UInt8(0)..<64 {
+        let isShared = number % 3 == 0
+        let relayed = plan.lane(worker: worker, continuing: number, isShared: isShared)
+        #expect(plan.isShared(relayed) == isShared)
+      }
       return Array(long) + Set(short.map(\.number))
     }
     #expect(Set(lanes).count == lanes.count)

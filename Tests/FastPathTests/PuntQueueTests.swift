@@ -102,6 +102,21 @@ extension LoadedPrograms {
       }
     }
 
+    @Test func laneKeepsItsQueueWhenItsMarkingChanges() throws {
+      try FastPathBench.run { bench throws in
+        bench.fastPath.setCarrying(false)
+        let (frame, _) = Site.arrival(of: Site.datagram(from: 5, to: 0), from: 5)
+        var (byTTL, byPort) = (frame, frame)
+        (byTTL[34], byTTL[35], byTTL[22]) = (frame[36], frame[37], frame[22] + 7)
+        byPort.replaceSubrange(34..<36, with: octets(Lane.firstPort + 7))
+        let interface = try #require(bench.links[.underlay]).own.index
+        let program = bench.programs.descriptor(of: .outer)
+        let marks = try (0..<400).map { _ in try ProgramRun(program, byTTL, at: interface).mark }
+        for mark in marks.dropLast() { bench.recordSent(mark) }
+        #expect(try isBulk(ProgramRun(program, byPort, at: interface).mark))
+      }
+    }
+
     @Test func floodingPeerLeavesItsOtherLanesAndOtherPeersSparse() throws {
       try FastPathBench.run { bench throws in
         bench.fastPath.setCarrying(false)

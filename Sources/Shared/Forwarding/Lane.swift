@@ -18,9 +18,7 @@ public struct Lane: BitwiseCopyable, Sendable, Equatable {
   /// The lane of control frames, fragmentable datagrams and peers without lanes.
   @inlinable public static var first: Lane { Lane(0, marking: .unmarked) }
 
-  /// The source port of lane 0, above Linux's ephemeral ports. Its distance from the default mesh
-  /// port is divisible by 1 to 12, so that a change of marking rarely moves a lane to another
-  /// packet socket.
+  /// The source port of lane 0, above Linux's ephemeral ports.
   @inlinable public static var firstPort: UInt16 { 62_223 }
 
   public let number: UInt8
@@ -49,7 +47,7 @@ public struct Lane: BitwiseCopyable, Sendable, Equatable {
 public struct LanePlan: BitwiseCopyable, Sendable, Equatable {
   /// 0 if all workers share lane 0.
   public let lanesPerWorker: UInt8
-  /// The number of shared lanes, above a bit for open ports. `EndpointRecord` has no third byte.
+  /// `sharedCount`, `sharesBySender` and a bit for open ports. `EndpointRecord` has no third byte.
   @usableFromInline let bits: UInt8
 
   /// For a peer without lanes.
@@ -63,8 +61,9 @@ public struct LanePlan: BitwiseCopyable, Sendable, Equatable {
   /// hash better, but fewer short frames share a datagram.
   public init(workerCount: Int, remoteWorkerCount: Int, arePortsOpen: Bool) {
     let count: Int = max(Lane.count / max(workerCount, 1), 1)
-    let shared: Int = max(min(count / 2, remoteWorkerCount > 1 ? 8 * remoteWorkerCount : 2), 1)
-    (lanesPerWorker, bits) = (UInt8(count), UInt8(shared << 1 | (arePortsOpen ? 1 : 0)))
+    let shared: Int = remoteWorkerCount > 1 ? min(count / 2, 8 * remoteWorkerCount) : count / 4
+    let flags: Int = (remoteWorkerCount > 1 ? 0 : 2) | (arePortsOpen ? 1 : 0)
+    (lanesPerWorker, bits) = (UInt8(count), UInt8(max(shared, 1) << 2 | flags))
   }
 
   /// The marking of the lanes for long frames.
@@ -73,32 +72,51 @@ public struct LanePlan: BitwiseCopyable, Sendable, Equatable {
     bits == 0 ? .unmarked : bits & 1 != 0 ? .sourcePort : .timeToLive
   }
 
-  @inlinable var sharedCount: Int { Int(bits >> 1) }
+  @inlinable var sharedCount: Int { Int(bits >> 2) }
+  /// Whether the receiver has one worker, so that short frames need not be spread by flow.
+  @inlinable var sharesBySender: Bool { bits & 2 != 0 }
   @inlinable var firstShared: Int { Int(lanesPerWorker) &- sharedCount }
 
   /// Returns a worker's lane number `offset`, which must be less than `lanesPerWorker`, or 0.
   @inlinable
   @inline(__always)
   public func lane(worker: Int, offset: Int) -> Lane {
-    // So few shared lanes need no RSS, and from the mesh port they pass wherever heartbeats do.
-    let keepsPort: Bool = offset > 0 && offset >= firstShared && sharedCount <= 2
+    // These lanes need no RSS, and from the mesh port they pass wherever heartbeats do.
+    let keepsPort: Bool = sharesBySender && offset >= firstShared
     return Lane(worker &* Int(lanesPerWorker) &+ offset, marking: keepsPort ? .timeToLive : marking)
   }
 
-  /// Returns the lane for a flow of long frames.
+  /// Returns the lane for a flow of long frames. Lane 0 is left to control frames if possible.
   @inlinable
   @inline(__always)
   public func lane(worker: Int, flowHash: UInt16) -> Lane {
-    lane(worker: worker, offset: Self.reduce(flowHash, to: firstShared))
+    let first: Int = worker == 0 && firstShared > 1 ? 1 : 0
+    return lane(worker: worker, offset: first &+ Self.reduce(flowHash, to: firstShared &- first))
   }
 
-  /// Returns the lane for a flow of short frames. Of two shared lanes, UDP has one to itself, since
-  /// a UDP flow keeps its lane even if it turns into a flood.
+  /// Returns the lane for a flow of short frames. UDP is kept apart, since a UDP flow keeps its
+  /// lane even if it turns into a flood.
   @inlinable
   @inline(__always)
-  public func sharedLane(worker: Int, flowHash: UInt16, isUDP: Bool) -> Lane {
-    let offset: Int = sharedCount == 2 ? (isUDP ? 0 : 1) : Self.reduce(flowHash, to: sharedCount)
+  public func sharedLane(worker: Int, flowHash: UInt16, senderHash: UInt16, isUDP: Bool) -> Lane {
+    let half: Int = sharedCount / 2
+    let offset: Int =
+      sharesBySender
+      ? Self.reduce(senderHash, to: half) &+ (isUDP ? 0 : half)
+      : Self.reduce(flowHash, to: sharedCount)
     return lane(worker: worker, offset: firstShared &+ offset)
+  }
+
+  /// Returns the lane for the frames of another plan's lane, in the same group.
+  @inlinable
+  public func lane(worker: Int, continuing number: UInt8, isShared: Bool) -> Lane {
+    guard isShared, sharedCount > 0 else { return lane(worker: worker, flowHash: UInt16(number)) }
+    return lane(worker: worker, offset: firstShared &+ Int(number) % sharedCount)
+  }
+
+  @inlinable
+  public func isShared(_ lane: Lane) -> Bool {
+    sharedCount > 0 && Int(lane.number % lanesPerWorker) >= firstShared
   }
 
   /// The multiplication makes the result independent of the bits that selected the worker.

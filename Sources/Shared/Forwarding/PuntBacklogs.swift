@@ -60,6 +60,13 @@ public struct PuntBacklogs: BitwiseCopyable, Sendable {
     return memory
   }
 
+  /// Tells the tc programs that the kernel queues UDP GSO packets without segmenting them.
+  public static func recordUDPGSOSupport(in words: SharedAtomicWords) {
+    for start in stride(from: 0, to: words.count, by: pairLength) {
+      words[start + workerCountIndex + 1] = 1
+    }
+  }
+
   private subscript(field: Field) -> UInt64 {
     @inline(__always) get { words[start &+ field.rawValue] }
     @inline(__always) nonmutating set { words[start &+ field.rawValue] = newValue }

@@ -127,12 +127,15 @@ struct CongestionStage: ~Copyable {
   private mutating func queue(
     towards receiver: Location, _ io: inout StageResources, _ snapshot: ForwardingSnapshot
   ) -> Int? {
-    guard receiver.isEndpoint else { return destinations.socket(for: receiver.port.mark) }
-    guard let record = snapshot.record(of: receiver) else { return nil }
-    if let socket = destinations.socket(for: record.destination.digest) { return socket }
-    let slot: UInt16 = io.ports.slot(for: record.port)
+    let record: EndpointRecord? = snapshot.record(of: receiver)
+    if let socket = destinations.socket(for: record?.destination.digest ?? receiver.port.mark) {
+      return socket
+    }
+    // The worker's own socket also holds what slow destinations sent before they got a lease.
+    guard destinations.isFull else { return nil }
+    let slot: UInt16 = io.ports.slot(for: record?.port ?? receiver.port)
     guard slot < PortTable.capacity, case .afPacket = io.ports.driver(of: slot) else { return nil }
-    return SendBacklogs.ownSocket(isUnderlay: true)
+    return SendBacklogs.ownSocket(isUnderlay: receiver.isEndpoint)
   }
 }
 

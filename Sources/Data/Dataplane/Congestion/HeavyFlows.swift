@@ -8,10 +8,14 @@ struct HeavyFlows: ~Copyable {
   /// Recent traffic, in units of 64 bytes.
   private typealias Volume = UInt32
 
+  /// About 0.5 Mbit/s. A slower sender has not built the queue, even if it is the only one left.
+  private static var volumeMin: Volume { 96 }
+
   /// Indexed by queue.
   private var largestSenders = [16 of Volume](repeating: 0)
   private var senders = [512 of Volume](repeating: 0)
-  /// Indexed like `senders`.
+  /// Indexed like `senders`, and aged like `flows`.
+  private var allFlows = [512 of Volume](repeating: 0)
   private var largestFlows = [512 of Volume](repeating: 0)
   private var flows = [2048 of Volume](repeating: 0)
   private var epoch: UInt64 = 0
@@ -26,6 +30,7 @@ struct HeavyFlows: ~Copyable {
     for index in 0..<16 { largestSenders[index] &>>= senderShift }
     for index in 0..<512 {
       senders[index] &>>= senderShift
+      allFlows[index] &>>= shift
       largestFlows[index] &>>= shift
     }
     for index in 0..<2048 { flows[index] &>>= shift }
@@ -38,11 +43,14 @@ struct HeavyFlows: ~Copyable {
     let (sender, flow) = (Int(key >> 55), Int(((key ^ UInt64(packet.flow)) &* factor) >> 53))
     let volume = Volume(truncatingIfNeeded: packet.length / 64 &+ 1)
     senders[sender] &+= volume
+    allFlows[sender] &+= volume
     flows[flow] &+= volume
-    largestFlows[sender] = max(largestFlows[sender], min(flows[flow], senders[sender]))
+    largestFlows[sender] = max(largestFlows[sender], min(flows[flow], allFlows[sender]))
     let largest: Volume = max(largestSenders[queue], senders[sender])
     largestSenders[queue] = largest
-    return senders[sender] >= largest &- largest / 16 && flows[flow] >= largestFlows[sender] / 2
+    let isStillSending: Bool = allFlows[sender] >= max(Self.volumeMin, senders[sender] / 16)
+    return isStillSending && senders[sender] >= largest &- largest / 16
+      && flows[flow] >= largestFlows[sender] / 2
   }
 }
 

@@ -10,7 +10,7 @@ internal import Wire
 ///
 /// The result, an envelope, is a non-IP Ethernet frame that any relay forwards unchanged:
 ///
-///     fixed address 6 │ label 2, zeros 4 │ EtherType 2 │ sequence 8 │ tag 16 │ frame
+///     fixed address 6 │ label 3, zeros 3 │ EtherType 2 │ sequence 8 │ tag 16 │ frame
 ///
 /// From byte 8 on, an envelope has the layout of an encrypted sleeve datagram. Relays see each lane
 /// in the `EnvelopeLabel` as one flow, and so keep it in order.
@@ -102,8 +102,8 @@ struct EndToEndStage: ~Copyable {
     frame = Frame(address: frame.address &- Self.overhead, length: frame.length &+ Self.overhead)
     var header = memory.mutableBytes(at: frame.address, length: EthernetHeader.length)
     header.storeUInt48(Self.address, at: 0)
-    label.write(into: &header)
     header.store(0 as UInt32, at: 8)
+    label.write(into: &header)
     header.store(Self.etherType, at: 12)
     return frame.dropping(Self.datagramOffset)
   }

@@ -3,27 +3,29 @@
 internal import Forwarding
 internal import Wire
 
-/// Bytes 6 and 7 of an envelope, which tell relays how to queue it. They are not authenticated, so
-/// that a relay can add a congestion mark:
+/// Bytes 6 to 8 of an envelope, which tell relays how to queue it. The first two are not
+/// authenticated, so that a relay can add a congestion mark:
 ///
-///     DSCP 6 bits │ binary 10 │ ECN 2 bits │ lane 6 bits
+///     DSCP 6 bits │ binary 10 │ ECN 2 bits │ lane 6 bits │ zeros 7 bits │ shared 1 bit
 struct EnvelopeLabel: BitwiseCopyable {
   let lane: UInt8
+  /// Whether the lane is one for short frames (`LanePlan`).
+  let isShared: Bool
   var trafficClass: UInt8
-
-  init(lane: UInt8, trafficClass: UInt8) { (self.lane, self.trafficClass) = (lane, trafficClass) }
 
   /// The label for a local frame. Workers have separate lanes even if the first hop has none.
   @inline(__always)
   init(for frame: Frame, _ record: EndpointRecord, _ io: inout StageResources) {
     let plan: LanePlan = record.lanes.lanesPerWorker > 0 ? record.lanes : .perWorker
-    lane = io.lanes.lane(for: frame, plan, in: io.memory).number
+    let chosen: Lane = io.lanes.lane(for: frame, plan, in: io.memory)
+    (lane, isShared) = (chosen.number, plan.isShared(chosen))
     trafficClass = io.memory.outerClass(of: frame, copying: record.envelopeClassMask)
   }
 
   @inline(__always)
   init(header: Span<UInt8>) {
-    self.init(lane: header[7] & 63, trafficClass: header[6] & ~ecnMask | header[7] >> 6)
+    (lane, isShared) = (header[7] & 63, header[8] & 1 != 0)
+    trafficClass = header[6] & ~ecnMask | header[7] >> 6
   }
 
   @inline(__always)
@@ -31,6 +33,7 @@ struct EnvelopeLabel: BitwiseCopyable {
   func write(into header: inout MutableSpan<UInt8>) {
     header[6] = trafficClass & ~ecnMask | 0x02
     header[7] = trafficClass << 6 | lane
+    if isShared { header[8] |= 1 }
   }
 }
 

@@ -35,7 +35,7 @@ struct LaneSelector: ~Copyable {
 
   /// The source peer has chosen an envelope's lane, since only that peer can see the flow.
   mutating func lane(for envelope: EnvelopeLabel, _ plan: LanePlan) -> Lane {
-    plan.lane(worker: worker, offset: Int(envelope.lane % max(plan.lanesPerWorker, 1)))
+    plan.lane(worker: worker, continuing: envelope.lane, isShared: envelope.isShared)
   }
 
   @inline(never)
@@ -57,9 +57,11 @@ struct LaneSelector: ~Copyable {
       if epoch &- others[index] & ~1 <= 2 { isLong = others[index] & 1 != 0 }
       others[index] = epoch | (isLong ? 1 : 0)
     }
-    return isLong
-      ? plan.lane(worker: worker, flowHash: hash)
-      : plan.sharedLane(worker: worker, flowHash: hash, isUDP: transport == IPProtocol.udp)
+    guard !isLong else { return plan.lane(worker: worker, flowHash: hash) }
+    // The last two bytes of the source MAC address.
+    let sender: UInt16 = UInt16(memory.word(of: frame, at: 4) >> 48).byteSwapped
+    return plan.sharedLane(
+      worker: worker, flowHash: hash, senderHash: sender, isUDP: transport == IPProtocol.udp)
   }
 
   /// Returns nil unless the frame is untagged IP.

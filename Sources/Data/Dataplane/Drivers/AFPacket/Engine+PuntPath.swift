@@ -36,6 +36,7 @@ extension Engine {
     let opened = try PacketSockets.open(at: interface, underlay: underlay, workerCount: workerCount)
     let isFirst = open.sockets.isEmpty
     open.takesUDP = clinux_takes_udp_segments(opened[0][0], interface)
+    if open.takesUDP { PuntBacklogs.recordUDPGSOSupport(in: backlogs.words) }
     open.droppedBefore = open.droppedBefore.indices.map(open.droppedCount)
     var results: [CInt] = []
     if isFirst {

@@ -78,6 +78,7 @@ struct MeteredDestinations: BitwiseCopyable {
   var holders: SIMD8<UInt32> = .zero
 
   var isEmpty: Bool { holders == .zero }
+  var isFull: Bool { holders.min() != 0 }
 
   func socket(for destination: UInt32) -> Int? {
     guard destination != 0 else { return nil }
