@@ -71,6 +71,8 @@ struct PathActivity: Sendable {
   private static let burstPause: Duration = .milliseconds(30)
   /// The frames per second from which traffic outweighs any pings, so that bursts need no budget.
   private static let bulkRate: UInt64 = 50
+  /// The frames of any length per second that could fill a line. A voice call has 50.
+  private static let loadRate: UInt64 = 100
   /// The ping interval up to three frames a second, which still finds a failure within 3 s.
   private static let tricklePause: Duration = .milliseconds(1700)
 
@@ -113,13 +115,15 @@ struct PathActivity: Sendable {
   /// Takes the counts once a second. Returns whether frames were sent.
   mutating func record(_ counts: PeerPacketCounts, now: MeshInstant) -> Bool {
     // The peer sends about as many probes as this host.
-    let receivesBulk: Bool = counts.received >= receivedCount &+ frames.probeCount &+ Self.bulkRate
+    let receivesBulk: Bool = counts.received >= receivedCount &+ frames.probeCount &+ Self.loadRate
     (isHeard, receivedCount) = (counts.received != receivedCount, counts.received)
     let formerRate: UInt64 = frames.rate
     frames.record(counts.sent)
     longFrames.record(counts.sentLong)
     if longFrames.rate > 0 { expectLongFrames(now: now) }
-    if receivesBulk || frames.rate >= Self.bulkRate { loadEnd = now.advanced(by: Self.lingering) }
+    if receivesBulk || isLongBulk || frames.rate >= Self.loadRate {
+      loadEnd = now.advanced(by: Self.lingering)
+    }
     guard frames.rate > 0 else { return false }
     // One second in which ARP adds to a trickle is not steady traffic.
     let isSteady: Bool = frames.rate >= (level == .light && formerRate < 3 ? 6 : 3)

@@ -12,6 +12,8 @@ struct QueueDetector: Sendable {
   private static let standingMin: Duration = .milliseconds(50)
   /// Without load, a varying rise of this much is a queue that other traffic has built.
   private static let foreignMin: Duration = .milliseconds(100)
+  /// How long a round trip counts as the least without recurring. The route may have changed.
+  private static let leastLifetime: Duration = .seconds(600)
 
   /// Whether the traffic with the peer could fill a line.
   var isLoaded: Bool = false
@@ -22,6 +24,7 @@ struct QueueDetector: Sendable {
 
   /// The shortest round trip since `restart`, and the moving average.
   private var times: (least: Duration, average: Duration)?
+  private var leastExpiry: MeshInstant?
   /// The recent minimum, which can only fall under load.
   private var unloaded: Duration?
   private var fullUntil: MeshInstant?
@@ -33,7 +36,9 @@ struct QueueDetector: Sendable {
   mutating func restart() { times = nil }
 
   mutating func record(_ time: Duration, recentMin: Duration, now: MeshInstant) {
-    let least: Duration = min(times?.least ?? time, time)
+    let hasExpired: Bool = !isLoaded && leastExpiry.isDue(now)
+    let least: Duration = hasExpired ? recentMin : min(times?.least ?? time, time)
+    if recentMin <= least * 1.25 { leastExpiry = now.advanced(by: Self.leastLifetime) }
     let average: Duration = ((times?.average ?? time) * 7 + time) / 8
     let base: Duration = isLoaded ? min(unloaded ?? time, time) : recentMin
     (times, unloaded, delay) = ((least, average), base, time - base)
