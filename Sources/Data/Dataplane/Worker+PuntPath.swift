@@ -54,7 +54,7 @@ extension Worker {
     return true
   }
 
-  /// Forwards a socket's buffered messages. A bulk queue gives way when a sparse frame arrives.
+  /// Forwards a socket's buffered messages. Returns the number of frames.
   @inline(never)
   private mutating func forward(
     from queue: PuntQueue, _ path: PuntReader, snapshot: ForwardingSnapshot
@@ -73,7 +73,6 @@ extension Worker {
       // Without GRO, a stream arrives as single datagrams.
       if bytes >= 1 << 14, !batch.isGSO { streamIteration = iterationNumber }
       drawn &+= max(serve(slot, snapshot: snapshot), 1)
-      if queue.isBulk, drawn >= Batch.capacity, path.hasSparseFrames { break }
     }
     return drawn
   }

@@ -83,7 +83,7 @@ extension EncryptStage {
   /// Encrypts records from number `first` on into one buffer and sends them as one UDP GSO packet,
   /// without a chunk or outer headers for each. Returns the number of the next record.
   ///
-  /// Returns nil, doing nothing, if too few records are left or the port is not a packet socket.
+  /// Returns nil, doing nothing, if too few records are left or the port has no UDP GSO.
   @inline(never)
   private mutating func sendAsGSO(
     _ records: inout some SleeveRecordSequence & ~Copyable, from first: Int,
@@ -98,7 +98,7 @@ extension EncryptStage {
     let slot: UInt16 = io.ports.slot(for: hop.port)
     guard AFPacketTransmitter.isLongEnoughForUnderlay(count: count, size: size),
       slot < PortTable.capacity, case .afPacket(let driver) = io.ports.driver(of: slot),
-      hop.outerLength &+ size <= io.ports.frameLengthMax(of: slot),
+      driver.queue.supportsUDPGSO, hop.outerLength &+ size <= io.ports.frameLengthMax(of: slot),
       let headers = io.memory.allocateFrame(length: hop.outerLength)
     else { return nil }
     let (input, sender): (BorrowedBuffer, SleeveFields) =

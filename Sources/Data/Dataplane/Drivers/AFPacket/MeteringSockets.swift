@@ -78,7 +78,10 @@ struct MeteredDestinations: BitwiseCopyable {
   var holders: SIMD8<UInt32> = .zero
 
   var isEmpty: Bool { holders == .zero }
-  var isFull: Bool { holders.min() != 0 }
+  var isFull: Bool {
+    for socket in 0..<MeteringSockets.count where holders[socket] == 0 { return false }
+    return true
+  }
 
   func socket(for destination: UInt32) -> Int? {
     guard destination != 0 else { return nil }

@@ -133,12 +133,6 @@ struct PuntReader: BitwiseCopyable {
     return true
   }
 
-  /// Whether frames have entered a sparse queue since its last read. Needs no system call.
-  var hasSparseFrames: Bool {
-    backlogs(PuntQueue(isUnderlay: true, isBulk: false))?.length != 0
-      || backlogs(PuntQueue(isUnderlay: false, isBulk: false))?.length != 0
-  }
-
   func backlogs(_ queue: PuntQueue) -> PuntBacklogs? {
     unsafe inboxes[queue.index].progress?.backlogs
   }
@@ -179,6 +173,7 @@ struct AFPacketQueue: ~Copyable, WorkerQueue {
   private let inbox: UnsafeMutablePointer<AFPacketReceiver>?
 
   var ring: TransmitRing? { exit.ring }
+  var supportsUDPGSO: Bool { exit.supportsUDPGSO }
 
   /// `sockets` must outlive the queue.
   init(_ sockets: PacketSockets, exit: AFPacketTransmitter.Egress, receives: Bool) {
