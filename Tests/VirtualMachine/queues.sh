@@ -47,8 +47,6 @@ try_lanes() {
   tc -n b qdisc add dev eth0 clsact
   tc -n b filter add dev eth0 ingress prio 1 protocol ip u32 match ip protocol 17 0xff \
     match ip sport 0xf300 0xff80 action "$1" || fail "host b gets no filter"
-  # Before Linux 6.2, hosts in one network prefer ESP, which has no lanes.
-  tc -n b filter add dev eth0 ingress prio 2 protocol ip u32 match ip protocol 50 0xff action drop
   tc -n a qdisc add dev eth0 root handle 1: tbf rate 20mbit burst 3000 limit 100000
   for host in $hosts; do write_file "$host" automatic encrypted usual; done
   start a b

@@ -134,7 +134,7 @@ extension FastPath: FastPathTable {
     }
   }
 
-  package var sendsUDPGSO: Bool { !isUnderlayOnXDP && terms.withLock { $0.puntPath.takesUDP } }
+  package var hasTCUnderlay: Bool { !isUnderlayOnXDP }
 
   package var blocker: String? {
     if let reason = terms.withLock({ $0.problem ?? ($0.isOff ? Self.offReason : nil) }) {

@@ -32,8 +32,6 @@ struct PuntPath: Sendable {
   let inputEnd: InterfaceIndex
   /// The end at which frames are discarded.
   let discardEnd: InterfaceIndex
-  /// Whether the engine receives and sends UDP GSO packets.
-  let takesUDP: Bool
 
   /// Two sets of names, so that the old and new daemons can coexist during a handover.
   private static let names: [(inputEnd: String, discardEnd: String)] = [
@@ -61,7 +59,7 @@ struct PuntPath: Sendable {
         try netlink.silence(end)
         try netlink.change(end.index, .up)
       }
-      takesUDP = try engine.openPuntPath(
+      let takesUDP: Bool = try engine.openPuntPath(
         at: inputEnd.rawValue, underlay: .underlay, backlogs: programs.backlogs)
       let kept = Self.offloads.union(takesUDP ? ["tx-udp-segmentation"] : [])
       try EthtoolOffloads().disableOffloads(of: names.inputEnd) { kept.contains($0) }

@@ -24,8 +24,8 @@ package protocol FastPathTable: Sendable {
   func setCarrying(_ isCarrying: Bool)
   /// Sends an open port's frames through its interface's qdisc, or directly into the container.
   func setHasQdisc(_ hasQdisc: Bool, port: PortIndex)
-  /// Whether the workers send with UDP GSO.
-  var sendsUDPGSO: Bool { get }
+  /// Whether the workers reach the underlay through tc programs and packet sockets.
+  var hasTCUnderlay: Bool { get }
   /// Why traffic from other hosts cannot use the fast path, or nil if it can.
   var blocker: String? { get }
   /// Returns whether the kernel forwarded a frame from `mac` since the last call. Used for ageing.

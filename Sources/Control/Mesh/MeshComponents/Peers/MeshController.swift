@@ -650,7 +650,7 @@ package final class MeshController: Component {
   private var paths: NeighbourPathBuilder {
     NeighbourPathBuilder(
       underlayPaths: routes.underlayPaths, keySlots: keys.numbers, sleevePort: options.port,
-      sendsUDPGSO: dependencies.engine.kernelTable?.sendsUDPGSO == true, copiesDSCP: copiesDSCP,
+      hasTCUnderlay: dependencies.engine.kernelTable?.hasTCUnderlay == true, copiesDSCP: copiesDSCP,
       workerCount: dependencies.engine.workerCount, underlayInterface: lastEmitted.facts.interface,
       listenAddress: options.bindAddress)
   }

@@ -16,8 +16,7 @@ struct NeighbourPathBuilder {
   /// The data plane slot of each key.
   let keySlots: [FrameKey: UInt16]
   let sleevePort: UInt16
-  /// Whether sleeve can use UDP GSO, which ESP cannot.
-  let sendsUDPGSO: Bool
+  let hasTCUnderlay: Bool
   /// Whether the inner DSCP is copied to the outer header.
   let copiesDSCP: Bool
   let workerCount: Int
@@ -106,13 +105,13 @@ struct NeighbourPathBuilder {
     return .sleeve
   }
 
-  /// Whether sleeve uses AES-GCM like ESP, and so wins through UDP GSO or by reaching several
-  /// of the neighbour's workers.
+  /// Whether sleeve uses AES-GCM like ESP, and so wins through UDP GSO, or through lanes that
+  /// keep flows apart in queues or reach several of the neighbour's workers.
   func isFasterBySleeve(_ neighbour: MeshForwardingState.Neighbour) -> Bool {
     guard let sleeve = neighbour.sleeve else { return false }
     let reachesWorkers: Bool =
       sleeve.lanes?.remoteWorkerCount ?? 1 > 1 && lanes(of: sleeve).marking == .sourcePort
-    guard sendsUDPGSO || reachesWorkers else { return false }
+    guard hasTCUnderlay || reachesWorkers else { return false }
     // Sleeve's frame limit is lower until its MTU discovery completes.
     return sleeve.security?.sealing?.suite == .aes256gcm
       && sleeve.frameLengthMax >= neighbour.fastdp?.frameLengthMax ?? 0
