@@ -15,6 +15,7 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/un.h>
 #include <time.h>
 #include <unistd.h>
@@ -131,6 +132,22 @@ int clinux_start_pinned_thread(unsigned core, const char* name, uint64_t* thread
 int clinux_join_thread(uint64_t thread) { return -pthread_join((pthread_t)thread, NULL); }
 
 void clinux_request_precise_timers(void) { prctl(PR_SET_TIMERSLACK, 1000); }
+
+void clinux_request_time_slice(uint64_t nanoseconds) {
+  // The first version of `struct sched_attr`, which older C libraries lack.
+  struct {
+    uint32_t size, policy;
+    uint64_t flags;
+    int32_t nice;
+    uint32_t priority;
+    uint64_t runtime, deadline, period;
+  } attributes = {0};
+  if (syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) ||
+      attributes.policy != SCHED_OTHER)
+    return;
+  attributes.runtime = nanoseconds;
+  syscall(SYS_sched_setattr, 0, &attributes, 0);
+}
 
 void clinux_sleep(uint64_t nanoseconds) {
   nanosleep(&(struct timespec){.tv_nsec = (long)nanoseconds}, NULL);

@@ -22,6 +22,7 @@ final class WorkerThread: @unchecked Sendable {
     var contention = CoreContention()
     var moderator = WakeupModerator()
     var replies = ReplyPolling()
+    var slices = SlicePolicy()
     let isAdaptive: Bool
 
     init(worker: consuming Worker, options: Engine.Options) {
@@ -71,6 +72,10 @@ final class WorkerThread: @unchecked Sendable {
       }
       box.worker.output.floodLimiter.track(frameCount: drawn, at: ended)
       box.worker.io.lanes.setTime(ticks: ended)
+      if let slice = box.slices.update(isBacklogged: box.worker.congestion.hasSlowInput, at: ended)
+      {
+        clinux_request_time_slice(slice)
+      }
       if box.policy.pollingPays || box.worker.io.ports.bypassCount > 0,
         box.contention.allowsPolling(at: ended)
       {

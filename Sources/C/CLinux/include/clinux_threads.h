@@ -38,6 +38,10 @@ int clinux_join_thread(uint64_t thread);
 /// Lowers the calling thread's timer slack from the default of 50 µs to 1 µs, for short sleeps.
 void clinux_request_precise_timers(void);
 
+/// Sets the calling thread's scheduler slice, or restores the default for 0. Has no effect before
+/// Linux 6.12, or under a policy other than SCHED_OTHER.
+void clinux_request_time_slice(uint64_t nanoseconds);
+
 /// Sleeps for less than a second, or until a signal arrives.
 void clinux_sleep(uint64_t nanoseconds);
 

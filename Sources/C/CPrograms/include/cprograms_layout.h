@@ -67,7 +67,8 @@ struct cprograms_port {
   __u32 interface;
   /// The maximum frame length on the fast path. 0 punts all of the port's frames.
   __u32 length_max;
-  /// Whether the veth peer is in the same network namespace, as for weft0.
+  /// Whether frames must pass the interface's egress: its veth peer is in the same network
+  /// namespace, as for weft0, or it has a qdisc.
   __u32 has_near_peer;
   /// Whether the host's conntrack may have seen what arrives, as at a bridge with br_netfilter.
   __u32 is_behind_netfilter;
