@@ -4,6 +4,10 @@ package import MeshAPI
 
 extension TextReport {
   private static let pathCountMax: Int = 32
+  /// The problems that a firewall can cause even though all known paths are direct.
+  private static let firewallProblems: [ProblemCode] = [
+    .firewallBlocked, .peerPathBlocked, .hostCheckFailed, .memberAbsent,
+  ]
 
   /// The hosts in `weft status`, the worst path first, and the ports that they need.
   static func hosts(_ status: StatusReport) -> [(String, String)] {
@@ -17,7 +21,8 @@ extension TextReport {
     }
     let ports: String = "TCP \(mesh.port) and UDP \(mesh.port)-\(mesh.port &+ 1)"
     let isHealthy: Bool =
-      !paths.isEmpty && status.problems.isEmpty && paths.allSatisfy(\.path.hasOpenPorts)
+      !paths.isEmpty && paths.allSatisfy(\.path.hasOpenPorts)
+      && !status.codedProblems.contains { firewallProblems.contains($0.code) }
     let firewall: String =
       isHealthy
       ? "no change needed; hosts connect on \(ports)" : "hosts need \(ports) to reach each other"
