@@ -104,7 +104,7 @@ struct QueueControllerTests {
     let waits = (UInt64(20)..<100).map {
       timer.sample(sent: $0 * 1000, unsent: 20_000, at: $0).wait
     }
-    #expect(Set(waits.dropFirst(20)) == [19])
+    #expect(Set(waits.dropFirst(20)) == [20])
     #expect(timer.sample(sent: 100_000, unsent: 0, at: 100).wait == 0)
     for step in UInt64(2)..<5 {
       #expect(timer.sample(sent: step * 100_000, unsent: 90_000, at: step * 100).wait == 0)

@@ -121,18 +121,22 @@ struct BacklogTimer: BitwiseCopyable {
   private var position: UInt64 = 0
   private var start: UInt64 = 0
   private var age: UInt64 = 0
-  /// The wait of the previous byte: a lower bound, so that rare samples invent no congestion.
+  /// The wait of the byte that was followed before.
   private var previousWait: UInt64 = 0
+  private var sentAtLastSample: UInt64 = 0
 
   /// `sent` is the total of the bytes that have entered the queue.
   mutating func sample(sent: UInt64, unsent: UInt64, at now: UInt64) -> QueueSample {
     if unsent == 0 {
       self = BacklogTimer()
     } else if position == 0 || sent >= position &+ unsent {
+      // Unless older bytes are left, the queue may have been empty since the last sample.
+      if position != 0, unsent > sent &- sentAtLastSample { age = now &- start }
       (previousWait, position, start, age) = (age, sent, now, 0)
     } else {
       age = now &- start
     }
+    sentAtLastSample = sent
     return QueueSample(wait: max(previousWait, age), length: unsent)
   }
 }
