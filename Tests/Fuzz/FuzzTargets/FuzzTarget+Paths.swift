@@ -74,7 +74,8 @@ private struct PathHarness {
     activity.advance(now: now)
     prober.usedRoute = prober.path?.route
     prober.advance(
-      activity.pauses(fastest: .milliseconds(200)), patience: .seconds(6), underlayMTU: 1500,
+      activity.pauses(fastest: .milliseconds(200), isLocal: false), patience: .seconds(6),
+      underlayMTU: 1500,
       overlayMTU: 1376, now: now)
     if let offer: PathOffer = finder.advance(&host, &prober, random: &random, now: now) {
       try hold(PathOffer(offer.bytes) == offer, "our own offer is valid")
