@@ -3,6 +3,7 @@
 internal import APICore
 internal import Components
 package import Forwarding
+internal import Glibc
 package import HostAPI
 package import HostNetwork
 package import Inet
@@ -194,7 +195,12 @@ package struct ContainerAttachment {
   mutating func limit(_ dependencies: Dependencies) {
     bandwidthError = interface.record.isVeth || bandwidth == nil ? nil : "limits need a veth"
     guard interface.record.isVeth, !interface.record.isAwaited else { return }
-    do { try dependencies.host.change(&interface, .limit(bandwidth)) } catch {
+    do {
+      try dependencies.host.change(&interface, .limit(bandwidth))
+    } catch .system(let error) where error.errno == EEXIST && error.call == "RTM_NEWQDISC" {
+      bandwidthError =
+        "the interface has another qdisc; remove that, and the limit applies within a minute"
+    } catch {
       bandwidthError = "\(error)"
     }
   }
