@@ -113,14 +113,15 @@ struct ScenarioFileTests {
     let directory = package.appending(path: "Benchmarks/scenarios")
     let files = try FileManager.default.contentsOfDirectory(atPath: directory.path)
       .filter { $0.hasSuffix(".toml") }
+    var names: Set<String> = []
     for file in files {
       let read = try ScenarioFile.load(path: directory.appending(path: file).path)
       #expect(file.hasPrefix(read.scenario.description.name), "\(file)")
+      names.insert(read.scenario.description.name)
     }
-    let names = Set(files.map { $0.prefix { $0 != "." && $0 != "-" } })
     for scenario in Scenarios.all {
       let name = scenario.description.name
-      #expect(names.contains(Substring(name)), "Benchmarks/scenarios/\(name).toml is missing")
+      #expect(names.contains(name), "Benchmarks/scenarios/\(name).toml is missing")
     }
   }
 }
