@@ -85,10 +85,10 @@ struct WakeupModeratorTests {
 
   @Test mutating func aBurstDelaysWakeupsForAWhile() {
     let burst = (0..<WakeupModerator.burstCount).map { _ in delay(port: 1) }
-    #expect(burst.dropLast().allSatisfy { $0 == 0 } && burst.last == 50_000)
+    #expect(burst.dropLast().allSatisfy { $0 == 0 } && burst.last == 100_000)
     let withoutArrivals = moderator.takeDelay(at: now)
     let (soon, later) = (delay(port: 0), delay(port: 1, after: WakeupModerator.holdTicks))
-    #expect([withoutArrivals, soon, later] == [0, 50_000, 0])
+    #expect([withoutArrivals, soon, later] == [0, 100_000, 0])
   }
 
   @Test mutating func theDelayHasALimit() {

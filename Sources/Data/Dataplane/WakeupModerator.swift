@@ -59,9 +59,9 @@ struct WakeupModerator {
     burstTicks &+= ended &- started
     (arrivalTicks, hasArrivals) = (ended, true)
     guard burst.count >= Self.burstCount else { return }
-    // As long as about 25 packets take to forward, so that a faster CPU has shorter delays.
+    // As long as about 50 packets take to forward, so that a faster CPU has shorter delays.
     let ticksPerPacket: UInt64 = burstTicks / UInt64(burst.count)
-    delayNanoseconds = min(ticksPerPacket &* 10, Self.delayNanosecondsMax)
+    delayNanoseconds = min(ticksPerPacket &* 20, Self.delayNanosecondsMax)
     (burst.count, burstTicks, expiryTicks) = (0, 0, ended &+ Self.holdTicks)
   }
 
