@@ -90,7 +90,8 @@ extension Configuration {
         issues.add(section, \.interface, "\(SafeQuoting.text(name)) is not a port name")
       } else if let first = seen.updateValue(section.line(of: \.interface) ?? 0, forKey: name) {
         issues.add(
-          section, \.interface, "\(SafeQuoting.text(name)) has faults already, from line \(first)",
+          section, \.interface,
+          "\(SafeQuoting.text(name)) has faults already, from \(sources.name(of: first))",
           accepted: "each interface once")
       }
       let settings = FaultInjectionRates(

@@ -135,7 +135,7 @@ extension Configuration {
             continue
           }
           throw RequestValidationError(
-            "\(claim) is already there\(first > 0 ? ", in line \(first)" : ", in [underlay]")",
+            "\(claim) is already there, in \(first > 0 ? sources.name(of: first) : "[underlay]")",
             accepted: "each interface, device, socket, address and MAC address once")
         }
         deviceCount += request.dpdk == nil ? 0 : 1

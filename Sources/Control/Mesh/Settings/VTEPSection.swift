@@ -49,7 +49,7 @@ extension Configuration {
       if let first = firstLines[address]?[vni] {
         issues.add(
           line: section.storage.line, key: "vtep",
-          "\(address) with vni \(vni) is already there, in line \(first)",
+          "\(address) with vni \(vni) is already there, in \(sources.name(of: first))",
           accepted: "each pair of address and vni once")
       } else {
         firstLines[address, default: [:]][vni] = section.storage.line

@@ -46,8 +46,9 @@ package struct Configuration: Sendable {
 
   package static let fileLengthMax: Int = TOMLFile.lengthMax
 
-  /// The name of the file, for messages.
-  package let file: String
+  package var sources: SourceMap
+  /// The name of the main file, for messages.
+  package var file: String { sources.mainFile }
   package var vteps: [VTEP] = []
   /// The `[[port]]` sections; each request passes `validated()`.
   package var ports: [AttachRequest] = []
@@ -59,7 +60,7 @@ package struct Configuration: Sendable {
   private var sections: [String: SectionStorage] = [:]
 
   /// The configuration of an empty file.
-  package init(file: String = "") { self.file = file }
+  package init(file: String = "") { sources = SourceMap(mainFile: file) }
 
   package subscript<Schema>(
     dynamicMember section: KeyPath<ConfigurationSchema, Schema>
@@ -93,75 +94,6 @@ extension Configuration: Equatable {
       return (header.kind != .featureSwitch || one.isPresent == other.isPresent)
         && settings.allSatisfy { $0.isEqual(one, other) }
     }
-  }
-}
-
-// MARK: - Loading
-
-extension Configuration {
-  /// Reads and validates a file. Throws all errors together, in line order.
-  ///
-  /// With `machine`, also validates against the host and loads the mesh passwords from their files
-  /// or `environment`. If `waits` is true, a missing interface or address is not an error, because
-  /// it may appear later. `clusterSettings` validates the host's keys, and returns TOML values by
-  /// dotted key, which replace the defaults.
-  package static func load(
-    path: String, against machine: MachineFacts? = nil, environment: [String: String] = [:],
-    waits: Bool = false, clusterSettings: (Mesh) throws -> [String: String] = { _ in [:] }
-  ) throws(ConfigurationErrors) -> Configuration {
-    var (configuration, issues) = try read(
-      text: try TOMLFile.text(path), file: path, against: machine, clusterSettings)
-    if machine != nil {
-      configuration.mesh.ifPresent?.readPasswords(from: environment, into: &issues)
-    }
-    if let errors = issues.errors(waits: waits) { throw errors }
-    configuration.remarks = issues.remarks
-    return configuration
-  }
-
-  /// Parses and validates `text`; `file` is used only in messages.
-  ///
-  /// Throws all errors together, in line order. Parsing stops at the first syntax error.
-  package static func parse(
-    text: String, file: String, against machine: MachineFacts? = nil
-  ) throws(ConfigurationErrors) -> Configuration {
-    let (configuration, issues) = try read(text: text, file: file, against: machine)
-    if let errors = issues.errors() { throw errors }
-    return configuration
-  }
-
-  private static func read(
-    text: String, file: String, against machine: MachineFacts?,
-    _ clusterSettings: (Mesh) throws -> [String: String] = { _ in [:] }
-  ) throws(ConfigurationErrors) -> (Configuration, ConfigurationIssueCollector) {
-    let root = try TOMLFile.members(of: text, file: file)
-    var reader = ConfigurationReader(file: file, root: root)
-    var configuration = reader.read()
-    if let mesh = configuration.mesh.ifPresent, mesh.keysPath != nil {
-      let key: KeyPath<MeshSchema, Setting<String?>> =
-        mesh.tokenFile == nil ? \.keysDirectory : \.tokenFile
-      do {
-        let merged = try adding(clusterSettings(mesh), to: root, line: mesh.line(of: key) ?? 1)
-        reader = ConfigurationReader(file: file, root: merged)
-        configuration = reader.read()
-      } catch {
-        reader.issues.add(mesh, key, "\(error)", accepted: "")
-      }
-    }
-    if let machine { configuration.check(against: machine, into: &reader.issues) }
-    return (configuration, reader.issues)
-  }
-
-  /// Adds the keys that the file does not set. Errors in their values are reported at `line`.
-  private static func adding(
-    _ defaults: [String: String], to root: [String: TOMLNode], line: Int
-  ) throws(ConfigurationErrors) -> [String: TOMLNode] {
-    var root: [String: TOMLNode] = root
-    for (key, value) in defaults {
-      let text: String = String(repeating: "\n", count: line - 1) + "\(key) = \(value)"
-      root.merge(try TOMLFile.members(of: text, file: "the token")) { $0.adding($1) }
-    }
-    return root
   }
 }
 

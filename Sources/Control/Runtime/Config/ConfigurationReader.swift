@@ -2,23 +2,29 @@
 
 import TOML
 
-/// Turns a parsed file into a `Configuration` and collects every error.
+/// Turns files into a `Configuration` and collects every error.
 ///
 /// An invalid value reads as its default, so that the rest of the file can still be checked. The
 /// result may be used only if there are no errors.
 struct ConfigurationReader {
   var issues: ConfigurationIssueCollector
-  private let file: String
-  private let rootTable: [String: TOMLNode]
+  let policyFiles: [ConfigurationFile]
+  /// Whether files are missing, so that what they might declare must not be asked for.
+  let isFragment: Bool
+  var rootTable: [String: TOMLNode]
 
-  init(file: String, root: [String: TOMLNode]) {
-    issues = ConfigurationIssueCollector(file: file)
-    self.file = file
-    self.rootTable = root
+  init(_ files: ConfigurationFiles, isFragment: Bool) {
+    var issues = ConfigurationIssueCollector(sources: files.sources)
+    let (root, isComplete) = files.merged(into: &issues)
+    self.issues = issues
+    self.isFragment = isFragment || !isComplete
+    policyFiles = files.files.filter { $0.format == .yaml }
+    rootTable = root
   }
 
   mutating func read() -> Configuration {
-    var result = Configuration(file: file)
+    var result = Configuration()
+    result.sources = issues.sources
     reportUnknownKeys(of: section(""), in: "")
     for (header, settings) in ConfigurationSchema.sections where header.kind != .repeated {
       result[section: header.name] = parse(settings, of: header, in: section(header.name))

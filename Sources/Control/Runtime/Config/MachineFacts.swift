@@ -81,7 +81,7 @@ package struct MasterInterface: Equatable, Sendable {
 extension Configuration {
   /// Throws an error listing every setting that cannot work on this host.
   package func validate(against machine: MachineFacts) throws(ConfigurationErrors) {
-    var issues = ConfigurationIssueCollector(file: file)
+    var issues = ConfigurationIssueCollector(sources: sources)
     check(against: machine, into: &issues)
     if let errors = issues.errors() { throw errors }
   }

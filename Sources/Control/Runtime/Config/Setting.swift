@@ -15,6 +15,7 @@ package final class Setting<Value: Equatable & Sendable>: AnySetting {
   private let type: SettingValueSyntax<Value>
 
   var typeName: String { type.name }
+  var shape: ValueShape { type.shape }
   var accepted: String { type.accepted }
 
   private init(
@@ -77,6 +78,7 @@ package final class Setting<Value: Equatable & Sendable>: AnySetting {
 protocol AnySetting: Sendable {
   var name: String { get }
   var typeName: String { get }
+  var shape: ValueShape { get }
   /// The default as the reference shows it; nil for a required key.
   var defaultText: String? { get }
   var accepted: String { get }

@@ -4,24 +4,36 @@ import HostAPI
 import Inet
 import TOML
 
+/// As much of a value's syntax as a JSON Schema states.
+indirect enum ValueShape: Sendable {
+  case any, text, boolean
+  case choice([String])
+  case integer(ClosedRange<Int>)
+  case list(of: ValueShape, countMax: Int)
+  case either([ValueShape])
+}
+
 /// The syntax and limits of a key's value.
 struct SettingValueSyntax<Value: Sendable>: Sendable {
   /// The type's name in the reference.
   let name: String
   /// The valid values in words, for the reference and for error messages.
   let accepted: String
+  var shape: ValueShape = .any
   let parse: @Sendable (TOMLNode) -> SettingParseResult<Value>
   /// Formats a default for the reference.
   var format: @Sendable (Value) -> String = { "\($0)" }
 
   var optional: SettingValueSyntax<Value?> {
-    SettingValueSyntax<Value?>(name: name, accepted: accepted) { parse($0).map { .some($0) } }
+    SettingValueSyntax<Value?>(name: name, accepted: accepted, shape: shape) {
+      parse($0).map { .some($0) }
+    }
   }
 
   /// Adds a rule, which returns an error message or nil.
   func checking(accepted: String? = nil, _ rule: @escaping @Sendable (Value) -> String?) -> Self {
     Self(
-      name: name, accepted: accepted ?? self.accepted,
+      name: name, accepted: accepted ?? self.accepted, shape: shape,
       parse: { node in
         let reading: SettingParseResult<Value> = parse(node)
         return reading.value.flatMap(rule).map { .bad($0) } ?? reading
@@ -33,7 +45,7 @@ struct SettingValueSyntax<Value: Sendable>: Sendable {
     _ accepted: String, parse: @escaping @Sendable (String) -> SettingParseResult<Value>
   ) -> Self {
     Self(
-      name: "text", accepted: accepted,
+      name: "text", accepted: accepted, shape: .text,
       parse: { node in
         guard case .text(let text) = node.content else {
           return .bad("\(node.kind), not a quoted string")
@@ -50,7 +62,7 @@ struct SettingValueSyntax<Value: Sendable>: Sendable {
   ) -> Self where Value == [Element] {
     let element: SettingValueSyntax<Element> = .text(accepted, parse: parse)
     return Self(
-      name: "list of texts", accepted: accepted,
+      name: "list of texts", accepted: accepted, shape: .list(of: .text, countMax: limit),
       parse: { node in
         guard case .array(let nodes) = node.content else { return .bad("\(node.kind), not a list") }
         var reading: SettingParseResult<[Element]> = element.parseDistinct(nodes)
@@ -68,7 +80,10 @@ struct SettingValueSyntax<Value: Sendable>: Sendable {
   ) -> Self where Value == [Element] {
     let one: SettingValueSyntax<Element> = .text(accepted, parse: parse)
     let list: Self = .list(accepted, atMost: limit, parse: parse)
-    return Self(name: "text or list", accepted: "\(accepted), or a list of up to \(limit)") {
+    return Self(
+      name: "text or list", accepted: "\(accepted), or a list of up to \(limit)",
+      shape: .either([one.shape, list.shape])
+    ) {
       if case .array = $0.content { list.parse($0) } else { one.parse($0).map { [$0] } }
     }
   }
@@ -78,6 +93,7 @@ extension SettingValueSyntax where Value: Hashable {
   static func choice(of words: [(String, Value)]) -> Self {
     Self(
       name: "text", accepted: listed(words.map { SafeQuoting.text($0.0) }, "or"),
+      shape: .choice(words.map(\.0)),
       parse: { node in
         guard case .text(let text) = node.content else {
           return .bad("\(node.kind), not a quoted string")
@@ -121,7 +137,8 @@ extension SettingValueSyntax where Value: FixedWidthInteger {
     let counted: String = unit.map { " of \($0)" } ?? ""
     return Self(
       name: "number",
-      accepted: "a whole number\(counted) from \(range.lowerBound) to \(range.upperBound)"
+      accepted: "a whole number\(counted) from \(range.lowerBound) to \(range.upperBound)",
+      shape: .integer(range)
     ) { readNumber($0, in: range).map { Value(truncatingIfNeeded: $0) } }
   }
 }
@@ -142,7 +159,8 @@ extension SettingValueSyntax<[Int]> {
     Self(
       name: "list of numbers",
       accepted: "a list like [0] or [2, 3] of 1 to \(countMax) different \(noun) numbers from "
-        + "\(range.lowerBound) to \(range.upperBound)"
+        + "\(range.lowerBound) to \(range.upperBound)",
+      shape: .list(of: .integer(range), countMax: countMax)
     ) { node in
       guard case .array(let elements) = node.content else {
         return .bad("\(node.kind), not a list")
@@ -159,8 +177,9 @@ extension SettingValueSyntax<[Int]> {
 }
 
 extension SettingValueSyntax<Bool> {
-  static let flag: Self = SettingValueSyntax(name: "truth value", accepted: "true or false") {
-    node in
+  static let flag: Self = SettingValueSyntax(
+    name: "truth value", accepted: "true or false", shape: .boolean
+  ) { node in
     switch node.content {
     case .boolean(let flag): .good(flag)
     case .text(let text) where Bool(text) != nil:

@@ -56,27 +56,30 @@ extension ConfigurationErrors: CustomStringConvertible {
 package struct ConfigurationIssueCollector {
   static let countMax = 200
 
-  let file: String
+  package let sources: SourceMap
   package private(set) var found: [ConfigurationIssue] = []
   private var omittedCount = 0
 
-  package init(file: String) {
-    self.file = file
-  }
+  package init(sources: SourceMap) { self.sources = sources }
 
-  /// Records an issue, or only counts it once the limit is reached.
+  package init(file: String) { self.init(sources: SourceMap(mainFile: file)) }
+
+  /// Records an issue at a line of `sources`.
   package mutating func add(
     line: Int?, key: String, _ message: String, accepted: String,
     weight: ConfigurationIssue.Severity = .mistake
   ) {
-    guard found.count < Self.countMax else {
-      omittedCount += 1
-      return
-    }
-    found.append(
+    let place: SourcePlace? = line.map(sources.place)
+    add(
       ConfigurationIssue(
-        file: file, line: line, column: nil, key: key, message: message, accepted: accepted,
-        weight: weight))
+        file: place?.file ?? sources.mainFile, line: place?.line, column: nil, key: key,
+        message: message, accepted: accepted, weight: weight))
+  }
+
+  /// Records an issue, or only counts it once the limit is reached. Remarks leave room for errors.
+  mutating func add(_ issue: ConfigurationIssue) {
+    if issue.weight == .remark, found.count >= Self.countMax / 2 { return }
+    if found.count < Self.countMax { found.append(issue) } else { omittedCount += 1 }
   }
 
   /// Returns the errors in line order, or nil if there are none. `.absence` issues count unless
@@ -87,7 +90,7 @@ package struct ConfigurationIssueCollector {
     if omittedCount > 0 {
       sorted.append(
         ConfigurationIssue(
-          file: file, line: nil, column: nil, key: "",
+          file: sources.mainFile, line: nil, column: nil, key: "",
           message: "\(omittedCount) more problems are not shown", accepted: ""))
     }
     return ConfigurationErrors(issues: sorted)
@@ -97,8 +100,11 @@ package struct ConfigurationIssueCollector {
   package var remarks: [ConfigurationIssue] { sorted.filter { $0.weight != .mistake } }
 
   private var sorted: [ConfigurationIssue] {
-    found.enumerated().sorted {
-      ($0.element.line ?? 0, $0.offset) < ($1.element.line ?? 0, $1.offset)
+    func rank(_ issue: ConfigurationIssue, _ offset: Int) -> (String, Int, Int) {
+      (issue.file == sources.mainFile ? "" : issue.file, issue.line ?? 0, offset)
+    }
+    return found.enumerated().sorted {
+      rank($0.element, $0.offset) < rank($1.element, $1.offset)
     }.map(\.element)
   }
 }

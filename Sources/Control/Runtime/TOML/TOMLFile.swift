@@ -13,20 +13,22 @@ package enum TOMLFile {
     try members(of: try text(path), file: path)
   }
 
-  /// Parses a file's text; `file` is its name for messages.
+  /// Parses a file's text; `file` is its name for messages. The values count from `firstLine`.
   package static func members(
-    of text: String, file: String
+    of text: String, file: String, firstLine: Int = 1
   ) throws(ConfigurationErrors) -> [String: TOMLNode] {
     do {
       var parser = TOMLParser(text)
-      return try parser.parse()
+      let root: [String: TOMLNode] = try parser.parse()
+      return firstLine == 1 ? root : root.mapValues { $0.shifted(by: firstLine - 1) }
     } catch {
       throw ConfigurationErrors(
         file: file, line: error.line, column: error.column, message: error.message, accepted: "")
     }
   }
 
-  /// Reads a regular UTF-8 file of at most `lengthMax` bytes.
+  /// Reads a regular file of at most `lengthMax` bytes, in UTF-8 or in UTF-16 with a byte order
+  /// mark. The result has no such mark, and LF for CRLF.
   package static func text(_ path: String) throws(ConfigurationErrors) -> String {
     func refusal(_ message: String, _ accepted: String) -> ConfigurationErrors {
       ConfigurationErrors(file: path, message: message, accepted: accepted)
@@ -58,6 +60,7 @@ package enum TOMLFile {
     guard contents.count <= lengthMax else {
       throw refusal("is \(contents.count) bytes long", tooLarge)
     }
+    if let text: String = markedUTF16(contents) { return normalised(text) }
     if isWide(contents) {
       throw refusal(
         "is encoded as UTF-16",
@@ -72,7 +75,31 @@ package enum TOMLFile {
         file: path, line: lines.count, column: column, message: "is not valid UTF-8",
         accepted: "UTF-8")
     }
-    return text
+    return normalised(text)
+  }
+
+  private static func normalised(_ text: String) -> String {
+    var bytes: [UInt8] = []
+    var previous: UInt8 = 0
+    for byte in text.utf8.dropFirst(text.unicodeScalars.first == "\u{FEFF}" ? 3 : 0) {
+      if byte == UInt8(ascii: "\n"), previous == UInt8(ascii: "\r") { bytes.removeLast() }
+      bytes.append(byte)
+      previous = byte
+    }
+    return String(decoding: bytes, as: UTF8.self)
+  }
+
+  /// Decodes what Windows PowerShell writes.
+  private static func markedUTF16(_ contents: Data) -> String? {
+    let isBigEndian: Bool = contents.starts(with: [0xFE, 0xFF])
+    guard isBigEndian || contents.starts(with: [0xFF, 0xFE]), contents.count % 2 == 0 else {
+      return nil
+    }
+    let units: [UInt16] = stride(from: 0, to: contents.count, by: 2).map { (index: Int) in
+      let unit: UInt16 = UInt16(contents[index]) | UInt16(contents[index + 1]) << 8
+      return isBigEndian ? unit.byteSwapped : unit
+    }
+    return units.contains(0) ? nil : String(validating: units, as: UTF16.self)
   }
 
   /// Detects UTF-16 or UTF-32 by a byte order mark or a high proportion of NUL bytes.

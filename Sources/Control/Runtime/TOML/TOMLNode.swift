@@ -2,7 +2,7 @@
 
 /// A TOML value with its source line.
 package struct TOMLNode: Equatable, Sendable {
-  /// The one-based line of the key or array element.
+  /// The one-based line of the key or array element; with several files, in their `SourceMap`.
   package let line: Int
   package let content: Content
 
@@ -35,6 +35,17 @@ package struct TOMLNode: Equatable, Sendable {
   package func adding(_ other: TOMLNode) -> TOMLNode {
     guard case .table(let own) = content, case .table(let more) = other.content else { return self }
     return TOMLNode(line: line, content: .table(own.merging(more) { first, _ in first }))
+  }
+
+  /// Adds `count` to every line.
+  func shifted(by count: Int) -> TOMLNode {
+    let shifted: Content =
+      switch content {
+      case .array(let elements): .array(elements.map { $0.shifted(by: count) })
+      case .table(let members): .table(members.mapValues { $0.shifted(by: count) })
+      default: content
+      }
+    return TOMLNode(line: line + count, content: shifted)
   }
 
   package var isTable: Bool {

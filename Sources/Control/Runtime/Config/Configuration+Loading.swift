@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import TOML
+
+extension Configuration {
+  /// Reads and validates a file with its folder. Throws all errors together, in line order.
+  ///
+  /// With `machine`, also validates against the host and loads the mesh passwords from their files
+  /// or `environment`. If `waits` is true, a missing interface or address is not an error, because
+  /// it may appear later. `clusterSettings` validates the host's keys, and returns TOML values by
+  /// dotted key, which replace the defaults.
+  package static func load(
+    path: String, against machine: MachineFacts? = nil, environment: [String: String] = [:],
+    waits: Bool = false, clusterSettings: (Mesh) throws -> [String: String] = { _ in [:] }
+  ) throws(ConfigurationErrors) -> Configuration {
+    var (configuration, issues) = read(
+      ConfigurationFiles(path: path), against: machine, clusterSettings)
+    if machine != nil {
+      configuration.mesh.ifPresent?.readPasswords(from: environment, into: &issues)
+    }
+    if let errors = issues.errors(waits: waits) { throw errors }
+    configuration.remarks = issues.remarks
+    return configuration
+  }
+
+  /// Parses and validates `text`; `file` is used only in messages.
+  package static func parse(
+    text: String, file: String, against machine: MachineFacts? = nil
+  ) throws(ConfigurationErrors) -> Configuration {
+    var files = ConfigurationFiles(named: file)
+    files.add(file, text: text, as: .toml)
+    return try parse(files, against: machine)
+  }
+
+  /// Throws all errors together, in line order. Parsing a file stops at its first syntax error.
+  package static func parse(
+    _ files: ConfigurationFiles, against machine: MachineFacts? = nil
+  ) throws(ConfigurationErrors) -> Configuration {
+    let (configuration, issues) = read(files, against: machine)
+    if let errors = issues.errors() { throw errors }
+    return configuration
+  }
+
+  /// The errors and remarks that hold on any machine. A fragment lacks its main file.
+  package static func issues(in files: ConfigurationFiles, isFragment: Bool) -> [ConfigurationIssue]
+  {
+    var reader = ConfigurationReader(files, isFragment: isFragment)
+    _ = reader.read()
+    return (reader.issues.errors()?.issues ?? []) + reader.issues.remarks
+  }
+
+  private static func read(
+    _ files: ConfigurationFiles, against machine: MachineFacts?,
+    _ clusterSettings: (Mesh) throws -> [String: String] = { _ in [:] }
+  ) -> (Configuration, ConfigurationIssueCollector) {
+    let unread = ConfigurationReader(files, isFragment: false)
+    var reader: ConfigurationReader = unread
+    var configuration: Configuration = reader.read()
+    if let mesh = configuration.mesh.ifPresent, mesh.keysPath != nil {
+      let key: KeyPath<MeshSchema, Setting<String?>> =
+        mesh.tokenFile == nil ? \.keysDirectory : \.tokenFile
+      do {
+        let root: [String: TOMLNode] = try adding(
+          clusterSettings(mesh), to: unread.rootTable, line: mesh.line(of: key) ?? 1)
+        reader = unread
+        reader.rootTable = root
+        configuration = reader.read()
+      } catch {
+        reader.issues.add(mesh, key, "\(error)", accepted: "")
+      }
+    }
+    if let machine { configuration.check(against: machine, into: &reader.issues) }
+    return (configuration, reader.issues)
+  }
+
+  /// Adds the keys that the files do not set. Errors in their values are reported at `line`.
+  private static func adding(
+    _ defaults: [String: String], to root: [String: TOMLNode], line: Int
+  ) throws(ConfigurationErrors) -> [String: TOMLNode] {
+    var root: [String: TOMLNode] = root
+    for (key, value) in defaults {
+      let added = try TOMLFile.members(of: "\(key) = \(value)", file: "the token", firstLine: line)
+      root.merge(added) { $0.adding($1) }
+    }
+    return root
+  }
+}

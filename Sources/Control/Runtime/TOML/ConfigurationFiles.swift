@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+
+/// The text of one file of a configuration.
+package struct ConfigurationFile: Equatable, Sendable {
+  package enum Format: Sendable {
+    case toml, yaml
+
+    /// The format that a file's name ends in.
+    package init?(ofName name: String) {
+      switch name.lastIndex(of: ".").map({ name[$0...].lowercased() }) {
+      case ".toml": self = .toml
+      case ".yaml", ".yml": self = .yaml
+      default: return nil
+      }
+    }
+  }
+
+  package let path: String
+  package let format: Format
+  package let text: String
+  /// The number of its first line in the `SourceMap`.
+  package let firstLine: Int
+}
+
+/// A main file and the files of its folder, such as `weft.toml` and `weft.d/`.
+package struct ConfigurationFiles: Sendable {
+  package static let countMax: Int = 4096
+  /// In bytes, for all files together.
+  package static let totalLengthMax: Int = 16 << 20
+
+  /// The endings of what editors and package managers leave behind, and of notes.
+  private static let ignoredEndings: [String] = [
+    "~", "#", ".bak", ".disabled", ".md", ".old", ".orig", ".rej", ".save", ".swp", ".tmp",
+  ]
+  private static let ignoredMarks: [String] = ["dpkg-", "rpm", "ucf-", "pacnew", "pacsave"]
+
+  package private(set) var files: [ConfigurationFile] = []
+  package private(set) var sources: SourceMap
+  /// Errors for files that cannot be read, and remarks on files that are skipped.
+  package private(set) var issues: [ConfigurationIssue] = []
+  private var totalLength: Int = 0
+
+  /// No files yet; `name` is for messages.
+  package init(named name: String) { sources = SourceMap(mainFile: name) }
+
+  /// Reads a main file and its folder.
+  package init(path: String) {
+    self.init(named: path)
+    read(path, as: .toml)
+    read(folder: Self.folder(of: path))
+  }
+
+  /// The folder is named after its file: `weft.d` for `weft.toml`.
+  package static func folder(of path: String) -> String {
+    (path.lowercased().hasSuffix(".toml") ? String(path.dropLast(5)) : path) + ".d"
+  }
+
+  package mutating func add(_ path: String, text: String, as format: ConfigurationFile.Format) {
+    totalLength += text.utf8.count
+    let firstLine: Int = sources.append(path, text: text)
+    files.append(ConfigurationFile(path: path, format: format, text: text, firstLine: firstLine))
+  }
+
+  package mutating func read(_ path: String, as format: ConfigurationFile.Format) {
+    do { add(path, text: try TOMLFile.text(path), as: format) } catch { issues += error.issues }
+  }
+
+  /// Reads the files in the order of their names. Only a folder that does not exist counts as
+  /// empty, because one that cannot be read may hold policies.
+  package mutating func read(folder: String) {
+    let manager: FileManager = .default
+    guard let entries: [String] = try? manager.contentsOfDirectory(atPath: folder) else {
+      if isAbsent(folder) { return }
+      return report(folder, "cannot be read as a folder", accepted: "a readable folder, or none")
+    }
+    let names: [String] = entries.filter { !Self.isIgnored($0) }
+    guard names.count <= Self.countMax else {
+      return report(folder, "has \(names.count) files", accepted: "at most \(Self.countMax)")
+    }
+    for name in names.sorted() {
+      let path: String = "\(folder)/\(name)"
+      guard let format = ConfigurationFile.Format(ofName: name) else {
+        report(path, "is not read", accepted: "files named *.toml, *.yaml or *.yml", .remark)
+        continue
+      }
+      read(path, as: format)
+      guard totalLength <= Self.totalLengthMax else {
+        files = []
+        return report(
+          folder, "is too large", accepted: "at most \(Self.totalLengthMax) bytes in all files")
+      }
+    }
+  }
+
+  /// Parses and merges the TOML files. Also returns whether all files could be read and parsed.
+  package func merged(
+    into collector: inout ConfigurationIssueCollector
+  ) -> (root: [String: TOMLNode], isComplete: Bool) {
+    var found: [ConfigurationIssue] = issues
+    var merger = TOMLMerger()
+    for file in files where file.format == .toml {
+      do {
+        merger.add(
+          try TOMLFile.members(of: file.text, file: file.path, firstLine: file.firstLine),
+          into: &collector)
+      } catch {
+        found += error.issues
+      }
+    }
+    for issue in found { collector.add(issue) }
+    return (merger.root, found.allSatisfy { $0.weight == .remark })
+  }
+
+  private static func isIgnored(_ name: String) -> Bool {
+    let ending: Substring = name.split(separator: ".").dropFirst().last ?? ""
+    return name.hasPrefix(".") || name == "README" || ignoredEndings.contains(where: name.hasSuffix)
+      || ignoredMarks.contains { ending.hasPrefix($0) }
+  }
+
+  /// False for a dangling link. After an error in the main file's path, the folder's adds nothing.
+  private func isAbsent(_ folder: String) -> Bool {
+    do { _ = try FileManager.default.attributesOfItem(atPath: folder) } catch {
+      return (error as? CocoaError)?.code == .fileReadNoSuchFile || !issues.isEmpty
+    }
+    return false
+  }
+
+  private mutating func report(
+    _ path: String, _ message: String, accepted: String,
+    _ weight: ConfigurationIssue.Severity = .mistake
+  ) {
+    issues.append(
+      ConfigurationIssue(
+        file: path, line: nil, column: nil, key: "", message: message, accepted: accepted,
+        weight: weight))
+  }
+}
