@@ -34,6 +34,7 @@ private func streamPlan(_ line: String) throws -> ScenarioPlan {
       "two-hosts.encrypted.wire.x1 kernel-vxlan, outward.wire.x1 kernel-bridge, "
         + "host.x1 kernel-bridge"
     ),
+    ("--against kernel-wireguard", "two-hosts.encrypted.x1 kernel-wireguard"),
     ("--round-trip --against wireguard-go", "two-hosts.encrypted.round-trip wireguard-go"),
     (
       "--datapath automatic engine --isolation --against engine",

@@ -28,7 +28,7 @@ struct PktbenchTests {
   func everyScenarioHasASubcommand() throws {
     let names = Pktbench.configuration.subcommands.map { $0.configuration.commandName }
     #expect(
-      names == ["all", "doctor", "compare", "report", "send", "sink", "reflect"]
+      names == ["all", "doctor", "compare", "report", "send", "sink", "reflect", "cluster"]
         + Scenarios.all.map { $0.description.name }
         + ["run", "replay", "load", "serve-load"])
     for scenario in Scenarios.all {
@@ -60,7 +60,7 @@ struct PktbenchTests {
         ("wire-mtu", description.wireMTU != nil), ("offloads", description.hasStreams),
         ("encrypted", description.competitorsOfEncrypted != nil || description.name == "decap"),
         ("against", !description.competitors.isEmpty), ("ports", description.hasSharedMemory),
-        ("pairs", true), ("seconds", true),
+        ("workers", description.workers != nil), ("pairs", true), ("seconds", true),
       ]
       for (option, exists) in options {
         #expect(

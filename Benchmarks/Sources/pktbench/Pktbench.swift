@@ -16,6 +16,7 @@
 // - Applications/ measures Redis and nginx on a cluster with default settings.
 // - Search/ finds lossless rates.
 // - Tester/ sends, counts and reflects traffic on real machines.
+// - Cluster/ measures TCP between two hosts of a running cluster.
 // - Replay/ runs capture files through the switch.
 
 import APICore
@@ -43,6 +44,8 @@ struct Pktbench: ParsableCommand {
         pktbench all --html weft.html --json a.json    the standard set
         pktbench compare a.json b.json                 what has changed
         pktbench send eth1 --imix                      to pktbench sink on another machine
+        pktbench scaling --html cores.html             encrypted TCP by the number of workers
+        pktbench cluster 10.32.0.7                     to pktbench cluster --serve on another host
         pktbench pipeline                              all sizes and tables
         pktbench pipeline --size 64 --entries 65536    one of them
         pktbench table --entries 65536                 the table against plain C
@@ -56,7 +59,7 @@ struct Pktbench: ParsableCommand {
     version: Version.withBuildKind,
     subcommands: [
       AllCommand.self, DoctorCommand.self, CompareCommand.self, ReportCommand.self,
-      SendCommand.self, SinkCommand.self, ReflectCommand.self,
+      SendCommand.self, SinkCommand.self, ReflectCommand.self, ClusterCommand.self,
     ]
       + Scenarios.all.map { command(for: $0) }
       + [RunFileCommand.self, ReplayCommand.self, LoadCommand.self, LoadServer.self])

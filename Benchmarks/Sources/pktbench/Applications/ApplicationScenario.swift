@@ -27,10 +27,15 @@ enum ApplicationScenario: Scenario {
         .cpu                     both cores' time per request, with client and server but without \
       the busy processes
 
-        kernel-vxlan does not encrypt. Loads and competitors that are not installed are skipped.
+        kernel-vxlan does not encrypt, and kernel-wireguard encrypts on all cores of the machine. \
+      Loads and competitors that are not installed are skipped.
       """,
-    entries: nil, competitors: ["kernel-vxlan", "wireguard-go", "nebula", "plain", "other-build"],
-    defaultCompetitors: ["kernel-vxlan", "wireguard-go", "nebula"], pairs: 7, seconds: 1,
+    entries: nil,
+    competitors: [
+      "kernel-vxlan", "kernel-wireguard", "wireguard-go", "nebula", "plain", "other-build",
+    ],
+    defaultCompetitors: ["kernel-vxlan", "kernel-wireguard", "wireguard-go", "nebula"], pairs: 7,
+    seconds: 1,
     needsRoot: true)
 
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
@@ -47,7 +52,7 @@ enum ApplicationScenario: Scenario {
     let available: BenchmarkCores = try BenchmarkCores.available()
     let cores: [Int] = [available.generator, available.worker]
     let sides: [ApplicationTestbed] = try ([.weft] + others).map {
-      try ApplicationTestbed($0, loads: loads, cores: cores, in: run)
+      try ApplicationTestbed($0, loads: loads, cores: HostCores(available), in: run)
     }
     // Let the daemons select an overlay.
     try run.wait(seconds: min(3, 5 * plan.seconds))

@@ -11,7 +11,7 @@ extension ApplicationTestbed {
     try plan.against.flatMap { (name: String) -> [Network] in
       guard let network = Network(rawValue: name) else { return [.policy, .service] }
       if network == .otherBuild { _ = try DaemonStreamBenchmark.otherProgram() }
-      guard network == .wireGuard || network == .nebula else { return [network] }
+      guard [.wireGuard, .kernelWireGuard, .nebula].contains(network) else { return [network] }
       do { try RoutedTunnelHost.check(name) } catch {
         run.report("skipping \(name): \(error)")
         return []
@@ -42,17 +42,21 @@ extension ApplicationTestbed {
   ) throws -> [BenchmarkResult] {
     let samples: [[[Figure]]] = try takeTurns(sides, as: name, plan, in: run, sample: sample)
     return try samples[0][0].enumerated().flatMap { place, figure in
-      try sides.indices.dropFirst(sides.count > 1 ? 1 : 0).map { index in
-        try PairedBenchmark.measure(
-          of: .init(
-            name: name + figure.suffix, against: index > 0 ? sides[index].network.rawValue : nil,
-            unit: figure.unit),
-          from: zip(samples[0], samples[index]).map {
-            .init(
-              ours: Sample(value: $0[place].value),
-              theirs: index > 0 ? Sample(value: $1[place].value) : nil)
-          })
-      }
+      try results(
+        of: samples.map { $0.map { Sample(value: $0[place].value) } }, on: sides,
+        as: name + figure.suffix, unit: figure.unit)
+    }
+  }
+
+  /// Compares the samples of the first side with those of each other side.
+  static func results(
+    of samples: [[Sample]], on sides: [ApplicationTestbed], as name: String,
+    unit: BenchmarkResult.Unit
+  ) throws -> [BenchmarkResult] {
+    try sides.indices.dropFirst(sides.count > 1 ? 1 : 0).map { index in
+      try PairedBenchmark.measure(
+        of: .init(name: name, against: index > 0 ? sides[index].network.rawValue : nil, unit: unit),
+        from: zip(samples[0], samples[index]).map { .init(ours: $0, theirs: index > 0 ? $1 : nil) })
     }
   }
 }

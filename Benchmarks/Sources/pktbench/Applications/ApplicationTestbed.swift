@@ -9,32 +9,37 @@ import Inet
 import StatusAPI
 import Workloads
 
-/// Two hosts with one core each: clients run on the first, servers on the second. The run's cleanup
-/// ends all processes.
+/// Two hosts with cores of their own: clients run on the first, servers on the second. The run's
+/// cleanup ends all processes.
 final class ApplicationTestbed {
   /// What connects the containers.
   enum Network: String {
     case weft, policy, service, nebula
     case kernel = "kernel-vxlan"
     case wireGuard = "wireguard-go"
+    case kernelWireGuard = "kernel-wireguard"
     case otherBuild = "other-build"
   }
 
   let network: Network
   let installation: EndToEndTestbed
+  /// The cores of the client and the server.
   private let cores: [Int]
   private let run: ScenarioRun
   /// The latest rate of each load, from which the next sample's number of requests follows.
   private var rates: [ApplicationLoad: Double] = [:]
 
   /// Starts the servers of `loads`, and waits until the client's container reaches them.
-  init(_ network: Network, loads: [ApplicationLoad], cores: [Int], in run: ScenarioRun) throws {
-    (self.network, self.cores, self.run) = (network, cores, run)
+  init(
+    _ network: Network, loads: [ApplicationLoad], cores: HostCores,
+    setting: StreamSetting = .init(), in run: ScenarioRun
+  ) throws {
+    (self.network, self.cores, self.run) = (network, cores.byHost.map { $0[0] }, run)
     let directory: String = try run.makeDirectory()
     let kind: EndToEndTestbed.Kind
     switch network {
     case .kernel: kind = .kernel
-    case .wireGuard, .nebula: kind = .routed(network.rawValue, cores: cores)
+    case .wireGuard, .kernelWireGuard, .nebula: kind = .routed(network.rawValue, isConfined: true)
     case .weft, .policy, .service, .otherBuild:
       let token: String = try LabDaemon.makeCluster(in: directory)
       let program: String? = network == .otherBuild ? try DaemonStreamBenchmark.otherProgram() : nil
@@ -42,7 +47,8 @@ final class ApplicationTestbed {
         ["client", "server"].map { .init(program: program, tokenFile: token, label: "app=\($0)") })
     }
     installation = try EndToEndTestbed(
-      network.rawValue, kind, .init(path: .overlay, competitor: nil, setting: .init()), in: run)
+      network.rawValue, kind, .init(path: .overlay, competitor: nil, setting: setting),
+      cores: cores, in: run)
     for side in installation.hosts.sides {
       try side.container.configure { (_) throws(HostNetworkError) in
         // Sockets in TIME-WAIT would use up the ports, and slow down later rounds.

@@ -26,7 +26,7 @@ enum CostScenario: Scenario {
     let others: [ApplicationTestbed.Network] = try ApplicationTestbed.competitors(of: plan, in: run)
     let cores: BenchmarkCores = try BenchmarkCores.available()
     let sides: [ApplicationTestbed] = try ([.weft] + others).map {
-      try ApplicationTestbed($0, loads: [], cores: [cores.generator, cores.worker], in: run)
+      try ApplicationTestbed($0, loads: [], cores: HostCores(cores), in: run)
     }
     // Let the tunnels connect, and the daemons finish the work of their start.
     try run.wait(seconds: min(10, max(2, 20 * plan.seconds)))

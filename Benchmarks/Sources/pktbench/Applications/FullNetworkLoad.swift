@@ -11,6 +11,7 @@ struct FullNetworkLoad {
   private let modest: TCPTestStream.Parameters
   /// Between the second containers.
   private let greedy: TCPTestStream.Parameters
+  private let cores: HostCores
   private let run: ScenarioRun
 
   /// Adds the containers of the streams to the testbed.
@@ -18,13 +19,13 @@ struct FullNetworkLoad {
     let ends: [TCPTestStream.Endpoint] = try testbed.addSecondContainers()
     modest = try testbed.courses(count: 1)[0]
     greedy = .init(from: ends[0], to: ends[1], cores: modest.cores, isCubic: true)
-    self.run = run
+    (cores, self.run) = (testbed.cores, run)
   }
 
-  /// Takes all figures from one run of the streams: a warm-up and three phases of `seconds`.
+  /// Takes all figures from one run of the streams, once they have converged.
   func sample(seconds: Double) throws -> [ApplicationTestbed.Figure] {
-    let many = try TCPStreamGroup(count: 32, along: greedy, in: run)
-    let one = try TCPStreamGroup(count: 1, along: modest, in: run)
+    let many = try TCPStreamGroup(count: 32, along: greedy, cores: cores, in: run)
+    let one = try TCPStreamGroup(count: 1, along: modest, cores: cores, in: run)
     let redis: Int32 = try modest.from.netns.visit { [modest] in
       claboratory_connect(
         modest.to.address.bits, false, UInt16(ApplicationLoad.redisOne.port), true)
@@ -33,9 +34,9 @@ struct FullNetworkLoad {
     defer { close(redis) }
     many.start()
     one.start()
-    // Slow start overshoots, and a full card takes a second to settle.
-    try run.wait(seconds: max(1, seconds))
-    let share: Double = try percentage(of: one, beside: many, seconds: seconds)
+    try run.wait(seconds: min(30, max(1, 10 * seconds)))
+    // A stream's rate rises and falls between its losses, so the share needs a longer sample.
+    let share: Double = try percentage(of: one, beside: many, seconds: 4 * seconds)
     try one.stop()
     let (start, before): (UInt64, Double) = (Stopwatch.now, many.receivedBytes)
     let roundTrip: Double = try ping(seconds: seconds)

@@ -9,9 +9,12 @@ enum FullNetworkScenario: Scenario {
     method: """
       METHOD
         Two daemons with host keys and default settings. Each host has one core, which its two \
-      containers and its tunnel share. One container uploads with 32 CUBIC streams. After a \
-      warm-up of at least 1 s, the share, the pings and Redis each take --seconds. All networks \
+      containers and its tunnel share. One container uploads with 32 CUBIC streams. All networks \
       take turns in each round.
+
+        The figures are those of the steady state: TCP needs seconds to converge, so the streams \
+      first run for 10 times --seconds (5 s by default, at least 1 s and at most 30 s). The share \
+      is then taken over 4 times --seconds, and the pings and Redis take --seconds each.
 
         full-network.worker  the cores limit the streams
         full-network.card    the sender's interface does: 200 Mbit/s, a FIFO of 1,000 packets
@@ -20,11 +23,13 @@ enum FullNetworkScenario: Scenario {
         .share               one stream of the other container; 50 % is fair
         .streams             the rate of the 32 streams during the pings
 
-        kernel-vxlan does not encrypt. other-build is the weftd in WEFT_OTHER_WEFTD. Tunnels that \
-      are not installed are skipped.
+        kernel-vxlan does not encrypt, and kernel-wireguard encrypts on all cores of the machine. \
+      other-build is the weftd in WEFT_OTHER_WEFTD. Tunnels that are not installed are skipped.
       """,
-    entries: nil, competitors: ["kernel-vxlan", "wireguard-go", "nebula", "other-build"],
-    defaultCompetitors: ["kernel-vxlan", "wireguard-go", "nebula"], pairs: 7, seconds: 0.5,
+    entries: nil,
+    competitors: ["kernel-vxlan", "kernel-wireguard", "wireguard-go", "nebula", "other-build"],
+    defaultCompetitors: ["kernel-vxlan", "kernel-wireguard", "wireguard-go", "nebula"], pairs: 7,
+    seconds: 0.5,
     needsRoot: true)
 
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
@@ -33,8 +38,7 @@ enum FullNetworkScenario: Scenario {
     let others: [ApplicationTestbed.Network] = try ApplicationTestbed.competitors(of: plan, in: run)
     let cores: BenchmarkCores = try BenchmarkCores.available()
     let sides: [ApplicationTestbed] = try ([.weft] + others).map {
-      try ApplicationTestbed(
-        $0, loads: [.redisOne], cores: [cores.generator, cores.worker], in: run)
+      try ApplicationTestbed($0, loads: [.redisOne], cores: HostCores(cores), in: run)
     }
     var loads: [ApplicationTestbed.Network: FullNetworkLoad] = [:]
     for side in sides { loads[side.network] = try FullNetworkLoad(on: side.installation, in: run) }

@@ -7,7 +7,7 @@ import Workloads
 /// `pktbench all`: runs the standard suite against the installed competitors.
 struct AllCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "all", abstract: "Run the standard benchmark set (about ten minutes).",
+    commandName: "all", abstract: "Run the standard benchmark set (about 15 minutes).",
     discussion: """
       \(StandardSuite.defaultSteps.map { "  " + $0.title }.joined(separator: "\n"))
 

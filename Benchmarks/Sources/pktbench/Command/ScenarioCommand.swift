@@ -37,6 +37,12 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
   var peers: [Int] = []
 
   @Option(
+    parsing: .upToNextOption,
+    help: Self.help(
+      "Worker counts of each host to measure.", "count", if: Measured.description.workers != nil))
+  var workers: [Int] = []
+
+  @Option(
     name: .customLong("wire-mtu"),
     help: Self.help(
       "The MTU of the link between the hosts.", "bytes", if: Measured.description.wireMTU != nil))
@@ -70,7 +76,8 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
   @Option(
     parsing: .upToNextOption,
     help: Self.help(
-      "Parallel stream counts to measure.", "count", if: Measured.description.hasStreams))
+      "Parallel stream counts to measure.", "count",
+      if: Measured.description.hasStreams || Measured.description.streamCounts != nil))
   var streams: [Int] = []
 
   @Flag(
@@ -87,7 +94,7 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
   @Flag(
     help: Self.help(
       "Emulate a physical link: no GSO, and GRO on the receiver.", nil,
-      if: Measured.description.hasStreams))
+      if: Measured.description.hasStreams || Measured.description.streamCounts != nil))
   var wire = false
 
   @Flag(
@@ -199,6 +206,7 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
     ScenarioRequest(
       sizes: sizes.isEmpty ? nil : sizes, entries: entries.isEmpty ? nil : entries,
       batches: batches.isEmpty ? nil : batches, peers: peers.isEmpty ? nil : peers,
+      workers: workers.isEmpty ? nil : workers,
       wireMTU: wireMTU, isEncrypted: encrypted ? true : nil,
       against: against.isEmpty ? nil : against == ["none"] ? [] : against, pairs: pairs,
       seconds: seconds,
@@ -279,10 +287,12 @@ extension ScenarioDescription {
     var lines = ["VALUES"]
     for (option, setting) in [
       ("size   ", sizes), ("entries", entries), ("batch  ", batches), ("peers  ", peers),
+      ("streams", streamCounts),
     ] {
       guard let setting else { continue }
       lines.append("  --\(option)  \(setting.accepted); default: \(numbers(setting.fallback))")
     }
+    if let workers { lines.append("  --workers  \(workers.accepted); default: 1 2 4 …") }
     if let wireMTU {
       lines.append(
         "  --wire-mtu \(accepted("wire-mtu")); default: \(numbers(wireMTU.fallback))")

@@ -12,7 +12,7 @@ struct ScenarioFile {
     "scenario", "size", "entries", "batch", "peers", "wire-mtu", "encrypted", "against", "pairs",
     "seconds", "offloads", "hosts", "path", "streams", "both-ways", "tunnel-segmentation", "wire",
     "round-trip", "isolation", "datapath", "ipv6", "ports", "underlay", "flows", "policy", "silent",
-    "client", "weftd", "hold", "ring",
+    "client", "weftd", "hold", "ring", "workers",
   ]
 
   /// Reads and validates a file. Throws all errors together, in line order.
@@ -86,6 +86,7 @@ private struct ScenarioFileReader {
     requested.entries = list("entries", of: "whole numbers") { $0.wholeNumber }
     requested.batches = list("batch", of: "whole numbers") { $0.wholeNumber }
     requested.peers = list("peers", of: "whole numbers") { $0.wholeNumber }
+    requested.workers = list("workers", of: "whole numbers") { $0.wholeNumber }
     requested.wireMTU = value("wire-mtu", "a whole number") { $0.wholeNumber }
     requested.isEncrypted = value("encrypted", "true or false") { $0.flag }
     requested.against = list("against", of: "names in quotes") { $0.name }

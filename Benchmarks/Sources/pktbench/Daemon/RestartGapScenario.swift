@@ -67,8 +67,8 @@ private final class ManyContainersHost {
     try hosts.addressWires()
     let cores: BenchmarkCores = try BenchmarkCores.available()
     let options: LabDaemon.Options = .init(sections: "[attachments]\non_stop = 'keep'")
-    let daemon = try LabDaemon(options, on: 0, of: hosts, core: cores.worker, in: run)
-    other = try LabDaemon(options, on: 1, of: hosts, core: cores.generator, in: run)
+    let daemon = try LabDaemon(options, on: 0, of: hosts, cores: [cores.worker], in: run)
+    other = try LabDaemon(options, on: 1, of: hosts, cores: [cores.generator], in: run)
     try daemon.awaitPeer()
     let far: LabNamespace = hosts.sides[1].container
     try hosts.sides[1].host.run("ip link delete port0")

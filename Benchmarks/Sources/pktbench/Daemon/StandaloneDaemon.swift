@@ -24,7 +24,7 @@ enum StandaloneDaemon {
       resolv_conf = "\(resolvers)"
       """
     return try LabDaemon(
-      .init(sections: sections), on: 0, of: hosts, core: try BenchmarkCores.available().worker,
+      .init(sections: sections), on: 0, of: hosts, cores: [try BenchmarkCores.available().worker],
       in: run)
   }
 }

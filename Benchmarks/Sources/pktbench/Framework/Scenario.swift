@@ -43,6 +43,10 @@ struct ScenarioDescription: Sendable {
   var batches: NumericOptionSpec?
   /// Numbers of destination peers.
   var peers: NumericOptionSpec?
+  /// Numbers of workers on each host. The default depends on the machine.
+  var workers: NumericOptionSpec?
+  /// Numbers of streams, if `--streams` and `--wire` are the only `StreamOptions`.
+  var streamCounts: NumericOptionSpec?
   /// The MTU of the link between the hosts. The range of `sizes` assumes the default MTU.
   var wireMTU: NumericOptionSpec?
   /// Additional competitors for `--encrypted`, or nil if encryption is unsupported.
@@ -70,6 +74,6 @@ enum Scenarios {
     StreamScenario.self, SleeveScenario.self, EncryptedScenario.self, LatencyScenario.self,
     LossScenario.self, IdleScenario.self, IdlePortsScenario.self, FilterOverheadScenario.self,
     DNSScenario.self, IPAMScenario.self, RestartGapScenario.self, ApplicationScenario.self,
-    CostScenario.self, FullNetworkScenario.self,
+    CostScenario.self, FullNetworkScenario.self, ScalingScenario.self,
   ]
 }

@@ -8,6 +8,7 @@ struct ScenarioRequest: Equatable, Sendable {
   var entries: [Int]?
   var batches: [Int]?
   var peers: [Int]?
+  var workers: [Int]?
   var wireMTU: Int?
   var isEncrypted: Bool?
   /// The competitors. Empty measures only Weft.
@@ -28,6 +29,8 @@ struct ScenarioPlan: Equatable, Sendable {
   var batches: [Int] = []
   /// Numbers of destination peers.
   var peers: [Int] = []
+  /// Numbers of workers on each host. Empty leaves them to the scenario.
+  var workers: [Int] = []
   /// The MTU of the link between the hosts.
   var wireMTU = TwoHostTopology.defaultWireMTU
   var isEncrypted = false
@@ -93,6 +96,7 @@ extension ScenarioDescription {
     for (option, wished) in [
       ("size", requested.sizes), ("entries", requested.entries), ("batch", requested.batches),
       ("peers", requested.peers), ("wire-mtu", requested.wireMTU.map { [$0] }),
+      ("workers", requested.workers),
     ] {
       guard let wished else { continue }
       let setting = setting(option)
@@ -115,9 +119,12 @@ extension ScenarioDescription {
       add("streams", requested.streams.counts.flatMap { problem($0, in: StreamSetting.counts) })
       problems += requested.streamProblems
     } else {
+      if let streamCounts, let counts = requested.streams.counts {
+        add("streams", problem(counts, in: streamCounts))
+      }
       for option in (requested.streams.hasOffloads == nil ? [] : ["offloads"])
         + requested.streams.given
-      {
+      where streamCounts == nil || !["streams", "wire"].contains(option) {
         problems.append(
           OptionProblem(
             option: option, message: "\(name) has no such option", accepted: "it with stream only"))
@@ -126,15 +133,20 @@ extension ScenarioDescription {
     problems += sharedMemoryProblems(requested)
     let usual = requested.defaultStreamCompetitors ?? defaultCompetitors
     guard problems.isEmpty else { throw OptionProblems(problems: problems) }
+    let fewOptions: StreamSetting? = streamCounts.map {
+      StreamSetting(
+        counts: requested.streams.counts ?? $0.fallback,
+        link: requested.streams.isWire == true ? .wire : .veth)
+    }
     return ScenarioPlan(
       sizes: requested.sizes ?? sizes?.fallback ?? [],
       entries: requested.entries ?? entries?.fallback ?? [],
       batches: requested.batches ?? batches?.fallback ?? [],
-      peers: requested.peers ?? peers?.fallback ?? [],
+      peers: requested.peers ?? peers?.fallback ?? [], workers: requested.workers ?? [],
       wireMTU: requested.wireMTU ?? wireMTU?.fallback.first ?? TwoHostTopology.defaultWireMTU,
       isEncrypted: isEncrypted,
       against: requested.against ?? others + usual, pairs: pairs, seconds: seconds,
-      streams: hasStreams ? requested.streamSetting : nil,
+      streams: hasStreams ? requested.streamSetting : fewOptions,
       sharedMemory: requested.sharedMemorySetting)
   }
 
@@ -145,6 +157,7 @@ extension ScenarioDescription {
     case "entries": entries
     case "batch": batches
     case "wire-mtu": wireMTU
+    case "workers": workers
     default: peers
     }
   }
@@ -156,11 +169,12 @@ extension ScenarioDescription {
     case "entries": entries?.accepted ?? "no table sizes for \(name)"
     case "batch": batches?.accepted ?? "no lengths of batches for \(name)"
     case "peers": peers?.accepted ?? "no numbers of peers for \(name)"
+    case "workers": workers?.accepted ?? "no numbers of workers for \(name)"
     case "wire-mtu":
       wireMTU.map { "one number of \($0.unit) \($0.interval)" } ?? "no wire's MTU for \(name)"
     case "encrypted": competitorsOfEncrypted != nil ? "true or false" : "no encryption for \(name)"
     case "hosts" where hasStreams: "1 or 2"
-    case "streams" where hasStreams: StreamSetting.counts.accepted
+    case "streams": (streamCounts ?? StreamSetting.counts).accepted
     case "against":
       competitors.isEmpty
         ? "none, as \(name) has no competitor"

@@ -23,27 +23,30 @@ struct StandardSuite {
   static let defaultSteps: [Step] = [
     Step(
       title: "Redis and nginx", scenario: ApplicationScenario.self,
-      requested: .init(against: ["kernel-vxlan", "wireguard-go", "nebula"]), samples: 28,
+      requested: .init(against: ["kernel-vxlan", "kernel-wireguard", "wireguard-go", "nebula"]),
+      samples: 28,
       tools: ["redis-server", "nginx"]),
     Step(
       title: "cost at fixed loads", scenario: CostScenario.self,
       requested: .init(against: ["wireguard-go"]), samples: 24, brevity: 2, setUp: 15),
     Step(
       title: "a full network", scenario: FullNetworkScenario.self,
-      requested: .init(against: ["kernel-vxlan", "wireguard-go", "nebula"]), samples: 44,
+      requested: .init(against: ["kernel-vxlan", "kernel-wireguard", "wireguard-go", "nebula"]),
+      samples: 140,
       tools: ["redis-server"]),
     stream(
       "TCP over a wire, encrypted", .init(isWire: true), isEncrypted: true,
-      against: ["kernel-vxlan", "wireguard-go"], samples: 10),
+      against: ["kernel-vxlan", "kernel-wireguard", "wireguard-go"], samples: 10),
     stream("TCP over a wire", .init(isWire: true), against: ["kernel-vxlan"], samples: 4),
     stream(
       "TCP on each path", .init(paths: [.overlay, .local, .outward, .inward, .host]),
       against: ["kernel-vxlan", "kernel-bridge"], samples: 20),
     stream(
-      "TCP, encrypted", isEncrypted: true, against: ["kernel-vxlan", "wireguard-go"], samples: 10),
+      "TCP, encrypted", isEncrypted: true,
+      against: ["kernel-vxlan", "kernel-wireguard", "wireguard-go"], samples: 10),
     stream(
       "round trips, encrypted", .init(isRoundTrip: true), isEncrypted: true,
-      against: ["kernel-vxlan", "wireguard-go"], samples: 8),
+      against: ["kernel-vxlan", "kernel-wireguard", "wireguard-go"], samples: 8),
     memif(
       "memif into VXLAN, by frame size", EncapScenario.self, sizes: [64, 256, 512, 1024, 1400],
       against: ["vpp", "ovs-dpdk", "testpmd"], samples: 52),
@@ -70,6 +73,9 @@ struct StandardSuite {
     Step(
       title: "Redis and nginx, with a policy or a service", scenario: ApplicationScenario.self,
       requested: .init(against: ["plain"]), samples: 21, tools: ["redis-server", "nginx"]),
+    Step(
+      title: "TCP, encrypted, by workers", scenario: ScalingScenario.self, requested: .init(),
+      samples: 48, brevity: 2, setUp: 20),
     stream("TCP, four streams", .init(counts: [4]), against: ["kernel-vxlan"], samples: 4),
     memif(
       "VXLAN into memif", DecapScenario.self, against: ["vpp", "ovs-dpdk", "testpmd"], samples: 11),
@@ -162,6 +168,7 @@ struct StandardSuite {
       "vpp": { _ = try VPPHost.prefix() },
       "testpmd": { try TestpmdSwitch.check() }, "wireguard-go": { _ = try WireGuardGo.find() },
       "nebula": { try RoutedTunnelHost.check("nebula") },
+      "kernel-wireguard": { try RoutedTunnelHost.check(RoutedTunnelHost.kernelWireGuard) },
     ]
     for load in ApplicationLoad.allCases { looks[load.server] = { try load.check() } }
     for name in isFull ? ["dnsperf", "iptables", "unbound"] : [] {

@@ -42,7 +42,7 @@ final class DaemonPair: Sendable {
     try hosts.addressWires()
     containers = try (0..<count).map { _ in try LabNamespace("silent container") }
     daemons = try [cores.worker, cores.generator].enumerated().map { number, core in
-      try LabDaemon(.init(datapath: "engine"), on: number, of: hosts, core: core, in: run)
+      try LabDaemon(.init(datapath: "engine"), on: number, of: hosts, cores: [core], in: run)
     }
     try daemons[0].awaitPeer()
     for (number, netns) in containers.enumerated() {

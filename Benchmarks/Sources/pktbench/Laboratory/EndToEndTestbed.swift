@@ -19,8 +19,8 @@ final class EndToEndTestbed {
     case weftd([LabDaemon.Options])
     /// A bridge, with a VXLAN device between two hosts, and with nftables for NAT.
     case kernel
-    /// wireguard-go or Nebula, pinned to one core for each host if `cores` is given.
-    case routed(String, cores: [Int]? = nil)
+    /// WireGuard or Nebula. A confined program runs only on its host's cores.
+    case routed(String, isConfined: Bool = false)
   }
 
   /// The first host's address on the container network.
@@ -30,6 +30,7 @@ final class EndToEndTestbed {
   private static let outsideAddress = IPv4Address(bits: 0xC633_6402)
 
   let hosts: TwoHostTopology
+  let cores: HostCores
   private let kind: Kind
   private let path: StreamPath
   private let setting: StreamSetting
@@ -54,7 +55,12 @@ final class EndToEndTestbed {
     return options[1].datapath != "engine" && options[1].underlayMode == nil
   }
 
-  init(_ name: String, _ kind: Kind, _ testCase: StreamTestCase, in run: ScenarioRun) throws {
+  /// Without `cores`, each host has one.
+  init(
+    _ name: String, _ kind: Kind, _ testCase: StreamTestCase, cores: HostCores? = nil,
+    in run: ScenarioRun
+  ) throws {
+    self.cores = try cores ?? HostCores(BenchmarkCores.available())
     hosts = try TwoHostTopology(name, mtu: 1450, hasOffloads: true)
     (self.kind, path, setting, self.run) = (kind, testCase.path, testCase.setting, run)
     if isOverIPv6 {
@@ -73,7 +79,7 @@ final class EndToEndTestbed {
     switch kind {
     case .weftd(let options): try startDaemons(options)
     case .kernel: try makeBridges()
-    case .routed(let name, let cores): try startTunnel(name, cores: cores)
+    case .routed(let name, let isConfined): try startTunnel(name, isConfined: isConfined)
     }
     for side in hosts.sides where setting.ipv6?.isInside == true {
       try Self.add(
@@ -100,8 +106,7 @@ final class EndToEndTestbed {
       case .inward: [outside, first.end]
       case .host: [TCPTestStream.Endpoint(netns: first.host, address: Self.gateway), first.end]
       }
-    let cores: BenchmarkCores? =
-      count == 1 && !setting.isBothWays ? try BenchmarkCores.available() : nil
+    let cores: BenchmarkCores? = count == 1 && !setting.isBothWays ? self.cores.lowest : nil
     return (setting.isBothWays ? [0, 1] : [0]).flatMap { (sender: Int) in
       (0..<count).map { (number: Int) in
         TCPTestStream.Parameters(
@@ -173,9 +178,8 @@ final class EndToEndTestbed {
   }
 
   private func startDaemons(_ options: [LabDaemon.Options]) throws {
-    let cores: BenchmarkCores = try BenchmarkCores.available()
-    for (number, core) in [cores.generator, cores.worker].prefix(hostCount).enumerated() {
-      daemons.append(try LabDaemon(options[number], on: number, of: hosts, core: core, in: run))
+    for (number, own) in cores.byHost.prefix(hostCount).enumerated() {
+      daemons.append(try LabDaemon(options[number], on: number, of: hosts, cores: own, in: run))
     }
     for (number, side) in attached.enumerated() {
       if hostCount > 1 { try daemons[number].awaitPeer() }
@@ -235,22 +239,17 @@ final class EndToEndTestbed {
     try side.host.output(of: ["nft", table])
   }
 
-  private func startTunnel(_ name: String, cores: [Int]?) throws {
+  private func startTunnel(_ name: String, isConfined: Bool) throws {
     for (side, other) in zip(hosts.sides, hosts.sides.reversed()) {
       try plug(side, into: side.host, as: "port0", mtu: RoutedTunnelHost.mtu(over: side.tunnel))
       try side.container.run("ip neighbour add \(other.address) lladdr \(other.mac) dev eth0")
     }
     let directory: URL = ScenarioRun.newDirectory()
     run.atEnd { try? FileManager.default.removeItem(at: directory) }
-    routed = try RoutedTunnelHost.pair(name, on: hosts, directory: directory, cores: cores)
+    routed = try RoutedTunnelHost.pair(
+      name, on: hosts, directory: directory, cores: isConfined ? cores : nil)
     run.atEnd { [routed] in for host in routed { host.end() } }
-    let device: String = name == "nebula" ? "nebula0" : "wg0"
-    for side in hosts.sides {
-      for _ in 0..<200 {
-        if try side.host.output(of: ["ip", "route"]).contains(device) { break }
-        try run.wait(seconds: 0.05)
-      }
-    }
+    for host in routed { try host.awaitRoute(in: run) }
   }
 
   private func plug(
@@ -272,6 +271,8 @@ final class EndToEndTestbed {
       if let connection = try daemon.connection() {
         parts.append("\(connection.overlay ?? "") in \(connection.security?.suite ?? "clear")")
       }
+      let used: Int = status.workers.count { $0.frames.received > 0 }
+      if used > 1 { parts.append("\(used) workers") }
       parts += status.drops.filter { $0.frames > 0 }.map { "\($0.reason) \($0.frames)" }
       return parts.joined(separator: ", ")
     }

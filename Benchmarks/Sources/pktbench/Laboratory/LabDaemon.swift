@@ -26,6 +26,9 @@ final class LabDaemon: Sendable {
     /// The `KEY=VALUE` label of the host's containers.
     var label: String?
     var isOverIPv6: Bool = false
+    /// Whether the daemon chooses its workers among its cores, as by default. Otherwise each core
+    /// has one.
+    var choosesWorkers: Bool = false
     /// Extra TOML appended to the configuration.
     var sections: String = ""
   }
@@ -36,6 +39,8 @@ final class LabDaemon: Sendable {
   /// The path of the `weft` CLI next to the daemon, or else next to pktbench.
   private let client: String
   private let directory: URL
+  /// The cores of the whole process; empty for all.
+  private let affinity: [Int]
   private let run: ScenarioRun
 
   /// Creates a cluster's root key, and returns the path of a token with which both hosts join.
@@ -52,9 +57,9 @@ final class LabDaemon: Sendable {
     return directory + "/token"
   }
 
-  /// Starts a daemon with one worker on the host with index `number`.
+  /// Starts a daemon on the host with index `number`.
   convenience init(
-    _ options: Options, on number: Int, of hosts: TwoHostTopology, core: Int, in run: ScenarioRun
+    _ options: Options, on number: Int, of hosts: TwoHostTopology, cores: [Int], in run: ScenarioRun
   ) throws {
     let side: TwoHostTopology.Side = hosts.sides[number]
     let directory: URL = ScenarioRun.newDirectory()
@@ -77,7 +82,7 @@ final class LabDaemon: Sendable {
       interface = "port1"
       \(options.underlayMode.map { "mode = '\($0)'" } ?? "")
       [workers]
-      cores = [\(core)]
+      \(options.choosesWorkers ? "" : "cores = \(cores)")
       [api]
       socket = "\(directory.path)/weft.sock"
       [mesh]
@@ -92,24 +97,27 @@ final class LabDaemon: Sendable {
     try side.host.configure { (netlink) throws(HostNetworkError) in
       try netlink.change(try netlink.index(of: "lo"), .up)
     }
-    try self.init(program, in: directory, on: side.host, run)
+    try self.init(
+      program, in: directory, on: side.host, affinity: options.choosesWorkers ? cores : [], run)
   }
 
   /// Restarts a stopped daemon with the same executable and files.
   convenience init(succeeding former: LabDaemon) throws {
-    try self.init(former.program, in: former.directory, on: former.host, former.run)
+    try self.init(
+      former.program, in: former.directory, on: former.host, affinity: former.affinity, former.run)
   }
 
   private init(
-    _ program: String, in directory: URL, on host: LabNamespace, _ run: ScenarioRun
+    _ program: String, in directory: URL, on host: LabNamespace, affinity: [Int], _ run: ScenarioRun
   ) throws {
     (self.program, self.directory, self.host, self.run) = (program, directory, host, run)
+    self.affinity = affinity
     let beside: String = URL(filePath: program).deletingLastPathComponent().path + "/weft"
     client =
       FileManager.default.isExecutableFile(atPath: beside)
       ? beside : try DaemonPair.path(of: "weft")
     let process = try LabProcess(
-      "weftd", [program, "--config", directory.path + "/weft.toml"], in: host)
+      "weftd", [program, "--config", directory.path + "/weft.toml"], in: host, cores: affinity)
     run.atEnd { process.end() }
     self.process = process
     try process.wait(until: "answers", in: run) { api.isServed() }

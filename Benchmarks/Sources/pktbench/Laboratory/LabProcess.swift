@@ -21,8 +21,10 @@ final class LabProcess: Sendable {
   private let text = Mutex("")
   private let ended = DispatchSemaphore(value: 0)
 
-  /// Starts a command, searching `PATH`.
-  init(_ name: String, _ command: [String], in netns: LabNamespace) throws(ScenarioError) {
+  /// Starts a command, searching `PATH`. It may use `cores`, or all if that is empty.
+  init(
+    _ name: String, _ command: [String], in netns: LabNamespace, cores: [Int] = []
+  ) throws(ScenarioError) {
     self.name = name
     // Writing to an exited child must fail instead of killing this process.
     Glibc.signal(SIGPIPE, SIG_IGN)
@@ -31,7 +33,7 @@ final class LabProcess: Sendable {
     process = try Self.start(
       ["nsenter", "--net=\(netns.path)", "unshare", "--mount", "sh", "-c", Self.preparation, name]
         + command, descriptors: [ends[0], ends[1], ends[1]].map(\.fileDescriptor), holding: netns,
-      signalling: ended)
+      cores: cores, signalling: ended)
     fromChild.fileHandleForReading.readabilityHandler = { [weak self] handle in
       let data = handle.availableData
       guard !data.isEmpty else { return handle.readabilityHandler = nil }
@@ -46,13 +48,14 @@ final class LabProcess: Sendable {
     """
 
   private static func start(
-    _ command: [String], descriptors: [Int32], holding netns: LabNamespace,
+    _ command: [String], descriptors: [Int32], holding netns: LabNamespace, cores: [Int],
     signalling ended: DispatchSemaphore
   ) throws(ScenarioError) -> ChildProcess {
     let outcome: Mutex<Result<ChildProcess, ScenarioError>> = Mutex(
       .failure(RunCancellationFlag.error))
     let started = DispatchSemaphore(value: 0)
     Thread.detachNewThread {
+      PinnedThread.restrict(to: cores)
       let result = Result { try ChildProcess(command, descriptors: descriptors) }
         .mapError { ScenarioError(.unavailable, "\($0)") }
       outcome.withLock { $0 = result }

@@ -3,17 +3,21 @@
 import Foundation
 import Workloads
 
-/// One end of a wireguard-go or Nebula tunnel, which routes the containers' packets.
+/// One end of a WireGuard or Nebula tunnel, which routes the containers' packets.
 ///
 /// The host takes on the remote container's MAC address in order to receive its traffic.
 final class RoutedTunnelHost: Sendable {
+  static let kernelWireGuard: String = "kernel-wireguard"
+
   private let process: LabProcess
+  private let host: LabNamespace
 
   /// The tunnel MTU. Neither program supports packets over 9000 bytes.
   static func mtu(over tunnel: Tunnel) -> Int { min(tunnel.wireMTU, 9000) - 80 }
 
-  /// Throws if the program is not installed.
+  /// Throws if this machine lacks the tunnel.
   static func check(_ name: String) throws(ScenarioError) {
+    guard name != kernelWireGuard else { return try checkKernel() }
     guard name == "nebula" else {
       _ = try WireGuardGo.find()
       return
@@ -26,15 +30,27 @@ final class RoutedTunnelHost: Sendable {
     }
   }
 
-  /// Starts a tunnel endpoint on each host, pinned to that host's entry in `cores` if given.
+  private static func checkKernel() throws(ScenarioError) {
+    let start: String = "\"\(kernelWireGuard)\" is NOT MEASURED: "
+    do { try LabNamespace(kernelWireGuard).run("ip link add wg0 type wireguard") } catch {
+      let reason: String = "\(error)".trimmingCharacters(in: .newlines)
+      throw ScenarioError(.unavailable, start + "it needs the module wireguard (\(reason))")
+    }
+    do { try ExternalTool.require("wg", package: "wireguard-tools") } catch {
+      throw ScenarioError(.unavailable, start + error.description)
+    }
+  }
+
+  /// Starts a tunnel endpoint on each host. `cores` confines a program, but not the kernel.
   static func pair(
-    _ name: String, on hosts: TwoHostTopology, directory: URL, cores: [Int]? = nil
+    _ name: String, on hosts: TwoHostTopology, directory: URL, cores: HostCores? = nil
   ) throws -> [RoutedTunnelHost] {
     try check(name)
     try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
     return try hosts.sides.enumerated().map { number, side in
       try RoutedTunnelHost(
-        name, number, side, other: hosts.sides[1 - number], directory, core: cores?[number])
+        name, number, side, other: hosts.sides[1 - number], directory,
+        cores: cores?.byHost[number] ?? [])
     }
   }
 
@@ -46,22 +62,35 @@ final class RoutedTunnelHost: Sendable {
 
   private init(
     _ name: String, _ number: Int, _ side: TwoHostTopology.Side, other: TwoHostTopology.Side,
-    _ directory: URL, core: Int?
+    _ directory: URL, cores: [Int]
   ) throws {
-    let program = name == "nebula" ? RoutedTunnelHost.nebula : RoutedTunnelHost.wireGuard
     var values = [
       "own=\(side.address)", "other=\(other.address)", "mac=\(side.mac)", "taken=\(other.mac)",
       "remote=\(side.tunnel.remote)", "number=\(number)", "folder=\(directory.path)",
       "mtu=\(RoutedTunnelHost.mtu(over: side.tunnel))", "second=\(other.secondAddress)",
     ]
-    if name != "nebula" {
+    var script: String = Self.preparation
+    switch name {
+    case "nebula":
+      values.append("routines=\(max(1, cores.count))")
+      script += Self.nebula
+    case Self.kernelWireGuard:
+      values.append("wg=wg")
+      script += Self.wireGuard + Self.wireGuardInKernel
+    default:
       let found = try WireGuardGo.find()
       values += ["program=\(found.program)", "wg=\(found.tool)"]
+      script += Self.wireGuard + Self.wireGuardGo
     }
-    let pinning: [String] = core.map { ["taskset", "-c", "\($0)"] } ?? []
-    let script: String = RoutedTunnelHost.preparation + program
+    host = side.host
     process = try LabProcess(
-      name, pinning + ["env"] + values + ["sh", "-ec", script], in: side.host)
+      name, ["env"] + values + ["sh", "-ec", script], in: host, cores: cores)
+  }
+
+  func awaitRoute(in run: ScenarioRun) throws {
+    try process.wait(until: "adds its route", in: run) {
+      try host.output(of: ["ip", "route"]).contains(/dev (nebula|wg)0/)
+    }
   }
 
   var usage: ProcessUsage { ProcessUsage(process: process.identifier) }
@@ -82,13 +111,27 @@ final class RoutedTunnelHost: Sendable {
     key() { printf '%s' weft${1}AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=; }
     key $number > $folder/key$number
     peer=$(key $((1 - number)) | "$wg" pubkey)
-    {
-      until ip link show wg0 > /dev/null 2>&1; do kill -0 $$; sleep 0.05; done
+    configure() {
       "$wg" set wg0 listen-port 51820 private-key $folder/key$number \
         peer $peer endpoint $remote:51820 allowed-ips $other/32,$second/32
       ip link set wg0 mtu $mtu up
       ip route replace $other/32 dev wg0
       ip route replace $second/32 dev wg0
+    }
+
+    """
+
+  /// The process stays, as its end would mean that the tunnel has failed.
+  private static let wireGuardInKernel = """
+    ip link add wg0 type wireguard
+    configure
+    exec cat
+    """
+
+  private static let wireGuardGo = """
+    {
+      until ip link show wg0 > /dev/null 2>&1; do kill -0 $$; sleep 0.05; done
+      configure
     } &
     WG_PROCESS_FOREGROUND=1 exec "$program" -f wg0
     """
@@ -113,6 +156,7 @@ final class RoutedTunnelHost: Sendable {
     static_host_map: {"$via": ["$remote:4242"]}
     lighthouse: {am_lighthouse: false}
     listen: {host: 0.0.0.0, port: 4242}
+    routines: $routines
     tun:
       dev: nebula0
       mtu: $mtu

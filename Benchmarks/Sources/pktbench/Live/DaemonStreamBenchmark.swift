@@ -12,6 +12,7 @@ struct DaemonStreamBenchmark {
 
   private let plan: ScenarioPlan
   private let testCase: StreamTestCase
+  private let cores: HostCores
   private let run: ScenarioRun
 
   private var setting: StreamSetting { testCase.setting }
@@ -26,10 +27,15 @@ struct DaemonStreamBenchmark {
       throw ScenarioError(.unavailable, "--weftd: \(program) is not executable; accepted: a weftd")
     }
     if competitors.contains(.otherBuild) { _ = try otherProgram() }
+    if competitors.contains(.kernelWireGuard) {
+      try RoutedTunnelHost.check(RoutedTunnelHost.kernelWireGuard)
+    }
+    let cores: HostCores = try HostCores.halves()
     let version: String? = competitors.contains(.wireGuard) ? try WireGuardGo.find().version() : nil
     if let version { run.report("wireguard-go is version \(version)") }
     return try setting.testCases(against: competitors).flatMap { testCase in
-      try DaemonStreamBenchmark(plan: plan, testCase: testCase, run: run).measures().map { found in
+      let benchmark = DaemonStreamBenchmark(plan: plan, testCase: testCase, cores: cores, run: run)
+      return try benchmark.measures().map { found in
         var measure: BenchmarkResult = found
         if testCase.competitor == .wireGuard { measure.theirVersion = version }
         return measure
@@ -57,8 +63,10 @@ struct DaemonStreamBenchmark {
       case .otherBuild: daemons(try Self.otherProgram(), setting.datapaths)
       case .kernelVXLAN, .kernelBridge: .kernel
       case .wireGuard: .routed("wireguard-go")
+      case .kernelWireGuard: .routed(RoutedTunnelHost.kernelWireGuard)
       }
-    return try EndToEndTestbed(competitor?.rawValue ?? "weft", kind, testCase, in: run)
+    return try EndToEndTestbed(
+      competitor?.rawValue ?? "weft", kind, testCase, cores: cores, in: run)
   }
 
   private func daemons(_ program: String?, _ datapaths: [StreamDatapath]) -> EndToEndTestbed.Kind {
@@ -66,6 +74,7 @@ struct DaemonStreamBenchmark {
       [0, datapaths.count - 1].map { number in
         var options: LabDaemon.Options = .init(program: program, isEncrypted: setting.isEncrypted)
         options.isOverIPv6 = setting.ipv6?.isOutside == true
+        options.choosesWorkers = cores.count > 1
         switch datapaths[number] {
         case .automatic: break
         case .engine: options.datapath = "engine"
@@ -138,7 +147,9 @@ struct DaemonStreamBenchmark {
   }
 
   private func streams(_ side: EndToEndTestbed, count: Int, seconds: Double) throws -> Sample {
-    let begin: UInt64 = Stopwatch.now + UInt64(min(0.5, seconds / 2) * 1e9)
+    // Further workers start under load, and may have ended during the competitor's turn.
+    let mayAddWorkers: Bool = cores.count > 2 && (count > 1 || setting.isBothWays)
+    let begin: UInt64 = Stopwatch.now + UInt64((mayAddWorkers ? 2 : min(0.5, seconds / 2)) * 1e9)
     let timetable: TCPTestStream.Schedule = .init(begin: begin, end: begin + UInt64(seconds * 1e9))
     let streams: [TCPTestStream] = try side.courses(count: count).map {
       try TCPTestStream($0, timetable, in: run)

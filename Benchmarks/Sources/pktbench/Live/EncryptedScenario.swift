@@ -30,14 +30,15 @@ enum EncryptedScenario: Scenario {
 
       "vxlan" is Weft's unencrypted VXLAN. "sleeve" is Weft's sleeve with secretbox; \
       "sleeve-aes256gcm" and "sleeve-chacha20poly1305" use those ciphers. "wireguard-go" and \
-      "nebula" are the Debian packages, measured with TCP only; they route packets, whereas Weft \
-      switches frames.
+      "nebula" are the Debian packages. They and "kernel-wireguard" are measured with TCP only; \
+      they route packets, whereas Weft switches frames.
 
       The workers' frame accounting must balance. Drops are shown in the progress output.
       """,
     sizes: NumericOptionSpec(range: 60...1464, fallback: [64, 1464], unit: "bytes"), entries: nil,
     competitors: [
       "vxlan", "sleeve", "sleeve-aes256gcm", "sleeve-chacha20poly1305", "wireguard-go", "nebula",
+      "kernel-wireguard",
     ],
     defaultCompetitors: ["vxlan", "sleeve"], pairs: 5, seconds: 2, needsRoot: true)
 

@@ -30,11 +30,11 @@ enum StreamScenario: Scenario {
 
       WITH --offloads on
 
-      This is the production setup. It runs the weftd and weft next to pktbench (or at --weftd), \
-      with one worker on each host: the sender's on the first core, the receiver's on the second. \
-      Containers are attached by weft, and all offloads keep their defaults. TCP is cubic. A \
-      single stream is sent on the first core and received on the second; for several the kernel \
-      chooses. The result is the sum of all streams. --path selects the path:
+      This is the production setup. It runs the weftd and weft next to pktbench (or at --weftd). \
+      Each host gets half of this machine's cores, on which its daemon starts workers as it does \
+      by default. Containers are attached by weft, and all offloads keep their defaults. TCP is \
+      cubic. A single stream is sent and received on the first core of each host; for several the \
+      kernel chooses. The result is the sum of all streams. --path selects the path:
 
         overlay        between containers of two hosts; also --hosts 2
         local          between containers of one host; also --hosts 1
@@ -48,6 +48,7 @@ enum StreamScenario: Scenario {
         kernel-vxlan   bridges and VXLAN devices, never encrypted; overlay
         kernel-bridge  a bridge, and NAT by nftables; all other paths
         wireguard-go   \(WireGuardGo.variable), or from PATH; overlay, with Weft encrypted
+        kernel-wireguard  likewise, if the kernel has it
         engine         the same weftd with datapath = "engine"
         other-build    the weftd at \(DaemonStreamBenchmark.otherBuild), configured identically
 

@@ -60,13 +60,16 @@ enum StreamCompetitor: String, CaseIterable, Sendable {
   case kernelVXLAN = "kernel-vxlan"
   case kernelBridge = "kernel-bridge"
   case wireGuard = "wireguard-go"
+  case kernelWireGuard = "kernel-wireguard"
   case engine
   case otherBuild = "other-build"
+
+  var isWireGuard: Bool { self == .wireGuard || self == .kernelWireGuard }
 
   /// The supported paths. The first is the default.
   var paths: [StreamPath] {
     switch self {
-    case .kernelVXLAN, .wireGuard: [.overlay]
+    case .kernelVXLAN, .wireGuard, .kernelWireGuard: [.overlay]
     case .kernelBridge: [.local, .outward, .inward, .host]
     case .engine, .otherBuild: StreamPath.allCases
     }
@@ -146,7 +149,7 @@ struct StreamSetting: Equatable, Sendable {
   /// Clears settings that do not apply to the path, and enables encryption against WireGuard.
   private func testCase(on path: StreamPath, _ competitor: StreamCompetitor?) -> StreamTestCase {
     var setting: StreamSetting = self
-    setting.isEncrypted = path == .overlay && (isEncrypted || competitor == .wireGuard)
+    setting.isEncrypted = path == .overlay && (isEncrypted || competitor?.isWireGuard == true)
     if link == .cut ? path != .overlay : !path.hasLink { setting.link = .veth }
     if path != .overlay { setting.datapaths = Array(datapaths.prefix(1)) }
     return StreamTestCase(path: path, competitor: competitor, setting: setting)
@@ -232,12 +235,12 @@ extension ScenarioRequest {
     if setting.ipv6 != nil,
       setting.isIsolated
         || setting.testCases(against: competitors).contains(where: {
-          $0.path != .overlay || $0.competitor == .wireGuard
+          $0.path != .overlay || $0.competitor?.isWireGuard == true
         })
     {
       add(
         "ipv6", "it is measured in VXLAN or sleeve between two hosts",
-        "it without --isolation, wireguard-go and other paths")
+        "it without --isolation, WireGuard and other paths")
     }
     if !(1...2).contains(setting.datapaths.count) {
       add(

@@ -10,13 +10,17 @@ extension BenchmarkReport {
     let key: any WritableKeyPath<BenchmarkResult, Int?> & Sendable
     /// The minimum number of distinct values needed for a chart.
     var stepCountMin: Int = 3
+    /// Whether a competitor that was measured at only one step is drawn.
+    var showsSinglePoints: Bool = false
   }
 
   private static let axes: [Axis] = [
     Axis(name: "frame size", unit: "bytes of a frame", key: \BenchmarkResult.size),
     Axis(name: "flows", unit: "flows", key: \BenchmarkResult.flows),
     Axis(name: "stations", unit: "entries of the forwarding table", key: \BenchmarkResult.entries),
-    Axis(name: "workers", unit: "workers", key: \BenchmarkResult.workers, stepCountMin: 2),
+    Axis(
+      name: "workers", unit: "workers", key: \BenchmarkResult.workers, stepCountMin: 2,
+      showsSinglePoints: true),
     Axis(name: "batch", unit: "packets in a batch", key: \BenchmarkResult.batch),
     Axis(name: "peers", unit: "peers", key: \BenchmarkResult.peers),
   ]
@@ -57,7 +61,7 @@ extension BenchmarkReport {
       }
       let theirs: [LineChart.Curve] = group.filter { $0.against != nil }.grouped(by: \.competitor)
         .enumerated().map {
-          .init(name: $1[0].competitor, values: values($1, \.theirs), style: "theirs\($0 % 3)")
+          .init(name: $1[0].competitor, values: values($1, \.theirs), style: "theirs\($0 % 4)")
         }
       let word: String = group[0].entriesWord
       let isOtherTable: Bool = axis.name == "stations" && word != "entries"
@@ -66,7 +70,7 @@ extension BenchmarkReport {
         stepUnit: isOtherTable ? word : axis.unit, unit: unit.name,
         steps: steps.map(String.init),
         curves: [.init(name: "Weft", values: values(group, \.ours), style: "ours")]
-          + theirs.filter { $0.values.count { $0 != nil } > 1 })
+          + theirs.filter { axis.showsSinglePoints || $0.values.count { $0 != nil } > 1 })
     }
   }
 

@@ -45,6 +45,7 @@ extension BenchmarkResult {
     "kernel-bridge": "kernel bridge", "ovs-dpdk": "OVS-DPDK", "vpp": "VPP",
     "plain": "Weft without", "few": "Weft with 1,000", "sqlite": "a bare durable write",
     "iptables": "DNAT on Weft", "c-probe": "plain C", "nebula": "Nebula",
+    "kernel-wireguard": "kernel WireGuard, on all cores",
   ]
 
   /// Whether the competitor is an alternative to Weft rather than a synthetic baseline.
@@ -91,6 +92,14 @@ extension BenchmarkResult {
       ]
       return words[1...].map { phrases[$0] ?? $0 }.joined(separator: ", ")
     }
+    if words.count > 1, ["scaling", "cluster"].contains(words[0]) {
+      let phrases: [String: String] = [
+        "scaling": "Encrypted TCP", "cluster": "TCP", "wire": "over a wire", "x1": "one stream",
+        "out": "to the other host", "in": "from the other host", "round-trip": "round trip",
+      ]
+      return words.map { phrases[$0] ?? ($0.hasPrefix("x") ? "\($0.dropFirst()) streams" : $0) }
+        .joined(separator: ", ")
+    }
     if let match = name.wholeMatch(of: /(seal|open)-(.+)/) {
       return "\(match.1 == "seal" ? "Encrypting" : "Decrypting") by \(match.2)"
     }
@@ -107,7 +116,9 @@ extension BenchmarkResult {
     if name == "connections.service", against == "kernel-vxlan" { return "DNAT on kernel VXLAN" }
     let isEncrypted: Bool =
       name.contains("encrypted") || name.hasPrefix("apps.") || name.hasPrefix("full-network.")
-    let isInClear: Bool = isEncrypted && against.hasPrefix("kernel")
+      || name.hasPrefix("scaling.")
+    let isInClear: Bool =
+      isEncrypted && against.hasPrefix("kernel") && against != RoutedTunnelHost.kernelWireGuard
     return (Self.competitors[against] ?? against) + (isInClear ? ", in clear" : "")
   }
 

@@ -63,20 +63,25 @@ struct LineChart {
 
   /// A standalone SVG document with a title and legend, for light and dark themes.
   var svg: String {
+    let columns: Int = curves.contains { $0.name.count > 14 } ? 2 : 4
+    let height: Double = 316 + 18 * Double((curves.count - 1) / columns)
     let legend: [HTMLFragment] = curves.enumerated().map { number, curve in
-      let start: Double = Self.left + 120 * Double(number)
+      let start: Double = Double(420 / columns * (number % columns))
+      let level: Double = 264 + 18 * Double(number / columns)
       return """
-        <g class="\(curve.style)"><polyline points="\(start),264 \(start + 18),264"/></g>
-        <text x="\(start + 24)" y="268">\(curve.name)</text>
+        <g class="\(curve.style)">\
+        <polyline points="\(start),\(level) \(start + 18),\(level)"/></g>
+        <text x="\(start + 24)" y="\(level + 4)">\(curve.name)</text>
         """
     }
     let picture: HTMLFragment = """
-      <svg xmlns="http://www.w3.org/2000/svg" viewBox="-12 -36 444 316" width="560" role="img">
+      <svg xmlns="http://www.w3.org/2000/svg" viewBox="-12 -36 444 \(height)" \
+      width="560" role="img">
       <title>\(title)</title>
       <style>\(markup: PageStyle.colours)
       \(markup: PageStyle.curves)
       svg { font: 12px system-ui, sans-serif }</style>
-      <rect x="-12" y="-36" width="444" height="316" rx="8" style="fill: var(--card)"/>
+      <rect x="-12" y="-36" width="444" height="\(height)" rx="8" style="fill: var(--card)"/>
       <text y="-14" style="fill: var(--ink); font-weight: 600">\(title)</text>
       \(markup: plot)
       \(markup: legend)

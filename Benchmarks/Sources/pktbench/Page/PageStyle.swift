@@ -20,6 +20,7 @@ enum PageStyle {
     text { fill: var(--dim) } .grid { stroke: var(--line) }
     .ours { --curve: var(--ours) } .theirs0 { --curve: var(--other) }
     .theirs1 { --curve: var(--third) } .theirs2 { --curve: var(--fourth) }
+    .theirs3 { --curve: var(--ink) }
     circle { fill: var(--curve) }
     polyline { fill: none; stroke: var(--curve); stroke-width: 2 }
     .dashed polyline { stroke-dasharray: 5 4 }

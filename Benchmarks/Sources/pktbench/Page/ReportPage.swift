@@ -22,6 +22,7 @@ struct ReportPage {
       <p class="dim">\(machine)</p>
       \(markup: report.warnings.map { #"<p class="warning">\#($0)</p>"# })
       \(markup: comparisons)
+      \(markup: list("What limited the streams", report.streamLimits))
       \(markup: section("Curves", report.charts.map(\.markup) + stages))
       \(markup: list("Competitors that are not on this machine", report.absent))
       \(markup: list("What limits this machine", report.limits))
@@ -36,13 +37,15 @@ struct ReportPage {
     report.machine.lines.map { $0.drop { $0 != " " }.drop { $0 == " " } }.joined(separator: " · ")
   }
 
-  /// The headline comparisons: the first result of each series, excluding latency under load.
+  /// The headline comparisons: of each series the first result, or that with the most workers.
+  /// Latency under load is left out.
   private var compared: [BenchmarkResult] {
     let all: [BenchmarkResult] = report.plotted.filter {
       $0.ratio != nil && $0.latencyPoint == nil && !$0.isApplicationDetail
     }
     let real: [BenchmarkResult] = all.filter(\.hasRealCompetitor)
-    return (real.isEmpty ? all : real).grouped { "\($0.name) \($0.competitor)" }.map { $0[0] }
+    return (real.isEmpty ? all : real).grouped { "\($0.name) \($0.competitor)" }
+      .compactMap { $0.max { $0.workers ?? 0 < $1.workers ?? 0 } }
   }
 
   private static func verdict(of measure: BenchmarkResult) -> String {

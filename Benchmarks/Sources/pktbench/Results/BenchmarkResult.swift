@@ -103,6 +103,8 @@ struct BenchmarkResult: Codable, Equatable, Sendable {
   /// The fraction of time that the generator was idle. At 0.05 or below, the generator was the
   /// bottleneck and the rate is a lower bound.
   var generatorWaiting: ValuePair?
+  /// What held the rate down, between the hosts of a cluster.
+  var limit: StreamLimit?
   /// The competitor's name.
   var against: String?
   /// Weft's median, in `unit`.
@@ -140,7 +142,7 @@ struct BenchmarkResult: Codable, Equatable, Sendable {
     case longestPacket = "longest_packet"
     case generatorWaiting = "generator_waiting"
     case longestGap = "longest_gap_us"
-    case workers, flows, client, ring, cores, ratio, range, rounds, lost
+    case workers, flows, client, ring, cores, ratio, range, rounds, lost, limit
   }
 
   /// Whether any of Weft's rounds differs from the median by more than 10 %.

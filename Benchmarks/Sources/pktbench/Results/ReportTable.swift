@@ -55,7 +55,17 @@ extension BenchmarkReport {
           + "about as long as a ring lasts, or more. Isolate the cores"
           + (measures.contains { $0.ring == 4096 } ? "." : ", or raise --ring."))
     }
-    return notes + versions
+    if measures.contains(where: { $0.against == RoutedTunnelHost.kernelWireGuard }) {
+      notes.append("kernel-wireguard encrypts on all online cores, even where Weft has fewer.")
+    }
+    return notes + streamLimits + versions
+  }
+
+  /// One line for each rate whose limit is known.
+  var streamLimits: [String] {
+    measures.compactMap { one in
+      one.limit.map { "\(one.title): \(one.shown(one.ours)). \($0.text)" }
+    }
   }
 
   /// One line per competitor with a known version.
@@ -85,6 +95,7 @@ extension BenchmarkResult {
     ("UNIT", .left), ("RATIO", .left),
     ("PER CPU SECOND", .left), ("FORWARDER NS", .left), ("IDLE", .right), ("WAITING", .left),
     ("LONGEST PACKET", .left), ("GAP", .right), ("LOST", .right), ("NOISY", .left),
+    ("LIMIT", .left),
   ]
 
   fileprivate var cells: [String] {
@@ -98,7 +109,7 @@ extension BenchmarkResult {
       perCPUSecond.map(sides), forwarderTime.map(sides),
       idleBreaths.map { String(format: "%.1f %%", $0 * 100) }, generatorWaiting.map(percents),
       longestPacket.map(lengths), longestGap.map { "\(figure($0)) µs" }, "\(lost)",
-      isNoisy ? "yes" : nil,
+      isNoisy ? "yes" : nil, limit?.kind.rawValue,
     ]
     return cells.map { $0 ?? BenchmarkResult.nothing }
   }

@@ -141,9 +141,7 @@ struct TesterPort {
       }
       tester = try TrafficTester(.memif(socket: socket))
     } else {
-      let client = APIClient(
-        socketPath: options.socket ?? ProcessInfo.processInfo.environment["WEFT_SOCKET"]
-          ?? APIClient.defaultSocketPath)
+      let client = APIClient.running(at: options.socket)
       let report: AttachmentReport
       (tester, report) = try Self.attach(to: client, options, mac: wished, in: run)
       (found, daemon) = ((report.mac, report.addresses.first?.address), client)
