@@ -30,7 +30,7 @@ enum {
   PLACES_CONTROL = CMSG_SPACE(sizeof(struct in_pktinfo)) + CMSG_SPACE(sizeof(struct in6_pktinfo)),
   RECEIVED_CONTROL = PLACES_CONTROL + 2 * CMSG_SPACE(sizeof(int)),
   SENT_CONTROL = CMSG_SPACE(sizeof(struct in6_pktinfo)) + CMSG_SPACE(sizeof(uint16_t)) +
-                 CMSG_SPACE(sizeof(int)),
+                 2 * CMSG_SPACE(sizeof(int)),
   ERROR_CONTROL = PLACES_CONTROL + CMSG_SPACE(sizeof(int)) +
                   CMSG_SPACE(sizeof(struct sock_extended_err) + sizeof(struct sockaddr_in6)),
 };
@@ -87,10 +87,11 @@ static void set_buffer(int descriptor, int forced, int option, int length) {
     set(descriptor, SOL_SOCKET, option, length);
 }
 
-static int drop_all(int descriptor) {
+/// Attaches a classic BPF program that returns 0.
+static int attach_zero(int descriptor, int option) {
   struct sock_filter code = BPF_STMT(BPF_RET | BPF_K, 0);
   struct sock_fprog filter = {1, &code};
-  return setsockopt(descriptor, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter) ? -errno : 0;
+  return setsockopt(descriptor, SOL_SOCKET, option, &filter, sizeof filter) ? -errno : 0;
 }
 
 static int prepare_ipv6(int descriptor) {
@@ -111,7 +112,7 @@ static int prepare(int descriptor, struct clinux_address address,
   if (!error && options->is_shared)
     error = set(descriptor, SOL_SOCKET, SO_REUSEPORT, 1);
   if (!error && options->is_deaf)
-    error = drop_all(descriptor);
+    error = attach_zero(descriptor, SO_ATTACH_FILTER);
   if (!error)
     error = set(descriptor, IPPROTO_IP, IP_PKTINFO, 1);
   if (!error)
@@ -152,6 +153,10 @@ int clinux_open_datagrams(const struct clinux_datagram_options* options) {
     return open_at(options->address, options);
   int descriptor = open_at(options->address, options);
   return descriptor >= 0 ? descriptor : open_at(from_ipv4((struct in_addr){INADDR_ANY}), options);
+}
+
+int clinux_receive_on_first(int descriptor) {
+  return attach_zero(descriptor, SO_ATTACH_REUSEPORT_CBPF);
 }
 
 bool clinux_cuts_datagrams(int descriptor) {
@@ -254,6 +259,16 @@ int clinux_receive_datagrams(int descriptor, void* buffers, size_t stride,
   return got;
 }
 
+/// Writes a control message for a field of the IP header; returns its length.
+static size_t write_field(char* control, bool is_ipv6, int type, int value) {
+  struct cmsghdr* entry = (struct cmsghdr*)control;
+  entry->cmsg_level = is_ipv6 ? IPPROTO_IPV6 : IPPROTO_IP;
+  entry->cmsg_type = type;
+  entry->cmsg_len = CMSG_LEN(sizeof value);
+  memcpy(CMSG_DATA(entry), &value, sizeof value);
+  return CMSG_SPACE(sizeof value);
+}
+
 /// Writes the control messages of a message to be sent; returns how long they are.
 static size_t write_control(const struct clinux_sent_datagrams* message, char* control) {
   size_t length = 0;
@@ -283,15 +298,12 @@ static size_t write_control(const struct clinux_sent_datagrams* message, char* c
     memcpy(CMSG_DATA(entry), &message->segment_length, sizeof message->segment_length);
     length += CMSG_SPACE(sizeof message->segment_length);
   }
-  if (message->traffic_class) {
-    struct cmsghdr* entry = (struct cmsghdr*)(control + length);
-    int value = message->traffic_class;
-    entry->cmsg_level = is_ipv6 ? IPPROTO_IPV6 : IPPROTO_IP;
-    entry->cmsg_type = is_ipv6 ? IPV6_TCLASS : IP_TOS;
-    entry->cmsg_len = CMSG_LEN(sizeof value);
-    memcpy(CMSG_DATA(entry), &value, sizeof value);
-    length += CMSG_SPACE(sizeof value);
-  }
+  if (message->traffic_class)
+    length += write_field(control + length, is_ipv6, is_ipv6 ? IPV6_TCLASS : IP_TOS,
+                          message->traffic_class);
+  if (message->time_to_live)
+    length += write_field(control + length, is_ipv6, is_ipv6 ? IPV6_HOPLIMIT : IP_TTL,
+                          message->time_to_live);
   return length;
 }
 

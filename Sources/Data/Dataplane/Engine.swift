@@ -30,6 +30,8 @@ public final class Engine: Sendable {
     public var stationMode = XDPMode.automatic
     /// Whether an AF_PACKET underlay sends encrypted streams from a `TransmitRing`.
     public var usesTransmitRing: Bool = false
+    /// Whether workers other than the first start only under load.
+    public var isElastic: Bool = false
     /// Used when the first DPDK port is opened.
     public var dpdk = DPDKOptions()
 

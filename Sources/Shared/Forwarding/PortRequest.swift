@@ -97,6 +97,19 @@ public struct UDPUnderlayPortRequest: Sendable {
   }
 }
 
+/// Which datagrams a UDP socket port sends from the lanes' source ports.
+public struct LanePortUse: Equatable, Sendable {
+  /// The bound port that sends, with a raised TTL, for a lane whose own port is not used.
+  public var meshPort: UInt16
+  public var sendsLanes: Bool
+  /// Whether VXLAN flows are spread over the ports too, instead of leaving from one.
+  public var sendsVXLAN: Bool
+
+  public init(meshPort: UInt16, sendsLanes: Bool, sendsVXLAN: Bool) {
+    (self.meshPort, self.sendsLanes, self.sendsVXLAN) = (meshPort, sendsLanes, sendsVXLAN)
+  }
+}
+
 /// How many queues an interface uses.
 public struct QueueCounts: Equatable, Sendable {
   public var receive: Int

@@ -52,6 +52,8 @@ struct clinux_sent_datagrams {
   uint32_t piece_count;
   /// DSCP and ECN.
   uint8_t traffic_class;
+  /// The TTL or hop limit, or 0 for the host's default.
+  uint8_t time_to_live;
 };
 
 struct clinux_datagram_options {
@@ -74,6 +76,9 @@ struct clinux_datagram_options {
 /// IP_RECVERR is enabled so that qdisc drops are reported as send errors. As a side effect, each
 /// ICMP error fails one send or receive call; see `clinux_take_errors`.
 int clinux_open_datagrams(const struct clinux_datagram_options* options);
+
+/// Makes the first socket of this socket's SO_REUSEPORT group receive all datagrams.
+int clinux_receive_on_first(int descriptor);
 
 /// Whether the kernel supports UDP_SEGMENT.
 bool clinux_cuts_datagrams(int descriptor);

@@ -6,33 +6,42 @@ internal import Tables
 
 /// An underlay port that uses kernel UDP sockets.
 ///
-/// Each worker has its own sockets, and the kernel distributes flows among them.
+/// Each worker has its own sockets, and the kernel distributes flows among them. If workers start
+/// only under load, the first has the only sockets, and the others just send through them.
 final class UDPDevice: PortDevice {
   let port: OpenPort
 
   /// Throws if a UDP port is already in use (`UDPQueueOwner.requireFree`).
-  init(_ port: OpenPort, _ request: UDPUnderlayPortRequest) throws(EngineFailure) {
+  init(
+    _ port: OpenPort, _ request: UDPUnderlayPortRequest, isElastic: Bool
+  ) throws(EngineFailure) {
     self.port = port
     for udpPort in request.udpPorts { try UDPQueueOwner.requireFree(udpPort, request.address) }
-    let options = UDPQueueOwner.Options(port: request.port, address: request.address)
+    var options = UDPQueueOwner.Options(port: request.port, address: request.address)
+    options.sharesSockets = isElastic && port.pool.hosts.count > 1
     for _ in port.pool.hosts {
       let owner: UDPQueueOwner
-      do throws(MemoryError) { owner = try UDPQueueOwner(options) } catch { throw .memory(error) }
-      for udpPort in request.udpPorts { try owner.open(udpPort) }
+      do { owner = try UDPQueueOwner(options, beside: first) } catch { throw .memory(error) }
+      try owner.changeSockets { owner throws(EngineFailure) in
+        for udpPort in request.udpPorts { try owner.open(udpPort) }
+      }
       try port.add(owner)
     }
   }
 
   /// All workers have the same UDP ports.
-  private var first: UDPQueueOwner? { port.queues.first?.owner as? UDPQueueOwner }
+  fileprivate var first: UDPQueueOwner? { port.queues.first?.owner as? UDPQueueOwner }
 
   var status: PortStatus {
     let udpPorts: [UInt16] = first?.udpPorts ?? []
     let list: String = udpPorts.map(String.init).joined(separator: ", ")
     let address: String = first.map { $0.options.address.description } ?? ""
+    var reason: String = "UDP \(udpPorts.count == 1 ? "port" : "ports") \(list) of \(address)"
+    if let count: Int = first?.lanes.missingCount, count > 0 {
+      reason += "; cannot bind \(count) of the \(Lane.count) source ports from \(Lane.firstPort)"
+    }
     return PortStatus(
-      mode: .sockets, reason: "UDP \(udpPorts.count == 1 ? "port" : "ports") \(list) of \(address)",
-      programIdentifier: 0, zeroCopy: false, queueCount: 0)
+      mode: .sockets, reason: reason, programIdentifier: 0, zeroCopy: false, queueCount: 0)
   }
 
   fileprivate func add(_ udpPort: UInt16) throws(EngineFailure) {
@@ -64,19 +73,33 @@ final class UDPDevice: PortDevice {
     try changeSockets { owner throws(EngineFailure) in try owner.reopen(udpPort, isBound: true) }
   }
 
-  /// Stops each queue in turn, applies `change` to its sockets and restarts it.
+  /// Stops the queues, applies `change` to their sockets and restarts them: together if they share
+  /// sockets, and otherwise in turn.
   private func changeSockets(
     _ change: (UDPQueueOwner) throws(EngineFailure) -> Void
   ) throws(EngineFailure) {
-    for queue in port.queues {
-      guard let owner = queue.owner as? UDPQueueOwner else { continue }
-      let host = port.pool.hosts[queue.worker]
+    let isShared: Bool = first?.options.sharesSockets == true
+    for queues in isShared ? [port.queues] : port.queues.map({ [$0] }) {
       // A worker with a pending command may still be using the sockets.
-      guard host.hasAnswered else { throw .workerUnresponsive(queue.worker) }
-      try host.command(WorkerCommand(.stopQueue, slot: queue.slot))
-      let result = Result { () throws(EngineFailure) in try change(owner) }
-      try host.command(WorkerCommand(.startQueue, slot: queue.slot))
-      try result.get()
+      if let silent = queues.first(where: { !port.pool.hosts[$0.worker].hasAnswered }) {
+        throw .workerUnresponsive(silent.worker)
+      }
+      var failure: EngineFailure?
+      func forAll(_ step: (OpenPort.Queue) throws(EngineFailure) -> Void) {
+        for queue in queues { do { try step(queue) } catch { failure = failure ?? error } }
+      }
+      forAll { queue throws(EngineFailure) in
+        try port.pool.hosts[queue.worker].command(WorkerCommand(.stopQueue, slot: queue.slot))
+      }
+      if failure == nil {
+        forAll { queue throws(EngineFailure) in
+          try (queue.owner as? UDPQueueOwner)?.changeSockets(change)
+        }
+      }
+      forAll { queue throws(EngineFailure) in
+        try port.pool.hosts[queue.worker].command(WorkerCommand(.startQueue, slot: queue.slot))
+      }
+      if let failure { throw failure }
     }
   }
 }
@@ -91,7 +114,14 @@ extension Engine {
       port: request.port, kind: .underlay, interface: "", interfaceIndex: 0,
       queues: QueueCounts(receive: workerCount, transmit: workerCount),
       frameLengthMax: Engine.socketFrameLengthMax)
-    try open(common) { port throws(EngineFailure) in try UDPDevice(port, request) }
+    try open(common) { port throws(EngineFailure) in
+      try UDPDevice(port, request, isElastic: options.isElastic)
+    }
+  }
+
+  /// Selects what leaves from the lanes' source ports, and binds those that are free if any does.
+  public func useLanePorts(_ use: LanePortUse, port: PortIndex) {
+    (device(of: port) as? UDPDevice)?.first?.useLanePorts(use)
   }
 
   /// Binds an additional UDP port, used to receive and to send frames with that source port.

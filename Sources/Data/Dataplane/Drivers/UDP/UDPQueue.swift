@@ -7,7 +7,9 @@ internal import Forwarding
 /// The pipeline expects complete outer packets, so this queue synthesises headers on receive and
 /// strips them on transmit.
 struct UDPQueue: ~Copyable, WorkerQueue {
-  var sockets = UDPSockets()
+  var sockets: UDPSockets
+  /// False if the queue only sends, through another queue's sockets.
+  private let receives: Bool
   private var inbox: UDPReceiveBuffer
   private var outbox: UDPTransmitter
   private var unsentFrames = PendingTransmitFrames()
@@ -16,7 +18,12 @@ struct UDPQueue: ~Copyable, WorkerQueue {
   /// Frames appended to `unsentFrames` in this iteration.
   private var newCount: Int = 0
 
-  init(inbox: consuming UDPReceiveBuffer, outbox: consuming UDPTransmitter) {
+  init(
+    inbox: consuming UDPReceiveBuffer, outbox: consuming UDPTransmitter, lanes: LaneSockets.Table,
+    receives: Bool
+  ) {
+    sockets = UDPSockets(lanes: lanes)
+    self.receives = receives
     self.inbox = inbox
     self.outbox = outbox
   }
@@ -25,7 +32,8 @@ struct UDPQueue: ~Copyable, WorkerQueue {
   mutating func receive(
     into batch: inout Batch, memory: inout FrameMemory, losses: DriverDropCounter
   ) -> UInt64? {
-    inbox.receive(from: &sockets, into: &batch, memory: &memory)
+    batch.count = 0
+    return receives ? inbox.receive(from: &sockets, into: &batch, memory: &memory) : nil
   }
 
   mutating func transmit(

@@ -69,7 +69,6 @@ struct UDPReceiveBuffer: ~Copyable {
   mutating func receive(
     from sockets: inout UDPSockets, into batch: inout Batch, memory: inout FrameMemory
   ) -> UInt64? {
-    batch.count = 0
     if isEmpty {
       guard isPollDue() else { return nil }
       receiveMessages(&sockets)

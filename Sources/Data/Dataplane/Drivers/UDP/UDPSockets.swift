@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CLinux
+internal import Forwarding
 internal import Inet
 
 /// A UDP socket with its DF and GSO state.
@@ -8,10 +9,11 @@ struct UDPSocket: BitwiseCopyable {
   /// Negative for an unused entry.
   let descriptor: CInt
   let udpPort: UInt16
-  /// Whether datagrams are sent without the DF bit.
-  private(set) var mayFragment = false
-  /// The IPv4 TTL currently set on the socket, or 0 for the default.
-  var timeToLive: UInt8 = 0
+  /// A second socket on the port that never sets DF, or negative. DF is an option of the socket, so
+  /// workers that share one cannot switch it.
+  var fragmentingDescriptor: CInt = -1
+  /// Whether `descriptor` sends without the DF bit.
+  private var mayFragment: Bool = false
   /// The largest segment size for which UDP GSO is used, or 0 if GSO is off.
   private var segmentLengthMax: UInt32
   /// Messages sent without GSO since `segmentLengthMax` was lowered.
@@ -29,11 +31,13 @@ struct UDPSocket: BitwiseCopyable {
 
   static var none: UDPSocket { UDPSocket(descriptor: -1, udpPort: 0, hasSegmentation: false) }
 
-  /// Clears or sets the DF bit for subsequent datagrams.
-  mutating func setFragmentation(_ mayFragment: Bool) {
-    guard mayFragment != self.mayFragment else { return }
+  /// Returns a descriptor that sends with or without the DF bit.
+  mutating func sender(mayFragment: Bool) -> CInt {
+    guard mayFragment != self.mayFragment else { return descriptor }
+    guard fragmentingDescriptor < 0 else { return fragmentingDescriptor }
     self.mayFragment = mayFragment
     _ = clinux_set_fragmentation(descriptor, mayFragment)
+    return descriptor
   }
 
   /// Returns whether to use UDP GSO for this segment size.
@@ -77,6 +81,9 @@ struct UDPSockets: ~Copyable {
   private var sockets = [32 of UDPSocket](repeating: .none)
   /// One past the highest index in use.
   private(set) var placeCount = 0
+  private let lanes: LaneSockets.Table
+
+  init(lanes: LaneSockets.Table) { self.lanes = lanes }
 
   subscript(place: Int) -> UDPSocket {
     get { sockets[place] }
@@ -89,18 +96,44 @@ struct UDPSockets: ~Copyable {
     while placeCount > 0, self[placeCount &- 1].descriptor < 0 { placeCount &-= 1 }
   }
 
-  var freePlace: Int? {
-    var place = 0
-    while place < UDPQueueOwner.udpPortCountMax, self[place].descriptor >= 0 { place &+= 1 }
-    return place < UDPQueueOwner.udpPortCountMax ? place : nil
-  }
-
   func place(of udpPort: UInt16) -> Int? {
     for place in 0..<placeCount where self[place].udpPort == udpPort {
       if self[place].descriptor >= 0 { return place }
     }
     return nil
   }
+
+  /// Selects the socket for a datagram's source port. A lane that cannot have its port is marked by
+  /// `extraHops` instead.
+  func exit(
+    from udpPort: UInt16, isVXLAN: Bool, mayFragment: Bool
+  ) -> (exit: UDPExit, extraHops: UInt8) {
+    var exit = UDPExit(mayFragment: mayFragment)
+    let lane = Int(udpPort &- Lane.firstPort)
+    if let place: Int = place(of: udpPort) {
+      exit.socket = UInt8(truncatingIfNeeded: place)
+    } else if isVXLAN {
+      if lanes.sendsVXLAN, !mayFragment { exit.lane = lanes.descriptor(of: lane % Lane.count) }
+    } else if lane < Lane.count {
+      exit.socket = UInt8(truncatingIfNeeded: place(of: lanes.meshPort) ?? 0)
+      if lanes.sendsLanes, !mayFragment { exit.lane = lanes.descriptor(of: lane) }
+      if exit.lane < 0 { return (exit, UInt8(truncatingIfNeeded: lane)) }
+    }
+    return (exit, 0)
+  }
+
+  mutating func descriptor(for exit: UDPExit) -> CInt {
+    exit.lane >= 0 ? exit.lane : self[Int(exit.socket)].sender(mayFragment: exit.mayFragment)
+  }
+}
+
+/// What the datagrams of one system call have in common.
+struct UDPExit: BitwiseCopyable, Equatable {
+  /// The descriptor of a lane's socket, or negative if `socket` sends.
+  var lane: CInt = -1
+  /// An index into `UDPSockets`, whose GSO state also applies to `lane`.
+  var socket: UInt8 = 0
+  var mayFragment: Bool
 }
 
 struct OutgoingDatagram: BitwiseCopyable {
@@ -113,13 +146,11 @@ struct OutgoingDatagram: BitwiseCopyable {
   var destination: UnderlayAddress
   /// The payload length.
   var length: UInt32
-  var mayFragment: Bool
+  var exit: UDPExit
   var trafficClass: UInt8
   /// Whether the datagram has been assigned to an `OutgoingMessage`.
   var isPlanned = false
-  /// An index into `UDPSockets`.
-  var socket: UInt8
-  /// The lowered IPv4 TTL of a probe that opens a NAT, or 0 for the default.
+  /// The TTL or hop limit, or 0 for the host's default.
   var timeToLive: UInt8
 
   var headerLength: Int { Int(frame.length &- length) }
@@ -137,10 +168,7 @@ struct OutgoingMessage: BitwiseCopyable {
   var length: UInt32
   /// The number of datagrams.
   var count: UInt32
-  /// An index into `UDPSockets`.
-  var socket: UInt8
-  var mayFragment: Bool
-  var timeToLive: UInt8
+  var exit: UDPExit
   /// Whether GSO failed, so that the datagrams are sent individually.
   var isSplit = false
   /// Whether the segment size may have caused the GSO failure.

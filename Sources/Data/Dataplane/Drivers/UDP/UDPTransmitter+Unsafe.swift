@@ -23,8 +23,12 @@ struct UDPTransmitter: ~Copyable {
   /// The maximum number of segments in a GSO message.
   private static var segmentCountMax: UInt32 { 64 }
   private static var cutLengthMax: UInt32 { 65_000 }
+  /// The TTL of a header that asks for none in particular.
+  private static var usualTimeToLive: UInt8 { 64 }
 
   let counters: CounterBlock
+  /// One allocation for all arrays, whose pages stay untouched until the queue sends.
+  private let storage: UnsafeMutableRawPointer
   // The window.
   private let datagrams: UnsafeMutablePointer<OutgoingDatagram>
   private var datagramCount = 0
@@ -48,22 +52,28 @@ struct UDPTransmitter: ~Copyable {
 
   init(counters: CounterBlock) {
     self.counters = counters
-    unsafe datagrams = .allocate(capacity: UDPTransmitter.datagramCountMax)
-    unsafe messages = .allocate(capacity: UDPTransmitter.datagramCountMax)
-    unsafe pieces = .allocate(capacity: UDPTransmitter.pieceCountMax)
-    unsafe chunks = .allocate(capacity: UDPTransmitter.pieceCountMax)
-    unsafe run = .allocate(capacity: UDPTransmitter.datagramCountMax)
-    unsafe runPlaces = .allocate(capacity: UDPTransmitter.datagramCountMax)
+    let perMessage: Int =
+      MemoryLayout<(OutgoingDatagram, OutgoingMessage, clinux_sent_datagrams, Int)>.stride
+    let perPiece: Int = unsafe MemoryLayout<iovec>.stride + MemoryLayout<UInt32>.stride
+    var next = UnsafeMutableRawPointer.allocate(
+      byteCount: Self.datagramCountMax * perMessage + Self.pieceCountMax * perPiece, alignment: 8)
+    unsafe storage = next
+    unsafe datagrams = Self.carve(Self.datagramCountMax, from: &next)
+    unsafe messages = Self.carve(Self.datagramCountMax, from: &next)
+    unsafe run = Self.carve(Self.datagramCountMax, from: &next)
+    unsafe runPlaces = Self.carve(Self.datagramCountMax, from: &next)
+    unsafe pieces = Self.carve(Self.pieceCountMax, from: &next)
+    unsafe chunks = Self.carve(Self.pieceCountMax, from: &next)
   }
 
-  deinit {
-    unsafe datagrams.deallocate()
-    unsafe messages.deallocate()
-    unsafe pieces.deallocate()
-    unsafe chunks.deallocate()
-    unsafe run.deallocate()
-    unsafe runPlaces.deallocate()
+  private static func carve<Element>(
+    _ count: Int, from next: inout UnsafeMutableRawPointer
+  ) -> UnsafeMutablePointer<Element> {
+    defer { unsafe next += count * MemoryLayout<Element>.stride }
+    return unsafe next.bindMemory(to: Element.self, capacity: count)
   }
+
+  deinit { unsafe storage.deallocate() }
 
   /// Sends until the queue is empty or the socket would block. Returns the number of system calls.
   mutating func transmit(
@@ -124,15 +134,18 @@ struct UDPTransmitter: ~Copyable {
       return nil
     }
     let ports: UInt32 = head.loadUInt32(at: udp)
-    let socket = sockets.place(of: UInt16(truncatingIfNeeded: ports >> 16)) ?? 0
+    let isVXLAN: Bool = head.count >= udp &+ 12 && head.loadUInt32(at: udp &+ 8) == 0x0800_0000
+    let (exit, extraHops): (UDPExit, UInt8) = sockets.exit(
+      from: UInt16(truncatingIfNeeded: ports >> 16), isVXLAN: isVXLAN, mayFragment: mayFragment)
+    let timeToLive: UInt8 = head[destination.isIPv6 ? 21 : 22] &+ extraHops
+    // The lanes of a local frame stream need no marks, and share GSO messages without them.
+    let isUsual: Bool = timeToLive == Self.usualTimeToLive || source == destination
     return OutgoingDatagram(
       frame: frame,
       flow: UInt64(destination.digest) << 32 | UInt64(ports & 0xFFFF) << 16 | UInt64(ports >> 16),
       source: source, destination: destination,
       length: frame.length &- UInt32(truncatingIfNeeded: udp &+ UDPHeader.headerLength),
-      mayFragment: mayFragment, trafficClass: trafficClass,
-      socket: UInt8(truncatingIfNeeded: socket),
-      timeToLive: !destination.isIPv6 && head[22] < 16 ? head[22] : 0)
+      exit: exit, trafficClass: trafficClass, timeToLive: isUsual ? 0 : timeToLive)
   }
 
   /// Groups the window's datagrams into messages.
@@ -144,11 +157,11 @@ struct UDPTransmitter: ~Copyable {
         sent: clinux_sent_datagrams(
           destination: clinux_address(first.destination), source: clinux_address(first.source),
           destination_port: first.destinationPort, segment_length: 0,
-          first_piece: UInt32(pieceCount), piece_count: 0, traffic_class: first.trafficClass),
-        flow: first.flow, length: 0, count: 0, socket: first.socket,
-        mayFragment: first.mayFragment, timeToLive: first.timeToLive)
+          first_piece: UInt32(pieceCount), piece_count: 0, traffic_class: first.trafficClass,
+          time_to_live: first.timeToLive),
+        flow: first.flow, length: 0, count: 0, exit: first.exit)
       append(place, memory)
-      if place &+ 1 < datagramCount, sockets[Int(first.socket)].cuts(first.length) {
+      if place &+ 1 < datagramCount, sockets[Int(first.exit.socket)].cuts(first.length) {
         join(first, from: place &+ 1, memory)
       }
       messageCount &+= 1
@@ -165,7 +178,7 @@ struct UDPTransmitter: ~Copyable {
       guard next.flow == first.flow, !next.isPlanned else { continue }
       let message = unsafe messages[messageCount]
       guard next.source == first.source, next.destination == first.destination,
-        next.mayFragment == first.mayFragment, next.timeToLive == first.timeToLive,
+        next.exit == first.exit, next.timeToLive == first.timeToLive,
         next.trafficClass == first.trafficClass, next.length <= first.length, next.length > 0,
         message.count < UDPTransmitter.segmentCountMax,
         message.length &+ next.length <= UDPTransmitter.cutLengthMax
@@ -209,10 +222,6 @@ struct UDPTransmitter: ~Copyable {
     while !hasPendingWork {
       while firstOpen < messageCount, unsafe messages[firstOpen].isDone { firstOpen &+= 1 }
       guard firstOpen < messageCount else { break }
-      let place = unsafe Int(messages[firstOpen].socket)
-      let mayFragment = unsafe messages[firstOpen].mayFragment
-      sockets[place].setFragmentation(mayFragment)
-      Self.setTimeToLive(unsafe messages[firstOpen].timeToLive, of: &sockets[place])
       if unsafe messages[firstOpen].isSplit {
         calls &+= sendSplit(firstOpen, through: &sockets, memory: &memory)
       } else {
@@ -223,21 +232,14 @@ struct UDPTransmitter: ~Copyable {
     return calls
   }
 
-  private static func setTimeToLive(_ timeToLive: UInt8, of socket: inout UDPSocket) {
-    guard timeToLive != socket.timeToLive else { return }
-    socket.timeToLive = timeToLive
-    var value: CInt = timeToLive == 0 ? -1 : CInt(timeToLive)
-    _ = unsafe setsockopt(
-      socket.descriptor, CInt(IPPROTO_IP), IP_TTL, &value, socklen_t(MemoryLayout<CInt>.size))
-  }
-
-  /// Sends, in one system call, the messages with the same socket, TTL and DF setting as the first,
-  /// without reordering any flow.
+  /// Sends, in one system call, the messages with the same exit as the first, without reordering
+  /// any flow.
   private mutating func sendRun(through sockets: inout UDPSockets, memory: inout FrameMemory) {
     let count = gatherRun()
-    let place = unsafe Int(messages[firstOpen].socket)
+    let exit: UDPExit = unsafe messages[firstOpen].exit
+    let (place, descriptor): (Int, CInt) = (Int(exit.socket), sockets.descriptor(for: exit))
     let result = unsafe clinux_send_datagrams(
-      sockets[place].descriptor, run, UInt32(truncatingIfNeeded: count), pieces)
+      descriptor, run, UInt32(truncatingIfNeeded: count), pieces)
     guard result > 0 else {
       return refuse(firstOpen, error: -result, through: &sockets, memory: &memory)
     }
@@ -248,7 +250,7 @@ struct UDPTransmitter: ~Copyable {
       unsafe messages[runPlaces[index]].isDone = true
     }
     // A partial send reports no error. Drain the error queue, which would keep the worker awake.
-    if result < count { _ = clinux_take_errors(sockets[place].descriptor) }
+    if result < count { _ = clinux_take_errors(descriptor) }
   }
 
   /// Collects the messages for one system call and returns their count.
@@ -263,9 +265,7 @@ struct UDPTransmitter: ~Copyable {
       let message = unsafe messages[place]
       guard !message.isDone else { continue }
       let flow = UInt64(1) << ((message.flow &* 0x9E37_79B9_7F4A_7C15) >> 58)
-      if message.socket == first.socket, message.mayFragment == first.mayFragment,
-        message.timeToLive == first.timeToLive, !message.isSplit, passed & flow == 0
-      {
+      if message.exit == first.exit, !message.isSplit, passed & flow == 0 {
         unsafe run[count] = message.sent
         unsafe runPlaces[count] = place
         count &+= 1
@@ -281,8 +281,8 @@ struct UDPTransmitter: ~Copyable {
 
   /// Returns whether the error stems from an ICMP report about an earlier datagram, so that the
   /// send should be retried.
-  private mutating func isAsynchronousError(_ error: CInt, _ socket: UDPSocket) -> Bool {
-    guard error != ENOBUFS, clinux_take_errors(socket.descriptor) > 0 else { return false }
+  private mutating func isAsynchronousError(_ error: CInt, _ descriptor: CInt) -> Bool {
+    guard error != ENOBUFS, clinux_take_errors(descriptor) > 0 else { return false }
     reportCount &+= 1
     hasPendingWork = reportCount >= UDPTransmitter.reportCountMax
     return true
@@ -303,12 +303,12 @@ struct UDPTransmitter: ~Copyable {
       return
     }
     let message = unsafe messages[place]
-    guard !isAsynchronousError(error, sockets[Int(message.socket)]) else { return }
+    guard !isAsynchronousError(error, sockets.descriptor(for: message.exit)) else { return }
     let mayBeForCutting = error == EINVAL || error == EIO || error == EMSGSIZE
     if message.sent.segment_length > 0, mayBeForCutting {
       unsafe messages[place].isSplit = true
       // GSO fails on routes that transform packets, such as IPsec.
-      if error == EIO { sockets[Int(message.socket)].recordGSOFailure() }
+      if error == EIO { sockets[Int(message.exit.socket)].recordGSOFailure() }
       unsafe messages[place].mayBeTooLong = error != EIO
       return
     }
@@ -337,8 +337,8 @@ struct UDPTransmitter: ~Copyable {
       unsafe run[0] = message.sent
       unsafe run[0].segment_length = 0
       unsafe run[0].piece_count = UInt32(truncatingIfNeeded: pieceCount)
-      let socket = sockets[Int(message.socket)]
-      let result = unsafe clinux_send_datagrams(socket.descriptor, run, 1, pieces)
+      let socket: CInt = sockets.descriptor(for: message.exit)
+      let result = unsafe clinux_send_datagrams(socket, run, 1, pieces)
       calls &+= 1
       if result < 0 {
         hasPendingWork = UDPTransmitter.isPassing(-result)
@@ -346,7 +346,7 @@ struct UDPTransmitter: ~Copyable {
         recordLoss(of: 1, -result)
       }
       if message.mayBeTooLong, result > 0 || result == -EMSGSIZE {
-        sockets[Int(message.socket)].recordGSOSizeRejected(UInt32(message.sent.segment_length))
+        sockets[Int(message.exit.socket)].recordGSOSizeRejected(UInt32(message.sent.segment_length))
       }
       complete(message, pieces: pieceCount, memory: &memory)
       unsafe messages[place].sent.first_piece &+= UInt32(truncatingIfNeeded: pieceCount)
