@@ -394,6 +394,31 @@ int weft_outer(struct __sk_buff* buffer) {
   return verdict < FOLLOWS ? stand_in(buffer, verdict) : verdict;
 }
 
+/// Ingress of an interface whose datagrams would reach the UDP sockets. Punts them under that port.
+///
+/// Workers rely on netfilter to have checked the reverse path there, so only known hosts match, and
+/// only on the interfaces that lead to them.
+SEC("tc")
+int weft_uplink(struct __sk_buff* buffer) {
+  struct outer outer = {};
+  if (buffer->pkt_type != PACKET_HOST || buffer->vlan_present || !read_outer(buffer, &outer) ||
+      outer.ip.protocol != IPPROTO_UDP)
+    return TC_ACT_UNSPEC;
+  struct cprograms_uplink_source source = {
+      .remote[1] = bpf_cpu_to_be64(0xffffull << 32 | bpf_ntohl(outer.ip.saddr)),
+      .local = {outer.ip.daddr, outer.udp.dest},
+      .interface = buffer->ifindex,
+      .is_ipv6 = buffer->protocol == bpf_htons(ETH_P_IPV6),
+  };
+  if (source.is_ipv6 && bpf_skb_load_bytes(buffer, ETH_HLEN + 8, source.remote, 16))
+    return TC_ACT_UNSPEC;
+  __u64 now = bpf_ktime_get_coarse_ns();
+  struct cprograms_lease* terms = valid_lease(now);
+  if (!terms || lapse_of(terms, now) || !bpf_map_lookup_elem(&uplink_sources, &source))
+    return TC_ACT_UNSPEC;
+  return punt_outer(buffer, &outer, terms->sockets, NEVER_CARRIED, now);
+}
+
 /// Delivers frames from the decap device's VXLAN interfaces, already checked by `weft_outer`.
 SEC("tc")
 int weft_opened(struct __sk_buff* buffer) {

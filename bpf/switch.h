@@ -24,6 +24,7 @@ HASH(ipv6_sources, 8192, struct cprograms_ipv6_source_key, struct cprograms_sour
 HASH(addresses, CPROGRAMS_OVERLAY_ADDRESS_COUNT, struct cprograms_overlay_address, __u32);
 HASH(associations, CPROGRAMS_SECURITY_ASSOCIATION_COUNT, struct cprograms_security_association,
      __u32);
+HASH(uplink_sources, 16384, struct cprograms_uplink_source, __u32);
 HASH(tunnels, CPROGRAMS_TUNNEL_COUNT, __u32, struct cprograms_tunnel);
 MAP(guards, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_guard);
 MAP(guard_terms, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cprograms_guard_terms);

@@ -33,6 +33,7 @@ extension IdleHost {
   package func nextHop(
     for address: UnderlayAddress, through index: InterfaceIndex
   ) throws(HostNetworkError) -> NextHopState { .unresolved(.noRoute) }
+  package func uplinks(to address: UnderlayAddress) throws(HostNetworkError) -> [Link] { [] }
   package func socketRoute(to address: UnderlayAddress) throws(HostNetworkError) -> SocketRoute? {
     nil
   }

@@ -10,19 +10,21 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-// The filter's handle is "weft" in ASCII. Its priority is early but avoids common values.
-#define PLACE .handle = 0x77656674, .priority = 7
+// The filter's handle is "weft" in ASCII.
+#define PLACE_AT(number) .handle = 0x77656674, .priority = number
+#define PLACE PLACE_AT(CTRAFFIC_PORT_PRIORITY)
 // An ingress qdisc, unlike clsact, puts both directions in one list, so the places must differ.
-#define EGRESS_PLACE .handle = 0x77656674, .priority = 8
+#define EGRESS_PLACE PLACE_AT(8)
 #define HOOK(name, interface)                                                                      \
   LIBBPF_OPTS(bpf_tc_hook, name, .ifindex = interface, .attach_point = BPF_TC_INGRESS)
 
-int ctraffic_attach(int interface, int program) {
+int ctraffic_attach(int interface, int program, unsigned priority) {
   HOOK(hook, interface);
   int error = bpf_tc_hook_create(&hook);
   if (error && error != -EEXIST)
     return error;
-  LIBBPF_OPTS(bpf_tc_opts, filter, PLACE, .prog_fd = program, .flags = BPF_TC_F_REPLACE);
+  LIBBPF_OPTS(bpf_tc_opts, filter, PLACE_AT(priority), .prog_fd = program,
+              .flags = BPF_TC_F_REPLACE);
   return bpf_tc_attach(&hook, &filter) ?: !error;
 }
 
@@ -39,10 +41,16 @@ int ctraffic_attach_egress(int interface, const void* bytes, size_t size) {
   return error;
 }
 
-int ctraffic_is_attached(int interface) {
+int ctraffic_is_attached(int interface, unsigned priority) {
   HOOK(hook, interface);
-  LIBBPF_OPTS(bpf_tc_opts, filter, PLACE);
+  LIBBPF_OPTS(bpf_tc_opts, filter, PLACE_AT(priority));
   return bpf_tc_query(&hook, &filter) == 0;
+}
+
+int ctraffic_detach_uplink(int interface) {
+  HOOK(hook, interface);
+  LIBBPF_OPTS(bpf_tc_opts, filter, PLACE_AT(CTRAFFIC_UPLINK_PRIORITY));
+  return bpf_tc_detach(&hook, &filter);
 }
 
 int ctraffic_detach(int interface) {
@@ -51,7 +59,7 @@ int ctraffic_detach(int interface) {
   bpf_tc_detach(&egress, &egress_filter);
   HOOK(hook, interface);
   LIBBPF_OPTS(bpf_tc_opts, filter, PLACE);
-  return ctraffic_is_attached(interface) ? bpf_tc_detach(&hook, &filter) : 0;
+  return ctraffic_is_attached(interface, filter.priority) ? bpf_tc_detach(&hook, &filter) : 0;
 }
 
 /// Whether one direction of the clsact qdisc has no filters, that is, the dump is empty.

@@ -187,6 +187,14 @@ struct cprograms_source {
   __u32 decap_device;
 };
 
+/// A key of `uplink_sources` (`UplinkSource`). An IPv4 `remote` is in its IPv4-mapped form.
+struct cprograms_uplink_source {
+  __be64 remote[2];
+  struct cprograms_overlay_address local;
+  __u32 interface;
+  __u32 is_ipv6;
+};
+
 /// The size of `tunnels`: the maximum number of overlay UDP ports.
 #define CPROGRAMS_TUNNEL_COUNT 32
 

@@ -8,17 +8,24 @@
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
+/// The priorities of Weft's ingress filters, which are early but avoid common values. An interface
+/// can have both.
+enum { CTRAFFIC_PORT_PRIORITY = 7, CTRAFFIC_UPLINK_PRIORITY = 9 };
+
 /// Attaches or replaces Weft's ingress filter. Returns 1 if it had to create the clsact qdisc.
-int ctraffic_attach(int interface, int program);
+int ctraffic_attach(int interface, int program, unsigned priority);
 
 /// Loads the only program of an ELF object, and attaches or replaces it as Weft's egress filter.
 /// Call after `ctraffic_attach`.
 int ctraffic_attach_egress(int interface, const void* bytes, size_t size);
 
 /// Returns 1 if the interface has Weft's filter, otherwise 0.
-int ctraffic_is_attached(int interface);
+int ctraffic_is_attached(int interface, unsigned priority);
 
-/// Removes Weft's filters, if present, leaving the qdisc and other filters in place.
+/// Removes the filter at `CTRAFFIC_UPLINK_PRIORITY`. Returns 0 if there was one.
+int ctraffic_detach_uplink(int interface);
+
+/// Removes a port's filters, if present, leaving the qdisc and other filters in place.
 int ctraffic_detach(int interface);
 
 /// Whether the kernel supports `SO_RCVMARK` (Linux 5.19), which identifies a punted frame's port.

@@ -28,6 +28,12 @@ extension FastPath: FastPathTable {
 
   package func setPaths(_ wanted: [Location: FastPathTunnel]) { paths.withLock { $0.set(wanted) } }
 
+  package func setUplinkSources(_ sources: Set<UplinkSource>) {
+    // After a handover, the filters are the new daemon's.
+    guard !terms.withLock({ $0.isRetired }) else { return }
+    uplinks.withLock { $0.set(sources) }
+  }
+
   package func setIsolation(_ rules: IsolationRules, insteadOf before: IsolationRules) {
     func patterns(_ prefixes: [IPv4Prefix]) -> cprograms_patterns {
       cprograms_patterns(
@@ -105,6 +111,7 @@ extension FastPath: FastPathTable {
       $0.repair(isAudit: isAudit)
       $0.repairTunnels(areWanted: wantsTunnels)
     }
+    if isAudit { uplinks.withLock { $0.repair() } }
     ports.withLock { $0.checkPuntQuotas() }
   }
 

@@ -52,6 +52,7 @@ package final class FastPath: ForwardingEngine {
   let programs: TCPrograms
   let ports: Mutex<FastPathPorts>
   let paths: Mutex<FastPathTunnels>
+  let uplinks: Mutex<UplinkFilters>
   let terms: Mutex<LeaseSettings>
   let watched: Mutex<FlowAndCaptureSinks> = Mutex(FlowAndCaptureSinks())
   /// Whether the underlay uses AF_XDP instead of a tc program.
@@ -73,6 +74,7 @@ package final class FastPath: ForwardingEngine {
     self.predecessor = Mutex(predecessor)
     ports = Mutex(FastPathPorts(programs, after: predecessor))
     paths = Mutex(FastPathTunnels(programs, engine))
+    uplinks = Mutex(UplinkFilters(programs))
     terms = Mutex(LeaseSettings(puntPath: puntPath))
     renewLease()
   }
@@ -86,8 +88,9 @@ package final class FastPath: ForwardingEngine {
     removeDevices()
   }
 
-  /// Deletes an old daemon's punt path and decap devices.
+  /// Deletes an old daemon's punt path, decap devices and uplink filters.
   package static func removeDevices() {
+    UplinkFilters.removeLeftovers(withHooks: false)
     PuntPath.removeAll()
     DecapDevice.removeDevices()
   }
@@ -138,7 +141,10 @@ package final class FastPath: ForwardingEngine {
   }
 
   package func closePort(_ port: PortIndex, keepsProgram: Bool) -> [EngineFailure] {
-    if port == .sockets { paths.withLock { $0.setSocketAddress(nil) } }
+    if port == .sockets {
+      uplinks.withLock { $0.removeAll() }
+      paths.withLock { $0.setSocketAddress(nil) }
+    }
     ports.withLock { _ = $0.close(port) }
     return engine.closePort(port, keepsProgram: keepsProgram)
   }
@@ -177,7 +183,13 @@ package final class FastPath: ForwardingEngine {
   package func status(of port: PortIndex) -> PortStatus? {
     guard let own = engine.status(of: port) else { return nil }
     var status = ports.withLock { $0.status(own, of: port) }
-    if port == .sockets { status.kernelDrops.missed += ports.withLock { $0.missedCount(of: port) } }
+    if port == .sockets {
+      status.kernelDrops.missed += ports.withLock { $0.missedCount(of: port) }
+      status.reason += uplinks.withLock { $0.remark }
+      if engine.status(of: .underlay) == nil {
+        status.kernelDrops.receiveDropped += engine.puntPathDrops(of: .underlay)
+      }
+    }
     guard status.mode == .segments, !PortIndex.uplinks.contains(port.number) else { return status }
     if terms.withLock({ $0.isOff }) { status.reason = Self.offReason }
     if port == .underlay {
@@ -205,6 +217,7 @@ package final class FastPath: ForwardingEngine {
     }
     // If the new daemon has failed, the programs must take over from the workers immediately.
     writeLease { if isRetired { $0.isLeaving = true } else { $0.end = 0 } }
+    uplinks.withLock { $0.removeAll() }
     let kept: [PortIndex] =
       isRetired ? [] : ports.withLock { $0.closeAll() }.filter { keepsPrograms && $0 != .underlay }
     paths.withLock { $0.abandonTunnels() }
@@ -241,6 +254,10 @@ extension FastPath {
   package func counts(ofKey place: UInt16) -> KeyUsageCounters { engine.counts(ofKey: place) }
   package func workers() -> [WorkerStatus] { engine.workers() }
   package func budget() -> MemoryBudget { engine.budget() }
+
+  package func useLanePorts(_ use: LanePortUse, port: PortIndex) {
+    engine.useLanePorts(use, port: port)
+  }
 
   package func addUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {
     try engine.addUDPPort(udpPort, port: port)

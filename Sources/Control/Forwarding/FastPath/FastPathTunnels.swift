@@ -195,7 +195,7 @@ struct FastPathTunnels {
     }
   }
 
-  private static func key(_ address: UnderlaySocketAddress) -> cprograms_overlay_address {
+  static func key(_ address: UnderlaySocketAddress) -> cprograms_overlay_address {
     cprograms_overlay_address(
       address: address.address.digest.bigEndian, port: address.port.bigEndian, zero: 0)
   }

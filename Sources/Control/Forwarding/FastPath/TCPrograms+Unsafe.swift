@@ -27,6 +27,12 @@ package final class TCPrograms: @unchecked Sendable {
     case tunnel = "weft_tunnel"
     /// Punts the packets from `tunnel` as if they had arrived on a UDP socket.
     case datagram = "weft_datagram"
+    /// Punts datagrams from known hosts before they reach a UDP socket.
+    case uplink = "weft_uplink"
+
+    var priority: UInt32 {
+      UInt32(self == .uplink ? CTRAFFIC_UPLINK_PRIORITY : CTRAFFIC_PORT_PRIORITY)
+    }
   }
 
   private let bpfObject: OpaquePointer
@@ -42,6 +48,7 @@ package final class TCPrograms: @unchecked Sendable {
   var ipv6Sources: BPFMapHandle<cprograms_ipv6_source_key, cprograms_source> { map("ipv6_sources") }
   var addresses: BPFMapHandle<cprograms_overlay_address, UInt32> { map("addresses") }
   var associations: BPFMapHandle<cprograms_security_association, UInt32> { map("associations") }
+  var uplinkSources: BPFMapHandle<cprograms_uplink_source, UInt32> { map("uplink_sources") }
   var tunnels: BPFMapHandle<UInt32, cprograms_tunnel> { map("tunnels") }
   var guards: BPFMapHandle<UInt32, cprograms_guard> { map("guards") }
   var isolationParameters: BPFMapHandle<UInt32, cprograms_guard_terms> { map("guard_terms") }
@@ -131,12 +138,13 @@ package final class TCPrograms: @unchecked Sendable {
   func attach(
     _ program: Program, to index: Int32, named name: String
   ) throws(HostNetworkError) -> Bool {
-    let result = ctraffic_attach(index, descriptor(of: program))
+    let result = ctraffic_attach(index, descriptor(of: program), program.priority)
     guard result < 0 else { return result == 1 }
     let detail: String =
       -result == ENOENT
       ? "the kernel needs the modules sch_ingress and cls_bpf"
-      : "Weft's filter takes priority 7; see 'tc filter show dev \(name) ingress'"
+      : "Weft's filter takes priority \(program.priority); "
+        + "see 'tc filter show dev \(name) ingress'"
     throw .system(SystemError(call: "tc filter", errno: -result, subject: name, detail: detail))
   }
 
@@ -147,8 +155,16 @@ package final class TCPrograms: @unchecked Sendable {
     return unsafe ctraffic_attach_egress(index, file.bytes, Int(file.size)) == 0
   }
 
-  /// Whether an interface has one of our programs.
-  static func isAttached(to index: Int32) -> Bool { ctraffic_is_attached(index) == 1 }
+  /// Whether an interface has one of our programs at the priority of `program`.
+  static func isAttached(_ program: Program = .station, to index: Int32) -> Bool {
+    ctraffic_is_attached(index, program.priority) == 1
+  }
+
+  /// Like `detach`, for `Program.uplink`. Leaves an interface without that filter alone.
+  static func detachUplink(from index: Int32, withHook: Bool) {
+    _ = silence
+    if ctraffic_detach_uplink(index) == 0, withHook { ctraffic_remove_idle_hook(index) }
+  }
 
   /// Detaches Weft's filters. If that fails, they pass everything once the lease expires.
   ///

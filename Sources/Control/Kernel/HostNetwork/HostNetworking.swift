@@ -39,6 +39,8 @@ package protocol HostNetworking: Sendable {
   ) throws(HostNetworkError) -> NextHopState
   /// Returns the route that a kernel socket would use, or nil if there is none.
   func socketRoute(to address: UnderlayAddress) throws(HostNetworkError) -> SocketRoute?
+  /// Returns the interfaces of all next hops of the route to an address.
+  func uplinks(to address: UnderlayAddress) throws(HostNetworkError) -> [Link]
   /// Describes a route that each subnet overlaps, if any; see `NetlinkSocket.routes(overlapping:)`.
   func routes(overlapping subnets: [IPv4Prefix]) throws(HostNetworkError) -> [IPv4Prefix: String]
   /// Returns the host's IPsec policies in priority order.
@@ -258,6 +260,10 @@ package final class KernelHost: HostNetworking {
     try asking { (netlink) throws(HostNetworkError) in
       try netlink.resolveNextHop(for: address, through: index)
     }
+  }
+
+  package func uplinks(to address: UnderlayAddress) throws(HostNetworkError) -> [Link] {
+    try asking { (netlink) throws(HostNetworkError) in try netlink.uplinks(to: address) }
   }
 
   package func socketRoute(to address: UnderlayAddress) throws(HostNetworkError) -> SocketRoute? {

@@ -14,6 +14,8 @@ package protocol FastPathTable: Sendable {
   func setStation(_ mac: MACAddress, at location: Location?)
   /// Replaces the tunnels to other hosts.
   func setPaths(_ paths: [Location: FastPathTunnel])
+  /// Replaces the datagrams that are punted before they reach the UDP sockets.
+  func setUplinkSources(_ sources: Set<UplinkSource>)
   /// Updates the isolation rules. `before` must be the installed rules.
   func setIsolation(_ rules: IsolationRules, insteadOf before: IsolationRules)
   /// Updates the conntrack parameters. `before` must be the installed parameters.
@@ -49,6 +51,17 @@ package protocol FastPathTable: Sendable {
   /// Status messages about containers that exceed their punt path quota.
   var quotaProblems: [Problem] { get }
   var report: FastPathReport { get }
+}
+
+/// The datagrams from a host to a UDP socket, on an interface of the route back to that host.
+package struct UplinkSource: Hashable, Sendable {
+  package let interface: Int32
+  package let remote: UnderlayAddress
+  package let local: UnderlaySocketAddress
+
+  package init(interface: Int32, remote: UnderlayAddress, local: UnderlaySocketAddress) {
+    (self.interface, self.remote, self.local) = (interface, remote, local)
+  }
 }
 
 /// An unencrypted VXLAN tunnel to another host, directly over the underlay.

@@ -36,6 +36,8 @@ package protocol ForwardingEngine: Sendable {
   /// Adds a listening UDP port to an open socket port.
   func addUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure)
   func removeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure)
+  /// Selects what an open socket port sends from the lanes' source ports.
+  func useLanePorts(_ use: LanePortUse, port: PortIndex)
   /// Closes a port and returns any teardown failures. With `keepsProgram`, a container's BPF
   /// program stays attached and drops all frames.
   func closePort(_ port: PortIndex, keepsProgram: Bool) -> [EngineFailure]
@@ -72,6 +74,8 @@ extension ForwardingEngine {
   package var underlayFrameLengthMax: Int { frameLengthMax }
   package var kernelTable: (any FastPathTable)? { nil }
   package var captureLostCount: UInt64 { 0 }
+
+  package func useLanePorts(_ use: LanePortUse, port: PortIndex) {}
 }
 
 extension PortIndex {

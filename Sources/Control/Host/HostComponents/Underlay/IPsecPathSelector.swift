@@ -51,6 +51,16 @@ struct IPsecPathSelector: Equatable {
       || protects(host, isInbound: false) && policies.contains(where: \.namesSourcePort)
   }
 
+  /// Whether a policy may stop applying to datagrams that leave from another port.
+  var dependsOnSourcePort: Bool { failure != nil || policies.contains(where: \.namesSourcePort) }
+
+  /// Whether the kernel must check a host's packets to a local address of any interface.
+  func checks(_ host: UnderlayAddress, at own: UnderlayAddress) -> Bool {
+    var selector: IPsecPathSelector = self
+    selector.addresses = [own]
+    return selector.needsSockets(for: host)
+  }
+
   private func protects(_ host: UnderlayAddress, isInbound: Bool) -> Bool {
     addresses.contains { own in
       for policy in policies where policy.isInbound == isInbound {

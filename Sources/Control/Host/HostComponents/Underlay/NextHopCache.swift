@@ -13,6 +13,8 @@ struct NextHopCache {
   private var neighbours: [UnderlayAddress: UnderlayAddress] = [:]
   /// The current path to each requested host.
   private(set) var known: [UnderlayAddress: UnderlayPath] = [:]
+  /// The interfaces that lead to each host whose datagrams the underlay port does not receive.
+  private(set) var uplinks: [UnderlayAddress: [Link]] = [:]
   /// The host's IPsec policies. Changes affect only paths resolved afterwards.
   var ipsec = IPsecPathSelector()
 
@@ -34,6 +36,7 @@ struct NextHopCache {
     let before = known.count
     known = known.filter { all.contains($0.key) }
     neighbours = neighbours.filter { all.contains($0.key) }
+    uplinks = uplinks.filter { all.contains($0.key) }
     let hasLeft = known.count < before
     for address in all where known[address] == nil {
       find(address, over: link, refusal: refusal)
@@ -59,8 +62,22 @@ struct NextHopCache {
 
   private mutating func find(_ address: UnderlayAddress, over link: Link?, refusal: String) {
     let (way, neighbour) = way(to: address, over: link, refusal: refusal)
-    known[address] = way
-    neighbours[address] = neighbour
+    (known[address], neighbours[address], uplinks[address]) = (way, neighbour, nil)
+    if case .direct(let hop) = way, ipsec.addresses.contains(hop.sourceAddress) { return }
+    let links: [Link] = (try? dependencies.host.uplinks(to: address)) ?? []
+    uplinks[address] = links
+    // The underlay port would use only one next hop. An address of that interface may be valid only
+    // there, as with two providers.
+    guard links.count > 1, let route = try? dependencies.host.socketRoute(to: address),
+      !ipsec.addresses.contains(route.sourceAddress)
+    else { return }
+    let mtu: Int = links.map(\.mtu).reduce(way.mtu ?? route.mtu, min)
+    let names: String = links.map(\.name).joined(separator: " and ")
+    known[address] = .kernel(
+      SocketRoute(
+        interface: (links.first { $0.index == link?.index } ?? links[0]).name,
+        sourceAddress: route.sourceAddress, mtu: mtu),
+      because: "the route leaves by \(names)")
   }
 
   /// Selects the direct path if the route uses `link` and the next hop is resolved, or kernel

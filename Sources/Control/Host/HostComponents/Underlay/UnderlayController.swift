@@ -24,6 +24,8 @@ package final class UnderlayController: Component {
   /// The UDP ports last passed to the interface and the path MTU watcher.
   private var reportedPorts: [UInt16]
   private var lastEmitted: UnderlayProperties?
+  /// The plan that the open sockets follow.
+  private var flowPlan: SocketFlowPlan?
   private var faults: PortFaultInjection
 
   package init(_ options: ControlPlaneOptions, _ dependencies: Dependencies) {
@@ -70,7 +72,10 @@ package final class UnderlayController: Component {
       faults.set(wanted)
       for port in [PortIndex.underlay, .sockets] { applyFaults(to: port) }
     case .portOpened(.underlay, _): applyFaults(to: .underlay)
-    case .portOpened(.sockets, _): applyFaults(to: .sockets)
+    case .portOpened(.sockets, _):
+      applyFaults(to: .sockets)
+      flowPlan = nil
+      syncFlowPlan()
     case .hostChanged(let events):
       let concerns = PendingChecks(events, link: interface.link, name: settings.interface)
       if concerns.interface { track(at: now, &outbox) }
@@ -166,7 +171,9 @@ package final class UnderlayController: Component {
   /// Updates the receiving UDP ports and retries those that were in use.
   private func syncPorts(_ outbox: inout EventOutbox) {
     let ports = settings.udpPorts(besides: meshPorts)
+    let bound: [UInt16] = sockets.ports
     record(sockets.track(ports), &outbox)
+    if sockets.ports != bound { syncFlowPlan() }
     guard ports != reportedPorts else { return }
     reportedPorts = ports
     interface.setPorts(ports)
@@ -200,15 +207,24 @@ package final class UnderlayController: Component {
     let hasLeft = underlayPaths.want(
       hosts, for: destination, over: interface.link, refusal: interface.directRefusal)
     syncReception()
+    syncFlowPlan()
     outbox.emit(.underlayPaths(underlayPaths.known))
     if hasLeft { underlayPaths.forgetOthers(on: interface.link) }
   }
 
   private func refreshPaths(_ outbox: inout EventOutbox) {
-    guard underlayPaths.refresh(over: interface.link, refusal: interface.directRefusal) else {
-      return
+    if underlayPaths.refresh(over: interface.link, refusal: interface.directRefusal) {
+      outbox.emit(.underlayPaths(underlayPaths.known))
     }
-    outbox.emit(.underlayPaths(underlayPaths.known))
+    syncFlowPlan()
+  }
+
+  private func syncFlowPlan() {
+    let plan = SocketFlowPlan(underlayPaths, settings, boundPorts: sockets.ports)
+    guard plan != flowPlan else { return }
+    flowPlan = plan
+    dependencies.engine.useLanePorts(plan.lanePorts, port: .sockets)
+    dependencies.engine.kernelTable?.setUplinkSources(plan.sources)
   }
 
   // MARK: Host IPsec

@@ -22,7 +22,7 @@ struct UnderlaySettings {
   /// such addresses of the underlay count as IPv4 connectivity.
   let namesAuxiliaryAddress: Bool
   let vxlanPort: UInt16
-  private let meshPort: UInt16?
+  let meshPort: UInt16?
   /// The sockets' bind address; 0.0.0.0 for all.
   let listenAddress: UnderlayAddress
   /// The destination UDP ports of static VTEPs.
