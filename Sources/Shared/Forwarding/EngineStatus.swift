@@ -57,6 +57,12 @@ public struct PortStatus: Sendable, Equatable {
   public var queues: QueueCounts? {
     transmitQueueCount.map { QueueCounts(receive: queueCount, transmit: $0) }
   }
+
+  /// Whether the port still has its program, given the ID of its interface's XDP program. A tc
+  /// program works behind any of those.
+  public func hasProgram(xdp identifier: UInt32?) -> Bool {
+    programIdentifier == (mode == .segments ? 0 : identifier ?? 0)
+  }
 }
 
 /// A port's drops outside the workers, from its sockets (`XDP_STATISTICS`), XDP program and

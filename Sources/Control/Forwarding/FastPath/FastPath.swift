@@ -126,7 +126,7 @@ package final class FastPath: ForwardingEngine {
   }
 
   /// Adapts a port request for tc and the punt path. Returns nil if the port cannot use them, for
-  /// example because an XDP program would take its frames first.
+  /// example because the XDP program of an earlier weftd would take its frames first.
   private func forPuntPath(_ wanted: PortRequest) -> PortRequest? {
     guard wanted.driver == .afXDP || wanted.driver == .afPacket else { return nil }
     // A VLAN uplink has its own sockets and no BPF program.
@@ -137,7 +137,11 @@ package final class FastPath: ForwardingEngine {
     // AF_PACKET allows the extra 4 bytes only for frames with a VLAN tag.
     var request = wanted
     request.frameLengthMax = min(wanted.frameLengthMax, link.mtu + 14)
-    return link.program == nil ? request : nil
+    // Weft's program on an underlay ends with its process.
+    guard wanted.kind == .station, let program: AttachedProgram = link.program else {
+      return request
+    }
+    return TCPrograms.isForeign(program.identifier) ? request : nil
   }
 
   package func closePort(_ port: PortIndex, keepsProgram: Bool) -> [EngineFailure] {

@@ -214,7 +214,7 @@ struct FastPathPorts {
       ? "kernel fast path where possible" : "workers only, because of fault injection"
     if port.request.vlanRole == .member { status.reason = "workers only, because it is on a VLAN" }
     if port.lacksEgressFilter { status.reason += "; cannot add the tc egress filter at priority 8" }
-    // The interface has no XDP program, so a non-zero ID makes the control plane reopen the port.
+    // A non-zero ID makes the control plane reopen the port.
     status.programIdentifier =
       !port.hasForeignFilter && TCPrograms.isAttached(to: port.interface) ? 0 : .max
     return status

@@ -160,6 +160,16 @@ package final class TCPrograms: @unchecked Sendable {
     ctraffic_is_attached(index, program.priority) == 1
   }
 
+  /// Whether the BPF program with this ID is known not to be Weft's.
+  static func isForeign(_ identifier: UInt32) -> Bool {
+    let program: Int32 = cxdp_open_program(identifier)
+    guard program >= 0 else { return false }
+    defer { close(program) }
+    var name = [UInt8](repeating: 0, count: 16)
+    return unsafe cxdp_copy_program_name(program, &name) >= 0
+      && !name.starts(with: CPROGRAMS_NAME_PREFIX.utf8)
+  }
+
   /// Like `detach`, for `Program.uplink`. Leaves an interface without that filter alone.
   static func detachUplink(from index: Int32, withHook: Bool) {
     _ = silence

@@ -79,7 +79,7 @@ package struct HostDiagnostics {
     checkForwarding()
     guard !DaemonLock.isTaken else { return add(.ports, .ok, "bound by weftd") }
     if let link = machine.links.first(where: { $0.isNamed(underlay.interface) }),
-      link.program != nil
+      link.program != nil, configuration.datapath == .engine || underlay.mode == .xdp
     {
       add(
         .interface, .note, "\(link.name) has another XDP program, so kernel sockets are used",

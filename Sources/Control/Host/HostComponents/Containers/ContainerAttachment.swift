@@ -112,7 +112,7 @@ package struct ContainerAttachment {
     let engine = dependencies.engine
     guard !interface.record.isDPDK else { return true }
     guard let memif else {
-      return hostEnd.program?.identifier ?? 0 == engine.status(of: port)?.programIdentifier
+      return engine.status(of: port)?.hasProgram(xdp: hostEnd.program?.identifier) == true
     }
     return MemifSocket.isAbstract(memif) || dependencies.host.hasSocketFile(at: memif)
       || engine.status(of: port)?.isLinkUp == true

@@ -105,7 +105,7 @@ package final class HostPortController: Component {
   private func track(_ outbox: inout EventOutbox) {
     let found = pair.flatMap { (try? dependencies.host.link(at: $0.switchEnd.index)) ?? nil }
     let status = dependencies.engine.status(of: .host)
-    if let found, let status, found.program?.identifier ?? 0 == status.programIdentifier { return }
+    if let found, let status, status.hasProgram(xdp: found.program?.identifier) { return }
     guard status == nil else {
       dependencies.logger.warning(
         "weft0 interrupted", metadata: ["reason": "its veth pair or BPF program is gone"])

@@ -521,7 +521,8 @@ extension UnderlayInterface {
   private func condition(_ link: Link) -> UnderlayLinkState {
     UnderlayLinkState(
       name: link.name, index: link.index.rawValue, mtu: link.mtu,
-      program: link.program?.identifier, isUp: link.isUp, hasCarrier: link.hasCarrier)
+      program: usesFastPath ? nil : link.program?.identifier, isUp: link.isUp,
+      hasCarrier: link.hasCarrier)
   }
 }
 
