@@ -77,7 +77,8 @@ extension MachineFacts {
     underlayAddresses = machine.underlayAddresses
     for link in machine.links {
       for name in link.otherNames { otherNames[name] = link.name }
-      blockers[link.name] = UnderlayModeSelector.blocker(toXDPOn: link)
+      blockers[link.name] = UnderlayModeSelector.blocker(toXDPOn: link, isGeneric: true)
+      nativeBlockers[link.name] = UnderlayModeSelector.blocker(toXDPOn: link, isGeneric: false)
       let master = link.masterIndex.flatMap { masters[$0] }
       owners[link.name] = master.flatMap { MasterInterface(kind: $0.kind, name: $0.name) }
     }

@@ -22,6 +22,8 @@ package struct MachineFacts: Equatable, Sendable {
   package var owners: [String: MasterInterface] = [:]
   /// The reason an interface cannot use AF_XDP, by interface name.
   package var blockers: [String: String] = [:]
+  /// Likewise for native mode.
+  package var nativeBlockers: [String: String] = [:]
   /// Route destinations, excluding the default route and routes through the overlay.
   package var routes: [IPv4Prefix] = []
 
@@ -131,6 +133,12 @@ extension Configuration {
       add(
         "\(blocker), which AF_XDP cannot use",
         accepted: "an Ethernet interface, or another underlay.mode")
+    } else if self.underlay.mode == .xdp, self.underlay.xdp != .generic,
+      let blocker = machine.nativeBlockers[interface]
+    {
+      add(
+        "\(blocker), on which native AF_XDP receives nothing",
+        accepted: "a NIC, or this interface without underlay.mode and underlay.xdp")
     }
     guard machine.underlayAddresses[interface, default: []].isEmpty else { return }
     if let owner = machine.owners[interface] {

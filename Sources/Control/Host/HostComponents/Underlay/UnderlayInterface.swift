@@ -96,8 +96,10 @@ struct UnderlayInterface {
   ) throws(ControlPlaneError) {
     if let name = settings.interface, found == nil { return recordMissing(name) }
     // Wait for a link that is down, but fail at once if it can never support the required AF_XDP.
-    let isUnfit = found.flatMap { UnderlayModeSelector.blocker(toXDPOn: $0) } != nil
-    guard found?.isUp != false || settings.mode == .xdp && isUnfit else { return }
+    let blocker: String? = found.flatMap {
+      UnderlayModeSelector.blocker(toXDPOn: $0, isGeneric: settings.isXDPGeneric)
+    }
+    guard found?.isUp != false || settings.mode == .xdp && blocker != nil else { return }
     try open(found, at: now, &outbox)
   }
 
@@ -185,7 +187,7 @@ struct UnderlayInterface {
   ) throws(ControlPlaneError) {
     let blocker: String? = UnderlayModeSelector.blocker(
       mode: settings.mode, interface: found.map(\.facts),
-      hasFastPath: dependencies.engine.kernelTable != nil)
+      hasFastPath: dependencies.engine.kernelTable != nil, isGeneric: settings.isXDPGeneric)
     if let blocker {
       guard settings.mode != .xdp else { throw .underlayUnfit(blocker) }
       return useSockets(because: blocker, over: found)

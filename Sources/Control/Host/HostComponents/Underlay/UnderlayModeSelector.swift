@@ -24,9 +24,9 @@ package enum UnderlayModeSelector {
 
   /// Returns why the interface should not get a BPF program, or nil if attaching should be tried.
   ///
-  /// The program is tc if `hasFastPath`, and XDP otherwise.
+  /// The program is tc if `hasFastPath`, and XDP otherwise. `isGeneric` rules out native XDP.
   package static func blocker(
-    mode: UnderlayMode, interface: Interface?, hasFastPath: Bool = false
+    mode: UnderlayMode, interface: Interface?, hasFastPath: Bool = false, isGeneric: Bool = false
   ) -> String? {
     guard let interface else { return "no interface is configured" }
     if mode == .socket { return "underlay.mode is \"socket\"" }
@@ -34,6 +34,8 @@ package enum UnderlayModeSelector {
     guard interface.isEthernet else {
       return "\(interface.name) is \(interface.kind.map(noun(of:)) ?? "not an Ethernet interface")"
     }
+    // A bond passes a native program on to its ports, whose frames no socket on the bond gets.
+    if mode == .xdp, interface.kind == "bond", !isGeneric { return "\(interface.name) is a bond" }
     // On a stacked device, traffic of lower or sibling devices would bypass XDP. An explicit mode
     // overrides this check.
     guard mode == .automatic, let kind = interface.kind, !plainKinds.contains(kind) else {
@@ -64,8 +66,8 @@ package enum UnderlayModeSelector {
 
 extension UnderlayModeSelector {
   /// Returns why a link cannot use AF_XDP even when requested explicitly, or nil if it may.
-  package static func blocker(toXDPOn link: Link) -> String? {
-    blocker(mode: .xdp, interface: link.facts)
+  package static func blocker(toXDPOn link: Link, isGeneric: Bool) -> String? {
+    blocker(mode: .xdp, interface: link.facts, isGeneric: isGeneric)
   }
 }
 

@@ -11,6 +11,8 @@ struct UnderlaySettings {
   /// The underlay interface's name; if nil, all hosts are reached through kernel sockets.
   let interface: String?
   let mode: UnderlayMode
+  /// Whether `underlay.xdp` rules out native mode.
+  let isXDPGeneric: Bool
   /// The settings of a memif or DPDK underlay; nil for other modes.
   let tapped: UserspaceUnderlay?
   let isEncrypted: Bool
@@ -31,6 +33,7 @@ struct UnderlaySettings {
   init(_ options: ControlPlaneOptions) {
     interface = options.config.underlay.interface
     mode = options.config.underlay.mode
+    isXDPGeneric = options.config.underlay.xdp == .generic
     tapped = UserspaceUnderlay(options.config.underlay)
     isEncrypted = options.mesh?.isEncrypted == true
     vxlanPort = options.config.underlay.vxlanPort
