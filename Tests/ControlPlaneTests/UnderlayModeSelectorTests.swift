@@ -46,7 +46,9 @@ import Testing
   ])
   func whatIsMadeOfOthersIsTriedOnlyIfItHasToBe(kind: String, noun: String) {
     #expect(blocker(.automatic, "x0", kind: kind) == "x0 is \(noun)")
-    #expect(blocker(.xdp, "x0", kind: kind) == nil)
+    #expect(blocker(.xdp, "x0", kind: kind) == (kind == "bond" ? "x0 is a bond" : nil))
+    let interface = UnderlayModeSelector.Interface(name: "x0", kind: kind)
+    #expect(UnderlayModeSelector.blocker(mode: .xdp, interface: interface, isGeneric: true) == nil)
   }
 
   @Test func theFastPathTakesBridgesBondsAndVLANs() {

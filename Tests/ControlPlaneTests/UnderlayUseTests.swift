@@ -217,6 +217,32 @@ struct UnderlayUseTests {
     }
   }
 
+  @Test(arguments: [false, true])
+  func reopeningIsLeftToAnotherThread(isStopping: Bool) async throws {
+    try await withHost { host in
+      let engine = PortEngine()
+      var lab = try host.underlay(engine, "eth0", mode: .xdp, mesh: 6783)
+      try lab.begin()
+      lab.holdsChanges = true
+      try host.ip("link set eth0 mtu 1600")
+      for _ in 0..<3 { lab.track() }
+      try #require(engine.opened != nil && lab.changes.count == 1)
+      #expect(lab.report.underlay.reason == "reopening")
+      lab.finishChange()
+      try host.ip("addr add 192.0.2.9/26 dev eth0")
+      lab.track()
+      try #require(engine.opened == nil && lab.changes.count == 1)
+      if isStopping {
+        lab.underlay.cancelPortChange()
+        lab.changes[0]()
+        #expect(engine.opened == nil)
+      } else {
+        lab.finishChange()
+        #expect(lab.report.underlay.state == .up && engine.lastEmitted?.count == 4)
+      }
+    }
+  }
+
   /// Opening a port resets some NICs, which can itself close the port.
   @Test(arguments: [UnderlayMode.automatic, .xdp])
   func portThatNeverStaysOpenIsLeftAloneForAWhile(mode: UnderlayMode) async throws {
@@ -406,6 +432,9 @@ private struct UnderlayLab {
   private let dependencies: Dependencies
   /// Whether the controller has told the mesh that peers may have become reachable.
   private(set) var isReachable = false
+  /// Whether work for other threads waits for `finishChange`.
+  var holdsChanges = false
+  private(set) var changes: [() -> Void] = []
 
   init(_ options: ControlPlaneOptions, _ dependencies: Dependencies) {
     underlay = UnderlayController(options, dependencies)
@@ -436,9 +465,18 @@ private struct UnderlayLab {
     repeat {
       while let message = outbox.next() {
         if case .peers(.reachable) = message { isReachable = true }
+        if case .effect(.changeUnderlayPort(let change)) = message { changes.append(change) }
         guard case .event(let event) = message else { continue }
         underlay.handle(event, at: dependencies.clock(), &outbox)
       }
     } while outbox.published()
+    if !holdsChanges, !changes.isEmpty { finishChange() }
+  }
+
+  mutating func finishChange() {
+    changes.removeFirst()()
+    var outbox = EventOutbox()
+    underlay.handle(.portChanged, &outbox)
+    pass(&outbox)
   }
 }

@@ -13,7 +13,7 @@ public import Tables
 /// sockets are closed. It cannot reuse a registration after that or after a failed first bind, so
 /// the memory is then registered again.
 ///
-/// Opening and closing sockets of one UMEM must be serialised.
+/// Sockets are opened and closed between `lock()` and `unlock()`.
 ///
 /// Proof of safety: libxdp's handle and the two ring structures it points to live as long as this
 /// object, which every socket retains.
@@ -36,6 +36,7 @@ public final class UMEM: @unchecked Sendable {
   /// libxdp's handle. Nil if re-registration failed, in which case the next bind retries.
   private(set) var handle: OpaquePointer?
   private var openSocketCount = 0
+  private let mutex: UnsafeMutablePointer<pthread_mutex_t>
   let fill: UnsafeMutablePointer<xsk_ring_prod>
   let completion: UnsafeMutablePointer<xsk_ring_cons>
 
@@ -46,6 +47,8 @@ public final class UMEM: @unchecked Sendable {
   public init(memory: MappedMemory, isMultiBuffer: Bool = true) throws(XDPError) {
     self.memory = memory
     self.isMultiBuffer = isMultiBuffer && UMEM.isMultiBufferSupported
+    unsafe mutex = .allocate(capacity: 1)
+    unsafe pthread_mutex_init(mutex, nil)
     unsafe fill = .allocate(capacity: 1)
     unsafe fill.initialize(to: xsk_ring_prod())
     unsafe completion = .allocate(capacity: 1)
@@ -59,6 +62,10 @@ public final class UMEM: @unchecked Sendable {
 
   /// Whether no socket is open, so that the next one reuses the UMEM's descriptor.
   var isUnbound: Bool { openSocketCount == 0 }
+
+  func lock() { unsafe pthread_mutex_lock(mutex) }
+
+  func unlock() { unsafe pthread_mutex_unlock(mutex) }
 
   func socketOpened() { openSocketCount += 1 }
 
@@ -97,6 +104,7 @@ public final class UMEM: @unchecked Sendable {
 
   deinit {
     unsafe xsk_umem__delete(handle)
+    unsafe mutex.deallocate()
     unsafe fill.deallocate()
     unsafe completion.deallocate()
   }

@@ -47,6 +47,8 @@ public final class XDPSocket: @unchecked Sendable {
   ///
   /// - Throws: `XDPError`; EOPNOTSUPP when zero-copy was asked for and the driver has none.
   public init(umem: UMEM, options: Options) throws(XDPError) {
+    umem.lock()
+    defer { umem.unlock() }
     try umem.requireRegistration()
     self.umem = umem
     unsafe rings = .allocate(capacity: 1)
@@ -146,6 +148,8 @@ public final class XDPSocket: @unchecked Sendable {
   /// first.
   public func close() {
     guard let open = unsafe handle else { return }
+    umem.lock()
+    defer { umem.unlock() }
     unsafe xsk_socket__delete(open)
     unsafe handle = nil
     umem.socketClosed()

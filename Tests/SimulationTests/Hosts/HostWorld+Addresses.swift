@@ -39,6 +39,10 @@ extension HostWorld {
     switch effect {
     case .lookUp, .watchPathMTU, .enforce, .check, .answerChecks: break
     case .allocateHostAddress, .allocateService, .allocateImport, .exchangeARP: break
+    case .changeUnderlayPort(let change):
+      change()
+      machine.daemon?.dispatcher.send(.underlay(.portChanged))
+      settle(machine)
     case .save(let changes, let isAwaited):
       save(changes, areLasting: !isAwaited, on: machine, of: daemon) { [unowned self] problem in
         guard isAwaited else { return }

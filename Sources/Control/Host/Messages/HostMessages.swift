@@ -11,6 +11,8 @@ package import Routing
 package indirect enum UnderlayRequest {
   /// The host's IPsec policies may have changed.
   case ipsecChanged
+  /// `Effect.changeUnderlayPort` has finished.
+  case portChanged
   /// Replaces the set of hosts for which a client needs next hops.
   case reach(Set<UnderlayAddress>, for: NextHopClient)
   /// Additional UDP ports on which peers' frames arrive.

@@ -65,6 +65,8 @@ package indirect enum Effect {
   case lookUp([String])
   /// Listens for ICMP path MTU errors about packets from these UDP ports.
   case watchPathMTU(Set<UInt16>)
+  /// Opens or closes the underlay port. `UnderlayRequest.portChanged` follows.
+  case changeUnderlayPort(@Sendable () -> Void)
   /// Persists changes atomically. If `isAwaited`, the result goes to `IPAMController.saveFinished`.
   case save([StoreChange], isAwaited: Bool)
   /// Completes the address allocation request with this ID.

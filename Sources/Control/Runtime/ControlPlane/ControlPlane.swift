@@ -387,6 +387,11 @@ package actor ControlPlane {
     switch effect {
     case .lookUp(let names): lookUp(names)
     case .watchPathMTU(let ports): watchPathMTU(ports)
+    case .changeUnderlayPort(let change):
+      Task {
+        await onThread(change)
+        send(.underlay(.portChanged))
+      }
     case .save(let changes, let isAwaited): save(changes, isAwaited: isAwaited)
     case .enforce(let rules):
       guard !isStopping else { return }

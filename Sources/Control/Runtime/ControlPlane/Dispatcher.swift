@@ -376,6 +376,7 @@ final class Dispatcher {
   func finishDraining() {
     names?.end()
     leaveMesh()
+    underlay.cancelPortChange()
     _ = dependencies.engine.stop(keepsPrograms: true)
     dependencies.logger.info("stopped", metadata: ["attachments": "handed over"])
   }
@@ -390,6 +391,7 @@ final class Dispatcher {
       left += containers.removeAll()
       secondaryInterfaces.removeAll()
     }
+    underlay.cancelPortChange()
     left += dependencies.engine.stop(keepsPrograms: keepsAttachments).map { ("a port", "\($0)") }
     vlans.end()
     do { try underlay.end() } catch { left.append(("neighbours", "\(error)")) }

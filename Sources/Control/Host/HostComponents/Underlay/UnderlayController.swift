@@ -52,6 +52,9 @@ package final class UnderlayController: Component {
     emitProperties(&outbox)
   }
 
+  /// Ensures that no other thread is using the engine, so that it can be stopped.
+  package func cancelPortChange() { interface.change?.cancel() }
+
   /// Releases the managed neighbour entries and the tap. The port must already be closed.
   package func end() throws(HostNetworkError) {
     defer { interface.end() }
@@ -88,7 +91,7 @@ package final class UnderlayController: Component {
       if !interface.areAssociationsInstalled { emitEncryptedPackets(&outbox) }
     case .minute: underlayPaths.forgetOthers(on: interface.link)
     case .portClosing(.underlay):
-      dependencies.closePort(.underlay)
+      interface.closePort(&outbox)
       // The interface may already be usable again, or have been replaced.
       track(at: now, &outbox)
     case .portClosing(.sockets): dependencies.closePort(.sockets)
@@ -114,6 +117,14 @@ package final class UnderlayController: Component {
       syncPorts(&outbox)
       syncIPsec(isRead: false, &outbox)
     case .ipsecChanged: syncIPsec(isRead: true, &outbox)
+    case .portChanged:
+      let now: MeshInstant = dependencies.clock()
+      guard interface.finishChange(at: now, &outbox) else { return emitProperties(&outbox) }
+      // Catch up with what has changed meanwhile.
+      emitEncryptedPackets(&outbox)
+      track(at: now, &outbox)
+      syncIPsec(isRead: false, &outbox)
+      refreshPaths(&outbox)
     }
   }
 

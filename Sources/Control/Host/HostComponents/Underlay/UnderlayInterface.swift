@@ -30,6 +30,8 @@ struct UnderlayInterface {
   /// Whether the open port uses the tc programs, which do not depend on the number of queues.
   private var usesFastPath: Bool = false
   private var refusal = OpenFailure()
+  /// The change in progress, during which the port counts as closed.
+  private(set) var change: PortChange?
   private var backoff = ReopenBackoff()
   private var mtu = OverlayMTU()
   /// The local UDP ports for tunnel packets.
@@ -100,7 +102,7 @@ struct UnderlayInterface {
       UnderlayModeSelector.blocker(toXDPOn: $0, isGeneric: settings.isXDPGeneric)
     }
     guard found?.isUp != false || settings.mode == .xdp && blocker != nil else { return }
-    try open(found, at: now, &outbox)
+    try open(found, mayBlock: true, at: now, &outbox)
   }
 
   /// Creates or recreates the tap of a memif or DPDK underlay.
@@ -136,7 +138,7 @@ struct UnderlayInterface {
 
   /// Reconciles the port with the interface's current state.
   mutating func track(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    guard let name = settings.interface else { return }
+    guard let name = settings.interface, change == nil else { return }
     let found: Link?
     do { found = try dependencies.host.link(named: name) } catch {
       dependencies.logger.warning("underlay", metadata: ["problem": "\(error)"])
@@ -174,7 +176,7 @@ struct UnderlayInterface {
   private mutating func reopen(_ found: Link, at now: MeshInstant, _ outbox: inout EventOutbox) {
     guard backoff.isOver(at: now.seconds) else { return recordPause(of: found) }
     do {
-      try open(found, at: now, &outbox)
+      try open(found, mayBlock: !usesXDP, at: now, &outbox)
     } catch {
       record(problem: error.description)
     }
@@ -183,7 +185,7 @@ struct UnderlayInterface {
   /// Opens the port with a BPF program if the link and the configuration allow it, and otherwise
   /// falls back to kernel sockets. `found` is nil if no interface is configured.
   private mutating func open(
-    _ found: Link?, at now: MeshInstant, _ outbox: inout EventOutbox
+    _ found: Link?, mayBlock: Bool, at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
     let blocker: String? = UnderlayModeSelector.blocker(
       mode: settings.mode, interface: found.map(\.facts),
@@ -194,16 +196,48 @@ struct UnderlayInterface {
     }
     guard let found else { return }
     do throws(ControlPlaneError) {
-      try openPort(on: found, at: now, &outbox)
+      try openPort(on: found, mayBlock: mayBlock, at: now, &outbox)
     } catch {
-      guard settings.mode == .automatic else { throw error }
-      useSockets(
-        because: "AF_XDP cannot be used on \(found.name): \(error.description)", over: found)
+      try fallBack(after: error, on: found)
     }
   }
 
+  private mutating func fallBack(
+    after error: ControlPlaneError, on found: Link
+  ) throws(ControlPlaneError) {
+    guard settings.mode == .automatic else { throw error }
+    let means: String = usesXDP ? "AF_XDP" : "tc"
+    useSockets(because: "\(means) cannot be used on \(found.name): \(error)", over: found)
+  }
+
+  private var usesXDP: Bool {
+    settings.tapped == nil && dependencies.engine.kernelTable?.hasTCUnderlay != true
+  }
+
+  /// Closes the port, to which no snapshot may forward any more.
+  mutating func closePort(_ outbox: inout EventOutbox) {
+    guard usesXDP else { return dependencies.closePort(.underlay) }
+    change = PortChange(opening: nil, &outbox) { [dependencies] in
+      dependencies.closePort(.underlay)
+    }
+  }
+
+  /// Adopts the result of `change`. Returns false if the port could not be opened.
+  mutating func finishChange(at now: MeshInstant, _ outbox: inout EventOutbox) -> Bool {
+    guard let done: PortChange = change.take(), let found: Link = done.link else { return true }
+    do throws(ControlPlaneError) {
+      try finishOpening(of: found, failure: done.failure, at: now, &outbox)
+    } catch {
+      do { try fallBack(after: error, on: found) } catch { record(problem: error.description) }
+      readAddresses(of: found)
+      return false
+    }
+    emitAddresses()
+    return true
+  }
+
   private mutating func openPort(
-    on found: Link, at now: MeshInstant, _ outbox: inout EventOutbox
+    on found: Link, mayBlock: Bool, at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
     let queues: QueueCounts
     let socket: MemifSocket?
@@ -230,11 +264,24 @@ struct UnderlayInterface {
       request.driver = .dpdk(port)
     }
     if settings.tapped != nil { (request.interfaceIndex, request.tap) = (0, tap?.descriptor) }
-    do {
-      try dependencies.engine.openPort(request)
-    } catch {
-      if error.mayFollowAttach { backoff.begin(at: now.seconds) }
-      throw .engine(error)
+    guard mayBlock else {
+      change = PortChange(opening: found, &outbox) {
+        [engine = dependencies.engine, request] () throws(EngineFailure) in
+        try engine.openPort(request)
+      }
+      return
+    }
+    var failure: EngineFailure?
+    do { try dependencies.engine.openPort(request) } catch { failure = error }
+    try finishOpening(of: found, failure: failure, at: now, &outbox)
+  }
+
+  private mutating func finishOpening(
+    of found: Link, failure: EngineFailure?, at now: MeshInstant, _ outbox: inout EventOutbox
+  ) throws(ControlPlaneError) {
+    if let failure {
+      if failure.mayFollowAttach { backoff.begin(at: now.seconds) }
+      throw .engine(failure)
     }
     link = try withOwnMAC(found)
     refusal = OpenFailure()
@@ -450,7 +497,7 @@ extension UnderlayInterface {
   /// Returns the underlay status and problems. `longestMTU` is the largest container MTU.
   func report(longestMTU: Int) -> (underlay: UnderlayReport, problems: [Problem]) {
     let found = configuredLink
-    let status = dependencies.engine.status(of: .underlay)
+    let status = change == nil ? dependencies.engine.status(of: .underlay) : nil
     let isServed = status != nil || refusal.socketReason != nil
     let state: UnderlayReport.State =
       if let found {
@@ -468,7 +515,8 @@ extension UnderlayInterface {
     var report = UnderlayReport(
       interface: settings.interface, method: refusal.socketReason == nil ? direct : .socket,
       methodReason: refusal.socketReason ?? "", mode: status.map { PortIOMode($0.mode) },
-      reason: status.map { receptionBlocker ?? $0.reason } ?? "",
+      reason: status.map { receptionBlocker ?? $0.reason }
+        ?? (change == nil || isServed ? "" : "reopening"),
       zeroCopy: status?.zeroCopy ?? false,
       mtu: UInt32(clamping: found?.mtu ?? 0), addresses: addresses.prefixes.compactMap(\.ipv4),
       vxlanPort: settings.vxlanPort, state: state)
