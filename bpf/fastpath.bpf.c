@@ -86,8 +86,12 @@ static __always_inline int encapsulate(struct __sk_buff* buffer, const struct se
   }
   __u32 interface = interface_for(underlay, frames->longest + outer);
   __u32 length = buffer->len;
-  if (!interface || frames->longest > path->length_max || length > INNER_LENGTH_MAX)
+  if (!interface || frames->longest > path->length_max)
     return NOT_CARRIED;
+  if (length > INNER_LENGTH_MAX && (outer != CPROGRAMS_OUTER_LENGTH || !tunnels_big_tcp())) {
+    note_big_tcp(from, now);
+    return NOT_CARRIED;
+  }
   if (has_to_follow(buffer, from, now))
     return FOLLOWS;
   watch_arrival(buffer, frames, flow, from, location);
@@ -129,8 +133,12 @@ static __always_inline int carry(struct __sk_buff* buffer, struct segments* fram
   if (lapse && (!frames->count || frames->protocol == IPPROTO_ICMPV6) &&
       switch_arp(buffer, from, terms->underlay, lapse))
     return TC_ACT_STOLEN;
-  if (!frames->count)
+  if (!frames->count) {
+    // Older kernels put a hop-by-hop header before BIG TCP over IPv6.
+    if (buffer->len > ETH_HLEN + sizeof(struct ipv6hdr) + 0xffff)
+      note_big_tcp(from, now);
     return NOT_CARRIED;
+  }
   frames->lapse = lapse;
   if (buffer->vlan_present || frames->longest > length_max ||
       !may_send(find(&guards, from), find(&guard_terms, 0), frames) || !is_at(frames, from))

@@ -101,6 +101,9 @@ __attribute__((noinline)) enum shape measure(struct __sk_buff* buffer, __u32 sta
   if (!found->is_ipv6)
     found->sender &= 0xffffffff;
   __u32 size = buffer->gso_size;
+  // BIG TCP has a length field of 0.
+  if (size && length > ETH_HLEN + 0xffff && stated == (found->is_ipv6 ? headers : ETH_HLEN))
+    stated = length;
   if (size && stated != length)
     return SHAPE_OTHER;
   // Check the IP length, so that padding is not mistaken for a header (RFC 1858, section 3).

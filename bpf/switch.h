@@ -6,6 +6,7 @@
 #include <linux/errno.h>
 #include <linux/pkt_cls.h>
 
+#include "big_tcp.h"
 #include "isolation.h"
 #include "tables.h"
 
@@ -180,11 +181,11 @@ static __always_inline void fill(struct outer* outer, const struct cprograms_pat
                                  __u32 length, __u8 traffic_class) {
   __builtin_memcpy(outer->ethernet, (const __u16*)path->outer, CPROGRAMS_OUTER_LENGTH);
   barrier();
-  outer->ip.tot_len = bpf_htons(bpf_ntohs(outer->ip.tot_len) + length);
+  outer->ip.tot_len = bpf_htons(length_field(bpf_ntohs(outer->ip.tot_len) + length));
   outer->ip.tos = traffic_class & path->copied_class;
   outer->ip.check = 0;
   outer->ip.check = ~sum_of(outer);
-  outer->udp.len = bpf_htons(bpf_ntohs(outer->udp.len) + length);
+  outer->udp.len = bpf_htons(length_field(bpf_ntohs(outer->udp.len) + length));
 }
 
 /// Returns the outer header length of a received VXLAN packet.
@@ -199,15 +200,16 @@ static __always_inline struct cprograms_source* source_of(struct __sk_buff* buff
   if (buffer->protocol == bpf_htons(ETH_P_IPV6)) {
     struct cprograms_ipv6_source_key key = {{}, outer->network, outer->udp.dest, 0};
     if (outer->ip.tot_len != outer->udp.len ||
-        bpf_ntohs(outer->udp.len) != buffer->len - ETH_HLEN - sizeof(struct ipv6hdr) ||
+        bpf_ntohs(outer->udp.len) !=
+            length_field(buffer->len - ETH_HLEN - sizeof(struct ipv6hdr)) ||
         load(buffer, ETH_HLEN + 8, (__u16*)key.address, sizeof key.address))
       return 0;
     barrier();
     return bpf_map_lookup_elem(&ipv6_sources, &key);
   }
   __u32 length = buffer->len - ETH_HLEN;
-  if (sum_of(outer) != 0xffff || bpf_ntohs(outer->ip.tot_len) != length ||
-      bpf_ntohs(outer->udp.len) != length - sizeof outer->ip)
+  if (sum_of(outer) != 0xffff || bpf_ntohs(outer->ip.tot_len) != length_field(length) ||
+      bpf_ntohs(outer->udp.len) != length_field(length - sizeof outer->ip))
     return 0;
   struct cprograms_source_key key = {outer->ip.saddr, outer->network, outer->udp.dest, 0};
   return bpf_map_lookup_elem(&sources, &key);

@@ -195,6 +195,15 @@ struct cprograms_uplink_source {
   __u32 is_ipv6;
 };
 
+/// The only value of `big_tcp`.
+struct cprograms_big_tcp {
+  /// When a packet was last punted because of its size, in CLOCK_MONOTONIC nanoseconds, or 0.
+  __u64 punt_time;
+  /// The index of that packet's port.
+  __u32 port;
+  __u32 is_tunnelled;
+};
+
 /// The size of `tunnels`: the maximum number of overlay UDP ports.
 #define CPROGRAMS_TUNNEL_COUNT 32
 

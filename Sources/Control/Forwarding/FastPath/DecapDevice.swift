@@ -91,6 +91,9 @@ struct DecapDevice: Sendable {
     }
     var netlink = try NetlinkSocket()
     let device = try netlink.existingLink(named: name)
+    if device.supportsBigTCP {
+      programs.bigTCP[0] = cprograms_big_tcp(punt_time: 0, port: 0, is_tunnelled: 1)
+    }
     try programs.attach(.decapsulated, to: device.index.rawValue, named: name)
     try netlink.silence(device)
     // GRO would also coalesce a container's own tunnel packets, which the programs cannot count.

@@ -161,6 +161,8 @@ extension FastPath: FastPathTable {
   package var problems: [Problem] {
     guard var netlink = try? NetlinkSocket() else { return [] }
     var found: [Problem] = paths.withLock { $0.tunnelProblems }.coded(.tunnelSocketStuck)
+    let now: UInt64 = DispatchTime.now().uptimeNanoseconds
+    found += Problem.present([.bigTCPPunted: ports.withLock { $0.bigTCPProblem(at: now) }])
     for (index, name) in ports.withLock({ $0.interfaces }) {
       // Ignore interfaces that have disappeared.
       found += ((try? PrecedingTCProgram.all(at: index, named: name, &netlink)) ?? []).map(

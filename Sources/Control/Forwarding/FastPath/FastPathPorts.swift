@@ -192,6 +192,19 @@ struct FastPathPorts {
     ports.values.filter { $0.overQuotaChecksLeft > 0 }.map(\.request.interface).sorted()
   }
 
+  /// Describes the port whose BIG TCP packets were last punted, if that was within a minute of
+  /// `now`, on the kernel's clock.
+  func bigTCPProblem(at now: UInt64) -> String? {
+    guard let state = programs.bigTCP[0], state.punt_time > 0,
+      now < state.punt_time + 60_000_000_000,
+      let port: Port = ports[PortIndex(UInt16(clamping: state.port))]
+    else { return nil }
+    let limit: String = state.is_tunnelled == 0 ? "on this kernel" : "over an IPv6 underlay"
+    return "the container on \(port.request.interface) sends BIG TCP packets, which the fast path "
+      + "cannot forward \(limit), so they take the slower way through the workers: set "
+      + "gso_max_size to 65536 on the container's interface"
+  }
+
   /// Returns the total number of frames that the BPF programs lost for a port index.
   func missedCount(of port: PortIndex) -> UInt64 { Counts(of: port, programs).missed }
 

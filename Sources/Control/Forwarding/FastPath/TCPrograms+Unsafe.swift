@@ -49,6 +49,7 @@ package final class TCPrograms: @unchecked Sendable {
   var addresses: BPFMapHandle<cprograms_overlay_address, UInt32> { map("addresses") }
   var associations: BPFMapHandle<cprograms_security_association, UInt32> { map("associations") }
   var uplinkSources: BPFMapHandle<cprograms_uplink_source, UInt32> { map("uplink_sources") }
+  var bigTCP: BPFMapHandle<UInt32, cprograms_big_tcp> { map("big_tcp") }
   var tunnels: BPFMapHandle<UInt32, cprograms_tunnel> { map("tunnels") }
   var guards: BPFMapHandle<UInt32, cprograms_guard> { map("guards") }
   var isolationParameters: BPFMapHandle<UInt32, cprograms_guard_terms> { map("guard_terms") }

@@ -37,6 +37,8 @@ package struct Link: Equatable, Sendable {
   package var masterIndex: InterfaceIndex?
   /// Whether the interface has a root qdisc that can queue, which a veth by default has not.
   package var hasQdisc: Bool = false
+  /// Whether the driver takes GSO packets of more than 64 KiB.
+  package var supportsBigTCP: Bool = false
   /// The attached XDP program, if any.
   package var program: AttachedProgram?
 
@@ -81,6 +83,7 @@ package struct Link: Equatable, Sendable {
     case IFLA_NUM_RX_QUEUES: receiveQueueCount = Int(attribute.uint32 ?? 1)
     case IFLA_LINK: peerIndex = attribute.interfaceIndex
     case IFLA_LINK_NETNSID: peerNamespace = attribute.int32.flatMap { $0 >= 0 ? $0 : nil }
+    case IFLA_TSO_MAX_SIZE: supportsBigTCP = attribute.uint32 ?? 0 > 65_536
     case IFLA_MASTER: masterIndex = attribute.interfaceIndex
     case IFLA_QDISC: hasQdisc = !["noqueue", "noop"].contains(attribute.text)
     case IFLA_LINKINFO:

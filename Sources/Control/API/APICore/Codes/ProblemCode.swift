@@ -33,6 +33,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case containerFlooding = "container_flooding"
   case tunnelSocketStuck = "tunnel_socket_stuck"
   case foreignTCProgram = "foreign_tc_program"
+  case bigTCPPunted = "big_tcp_punted"
   case macQuotaReached = "mac_quota_reached"
   case conntrackQuotaReached = "conntrack_quota_reached"
   case filterMemory = "filter_memory"
