@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Forwarding
 package import Inet
 import Sealing
 package import TOML

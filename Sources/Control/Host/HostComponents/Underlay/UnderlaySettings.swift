@@ -2,6 +2,7 @@
 
 internal import Components
 internal import Config
+internal import Forwarding
 internal import HostNetwork
 internal import Inet
 internal import MeshAPI
