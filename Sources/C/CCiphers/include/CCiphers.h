@@ -8,7 +8,7 @@
 // Operations work in place. Nonces are 12 bytes and tags 16. Initialise libsodium and call
 // `cciphers_has_aes` first; the AES functions require it to have returned true. All functions are
 // thread-safe: threads share only the write-once function table and the library's error code, which
-// its AES-256-GCM calls set to zero and which is not read after initialisation.
+// release 1.3 sets to zero in every call and which is not read after initialisation.
 
 #pragma once
 
