@@ -317,8 +317,8 @@ let lowerLayers: [Target] = [
   module(
     "Dataplane",
     [
-      "CDPDK", "CIntrinsics", "CLinux", "CWatch", "CXDP", "Forwarding", "Inet", "Sealing", "Tables",
-      "Telemetry", "Watching", "Wire", "XDP",
+      "CDPDK", "CIntrinsics", "CLinux", "CWatch", "CXDP", "Forwarding", "Inet", "Posix", "Sealing",
+      "Tables", "Telemetry", "Watching", "Wire", "XDP",
     ], settings: busyInTests + noAccessChecks),
 
   // Hosts in network namespaces, for pktbench and the tests.

@@ -186,7 +186,7 @@ int weft_station(struct __sk_buff* buffer) {
   int waits = verdict == FOLLOWS && frames.protocol != IPPROTO_TCP;
   if (waits && keep_waiting(flow, now))
     return miss(buffer, *number);
-  __u32 pair = pair_for(FROM_ACCESS_PORTS, hash);
+  __u32 pair = pair_for_flow(hash, cost);
   int mark = book(pair, flow, cost, buffer->gso_size && frames.protocol != IPPROTO_TCP, now);
   if (mark == -1) {
     if (waits)
@@ -334,7 +334,7 @@ static __always_inline int punt_outer(struct __sk_buff* buffer, const struct out
   if (outer->ip.protocol == IPPROTO_UDP && lane - FIRST_LANE_PORT < LANE_COUNT)
     lane += bpf_ntohs(outer->udp.dest) - FIRST_LANE_PORT;
   lane += outer->ip.ttl;
-  __u32 pair = pair_for(FROM_UNDERLAY, (peer >> 16) + lane);
+  __u32 pair = pair_for_lane(peer >> 16, lane, buffer->len / 1024);
   int mark =
       book(pair, flow_at(peer >> 21, lane & 0xffff), buffer->len / 1024 + 1, buffer->gso_size, now);
   if (mark == -1) {
@@ -533,7 +533,7 @@ int weft_datagram(struct __sk_buff* buffer) {
                     : NOT_CARRIED;
   if (verdict != NOT_CARRIED)
     return verdict;
-  __u32 hash = outer_source_port(buffer), pair = pair_for(FROM_ACCESS_PORTS, hash);
+  __u32 hash = outer_source_port(buffer), pair = pair_for_flow(hash, buffer->len / 1024);
   int mark = book(pair, flow_at(terms->sockets, hash), buffer->len / 1024 + 1, buffer->gso_size,
                   bpf_ktime_get_coarse_ns());
   return mark == -1 ? miss(buffer, terms->sockets) : punt(buffer, terms->sockets, pair, mark);

@@ -25,7 +25,7 @@ struct punted {
   __u64 end;
   /// Until this time, frames that would overtake are dropped instead of punted.
   __u64 drain_end;
-  /// The index in `backlogs` of the frame's queues.
+  /// The index of the frame's `queue_pair`.
   __u32 pair;
   /// The worker's read position when `end` was set.
   __u32 drawn;

@@ -31,6 +31,11 @@ enum {
   SENDER_BUCKET_COUNT = 512,
   /// Far longer than a frame takes from its tc program to the socket.
   HOLD_NANOSECONDS = 100000000,
+  /// The buckets of `PuntSteering`, those of the access ports first.
+  ACCESS_BUCKET_COUNT = 47,
+  STEERING_SIZE = 304,
+  /// Forwarding a packet costs about as much as so many KiB of payload.
+  PACKET_WORK = 4,
 };
 
 /// One container's or peer's part of a queue. Positions are truncated.
@@ -74,36 +79,78 @@ struct bucket {
 
 struct queue_pair {
   struct punt_queue sparse, bulk;
-  /// This field and `refused` are used only in the first pair.
+  /// 0 if `owners` applies. This field, `refused` and `owners` are used only in the first pair.
   __u64 worker_count;
   /// Whether the packet sockets take UDP GSO packets whole (Linux 6.2).
   __u64 takes_udp_gso;
   __u64 padding[6];
   /// For each access port, the packets dropped for exceeding its share.
   __u64 refused[CPROGRAMS_PORT_COUNT];
+  /// The worker of each steering bucket.
+  __u64 owners[STEERING_SIZE];
+  /// What each steering bucket has brought to this pair. Concurrent updates may be lost.
+  __u64 work[STEERING_SIZE];
   struct bucket buckets[BUCKET_COUNT];
 };
 
 _Static_assert(sizeof(struct punt_queue) == 7184 * 8, "PuntBacklogs.queueLength");
-_Static_assert(sizeof(struct queue_pair) == 24616 * 8, "PuntBacklogs.pairLength");
+_Static_assert(sizeof(struct queue_pair) == 25224 * 8, "PuntBacklogs.pairLength");
 
 enum side { FROM_UNDERLAY, FROM_ACCESS_PORTS };
 
-/// One pair for each side. The loader multiplies the size by the number of workers.
+/// One pair for each side. The loader multiplies the size by the number of initial workers.
 MAP(backlogs, BPF_MAP_TYPE_ARRAY, BPF_F_MMAPABLE, 2, __u32, struct queue_pair);
+
+struct worker_backlogs {
+  __uint(type, BPF_MAP_TYPE_ARRAY);
+  __uint(map_flags, BPF_F_MMAPABLE);
+  __uint(max_entries, 2);
+  __uint(key_size, sizeof(__u32));
+  __uint(value_size, sizeof(struct queue_pair));
+};
+
+/// The pairs of each worker that was started under load.
+ARRAY_OF_MAPS(added_backlogs, 64, struct worker_backlogs);
 MAP(port_timers, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_port_timers);
 
 /// Builds a flow ID from a sender's index and a 16-bit hash.
 static __always_inline __u32 flow_at(__u32 sender, __u32 hash) { return sender << 16 | hash; }
 
-/// Returns the index in `backlogs` for frames with this hash.
-static __always_inline __u32 pair_for(enum side side, __u32 hash) {
+/// A pair's index is twice its worker's, plus the side.
+static __always_inline struct queue_pair* pair_at(__u32 pair) {
+  struct queue_pair* queues = find(&backlogs, pair);
+  if (queues)
+    return queues;
+  void* added = find(&added_backlogs, pair / 2);
+  return added ? find(added, pair % 2) : 0;
+}
+
+/// Returns the index of the pair for a frame of `cost` KiB. Global so that it is verified once.
+__attribute__((noinline)) int steer(__u32 side, __u32 hash, __u64 bucket, __u32 cost) {
   struct queue_pair* first = find(&backlogs, 0);
-  return (first && first->worker_count ? hash % first->worker_count * 2 : 0) + side;
+  if (!first || bucket >= STEERING_SIZE)
+    return side;
+  if (first->worker_count)
+    return hash % first->worker_count * 2 + side;
+  __u32 pair = first->owners[bucket] * 2 + side;
+  struct queue_pair* queues = pair_at(pair);
+  if (queues)
+    queues->work[bucket] += cost + PACKET_WORK;
+  return pair;
+}
+
+/// The bucket is the lane that the flow has for long frames (`LanePlan.reduce`).
+static __always_inline __u32 pair_for_flow(__u32 hash, __u32 cost) {
+  return steer(FROM_ACCESS_PORTS, hash, (hash * 0x9e37 & 0xffff) * ACCESS_BUCKET_COUNT >> 16, cost);
+}
+
+/// `peer` is a 16-bit hash. The 64 lanes of one peer have different buckets.
+static __always_inline __u32 pair_for_lane(__u32 peer, __u32 lane, __u32 cost) {
+  return steer(FROM_UNDERLAY, peer + lane, ACCESS_BUCKET_COUNT + (peer + lane % 64) % 256, cost);
 }
 
 static __always_inline volatile struct punt_queue* queue_of(__u32 pair, __u32 mark) {
-  struct queue_pair* queues = find(&backlogs, pair);
+  struct queue_pair* queues = pair_at(pair);
   return !queues ? 0 : mark & BULK_BIT ? &queues->bulk : &queues->sparse;
 }
 
@@ -156,7 +203,7 @@ static __always_inline __u64 enqueue(volatile struct punt_queue* queue, __u32 ca
 /// Chooses one of a pair's queues for a frame. Returns the skb mark without the port, or -1 if the
 /// frame must be dropped. Global so that it is verified once.
 __attribute__((noinline)) int book(__u32 pair, __u32 flow, __u32 cost, int is_udp_gso, __u64 now) {
-  struct queue_pair* queues = find(&backlogs, pair);
+  struct queue_pair* queues = pair_at(pair);
   if (!queues)
     return -1;
   __u32 sender = flow >> 16;

@@ -13,6 +13,14 @@
     __type(key, Key);                                                                              \
     __type(value, Value);                                                                          \
   } name SEC(".maps")
+#define ARRAY_OF_MAPS(name, count, Inner)                                                          \
+  struct {                                                                                         \
+    __uint(type, BPF_MAP_TYPE_ARRAY_OF_MAPS);                                                      \
+    __uint(max_entries, count);                                                                    \
+    __uint(key_size, sizeof(__u32));                                                               \
+    __uint(value_size, sizeof(__u32));                                                             \
+    __array(values, Inner);                                                                        \
+  } name SEC(".maps")
 #define HASH(name, ...) MAP(name, BPF_MAP_TYPE_HASH, BPF_F_NO_PREALLOC, __VA_ARGS__)
 
 static __always_inline void* find(void* map, __u32 key) { return bpf_map_lookup_elem(map, &key); }

@@ -25,17 +25,8 @@ struct capture_ring {
   __uint(max_entries, 65536);
 };
 
-#define PLACE_FOR(name, Inner)                                                                     \
-  struct {                                                                                         \
-    __uint(type, BPF_MAP_TYPE_ARRAY_OF_MAPS);                                                      \
-    __uint(max_entries, 1);                                                                        \
-    __uint(key_size, sizeof(__u32));                                                               \
-    __uint(value_size, sizeof(__u32));                                                             \
-    __array(values, Inner);                                                                        \
-  } name SEC(".maps")
-
-PLACE_FOR(flow_table, struct flow_table);
-PLACE_FOR(capture_ring, struct capture_ring);
+ARRAY_OF_MAPS(flow_table, 1, struct flow_table);
+ARRAY_OF_MAPS(capture_ring, 1, struct capture_ring);
 MAP(capture_terms, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cwatch_terms);
 /// Captured frames dropped because the ring was full.
 MAP(capture_losses, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, __u64);

@@ -36,6 +36,14 @@ groups:
           summary: weftd on {{ $labels.instance }} reports {{ $value }} problems.
           description: Run 'weft status' there, which names each problem and its remedy.
 
+      - alert: WeftWorkerOverloaded
+        expr: weft_workers_overloaded == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} loses frames because a worker is overloaded."
+          description: Run 'weft status' there, which says whether more cores would help.
+
       - alert: WeftHostUnreachable
         expr: weft_addresses_unreachable > 0
         for: 5m

@@ -250,7 +250,7 @@ private final class StubEngine: IdleEngine, PuntPathEngine {
   var puntPathClosers: [@Sendable () -> Void] { [] }
 
   func openPuntPath(
-    at interface: Int32, underlay: PortIndex, backlogs: AtomicWordsMapping
+    at interface: Int32, underlay: PortIndex, memory: any PuntMemory
   ) throws(EngineFailure) -> Bool {
     false
   }

@@ -39,7 +39,7 @@ int clinux_set_memory_length(int descriptor, size_t length) {
   return result;
 }
 
-int clinux_restrict_thread(const unsigned* cores, size_t count) {
+int clinux_restrict_thread(int thread, const unsigned* cores, size_t count) {
   cpu_set_t set;
   CPU_ZERO(&set);
   for (size_t index = 0; index < count; index++) {
@@ -47,14 +47,14 @@ int clinux_restrict_thread(const unsigned* cores, size_t count) {
       return -EINVAL;
     CPU_SET(cores[index], &set);
   }
-  return result_or_error(sched_setaffinity(0, sizeof set, &set));
+  return result_or_error(sched_setaffinity(thread, sizeof set, &set));
 }
 
-int clinux_pin_thread(unsigned core) { return clinux_restrict_thread(&core, 1); }
+int clinux_pin_thread(unsigned core) { return clinux_restrict_thread(0, &core, 1); }
 
-int clinux_allowed_cores(unsigned* cores, size_t capacity) {
+int clinux_allowed_cores(int thread, unsigned* cores, size_t capacity) {
   cpu_set_t set;
-  if (sched_getaffinity(0, sizeof set, &set) < 0)
+  if (sched_getaffinity(thread, sizeof set, &set) < 0)
     return -errno;
   int count = 0;
   for (unsigned core = 0; core < CPU_SETSIZE; core++) {
@@ -127,6 +127,22 @@ int clinux_start_pinned_thread(unsigned core, const char* name, uint64_t* thread
     error = start_thread(&attributes, name, thread, body, context);
   pthread_attr_destroy(&attributes);
   return error;
+}
+
+int clinux_thread_identifier(void) { return (int)syscall(SYS_gettid); }
+
+// The ID of a thread's clock is the complement of the thread's ID, above these three bits.
+enum { THREAD_CLOCK_BITS = 6 };
+
+int clinux_identifier_of_thread(uint64_t thread) {
+  clockid_t clock;
+  return pthread_getcpuclockid((pthread_t)thread, &clock) ? -1 : ~(clock >> 3);
+}
+
+uint64_t clinux_thread_time(int thread) {
+  struct timespec time = {0};
+  clock_gettime((clockid_t)(~(unsigned)thread << 3 | THREAD_CLOCK_BITS), &time);
+  return (uint64_t)time.tv_sec * 1000000000 + (uint64_t)time.tv_nsec;
 }
 
 int clinux_join_thread(uint64_t thread) { return -pthread_join((pthread_t)thread, NULL); }

@@ -113,6 +113,11 @@ int ctraffic_open_map(int interface, const char* name, unsigned key_size, unsign
   return -ENOENT;
 }
 
+int ctraffic_create_array(const char* name, uint32_t value_size, uint32_t count) {
+  LIBBPF_OPTS(bpf_map_create_opts, options, .map_flags = BPF_F_MMAPABLE);
+  return bpf_map_create(BPF_MAP_TYPE_ARRAY, name, sizeof(uint32_t), value_size, count, &options);
+}
+
 void ctraffic_inherit(struct bpf_object* object, const char* name) {
   struct bpf_map* wanted = object ? bpf_object__find_map_by_name(object, name) : NULL;
   struct if_nameindex* all = wanted ? if_nameindex() : NULL;

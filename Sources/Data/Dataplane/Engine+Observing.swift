@@ -10,11 +10,11 @@ extension Engine {
   /// stopped on all.
   public func startTrace(_ filter: TraceFilter, count: Int) throws(EngineFailure) {
     do throws(EngineFailure) {
-      for host in hosts { try host.command(WorkerCommand(.stopTrace)) }
-      takeTrace { _ in }
-      for host in hosts {
-        host.channels.trace.order(filter, count: UInt32(clamping: count))
-        try host.command(WorkerCommand(.startTrace))
+      try layout.withLock { layout throws(EngineFailure) in
+        layout.trace = (filter, count)
+        for host in hosts { try host.command(WorkerCommand(.stopTrace)) }
+        takeTrace { _ in }
+        for host in hosts { try host.startTrace(filter, count: count) }
       }
     } catch {
       stopTrace()
@@ -29,12 +29,15 @@ extension Engine {
 
   /// Records lost to full trace buffers since the engine was created.
   public var traceLostCount: UInt64 {
-    hosts.reduce(0) { $0 + $1.channels.trace.lostCount }
+    hosts.reduce(history.withLock { $0.traceLostCount }) { $0 + $1.channels.trace.lostCount }
   }
 
   /// Stops tracing. Buffered records remain readable.
   public func stopTrace() {
-    for host in hosts { try? host.command(WorkerCommand(.stopTrace)) }
+    layout.withLock { layout in
+      layout.trace = nil
+      for host in hosts { try? host.command(WorkerCommand(.stopTrace)) }
+    }
   }
 
   /// Replaces the flow monitoring and capture settings of all workers.
@@ -42,15 +45,25 @@ extension Engine {
   /// An unresponsive worker applies them when it resumes.
   public func watch(_ watch: FlowAndCaptureSinks) throws(EngineFailure) {
     var failure: EngineFailure?
-    for (index, host) in hosts.enumerated() {
-      host.channels.captureControl.post(watch, for: index)
-      do throws(EngineFailure) {
-        try host.command(WorkerCommand(.watch))
-        host.channels.captureControl.releasePreviousTargets()
-      } catch {
-        failure = error
+    layout.withLock { layout in
+      layout.sinks = watch
+      for host in hosts {
+        do throws(EngineFailure) { try host.watch(watch) } catch { failure = error }
       }
     }
     if let failure { throw failure }
+  }
+}
+
+extension WorkerHandle {
+  func startTrace(_ filter: TraceFilter, count: Int) throws(EngineFailure) {
+    channels.trace.order(filter, count: UInt32(clamping: count))
+    try command(WorkerCommand(.startTrace))
+  }
+
+  func watch(_ sinks: FlowAndCaptureSinks) throws(EngineFailure) {
+    channels.captureControl.post(sinks, for: index)
+    try command(WorkerCommand(.watch))
+    channels.captureControl.releasePreviousTargets()
   }
 }

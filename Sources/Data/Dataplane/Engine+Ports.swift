@@ -10,6 +10,7 @@ extension Engine {
   /// On failure everything is undone except the program that keeps container frames from the host
   /// stack.
   public func openPort(_ request: PortRequest) throws(EngineFailure) {
+    if request.driver != .afPacket || request.vlanRole == .uplink { try startPollers() }
     guard let descriptor = request.tap else { return try open(request, by: makeDevice) }
     try open(request, hostRole: .tapped) { port throws(EngineFailure) in
       try UserspaceUnderlayDevice(port, tap: descriptor, by: makeDevice)
@@ -20,16 +21,18 @@ extension Engine {
     _ request: PortRequest, hostRole: PortQueue.HostRole = .none,
     by make: (OpenPort) throws(EngineFailure) -> any PortDevice
   ) throws(EngineFailure) {
-    try pool.requireResponsiveWorkers()
-    let port = OpenPort(request, pool: pool, hostRole: hostRole)
-    defer { _ = port.takeModeSource() }
-    do {
-      let device = try make(port)
-      ports.withLock { $0[request.port] = device }
-    } catch {
-      // Queues that cannot be closed now are abandoned. Report the original error.
-      _ = port.stop()
-      throw error
+    try withFixedWorkers { () throws(EngineFailure) in
+      try pool.requireResponsiveWorkers()
+      let port = OpenPort(request, pool: pool, hostRole: hostRole)
+      defer { _ = port.takeModeSource() }
+      do throws(EngineFailure) {
+        let device = try make(port)
+        ports.withLock { $0[request.port] = device }
+      } catch {
+        // Queues that cannot be closed now are abandoned. Report the original error.
+        _ = port.stop()
+        throw error
+      }
     }
   }
 
@@ -40,8 +43,11 @@ extension Engine {
   /// Detaches the XDP program unless `keepsProgram` is set for an access port.
   @discardableResult
   public func closePort(_ port: PortIndex, keepsProgram: Bool = false) -> [EngineFailure] {
-    pool.closeAbandoned()
-    return ports.withLock { $0.removeValue(forKey: port) }?.close(keepsProgram: keepsProgram) ?? []
+    withFixedWorkers {
+      pool.closeAbandoned()
+      return ports.withLock { $0.removeValue(forKey: port) }?.close(keepsProgram: keepsProgram)
+        ?? []
+    }
   }
 
   /// Returns nil if the port is not open.

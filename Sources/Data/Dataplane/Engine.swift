@@ -15,8 +15,14 @@ internal import XDP
 /// interrupt other ports' traffic. Calls may come from any thread but must be serialised.
 public final class Engine: Sendable {
   public struct Options: Sendable {
-    /// One worker on each of these cores.
+    /// One worker on each of these cores. With `scaling`, only the first worker runs from the
+    /// start, and the others from the opening of a port whose queues must be polled.
     public var cores: [Int]
+    /// Nil if the number of workers is fixed.
+    public var scaling: Scaling?
+    /// The cores to which workers may move, and on which further workers may start, best first.
+    /// Unless this is empty, the engine also keeps the process's other threads off workers' cores.
+    public var usableCores: [Int] = []
     public var idle: IdleMode
     /// Whether a control group limits the processor time, which polling would then use up.
     public var hasCPUQuota: Bool = false
@@ -30,16 +36,26 @@ public final class Engine: Sendable {
     public var stationMode = XDPMode.automatic
     /// Whether an AF_PACKET underlay sends encrypted streams from a `TransmitRing`.
     public var usesTransmitRing: Bool = false
-    /// Whether workers other than the first start only under load.
-    public var isElastic: Bool = false
     /// Used when the first DPDK port is opened.
     public var dpdk = DPDKOptions()
+
+    public var isElastic: Bool { scaling != nil }
 
     public init(cores: [Int], idle: IdleMode, frameCount: Int) {
       self.cores = cores
       self.idle = idle
       self.frameCount = frameCount
     }
+  }
+
+  /// Lets the number of workers follow the load of the punt path.
+  public struct Scaling: Sendable {
+    /// The most workers, and no fewer than `Options.cores`.
+    public var ceiling: Int
+    /// Whether the number changes as often as it can, regardless of the load. For tests.
+    public var isChurning: Bool = false
+
+    public init(ceiling: Int) { self.ceiling = ceiling }
   }
 
   public static var workerCountMax: Int { SnapshotMemory.workerCountMax }
@@ -54,34 +70,46 @@ public final class Engine: Sendable {
   public let learnEventFD: CInt
   let ports = Mutex<[PortIndex: any PortDevice]>([:])
   let puntPath: Mutex<PuntPathResources> = Mutex(PuntPathResources())
+  let common: WorkerHandle.SharedResources
+  /// Held while a worker starts or stops, and by all changes that concern every worker.
+  let layout: Lock<Layout> = Lock(Layout())
+  let history: Lock<History> = Lock(History())
+  private let supervisor: Lock<SupervisorThread?> = Lock(nil)
   private let isStopped = Mutex(false)
 
   /// Maps memory and starts the workers. A snapshot must already be published.
   public init(options: Options, snapshot: SnapshotMemory) throws(EngineFailure) {
     self.options = options
     self.snapshot = snapshot
-    let count = options.cores.count
+    let count = options.scaling?.ceiling ?? options.cores.count
     guard count > 0, count <= Engine.workerCountMax else { throw .workerCount(count) }
     let handOver: HandoffMemory?
-    do { handOver = count > 1 ? try HandoffMemory(workerCount: count) : nil } catch {
+    do {
+      handOver =
+        count > 1 ? try HandoffMemory(workerCount: count, sharesLanes: options.isElastic) : nil
+    } catch {
       throw .memory(error)
     }
     let events = try Engine.makeEvents(1 + count)
     learnEventFD = events[0]
-    let common = WorkerHandle.SharedResources(
+    common = WorkerHandle.SharedResources(
       options: options, snapshot: snapshot, learnEventFD: learnEventFD, keys: keys,
       events: Array(events.dropFirst()), handOver: handOver)
     var hosts: [WorkerHandle] = []
     do throws(EngineFailure) {
-      for (index, core) in options.cores.enumerated() {
+      for (index, core) in options.cores.prefix(options.isElastic ? 1 : count).enumerated() {
         hosts.append(try WorkerHandle(index: index, core: core, common: common))
+        try hosts[index].start()
       }
     } catch {
       for host in hosts { host.stop() }
       for event in events { close(event) }
       throw error
     }
-    pool = WorkerPool(hosts)
+    pool = WorkerPool(hosts, pollerCount: options.cores.count)
+    guard !options.usableCores.isEmpty else { return }
+    let thread = try SupervisorThread(self)
+    supervisor.withLock { $0 = thread }
   }
 
   /// Creates eventfds. On failure none stays open.
@@ -112,7 +140,8 @@ public final class Engine: Sendable {
     frameLengthMax > UMEM.frameLengthMax ? frameLengthMax : UMEM.pageFrameLengthMax
   }
 
-  public var workerCount: Int { hosts.count }
+  /// The number of workers that poll queues, and so the queue count of interfaces.
+  public var workerCount: Int { pool.pollerCount }
 
   public func clearLearnEventFD() { clinux_event_clear(learnEventFD) }
 
@@ -161,12 +190,13 @@ public final class Engine: Sendable {
       return isStopped
     }
     guard !wasStopped else { return [] }
+    supervisor.withLock { $0.take() }?.stop()
     let open = ports.withLock { $0.keys.sorted { $0.number > $1.number } }
     var errors: [EngineFailure] = []
     for port in open { errors += closePort(port, keepsProgram: keepsPrograms) }
     for host in hosts { host.stop() }
     // Close these last, because workers signal each other's eventfds.
-    for host in hosts { close(host.event) }
+    for event in common.events { close(event) }
     close(learnEventFD)
     return errors
   }
@@ -176,18 +206,21 @@ public final class Engine: Sendable {
 
   // MARK: Workers
 
-  /// Returns each worker's status. The counters of a worker that was preempted during an update
-  /// may lack part of one batch.
+  /// Returns the status of each worker that has ever run. The counters of a worker that was
+  /// preempted during an update may lack part of one batch.
   public func workers() -> [WorkerStatus] {
-    (0..<workerCount).map { worker in
-      let block: CounterBlock = hosts[worker].channels.counters
-      return WorkerStatus(
-        core: options.cores[worker],
-        counters: block.values() ?? (0..<block.count).map(block.value(at:)),
-        frameCount: options.frameCount,
-        isSpinning: options.idle == .spin, isSleeping: snapshot.isOffline(worker: worker),
-        ticks: ticks)
-    }
+    let active: [WorkerStatus] = hosts.map(status)
+    let stopped: [Int: WorkerStatus] = history.withLock { $0.stopped }
+    return active + (active.count...).prefix { stopped[$0] != nil }.compactMap { stopped[$0] }
+  }
+
+  func status(of host: WorkerHandle) -> WorkerStatus {
+    let block: CounterBlock = host.channels.counters
+    defer { withExtendedLifetime(host) {} }
+    return WorkerStatus(
+      core: host.core, counters: block.values() ?? (0..<block.count).map(block.value(at:)),
+      frameCount: options.frameCount, isSpinning: options.idle == .spin,
+      isSleeping: snapshot.isOffline(worker: host.index), ticks: ticks)
   }
 
   /// The current value of the clock used for `WorkerCounter.busyTicks`.

@@ -28,6 +28,14 @@ final class Lock<Value: ~Copyable>: @unchecked Sendable {
     unsafe value.deinitialize(count: 1).deallocate()
   }
 
+  /// Returns nil if another thread holds the lock.
+  func withLockIfAvailable<Result>(_ body: (inout Value) -> Result) -> Result? {
+    guard unsafe pthread_mutex_trylock(mutex) == 0 else { return nil }
+    defer { unsafe pthread_mutex_unlock(mutex) }
+    let value = unsafe self.value
+    return unsafe body(&value.pointee)
+  }
+
   /// The lock is not reentrant.
   func withLock<Result, Failure: Error>(
     _ body: (inout Value) throws(Failure) -> Result

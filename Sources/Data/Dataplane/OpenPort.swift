@@ -23,6 +23,8 @@ final class OpenPort: Sendable {
     var redirected: Set<Int> = []
     /// The counters of removed queues, indexed by `PortCounter`.
     var counted: [UInt64] = PortCounter.allCases.map { _ in 0 }
+    /// The drops of the queues of workers that have stopped.
+    var formerDrops = KernelDrops()
     var faults: FaultInjectionRates?
     /// How to select the XDP mode if the configuration leaves it open; `.driver` after first use.
     var modeSource: XDPModeSelection
@@ -59,10 +61,13 @@ final class OpenPort: Sendable {
 
   /// Starts a new queue on the next worker in round-robin order from `firstWorker`.
   func add(_ owner: any QueueOwner, firstWorker: Int = 0) throws(EngineFailure) {
+    try add(owner, to: pool.hosts[(firstWorker + queues.count) % pool.pollerCount])
+  }
+
+  func add(_ owner: any QueueOwner, to host: WorkerHandle) throws(EngineFailure) {
     try state.withLock { state throws(EngineFailure) in
       guard !state.isStopped else { throw EngineFailure("the port is closed") }
       let number = state.queues.count
-      let host = pool.hosts[(firstWorker + number) % pool.hosts.count]
       guard let slot = host.takeSlot() else { throw .tooManyPorts(limit: PortTable.capacity) }
       var capabilities = owner.capabilities
       capabilities.frameLengthMax = min(capabilities.frameLengthMax, request.frameLengthMax)
@@ -85,6 +90,26 @@ final class OpenPort: Sendable {
       for host in pool.hosts where !senders.contains(host.index) && !senders.isEmpty {
         try redirect(host, to: UInt16(senders[host.index % senders.count]), &state)
       }
+    }
+  }
+
+  /// Tells a new worker without a queue what to do with the port's frames.
+  func connect(_ host: WorkerHandle) throws(EngineFailure) {
+    try state.withLock { state throws(EngineFailure) in
+      let senders: [Int] = state.queues.filter(\.owner.capabilities.sends).map(\.worker)
+      let carrier: UInt16 =
+        senders.isEmpty ? PortTable.noCarrier : UInt16(senders[host.index % senders.count])
+      try redirect(host, to: carrier, &state)
+    }
+  }
+
+  /// Closes the queue of a worker that has stopped.
+  func disconnect(_ host: WorkerHandle) {
+    state.withLock { state in
+      let queues: [Queue] = state.queues.filter { $0.worker == host.index }
+      for queue in queues { state.formerDrops.add(queue.owner.kernelDrops) }
+      _ = pool.close(queues, adding: &state.counted)
+      state.queues.removeAll { $0.worker == host.index }
     }
   }
 
@@ -125,9 +150,9 @@ final class OpenPort: Sendable {
       defer { (state.redirected, state.isStopped) = ([], true) }
       return state.redirected
     }
-    for worker in redirected.sorted() {
+    for host in pool.hosts where redirected.contains(host.index) {
       do {
-        try pool.hosts[worker].command(WorkerCommand(.stopHandingOver, port: request.port))
+        try host.command(WorkerCommand(.stopHandingOver, port: request.port))
       } catch {
         errors.append(error)
       }
@@ -146,6 +171,7 @@ final class OpenPort: Sendable {
       }
       status.faults = state.faults
       status.counters = state.counted
+      status.kernelDrops.add(state.formerDrops)
       for queue in state.queues {
         pool.addCounters(of: queue, to: &status.counters)
         status.kernelDrops.add(queue.owner.kernelDrops)

@@ -13,6 +13,7 @@ extension Worker {
   mutating func serve(_ path: PuntReader, isBusy: Bool, snapshot: ForwardingSnapshot) -> Int {
     arrivals = WakeupModerator.Arrivals(source: isBusy ? .mixed : .nothing)
     path.measureSendBacklogs(for: &congestion, counters: io.counters)
+    fence.reportProgress(of: path)
     var drawn: Int = 0
     for side in 0..<2 {
       let sparse = PuntQueue(isUnderlay: side == 0, isBulk: false)
@@ -41,6 +42,7 @@ extension Worker {
   private mutating func refill(_ queue: PuntQueue, _ path: PuntReader) -> Bool {
     guard path.refill(queue) else { return false }
     let now: UInt64 = clinux_monotonic_time()
+    fence.recordRead(at: now)
     guard let sample = path.sample(queue, at: now, counters: io.counters), queue.isBulk else {
       return true
     }
@@ -59,6 +61,7 @@ extension Worker {
   private mutating func forward(
     from queue: PuntQueue, _ path: PuntReader, snapshot: ForwardingSnapshot
   ) -> Int {
+    guard fence.mayForward() else { return 0 }
     var drawn: Int = 0
     while drawn < Self.puntedFramesMax, let port = path.nextPort(queue) {
       let slot: UInt16 = io.ports.slot(for: port)

@@ -50,6 +50,7 @@ public struct Worker: ~Copyable {
   var mayHaveWork: Bool = false
   /// Receives the frames of AF_PACKET ports. Nil until the punt path is opened.
   private var puntPath: PuntReader?
+  var fence: BucketFence
   private var commands: ConsumerRing<WorkerCommand>
   /// The number of commands executed, which the engine polls.
   private let commandsDone: CounterBlock
@@ -65,17 +66,21 @@ public struct Worker: ~Copyable {
   /// - `learnEventFD`: signalled after new learning events and control frames, or -1.
   init(
     _ channels: WorkerResources, snapshot: SnapshotMemory, index: Int, learnEventFD: CInt,
-    keys: FrameKeys, loops: FloodLoopDetector, handoff: consuming HandoffRings
+    keys: FrameKeys, tables: SharedWorkerTables, handoff: consuming HandoffRings
   ) {
     io = StageResources(
       memory: FrameMemory(memory: channels.frames), ports: channels.ports,
       counters: channels.counters,
       handoff: handoff, watcher: TrafficMonitor(captureControl: channels.captureControl),
-      worker: index, lanes: LaneSelector(worker: index))
+      worker: index,
+      lanes:
+        LaneSelector(worker: tables.sharesLanes ? 0 : index, others: tables.flowGroups.words))
+    fence = BucketFence(tables.bucketMove, worker: index)
     reader = SnapshotReader(memory: snapshot, worker: index)
     decrypt = DecryptStage(keys: keys)
     learnEvents = LearnEventSender(ring: channels.learnEvents.producerHalf())
-    output = OutputStage(worker: index, keys: keys, loops: loops)
+    output = OutputStage(
+      worker: index, keys: keys, loops: FloodLoopDetector(entries: tables.recentFloods.words))
     heartbeats = HeartbeatStage(channels)
     tracer = Tracer(traceControl: channels.trace, worker: index)
     commands = channels.commands.consumerHalf()
@@ -228,7 +233,7 @@ public struct Worker: ~Copyable {
   }
 
   @inline(never)
-  private mutating func takeCommands() {
+  mutating func takeCommands() {
     while let command = commands.next() {
       switch command.kind {
       case .startQueue: io.ports.start(command.slot, memory: &io.memory)

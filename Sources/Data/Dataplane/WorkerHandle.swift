@@ -11,7 +11,6 @@ internal import XDP
 /// The engine's handle to one worker: its thread, memory and control rings.
 final class WorkerHandle: Sendable {
   let index: Int
-  let core: Int
   let channels: WorkerResources
   let thread: WorkerThread
   /// The eventfd that wakes the worker. Closed by `Engine.stop`.
@@ -22,6 +21,7 @@ final class WorkerHandle: Sendable {
   private let commandLock: Lock<Void> = Lock(())
 
   struct State: ~Copyable {
+    var core: Int
     var commands: ProducerRing<WorkerCommand>
     var learnEvents: ConsumerRing<MACLearnEvent>
     var controlFrames: ConsumerRing<ControlFrame>
@@ -44,10 +44,9 @@ final class WorkerHandle: Sendable {
     let handOver: HandoffMemory?
   }
 
-  /// Allocates a worker's resources and starts its thread.
+  /// Allocates a worker's resources. The worker takes commands before `start` too.
   init(index: Int, core: Int, common: SharedResources) throws(EngineFailure) {
     self.index = index
-    self.core = core
     let options = common.options
     isMultiBuffer = options.isMultiBuffer
     do {
@@ -59,14 +58,32 @@ final class WorkerHandle: Sendable {
     event = common.events[index]
     state = Lock(
       State(
-        commands: channels.commandEnd(), learnEvents: channels.learnConsumer(),
+        core: core, commands: channels.commandEnd(), learnEvents: channels.learnConsumer(),
         controlFrames: channels.controlFrameEnd(),
         controlRequests: channels.controlRequestProducer()))
     thread = try WorkerThread(
       worker: channels.makeWorker(
         snapshot: common.snapshot, index: index, learnEventFD: common.learnEventFD,
         keys: common.keys, handOver: common.handOver, wakeEvents: common.events),
-      core: UInt32(core), options: options, commandEvent: event)
+      core: core, options: options, commandEvent: event)
+  }
+
+  /// The core to which the worker is pinned.
+  var core: Int {
+    get { state.withLock { $0.core } }
+    set { state.withLock { $0.core = newValue } }
+  }
+
+  func start() throws(EngineFailure) {
+    try commandLock.withLock { _ throws(EngineFailure) in try thread.start(on: UInt32(core)) }
+  }
+
+  /// Whether stopping the worker would lose held frames, or reports for the control plane.
+  var hasUnfinishedWork: Bool {
+    channels.counters.value(at: WorkerCounter.held.rawValue) > 0
+      || state.withLock {
+        $0.controlFrames.refreshedReadyCount() + $0.learnEvents.refreshedReadyCount() > 0
+      }
   }
 
   /// The worker's frame memory, registered with the kernel on first use.
@@ -110,6 +127,7 @@ final class WorkerHandle: Sendable {
       return state.issued
     }
     guard let wanted else { throw .workerUnresponsive(index) }
+    guard thread.isRunning else { return thread.takeCommands() }
     clinux_event_signal(event)
     // A running worker responds within one iteration. The timeout of at least 3 s allows for a
     // starved core.
@@ -150,7 +168,10 @@ final class WorkerHandle: Sendable {
   }
 
   func stop() {
-    try? command(WorkerCommand(.stop))
-    thread.join()
+    commandLock.withLock { _ in
+      guard thread.isRunning else { return }
+      try? execute(WorkerCommand(.stop))
+      thread.join()
+    }
   }
 }

@@ -6,11 +6,16 @@ internal import Telemetry
 /// Starts and stops queues on the engine's workers, tolerating unresponsive workers.
 final class WorkerPool: Sendable {
   /// The workers, by index.
-  let hosts: [WorkerHandle]
+  var hosts: [WorkerHandle] { roster.withLock { $0 } }
+  let roster: Lock<[WorkerHandle]>
+  /// The number of workers over which a port's receive queues are spread.
+  let pollerCount: Int
   /// Queues that an unresponsive worker may still be using.
   let abandoned: Lock<[OpenPort.Queue]> = Lock([])
 
-  init(_ hosts: [WorkerHandle]) { self.hosts = hosts }
+  init(_ hosts: [WorkerHandle], pollerCount: Int) {
+    (roster, self.pollerCount) = (Lock(hosts), pollerCount)
+  }
 
   /// Makes the worker start polling a queue whose slot is filled.
   func start(_ queue: OpenPort.Queue) throws(EngineFailure) {

@@ -21,8 +21,8 @@ public final class WorkerResources: Sendable {
   let commands: RingMemory<WorkerCommand>
   let controlFrames: RingMemory<ControlFrame>
   let controlRequests: RingMemory<ControlFrameRequest>
-  /// The table of `FloodLoopDetector` if this is the only worker.
-  private let recentFloods: AtomicWordsMapping
+  /// Used if this is the only worker.
+  let ownTables: SharedWorkerTables
   /// Where in `counterMemory` the counters of ports begin.
   private let firstPortWord: Int
 
@@ -39,7 +39,7 @@ public final class WorkerResources: Sendable {
     commands = try RingMemory(capacity: WorkerResources.commandCapacity, name: "weft-commands")
     controlFrames = try RingMemory(capacity: WorkerResources.controlCapacity, name: "weft-reports")
     controlRequests = try RingMemory(capacity: WorkerResources.controlCapacity, name: "weft-orders")
-    recentFloods = try AtomicWordsMapping(count: FloodLoopDetector.entryCount)
+    ownTables = try SharedWorkerTables(sharesLanes: false)
     trace = try TraceControl()
     let worker = CounterBlock.wordCount(for: WorkerCounter.blockCount)
     let done = CounterBlock.wordCount(for: 1)
@@ -82,10 +82,9 @@ public final class WorkerResources: Sendable {
     if let handOver {
       handoff = HandoffRings(worker: index, memory: handOver, wakeEvents: wakeEvents)
     }
-    let loops = FloodLoopDetector(entries: (handOver?.recentFloods ?? recentFloods).words)
     return Worker(
       self, snapshot: snapshot, index: index, learnEventFD: learnEventFD, keys: keys,
-      loops: loops, handoff: handoff)
+      tables: handOver?.tables ?? ownTables, handoff: handoff)
   }
 
   /// Returns the consumer end of the MAC learning ring. Call only once.

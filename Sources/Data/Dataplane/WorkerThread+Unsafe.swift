@@ -4,17 +4,21 @@ internal import CIntrinsics
 internal import CLinux
 internal import Forwarding
 internal import Glibc
+internal import Synchronization
 internal import Telemetry
 
 /// A worker on a thread of its own, pinned to its core.
 ///
 /// Proof of safety: the box is retained for the thread and released by it; between start and join
-/// only the thread touches the worker; `join` happens once.
+/// only the thread touches the worker, and otherwise only the holder of its handle's command lock;
+/// `join` happens once.
 @safe
 final class WorkerThread: @unchecked Sendable {
   private let box: Box
   /// The `pthread_t`.
   private(set) var thread: UInt64 = 0
+  /// The kernel ID, or -1 before the start and after the join.
+  private let identifier = Atomic<CInt>(-1)
 
   private final class Box {
     var worker: Worker
@@ -32,13 +36,17 @@ final class WorkerThread: @unchecked Sendable {
     }
   }
 
-  /// Starts the thread. Throws if it cannot be created or pinned.
   init(
-    worker: consuming Worker, core: UInt32, options: Engine.Options, commandEvent: CInt
+    worker: consuming Worker, core: Int, options: Engine.Options, commandEvent: CInt
   ) throws(EngineFailure) {
+    worker.reader.goOffline()
     let failure: CInt = worker.io.ports.watch(commandEvent: commandEvent)
-    guard failure == 0 else { throw .thread(core: Int(core), number: -failure) }
+    guard failure == 0 else { throw .thread(core: core, number: -failure) }
     box = Box(worker: worker, options: options)
+  }
+
+  /// Starts the thread, once. Throws if it cannot be created or pinned.
+  func start(on core: UInt32) throws(EngineFailure) {
     let context = unsafe Unmanaged.passRetained(box).toOpaque()
     let result = unsafe clinux_start_pinned_thread(
       core, "weft-worker-\(core)", &thread,
@@ -51,13 +59,27 @@ final class WorkerThread: @unchecked Sendable {
       unsafe Unmanaged<Box>.fromOpaque(context).release()
       throw .thread(core: Int(core), number: -result)
     }
+    identifier.store(clinux_identifier_of_thread(thread), ordering: .releasing)
   }
 
-  func join() { clinux_join_thread(thread) }
+  var isRunning: Bool { kernelThread.identifier > 0 }
+  var kernelThread: KernelThread { KernelThread(identifier: identifier.load(ordering: .acquiring)) }
+
+  func join() {
+    clinux_join_thread(thread)
+    identifier.store(-1, ordering: .releasing)
+  }
+
+  /// Executes the worker's commands on the caller's thread. The worker must not be running.
+  func takeCommands() { box.worker.takeCommands() }
+
+  /// How long an idle worker sleeps during a `BucketMove`.
+  private static var moveNanoseconds: UInt64 { 100_000 }
 
   /// The main loop: runs iterations, and polls or sleeps between them.
   private static func run(_ box: Box) {
     box.worker.io.memory.prefault()
+    box.worker.reader.goOnline()
     clinux_request_precise_timers()
     var started = cintrinsics_ticks()
     while true {
@@ -76,7 +98,10 @@ final class WorkerThread: @unchecked Sendable {
       {
         clinux_request_time_slice(slice)
       }
-      if box.policy.pollingPays || box.worker.io.ports.bypassCount > 0,
+      if box.worker.fence.isEngaged {
+        if drawn == 0 { clinux_sleep(Self.moveNanoseconds) }
+        started = cintrinsics_ticks()
+      } else if box.policy.pollingPays || box.worker.io.ports.bypassCount > 0,
         box.contention.allowsPolling(at: ended)
       {
         started = drawn > 0 ? ended : continuePolling(box, at: ended)

@@ -86,10 +86,6 @@ extension MachineFacts {
 }
 
 extension Configuration {
-  /// The configured worker cores, or the default for this host and the underlay's AF_XDP queues.
-  func workerCores(on machine: SystemInfo) -> [Int] {
-    let excludesXDP: Bool = self.underlay.mode == .socket || self.underlay.mode.isTapped
-    let queueCount: Int? = excludesXDP ? nil : self.underlay.interface.flatMap(machine.queueCount)
-    return self.workers.cores ?? Daemon.defaultCores(of: machine.cores, queueCount: queueCount)
-  }
+  /// The cores of the workers that run from the start.
+  func workerCores(on machine: SystemInfo) -> [Int] { WorkerPlan(self, on: machine).initialCores }
 }

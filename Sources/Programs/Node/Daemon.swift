@@ -36,7 +36,8 @@ package struct Daemon: Sendable {
   private let configuration: Configuration
   private let file: ConfigurationLoader
   private let closedMesh: ClosedMeshGuard
-  /// The workers' cores.
+  private let workers: WorkerPlan
+  /// The cores of the workers that run from the start.
   private let cores: [Int]
   private let nonWorkerCores: [Int]
   /// The host's route destinations, except the default route and routes through weft0.
@@ -45,10 +46,6 @@ package struct Daemon: Sendable {
   private let threshold: LogThreshold
 
   /// Selects the worker cores without changing the host.
-  ///
-  /// The default is all cores but the first, and at least one. With AF_XDP it is capped at the
-  /// underlay's queue count, because a worker without a queue must hand off its frames, at the cost
-  /// of a copy. With UDP sockets the cap is `socketWorkerCountMax`.
   ///
   /// `file` is reread on SIGHUP, and `threshold` controls the level of `logger`.
   package init(
@@ -61,17 +58,10 @@ package struct Daemon: Sendable {
     self.logger = logger
     self.threshold = threshold
     routes = machine.routes
-    let cores = configuration.workerCores(on: machine)
+    workers = WorkerPlan(configuration, on: machine)
+    let cores: [Int] = workers.initialCores
     self.cores = cores
     nonWorkerCores = machine.cores.filter { !cores.contains($0) }
-  }
-
-  /// Returns the default worker cores. `queueCount` is the underlay's, or nil if it cannot use
-  /// AF_XDP.
-  static func defaultCores(of cores: [Int], queueCount: Int?) -> [Int] {
-    let others = cores.count > 1 ? cores.dropFirst() : cores[...]
-    let countMax = max(queueCount ?? WorkersSchema.socketWorkerCountMax, 1)
-    return Array(others.prefix(min(countMax, Engine.workerCountMax)))
   }
 
   /// Removes the worker cores from this thread's affinity, unless none would remain. Call before
@@ -120,7 +110,11 @@ package struct Daemon: Sendable {
     found.inheritedList = predecessor?.containerList(at: configuration.api.socket, logger: logger)
     let control = try await startControlPlane(&found, claim)
     closedMesh.record(configuration, logger: logger)
-    logger.notice("workers", metadata: ["count": "\(cores.count)", "cores": "\(coreList)"])
+    logger.notice(
+      "workers",
+      metadata: [
+        "count": "\(cores.count)", "cores": "\(coreList)", "ceiling": "\(workers.countMax)",
+      ])
     let side = AuxiliaryServers(configuration, control, found, logger: logger)
     found.inheritedList = nil
     var server = ControlServer(
@@ -262,7 +256,7 @@ package struct Daemon: Sendable {
   ) throws(DaemonError) -> any ForwardingEngine {
     let programs =
       configuration.datapath == .engine
-      ? nil : Result { try TCPrograms(workerCount: engine.workerCount) }
+      ? nil : Result { try TCPrograms(workerCount: cores.count) }
     if case .failure(let error) = programs, claim.isAwaited, InheritedMaps() != nil {
       throw DaemonError(
         .unavailable,
@@ -385,11 +379,13 @@ package struct Daemon: Sendable {
 
   private var engineOptions: Engine.Options {
     var options = Engine.Options(
-      cores: cores, idle: configuration.workers.idle, frameCount: configuration.workers.frames)
-    options.hasCPUQuota =
-      CPUQuota.cores { try? String(contentsOfFile: $0, encoding: .utf8) }
-      // With a further core for the control plane, the workers cannot exhaust the quota.
-      .map { $0 < Double(cores.count + 1) } ?? false
+      cores: workers.cores, idle: configuration.workers.idle,
+      frameCount: configuration.workers.frames)
+    options.usableCores = workers.usableCores
+    options.scaling = workers.ceiling.map(Engine.Scaling.init)
+    options.scaling?.isChurning = ProcessInfo.processInfo.environment["WEFT_CHURN_WORKERS"] == "1"
+    // With a further core for the control plane, the workers cannot exhaust the quota.
+    options.hasCPUQuota = workers.quota.map { $0 < Double(workers.countMax + 1) } ?? false
     options.underlayMode = configuration.underlay.xdp
     options.usesTransmitRing = configuration.underlay.usesTransmitRing
     options.stationMode = configuration.attachments.xdp

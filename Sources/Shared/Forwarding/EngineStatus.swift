@@ -107,6 +107,20 @@ public enum IdleMode: String, Sendable, CaseIterable, Codable {
   case spin
 }
 
+/// How an engine's number of workers follows the load.
+public struct WorkerScalingStatus: Sendable, Equatable {
+  /// The most workers that can be active.
+  public var ceiling: Int
+  /// False if the number is fixed.
+  public var isElastic: Bool = false
+  /// How often flows have moved between workers.
+  public var moveCount: UInt64 = 0
+  /// Why the last attempt to start a worker failed.
+  public var failure: String?
+
+  public init(ceiling: Int) { self.ceiling = ceiling }
+}
+
 /// The state and counters of a worker.
 public struct WorkerStatus: Sendable, Equatable {
   public var core: Int
@@ -117,6 +131,8 @@ public struct WorkerStatus: Sendable, Equatable {
   /// Whether the idle mode is `spin`.
   public var isSpinning: Bool
   public var isSleeping: Bool
+  /// False while the load does not need this worker, which then has no thread.
+  public var isActive: Bool = true
   /// The current value of the clock used for `busyTicks`.
   public var ticks: UInt64
 

@@ -17,11 +17,12 @@ public struct LanePlan: BitwiseCopyable, Sendable, Equatable {
 
   private init(lanesPerWorker: UInt8) { (self.lanesPerWorker, bits) = (lanesPerWorker, 0) }
 
-  /// Plans up to eight shared lanes for each pair of workers. More lanes balance an unknown RSS
-  /// hash better, but fewer short frames share a datagram.
+  /// Plans up to 16 shared lanes for each worker. More lanes would balance an unknown RSS hash
+  /// better, but fewer short frames would share a datagram. Workers that follow the load count as
+  /// one, so that a flow keeps its lane when it changes its worker.
   public init(workerCount: Int, remoteWorkerCount: Int, arePortsOpen: Bool) {
     let count: Int = max(Lane.count / max(workerCount, 1), 1)
-    let shared: Int = remoteWorkerCount > 1 ? min(count / 2, 8 * remoteWorkerCount) : count / 4
+    let shared: Int = remoteWorkerCount > 1 ? min(count / 2, 16) : count / 4
     let flags: Int = (remoteWorkerCount > 1 ? 0 : 2) | (arePortsOpen ? 1 : 0)
     (lanesPerWorker, bits) = (UInt8(count), UInt8(max(shared, 1) << 2 | flags))
   }

@@ -36,8 +36,11 @@ public struct PuntBacklogs: BitwiseCopyable, Sendable {
   }
 
   private static var queueLength: Int { 7184 }
-  private static var pairLength: Int { 24_616 }
-  private static var workerCountIndex: Int { 2 * queueLength }
+  /// The size of a `queue_pair`, in words.
+  public static var pairLength: Int { 25_224 }
+  static var workerCountIndex: Int { 2 * queueLength }
+  static var ownersIndex: Int { workerCountIndex + 8 + portCount }
+  static var workIndex: Int { ownersIndex + 304 }
   private static var portCount: Int { 2048 }
   private static var sentCount: UInt64 { 4096 }
   private static var positionWidth: UInt64 { 19 }

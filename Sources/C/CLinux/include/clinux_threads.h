@@ -14,12 +14,13 @@ int clinux_set_memory_length(int descriptor, size_t length);
 /// Pins the calling thread to one core. Returns 0 or -errno.
 int clinux_pin_thread(unsigned core);
 
-/// Lets the calling thread, and those it starts, run on `cores` only. Returns 0 or -errno.
-int clinux_restrict_thread(const unsigned* cores, size_t count);
+/// Lets a thread, and those it starts, run on `cores` only. `thread` is a kernel ID, or 0 for the
+/// caller. Returns 0 or -errno.
+int clinux_restrict_thread(int thread, const unsigned* cores, size_t count);
 
 /// Writes up to `capacity` cores of the thread's affinity mask. Returns their total count or
 /// -errno.
-int clinux_allowed_cores(unsigned* cores, size_t capacity);
+int clinux_allowed_cores(int thread, unsigned* cores, size_t capacity);
 
 /// Disables core dumps, and memory access by processes without CAP_SYS_PTRACE. Returns 0 or -errno.
 int clinux_forbid_dumps(void);
@@ -32,6 +33,15 @@ int clinux_start_thread(const char* name, uint64_t* thread, void (*body)(void*),
 /// allowed.
 int clinux_start_pinned_thread(unsigned core, const char* name, uint64_t* thread,
                                void (*body)(void*), void* context);
+
+/// Returns the calling thread's kernel ID.
+int clinux_thread_identifier(void);
+
+/// Returns the kernel ID of a `pthread_t`, even if the thread has not run yet. -1 if it has ended.
+int clinux_identifier_of_thread(uint64_t thread);
+
+/// Returns the processor time, in nanoseconds, of this process's thread with that kernel ID.
+uint64_t clinux_thread_time(int thread);
 
 int clinux_join_thread(uint64_t thread);
 

@@ -41,5 +41,8 @@ int ctraffic_remove_idle_hook(int interface);
 /// Opens a map of Weft's filter on the interface, matching by name and key and value sizes.
 int ctraffic_open_map(int interface, const char* name, unsigned key_size, unsigned value_size);
 
+/// Creates an array map that can be memory-mapped. Returns its descriptor, or sets `errno`.
+int ctraffic_create_array(const char* name, uint32_t value_size, uint32_t count);
+
 /// Reuses the named map from the old daemon's filters, if any. Call before loading `object`.
 void ctraffic_inherit(struct bpf_object* object, const char* name);

@@ -20,6 +20,9 @@ package struct HTTPServer: Sendable {
   /// Selects a request's handler. Runs on the event loop, and must not block.
   let route: @Sendable (HTTPRequestHead) -> RequestHandler
 
+  /// SwiftNIO's shared group would start a thread for each core of a large server.
+  private static let loops = MultiThreadedEventLoopGroup(numberOfThreads: min(System.coreCount, 2))
+
   package init(
     limiter: ConnectionLimiter, shutdown: ShutdownDeadline, logger: Logger,
     route: @escaping @Sendable (HTTPRequestHead) -> RequestHandler
@@ -30,7 +33,7 @@ package struct HTTPServer: Sendable {
   /// Serves until the task is cancelled, then waits for the requests in progress. An IPv6 listener
   /// also accepts IPv4.
   package func run(at address: SocketAddress, onListening: () async throws -> Void) async throws {
-    let loop: any EventLoop = MultiThreadedEventLoopGroup.singleton.next()
+    let loop: any EventLoop = Self.loops.next()
     let drained: EventLoopPromise<Void> = loop.makePromise()
     // A promise has to be completed even if binding fails.
     defer { drained.succeed() }

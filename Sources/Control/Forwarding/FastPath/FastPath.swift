@@ -243,6 +243,7 @@ package final class FastPath: ForwardingEngine {
 extension FastPath {
   package var learnEventFD: Int32 { engine.learnEventFD }
   package var workerCount: Int { engine.workerCount }
+  package var scalingStatus: WorkerScalingStatus { engine.scalingStatus }
   package var frameLengthMax: Int { engine.frameLengthMax }
   package var underlayFrameLengthMax: Int { engine.underlayFrameLengthMax }
   package var ticks: UInt64 { engine.ticks }

@@ -9,7 +9,7 @@ package protocol PuntPathEngine: ForwardingEngine {
   /// Makes the workers read the frames sent out of `interface`, whose skb mark identifies the port.
   /// Returns whether they accept UDP GSO packets.
   func openPuntPath(
-    at interface: Int32, underlay: PortIndex, backlogs: AtomicWordsMapping
+    at interface: Int32, underlay: PortIndex, memory: any PuntMemory
   ) throws(EngineFailure) -> Bool
   /// Closures that each close one punt socket. They may be called from any thread.
   var puntPathClosers: [@Sendable () -> Void] { get }
@@ -60,7 +60,7 @@ struct PuntPath: Sendable {
         try netlink.change(end.index, .up)
       }
       let takesUDP: Bool = try engine.openPuntPath(
-        at: inputEnd.rawValue, underlay: .underlay, backlogs: programs.backlogs)
+        at: inputEnd.rawValue, underlay: .underlay, memory: programs)
       let kept = Self.offloads.union(takesUDP ? ["tx-udp-segmentation"] : [])
       try EthtoolOffloads().disableOffloads(of: names.inputEnd) { kept.contains($0) }
     } catch {

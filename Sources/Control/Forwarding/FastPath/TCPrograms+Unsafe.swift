@@ -2,10 +2,10 @@
 
 import CPrograms
 import CXDP
-import Forwarding
+package import Forwarding
 import Glibc
 package import HostNetwork
-import Tables
+package import Tables
 
 /// The loaded programs and maps of `bpf/fastpath.bpf.c`.
 ///
@@ -13,7 +13,7 @@ import Tables
 /// `BPFMapHandle` is created only after checking that the kernel's key and value sizes match its
 /// types.
 @safe
-package final class TCPrograms: @unchecked Sendable {
+package final class TCPrograms: PuntMemory, @unchecked Sendable {
   enum Program: String {
     /// Runs at the ingress of a container's host-side veth.
     case station = "weft_station"
@@ -37,7 +37,7 @@ package final class TCPrograms: @unchecked Sendable {
 
   private let bpfObject: OpaquePointer
   /// The state of the punt queues, shared with the programs.
-  let backlogs: AtomicWordsMapping
+  package let backlogs: AtomicWordsMapping
 
   var interfaces: BPFMapHandle<UInt32, UInt32> { map("interfaces") }
   var ports: BPFMapHandle<UInt32, cprograms_port> { map("ports") }
@@ -72,7 +72,7 @@ package final class TCPrograms: @unchecked Sendable {
     ctraffic_tells_marks() ? nil : "SO_RCVMARK of Linux 5.19 is missing"
   }
 
-  /// Loads the programs into the kernel.
+  /// Loads the programs into the kernel, with queues for the workers that run from the start.
   package init(workerCount: Int) throws(HostNetworkError) {
     if let lack = Self.lack {
       throw .system(
@@ -101,6 +101,20 @@ package final class TCPrograms: @unchecked Sendable {
   }
 
   deinit { unsafe bpf_object__close(bpfObject) }
+
+  private var addedBacklogs: BPFMapHandle<UInt32, UInt32> { map("added_backlogs") }
+
+  package func addBacklogs(of worker: Int) throws(MemoryError) -> AtomicWordsMapping {
+    let map: Int32 = unsafe ctraffic_create_array(
+      "worker_backlogs", UInt32(PuntBacklogs.pairLength * 8), 2)
+    guard map >= 0 else { throw MemoryError(call: "bpf", number: errno) }
+    defer { close(map) }
+    guard unsafe bpf_map_update_elem(addedBacklogs.descriptor, [UInt32(worker)], [map], 0) == 0
+    else { throw MemoryError(call: "bpf", number: errno) }
+    return try PuntBacklogs.memory(in: .kernel(map), workerCount: 1)
+  }
+
+  package func removeBacklogs(of worker: Int) { addedBacklogs[UInt32(worker)] = nil }
 
   func map<Key, Value>(_ name: String) -> BPFMapHandle<Key, Value> {
     let found = unsafe bpf_object__find_map_by_name(bpfObject, name)

@@ -43,7 +43,7 @@ extension TextReport {
       ("INDEX", .right), ("CORE", .right), ("IDLE", .left), ("STATE", .left), ("LOAD", .right),
       ("BREATHS", .right), ("IDLE BREATHS", .right), ("FREE FRAMES", .right), ("CORE USE", .left),
     ])
-    for worker in workers {
+    for worker in workers where worker.isActive != false {
       table.append([
         "\(worker.index)", "\(worker.core)", worker.idle.rawValue, worker.state.rawValue,
         "\(worker.loadPercent) %", "\(worker.breaths)", "\(worker.idleBreaths)",
@@ -58,7 +58,7 @@ extension TextReport {
   package static func queues(_ workers: [WorkerReport]) -> TextTable {
     let names: [String] = workers.first?.queues?.map { "\($0.name.uppercased()) WAIT" } ?? []
     var table = TextTable(columns: (["WORKER"] + names + ["ECN MARKS"]).map { ($0, .right) })
-    for worker in workers {
+    for worker in workers where worker.isActive != false {
       guard let queues: [QueueReport] = worker.queues, queues.count == names.count else { continue }
       let waits: [String] = queues.map { queue in
         queue.recentWaitMicroseconds.map { "\(Double($0 / 10) / 100) ms" } ?? "-"

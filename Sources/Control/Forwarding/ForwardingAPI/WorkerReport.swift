@@ -35,6 +35,8 @@ package struct WorkerReport: Codable, Sendable, Equatable {
   /// The total number of frame buffers.
   package var framesTotal: UInt64
   package var frames: FrameAccountingReport
+  /// False while the load does not need this worker. Nil from versions before 0.7.
+  package var isActive: Bool?
   /// How long frames wait. Nil from versions before 0.7, as is `congestionMarks`.
   package var queues: [QueueReport]?
   /// Frames that the worker has marked with ECN to keep a queue short.
@@ -61,6 +63,7 @@ package struct WorkerReport: Codable, Sendable, Equatable {
   private enum CodingKeys: String, CodingKey {
     case index, core, idle, state, breaths, frames, queues
     case congestionMarks = "congestion_marks"
+    case isActive = "active"
     case sharesCore = "shares_core"
     case idleBreaths = "idle_breaths"
     case loadPercent = "load_percent"

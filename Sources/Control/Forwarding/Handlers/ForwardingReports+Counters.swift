@@ -41,6 +41,7 @@ extension WorkerReport {
       loadPercent: loads.percent(of: index),
       framesFree: value(.framesFree), framesTotal: UInt64(worker.frameCount),
       frames: FrameAccountingReport(FrameAccounting(values: worker.counters)))
+    isActive = worker.isActive
     congestionMarks = value(.congestionMarks)
     queues = QueueKind.allCases.map { kind in
       QueueReport(
@@ -92,32 +93,5 @@ extension MemoryBudgetReport {
         chunks: UInt64(process.chunkBytes), rings: UInt64(process.ringBytes),
         counters: UInt64(process.counterBytes), tables: UInt64(process.tableBytes),
         handOver: UInt64(process.handOverBytes), snapshots: UInt64(process.snapshotBytes)))
-  }
-}
-
-/// Each worker's utilisation and queueing delays between the last two samples, a second apart.
-struct WorkerLoads {
-  private var earlier: [WorkerStatus] = []
-  private var later: [WorkerStatus] = []
-
-  mutating func measure(_ workers: [WorkerStatus]) {
-    (earlier, later) = (later.count == workers.count ? later : workers, workers)
-  }
-
-  /// Returns a worker's utilisation, or 0 before it has been sampled twice.
-  func percent(of worker: Int) -> Double {
-    let busy: UInt64 = increase(of: WorkerCounter.busyTicks.rawValue, at: worker)
-    guard busy > 0 else { return 0 }
-    return Double(busy) * 100 / Double(max(later[worker].ticks &- earlier[worker].ticks, 1))
-  }
-
-  /// Returns the mean wait in microseconds, or nil if no packet has passed the queue.
-  func wait(in queue: QueueKind, of worker: Int) -> UInt64? {
-    let count: UInt64 = increase(of: queue.packetsIndex, at: worker)
-    return count > 0 ? increase(of: queue.waitIndex, at: worker) / count : nil
-  }
-
-  private func increase(of counter: Int, at worker: Int) -> UInt64 {
-    worker < later.count ? later[worker].counters[counter] &- earlier[worker].counters[counter] : 0
   }
 }

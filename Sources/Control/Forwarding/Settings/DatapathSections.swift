@@ -118,10 +118,11 @@ package final class WorkersSchema: SectionSchema {
 
   package let cores: Setting<[Int]?> = Setting(
     "cores", .distinctNumbers("core", in: 0...1023, countMax: SnapshotMemory.workerCountMax),
-    unset: "all cores but the first, at least one and at most \(SnapshotMemory.workerCountMax); "
-      + "limited to the queue count of `underlay.interface` if the underlay may use AF_XDP, "
-      + "else to \(WorkersSchema.socketWorkerCountMax)",
-    help: "The CPU cores for forwarding. One worker thread is pinned to each core.")
+    unset: "as many workers as the load needs, on all cores but the first and at most "
+      + "\(SnapshotMemory.workerCountMax). With AF_XDP, memif or DPDK the number is fixed: the "
+      + "queue count of `underlay.interface` if the underlay may use AF_XDP, else at most "
+      + "\(WorkersSchema.socketWorkerCountMax)",
+    help: "The CPU cores for a fixed number of workers. One worker is pinned to each core.")
 
   package let idle: Setting<IdleMode> = Setting(
     "idle", .choice(), default: .adaptive,

@@ -26,7 +26,7 @@ package struct SystemInfo: Sendable {
 
   package init() throws(HostNetworkError) {
     var numbers = [UInt32](repeating: 0, count: 1024)
-    let count = unsafe clinux_allowed_cores(&numbers, numbers.count)
+    let count = unsafe clinux_allowed_cores(0, &numbers, numbers.count)
     guard count > 0 else {
       throw .system(SystemError(call: "sched_getaffinity", errno: -count, subject: "weftd"))
     }
@@ -63,7 +63,7 @@ package struct SystemInfo: Sendable {
   /// Sets the CPU affinity of the calling thread and of threads that it starts later.
   package func restrict(to cores: [Int]) {
     let numbers = cores.map { UInt32($0) }
-    _ = unsafe clinux_restrict_thread(numbers, numbers.count)
+    _ = unsafe clinux_restrict_thread(0, numbers, numbers.count)
   }
 
   /// Re-executes this binary with its original CPU affinity and only the standard descriptors.

@@ -16,7 +16,7 @@ package import Watching
 extension ControlPlane {
   /// The producers of flow and capture data: the workers and, optionally, the kernel fast path.
   package nonisolated var watchers: (workerCount: Int, hasKernel: Bool) {
-    (dependencies.engine.workerCount, dependencies.engine.kernelTable != nil)
+    (dependencies.engine.scalingStatus.ceiling, dependencies.engine.kernelTable != nil)
   }
 
   /// The total number of captured frames lost because the kernel's ring was full.

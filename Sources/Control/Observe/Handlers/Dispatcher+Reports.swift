@@ -60,7 +60,9 @@ extension Dispatcher {
       drops: DropReason.allCases.map {
         DropReport(reason: $0.identifier, sentence: $0.sentence, frames: sum.dropped($0))
       })
-    report.add(problems)
+    let scaling: WorkerScalingStatus = dependencies.engine.scalingStatus
+    (report.workerCeiling, report.workerMoves) = (UInt32(scaling.ceiling), scaling.moveCount)
+    report.add(problems + loads.problems(scaling))
     report.add(vlans.problems + (dependencies.engine.kernelTable?.problems ?? []))
     report.add(tables.problems { place(at: $0) })
     report.fastPath = dependencies.engine.kernelTable?.report
@@ -78,6 +80,13 @@ extension Dispatcher {
     }
     report.tables = tables.report(of: workers, at: now)
     return report
+  }
+
+  /// The frames that the kernel has dropped on their way to the workers.
+  var lostBeforeWorkers: UInt64 {
+    (ownPorts + containers.ports + vlans.ports)
+      .compactMap { dependencies.engine.status(of: $0)?.kernelDrops }
+      .reduce(0) { $0 &+ $1.missed &+ $1.receiveDropped &+ $1.receiveRingFull }
   }
 
   /// Returns all attachments in the order in which they were attached.

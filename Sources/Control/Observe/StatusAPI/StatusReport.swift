@@ -19,7 +19,12 @@ package struct StatusReport: Codable, Sendable, Equatable, ProblemReporting {
   package var underlay: UnderlayReport
   /// The container MTU in bytes: by default the underlay MTU minus encapsulation overhead.
   package var overlayMTU: UInt32
+  /// The workers that have run since the daemon's start.
   package var workers: [WorkerReport]
+  /// The most workers that can be active. Nil from versions before 0.7, as is `workerMoves`.
+  package var workerCeiling: UInt32?
+  /// How often flows have moved between workers.
+  package var workerMoves: UInt64?
   package var ports: [PortReport]
   /// All configured VXLAN endpoints.
   package var endpoints: [VTEPReport]
@@ -81,6 +86,8 @@ package struct StatusReport: Codable, Sendable, Equatable, ProblemReporting {
   private enum CodingKeys: String, CodingKey {
     case version, problems, underlay, workers, ports, endpoints, macs, budget, mesh, nat
     case allocation, names, losses, frames, drops, tables, filter, cluster, docker, gateways
+    case workerCeiling = "worker_ceiling"
+    case workerMoves = "worker_moves"
     case fastPath = "fast_path"
     case problemDetails = "problem_details"
     case hostName = "host_name"

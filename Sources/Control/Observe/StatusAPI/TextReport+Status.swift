@@ -31,6 +31,7 @@ extension TextReport {
       rows += [("Traffic", encryption(of: mesh))] + membership(mesh)
     }
     rows.append(("Containers", "\(containers) on this host, MTU \(status.overlayMTU)"))
+    rows += workerCount(status)
     rows += (allocation(status.allocation, besides: status.problems) + names(status.names))
       .filter { !$0.0.isEmpty }
     rows += cluster(status.cluster)
@@ -58,6 +59,12 @@ extension TextReport {
     return rows
   }
 
+  private static func workerCount(_ status: StatusReport) -> [(String, String)] {
+    guard let ceiling: UInt32 = status.workerCeiling else { return [] }
+    let active: Int = status.workers.count { $0.isActive != false }
+    return [("Workers", "\(active) active, at most \(ceiling)")]
+  }
+
   private static func gateways(_ status: StatusReport) -> [(String, String)] {
     (status.gateways ?? []).map {
       ("Gateway", "other machines can route into \($0) through this host")
@@ -72,7 +79,7 @@ extension TextReport {
   private static func overview(_ status: StatusReport) -> [String] {
     let isEncrypted: Bool = status.mesh?.encrypted == true && status.mesh?.trustedSubnets == nil
     let parts =
-      daemon(status) + underlay(status) + mesh(status.mesh)
+      daemon(status) + workerCount(status) + underlay(status) + mesh(status.mesh)
       + allocation(status.allocation, besides: status.problems) + names(status.names)
       + fastPath(status.fastPath, isEncrypted: isEncrypted)
       + cluster(status.cluster) + filter(status.filter) + totals(status)

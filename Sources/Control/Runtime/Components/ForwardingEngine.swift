@@ -10,8 +10,9 @@ package protocol ForwardingEngine: Sendable {
   /// Readable when MAC learning events are pending. Call `clearLearnEventFD()` before draining
   /// them.
   var learnEventFD: Int32 { get }
-  /// The number of workers, which is also the queue count of new interfaces.
+  /// The number of workers that poll queues, which is also the queue count of new interfaces.
   var workerCount: Int { get }
+  var scalingStatus: WorkerScalingStatus { get }
   /// The longest frame the data plane can hold.
   var frameLengthMax: Int { get }
   /// The longest frame that the fastest underlay receive path accepts.
@@ -72,6 +73,7 @@ package protocol ForwardingEngine: Sendable {
 
 extension ForwardingEngine {
   package var underlayFrameLengthMax: Int { frameLengthMax }
+  package var scalingStatus: WorkerScalingStatus { WorkerScalingStatus(ceiling: workerCount) }
   package var kernelTable: (any FastPathTable)? { nil }
   package var captureLostCount: UInt64 { 0 }
 

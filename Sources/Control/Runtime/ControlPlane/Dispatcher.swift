@@ -258,7 +258,7 @@ final class Dispatcher {
     return isRetired ? [] : effects
   }
 
-  func measureLoads() { loads.measure(dependencies.engine.workers()) }
+  func measureLoads() { loads.measure(dependencies.engine.workers()) { lostBeforeWorkers } }
 
   // MARK: Start and stop
 

@@ -19,6 +19,9 @@ protocol PortDevice: AnyObject, Sendable {
   /// Sets the ESP associations to receive. Throws if the driver cannot receive ESP.
   func setSecurityAssociations(_ associations: Set<InboundSAIdentifier>) throws(EngineFailure)
 
+  /// Lets a worker that starts later send to the port. By default, it hands its frames off.
+  func connect(_ host: WorkerHandle, of engine: Engine) throws(EngineFailure)
+
   /// Closes the port, continuing past failures, and returns them.
   ///
   /// `keepsProgram` leaves the program attached that keeps container frames from the host stack.
@@ -30,6 +33,10 @@ extension PortDevice {
 
   func setSecurityAssociations(_ associations: Set<InboundSAIdentifier>) throws(EngineFailure) {
     throw .noProgramForESP(port.request.port)
+  }
+
+  func connect(_ host: WorkerHandle, of engine: Engine) throws(EngineFailure) {
+    try port.connect(host)
   }
 
   func close(keepsProgram: Bool) -> [EngineFailure] { port.stop() }

@@ -41,13 +41,12 @@ public final class HandoffMemory: Sendable {
   private static let entriesOffset = 1024
 
   public let workerCount: Int
-  /// The table of `FloodLoopDetector`, as copies of one flood can reach different workers.
-  let recentFloods: AtomicWordsMapping
+  let tables: SharedWorkerTables
   private let memory: MappedMemory
 
-  public init(workerCount: Int) throws(MemoryError) {
+  public init(workerCount: Int, sharesLanes: Bool = false) throws(MemoryError) {
     self.workerCount = workerCount
-    recentFloods = try AtomicWordsMapping(count: FloodLoopDetector.entryCount)
+    tables = try SharedWorkerTables(sharesLanes: sharesLanes)
     memory = try MappedMemory(
       length: HandoffMemory.length(workerCount: workerCount), name: "weft-hand-over")
   }
@@ -85,6 +84,15 @@ public final class HandoffMemory: Sendable {
     precondition(worker < workerCount && workerCount <= 64, "a bit for each other worker")
     let start = unsafe memory.base + worker * (workerCount + 1) * HandoffMemory.pathLength
     return unsafe HandoffDoorbell(word: start.assumingMemoryBound(to: UInt64.self))
+  }
+
+  /// Frees the pages of the rings to a worker that has never been sent a frame. The rings' indices
+  /// were only read, and are zero before and afterwards.
+  func releaseUnusedPaths(to worker: Int) {
+    guard MappedMemory.kernelPageLength == MappedMemory.pageLength else { return }
+    for other in 0..<workerCount where other != worker {
+      unsafe madvise(path(from: other, to: worker), MappedMemory.pageLength, MADV_REMOVE)
+    }
   }
 
   private func path(from: Int, to: Int) -> UnsafeMutableRawPointer {

@@ -18,11 +18,12 @@ struct LaneSelector: ~Copyable {
   /// The epoch of each TCP flow's last long frame.
   private var streams = [2048 of UInt16](repeating: 0)
   /// The epoch of each other flow's last frame, plus 1 if its first frame was long.
-  private var others = [2048 of UInt16](repeating: 0)
+  /// Workers share this table, so that a flow keeps its group when it changes its worker.
+  private let others: SharedAtomicWords
   /// Set when a TCP flow leaves a shared lane, whose open datagram should be sent first.
   var hasMovedFlow: Bool = false
 
-  init(worker: Int) { self.worker = worker }
+  init(worker: Int, others: SharedAtomicWords) { (self.worker, self.others) = (worker, others) }
 
   @inline(__always)
   mutating func setTime(ticks: UInt64) { epoch = UInt16(truncatingIfNeeded: ticks >> 30) & ~1 }
@@ -54,8 +55,10 @@ struct LaneSelector: ~Copyable {
       if isLong { (streams[index], hasMovedFlow) = (epoch, hasMovedFlow || !wasLong) }
       isLong = isLong || wasLong
     } else {
-      if epoch &- others[index] & ~1 <= 2 { isLong = others[index] & 1 != 0 }
-      others[index] = epoch | (isLong ? 1 : 0)
+      let last = UInt16(truncatingIfNeeded: others[index])
+      // Another worker may already be in the next epoch.
+      if epoch &+ 2 &- last & ~1 <= 4 { isLong = last & 1 != 0 }
+      if last & ~1 != epoch { others[index] = UInt64(epoch | (isLong ? 1 : 0)) }
     }
     guard !isLong else { return plan.lane(worker: worker, flowHash: hash) }
     // The last two bytes of the source MAC address.

@@ -30,6 +30,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case apiClientLimited = "api_client_limited"
   case flowsNotRecorded = "flows_not_recorded"
   case flowFileFailed = "flow_file_failed"
+  case workerOverloaded = "worker_overloaded"
   case containerFlooding = "container_flooding"
   case tunnelSocketStuck = "tunnel_socket_stuck"
   case foreignTCProgram = "foreign_tc_program"

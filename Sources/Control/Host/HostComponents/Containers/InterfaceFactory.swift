@@ -56,11 +56,10 @@ package struct InterfaceFactory {
     for endpoint: DockerEndpoint? = nil
   ) throws(ControlPlaneError) -> PendingInterface {
     let mac = request.mac ?? .randomStation(using: &random).withPrefix(macPrefix)
-    let usesXDP: Bool = dependencies.engine.kernelTable == nil
-    let queueCountMax: Int = usesXDP ? MemoryBudget.containerQueueCountMax : .max
     var specification = AttachSpecification(
       namespacePath: request.namespace.networkNamespacePath, addresses: request.addresses,
-      mtu: mtu, queueCount: min(dependencies.engine.workerCount, queueCountMax),
+      mtu: mtu,
+      queueCount: min(dependencies.engine.workerCount, MemoryBudget.containerQueueCountMax),
       hostEnd: RecoveredAttachments.hostEndName(UInt32.random(in: .min ... .max, using: &random)))
     specification.mac = mac
     specification.vlan = request.vlan
@@ -68,7 +67,7 @@ package struct InterfaceFactory {
     specification.bandwidth = request.bandwidth
     specification.isIsolated = request.isIsolated
     specification.hasMulticastRoute = request.hasMulticastRoute
-    specification.keepsOffloads = !usesXDP
+    specification.keepsOffloads = dependencies.engine.kernelTable != nil
     if isMeshEncrypted, request.vlan == nil {
       specification.gsoSegmentCountMax = Self.segmentsPerMessage(mtu: mtu)
     }

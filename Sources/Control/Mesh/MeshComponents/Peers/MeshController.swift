@@ -100,7 +100,7 @@ package final class MeshController: Component {
       timeout: .seconds(leaseSeconds ?? ControlPlaneOptions.defaultLeaseSeconds),
       at: dependencies.clock())
     (wanted.outlivesDaemon, wanted.prefix) = (leaseSeconds != nil, dependencies.prefix)
-    wanted.workerCount = dependencies.engine.workerCount
+    wanted.workerCount = dependencies.engine.scalingStatus.ceiling
     wanted.traversalPorts = TraversalPorts.range
     wanted.usedUDPPorts = { [host = dependencies.host, logger = dependencies.logger] in
       do { return try host.usedUDPPorts() } catch {
@@ -651,7 +651,8 @@ package final class MeshController: Component {
     NeighbourPathBuilder(
       underlayPaths: routes.underlayPaths, keySlots: keys.numbers, sleevePort: options.port,
       hasTCUnderlay: dependencies.engine.kernelTable?.hasTCUnderlay == true, copiesDSCP: copiesDSCP,
-      workerCount: dependencies.engine.workerCount, underlayInterface: lastEmitted.facts.interface,
+      workerCount: dependencies.engine.scalingStatus.isElastic
+        ? 1 : dependencies.engine.workerCount, underlayInterface: lastEmitted.facts.interface,
       listenAddress: options.bindAddress)
   }
 

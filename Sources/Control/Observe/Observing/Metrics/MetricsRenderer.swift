@@ -30,6 +30,7 @@ struct MetricsRenderer {
     metrics.writeCodes(of: status.codedProblems, refusals: refusals)
     metrics.write(status.frames, status.drops, of: status.workers)
     metrics.write(status.workers)
+    metrics.writeWorkerScaling(status)
     metrics.write(status.ports)
     metrics.write(status.endpoints)
     metrics.write(status.macs)
@@ -130,6 +131,22 @@ struct MetricsRenderer {
     gauge(
       "weft_frames_balanced", "Whether every frame is accounted for.",
       [Sample(sum.balanced ? 1 : 0 as UInt64)])
+  }
+
+  private mutating func writeWorkerScaling(_ status: StatusReport) {
+    let isOverloaded: Bool = status.codedProblems.contains { $0.code == .workerOverloaded }
+    gauge(
+      "weft_workers_active", "Workers that are running.",
+      [Sample(UInt64(status.workers.count { $0.isActive != false }), [])])
+    gauge(
+      "weft_workers_ceiling", "Most workers that can run.",
+      [Sample(UInt64(status.workerCeiling ?? 0), [])])
+    gauge(
+      "weft_workers_overloaded", "1 while frames are lost because a worker is the limit.",
+      [Sample(UInt64(isOverloaded ? 1 : 0), [])])
+    counter(
+      "weft_worker_moves_total", "Times that flows have moved between workers.",
+      [Sample(status.workerMoves ?? 0, [])])
   }
 
   private mutating func write(_ workers: [WorkerReport]) {

@@ -12,18 +12,25 @@ final class AFPacketDevice: PortDevice {
 
   init(_ port: OpenPort, engine: Engine) throws(EngineFailure) {
     self.port = port
-    var path = engine.puntPath.withLock { $0 }
-    if port.request.vlanRole == .uplink {
-      path.sockets = try PacketSockets.open(uplink: port.request, workerCount: engine.workerCount)
+    let count: Int = port.request.vlanRole == .uplink ? engine.workerCount : 0
+    let takesUDP: Bool = engine.puntPath.withLock { $0.takesUDP }
+    for sockets in try PacketSockets.open(uplink: port.request, workerCount: count) {
+      try port.add(AFPacketQueueOwner(port.request, sockets, supportsUDPGSO: takesUDP, ring: nil))
     }
-    guard !path.sockets.isEmpty else { throw EngineFailure("the engine has no punt path") }
+    for host in engine.hosts.dropFirst(count) { try connect(host, of: engine) }
+  }
+
+  func connect(_ host: WorkerHandle, of engine: Engine) throws(EngineFailure) {
+    let path: PuntPathResources = engine.puntPath.withLock { $0 }
+    guard host.index < path.sockets.count else {
+      throw EngineFailure("the engine has no punt path")
+    }
     let usesRing: Bool =
       engine.options.usesTransmitRing && port.request.kind == .underlay && path.takesUDP
-    for sockets in path.sockets {
-      let ring: TransmitRing? = usesRing ? try TransmitRing(on: port.request) : nil
-      try port.add(
-        AFPacketQueueOwner(port.request, sockets, supportsUDPGSO: path.takesUDP, ring: ring))
-    }
+    let owner = AFPacketQueueOwner(
+      port.request, path.sockets[host.index], supportsUDPGSO: path.takesUDP,
+      ring: usesRing ? try TransmitRing(on: port.request) : nil)
+    try port.add(owner, to: host)
   }
 
   var status: PortStatus {
@@ -44,7 +51,8 @@ final class AFPacketQueueOwner: QueueOwner {
   /// Takes ownership of the ring.
   init(_ request: PortRequest, _ sockets: PacketSockets, supportsUDPGSO: Bool, ring: TransmitRing?)
   {
-    let (isUplink, isUnderlay) = (request.vlanRole == .uplink, request.kind == .underlay)
+    let isUplink: Bool = request.vlanRole == .uplink && sockets.backlogs == nil
+    let isUnderlay: Bool = request.kind == .underlay
     let exit = AFPacketTransmitter.Egress(
       descriptor: sockets.sender(toUnderlay: isUnderlay), port: request.port,
       interface: Int32(clamping: request.interfaceIndex), isUnderlay: isUnderlay,

@@ -2,21 +2,50 @@
 
 internal import CLinux
 public import Forwarding
+internal import Glibc
 internal import Synchronization
+internal import Tables
 
 /// The sockets and state of the path by which tc programs pass frames to the workers.
 struct PuntPathResources: Sendable {
   /// Indexed by worker.
   var sockets: [PacketSockets] = []
   var meters: MeteringSockets?
+  var memory: (any PuntMemory)?
+  var interface: Int32 = 0
+  var underlay = PortIndex(0)
+  /// The fanout group of each side.
+  var groups: [CInt] = []
   /// Whether the kernel supports UDP GSO on packet sockets.
   var takesUDP: Bool = false
   /// Drops accumulated by replaced sockets: the underlay's, then the access ports'.
   var droppedBefore: [UInt64] = [0, 0]
 
   func droppedCount(of side: Int) -> UInt64 {
-    sockets.reduce(droppedBefore[side]) {
-      $0 + $1.droppedCount(of: 2 * side) + $1.droppedCount(of: 2 * side + 1)
+    sockets.reduce(droppedBefore[side]) { $0 + $1.droppedCount(ofSide: side) }
+  }
+
+  fileprivate mutating func openSockets() throws(EngineFailure) -> [CInt] {
+    try PacketSockets.open(at: interface, underlay: underlay, groups: &groups)
+  }
+}
+
+extension PacketSockets {
+  fileprivate func droppedCount(ofSide side: Int) -> UInt64 {
+    droppedCount(of: 2 * side) + droppedCount(of: 2 * side + 1)
+  }
+}
+
+extension WorkerHandle {
+  /// Makes the worker read its punt sockets. Call again after their descriptors were replaced.
+  fileprivate func read(_ sockets: PacketSockets) throws(EngineFailure) {
+    if channels.ports.puntPath == nil {
+      channels.ports.puntPath = sockets.reader
+      try command(WorkerCommand(.startPuntPath))
+    }
+    for (index, descriptor) in sockets.descriptors.enumerated() {
+      let result: CInt = channels.ports.watch(puntSocket: descriptor, as: PuntQueue(index: index))
+      if result < 0 { throw PacketSockets.failure(-result) }
     }
   }
 }
@@ -26,40 +55,77 @@ extension Engine {
   /// Switches the workers to reading punted frames from `interface`. Returns whether UDP GSO is
   /// supported.
   ///
-  /// `backlogs` backs the `PuntBacklogs` and must be the same in every call.
+  /// `memory` must be the same in every call.
   public func openPuntPath(
-    at interface: Int32, underlay: PortIndex, backlogs: AtomicWordsMapping
+    at interface: Int32, underlay: PortIndex, memory: any PuntMemory
   ) throws(EngineFailure) -> Bool {
-    var open = puntPath.withLock { $0 }
-    let meters: MeteringSockets = if let old = open.meters { old } else { try .open() }
-    open.meters = meters
-    let opened = try PacketSockets.open(at: interface, underlay: underlay, workerCount: workerCount)
-    let isFirst = open.sockets.isEmpty
-    open.takesUDP = clinux_takes_udp_segments(opened[0][0], interface)
-    if open.takesUDP { PuntBacklogs.recordUDPGSOSupport(in: backlogs.words) }
-    open.droppedBefore = open.droppedBefore.indices.map(open.droppedCount)
-    var results: [CInt] = []
-    if isFirst {
-      open.sockets = opened.enumerated().map {
-        PacketSockets($1, worker: $0, backlogs: backlogs, meters: meters)
-      }
-    } else {
-      results = zip(open.sockets.flatMap(\.descriptors), opened.joined()).map {
-        clinux_replace_socket($0, $1)
+    try withFixedWorkers { () throws(EngineFailure) in
+      var path: PuntPathResources = puntPath.withLock { $0 }
+      (path.interface, path.underlay, path.groups) = (interface, underlay, [-1, -1])
+      return try open(&path, memory)
+    }
+  }
+
+  private func open(
+    _ path: inout PuntPathResources, _ memory: any PuntMemory
+  ) throws(EngineFailure) -> Bool {
+    let meters: MeteringSockets = if let old = path.meters { old } else { try .open() }
+    (path.meters, path.memory) = (meters, memory)
+    var opened: [[CInt]] = []
+    do throws(EngineFailure) {
+      for _ in hosts { opened.append(try path.openSockets()) }
+    } catch {
+      for descriptor in opened.joined() { close(descriptor) }
+      throw error
+    }
+    path.takesUDP = clinux_takes_udp_segments(opened[0][0], path.interface)
+    if path.takesUDP { PuntBacklogs.recordUDPGSOSupport(in: memory.backlogs.words) }
+    if options.isElastic { PuntSteering(memory.backlogs.words).enable() }
+    path.droppedBefore = path.droppedBefore.indices.map(path.droppedCount)
+    let results: [CInt] = zip(path.sockets.flatMap(\.descriptors), opened.joined()).map {
+      clinux_replace_socket($0, $1)
+    }
+    if path.sockets.isEmpty {
+      path.sockets = opened.enumerated().map {
+        PacketSockets($1, worker: $0, backlogs: memory.backlogs, meters: meters)
       }
     }
-    puntPath.withLock { $0 = open }
-    for (host, sockets) in zip(hosts, open.sockets) {
-      if isFirst {
-        host.channels.ports.puntPath = sockets.reader
-        try host.command(WorkerCommand(.startPuntPath))
-      }
-      results += sockets.descriptors.enumerated().map { index, descriptor in
-        host.channels.ports.watch(puntSocket: descriptor, as: PuntQueue(index: index))
-      }
-    }
+    puntPath.withLock { [path] in $0 = path }
+    for (host, sockets) in zip(hosts, path.sockets) { try host.read(sockets) }
     if let failure = results.first(where: { $0 < 0 }) { throw PacketSockets.failure(-failure) }
-    return open.takesUDP
+    return path.takesUDP
+  }
+
+  /// Gives a new worker its punt sockets, if the engine has a punt path.
+  func joinPuntPath(_ host: WorkerHandle) throws(EngineFailure) {
+    var path: PuntPathResources = puntPath.withLock { $0 }
+    guard let memory = path.memory, let meters = path.meters else { return }
+    let backlogs: AtomicWordsMapping
+    do { backlogs = try memory.addBacklogs(of: host.index) } catch { throw .memory(error) }
+    if path.takesUDP { PuntBacklogs.recordUDPGSOSupport(in: backlogs.words) }
+    let sockets = PacketSockets(
+      try path.openSockets(), worker: 0, backlogs: backlogs, meters: meters)
+    puntPath.withLock { $0.sockets.append(sockets) }
+    try host.read(sockets)
+  }
+
+  /// Closes the punt sockets of the last worker, which has stopped.
+  func leavePuntPath(_ host: WorkerHandle) {
+    let path: PuntPathResources = puntPath.withLock { path in
+      let before: PuntPathResources = path
+      path.sockets = Array(path.sockets.prefix(host.index))
+      for side in 0..<2 {
+        for sockets in before.sockets.dropFirst(host.index) {
+          path.droppedBefore[side] += sockets.droppedCount(ofSide: side)
+        }
+      }
+      return before
+    }
+    // The sockets must leave their groups now, whoever else still refers to their owner.
+    for descriptor in path.sockets.dropFirst(host.index).flatMap(\.descriptors) {
+      _ = clinux_replace_socket(descriptor, clinux_event())
+    }
+    path.memory?.removeBacklogs(of: host.index)
   }
 
   /// Returns the punt socket overflows of the underlay, or of all access ports together.

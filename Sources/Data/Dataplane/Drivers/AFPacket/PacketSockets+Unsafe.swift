@@ -54,22 +54,23 @@ final class PacketSockets: @unchecked Sendable {
     for descriptor in descriptors { close(descriptor) }
   }
 
-  /// Opens the punt sockets of every worker. On failure none stays open.
+  /// Opens the next worker's punt sockets. On failure none stays open.
+  ///
+  /// `groups` has each side's fanout group, or -1 before the first worker. The order of joining
+  /// gives each socket the index that `punt` in the tc programs computes, so workers must leave in
+  /// the reverse order.
   static func open(
-    at interface: Int32, underlay: PortIndex, workerCount: Int
-  ) throws(EngineFailure) -> [[CInt]] {
-    var opened = [[CInt]](repeating: [], count: workerCount)
-    for isAccess in [false, true] {
-      var group: CInt = -1
-      // The order of joining gives each socket the index that `punt` in the tc programs computes.
-      for worker in (0..<2 * workerCount).map({ $0 / 2 }) {
-        let descriptor = unsafe clinux_open_segments(interface, underlay.mark, isAccess, &group)
-        guard descriptor >= 0 else {
-          for one in opened.joined() { close(one) }
-          throw failure(-descriptor)
-        }
-        opened[worker].append(descriptor)
+    at interface: Int32, underlay: PortIndex, groups: inout [CInt]
+  ) throws(EngineFailure) -> [CInt] {
+    var opened: [CInt] = []
+    for side in [0, 0, 1, 1] {
+      let descriptor = unsafe clinux_open_segments(
+        interface, underlay.mark, side == 1, &groups[side])
+      guard descriptor >= 0 else {
+        for one in opened { close(one) }
+        throw failure(-descriptor)
       }
+      opened.append(descriptor)
     }
     return opened
   }
@@ -94,6 +95,9 @@ final class PacketSockets: @unchecked Sendable {
       "cannot open a packet socket: \(unsafe String(cString: strerror(number))); it needs "
         + "CAP_NET_RAW, CAP_NET_ADMIN and AF_PACKET")
   }
+
+  /// Nil unless these are punt sockets.
+  var backlogs: AtomicWordsMapping? { shared?.backlogs }
 
   var reader: PuntReader { unsafe PuntReader(inboxes: inboxes, outbox: outbox) }
 

@@ -18,15 +18,23 @@ final class UDPDevice: PortDevice {
     self.port = port
     for udpPort in request.udpPorts { try UDPQueueOwner.requireFree(udpPort, request.address) }
     var options = UDPQueueOwner.Options(port: request.port, address: request.address)
-    options.sharesSockets = isElastic && port.pool.hosts.count > 1
-    for _ in port.pool.hosts {
-      let owner: UDPQueueOwner
-      do { owner = try UDPQueueOwner(options, beside: first) } catch { throw .memory(error) }
-      try owner.changeSockets { owner throws(EngineFailure) in
-        for udpPort in request.udpPorts { try owner.open(udpPort) }
-      }
-      try port.add(owner)
+    options.sharesSockets = isElastic
+    for host in port.pool.hosts { try addQueue(to: host, options, udpPorts: request.udpPorts) }
+  }
+
+  func connect(_ host: WorkerHandle, of engine: Engine) throws(EngineFailure) {
+    if let first { try addQueue(to: host, first.options, udpPorts: first.udpPorts) }
+  }
+
+  private func addQueue(
+    to host: WorkerHandle, _ options: UDPQueueOwner.Options, udpPorts: [UInt16]
+  ) throws(EngineFailure) {
+    let owner: UDPQueueOwner
+    do { owner = try UDPQueueOwner(options, beside: first) } catch { throw .memory(error) }
+    try owner.changeSockets { owner throws(EngineFailure) in
+      for udpPort in udpPorts { try owner.open(udpPort) }
     }
+    try port.add(owner, to: host)
   }
 
   /// All workers have the same UDP ports.
@@ -129,23 +137,31 @@ extension Engine {
   /// Each worker pauses the queue during the bind and drops its output meanwhile. A failure changes
   /// nothing.
   public func addUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {
-    try (device(of: port) as? UDPDevice)?.add(udpPort)
+    try withFixedWorkers { () throws(EngineFailure) in
+      try (device(of: port) as? UDPDevice)?.add(udpPort)
+    }
   }
 
   /// Closes a UDP port other than the first. Pauses the queues like `addUDPPort`.
   public func removeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {
-    try (device(of: port) as? UDPDevice)?.remove(udpPort)
+    try withFixedWorkers { () throws(EngineFailure) in
+      try (device(of: port) as? UDPDevice)?.remove(udpPort)
+    }
   }
 
   /// Releases a UDP port for use by a kernel tunnel socket. Returns false if the port is not open.
   ///
   /// Frames with that source port are then sent from an ephemeral port.
   public func cedeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) -> Bool {
-    try (device(of: port) as? UDPDevice)?.cede(udpPort) ?? false
+    try withFixedWorkers { () throws(EngineFailure) in
+      try (device(of: port) as? UDPDevice)?.cede(udpPort) ?? false
+    }
   }
 
   /// Rebinds a UDP port released by `cedeUDPPort`.
   public func reclaimUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {
-    try (device(of: port) as? UDPDevice)?.reclaim(udpPort)
+    try withFixedWorkers { () throws(EngineFailure) in
+      try (device(of: port) as? UDPDevice)?.reclaim(udpPort)
+    }
   }
 }

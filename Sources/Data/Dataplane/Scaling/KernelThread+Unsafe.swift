@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CLinux
+internal import Posix
+
+/// A thread of this process, as the scheduler sees it.
+///
+/// Proof of safety: all buffers are local and passed with their lengths.
+struct KernelThread: Hashable {
+  static var current: KernelThread { KernelThread(identifier: clinux_thread_identifier()) }
+
+  static var all: [KernelThread] {
+    Files.entries(of: "/proc/self/task").compactMap { CInt($0) }.map(KernelThread.init)
+  }
+
+  let identifier: CInt
+
+  /// The online cores of the affinity mask, ascending. Empty if the thread has ended.
+  var allowedCores: [Int] {
+    var numbers = [UInt32](repeating: 0, count: 1024)
+    let count: CInt = unsafe clinux_allowed_cores(identifier, &numbers, numbers.count)
+    return numbers.prefix(max(Int(count), 0)).map { Int($0) }
+  }
+
+  /// Returns false if none of the cores is available.
+  @discardableResult
+  func restrict(to cores: [Int]) -> Bool {
+    unsafe clinux_restrict_thread(identifier, cores.map { UInt32($0) }, cores.count) == 0
+  }
+
+  /// The processor time so far, in nanoseconds.
+  var runTime: UInt64 { clinux_thread_time(identifier) }
+
+  var isRunnable: Bool {
+    let fields: [Substring]? = Files.text("/proc/self/task/\(identifier)/stat", limit: 64)?
+      .split(separator: " ")
+    return fields?.dropFirst(2).first == "R"
+  }
+}

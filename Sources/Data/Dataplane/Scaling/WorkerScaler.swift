@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+
+/// Decides how many workers are active and which buckets each has (docs/internals/workers.md).
+/// A pure state machine.
+struct WorkerScaler {
+  /// What the active workers have done during one interval.
+  struct Sample {
+    var seconds: Double
+    /// Each worker's utilisation, from 0 to 1.
+    var loads: [Double]
+    /// Each bucket's work, in any unit.
+    var work: [UInt64]
+  }
+
+  /// The workers `0..<count` are active. No worker both loses and gains buckets in one change.
+  struct Assignment: Equatable {
+    var count: Int = 1
+    var owners: [Int] = Array(repeating: 0, count: PuntSteering.bucketCount)
+  }
+
+  /// A worker with this load in two consecutive samples gives buckets away.
+  static let busyLoad: Double = 0.8
+  /// The load up to which a worker takes buckets although another worker could start.
+  static let spareLoad: Double = 0.25
+  /// The least relief that justifies a move. A single stream's acknowledgements are below it.
+  private static let reliefMin: Double = 0.12
+  /// The highest load that merging two workers may produce.
+  private static let mergedLoadMax: Double = 0.5
+  private static let quietSecondsMin: Double = 10
+
+  private(set) var assignment = Assignment()
+  private var wasBusy: Bool = false
+  /// The loads, averaged over about a second.
+  private var meanLoads: [Double] = []
+  /// How long fewer workers would have sufficed, and the most that were needed in that time.
+  private var quiet: (seconds: Double, count: Int) = (0, 0)
+
+  /// Returns a better assignment with a count in `limits`, if there is one.
+  mutating func propose(after sample: Sample, limits: ClosedRange<Int>) -> Assignment? {
+    let weight: Double = min(sample.seconds, 1)
+    meanLoads =
+      meanLoads.isEmpty
+      ? sample.loads : zip(meanLoads, sample.loads).map { $0 + ($1 - $0) * weight }
+    defer { wasBusy = sample.loads.contains { $0 >= Self.busyLoad } }
+    if wasBusy, let next = relieving(sample, ceiling: limits.upperBound) { return next }
+    let fewer: Range<Int> = min(limits.lowerBound, assignment.count)..<assignment.count
+    guard let needed: Int = fewer.first(where: { merging(into: $0) != nil }) else {
+      quiet = (0, 0)
+      return nil
+    }
+    quiet = (quiet.seconds + sample.seconds, max(quiet.count, needed))
+    return quiet.seconds >= Self.quietSecondsMin ? merging(into: quiet.count) : nil
+  }
+
+  /// Records that a proposal has taken effect.
+  mutating func adopt(_ next: Assignment) { (assignment, meanLoads, quiet) = (next, [], (0, 0)) }
+
+  /// Pairs each busy worker with a spare or a new one, and balances each pair.
+  private func relieving(_ sample: Sample, ceiling: Int) -> Assignment? {
+    let byLoad: [Int] = sample.loads.indices.sorted { sample.loads[$0] > sample.loads[$1] }
+    var others: [Int] = byLoad.filter { sample.loads[$0] < Self.busyLoad }
+    var next: Assignment = assignment
+    for donor in byLoad.dropLast(others.count) {
+      let leastLoad: Double = others.last.map { sample.loads[$0] } ?? 1
+      let startsWorker: Bool = leastLoad > Self.spareLoad && next.count < ceiling
+      guard let recipient: Int = startsWorker ? next.count : others.last,
+        let moved: [Int] = split(donor, recipientLoad: startsWorker ? 0 : leastLoad, sample)
+      else { continue }
+      for bucket in moved { next.owners[bucket] = recipient }
+      if startsWorker { next.count += 1 } else { others.removeLast() }
+    }
+    return next == assignment ? nil : next
+  }
+
+  /// Returns the buckets that a worker should give away, or nil if that would hardly relieve it.
+  private func split(_ donor: Int, recipientLoad: Double, _ sample: Sample) -> [Int]? {
+    let buckets: [Int] = assignment.owners.indices.filter { assignment.owners[$0] == donor }
+    let total: Double = buckets.reduce(0) { $0 + Double(sample.work[$1]) }
+    guard total > 0 else { return nil }
+    var (kept, given): (Double, Double) = (0, recipientLoad)
+    var moved: [Int] = []
+    for (rank, bucket) in buckets.sorted(by: { sample.work[$0] > sample.work[$1] }).enumerated() {
+      let load: Double = sample.loads[donor] * Double(sample.work[bucket]) / total
+      // Unused buckets are divided too, for the flows that start later.
+      if load > 0 ? given < kept : rank % 2 == 1 {
+        given += load
+        moved.append(bucket)
+      } else {
+        kept += load
+      }
+    }
+    return max(kept, given) <= sample.loads[donor] - Self.reliefMin ? moved : nil
+  }
+
+  /// Gives all buckets to the first `count` workers, unless one would get too much.
+  private func merging(into count: Int) -> Assignment? {
+    var loads = Array(meanLoads.prefix(count))
+    var successors = Array(meanLoads.indices)
+    for worker in meanLoads.indices.dropFirst(count) {
+      guard let least: Int = loads.indices.min(by: { loads[$0] < loads[$1] }),
+        loads[least] + meanLoads[worker] <= Self.mergedLoadMax
+          || min(loads[least], meanLoads[worker]) < Self.reliefMin / 2
+      else { return nil }
+      loads[least] += meanLoads[worker]
+      successors[worker] = least
+    }
+    return Assignment(count: count, owners: assignment.owners.map { successors[$0] })
+  }
+}
+
+extension WorkerScaler.Assignment {
+  /// Returns an arbitrary assignment with another count, for `Engine.Scaling.isChurning`.
+  func churned(step: Int, ceiling: Int) -> Self {
+    let next: Int = (count + step % max(ceiling - 1, 1)) % ceiling + 1
+    let moved: [Int] = owners.enumerated().map { bucket, owner in
+      let drawn: Int = (bucket + step) % next
+      return owner >= next || drawn >= count ? drawn : owner
+    }
+    return Self(count: next, owners: moved)
+  }
+}

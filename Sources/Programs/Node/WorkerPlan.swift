@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Config
+internal import Dataplane
+internal import FastPath
+internal import HostNetwork
+internal import Posix
+internal import Tuning
+
+/// The cores that a daemon's workers use, and how many workers there can be.
+struct WorkerPlan: Equatable {
+  /// The cores of a fixed number of workers (`Engine.Options.cores`).
+  var cores: [Int]
+  /// All cores of the process, the best for a worker first.
+  var usableCores: [Int]
+  /// The most workers, if their number follows the load.
+  var ceiling: Int?
+  /// The process's CPU quota, in cores.
+  var quota: Double?
+
+  var initialCores: [Int] { ceiling == nil ? cores : Array(cores.prefix(1)) }
+  var countMax: Int { ceiling ?? cores.count }
+
+  /// `queueCount` is the underlay's number of receive queues.
+  init(
+    _ configuration: Configuration, cores all: [Int], queueCount: Int?, quota: Double?,
+    files: SystemFiles
+  ) {
+    let mode: UnderlayMode = configuration.underlay.mode
+    let fixed: [Int] =
+      configuration.workers.cores
+      ?? Self.defaultCores(of: all, queueCount: mode == .socket || mode.isTapped ? nil : queueCount)
+    (cores, self.quota) = (fixed, quota)
+    usableCores = Self.ranked(all, near: configuration.underlay.interface, files)
+    guard configuration.workers.cores == nil, configuration.datapath != .engine,
+      mode == .automatic, TCPrograms.lack == nil,
+      !configuration.ports.contains(where: { $0.memif != nil || $0.dpdk != nil })
+    else { return }
+    let byQuota = Int(min(quota?.rounded(.up) ?? .infinity, Double(Engine.workerCountMax)))
+    let most: Int = max(min(all.count - 1, byQuota), 1)
+    (cores, ceiling) = (Array(usableCores.prefix(min(fixed.count, most))), most > 1 ? most : nil)
+  }
+
+  init(_ configuration: Configuration, on machine: SystemInfo) {
+    self.init(
+      configuration, cores: machine.cores,
+      queueCount: configuration.underlay.interface.flatMap(machine.queueCount),
+      quota: CPUQuota.cores { Files.text($0, limit: 1 << 16) }, files: SystemFiles())
+  }
+
+  /// Returns the default cores of workers that poll queues: all but the first, and at least one.
+  ///
+  /// `queueCount` is the underlay's, or nil if it cannot use AF_XDP. A worker without a queue would
+  /// have to hand off its frames, at the cost of a copy.
+  static func defaultCores(of cores: [Int], queueCount: Int?) -> [Int] {
+    let others = cores.count > 1 ? cores.dropFirst() : cores[...]
+    let countMax = max(queueCount ?? WorkersSchema.socketWorkerCountMax, 1)
+    return Array(others.prefix(min(countMax, Engine.workerCountMax)))
+  }
+
+  /// Puts the NIC's NUMA node first, and within a node physical cores before their SMT siblings.
+  /// The first core comes last, because the kernel and the control plane work there.
+  private static func ranked(_ cores: [Int], near interface: String?, _ files: SystemFiles) -> [Int]
+  {
+    let near: Set<Int> = interface.map { localCores(of: $0, files) } ?? []
+    let ranks: [(rank: Int, core: Int)] = cores.dropFirst().map { core in
+      let isSibling: Bool =
+        files
+        .cores("/sys/devices/system/cpu/cpu\(core)/topology/thread_siblings_list")
+        .contains { $0 < core && cores.contains($0) }
+      return ((near.contains(core) ? 0 : 2) + (isSibling ? 1 : 0), core)
+    }
+    return ranks.sorted(by: <).map(\.core) + cores.prefix(1)
+  }
+
+  /// Returns the cores near a NIC, or near the NICs below a bridge, bond or VLAN.
+  private static func localCores(of interface: String, _ files: SystemFiles) -> Set<Int> {
+    let folder: String = "/sys/class/net/\(interface)"
+    return files.entries(folder).filter { $0.hasPrefix("lower_") }
+      .reduce(Set(files.cores("\(folder)/device/local_cpulist"))) {
+        $0.union(localCores(of: String($1.dropFirst("lower_".count)), files))
+      }
+  }
+}
