@@ -45,6 +45,8 @@ extension RealHosts {
         for host in bed.hosts { try EncryptionTests.waitFor(host, overlay: "sleeve") }
         #expect(try left.namespace.links().contains { $0["gso_max_segs"] as? Int == 44 })
 
+        // Only load opens the ports.
+        try left.namespace.run("ping -q -c 400 -i 0.01 -s 600 \(right.address)")
         let capture = try bed.captureOnWire()
         try Self.expectSpread(from: left, to: right, on: inside)
         try Self.expectSpread(from: right, to: left, on: outside)

@@ -50,7 +50,7 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
   /// Whether the peer's kernel forwards without a daemon, and this host is its gateway to peers
   /// that it does not know. Frames relayed to the peer carry this host's short ID.
   public var isUnattended: Bool = false
-  /// How encrypted sleeve datagrams to the next hop are spread over parallel packet sequences.
+  /// How sleeve datagrams to the next hop are spread over parallel packet sequences.
   public var lanes: LanePlan = .single
   /// The outer addresses, if the template is IPv6.
   public var ipv6 = OuterIPv6Addresses(source: .unspecified, destination: .unspecified)

@@ -38,4 +38,22 @@ public struct Lane: BitwiseCopyable, Sendable, Equatable {
 
   /// The amount by which the outer TTL is raised.
   @inlinable public var extraHops: UInt8 { marking == .timeToLive ? number : 0 }
+
+  /// Replaces `sourcePort` and `extraHops` while ports are avoided. `avoided` has a bit for each
+  /// lane's port. A lane on another's port makes up the difference in the TTL, since the receiver
+  /// selects a worker by the sum.
+  @inline(never)
+  public func detour(
+    avoiding avoided: UInt64, meshPort: UInt16, avoidsMeshPort: Bool
+  ) -> (sourcePort: UInt16, extraHops: UInt8) {
+    guard marking == .sourcePort || avoidsMeshPort, avoided != .max else {
+      return (meshPort, number)
+    }
+    let mask = UInt8(truncatingIfNeeded: Lane.count &- 1)
+    var port: UInt8 = number
+    // An odd stride visits every port. Each lane has its own, so that the lanes stay spread.
+    let stride: UInt8 = (number &>> 2 &+ number) | 1
+    while avoided &>> UInt64(port) & 1 != 0 { port = (port &+ stride) & mask }
+    return (Lane.firstPort &+ UInt16(port), (number &- port) & mask)
+  }
 }

@@ -96,6 +96,7 @@ struct SimulatedInternet {
     let length: Int = probe.packetLength(isEncrypted: true)
     sentBytes[host, default: 0] += length + 14
     var source = MachineNetwork.address(host, port: probe.route?.localPort ?? 6783)
+    if let lane = probe.lane { source.port = 62_223 + UInt16(lane) }
     let target: UInt8? = nats.first { $0.value.address == remote.address }?.key
     let receiver = UInt8(truncatingIfNeeded: remote.address.digest)
     if target == nil, let site = siteOfHost[receiver] {

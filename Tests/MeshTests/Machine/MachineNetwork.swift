@@ -46,6 +46,9 @@ struct MachineNetwork {
   /// Hosts that receive no datagrams.
   var deafHosts: Set<UInt8> = []
   var blockedOverlays: Set<OverlayKind> = []
+  var dropsProbe: (OverlayProbe) -> Bool = { _ in false }
+  /// The probes and echoes of surveys that each host has sent.
+  var surveyCounts: [UInt8: Int] = [:]
   /// If set, carries the sleeve datagrams, and VXLAN is lost.
   var internet: SimulatedInternet?
   /// The outside address of each accepted session's dialler.
@@ -346,7 +349,8 @@ struct MachineNetwork {
     let hop = [number, UInt8(truncatingIfNeeded: probe.peer.bits)]
     lines.sentCounts[hop, default: 0] += 1
     if probe.isLong { lines.longCounts[hop, default: 0] += 1 }
-    guard probe.overlay == .sleeve, let remote = probe.route?.remote ?? own?.remote,
+    guard probe.overlay == .sleeve, !dropsProbe(probe),
+      let remote = probe.route?.remote ?? own?.remote,
       let (source, destination) = internet?.carry(probe, from: number, to: remote, now: now)
     else { return }
     let other = UInt8(truncatingIfNeeded: destination.address.digest)
@@ -368,6 +372,9 @@ struct MachineNetwork {
   }
 
   private mutating func send(_ probe: OverlayProbe, from number: UInt8) {
+    if probe.connectionUID.flatMap(SurveyProbe.init(bits:)) != nil {
+      surveyCounts[number, default: 0] += 1
+    }
     guard internet == nil else { return sendOverInternet(probe, from: number) }
     let neighbours = hosts[number]?.machine.forwarding.neighbours
     guard let neighbour = neighbours?.first(where: { $0.name == probe.peer }) else {
@@ -379,7 +386,7 @@ struct MachineNetwork {
       Issue.record("host \(number) sends a probe to nowhere, \(random)")
       return
     }
-    guard !blockedOverlays.contains(probe.overlay), let port = link?.localPort,
+    guard !blockedOverlays.contains(probe.overlay), !dropsProbe(probe), let port = link?.localPort,
       let other = hosts.first(where: {
         Self.address($0.key) == UnderlaySocketAddress(remote.address, port: 6783)
       })?.key,

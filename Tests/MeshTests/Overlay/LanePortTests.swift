@@ -5,6 +5,7 @@ import Inet
 import Sealing
 import Testing
 
+/// The protocol with peers that answer no surveys.
 struct LanePortTests {
   private func pair(
     workers: Int?, suite: CipherSuite = .aes256gcm, blockedLane: UInt8? = nil
@@ -24,23 +25,23 @@ struct LanePortTests {
   @Test func eachDirectionUsesThePortsOnlyWhileItsProbesArrive() throws {
     var pair = try pair(workers: 2)
     var open: [Bool?] { pair.ends.map { $0.sleeveLink?.lanes?.arePortsOpen } }
+    sendBulk(&pair, during: 2...2, from: [0, 1])
     #expect(open == [true, true])
     pair.endsBlockingLanePorts = [0]
-    pair.run(until: .seconds(12))
+    sendBulk(&pair, during: 3...15, from: [0, 1])
     #expect(open == [true, false])
     pair.endsBlockingLanePorts = []
-    pair.run(until: .seconds(15))
-    #expect(open == [true, false])
-    // One probe for each lane, every 2 s.
-    pair.run(until: .seconds(15 + 128))
+    sendBulk(&pair, during: 16...30, from: [0, 1])
     #expect(open == [true, true])
     #expect(pair.ends.map { $0.sleeveLink?.remote } == [dialledAddress, diallerAddress])
     #expect(pair.ends.allSatisfy { $0.counts == OverlaySelector.Counts() })
   }
 
-  private func sendBulk(_ pair: inout OverlayPair, during seconds: ClosedRange<Int>) {
+  private func sendBulk(
+    _ pair: inout OverlayPair, during seconds: ClosedRange<Int>, from ends: [Int] = [0]
+  ) {
     for second in seconds {
-      pair.at(0) { $0.recordLongFrames(isBulk: true, now: $1) }
+      for end in ends { pair.at(end) { $0.recordLoad(now: $1) } }
       pair.run(until: .seconds(second))
     }
   }
@@ -85,18 +86,18 @@ struct LanePortTests {
     #expect(isOpen == false)
     for (lane, seconds) in [(40, 300), (nil, 430), (7, 700)] as [(UInt8?, Int)] {
       pair.blockedLane = lane
-      pair.run(until: .seconds(seconds))
+      sendBulk(&pair, during: Int(pair.now.components.seconds) + 1...seconds)
       #expect(isOpen == (lane == nil))
     }
     #expect(pair.controls[1].count { $0[1] == OverlayControlMessageType.lanePortsOpen } == 1)
   }
 
-  @Test(arguments: [(nil, .aes256gcm), (2, .secretbox), (1, .aes256gcm)] as [(Int?, CipherSuite)])
-  func anIdleLinkProbesPortsOnlyToReachSeveralWorkers(workers: Int?, suite: CipherSuite) throws {
+  @Test(arguments: [(nil, .aes256gcm), (2, .secretbox), (8, .aes256gcm)] as [(Int?, CipherSuite)])
+  func anIdleLinkProbesNoPorts(workers: Int?, suite: CipherSuite) throws {
     let pair = try pair(workers: workers, suite: suite)
     #expect(pair.ends[0].sleeveLink?.isWorking == true)
     #expect(pair.probes.joined().allSatisfy { $0.lane == nil })
-    #expect((pair.ends[0].sleeveLink?.lanes != nil) == (workers == 1))
+    #expect((pair.ends[0].sleeveLink?.lanes != nil) == (workers == 8))
   }
 
   @Test(arguments: [("lanes=8", 8), ("lively", nil), ("lanes=-1", nil), ("lanes=9999999", nil)])

@@ -16,6 +16,7 @@
 // - `DialMachine` (Dialling/): targets, discovery and backoff.
 // - `NameConflictMachine` (NameConflicts/): two hosts with one name.
 // - `PathMachine` (Paths/, Direct/, Reachability/): the tables of paths, and NAT traversal.
+// - `SurveyMachine` (Survey/): bad source ports and broken UDP GSO on the paths in use.
 // - `EndToEndMachine` (Relayed/): the keys for peers behind relays.
 // - `TunnelMachine` (Limited/): gossip between members through a limited host, whose own messages
 //   pass `LimitedHostGate` first.

@@ -80,6 +80,8 @@ public struct MeshForwardingState: Sendable, Equatable {
     public var outlivesDaemon: Bool = false
     /// Whether the path is known to leave the local network of either end.
     public var isDistant: Bool = false
+    /// Whether the link is unencrypted and the peer answers surveys.
+    public var isSurveyedUnencrypted: Bool = false
 
     public var isEstablished: Bool { chosen != nil }
 
@@ -168,7 +170,7 @@ public struct MeshForwardingState: Sendable, Equatable {
 /// What the sender on an encrypted sleeve link needs to spread flows over lanes.
 public struct LinkLanes: Sendable, Equatable {
   public var remoteWorkerCount: Int
-  /// Whether probes have shown that datagrams from the lanes' source ports reach the peer.
+  /// Whether a peer that answers no surveys reports that the lanes' source ports reach it.
   public var arePortsOpen: Bool
 }
 

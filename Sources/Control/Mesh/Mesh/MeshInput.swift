@@ -37,6 +37,8 @@ public enum MeshInput: Sendable {
   case sources([UnderlayAddress: UnderlayAddress])
   /// Once a second, the counts of all current keys of the `peersWithPathTables`.
   case traffic([PeerName: PeerPacketCounts])
+  /// Once a second while a neighbour `isSurveyedUnencrypted`, the overlay packets of all peers.
+  case underlayTraffic(PeerPacketCounts)
   /// Once a second, the peers in `MeshForwardingState.uncountedPeers` whose frames have arrived.
   case relayedTraffic([PeerName])
   /// Whether the underlay can send from ports without a socket, as NAT traversal's search does.

@@ -50,6 +50,7 @@ public struct TunnelEndpointPath: Sendable, Equatable {
     /// Whether the next hop is the destination and accepts encrypted frames with partial checksums.
     public var finishesChecksums: Bool = false
     public var lanes: LanePlan = .single
+    public var avoidance = SleeveAvoidance()
 
     public init(
       sourcePort: UInt16, datagramLengthMax: Int, fragmentPort: PortIndex,
@@ -122,7 +123,10 @@ public struct TunnelEndpointPath: Sendable, Equatable {
     record.datagramLengthMax = UInt32(clamping: sleeve.datagramLengthMax)
     record.fragmentPort = sleeve.fragmentPort
     record.mayFragment = sleeve.mayFragment
-    if sealing != nil { record.lanes = sleeve.lanes }
+    record.lanes = sleeve.lanes
+    if sleeve.avoidance != SleeveAvoidance() {
+      record.template = VXLANTemplate(template, avoiding: sleeve.avoidance)
+    }
     record.finishesChecksums = sleeve.finishesChecksums && sealing != nil
     return record
   }

@@ -76,14 +76,22 @@ extension EncryptStage {
     for number in next..<records.count {
       let range: Range<Int> = records.record(number, io.memory)
       sendRecord(buffer.bytes(range), sealedBy: &sealer, hop, &io, snapshot: snapshot)
+      if _slowPath(hop.template.avoidsSegmentation) { io.flushPorts() }
     }
     return true
+  }
+
+  /// Transmits everything that is queued, so that no driver joins it with the next datagram.
+  @inline(never)
+  mutating func transmitNow(_ io: inout StageResources) {
+    flush(&io)
+    io.flushPorts()
   }
 
   /// Encrypts records from number `first` on into one buffer and sends them as one UDP GSO packet,
   /// without a chunk or outer headers for each. Returns the number of the next record.
   ///
-  /// Returns nil, doing nothing, if too few records are left or the port has no UDP GSO.
+  /// Returns nil, doing nothing, if too few records are left or the path has no UDP GSO.
   @inline(never)
   private mutating func sendAsGSO(
     _ records: inout some SleeveRecordSequence & ~Copyable, from first: Int,
@@ -97,6 +105,7 @@ extension EncryptStage {
       (Int(UInt16.max) &- hop.outerLength) / size)
     let slot: UInt16 = io.ports.slot(for: hop.port)
     guard AFPacketTransmitter.isLongEnoughForUnderlay(count: count, size: size),
+      !hop.template.avoidsSegmentation,
       slot < PortTable.capacity, case .afPacket(let driver) = io.ports.driver(of: slot),
       driver.queue.supportsUDPGSO, hop.outerLength &+ size <= io.ports.frameLengthMax(of: slot),
       let headers = io.memory.allocateFrame(length: hop.outerLength)
@@ -153,6 +162,12 @@ extension EncryptStage {
     guard isEncrypted else { return io.drop(frame, .keyMissing) }
     io.send(frame, by: hop)
   }
+}
+
+extension StageResources {
+  /// A queue that cannot finish stays pending for the flush that ends the iteration.
+  @inline(never)
+  mutating func flushPorts() { _ = ports.flushQueues(memory: &memory) }
 }
 
 extension EndpointRecord {

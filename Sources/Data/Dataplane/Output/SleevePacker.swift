@@ -18,7 +18,7 @@ struct PendingSleeveDatagram: BitwiseCopyable {
 
 /// The parts of an `EndpointRecord` needed to send a sleeve datagram to the next hop.
 struct SleeveHop: BitwiseCopyable {
-  let template: VXLANTemplate
+  var template: VXLANTemplate
   /// The outer addresses. Valid only for an IPv6 underlay.
   let ipv6: OuterIPv6Addresses
   /// The index of the encryption key, or `EndpointRecord.noKey` if unencrypted.
@@ -86,8 +86,13 @@ struct SleeveHop: BitwiseCopyable {
     into header: inout MutableSpan<UInt8>, payloadLength: Int, meshPort: UInt16,
     identification: UInt16? = nil
   ) {
-    let sourcePort: UInt16 = lane.sourcePort(
-      meshPort: TraversalPorts.sourcePort(of: template, meshPort: meshPort))
+    let ownPort: UInt16 = TraversalPorts.sourcePort(of: template, meshPort: meshPort)
+    let (sourcePort, extraHops): (UInt16, UInt8) =
+      _slowPath(template.avoidsPorts)
+      ? lane.detour(
+        avoiding: template.avoidedLanePorts, meshPort: ownPort,
+        avoidsMeshPort: template.avoidsMeshPort)
+      : (lane.sourcePort(meshPort: ownPort), lane.extraHops)
     if template.isIPv6 {
       ipv6.writeSleeve(
         template, into: &header, payloadLength: payloadLength, sourcePort: sourcePort,
@@ -97,7 +102,7 @@ struct SleeveHop: BitwiseCopyable {
         into: &header, payloadLength: payloadLength, sourcePort: sourcePort,
         identification: identification)
     }
-    if lane.extraHops > 0 { template.raiseTimeToLive(in: &header, by: lane.extraHops) }
+    if extraHops > 0 { template.raiseTimeToLive(in: &header, by: extraHops) }
     if trafficClass != 0 { TrafficClass(header.span)?.replace(with: trafficClass, in: &header) }
   }
 
@@ -298,5 +303,6 @@ struct SleevePacker: ~Copyable {
       identification: identification)
     guard hop.sealing != EndpointRecord.noKey else { return io.send(frame, by: hop) }
     encrypt.enqueue(payload, outer: frame, hop, &io)
+    if _slowPath(hop.template.avoidsSegmentation) { encrypt.transmitNow(&io) }
   }
 }

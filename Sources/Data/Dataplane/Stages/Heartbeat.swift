@@ -60,7 +60,6 @@ struct HeartbeatStage: ~Copyable {
     guard (record.isResolved || order.path != nil) && record.overlay == order.overlay else {
       return
     }
-    if order.probedLane != nil, record.lanes.marking == .unmarked { return }
     io.counters.add(1, .generated)
     guard let frame = make(order, &io) else {
       io.counters.add(1, dropped: .noFrameForCopy)
@@ -75,11 +74,34 @@ struct HeartbeatStage: ~Copyable {
       guard path.sealing == record.sealing else { return io.drop(frame, .keyMissing) }
       hop = SleeveHop(path)
     }
-    hop.lane = order.probedLane ?? .first
+    if let lane: Lane = order.probedLane {
+      // In lane 0, the frame does not wait behind the traffic of the lane whose port it uses.
+      let others = SleeveAvoidance(lanePorts: ~(1 &<< UInt64(lane.number)), meshPort: true)
+      hop.template = VXLANTemplate(hop.template, avoiding: others)
+    }
     guard frame.length <= hop.frameLengthMax else { return io.drop(frame, .tooLongForPort) }
     output.sendAlone(
       frame, to: PeerName(bits: record.name), by: hop, from: .own(snapshot), &io, snapshot: snapshot
     )
+    if Self.mustEndBatch(order, by: hop, &io) {
+      output.flush(&io, snapshot: snapshot)
+      io.flushPorts()
+    }
+  }
+
+  /// Whether the driver might join the frame with the next one, although it does not test UDP GSO.
+  private static func mustEndBatch(
+    _ order: ControlFrameRequest, by hop: SleeveHop, _ io: inout StageResources
+  ) -> Bool {
+    let slot: UInt16 = io.ports.slot(for: hop.port)
+    guard slot < PortTable.capacity, order.frameLength != SegmentationPadding.batchedLength else {
+      return false
+    }
+    switch io.ports.driver(of: slot) {
+    case .udp: return true
+    case .afPacket: return order.frameLength > SleeveControlFrame.heartbeatLength
+    default: return false
+    }
   }
 
   /// Builds the requested frame. Returns nil if chunks run out.

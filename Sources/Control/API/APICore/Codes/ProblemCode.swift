@@ -42,6 +42,8 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   // Mesh and membership.
   case meshInconsistent = "mesh_inconsistent"
   case peerPathBlocked = "peer_path_blocked"
+  case sourcePortsAvoided = "source_ports_avoided"
+  case offloadAvoided = "offload_avoided"
   case peerDaemonStopped = "peer_daemon_stopped"
   case peerOutdated = "peer_outdated"
   case routeLoop = "route_loop"

@@ -77,7 +77,7 @@ extension SessionMachine {
       features.extensions += [HandshakeFeatureFlag.segments, HandshakeFeatureFlag.checksums]
     }
     if let count = context.options.workerCount {
-      features.extensions.append("\(HandshakeFeatureFlag.lanes)\(count)")
+      features.extensions += ["\(HandshakeFeatureFlag.lanes)\(count)", HandshakeFeatureFlag.survey]
     }
     if context.options.hasFrameStreams { features.extensions.append(HandshakeFeatureFlag.stream) }
     if context.options.outlivesDaemon { features.extensions.append(HandshakeFeatureFlag.restart) }

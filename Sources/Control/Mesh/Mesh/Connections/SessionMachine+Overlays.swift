@@ -5,8 +5,10 @@ import Inet
 /// A request of `PathMachine` to one session.
 enum SessionSteering: Sendable {
   case idle(Bool)
-  /// Long frames use the session's route, and so pay for probes of its MTU and its lanes' ports.
-  case longFrames(isBulk: Bool)
+  /// Long frames use the session's route, and so pay for probes of its MTU.
+  case longFrames
+  /// The load on the session's route calls for the lanes' ports, and the peer answers no surveys.
+  case load
   case requestHeartbeats
   /// A probe has arrived on the session's route, which is as good as a requested heartbeat.
   case heard
@@ -76,8 +78,8 @@ extension SessionMachine {
   ) {
     switch steering {
     case .idle(let isIdle): withOverlay(of: session, &context) { $0.setIdle(isIdle, now: $1) }
-    case .longFrames(let isBulk):
-      withOverlay(of: session, &context) { $0.recordLongFrames(isBulk: isBulk, now: $1) }
+    case .longFrames: withOverlay(of: session, &context) { $0.recordLongFrames(now: $1) }
+    case .load: withOverlay(of: session, &context) { $0.recordLoad(now: $1) }
     case .requestHeartbeats: doubtUDP(of: session, &context)
     case .heard:
       withOverlay(of: session, &context) { overlay, now in

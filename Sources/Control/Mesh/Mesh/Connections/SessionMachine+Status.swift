@@ -79,6 +79,7 @@ extension SessionMachine {
       finishesChecksums: words.contains(HandshakeFeatureFlag.checksums))
     neighbour.trustedAddress = connection.trustedAddress
     neighbour.propagatesSleeveECN = words.contains(HandshakeFeatureFlag.sleeveECN)
+    neighbour.isSurveyedUnencrypted = !overlay.isEncrypted && peering.features.answersSurveys
     neighbour.isDistant = peering.isDistant
     neighbour.outlivesDaemon =
       context.options.outlivesDaemon && words.contains(HandshakeFeatureFlag.restart)

@@ -133,6 +133,7 @@ extension PathMachine {
       offer.workerCount = UInt8(clamping: mesh.options.workerCount ?? 1)
       offer.finishesChecksums = mesh.options.hasSegments
       offer.propagatesSleeveECN = true
+      offer.answersSurveys = mesh.options.workerCount != nil
       let message: RelayedMessage? = peer.sessions.note(offer.bytes)
       context.send([message?.payload].compactMap(\.self), on: .paths, to: name)
     }

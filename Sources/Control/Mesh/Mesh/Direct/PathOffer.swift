@@ -56,6 +56,7 @@ struct PathOffer: Sendable, Equatable {
   /// Whether the sender has recently exchanged frames with the receiver.
   var hasTraffic: Bool = false
   var propagatesSleeveECN: Bool = false
+  var answersSurveys: Bool = false
   var workerCount: UInt8 = 0
   /// In a port search, the searcher's first local port, or the one the listener heard from; else 0.
   var port: UInt16 = 0
@@ -64,6 +65,7 @@ struct PathOffer: Sendable, Equatable {
     var flags: UInt8 = (hasPath ? 1 : 0) | (finishesChecksums ? 2 : 0) | (hasTraffic ? 4 : 0)
     if !candidates.canSearch { flags |= 8 }
     if propagatesSleeveECN { flags |= 16 }
+    if answersSurveys { flags |= 32 }
     var bytes: [UInt8] = round.bigEndianBytes + port.bigEndianBytes
     bytes += [completedSteps, role.rawValue, flags, workerCount, candidates.mapping.rawValue]
     bytes += [UInt8(candidates.local.count), UInt8(candidates.reflected.count)]
@@ -94,7 +96,8 @@ extension PathOffer {
       candidates: candidates, round: UInt32(bigEndianBytes: bytes[0..<4]), completedSteps: bytes[6],
       role: role, hasPath: bytes[8] & 1 != 0, finishesChecksums: bytes[8] & 2 != 0,
       hasTraffic: bytes[8] & 4 != 0, propagatesSleeveECN: bytes[8] & 16 != 0,
-      workerCount: bytes[9], port: UInt16(bigEndianBytes: bytes[4..<6]))
+      answersSurveys: bytes[8] & 32 != 0, workerCount: bytes[9],
+      port: UInt16(bigEndianBytes: bytes[4..<6]))
   }
 }
 

@@ -20,13 +20,17 @@ extension MeshStateMachine {
     case .received(let session, let bytes): receive(bytes, on: session)
     case .bridged(let stream, let address): sessions.streamOpened(stream, bridge: address, &context)
 
-    case .special(let frame):
+    case .special(let arrived):
+      guard let frame = surveys.receive(arrived, paths, view, &context) else { return }
       let isProbe: Bool = frame.overlay == .sleeve && paths.takePathProbe(frame, view)
       if !isProbe { sessions.receive(frame, &context) }
     case .datagramTooLong(let destination, let pathMTU):
       paths.pathsTooLong(to: destination.address, pathMTU: pathMTU, view)
       sessions.tooLong(destination, pathMTU: pathMTU, &context)
-    case .traffic(let packets): paths.recordTraffic(packets, view)
+    case .traffic(let packets):
+      paths.recordTraffic(packets, view)
+      surveys.recordTraffic(paths, view, &context)
+    case .underlayTraffic(let counts): surveys.recordUnderlayTraffic(counts, paths, view, &context)
     case .relayedTraffic(let names): paths.recordRelayedTraffic(from: names, view)
     case .sleeveTraffic(let peers, let time):
       sessions.recordSleeveTraffic(from: peers, since: time, &context)

@@ -95,8 +95,18 @@ extension MeshStateMachine {
     paths.reachabilityProblems(now: now, view)
   }
 
+  /// Says which source ports frames avoid, if any.
+  public var portProblem: String? { surveys.portProblem { paths.title(of: $0, view) } }
+
+  /// Says to which peers UDP GSO is avoided. `interface` names the one that leads to an address.
+  public func segmentationProblem(interface: (UnderlayAddress) -> String?) -> String? {
+    surveys.segmentationProblem(title: { paths.title(of: $0, view) }, interface: interface)
+  }
+
   // MARK: Single facts
 
+  /// What surveys have found, for the data plane. May change with any input.
+  public var findings: [PeerName: LinkFindings] { surveys.findings }
   public var hasIdentity: Bool { context.options.hasIdentity }
   /// Whether every session is encrypted, and so are frames outside trusted subnets.
   public var requiresEncryption: Bool { context.options.requiresEncryption }

@@ -25,6 +25,7 @@ public struct MeshStateMachine: Sendable {
   var dialling: DialMachine
   var nameConflicts = NameConflictMachine()
   var paths = PathMachine()
+  var surveys = SurveyMachine()
   var relayed = EndToEndMachine()
   var gate = LimitedHostGate()
   var tunnels = TunnelMachine()
@@ -52,7 +53,7 @@ public struct MeshStateMachine: Sendable {
   public var nextDeadline: MeshInstant? {
     sessions.deadline.earlier(gossip.deadline).earlier(dialling.deadline)
       .earlier(nameConflicts.deadline).earlier(paths.deadline).earlier(relayed.deadline)
-      .earlier(tunnels.deadline)
+      .earlier(tunnels.deadline).earlier(surveys.deadline)
   }
 
   /// Sets the lifetime of frame keys for future connections.
@@ -71,13 +72,14 @@ public struct MeshStateMachine: Sendable {
     if context.effects.contains(.forwardingChanged), forwarding == former {
       context.effects.removeAll { $0 == .forwardingChanged }
     }
+    if context.effects.contains(.forwardingChanged) { surveys.forgetOutdated(paths, view) }
     // The data plane must have a key before packets encrypted with it arrive.
     if context.areKeysAwaited { context.effects.append(.keysAwaited) }
     context.areKeysAwaited = false
     // It must also know a link before probes are sent on it.
     for probe in context.probes.takeAll()
     where sessions.sessionOfPeer[probe.peer] != nil || probe.route != nil {
-      context.effects.append(.probe(probe))
+      context.effects.append(.probe(surveys.prepare(probe)))
       paths.countProbe(probe)
     }
     return context.effects.takeAll() + context.ownerEffects.takeAll()
@@ -97,6 +99,7 @@ public struct MeshStateMachine: Sendable {
       updateRelayMarker()
       dispatch()
     }
+    surveys.advance(&context)
     gossip.advance(&context)
     if dialling.deadline.isDue(context.now) { dialling.replan() }
   }

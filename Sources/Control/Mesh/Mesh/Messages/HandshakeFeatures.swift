@@ -68,6 +68,8 @@ public struct HandshakeFeatures: Sendable, Equatable {
     return flag.flatMap { UInt16($0.dropFirst(HandshakeFeatureFlag.lanes.count)) }.map { Int($0) }
   }
 
+  var answersSurveys: Bool { extensions.contains(HandshakeFeatureFlag.survey) }
+
   public var map: HandshakeFeatureMap {
     var entries: [HandshakeFeatureKey: String] = [
       .flavour: HandshakeFeatureReader.flavour,
@@ -115,6 +117,8 @@ enum HandshakeFeatureFlag {
   static let segments: String = "segments"
   /// The sender keeps a replay window for each lane. Followed by the number of its workers.
   static let lanes: String = "lanes="
+  /// The sender echoes `SurveyProbe`s.
+  static let survey: String = "survey"
   /// The sender supports frame streams, answers echo requests, and routes around hosts that decline
   /// to relay.
   static let stream: String = "stream"

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Tracks whether sleeve datagrams from the lanes' UDP source ports arrive, in each direction.
+/// Tracks whether sleeve datagrams from the lanes' UDP source ports arrive, in each direction, with
+/// a peer that answers no `PortSurvey`.
 ///
 /// A NAT or a firewall may admit only some source ports. While the ports are wanted, every
 /// heartbeat is accompanied by a probe from the next lane's port. The ports count as open only

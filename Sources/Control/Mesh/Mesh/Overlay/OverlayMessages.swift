@@ -52,8 +52,10 @@ public struct OverlayProbe: Sendable, Equatable {
   /// The connection UID for a heartbeat; nil for an all-zero probe.
   public var connectionUID: UInt64?
   public var isFragmentable: Bool
-  /// The index of the UDP source port to probe, modulo the number of lanes; nil for the mesh port.
+  /// The index of the UDP source port, modulo the number of lanes; nil for the mesh port.
   public var lane: UInt8?
+  /// Whether the probe leaves from the mesh port even while that port is avoided.
+  var testsMeshPort: Bool = false
   /// The remote address and local port of a NAT traversal path; nil for the session's own path.
   public var route: PathRoute?
   /// A low IPv4 TTL, which opens NATs without reaching the peer; nil for the default.

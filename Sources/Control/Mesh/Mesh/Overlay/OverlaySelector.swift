@@ -64,6 +64,8 @@ public struct OverlaySelector: Sendable {
     return sleeve?.link(through: bridge, underlayMTU: options.underlayMTU)
   }
 
+  var sleeveRemote: UnderlaySocketAddress? { sleeve?.remote }
+
   /// See `Options.rests`.
   var rests: Bool { options.rests }
   var isIdle: Bool { sleeve?.isIdle == true }
@@ -179,8 +181,14 @@ public struct OverlaySelector: Sendable {
   }
 
   /// Call once a second while long frames use the sleeve link's own route.
-  mutating func recordLongFrames(isBulk: Bool, now: MeshInstant) -> [OverlayEffect] {
-    (sleeve?.recordLongFrames(isBulk: isBulk, now: now) ?? []) + advance(now: now)
+  mutating func recordLongFrames(now: MeshInstant) -> [OverlayEffect] {
+    sleeve?.recordLongFrames(now: now)
+    return advance(now: now)
+  }
+
+  /// Call once a second while the load calls for source ports, if the peer answers no surveys.
+  mutating func recordLoad(now: MeshInstant) -> [OverlayEffect] {
+    (sleeve?.recordLoad(now: now) ?? []) + advance(now: now)
   }
 
   mutating func doubt(now: MeshInstant) { sleeve?.doubt(now: now) }

@@ -12,7 +12,7 @@ import Wire
 /// periodically. Secretbox uses the session key directly; other ciphers send nothing until the peer
 /// has offered a key.
 struct SleeveLink: Sendable {
-  /// How long the lanes' ports stay in use after bulk traffic to a peer with one worker.
+  /// How long the lanes' ports stay in use after `recordLoad`.
   private static let bulkLifetime: Duration = .seconds(30)
   /// The lane probes a second that the rounds of all links share, so that heartbeats keep room.
   private static let laneProbeRate: Int = 256
@@ -120,8 +120,7 @@ struct SleeveLink: Sendable {
     return LinkLanes(remoteWorkerCount: count, arePortsOpen: wantsPorts && lanePorts.arePortsOpen)
   }
 
-  /// With one worker at the peer, source ports serve only the network's queues and links.
-  private var wantsPorts: Bool { options.remoteWorkerCount ?? 0 > 1 || bulkEnd != nil }
+  private var wantsPorts: Bool { bulkEnd != nil }
 
   /// Whether the periodic probes of the MTU and of fragmentation are suspended.
   private var skipsLongProbes: Bool { options.rests && longFramesEnd == nil }
@@ -182,10 +181,13 @@ struct SleeveLink: Sendable {
     if !isIdle { heartbeatMonitor.resume(now: now) }
   }
 
-  mutating func recordLongFrames(isBulk: Bool, now: MeshInstant) -> [OverlayEffect] {
+  mutating func recordLongFrames(now: MeshInstant) {
     longFramesEnd = now.advanced(by: .seconds(2))
     search.recordTraffic(now: now)
-    guard isBulk, heartbeatMonitor.isWorking else { return [] }
+  }
+
+  mutating func recordLoad(now: MeshInstant) -> [OverlayEffect] {
+    guard heartbeatMonitor.isWorking else { return [] }
     bulkEnd = now.advanced(by: Self.bulkLifetime)
     let share: Int = max(1, Self.laneProbeRate / max(1, probeIntervals.neighbourCount))
     return laneProbes(count: lanePorts.takeRoundProbes(countMax: UInt8(clamping: share)))
@@ -328,14 +330,11 @@ struct SleeveLink: Sendable {
 
   // MARK: Probes
 
-  /// Starts MTU, fragmentation and lane probing once the link works.
+  /// Starts MTU and fragmentation probing once the link works.
   private mutating func test(now: MeshInstant) -> [OverlayEffect] {
     guard heartbeatMonitor.isWorking, !isProbing else { return [] }
     isProbing = true
-    // In a large mesh, a whole round for every neighbour at once would crowd out heartbeats.
-    let laneCount: UInt8 = probeIntervals.isLargeMesh ? 0 : LanePortMonitor.laneCount
     return testFragments(now: now) + lengthTest(search.begin(now: now))
-      + laneProbes(count: laneCount)
   }
 
   /// Starts fragmentation probing unless it is running or the link is on standby.

@@ -26,8 +26,8 @@ extension OverlayProbe {
   }
 }
 
-/// Subtracts the probes from a running count of encrypted packets.
-private struct FrameCounter: Sendable {
+/// Subtracts the probes from a running count of packets.
+struct FrameCounter: Sendable {
   /// The probes sent since the last `record`.
   var probeCount: UInt64 = 0
   /// The frames between the last two calls of `record`.
@@ -98,6 +98,16 @@ struct PathActivity: Sendable {
   /// Whether the last second had enough long frames to be worth spreading over source ports.
   var isLongBulk: Bool { longFrames.rate >= Self.bulkRate }
 
+  /// Whether frames were sent in the last second.
+  var hasFrames: Bool { frames.rate > 0 }
+
+  var sendsLoad: Bool { isLongBulk || frames.rate >= Self.loadRate }
+
+  /// Short frames gain from source ports only if those lead to several workers.
+  func wantsPorts(remoteWorkerCount: Int?) -> Bool {
+    remoteWorkerCount ?? 1 > 1 ? sendsLoad : isLongBulk
+  }
+
   /// Whether bulk traffic flows in either direction.
   var isLoaded: Bool { loadEnd != nil }
 
@@ -121,9 +131,7 @@ struct PathActivity: Sendable {
     frames.record(counts.sent)
     longFrames.record(counts.sentLong)
     if longFrames.rate > 0 { expectLongFrames(now: now) }
-    if receivesBulk || isLongBulk || frames.rate >= Self.loadRate {
-      loadEnd = now.advanced(by: Self.lingering)
-    }
+    if receivesBulk || sendsLoad { loadEnd = now.advanced(by: Self.lingering) }
     guard frames.rate > 0 else { return false }
     // One second in which ARP adds to a trickle is not steady traffic.
     let isSteady: Bool = frames.rate >= (level == .light && formerRate < 3 ? 6 : 3)

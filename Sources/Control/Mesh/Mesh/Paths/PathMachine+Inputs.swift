@@ -110,7 +110,10 @@ extension PathMachine {
       direct.peers[name]?.finder.recordSecond(hasFrames: hasFrames, now: mesh.now)
       if hasFrames || tables[name]?.failureEnd != nil { deadlines[name] = mesh.now }
     }
-    for name in counts.keys.sorted() { reportLongFrames(to: name) }
+    for name in counts.keys.sorted() {
+      reportLongFrames(to: name)
+      reportLoad(to: name, mesh)
+    }
     busyCount = tables.values.count { $0.activity.level > .sparse }
     if hasSteadyTraffic != tables.values.contains(where: { $0.activity.level == .steady }) {
       hasSteadyTraffic.toggle()
@@ -121,10 +124,18 @@ extension PathMachine {
 
   private mutating func reportLongFrames(to name: PeerName) {
     guard let table: PathTable = tables[name], table.activity.hasLongFrames,
-      let session = table.session, let route = table.choice.route,
-      route == table.prober.sessionRoute
+      let session: SessionIdentifier = table.sessionInUse
     else { return }
-    outputs.append(.steer(session, .longFrames(isBulk: table.activity.isLongBulk)))
+    outputs.append(.steer(session, .longFrames))
+  }
+
+  private mutating func reportLoad(to name: PeerName, _ mesh: MeshView) {
+    guard tables[name]?.activity.sendsLoad == true, let table: PathTable = tables[name],
+      let session: SessionIdentifier = table.sessionInUse,
+      let features: HandshakeFeatures = mesh.peering(with: name)?.features,
+      !features.answersSurveys, table.activity.wantsPorts(remoteWorkerCount: features.workerCount)
+    else { return }
+    outputs.append(.steer(session, .load))
   }
 
   private mutating func reportLostFrames(to name: PeerName, _ mesh: MeshView) {

@@ -64,6 +64,11 @@ struct PathTable: Sendable {
   /// The path in use if it is a UDP route other than the session's.
   var directPath: UDPPath? { choice.route == prober.sessionRoute ? nil : prober[choice.route] }
 
+  /// The session, if frames take its UDP route.
+  var sessionInUse: SessionIdentifier? {
+    choice.route != nil && choice.route == prober.sessionRoute ? session : nil
+  }
+
   /// Ignores a report that may still be about the former path.
   mutating func recordLostFrames(now: MeshInstant) {
     guard activity.level == .steady,

@@ -65,9 +65,11 @@ struct ConnectionReporter {
     if let carrier, carrier != neighbour.chosen {
       connection.overlay = carrier.rawValue
       connection.overlayReason =
-        paths.isFasterBySleeve(neighbour)
-        ? "faster than fastdp when encrypted"
-        : "fastdp is unavailable: ESP cannot use UDP sockets"
+        if paths.avoidsVXLAN(to: neighbour) {
+          "fastdp cannot avoid the source ports that the network drops"
+        } else if paths.isFasterBySleeve(neighbour) {
+          "faster than fastdp when encrypted"
+        } else { "fastdp is unavailable: ESP cannot use UDP sockets" }
     }
     switch carrier.flatMap({ neighbour.link(by: $0) })?.remote.flatMap({ underlayPaths[$0.address] }
     ) {

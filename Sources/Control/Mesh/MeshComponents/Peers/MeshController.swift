@@ -54,6 +54,7 @@ package final class MeshController: Component {
     var peerPaths: [PeerName: PeerPath]?
     var peerUIDs: [PeerName: UInt64] = [:]
     var viewPeers: [PeerName: UInt64] = [:]
+    var findings: [PeerName: LinkFindings] = [:]
     var silentPeers: Set<PeerName> = []
     var distances: [PeerName: PeerDistance] = [:]
     var encryptedPackets: Set<InboundSAIdentifier> = []
@@ -231,6 +232,7 @@ package final class MeshController: Component {
       if nat64AgeSeconds >= 600 { discoverNAT64(&outbox) }
       recheck(at: now, &outbox)
       reportTraffic(at: now, &outbox)
+      reportUnderlayTraffic(at: now, &outbox)
       reportDistances(&outbox)
       reportSleeveTraffic(at: now, &outbox)
       remembered?.track(machine.neighbourAddresses, connectedTargets: machine.connectedTargets)
@@ -356,6 +358,18 @@ package final class MeshController: Component {
     if !uncounted.isEmpty { outbox.send(.tables(.trafficWanted(uncounted))) }
   }
 
+  private func reportUnderlayTraffic(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    guard machine.forwarding.neighbours.contains(where: \.isSurveyedUnencrypted) else { return }
+    var counts = PeerPacketCounts(sent: 0, received: 0)
+    for port in [PortIndex.underlay, .sockets].compactMap(dependencies.engine.status) {
+      counts.sent &+= port.counters[PortCounter.sentFrames.rawValue]
+      counts.received &+= port.counters[PortCounter.receivedFrames.rawValue]
+    }
+    // The control frames among those packets must be counted first.
+    takeControlFrames(at: now, &outbox)
+    take(.underlayTraffic(counts), at: now, &outbox)
+  }
+
   /// Applies reloaded settings.
   ///
   /// Peers added at run time stay unless the configured list changed. Encryption cannot be switched
@@ -438,6 +452,10 @@ package final class MeshController: Component {
       }
     }
     if machine.silentPeers != lastEmitted.silentPeers { syncPeerPaths(&outbox) }
+    if machine.findings != lastEmitted.findings {
+      lastEmitted.findings = machine.findings
+      emitMeshState(&outbox)
+    }
     // The probes' links must be in the published snapshot.
     if !probes.isEmpty { outbox.sendOncePublished(.peers(.probes(probes))) }
     lookUp(&outbox)
@@ -653,7 +671,7 @@ package final class MeshController: Component {
       hasTCUnderlay: dependencies.engine.kernelTable?.hasTCUnderlay == true, copiesDSCP: copiesDSCP,
       workerCount: dependencies.engine.scalingStatus.isElastic
         ? 1 : dependencies.engine.workerCount, underlayInterface: lastEmitted.facts.interface,
-      listenAddress: options.bindAddress)
+      listenAddress: options.bindAddress, findings: machine.findings)
   }
 
   /// Additional VXLAN receive ports, each one above the mesh port of a dialled peer.
@@ -698,7 +716,11 @@ extension MeshController {
   package func problems(at now: MeshInstant) -> [Problem] {
     machine.problems(now: now).coded(.meshInconsistent)
       + machine.reachabilityProblems(now: now).coded(.peerPathBlocked)
-      + Problem.present([.peerDaemonStopped: restarting.problem, .routeLoop: routes.loopProblem])
+      + Problem.present([
+        .peerDaemonStopped: restarting.problem, .routeLoop: routes.loopProblem,
+        .sourcePortsAvoided: machine.portProblem,
+        .offloadAvoided: machine.segmentationProblem { paths.interface(to: $0) },
+      ])
   }
 
   /// Returns an empty string if the nickname is unknown.

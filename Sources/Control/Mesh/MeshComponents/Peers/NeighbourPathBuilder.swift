@@ -23,6 +23,7 @@ struct NeighbourPathBuilder {
   var underlayInterface: String?
   /// The local address of the mesh's sockets (`mesh.listen`).
   var listenAddress: UnderlayAddress = .any
+  var findings: [PeerName: LinkFindings] = [:]
 
   /// Returns the path to a neighbour over an overlay, or nil if it is unusable. `isForProbes`
   /// selects the length limit for control frames.
@@ -64,7 +65,10 @@ struct NeighbourPathBuilder {
     path?.sleeve = TunnelEndpointPath.Sleeve(
       sourcePort: link.localPort, datagramLengthMax: min(link.datagramLengthMax, payloadMax),
       fragmentPort: .sockets, mayFragment: link.mayFragment || bridge != nil)
-    path?.sleeve?.lanes = lanes(of: link, isOverTCP: bridge != nil)
+    // The mesh chooses the source port of each control frame itself.
+    let found: LinkFindings? = isForProbes || bridge != nil ? nil : findings[neighbour.name]
+    path?.sleeve?.lanes = lanes(of: link, found, isOverTCP: bridge != nil)
+    path?.sleeve?.avoidance = found?.avoidance ?? SleeveAvoidance()
     // The kernel computes the checksums for its sockets.
     if case .direct(let hop) = way {
       path?.hasChecksum = neighbour.isDistant || hop.neighbour != remote.address
@@ -77,29 +81,38 @@ struct NeighbourPathBuilder {
   }
 
   /// A frame stream queues by lane, and so needs lanes although no header marks them.
-  func lanes(of link: MeshForwardingState.Neighbour.Link, isOverTCP: Bool = false) -> LanePlan {
-    guard let lanes = link.lanes else { return .single }
-    if !isOverTCP {
-      // A UDP socket has one source port and one TTL.
-      guard case .direct? = link.remote.flatMap({ underlayPaths[$0.address] }) else {
-        return .perWorker
-      }
-    }
+  /// An unencrypted link has lanes only to spread its flows in place of VXLAN.
+  private func lanes(
+    of link: MeshForwardingState.Neighbour.Link, _ found: LinkFindings?, isOverTCP: Bool
+  ) -> LanePlan {
+    let arePortsOpen: Bool = found?.arePortsOpen == true || link.lanes?.arePortsOpen == true
+    guard link.lanes != nil || (arePortsOpen && link.security == nil) else { return .single }
     return LanePlan(
-      workerCount: workerCount, remoteWorkerCount: lanes.remoteWorkerCount,
-      arePortsOpen: lanes.arePortsOpen && !isOverTCP)
+      workerCount: workerCount, remoteWorkerCount: link.lanes?.remoteWorkerCount ?? Lane.count,
+      arePortsOpen: arePortsOpen && !isOverTCP)
+  }
+
+  /// Whether some flows would meet a bad path from VXLAN's hashed source ports.
+  func avoidsVXLAN(to neighbour: MeshForwardingState.Neighbour) -> Bool {
+    !neighbour.isEncrypted && findings[neighbour.name]?.avoidance.hasPorts == true
+  }
+
+  func interface(to address: UnderlayAddress) -> String? {
+    guard case .kernel(let route, _)? = underlayPaths[address] else { return underlayInterface }
+    return route.interface
   }
 
   /// Returns the overlay for data frames to a neighbour.
   ///
   /// This is the mesh's choice, unless sleeve works and is faster, the choice has no path (ESP
-  /// through kernel sockets), or either end lacks a short ID.
+  /// through kernel sockets) or a bad one, or either end lacks a short ID.
   func carrier(
     of neighbour: MeshForwardingState.Neighbour, isNumbered: Bool = true
   ) -> OverlayKind? {
     guard let chosen = neighbour.chosen else { return nil }
     guard chosen != .sleeve,
-      !isNumbered || isFasterBySleeve(neighbour) || path(to: neighbour, by: chosen) == nil,
+      !isNumbered || isFasterBySleeve(neighbour) || avoidsVXLAN(to: neighbour)
+        || path(to: neighbour, by: chosen) == nil,
       neighbour.sleeve?.isWorking == true, path(to: neighbour, by: .sleeve) != nil
     else { return chosen }
     return .sleeve
@@ -109,9 +122,7 @@ struct NeighbourPathBuilder {
   /// keep flows apart in queues or reach several of the neighbour's workers.
   func isFasterBySleeve(_ neighbour: MeshForwardingState.Neighbour) -> Bool {
     guard let sleeve = neighbour.sleeve else { return false }
-    let reachesWorkers: Bool =
-      sleeve.lanes?.remoteWorkerCount ?? 1 > 1 && lanes(of: sleeve).marking == .sourcePort
-    guard hasTCUnderlay || reachesWorkers else { return false }
+    guard hasTCUnderlay || sleeve.lanes?.remoteWorkerCount ?? 1 > 1 else { return false }
     // Sleeve's frame limit is lower until its MTU discovery completes.
     return sleeve.security?.sealing?.suite == .aes256gcm
       && sleeve.frameLengthMax >= neighbour.fastdp?.frameLengthMax ?? 0

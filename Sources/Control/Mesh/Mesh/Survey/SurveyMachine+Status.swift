@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Wire
+
+// Tells users what is avoided, and how to repair it.
+extension SurveyMachine {
+  func portProblem(title: (PeerName) -> String) -> String? {
+    let names: [PeerName] = links.filter { $1.ports.deadCount > 0 }.keys.sorted()
+    guard let name: PeerName = names.first, let link: LinkSurvey = links[name] else { return nil }
+    let detail: String = link.ports.avoidsMeshPort ? ", including the mesh port" : ""
+    let cost: String =
+      link.target.isEncrypted ? "" : ", and use sleeve in place of the faster VXLAN"
+    return """
+      the network drops all datagrams to \(title(name)) from \(link.ports.deadCount) of \
+      \(SurveyProbe.meshPort + 1) UDP source ports\(detail)\(Self.others(names)); frames avoid \
+      these ports\(cost): look for a bad link in a bond or among equal-cost routes to \
+      \(link.target.remote.address), or for a firewall rule on source ports
+      """
+  }
+
+  /// `interface` names the one that leads to an address.
+  func segmentationProblem(
+    title: (PeerName) -> String, interface: (UnderlayAddress) -> String?
+  ) -> String? {
+    let names: [PeerName] = links.filter { $1.segmentation.isBroken }.keys.sorted()
+    guard let name: PeerName = names.first, let link: LinkSurvey = links[name] else { return nil }
+    return """
+      UDP segmentation offload (GSO) loses the datagrams to \(title(name))\(Self.others(names)); \
+      they are sent one by one, which is slower: run 'ethtool -K \
+      \(interface(link.target.remote.address) ?? "INTERFACE") tx-udp-segmentation off', or update \
+      the driver or hypervisor; the next bulk transfer checks again
+      """
+  }
+
+  private static func others(_ names: [PeerName]) -> String {
+    guard names.count > 1 else { return "" }
+    return ", and likewise to \(names.count - 1) more \(names.count == 2 ? "peer" : "peers")"
+  }
+
+  static func log(_ avoidance: SleeveAvoidance, of name: PeerName, _ context: inout MeshContext) {
+    context.record(
+      .peers, .info, "avoided faults changed",
+      [
+        "peer": name.description, "lane_ports": "\(avoidance.lanePorts.nonzeroBitCount)",
+        "mesh_port": "\(avoidance.meshPort)", "udp_gso": "\(avoidance.segmentation)",
+      ])
+  }
+}
