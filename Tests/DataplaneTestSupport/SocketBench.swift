@@ -16,6 +16,7 @@ package final class SocketBench {
     package var frameCount = 1024
     /// Whether UDP GRO and GSO are enabled.
     package var hasSegmentation = true
+    package var sharesSockets = false
 
     package init() {}
   }
@@ -35,6 +36,7 @@ package final class SocketBench {
     memory = FrameMemory(memory: ends.frames)
     var wanted = UDPQueueOwner.Options(port: PortIndex(3), address: .init(options.address))
     wanted.hasSegmentation = options.hasSegmentation
+    wanted.sharesSockets = options.sharesSockets
     port = try UDPQueueOwner(wanted)
     for udpPort in options.udpPorts { try port.open(udpPort) }
     ends.ports.fill(0, with: port.queue(for: 0, of: ends))

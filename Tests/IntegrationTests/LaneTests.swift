@@ -62,7 +62,7 @@ extension RealHosts {
       }
     }
 
-    private static func expectSpread(
+    static func expectSpread(
       from source: TestContainer, to target: TestContainer, on host: TestHost
     ) throws {
       let before = try host.status().workers.map(\.frames.received)

@@ -120,6 +120,13 @@ import Testing
       ])
   }
 
+  @Test(arguments: ["automatic", "native", "generic"]) func bondTakesOnlyGenericXDP(mode: String) {
+    var machine = machine
+    machine.nativeBlockers["wan"] = "wan is a bond"
+    let found = mistakes(in: interface + "mode = \"xdp\"\nxdp = \"\(mode)\"\n", against: machine)
+    #expect(found.contains { $0.contains("wan is a bond") } == (mode != "generic"), "\(found)")
+  }
+
   @Test func wrongElementsDoNotShiftTheLinesOfMissingCores() {
     let text = "[underlay]\ninterface = \"wan\"\n[workers]\ncores = [\n\"a\",\n0,\n0,\n9]"
     #expect(

@@ -16,14 +16,16 @@ import XDP
 struct SocketPortEngineTests {
   private let port = PortIndex(5)
 
-  private func engine(_ workers: Int = 1, _ idle: IdleMode = .adaptive) throws -> Engine {
+  private func engine(
+    _ workers: Int = 1, _ idle: IdleMode = .adaptive, isElastic: Bool = false
+  ) throws -> Engine {
     let memory = try SnapshotMemory(pageCount: 64, entryCountMax: 64)
     let writer = try SnapshotWriter(memory: memory, seed: 1)
     #expect(writer.generation > 0)
-    return try Engine(
-      options: Engine.Options(
-        cores: Array(repeating: 0, count: workers), idle: idle, frameCount: 4096),
-      snapshot: memory)
+    var options = Engine.Options(
+      cores: Array(repeating: 0, count: workers), idle: idle, frameCount: 4096)
+    options.isElastic = isElastic
+    return try Engine(options: options, snapshot: memory)
   }
 
   private func request(_ udpPorts: [UInt16]) -> UDPUnderlayPortRequest {
@@ -72,6 +74,44 @@ struct SocketPortEngineTests {
       #expect(hasCome)
       let shares = [0, 1].map { engine.counters(of: $0)?[WorkerCounter.received.rawValue] ?? 0 }
       #expect(shares.allSatisfy { $0 > 0 } && shares.reduce(0, +) == 40, "\(shares)")
+    }
+  }
+
+  @Test(.timeLimit(.minutes(5))) func onlyTheFirstOfElasticWorkersReceives() async throws {
+    try await inNewNamespace {
+      try run("ip link set lo up")
+      let engine = try engine(8, isElastic: true)
+      defer { engine.stop() }
+      try engine.openSockets(request([6783]))
+      try engine.addUDPPort(6784, port: port)
+      #expect(try engine.cedeUDPPort(6783, port: port))
+      try engine.reclaimUDPPort(6783, port: port)
+      engine.useLanePorts(.init(meshPort: 6783, sendsLanes: true, sendsVXLAN: false), port: port)
+      for number: UInt16 in 0..<40 { #expect(try PlainSocket().send([1], to: 6783 + number % 2)) }
+      let hasCome = eventually { engine.counters(of: 0)?[WorkerCounter.received.rawValue] == 40 }
+      #expect(hasCome && engine.closePort(port) == [])
+      for udpPort in [6783, 6784, Lane.firstPort] { try UDPQueueOwner.requireFree(udpPort, .any) }
+    }
+  }
+
+  @Test(.timeLimit(.minutes(5))) func lanesLeaveFromTheirPortsOrElseTheMeshPort() async throws {
+    try await inNewNamespace {
+      try run("ip link set lo up")
+      var options = SocketBench.Options()
+      options.udpPorts = [6784, 6783]
+      let (bench, first) = (try SocketBench(options), Lane.firstPort)
+      let plain = try PlainSocket(udpPort: first + 2)
+      func sources(lanes: Bool, vxlan: Bool) -> [UInt16?] {
+        bench.port.useLanePorts(.init(meshPort: 6783, sendsLanes: lanes, sendsVXLAN: vxlan))
+        let all: [(UInt16, UInt8)] = [(first + 1, 2), (first + 2, 2), (first + 3, 8)]
+        return all.map { udpPort, flags in
+          _ = bench.send([UnderlayFrame(from: udpPort, to: plain.udpPort).bytes([flags, 0, 0, 0])])
+          return plain.receive()?.source.port
+        }
+      }
+      #expect(sources(lanes: true, vxlan: false) == [62_224, 6783, 6784])
+      #expect(sources(lanes: false, vxlan: true) == [6783, 6783, 62_226])
+      #expect(bench.port.lanes.missingCount == 1 && bench.isAtRest)
     }
   }
 
@@ -187,10 +227,13 @@ struct SocketPortEngineTests {
   }
 
   /// UDP GSO rejects segments that need fragmentation, so they are sent individually.
-  @Test(.timeLimit(.minutes(5))) func messageThatCannotBeCutGoesInPieces() async throws {
+  @Test(.timeLimit(.minutes(5)), arguments: [false, true])
+  func messageThatCannotBeCutGoesInPieces(sharesSockets: Bool) async throws {
     try await inNewNamespace {
       try run("ip link set lo mtu 1500 up")
-      let bench = try SocketBench()
+      var options = SocketBench.Options()
+      options.sharesSockets = sharesSockets
+      let bench = try SocketBench(options)
       let plain = try PlainSocket()
       var outer = UnderlayFrame(from: bench.udpPort, to: plain.udpPort)
       outer.mayFragment = true
