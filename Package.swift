@@ -141,6 +141,7 @@ let folders: [String: [String]] = [
     "ContainerRuntimeAPI", "Discovery", "DockerClient", "DockerPlugin", "DockerProxy", "Handlers",
     "Podman", "Settings",
   ],
+  "Control/Declarations": ["Handlers", "Settings"],
   "Control/DNS": [
     "DNS", "DNSAPI", "DNSComponents", "Handlers", "Messages", "NameServer", "Settings",
   ],
@@ -365,8 +366,8 @@ let upperLayers: [Target] = [
   module(
     "Config",
     [
-      "APICore", "DNS", "Forwarding", "ForwardingAPI", "HostAPI", "Inet", "MeshAPI", "Sealing",
-      "TOML", logging,
+      "APICore", "DNS", "Forwarding", "ForwardingAPI", "HostAPI", "IPAMAPI", "Inet", "MeshAPI",
+      "Policy", "Sealing", "ServiceAPI", "TOML", logging,
     ]),
   module("Tuning", ["HostAPI", "HostNetwork"]),
   module("Store", ["CSQLite", "Inet", "Posix"], settings: busyInTests),

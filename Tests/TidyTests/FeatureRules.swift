@@ -5,7 +5,7 @@ enum FeatureRules {
   /// The folders of `Sources/Control`. Each may import from those before it.
   static let order: [String] = [
     "API", "Runtime", "Kernel", "Routing", "Model", "Mesh", "Forwarding", "Host", "IPAM", "DNS",
-    "Replication", "Policy", "Services", "Queries", "ContainerRuntimes", "Observe",
+    "Replication", "Policy", "Services", "Declarations", "Queries", "ContainerRuntimes", "Observe",
   ]
 
   /// The modules that assemble all features (docs/internals/decisions/051-features.md).

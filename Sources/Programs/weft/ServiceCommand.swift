@@ -3,6 +3,10 @@
 import ArgumentParser
 import ServiceAPI
 
+extension ExportedPort: ExpressibleByArgument {
+  package init?(argument: String) { self.init(argument) }
+}
+
 struct ServiceCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "service",
@@ -45,23 +49,6 @@ struct ServiceCommand: ParsableCommand {
     var target: PortForwardDestination
   }
 
-  /// `[SCOPE:]PORT[-PORT]`.
-  struct HostPort: ExpressibleByArgument {
-    let scope: PortScope?
-    let numbers: PortRange
-    init?(argument: String) {
-      let parts: [Substring] = argument.split(separator: ":", omittingEmptySubsequences: false)
-      scope = PortScope(rawValue: parts.dropLast().joined(separator: ":"))
-      guard
-        let numbers = parts.last.flatMap({ $0 == "0" ? PortRange(0, count: 1) : PortRange($0) }),
-        scope != nil || parts.count == 1
-      else {
-        return nil
-      }
-      self.numbers = numbers
-    }
-  }
-
   struct Export: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Forward a port of this host to a target on the overlay.",
@@ -77,7 +64,7 @@ struct ServiceCommand: ParsableCommand {
         The port on this host (default: the target's port). wg0:2211 or 10.8.0.1:2211 \
         opens it only at that interface or address.
         """)
-    var port: HostPort?
+    var port: ExportedPort?
 
     @Flag(help: "Use UDP instead of TCP.")
     var udp: Bool = false
@@ -85,14 +72,11 @@ struct ServiceCommand: ParsableCommand {
     @OptionGroup var connection: APIClientOptions
 
     func run() throws {
-      var request = PortForwardRequest(
-        name: binding.name, direction: .export, transport: udp ? .udp : .tcp,
-        port: port?.numbers.first ?? binding.target.port, target: binding.target)
-      request.scope = port?.scope
-      guard port?.numbers ?? request.ports == request.ports else {
-        throw ValidationError("a range cannot be remapped; give the target's ports to --port")
-      }
-      try ArgumentParsers.check(request.check)
+      let request: PortForwardRequest
+      do {
+        request = try PortForwardRequest(
+          export: binding.name, at: port, to: binding.target, isUDP: udp)
+      } catch { throw ValidationError(error.description) }
       try connection.show(API.addService, request, as: { TextReport.text(ofServices: [$0]) })
     }
   }

@@ -37,7 +37,7 @@ extension HostWorld {
   /// Performs a control plane effect.
   func run(_ effect: Effect, on machine: Machine, of daemon: Daemon) {
     switch effect {
-    case .lookUp, .watchPathMTU, .enforce, .check, .answerChecks: break
+    case .lookUp, .lookUpTarget, .watchPathMTU, .enforce, .check, .answerChecks: break
     case .allocateHostAddress, .allocateService, .allocateImport, .exchangeARP: break
     case .changeUnderlayPort(let change):
       change()

@@ -535,6 +535,27 @@ package final class DNSController: Component, ClaimSource {
     }
   }
 
+  /// Adds or removes many names of external machines with one update. Returns each one's error.
+  package func setExternal(
+    _ records: [(name: String, address: IPv4Address)], exist: Bool, _ outbox: inout EventOutbox
+  ) -> [ControlPlaneError?] {
+    defer { settle(&outbox) }
+    let container: String = GossipedDNSRecord.outsideContainer
+    return records.map { (name, address) -> ControlPlaneError? in
+      let hostname: String
+      do throws(ControlPlaneError) { hostname = try hostnames([name])[0] } catch { return error }
+      guard exist else {
+        registry.remove(
+          container: container, hostname: hostname, address: address, wallClock: wallClock)
+        return nil
+      }
+      do throws(NameRegistryError) { try registry.add(hostname, address, for: container) } catch {
+        return .name(error)
+      }
+      return nil
+    }
+  }
+
   /// See `NameRegistry.prefer`.
   package func prefer(_ address: IPv4Prefix, of hostname: String) {
     registry.prefer(address, of: hostname)
@@ -585,6 +606,14 @@ package final class DNSController: Component, ClaimSource {
 extension DNSController {
   /// All records, including tombstones.
   var entries: [GossipedDNSRecord] { registry.entries }
+
+  /// This host's records for external machines and for itself.
+  package var entriesOfMachines: [GossipedDNSRecord] {
+    let owners: [String] = [GossipedDNSRecord.outsideContainer, AddressOwnerReport.host]
+    return entries.filter {
+      $0.isLive && $0.origin == registry.name && owners.contains($0.container)
+    }
+  }
 
   /// Performs a forward or reverse lookup in the overlay's DNS table.
   package func lookUp(_ text: String) -> [String] {

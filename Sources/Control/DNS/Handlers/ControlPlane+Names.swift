@@ -91,7 +91,8 @@ extension ControlPlane {
   /// Removes the local DNS records that match the request and returns their count.
   package func removeNames(_ request: DNSRecordRequest) async throws(ControlPlaneError) -> Int {
     try await changeAndSave { dispatcher, outbox throws(ControlPlaneError) in
-      try dispatcher.requireNames().remove(request, &outbox)
+      try dispatcher.checkUndeclared(removing: request)
+      return try dispatcher.requireNames().remove(request, &outbox)
     }
   }
 

@@ -9,14 +9,6 @@ internal import Logging
 extension ControlPlane {
   private static let firewallTimeout: Duration = .seconds(20)
 
-  func requireFirewall() throws(ControlPlaneError) -> FirewallController {
-    guard let firewall = dispatcher.firewall else {
-      throw .noFirewall(
-        "firewall management is disabled; set firewall.enabled = true and restart weftd")
-    }
-    return firewall
-  }
-
   /// Waits until the changes so far are installed in nftables, or have failed.
   ///
   /// `isUrgent` also replaces the rules of a previous daemon, which otherwise stay for a while.
@@ -35,5 +27,15 @@ extension ControlPlane {
       dispatcher in
       !pod.addresses.contains { dispatcher.firewall?.isPending(pod: $0.address) == true }
     }
+  }
+}
+
+extension Dispatcher {
+  func requireFirewall() throws(ControlPlaneError) -> FirewallController {
+    guard let firewall else {
+      throw .noFirewall(
+        "firewall management is disabled; set firewall.enabled = true and restart weftd")
+    }
+    return firewall
   }
 }

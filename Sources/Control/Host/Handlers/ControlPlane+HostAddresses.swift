@@ -14,6 +14,7 @@ extension ControlPlane {
   package func expose(_ request: ExposeHostRequest) async throws(ControlPlaneError) -> [IPv4Prefix]
   {
     if let hostname = request.hostname { try dispatcher.checkNames([hostname]) }
+    try dispatcher.checkUndeclared(request)
     let exposed: [IPv4Prefix] = try await takeHostAddresses(request.addresses, isPinned: true)
     try change { dispatcher, outbox in
       if let isOn = request.masquerade {
@@ -59,13 +60,14 @@ extension ControlPlane {
       }
       return AddressListValidator.arranged(wanted.addresses, found, as: arguments)
     }
-    try nameImports()
+    try change { dispatcher, _ throws(ControlPlaneError) in try dispatcher.nameImports() }
     return taken
   }
 
   /// Removes the given overlay addresses from the host, or if empty all that nothing depends on.
   /// Returns those removed. The addresses that then remain no longer route for other machines.
   package func hide(_ given: [IPv4Prefix]) async throws(ControlPlaneError) -> [IPv4Prefix] {
+    try dispatcher.checkUndeclared(hiding: given)
     let hidden: [IPv4Prefix] = try change { dispatcher, outbox throws(ControlPlaneError) in
       guard given.isEmpty else { return try dispatcher.hostAddresses.remove(given, &outbox) }
       dispatcher.firewall?.setGateway(false, of: dispatcher.hostAddresses.addresses, &outbox)
@@ -93,14 +95,14 @@ extension ControlPlane {
 
 extension Dispatcher {
   /// Throws if a local container has one of the addresses, or another station answers for it.
-  fileprivate func checkFreeForHost(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
+  func checkFreeForHost(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
     let new: [IPv4Prefix] = prefixes.filter { !hostPort.addresses.contains($0.address) }
     try containers.checkNoneHas(new)
     if !new.isEmpty { try checkAnswers(to: sendQuery(new.map(\.address)), except: nil) }
   }
 
   /// The next hops of local containers' default routes.
-  fileprivate var routers: Set<IPv4Address> {
+  var routers: Set<IPv4Address> {
     Set(containers.ports.compactMap { containers.report(of: $0)?.gateway })
   }
 

@@ -236,10 +236,7 @@ extension ControlPlane {
   package func allocationReport() -> AllocationReport? { dispatcher.allocationReport() }
 
   /// The allocation range and the subnets of the named networks outside of it.
-  package var allocationRanges: [IPv4Prefix] {
-    guard let range = dispatcher.options.allocation?.settings.range else { return [] }
-    return [range] + (dispatcher.addresses?.outsideSubnets ?? [])
-  }
+  package var allocationRanges: [IPv4Prefix] { dispatcher.allocationRanges }
 
   package func addresses(of holder: String) -> [IPv4Prefix] {
     dispatcher.addresses?.addresses(of: holder) ?? []
@@ -262,6 +259,11 @@ extension Dispatcher {
       .hostRemoved,
       "this host was removed from the cluster and starts nothing on the overlay; `weft status` "
         + "says how to return")
+  }
+
+  var allocationRanges: [IPv4Prefix] {
+    guard let range = options.allocation?.settings.range else { return [] }
+    return [range] + (addresses?.outsideSubnets ?? [])
   }
 
   func requireAddresses() throws(ControlPlaneError) -> IPAMController {

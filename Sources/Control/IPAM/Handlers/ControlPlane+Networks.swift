@@ -103,7 +103,7 @@ extension ControlPlane {
 
 extension Dispatcher {
   /// Returns the network's subnet, or nil until the hosts agree on one.
-  fileprivate func advanceClaim(ofNetwork name: String) -> Result<IPv4Prefix?, ControlPlaneError> {
+  func advanceClaim(ofNetwork name: String) -> Result<IPv4Prefix?, ControlPlaneError> {
     guard let space: [AddressRange] = addresses?.reachableSpace else { return .success(nil) }
     return run { outbox in
       Result { () throws(ControlPlaneError) in
@@ -113,7 +113,7 @@ extension Dispatcher {
   }
 
   /// Returns what the proposal waits for, or nil once it is accepted.
-  fileprivate func advanceProposal(
+  func advanceProposal(
     of subnet: IPv4Prefix, for name: String
   ) -> Result<String?, ControlPlaneError> {
     run { outbox in

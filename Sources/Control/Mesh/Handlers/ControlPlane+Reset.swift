@@ -28,6 +28,7 @@ extension ControlPlane {
       heir = try await leaveRing(isForced: isForced)
     }
     try await changeAndSave { dispatcher, outbox in
+      dispatcher.declarations.isEnded = true
       dispatcher.cluster.replicator.removeImports(of: [dispatcher.options.peerName], &outbox)
       outbox.save([StoreChange(.reset, "host", true)])
     }

@@ -58,7 +58,7 @@ package struct ClaimOwner: Hashable, Comparable, Sendable, CustomStringConvertib
     /// Likewise for a virtual IP and its ports. Among equals, the lower name wins.
     let addressPrecedence: Int
     /// Precedes an owner's name in messages.
-    let noun: String
+    package let noun: String
     let portHold: PortHold
 
     package init(

@@ -6,6 +6,20 @@ package import APICore
 package enum PolicyFileParser {
   /// The maximum file size in bytes.
   package static let lengthMax: Int = 4 << 20
+  private static let faultCountMax: Int = 100
+
+  /// An error at a position of the file, counted from 1.
+  package struct Fault {
+    package let line: Int
+    let column: Int
+    package let message: String
+    package let accepted: String
+
+    fileprivate init(_ error: YAMLError, at position: YAMLPosition) {
+      (line, column) = (position.line, position.column)
+      (message, accepted) = (error.message, error.accepted)
+    }
+  }
 
   /// Parses and validates all policies in a file. Errors begin with `name`, line and column.
   package static func read(
@@ -14,32 +28,41 @@ package enum PolicyFileParser {
     guard bytes.count <= lengthMax else {
       throw RequestValidationError("\(name) is too long", accepted: "files of up to 4 MiB")
     }
-    var (policies, names): ([NetworkPolicy], Set<String>) = ([], [])
-    func refusal(_ error: YAMLError, at position: YAMLPosition) -> RequestValidationError {
-      RequestValidationError(
-        "\(name):\(position.line):\(position.column): \(error.message)", accepted: error.accepted)
-    }
-    var reader: YAMLReader
-    do { reader = try YAMLReader(Array(bytes)) } catch { throw refusal(error, at: error.position) }
-    do throws(YAMLError) {
-      for document in try reader.documents() {
-        for node in try items(of: document) {
-          let policy = try policy(node)
-          guard names.insert(policy.fullName).inserted else {
-            throw YAMLError(
-              node.position, "\(policy.fullName) is repeated", "each policy its own name")
-          }
-          policies.append(policy)
-        }
-      }
-    } catch {
-      throw refusal(error, at: reader.text.original(error.position))
+    let (policies, faults) = parse(Array(bytes))
+    if let fault: Fault = faults.first {
+      throw RequestValidationError(
+        "\(name):\(fault.line):\(fault.column): \(fault.message)", accepted: fault.accepted)
     }
     guard !policies.isEmpty else {
       throw RequestValidationError(
         "\(name) has no policy", accepted: "a NetworkPolicy in YAML or JSON")
     }
-    return policies
+    return policies.map(\.policy)
+  }
+
+  /// Returns the valid policies, and the first error of each other one. A syntax error ends it all.
+  package static func parse(
+    _ bytes: [UInt8]
+  ) -> (policies: [(policy: NetworkPolicy, line: Int)], faults: [Fault]) {
+    var policies: [(policy: NetworkPolicy, line: Int)] = []
+    var (faults, names): ([Fault], Set<String>) = ([], [])
+    var reader: YAMLReader
+    do { reader = try YAMLReader(bytes) } catch { return ([], [Fault(error, at: error.position)]) }
+    do throws(YAMLError) {
+      for document in try reader.documents() {
+        for node in try items(of: document) where faults.count < faultCountMax {
+          do throws(YAMLError) {
+            let policy: NetworkPolicy = try policy(node)
+            guard names.insert(policy.fullName).inserted else {
+              throw YAMLError(
+                node.position, "\(policy.fullName) is repeated", "each policy its own name")
+            }
+            policies.append((policy, node.position.line))
+          } catch { faults.append(Fault(error, at: reader.text.original(error.position))) }
+        }
+      }
+    } catch { faults.append(Fault(error, at: reader.text.original(error.position))) }
+    return (policies, faults)
   }
 
   private static func items(of document: YAMLNode) throws(YAMLError) -> [YAMLNode] {

@@ -14,12 +14,17 @@ package struct PolicyReport: Codable, Equatable, Sendable {
     case kubernetes
     /// `weft.allow` and `weft.egress` of containers.
     case labels
+    /// The files of `hosts`.
+    case file
   }
 
   package let policy: NetworkPolicy
   package let source: Source
   /// The number of selected containers across all hosts.
   package let subjects: Int
+  /// For a policy of files, the nicknames of the hosts that have it, and its file and line.
+  package var hosts: [String]?
+  package var place: String?
 
   package init(_ policy: NetworkPolicy, source: Source, subjects: Int) {
     self.policy = policy

@@ -15,8 +15,11 @@ extension TextReport {
         return count == 0 ? "closed" : count == 1 ? "1 rule" : "\(count) rules"
       }
       let selector = policy.spec.podSelector?.description ?? "all"
-      table.append(
-        [policy.fullName, report.source.rawValue, selector, "\(report.subjects)"] + rules)
+      let source: String =
+        report.hosts.map {
+          "file on " + ($0.count > 3 ? "\($0.count) hosts" : $0.joined(separator: ","))
+        } ?? report.source.rawValue
+      table.append([policy.fullName, source, selector, "\(report.subjects)"] + rules)
     }
     return table.text()
   }

@@ -7,14 +7,24 @@ import Inet
 // travel as markers: selectors that match no container. Label values have no colons, so the parts
 // of a marker are joined with hyphens.
 //
+// A sixth marks the services of files, so that those hosts serve them too.
+//
 // Add no marker: a new option is an ordinary field (see `RecordValue`).
 extension BalancedService {
   private static let nearbyMarker: String = "weft.nearby=true@0"
   private static let resetMarker: String = "weft.reset=failing@0"
+  private static let fileMarker: String = "weft.source=file@0"
 
   /// A host before 0.6.0 serves only the first port of a range, and publishes none of it.
-  package var forRecord: BalancedService {
-    var markers: [String] = publish.filter(needsMarker).map(\.publishMarker)
+  package var forRecord: BalancedService { record(with: []) }
+
+  /// Like `forRecord`, for a service that ends once no host's files declare it.
+  package var forRecordOfFiles: BalancedService { record(with: [Self.fileMarker]) }
+
+  package var isRecordOfFiles: Bool { replicas.contains { $0.rawValue == Self.fileMarker } }
+
+  private func record(with further: [String]) -> BalancedService {
+    var markers: [String] = further + publish.filter(needsMarker).map(\.publishMarker)
     markers += ports.filter(\.isRange).map { "weft.range=\($0.ports)-\($0.transport)@0" }
     if reset == .failing { markers.append(Self.resetMarker) }
     // Weft 0.5 expects this marker last.
@@ -35,7 +45,7 @@ extension BalancedService {
     var service: BalancedService = self
     var published: [PortMapping] = []
     service.replicas = []
-    for selector in replicas {
+    for selector in replicas where selector.rawValue != Self.fileMarker {
       if selector.rawValue == Self.nearbyMarker {
         service.nearby = true
       } else if selector.rawValue == Self.resetMarker {

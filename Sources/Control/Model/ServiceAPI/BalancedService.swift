@@ -159,7 +159,7 @@ package struct BalancedService: StrictRequest {
 }
 
 /// A port translation, written `[SCOPE:]PORTS[:TARGETS][/udp]` on the command line and in JSON.
-package struct PortMapping: PortTranslation, RawRepresentable, Codable, Equatable, Sendable {
+package struct PortMapping: PortTranslation, RawRepresentable, Codable, Hashable, Sendable {
   /// Where a published port is open; nil for all addresses of the host.
   package let scope: PortScope?
   /// The port that clients connect to.
@@ -185,7 +185,7 @@ package struct PortMapping: PortTranslation, RawRepresentable, Codable, Equatabl
 }
 
 /// Selects replicas by name, labels or address, with an optional `@WEIGHT` suffix.
-package struct ReplicaSelector: RawRepresentable, Codable, Equatable, Sendable {
+package struct ReplicaSelector: RawRepresentable, Codable, Hashable, Sendable {
   package enum Criterion: Sendable {
     /// A lowercase DNS name, with or without the domain.
     case name(String)

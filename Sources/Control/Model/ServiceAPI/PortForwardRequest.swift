@@ -65,7 +65,7 @@ package struct PortForwardRequest: StrictRequest {
   }
 
   /// Throws unless the name is a lowercase DNS label.
-  static func check(name: String) throws(RequestValidationError) {
+  package static func check(name: String) throws(RequestValidationError) {
     let isLabel = name.utf8.allSatisfy { 48...57 ~= $0 || 97...122 ~= $0 || $0 == 45 }
     guard isLabel, 1...63 ~= name.utf8.count else {
       throw Self.invalid("name", "invalid service name")

@@ -51,7 +51,7 @@ extension ControlPlane {
   /// Returns an applied policy that admits a local container only by labels of its image.
   package func policy(admitting paths: [String], onlyBy imageKeys: Set<String>) -> String? {
     let view: ClusterView = dispatcher.cluster.replicator.currentView
-    guard !view.policies.isEmpty else { return nil }
+    guard !view.policies.isEmpty || !view.files.hosts.isEmpty else { return nil }
     return dispatcher.containers.ports(inNamespaces: paths).compactMap { view.ports[$0] }
       .compactMap { view.policy(admitting: $0, onlyBy: imageKeys) }.min()
   }

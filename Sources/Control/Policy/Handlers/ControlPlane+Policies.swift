@@ -19,7 +19,10 @@ internal import ServiceComponents
 extension ControlPlane {
   // MARK: Policies
 
-  package func policyReports() -> [PolicyReport] { dispatcher.cluster.policies.reports }
+  package func policyReports() -> [PolicyReport] {
+    let policies: PolicyController = dispatcher.cluster.policies
+    return policies.reports + policies.reportsOfFiles(title: dispatcher.title)
+  }
 
   /// Atomically creates or replaces policies.
   ///
@@ -28,6 +31,7 @@ extension ControlPlane {
     _ policies: [NetworkPolicy], reportOnly: Bool = false
   ) async throws(ControlPlaneError) -> [PolicyReport] {
     try await activateReplication()
+    for policy in policies { try dispatcher.checkUndeclared("policy", policy.fullName) }
     do { try dispatcher.cluster.policies.checkRoom(for: policies) } catch { throw .request(error) }
     let bodies = Dictionary(policies.map { ($0.fullName, ReplicatedRecord.body($0)) }) { $1 }
     let names: Set<String> = Set(bodies.keys)
@@ -51,6 +55,7 @@ extension ControlPlane {
   ) async throws(ControlPlaneError) -> PolicyReport {
     let sources: [PolicyReport.Source] = reportOnly ? [.reportOnly] : [.weft, .reportOnly]
     let all = sources.flatMap { dispatcher.cluster.policies.reports(of: $0, called: [name]) }
+    if all.isEmpty { try dispatcher.checkUndeclared("policy", name) }
     guard let found = all.first else { throw .noPolicy(name) }
     try await changeAndSave { dispatcher, _ throws(ControlPlaneError) in
       try dispatcher.write(found.source == .weft ? .policy : .reportOnly, [name: ""])
@@ -119,7 +124,7 @@ extension ControlPlane {
 extension Dispatcher {
   var clusterProblems: [Problem] {
     cluster.problems(at: dependencies.clock(), hasFirewall: firewall != nil) + privatePortProblems
-      + outdatedHostProblems
+      + outdatedHostProblems + declarationProblems
       + cluster.imports.problems(title: hostName(of:))
   }
 

@@ -20,6 +20,8 @@ package struct ContainerFilterBuilder {
   /// Caches compiled rules and records the policies that did not fit.
   var compiler: PolicyCompiler
   private var labelFilters: LabelFilterBuilder
+  /// The builders for the hosts whose files differ from those of this host.
+  private var remoteBuilders: [HostFiles: ContainerFilterBuilder] = [:]
   /// Caches the policies that select each local container.
   var selections: Selections = [:]
   /// The names that local containers have resolved, for `answer`.
@@ -34,7 +36,7 @@ package struct ContainerFilterBuilder {
     self.view = view
     self.dnsPort = namePort
     labelFilters = LabelFilterBuilder(view)
-    policies = view.policies + Array(view.kubernetes?.policies ?? ShardedDictionary())
+    policies = view.localPolicies + Array(view.kubernetes?.policies ?? ShardedDictionary())
     var workloadTracker = WorkloadTracker()
     if workloadIndex == nil { workloadTracker.track(view) }
     compiler = PolicyCompiler(
@@ -91,6 +93,22 @@ package struct ContainerFilterBuilder {
       filter.egress.prepend(rule)
     }
     return filter
+  }
+
+  /// Returns the filter that a container's own host builds, with the policies of that host's files.
+  mutating func filter(of entry: ClusterView.ContainerEntry) -> PortFilter {
+    let files: HostFiles = view.files.files(of: entry.peer)
+    let host: [IPv4Address] = entry.hostRecord.addresses
+    guard !entry.isLocal, files != view.files.own else {
+      return filter(of: entry.member, host: host)
+    }
+    var theirs: ClusterView = view
+    theirs.files.own = files
+    var builder: ContainerFilterBuilder =
+      remoteBuilders.removeValue(forKey: files)
+      ?? ContainerFilterBuilder(theirs, namePort: dnsPort, workloadIndex: compiler.workloadIndex)
+    defer { remoteBuilders[files] = builder }
+    return builder.filter(of: entry.member, host: host)
   }
 
   /// Returns the non-empty filters of the local containers.
@@ -208,7 +226,7 @@ package struct ContainerFilterBuilder {
         return filter(of: member, host: view.own.addresses, held: held.value)
       }
       if let one = view.containerEntries[address], !view.isForeignPod(one) {
-        return filter(of: one.member, host: one.hostRecord.addresses)
+        return filter(of: one)
       }
       return view.kubernetes?.pod(at: address).map { compiler.filter(of: $0) } ?? PortFilter()
     }

@@ -58,7 +58,10 @@ package final class PolicyController: Component {
 
   package func apply(_ view: ClusterView, at now: MeshInstant, _ outbox: inout EventOutbox) {
     let isUnchanged: Bool = view.held.isEmpty && view.hasSameFilters(as: self.view)
-    if !isUnchanged, view.kubernetes != nil || view.policies != self.view.policies {
+    if !isUnchanged,
+      view.kubernetes != nil || view.policies != self.view.policies
+        || view.files.own != self.view.files.own
+    {
       selections = [:]
     }
     self.view = view
@@ -139,7 +142,9 @@ extension PolicyController {
 // MARK: - Reports
 
 extension PolicyController {
-  package var count: Int { view.policies.count + (view.kubernetes?.policies.count ?? 0) }
+  package var count: Int {
+    view.policies.count + view.files.own.policies.count + (view.kubernetes?.policies.count ?? 0)
+  }
 
   package var labelPolicyCount: Int { view.labelPolicyReports.count }
 
@@ -156,6 +161,23 @@ extension PolicyController {
       + view.reportOnlyPolicies.map { report($0, .reportOnly) }
       + (view.kubernetes?.policies.sorted ?? []).map { report($0, .kubernetes) }
       + view.labelPolicyReports
+  }
+
+  /// One report for each version of a policy in the files of any host. `title` names a host.
+  package func reportsOfFiles(title: (PeerName) -> String) -> [PolicyReport] {
+    guard !view.files.hosts.isEmpty else { return [] }
+    let workloads: [PeerName?: [Workload]] = Dictionary(grouping: view.workloads) {
+      $0.addresses.first.flatMap { view.containerEntries[$0]?.peer }
+    }
+    return view.files.policies.map { policy, hosts in
+      let subjects: Int = hosts.reduce(0) {
+        $0 + (workloads[$1]?.count(where: policy.selects) ?? 0)
+      }
+      var report = PolicyReport(policy, source: .file, subjects: subjects)
+      report.hosts = hosts.map(title).sorted()
+      report.place = view.files.files(of: hosts[0]).place(of: DeclarationSubject(.policy(policy)))
+      return report
+    }
   }
 
   package func reports(of source: PolicyReport.Source, called names: Set<String>) -> [PolicyReport]
@@ -180,7 +202,9 @@ extension PolicyController {
         + "address ranges and port ranges is \(limits.policyEntryCountMax) per policy and "
         + "\(limits.entryCountMax) in total"
     }
-    let byName = view.policies.first { namePort == nil && $0.spec.podSelector?.matchNames != nil }
+    let byName = view.localPolicies.first {
+      namePort == nil && $0.spec.podSelector?.matchNames != nil
+    }
     let blind: String? = byName.map {
       "\($0.fullName) selects by name, but DNS is disabled on this host; set dns.domain"
     }

@@ -46,10 +46,10 @@ extension ControlPlane {
 extension Dispatcher {
   /// Writes replicated records (see `ClusterStateReplicator.write`).
   func write(
-    _ kind: ReplicatedRecord.Kind, _ bodies: [String: String]
+    _ kind: ReplicatedRecord.Kind, _ bodies: [String: String], yields: Bool = false
   ) throws(ControlPlaneError) {
     try run { outbox throws(ControlPlaneError) in
-      try cluster.replicator.write(kind, bodies, &outbox)
+      try cluster.replicator.write(kind, bodies, yields: yields, &outbox)
     }
   }
 }

@@ -70,6 +70,7 @@ package final class ClusterStateReplicator: Component {
   private var peerUIDs: [PeerName: UInt64] = [:]
   private var revisions = PeerRevisions()
   private var labelServices: LabelServiceRegistry
+  private var files: FileExchange
   /// The subnets of each network that an import can name; nil until known.
   private var networks: [String: [IPv4Prefix]]?
   private var importStates: [String: Bool] = [:]
@@ -97,6 +98,7 @@ package final class ClusterStateReplicator: Component {
     let stored = ReplicatedRecords(Array(saved.documents.values), clock: saved.clock)
     documents = stored
     labelServices = LabelServiceRegistry(options, saved: stored.hostRecords[name]?.labels)
+    files = FileExchange(options, saved: stored.hostRecords[name]?.files)
     membership = MeshMembership(
       stored: stored, handedOver: dependencies.engine.kernelTable?.inheritance?.peers ?? [],
       at: dependencies.clock())
@@ -134,8 +136,14 @@ package final class ClusterStateReplicator: Component {
       networks = named.merging([ImportRequest.defaultNetwork: [defaultSubnet]]) { $1 }
       guard !documents.imports.isEmpty || !grants.hosts.isEmpty else { return }
     case .grants(let hosts): grants.hosts = hosts
-    case .configured where !localContainers.isComplete: localContainers.complete(&outbox)
-    case .configured(let options): guard labelServices.configure(options) else { return }
+    case .configured where !localContainers.isComplete:
+      storeFilePolicies(&outbox)
+      localContainers.complete(&outbox)
+    case .configured(let options):
+      let hasNewFiles: Bool = files.configure(options)
+      guard labelServices.configure(options) || hasNewFiles else { return }
+      // As with `weft policy apply`, the user has now said which policies hold.
+      if storeFilePolicies(&outbox), documents.policies.isEmpty { base.isOutdated = false }
     default: return track(event, at: now, &outbox)
     }
     renew(&outbox)
@@ -192,6 +200,14 @@ package final class ClusterStateReplicator: Component {
       return runPacedUpdates(at: now, &outbox)
     }
     renew(&outbox)
+  }
+
+  /// Returns whether the policies differ from those in the store.
+  @discardableResult
+  private func storeFilePolicies(_ outbox: inout EventOutbox) -> Bool {
+    let changes: [StoreChange] = kubernetesPersistence.changes(forFilePolicies: files.own.policies)
+    if !changes.isEmpty { outbox.save(changes) }
+    return !changes.isEmpty
   }
 
   /// Updates and persists the Kubernetes objects. Returns false if nothing changed.
@@ -479,6 +495,10 @@ package final class ClusterStateReplicator: Component {
         labelled: Array(localContainers.labelledMembers.values), hosts: hostEntries,
         wallClock: dependencies.wallClock(), &outbox)
     }
+    base.own.files = files.announcement(
+      of: name, among: documents.hostRecords, present: membership.present)
+    // This makes the other hosts announce their containers, also those that know nothing of files.
+    if base.own.files != nil { base.own.labels?.isActive = true }
     pendingWork.hostRecord.isWanted =
       base.own != documents.hostRecords[name] || pendingWork.isWholeRecordWanted
     let before: ClusterView = view
@@ -487,6 +507,8 @@ package final class ClusterStateReplicator: Component {
     view.reportOnlyPolicies = documents.reportOnlyPolicies.sorted { $0.key < $1.key }.map(\.value)
     (view.services, view.silentPeers) = (documents.services, membership.silentPeers)
     if base.own.labels != nil { labelServices.addServices(to: &view) }
+    view.files = files.collect(from: hostEntries)
+    view.files.recordedServices = documents.servicesOfFiles
     if !labelServices.publishesForPeers { declineServices(after: before) }
     view.indexContainers(hostEntries, after: before)
     grants.update(&view, documents, localContainers, networks: networks, writer: name, &outbox)
@@ -497,7 +519,9 @@ package final class ClusterStateReplicator: Component {
   }
 
   private func declineServices(after earlier: ClusterView) {
-    view.declinedServices = documents.publishedServices(notWrittenBy: name)
+    view.declinedServices = documents.publishedServices(notWrittenBy: name).filter {
+      files.own.services[$0]?.definition.publish != documents.services[$0]?.publish
+    }
     let new: [String] = view.declinedServices.subtracting(earlier.declinedServices).sorted()
     guard let list: String = new.abridged else { return }
     let problem: String =
@@ -560,11 +584,18 @@ package final class ClusterStateReplicator: Component {
   }
 
   /// Atomically writes record bodies, keyed by name. An empty body deletes the record.
+  ///
+  /// With `yields`, the records lose to all changes that this host has not heard of.
   package func write(
-    _ kind: ReplicatedRecord.Kind, _ bodies: [String: String], _ outbox: inout EventOutbox
+    _ kind: ReplicatedRecord.Kind, _ bodies: [String: String], yields: Bool = false,
+    _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
-    let drafts = bodies.sorted { $0.key < $1.key }
+    var drafts: [ReplicatedRecord] = bodies.sorted { $0.key < $1.key }
       .map { documents.draft(kind, $0, $1, by: name, wallClock: dependencies.wallClock()) }
+    for index in drafts.indices where yields {
+      drafts[index].version = documents.yieldingVersion(
+        of: drafts[index].key, wallClock: dependencies.wallClock())
+    }
     if grants.isLimited,
       let other = drafts.first(where: { documents.all[$0.key]?.writer ?? name != name })
     {
@@ -642,7 +673,7 @@ extension ClusterStateReplicator {
   }
 
   private var hasLabels: Bool {
-    !localContainers.labelledMembers.isEmpty || !labelServices.isIdle
+    !localContainers.labelledMembers.isEmpty || !labelServices.isIdle || !files.own.isEmpty
       || documents.labelledHosts.contains { $0 != name }
   }
 
@@ -662,6 +693,11 @@ extension ClusterStateReplicator {
     view.hostEntries.filter { host in
       !host.isLocal && peerUIDs[host.peer].map { $0 != host.hostRecord.differenceReader } == true
     }
+  }
+
+  /// The connected hosts that run Weft before 0.7.0, which reads no declarations.
+  package var hostsWithoutFiles: Set<PeerName> {
+    membership.present.filter { documents.hostRecords[$0].map { $0.revision ?? 0 < 2 } == true }
   }
 
   /// The connected hosts that are known to run Weft before 0.6.0.

@@ -35,6 +35,8 @@ package struct HostRecord: Codable, Equatable {
   var differenceReader: UInt64?
   /// 1 in Weft 0.6.0, and 2 since 0.7.0, which skips unknown fields; see `PeerRevisions`.
   var revision: Int?
+  /// Nil unless the host's files declare a policy, a service or an import for networks.
+  var files: FilesAnnouncement?
   /// What still counts of a host that has long been absent: its services keep their addresses.
   var withOnlyServices: HostRecord {
     var rest = HostRecord()
@@ -88,6 +90,7 @@ package struct ClusterView: Equatable {
   /// The created services whose ports stay closed here, because of `firewall.publish_for_peers`.
   package var declinedServices: Set<String> = []
   package var imports = ClusterImports()
+  package var files = ClusterFiles()
   /// The limited hosts, without their suspended networks. Their containers are in no host record.
   package var limitedHosts: [LimitedHost] = []
   /// The addresses of each limited host's weft0, by its MAC address.
@@ -150,6 +153,9 @@ package struct ClusterView: Equatable {
     hostEntries.reduce(into: [:]) { $0[$1.peer] = $1.distance }
   }
 
+  /// The policies that govern this host's containers, besides those of Kubernetes and of labels.
+  package var localPolicies: [NetworkPolicy] { policies + files.own.policies }
+
   var prefersNearbyReplicas: Bool { services.contains(where: \.prefersNearby) }
 
   /// Whether this host has an address in the subnet of a service.
@@ -170,6 +176,7 @@ package struct ClusterView: Equatable {
     guard (kubernetes == nil) == (other.kubernetes == nil) else { return false }
     var (this, other): (ClusterView, ClusterView) = (self, other)
     other.kubernetes = kubernetes.flatMap { other.kubernetes?.withServices(of: $0) }
+    other.files.recordedServices = files.recordedServices
     (other.services, other.own.health) = (services, own.health)
     (this.hostEntries, other.hostEntries) = (
       hostEntries.map(\.summary), other.hostEntries.map(\.summary)

@@ -145,6 +145,8 @@ struct ReplicatedRecords {
   private(set) var policies: [String: NetworkPolicy] = [:]
   private(set) var reportOnlyPolicies: [String: NetworkPolicy] = [:]
   private(set) var services = ShardedDictionary<String, BalancedService>()
+  /// The names of the `services` that files have declared.
+  private(set) var servicesOfFiles: Set<String> = []
   private(set) var imports: [String: ImportRecord] = [:]
   private(set) var hostRecords: [PeerName: HostRecord] = [:]
   /// The hosts that were not serving when last seen (`ReplicatedRecord.isDown`).
@@ -256,6 +258,13 @@ struct ReplicatedRecords {
       removedAt: body.isEmpty && kind != .host ? removals.clock : nil)
   }
 
+  /// Returns a version that replaces only the record that this host knows, and no later change.
+  ///
+  /// First versions fall with time, so the oldest of several hosts' records wins.
+  func yieldingVersion(of key: String, wallClock: Int) -> Int {
+    all[key].map { $0.version + 1 } ?? max(1, 1 << 33 - max(0, wallClock))
+  }
+
   /// Returns the bytes that a record counts against its kind's quota.
   private static func weight(_ document: ReplicatedRecord?) -> Int {
     guard let document, document.kind == .host || !document.isRemoval else { return 0 }
@@ -342,7 +351,9 @@ struct ReplicatedRecords {
     switch document.kind {
     case .policy: policies[document.name] = nil
     case .reportOnly: reportOnlyPolicies[document.name] = nil
-    case .service: services[document.name] = nil
+    case .service:
+      services[document.name] = nil
+      servicesOfFiles.remove(document.name)
     case .import: imports[document.name] = nil
     case .host: hostRecords[document.writer] = nil
     }
@@ -371,6 +382,7 @@ struct ReplicatedRecords {
         service.prefix != nil, (try? service.validate()) != nil
       else { return false }
       services[document.name] = service.fromRecord
+      if service.isRecordOfFiles { servicesOfFiles.insert(document.name) }
     case .import:
       guard let record = decode(ImportRecord.self, in: document),
         record.recordName == document.name,

@@ -48,6 +48,8 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   case noMembership
   /// A wait timed out or was cancelled. The earlier steps of the request stay in effect.
   case gaveUp(waitingFor: String)
+  /// A declaration waits for what the string names.
+  case pending(String)
   case stopping
 
   package var description: String {
@@ -83,6 +85,7 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
       "this weftd has no mesh; add a [mesh] section to its configuration and restart it"
     case .gaveUp(let subject):
       "weftd stopped waiting for \(subject); see `weft status`, and repeat the request"
+    case .pending(let subject): "waiting for \(subject)"
     case .stopping: "weftd is stopping"
     }
   }
@@ -121,7 +124,7 @@ extension ControlPlaneError: ServiceErrorConvertible {
     case .addressAwaited: .addressPending
     case .notSaved: .notSaved
     case .tablesFull: .limitReached
-    case .tracing: .busy
+    case .tracing, .pending: .busy
     case .gaveUp: .timedOut
     case .stopping: .stopping
     case .underlayUnfit, .host, .engine, .mesh: .failed
@@ -148,7 +151,7 @@ extension ControlPlaneError: ServiceErrorConvertible {
       .host(.interfaceExists), .host(.addressExists), .host(.socketInUse), .host(.notASocket):
       .conflict
     case .request, .name, .host(.notANetworkNamespace), .host(.hostNamespace): .invalidRequest
-    case .notSaved, .noFirewall, .addressAwaited, .gaveUp, .stopping: .unavailable
+    case .notSaved, .noFirewall, .addressAwaited, .gaveUp, .pending, .stopping: .unavailable
     case .address(let address): Self.kind(of: address)
     default: .failed
     }

@@ -83,6 +83,8 @@ package indirect enum Effect {
   case allocateService(String, in: IPv4Prefix)
   /// Allocates the address of an import. The result goes to `ImportController.finishAllocation`.
   case allocateImport(String, in: IPv4Prefix)
+  /// Resolves the target of a declared import. The result goes to `Dispatcher.finishLookup`.
+  case lookUpTarget(String)
   /// Sends ARP packets through weft0. Those about the addresses go to `ImportController.receive`.
   case exchangeARP([ARPMessage], listeningFor: Set<IPv4Address>)
 }

@@ -52,6 +52,8 @@ package enum StoreRecordKind: String, Sendable {
   case reportOnlyPolicy = "report-only policy"
   /// The `ReplicatedRecord` of an import, which is kept apart for the same reason.
   case `import`
+  /// An `AppliedDeclaration`, keyed by its subject.
+  case declaration
   /// A `ContainerIdentity`, keyed by container MAC address.
   case labels
   /// The directions in which the stored policies restrict a container, keyed by MAC address.

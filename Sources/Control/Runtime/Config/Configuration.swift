@@ -24,6 +24,12 @@ package final class ConfigurationSchema: Sendable {
   package let metrics = MetricsSchema()
   package let flows = FlowsSchema()
   package let ui = UISchema()
+  let network = NetworkSchema()
+  let service = ServiceSchema()
+  let export = ExportSchema()
+  let `import` = ImportSchema()
+  let name = NameSchema()
+  let expose = ExposeSchema()
   let vtep = VTEPSchema()
   let port = PortSchema()
   let fault = FaultSchema()
@@ -53,6 +59,8 @@ package struct Configuration: Sendable {
   /// The `[[port]]` sections; each request passes `validated()`.
   package var ports: [AttachRequest] = []
   package var faults: [FaultInjectionRule] = []
+  /// What the files declare for any host; see `declarations(on:)`.
+  package var declarations: [Declaration] = []
   /// Warnings that do not prevent a start.
   package var remarks: [ConfigurationIssue] = []
   /// The number of the first line in the file that names each VTEP address.
@@ -86,7 +94,9 @@ package struct Configuration: Sendable {
 extension Configuration: Equatable {
   /// Compares the values, but not their lines or the secrets that were loaded.
   package static func == (left: Configuration, right: Configuration) -> Bool {
-    guard left.vteps == right.vteps, left.ports == right.ports, left.faults == right.faults else {
+    guard left.vteps == right.vteps, left.ports == right.ports, left.faults == right.faults,
+      left.changedDeclarationKinds(in: right).isEmpty
+    else {
       return false
     }
     return ConfigurationSchema.sections.allSatisfy { header, settings in
@@ -143,6 +153,8 @@ extension Configuration {
     changes.replace(&vteps, with: file.vteps, of: schema.vtep)
     changes.replace(&ports, with: file.ports, of: schema.port)
     changes.replace(&faults, with: file.faults, of: schema.fault)
+    changes.taken += changedDeclarationKinds(in: file)
+    declarations = file.declarations
     return changes
   }
 }

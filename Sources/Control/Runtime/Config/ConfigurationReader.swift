@@ -37,10 +37,11 @@ struct ConfigurationReader {
     result.addVTEPs(repeated(schema.vtep).map(\.section), into: &issues)
     result.addFaults(repeated(schema.fault).map(\.section), into: &issues)
     result.addPorts(repeated(schema.port).filter(\.isValid).map(\.section), into: &issues)
+    result.declarations = readDeclarations(for: result)
     return result
   }
 
-  private mutating func repeated<Schema>(
+  mutating func repeated<Schema>(
     _ schema: Schema
   ) -> [(section: ConfigurationSection<Schema>, isValid: Bool)] {
     let settings: [any AnySetting] = schema.settings

@@ -42,7 +42,7 @@ package actor ControlPlane {
   /// Open while this host serves imports.
   var arpSocket: ARPSocket?
   /// Nil if Weft does not manage the firewall.
-  let packetFilter: (any PacketFilter)?
+  var packetFilter: (any PacketFilter)? { dispatcher.packetFilter }
   private(set) var isStopping = false
   /// Whether the daemon is handing over and only keeps its mesh sessions alive.
   private var isRetired: Bool = false
@@ -99,8 +99,8 @@ package actor ControlPlane {
       prefix: options.ipv6Prefix)
     var options = options
     options.hasFirewall = packetFilter != nil
-    self.packetFilter = packetFilter
-    dispatcher = Dispatcher(options, model: model, saved: saved, random: random, dependencies)
+    dispatcher = Dispatcher(
+      options, model: model, saved: saved, random: random, packetFilter: packetFilter, dependencies)
     storeState = StoreWriterState(store)
     startup = StartupParameters(
       random: random, openTransport: openTransport, time: clock(), targets: saved.targets)
@@ -417,6 +417,7 @@ package actor ControlPlane {
     case .allocateHostAddress(let subnet): Task { await allocateHostAddress(in: subnet) }
     case .allocateService(let id, let subnet): Task { await allocate(service: id, in: subnet) }
     case .allocateImport(let owner, let subnet): Task { await allocate(import: owner, in: subnet) }
+    case .lookUpTarget(let host): Task { await lookUpTarget(host) }
     case .exchangeARP(let messages, let addresses): exchangeARP(messages, listeningFor: addresses)
     case .grant(let number, let result):
       if grants[number] != nil { grants[number] = result }

@@ -66,16 +66,22 @@ final class Dispatcher {
   private(set) var firewall: FirewallController?
   let secondaryInterfaces: SecondaryInterfaceFirewall
   let tables: ForwardingController
+  let declarations: DeclarationProgress
+  /// Tells which ports the processes of the host use; nil if Weft does not manage the firewall.
+  let packetFilter: (any PacketFilter)?
 
   /// Creates the components. The host is not modified until `start`.
   init(
     _ options: ControlPlaneOptions, model: consuming ForwardingModel,
     saved: ControlPlane.SavedState,
-    random: any RandomNumberGenerator & Sendable, _ dependencies: Dependencies
+    random: any RandomNumberGenerator & Sendable, packetFilter: (any PacketFilter)? = nil,
+    _ dependencies: Dependencies
   ) {
+    self.packetFilter = packetFilter
     self.options = options
     self.dependencies = dependencies
     savedPeers = saved.peers
+    declarations = DeclarationProgress(saved: Array(saved.declarations.values))
     underlay = UnderlayController(options, dependencies)
     hostPort = HostPortController(options, random: random, dependencies)
     containers = AttachmentController(options, random: random, dependencies)
@@ -145,6 +151,9 @@ final class Dispatcher {
     switch message {
     case .event(let event):
       for component in components { component.handle(event, at: now, &outbox) }
+    case .effect(.grant(let number, let result)) where declarations.grants[number] != nil:
+      declarations.grants[number] = result
+      declarations.schedule(from: now)
     case .effect(let effect): effects.append(effect)
     case .peers(let request): peers?.handle(request, at: now, &outbox)
     case .tables(let request): tables.handle(request, at: now, &outbox)
@@ -189,10 +198,15 @@ final class Dispatcher {
   private var channels: Set<GossipChannel> { Set(components.flatMap { type(of: $0).channels }) }
 
   /// The earliest time at which a component needs `Event.due`.
-  var deadline: MeshInstant? { components.compactMap { $0.deadline }.min() }
+  var deadline: MeshInstant? {
+    (components.map { $0.deadline } + [declarations.deadline]).compactMap(\.self).min()
+  }
 
   /// Delivers a message, and all messages that result from it.
-  func send(_ message: Message) { run { $0.send(message) } }
+  func send(_ message: Message) {
+    run { $0.send(message) }
+    if case .event(let event) = message { advanceDeclarations(after: event) }
+  }
 
   /// Calls into components and then delivers their messages, even if `body` throws.
   func run<Value, Failure: Error>(
@@ -299,6 +313,7 @@ final class Dispatcher {
     joinMesh(after: targets)
     // Release the neighbour entries that the old daemon requested.
     send(.event(.minute))
+    adoptDeclarations()
   }
 
   /// Opens the mesh sockets without dialling any peer.
@@ -349,6 +364,7 @@ final class Dispatcher {
     outbox.emit(.faults(wanted.config.faults))
     outbox.emit(.configured(wanted))
     deliverAll(&outbox)
+    adoptDeclarations()
   }
 
   /// Releases exclusive resources to the new daemon.
@@ -356,6 +372,7 @@ final class Dispatcher {
   /// Workers, mesh sessions and the DNS server continue with their current state.
   func retire() {
     isRetired = true
+    declarations.isEnded = true
     listComponents()
     run { peers?.retire(&$0) }
     dependencies.engine.kernelTable?.retire()

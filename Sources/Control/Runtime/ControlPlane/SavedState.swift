@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Components
 internal import ServiceComponents
 internal import DNSComponents
 package import HostAPI
@@ -30,6 +31,7 @@ extension ControlPlane {
     var firewall = SavedFirewall()
     /// Policies, labels and cluster-wide services.
     var cluster = SavedCluster()
+    var declarations: [String: AppliedDeclaration] = [:]
 
     /// Creates an empty state. `isKnown` is false if the store could not be read.
     package init(isKnown: Bool = true) { names.isKnown = isKnown }
@@ -50,6 +52,8 @@ extension ControlPlane {
       hostAddressLeases = try HostAddressLeases(stored, from: path)
       firewall = try SavedFirewall(stored, from: path)
       cluster = try SavedCluster(stored, from: path)
+      // A later version may have declared other kinds. What exists then counts as made by commands.
+      declarations = (try? stored.records(.declaration, from: path)) ?? [:]
     }
   }
 }

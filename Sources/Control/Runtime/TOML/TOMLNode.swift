@@ -48,6 +48,15 @@ package struct TOMLNode: Equatable, Sendable {
     return TOMLNode(line: line + count, content: shifted)
   }
 
+  /// The value with each integer quoted, also within a list.
+  package var withNumbersAsText: TOMLNode {
+    switch content {
+    case .integer(let number): TOMLNode(line: line, content: .text("\(number)"))
+    case .array(let nodes): TOMLNode(line: line, content: .array(nodes.map(\.withNumbersAsText)))
+    default: self
+    }
+  }
+
   package var isTable: Bool {
     if case .table = content { true } else { false }
   }

@@ -24,17 +24,16 @@ extension ControlPlane {
 
   /// Adds an import of this host, or replaces the one of that name.
   package func set(_ request: ImportRequest) async throws(ControlPlaneError) -> ImportReport {
-    _ = try requireFirewall()
+    _ = try dispatcher.requireFirewall()
     try dispatcher.checkNotRemoved()
+    try dispatcher.checkUndeclared(forward: request.name)
     try await activateReplication()
     guard dispatcher.addresses != nil else {
       throw .noAllocation(dispatcher.options.allocationBlocker)
     }
     try dispatcher.checkNames([request.name])
     let target: IPv4Address = try await address(ofMachine: request.host)
-    guard !allocationRanges.contains(where: { $0.contains(target) }) else {
-      throw .request(ImportRequest.invalid("target", "\(target) is an address of the overlay"))
-    }
+    try dispatcher.checkExternal(target)
     var resolved: ImportRequest = request
     resolved.host = "\(target)"
     try change { dispatcher, _ throws(ControlPlaneError) in
@@ -58,6 +57,7 @@ extension ControlPlane {
     _ name: String, on host: String?
   ) async throws(ControlPlaneError) -> ImportReport {
     let record: ImportRecord = try dispatcher.cluster.imports.record(called: name, on: host)
+    try dispatcher.checkUndeclared(forward: name, on: record.host)
     let report: ImportReport = dispatcher.cluster.imports.report(of: record)
     try await changeAndSave { dispatcher, _ throws(ControlPlaneError) in
       try dispatcher.write(.import, [record.recordName: ""])
@@ -73,7 +73,7 @@ extension ControlPlane {
       {
         (addresses, _) throws(ControlPlaneError) in
         try self.change { dispatcher, outbox throws(ControlPlaneError) in
-          try dispatcher.checkUnused(addresses[0].address)
+          try dispatcher.checkUnused([addresses[0].address])
           let isWanted: Bool = dispatcher.cluster.imports.finishAllocation(
             for: owner, .success(addresses[0]), &outbox)
           if !isWanted { _ = try dispatcher.release(addresses[0].address, of: holder) }
@@ -105,5 +105,12 @@ extension ControlPlane {
     } catch {
       imports.setSocketProblem(error.description)
     }
+  }
+}
+
+extension Dispatcher {
+  func checkExternal(_ target: IPv4Address) throws(ControlPlaneError) {
+    guard allocationRanges.contains(where: { $0.contains(target) }) else { return }
+    throw .request(ImportRequest.invalid("target", "\(target) is an address of the overlay"))
   }
 }

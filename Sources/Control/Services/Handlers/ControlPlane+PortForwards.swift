@@ -21,11 +21,12 @@ extension ControlPlane {
   package func add(
     _ request: PortForwardRequest
   ) async throws(ControlPlaneError) -> PortForwardReport {
+    try dispatcher.checkUndeclared(forward: request.name)
     let service = try await resolved(request)
-    _ = try requireFirewall()
+    _ = try dispatcher.requireFirewall()
     try dispatcher.check(service)
     if service.scope == nil {
-      try checkUnbound(service.ports, isUDP: service.transport == .udp)
+      try dispatcher.checkUnbound(service.ports, isUDP: service.transport == .udp)
     }
     if dispatcher.hostAddresses.addresses.isEmpty {
       _ = try await takeHostAddresses([], isPinned: false)
@@ -34,7 +35,7 @@ extension ControlPlane {
       try dispatcher.check(service)
       dispatcher.cluster.portForwards.set(service, called: service.name, &outbox)
     }
-    try nameImports()
+    try change { dispatcher, _ throws(ControlPlaneError) in try dispatcher.nameImports() }
     return try await installed(service.name)
   }
 
@@ -42,6 +43,7 @@ extension ControlPlane {
   package func bind(
     _ name: String, to target: PortForwardDestination
   ) async throws(ControlPlaneError) -> PortForwardReport {
+    try dispatcher.checkUndeclared(forward: name)
     var request = try service(called: name).service
     request.target = target
     let target = try await resolved(request).target
@@ -60,6 +62,7 @@ extension ControlPlane {
 
   /// Removes an export or import and returns it.
   package func removeService(_ name: String) async throws(ControlPlaneError) -> PortForwardReport {
+    try dispatcher.checkUndeclared(forward: name)
     let report = try service(called: name)
     try change { dispatcher, outbox throws(ControlPlaneError) in
       dispatcher.cluster.portForwards.set(nil, called: name, &outbox)
@@ -82,14 +85,6 @@ extension ControlPlane {
     try await waitUntilSaved()
     try dispatcher.firewall?.checkWorks(for: name)
     return try service(called: name)
-  }
-
-  /// Throws if a host process, such as sshd, uses the port: a NAT rule would divert its clients.
-  func checkUnbound(_ ports: PortRange, isUDP: Bool) throws(ControlPlaneError) {
-    guard let port = packetFilter?.takenPort(among: ports.numbers, isUDP: isUDP) else { return }
-    throw .refused(
-      .portTaken,
-      "another process is using port \(port) on this host (see `ss -lntup`); choose another port")
   }
 
   /// Resolves an import's target once. An export keeps the name and follows DNS changes.
@@ -119,18 +114,6 @@ extension ControlPlane {
     }
     return address
   }
-
-  /// Registers each import's name in DNS with the host's overlay addresses.
-  func nameImports() throws(ControlPlaneError) {
-    let names: [String] = dispatcher.cluster.portForwards.importNames
-    guard dispatcher.names != nil, !names.isEmpty else { return }
-    try change { dispatcher, _ throws(ControlPlaneError) in
-      for name in names {
-        _ = try dispatcher.addNames(
-          DNSRecordRequest(hostname: name, container: AddressOwnerReport.host))
-      }
-    }
-  }
 }
 
 // Port publishing during an attach.
@@ -145,7 +128,7 @@ extension ControlPlane {
     throws(ControlPlaneError)
   {
     guard let bindings = request.ports, !bindings.isEmpty else { return }
-    _ = try requireFirewall()
+    _ = try dispatcher.requireFirewall()
     let record = PublishedPorts.Record(
       netns: namespace.networkNamespacePath, bindings: bindings, keepsSource: false)
     try dispatcher.cluster.admit(record.claims)
@@ -168,6 +151,21 @@ extension ControlPlane {
 }
 
 extension Dispatcher {
+  /// Throws if a host process, such as sshd, uses the port: a NAT rule would divert its clients.
+  func checkUnbound(_ ports: PortRange, isUDP: Bool) throws(ControlPlaneError) {
+    guard let port = packetFilter?.takenPort(among: ports.numbers, isUDP: isUDP) else { return }
+    throw .refused(
+      .portTaken,
+      "another process is using port \(port) on this host (see `ss -lntup`); choose another port")
+  }
+
+  /// Registers each import's name in DNS with the host's overlay addresses.
+  func nameImports() throws(ControlPlaneError) {
+    for name in cluster.portForwards.importNames where names != nil {
+      _ = try addNames(DNSRecordRequest(hostname: name, container: AddressOwnerReport.host))
+    }
+  }
+
   fileprivate func check(_ service: PortForwardRequest) throws(ControlPlaneError) {
     try cluster.portForwards.check(service)
     try cluster.admit(service.claims(on: options.peerName))

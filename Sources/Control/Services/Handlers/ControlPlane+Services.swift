@@ -40,11 +40,12 @@ extension ControlPlane {
     _ service: BalancedService, isNew: Bool
   ) async throws(ControlPlaneError) -> BalancedServiceReport {
     try await activateReplication()
+    try dispatcher.checkUndeclared("service", service.name)
     if !isNew { _ = try balancedService(service.name) }
     try dispatcher.check(service)
     // A range leaves out the ports that are in use.
     for one in service.publish where one.scope == nil && !one.isRange {
-      try checkUnbound(one.ports, isUDP: one.isUDP)
+      try dispatcher.checkUnbound(one.ports, isUDP: one.isUDP)
     }
     if isNew, (try? balancedService(service.name)) == nil {
       try await create(service)
@@ -83,6 +84,7 @@ extension ControlPlane {
   package func removeBalanced(
     _ name: String
   ) async throws(ControlPlaneError) -> BalancedServiceReport {
+    try dispatcher.checkUndeclared("service", name)
     let report = try balancedService(name)
     guard report.published == nil else {
       throw .refused(
@@ -163,7 +165,7 @@ extension Dispatcher {
   /// has stopped.
   fileprivate func assign(_ prefix: IPv4Prefix, toLabelService id: String) throws(ControlPlaneError)
   {
-    if (try? cluster.balancer.service(called: id)) == nil { try checkUnused(prefix.address) }
+    if (try? cluster.balancer.service(called: id)) == nil { try checkUnused([prefix.address]) }
     send(.replicator(.serviceAllocated(id, .success(prefix))))
     if (try? cluster.balancer.service(called: id))?.service.prefix != prefix {
       _ = try release(prefix.address, of: AddressOwnerReport.service(id))
@@ -178,7 +180,7 @@ extension Dispatcher {
     if (try? cluster.balancer.service(called: made.name)) != nil {
       return try replace(made, mayDiffer: false)
     }
-    try checkUnused(prefix.address)
+    try checkUnused([prefix.address])
     try check(made)
     try write(.service, [made.name: ReplicatedRecord.body(made.forRecord)])
   }
@@ -189,14 +191,16 @@ extension Dispatcher {
     try write(.service, [next.name: ReplicatedRecord.body(next.forRecord)])
   }
 
-  /// Throws if the address is used locally or an ARP probe for it is answered.
-  func checkUnused(_ address: IPv4Address) throws(ControlPlaneError) {
-    let own = hostPort.addresses.contains(address) ? hostPort.mac : nil
-    if let mac = containers.all.holder(of: address)?.interface.record.mac ?? own {
-      throw .addressTaken(
-        ARPClaim(address: address, mac: mac),
-        "\(address) is in use on this host; give another address")
+  /// Throws if an address is used locally or an ARP probe for it is answered.
+  func checkUnused(_ addresses: [IPv4Address]) throws(ControlPlaneError) {
+    for address in addresses {
+      let own = hostPort.addresses.contains(address) ? hostPort.mac : nil
+      if let mac = containers.all.holder(of: address)?.interface.record.mac ?? own {
+        throw .addressTaken(
+          ARPClaim(address: address, mac: mac),
+          "\(address) is in use on this host; give another address")
+      }
     }
-    try checkAnswers(to: sendQuery([address]), except: nil)
+    try checkAnswers(to: sendQuery(addresses), except: nil)
   }
 }

@@ -80,6 +80,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case policiesLost = "policies_lost"
   case policiesInDoubt = "policies_in_doubt"
   case policiesNotEnforced = "policies_not_enforced"
+  case policyDiffers = "policy_differs"
   case policyTooLarge = "policy_too_large"
   case policyNeedsDNS = "policy_needs_dns"
   case ruleLimitReached = "rule_limit_reached"
@@ -98,6 +99,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
 
   // Services and container runtimes.
   case hostNotExposed = "host_not_exposed"
+  case declarationNotApplied = "declaration_not_applied"
   case serviceConflict = "service_conflict"
   case serviceWithoutAddress = "service_without_address"
   case serviceNotPublished = "service_not_published"

@@ -11,6 +11,7 @@ package enum RefusalCode: String, CaseIterable, Codable, Sendable {
   case featureDisabled = "feature_disabled"
   case alreadyAttached = "already_attached"
   case configuredPort = "configured_port"
+  case declaredInFile = "declared_in_file"
   case nameRejected = "name_rejected"
   case nameTaken = "name_taken"
   case addressTaken = "address_taken"

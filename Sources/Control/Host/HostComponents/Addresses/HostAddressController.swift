@@ -239,6 +239,24 @@ package final class HostAddressController: Component {
     return others.isEmpty ? [] : try remove(others, &outbox)
   }
 
+  /// Undoes the pinning of one address. If a claim or one of the `routers` needs the address, it
+  /// ends with its users, and otherwise at once.
+  package func unpin(_ prefix: IPv4Prefix, routers: Set<IPv4Address>, _ outbox: inout EventOutbox) {
+    let others: [IPv4Prefix] = exposed.filter { $0 != prefix }
+    let isNeeded: Bool = claims.contains {
+      $0.isServed(by: prefix) && !others.contains(where: $0.isServed)
+    }
+    guard isNeeded || routers.contains(prefix.address) else { return giveBack([prefix], &outbox) }
+    var lease: HostAddressLease =
+      leases.bySubnet[prefix.subnet] ?? HostAddressLease(isRestricted: false)
+    if leases.bySubnet[prefix.subnet] == nil {
+      lease.pinned = Set(held(in: prefix.subnet).map(\.address))
+    }
+    lease.pinned.remove(prefix.address)
+    leases.set(lease, in: prefix.subnet, &outbox)
+    updateAccess(&outbox)
+  }
+
   /// Gives back the addresses that only imports and private ports of labels need, for a stop. The
   /// next daemon may be a version before 0.5.0, which is a gateway wherever it has an address.
   package func prepareForDowngrade(

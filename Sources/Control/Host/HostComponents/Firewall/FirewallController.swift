@@ -156,6 +156,11 @@ package final class FirewallController: Component {
     if lastEmitted != rules { reconcile(&outbox) }
   }
 
+  /// Like `flush`, but leaves the rules of a previous daemon their time.
+  package func syncIfStarted(_ outbox: inout EventOutbox) {
+    if lastEmitted != nil { flush(&outbox) }
+  }
+
   /// Starts a sync of nftables with the desired rules.
   private func reconcile(_ outbox: inout EventOutbox) {
     privatePorts.readInterfaces(for: frontends)
@@ -303,10 +308,13 @@ extension FirewallController {
     openCount == 0 || startedCount - openCount >= number
   }
 
-  /// The subnets into which other machines may route.
-  package var gatewaySubnets: [IPv4Prefix] {
-    exposed.filter { wanted.gateways?.contains($0.address) == true }.map(\.subnet)
+  /// The host's addresses that route for other machines.
+  package var gateways: [IPv4Prefix] {
+    exposed.filter { wanted.gateways?.contains($0.address) == true }
   }
+
+  /// The subnets into which other machines may route.
+  package var gatewaySubnets: [IPv4Prefix] { gateways.map(\.subnet) }
 
   package var currentRules: FirewallRules { rules }
 

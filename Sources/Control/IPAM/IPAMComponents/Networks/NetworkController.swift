@@ -78,6 +78,8 @@ package final class NetworkController: Component {
   private var rangeOwners: Set<PeerName>?
   private var table = NetworkTable()
   private var usage = LocalSubnetUsage()
+  /// The networks of this host's files, by name.
+  private var declared: [String: NetworkRequest] = [:]
   private var claimAttempts: [String: Attempt] = [:]
   /// When a waiting request must advance its attempt even if no peer has answered.
   private var nextPoll: MeshInstant?
@@ -435,7 +437,9 @@ package final class NetworkController: Component {
       logger.info("network claimed", metadata: ["name": "\(name)", "subnet": "\(subnet)"])
     }
     claimAttempts[name] = nil
-    if !usage.subnets.contains(subnet) { awaited[subnet] = now.advanced(by: Self.creationTimeout) }
+    if !usage.subnets.contains(subnet), !isDeclared(claim) {
+      awaited[subnet] = now.advanced(by: Self.creationTimeout)
+    }
     return subnet
   }
 
@@ -682,6 +686,28 @@ package final class NetworkController: Component {
     releaseUnused(at: now, &outbox)
   }
 
+  /// Keeps the claims that match these requests, and releases those that only `ended` ones kept.
+  package func setDeclared(
+    _ requests: [NetworkRequest], ended: Set<String>, at now: MeshInstant,
+    _ outbox: inout EventOutbox
+  ) {
+    declared = Dictionary(requests.map { ($0.name, $0) }) { $1 }
+    for claim in own.claims where ended.contains(claim.name) { awaited[claim.subnet] = nil }
+    for name in ended { claimAttempts[name] = nil }
+    if !ended.isEmpty { releaseUnused(at: now, &outbox) }
+  }
+
+  private func isDeclared(_ claim: NetworkClaim) -> Bool {
+    declared[claim.name].map { $0.subnet ?? claim.subnet == claim.subnet } == true
+  }
+
+  /// The subnet of each network that this host has claimed as its files declare it.
+  package var declaredSubnets: [String: IPv4Prefix] {
+    Dictionary(
+      own.claims.filter { $0.created != nil && isDeclared($0) }.map { ($0.name, $0.subnet) }
+    ) { $1 }
+  }
+
   package var podmanNetworks: [String] { Array(usage.podman.keys) }
 
   /// Records a podman network's subnet, or the network's removal if nil.
@@ -700,7 +726,8 @@ package final class NetworkController: Component {
     awaited = awaited.filter { now < $1 && !used.contains($0) }
     let kept: [NetworkClaim] = own.claims.filter {
       $0.created == nil
-        ? claimAttempts[$0.name] != nil : used.contains($0.subnet) || awaited[$0.subnet] != nil
+        ? claimAttempts[$0.name] != nil
+        : used.contains($0.subnet) || awaited[$0.subnet] != nil || isDeclared($0)
     }
     guard kept.count < own.claims.count else { return }
     for claim in own.claims where !kept.contains(claim) {

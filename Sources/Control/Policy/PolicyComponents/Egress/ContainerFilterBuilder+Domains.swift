@@ -63,7 +63,7 @@ extension ContainerFilterBuilder {
       view.short(text) == pattern.description, (try? addresses(of: text, field: "to")) == nil
     else { return nil }
     let filters: [PortFilter] = clients.map { client in
-      view.containerEntries[client].map { filter(of: $0.member, host: $0.hostRecord.addresses) }
+      view.containerEntries[client].map { filter(of: $0) }
         ?? PortFilter()
     }
     func isRestricted(_ filter: PortFilter) -> Bool {

@@ -10,15 +10,21 @@ internal import Store
 /// Older versions read the head as the whole `KubernetesState`. It contains no pods, and a deny-all
 /// policy for each namespace and direction that any policy covers. After a downgrade those pods
 /// therefore fail closed until weft-kube has listed the cluster.
+///
+/// Outside Kubernetes, the head holds the policies of the host's files. Versions before 0.7.0 do
+/// not read those files, and this is the only record whose policies they enforce without gossip.
 struct KubernetesCachePersistence {
   private static let headName: String = "state"
   /// The revision that identifies a head record. Older versions never write it.
   private static let headMark: UInt64 = 1
+  /// The revision of a head with the policies of files.
+  private static let filesMark: UInt64 = 2
 
   /// The objects currently in the store, or nil outside Kubernetes.
   private var written: KubernetesObjectCache?
   /// The last written summary record, which has no pods; nil until it is written in this run.
   private var head: KubernetesState?
+  private var filePolicies: [NetworkPolicy] = []
 
   /// Loads the stored Kubernetes objects, if any.
   static func read(
@@ -26,6 +32,11 @@ struct KubernetesCachePersistence {
   ) throws(StoreError) -> (KubernetesObjectCache?, KubernetesCachePersistence) {
     let heads: [String: KubernetesState] = try stored.records(.kubernetes, from: path)
     guard let head = heads[headName] else { return (nil, KubernetesCachePersistence()) }
+    guard head.revision != filesMark else {
+      var records = KubernetesCachePersistence()
+      records.filePolicies = head.policies
+      return (nil, records)
+    }
     var state: KubernetesState = head
     state.pods = try values(.pod, in: stored, from: path)
     state.namespaces = try stored.records(.namespace, from: path)
@@ -50,6 +61,15 @@ struct KubernetesCachePersistence {
     if next != head { changes.append(StoreChange(.kubernetes, Self.headName, next)) }
     (written, head) = (new, next)
     return changes
+  }
+
+  /// Returns the store changes that keep the policies of files in force after a downgrade.
+  mutating func changes(forFilePolicies policies: [NetworkPolicy]) -> [StoreChange] {
+    guard written == nil, policies != filePolicies else { return [] }
+    filePolicies = policies
+    var state = KubernetesState()
+    (state.policies, state.revision) = (policies, Self.filesMark)
+    return [StoreChange(.kubernetes, Self.headName, policies.isEmpty ? nil : state)]
   }
 
   private static func values<Value: Decodable>(

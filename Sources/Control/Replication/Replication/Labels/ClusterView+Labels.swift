@@ -47,7 +47,7 @@ extension ClusterView {
     var own: Workload = whole
     own.labels = own.labels.filter { !imageKeys.contains($0.key) }
     own.names.removeAll { imageNames.contains(short($0)) }
-    return policies.first { policy in
+    return (policies + files.hosts.keys.flatMap(\.policies)).first { policy in
       policy.namespace == whole.namespace
         && policy.rules(.ingress).contains { rule in
           let selectors: [LabelSelector] = rule.from?.compactMap(\.podSelector) ?? []

@@ -154,12 +154,20 @@ extension PortForwardController {
   /// Sets a service, or removes it if nil.
   package func set(_ service: PortForwardRequest?, called name: String, _ outbox: inout EventOutbox)
   {
-    requests[name] = service
-    let own: StoreRecordKind? = service.map {
-      $0.ports.count > 1 ? .rangeForward : $0.scope == nil ? .service : .privateExport
+    set([name: service], &outbox)
+  }
+
+  package func set(_ services: [String: PortForwardRequest?], _ outbox: inout EventOutbox) {
+    var changes: [StoreChange] = []
+    for (name, service) in services {
+      requests[name] = service
+      let own: StoreRecordKind? = service.map {
+        $0.ports.count > 1 ? .rangeForward : $0.scope == nil ? .service : .privateExport
+      }
+      let kinds: [StoreRecordKind] = [.service, .privateExport, .rangeForward]
+      changes += kinds.map { StoreChange($0, name, $0 == own ? service : nil) }
     }
-    let kinds: [StoreRecordKind] = [.service, .privateExport, .rangeForward]
-    outbox.save(kinds.map { StoreChange($0, name, $0 == own ? service : nil) })
+    outbox.save(changes)
     requestTargets(&outbox)
     announceChange(&outbox)
   }
@@ -184,6 +192,8 @@ extension PortForwardController {
         service, addresses: IPv4Address(host).map { [$0] } ?? targets[host] ?? [])
     }
   }
+
+  package func request(called name: String) -> PortForwardRequest? { requests[name] }
 
   /// The sorted names of all imported services.
   package var importNames: [String] {

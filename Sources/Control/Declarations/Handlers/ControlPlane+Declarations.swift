@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Components
+package import Config
+internal import HostComponents
+internal import Inet
+
+extension ControlPlane {
+  /// Returns a sentence for each declaration that is not in effect. If there is none, all are also
+  /// in nftables and on disk.
+  package func unappliedDeclarations() async -> [String] {
+    let unapplied: [String] = dispatcher.unappliedDeclarations
+    guard unapplied.isEmpty, dispatcher.declarations.hasRecentChanges else { return unapplied }
+    dispatcher.declarations.hasRecentChanges = false
+    do throws(ControlPlaneError) {
+      try await waitForFirewall(isUrgent: true)
+      try await waitUntilSaved()
+      for one in dispatcher.declarations.wanted
+      where ["export", "import"].contains(one.subject.kind) {
+        try dispatcher.firewall?.checkWorks(for: one.subject.name)
+      }
+    } catch {
+      dispatcher.declarations.hasRecentChanges = true
+      return [error.description]
+    }
+    return dispatcher.unappliedDeclarations
+  }
+
+  /// Returns what commands have made, and a host that starts from its files alone would lack.
+  package func drift() -> [DeclarationSubject] { dispatcher.drift }
+
+  /// Runs `Effect.lookUpTarget`.
+  func lookUpTarget(_ host: String) async {
+    let result: Result<IPv4Address, ControlPlaneError>
+    do { result = .success(try await address(ofMachine: host)) } catch { result = .failure(error) }
+    changeUnlessStopping { dispatcher, _ in dispatcher.finishLookup(of: host, result) }
+  }
+}

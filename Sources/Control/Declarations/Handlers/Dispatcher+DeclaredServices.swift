@@ -1,0 +1,186 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import APICore
+internal import Components
+internal import Config
+internal import HostComponents
+internal import HostNetwork
+internal import IPAMAPI
+internal import IPAMComponents
+internal import Inet
+internal import Mesh
+internal import Replication
+internal import ServiceAPI
+
+// `[[service]]`. All hosts that declare a service share one record, like that of `weft service
+// create`. A host writes it when its own declaration changes, so the newest definition wins, and
+// hosts with different files do not overrule each other for ever.
+extension Dispatcher {
+  /// How long a host leaves a record to the others, whose announcements may be under way.
+  private static let patienceSeconds: Int = 3
+  /// The same for a service whose hosts this daemon has never heard of, as they may be restarting.
+  private static let absenceSeconds: Int = 600
+
+  func provide(
+    _ declared: DeclaredService, _ batch: inout DeclarationBatch
+  ) throws(ControlPlaneError) {
+    let (name, content): (String, Declaration.Content) = (declared.name, .service(declared))
+    let view: ClusterView = cluster.replicator.currentView
+    let known: BalancedService? = view.services[name]
+    let isChanged: Bool = declarations.applied[DeclarationSubject(content)]?.content != content
+    if let known, view.files.recordedServices.contains(name) {
+      let isOverruled: Bool =
+        !isChanged
+        && view.files.variants(ofService: name).contains {
+          $0.service != declared && matches(known, $0.service, batch) != false
+        }
+      if isOverruled || matches(known, declared, batch) == true {
+        return record(content, at: known.address, &batch)
+      }
+    }
+    guard !options.isLimited else {
+      throw .refused(.forbidden, "a limited host defines no service; declare it on a full member")
+    }
+    try requireCluster()
+    let wanted: AddressArgument = try argument(for: declared.address, batch)
+    let isFirst: Bool = view.files.variants(ofService: name).first?.host == options.peerName
+    let turns: Int = known == nil ? (isFirst ? 0 : 1) : isChanged ? 0 : isFirst ? 1 : 2
+    guard secondsAstray(name, &batch) >= turns * Self.patienceSeconds else {
+      throw .pending("the other hosts that declare it")
+    }
+    // A range leaves out the ports that are in use.
+    for one in declared.definition.publish
+    where one.scope == nil && !one.isRange && known?.publish.contains(one) != true {
+      try checkUnbound(one.ports, isUDP: one.isUDP)
+    }
+    if let prefix: IPv4Prefix = known?.prefix, wanted.isMet(by: prefix) {
+      return batch.services.append((declared, prefix, false))
+    }
+    // Two services that exchange their addresses would wait for each other.
+    if let prefix: IPv4Prefix = wanted.certain, known != nil, isVacating(prefix.address, in: view) {
+      return batch.services.append((declared, prefix, false))
+    }
+    let prefix: IPv4Prefix = try address(for: declared, wanted, &batch)
+    batch.services.append((declared, prefix, true))
+  }
+
+  /// Returns nil if the definitions agree, but the declared network is unknown.
+  private func matches(
+    _ known: BalancedService, _ declared: DeclaredService, _ batch: DeclarationBatch
+  ) -> Bool? {
+    guard let prefix: IPv4Prefix = known.prefix, known == declared.service(at: prefix) else {
+      return false
+    }
+    if case .network(let name) = declared.address, batch.claimedNetworks[name] != prefix.subnet,
+      networks?.reports.contains(where: { $0.name == name && $0.subnet == prefix.subnet }) == true
+    {
+      // While a network is split, the hosts of its parts must not move the service back and forth.
+      return true
+    }
+    return (try? argument(for: declared.address, batch))?.isMet(by: prefix)
+  }
+
+  /// Whether the files give the service that has this address another fixed one.
+  private func isVacating(_ address: IPv4Address, in view: ClusterView) -> Bool {
+    guard let holder = view.services.first(where: { $0.prefix?.address == address }),
+      case .given(.address)? = view.files.own.services[holder.name]?.address
+    else { return false }
+    return true
+  }
+
+  /// Prefers the address that the service had before its record was lost.
+  private func address(
+    for declared: DeclaredService, _ wanted: AddressArgument, _ batch: inout DeclarationBatch
+  ) throws(ControlPlaneError) -> IPv4Prefix {
+    let subject = DeclarationSubject(.service(declared))
+    let holder: String = AddressOwnerReport.service(declared.name)
+    if wanted.certain == nil, let last = declarations.applied[subject],
+      let prefix = last.address?.certain, wanted.isMet(by: prefix)
+    {
+      do {
+        let granted: IPv4Prefix = try obtain(
+          .address(prefix), for: subject, holder: holder, needsConsent: true, &batch)
+        // If the probe fails, the next attempt takes another address.
+        record(last.content, &batch)
+        return granted
+      } catch {
+        if case .pending = error { throw error }
+        record(last.content, &batch)
+      }
+    }
+    return try obtain(wanted, for: subject, holder: holder, &batch)
+  }
+
+  private func secondsAstray(_ name: String, _ batch: inout DeclarationBatch) -> Int {
+    let since: Int = declarations.strayServices[name] ?? declarations.seconds
+    batch.strayServices[name] = since
+    return declarations.seconds - since
+  }
+
+  func commitServices(_ batch: inout DeclarationBatch) {
+    dropServicesInUse(&batch)
+    let known: ShardedDictionary<String, BalancedService> = cluster.replicator.currentView.services
+    for (declared, prefix, _) in batch.services {
+      record(.service(declared), at: .address(prefix), &batch)
+    }
+    saveProgress(&batch)
+    for isNew in [false, true] {
+      var bodies: [String: String] = [:]
+      for (declared, prefix, _) in batch.services where (known[declared.name] == nil) == isNew {
+        bodies[declared.name] = ReplicatedRecord.body(declared.service(at: prefix).forRecordOfFiles)
+        batch.strayServices[declared.name] = nil
+      }
+      guard !bodies.isEmpty else { continue }
+      // A new record yields to one that this host has not heard of, whose address clients know.
+      do { try write(.service, bodies, yields: isNew) } catch {
+        for name in bodies.keys { batch.errors[DeclarationSubject("service", name)] = error }
+      }
+    }
+  }
+
+  /// Probes all new addresses at once, since a probe takes its whole timeout.
+  private func dropServicesInUse(_ batch: inout DeclarationBatch) {
+    while batch.services.contains(where: \.needsProbe) {
+      do { return try checkUnused(batch.services.filter(\.needsProbe).map(\.prefix.address)) } catch
+      {
+        guard case .addressTaken(let claim, _) = error,
+          let index = batch.services.firstIndex(where: { $0.prefix.address == claim.address })
+        else { return }
+        let (declared, prefix, _) = batch.services.remove(at: index)
+        let subject = DeclarationSubject(.service(declared))
+        setAside(prefix, of: subject, after: error)
+        batch.errors[subject] = error
+      }
+    }
+  }
+
+  /// Removes the services of files that no host declares any more. Any member does that, as the
+  /// last host to declare one may be gone.
+  func removeUndeclaredServices(_ batch: inout DeclarationBatch) {
+    let files: ClusterFiles = cluster.replicator.currentView.files
+    let declared: Set<String> = Set(files.hosts.keys.flatMap(\.services.keys))
+    declarations.seenServices = declarations.seenServices.union(declared).intersection(
+      files.recordedServices)
+    var ended: [String: String] = [:]
+    for name in files.recordedServices.subtracting(declared) where !options.isLimited {
+      let subject = DeclarationSubject("service", name)
+      let wasOwn: Bool = declarations.applied[subject] != nil
+      let delay: Int =
+        wasOwn
+        ? 0 : declarations.seenServices.contains(name) ? Self.patienceSeconds : Self.absenceSeconds
+      if secondsAstray(name, &batch) >= delay, knowsCluster, files.isComplete {
+        (ended[name], batch.strayServices[name]) = ("", nil)
+      } else if wasOwn {
+        batch.errors[subject] = .pending("the files of the other hosts")
+      }
+    }
+    // Cannot fail: a tombstone needs no room, and may exceed the highest version.
+    if !ended.isEmpty { try? write(.service, ended, yields: true) }
+    for subject in declarations.applied.keys
+    where subject.kind == "service" && declarations.bySubject[subject] == nil {
+      if ended[subject.name] != nil || !files.recordedServices.contains(subject.name) {
+        forget(subject, &batch)
+      }
+    }
+  }
+}
