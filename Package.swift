@@ -603,11 +603,12 @@ let upperTests: [Target] = [
     "SimulationTests",
     [
       "APICore", "CLinux", "Components", "Config", "ControlPlane", "ControlPlaneTestSupport", "DNS",
-      "DNSComponents", "Dataplane", "DataplaneTestSupport", "Forwarding", "ForwardingComponents",
+      "DNSAPI", "DNSComponents", "Dataplane", "DataplaneTestSupport", "Forwarding",
+      "ForwardingComponents",
       "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet",
       "Membership", "Mesh", "MeshAPI", "MeshComponents", "MeshTestSupport", "Policy",
       "PolicyComponents", "Replication", "Routing", "Sealing", "ServiceAPI", "ServiceComponents",
-      "Store", "Tables", "Telemetry", "Transport", logging,
+      "Store", "TOML", "Tables", "Telemetry", "Transport", logging,
     ], settings: optimised),
   tests(
     "TransportTests",

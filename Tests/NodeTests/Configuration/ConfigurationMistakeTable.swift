@@ -84,7 +84,8 @@ let mistakeTable: [(String, [String])] = [
       "3: worker: is not a known key; did you mean workers?; accepted: log_level, datapath, "
         + "underlay, dpdk, workers, overlay, api, attachments, store, mesh, ipam, dns, docker, "
         + "discovery, firewall, "
-        + "isolation, metrics, flows, ui, vtep, port and fault"
+        + "isolation, metrics, flows, ui, network, service, export, import, name, expose, "
+        + "vtep, port and fault"
     ]
   ),
   (

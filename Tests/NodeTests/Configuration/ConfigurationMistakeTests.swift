@@ -155,6 +155,10 @@ import Testing
 
 /// Returns a valid configuration that sets `key`.
 private func file(having key: KeyDocumentation) -> String {
+  if key.dottedName == "service.network" {
+    return fileWithDeclarations.replacing(#"address = "10.32.9.1/12""#, with: "network = 'back'")
+  }
+  if declaredSections.contains(key.table) { return fileWithDeclarations }
   if membershipKeys.contains(key.dottedName) {
     return fileWithKeys
   }

@@ -58,8 +58,8 @@ import Testing
   }
 
   @Test func changedFilesChangeEveryPlace() {
-    let names = Set(places.map(\.name))
-    // The port, DPDK and mesh security tests cover the remaining keys.
+    let names = Set(places.map(\.name)).subtracting(declaredSections)
+    // The declaration, port, DPDK and mesh security tests cover the remaining keys.
     #expect(Set(changedFiles.map(\.0) + memifKeys + dpdkKeys + membershipKeys + ["port"]) == names)
   }
 

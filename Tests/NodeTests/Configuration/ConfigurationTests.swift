@@ -112,10 +112,11 @@ import Testing
     let keys = SectionDocumentation.all.flatMap(\.keys)
     for key in keys {
       #expect(
-        (completeFile + fileWithPorts + fileWithDPDK + fileWithKeys).contains("\(key.name) = "),
+        (completeFile + fileWithPorts + fileWithDPDK + fileWithKeys + fileWithDeclarations)
+          .contains("\(key.name) = "),
         "\(key.dottedName)")
     }
-    #expect(keys.count == 105)
+    #expect(keys.count == 141)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {

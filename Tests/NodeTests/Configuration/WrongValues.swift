@@ -58,6 +58,42 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   ],
   "underlay.mac": stations,
   "underlay.mtu": numbers(576...65521, unit: "B"),
+  "export.hosts": [.init("'edge-?'", "the only wildcard is *")],
+  "export.name": [.init("'Web'", "is not a service name")],
+  "export.port": [.init("'x'", "is not a port")],
+  "export.target": [.init("'db'", "is not a target")],
+  "export.udp": [.init("'true'", "not a boolean")],
+  "expose.address": [.init("'10.32.0.0/12'", "subnet itself")],
+  "expose.hosts": [.init("'edge-?'", "the only wildcard is *")],
+  "expose.name": [.init("'a b'", "DNS name")],
+  "expose.network": [.init("'a b'", "network name")],
+  "expose.without_masquerade": [.init("'true'", "not a boolean")],
+  "import.hosts": [.init("'edge-?'", "the only wildcard is *")],
+  "import.name": [.init("'Web'", "is not a service name")],
+  "import.network": [.init("'a b'", "is not a network")],
+  "import.port": [.init("'70000'", "is not a port")],
+  "import.target": [.init("'a b'", "invalid target")],
+  "import.udp": [.init("'true'", "not a boolean")],
+  "name.address": [.init("'224.0.0.1'", "unicast")],
+  "name.hosts": [.init("'edge-?'", "the only wildcard is *")],
+  "name.name": [.init("'a..b'", "DNS name")],
+  "network.hosts": [.init("'edge-?'", "the only wildcard is *")],
+  "network.name": [.init("'a b'", "network name")],
+  "network.subnet": [.init("'10.40.0.1/24'", "has host bits")],
+  "service.address": [.init("'10.32.0.1'", "prefix length")],
+  "service.balance": words("maglev"),
+  "service.check": [.init("'ping'", "health check")],
+  "service.failures": numbers(1...100, unit: "x"),
+  "service.hosts": [.init("'edge-?'", "the only wildcard is *")],
+  "service.interval": numbers(1...3600, unit: "s"),
+  "service.mode": words("ingress"),
+  "service.name": [.init("'Web'", "is not a service name")],
+  "service.nearby": [.init("'true'", "not a boolean")],
+  "service.network": [.init("'a b'", "network name")],
+  "service.port": [.init("'http'", "is not a port")],
+  "service.publish": [.init("'80:'", "is not a port")],
+  "service.replica": [.init("'web@x'", "is not a selector")],
+  "service.reset": words("failing"),
   "port.name": text + [
     .init("\"a b\"", "is not a valid hostname"), .init("\"a..b\"", "is not a valid hostname"),
     .init("\"\"", "is not a valid hostname"), .init("[\"a\", \"a\"]", "is listed twice"),
@@ -319,6 +355,8 @@ func valuesOfWrongType(for key: KeyDocumentation) -> [WrongValue] {
     case "percentage": ["number", "decimal"]
     case "list of texts": ["list of numbers"]
     case "text or list": ["text", "list of numbers"]
+    case "number or text": ["number", "text"]
+    case "number or text or list": ["number", "text", "list of numbers"]
     case "table of texts": ["section", "list of numbers"]
     default: [key.type]
     }

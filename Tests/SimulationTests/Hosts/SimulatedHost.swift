@@ -29,6 +29,8 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
   /// Keyed by the host end's interface index.
   private var pairs: [Int32: Pair] = [:]
   private var ownPair: HostVethPair?
+  /// The addresses of weft0.
+  private var overlayAddresses: [IPv4Prefix] = []
   private var lastIndex: Int32 = 4
   /// Addresses for which neighbour resolution has started.
   private var asked: Set<UnderlayAddress> = []
@@ -165,7 +167,16 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
   }
 
   func addresses(of index: InterfaceIndex?) throws(HostNetworkError) -> [IPv4Prefix] {
-    index == nil || index?.rawValue == Self.underlayIndex ? [address] : []
+    if let index, index == ownPair?.host.index { return overlayAddresses }
+    return index == nil || index?.rawValue == Self.underlayIndex ? [address] : []
+  }
+
+  func give(_ address: IPv4Prefix, to link: Link, isFallback: Bool) throws(HostNetworkError) {
+    overlayAddresses.append(address)
+  }
+
+  func take(_ address: IPv4Prefix, from link: Link) throws(HostNetworkError) {
+    overlayAddresses.removeAll { $0 == address }
   }
 
   func queues(of link: Link) throws(HostNetworkError) -> QueueCounts {

@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import APICore
+import Config
+import DNSAPI
+import Inet
+import ServiceAPI
+import TestSupport
+import Testing
+
+@testable import Components
+@testable import ControlPlane
+@testable import Replication
+
+@Suite struct DeclaredClusterTests {
+  private static let policy: [String: String] = [
+    "db.yaml": FileCluster.policy("db", server: 0, client: 1)
+  ]
+
+  private func web(_ port: Int) -> [String: String] {
+    ["web.toml": "[[service]]\nname = 'web'\nport = \(port)"]
+  }
+
+  @Test func aServiceExistsWhileAnyHostDeclaresItAndTheLatestChangeWins() throws {
+    let cluster = try FileCluster(seed: testSeed(), folders: [web(80), web(80), [:]])
+    let observer: Dispatcher = try cluster.host(2)
+    let address: IPv4Prefix = try #require(observer.services["web"]?.prefix)
+    try cluster.change(1, to: web(81))
+    #expect(observer.services["web"]?.ports.first?.port == 81)
+    #expect(observer.declarationProblems.map(\.code) == [.serviceConflict])
+    try cluster.change(1, to: [:])
+    #expect(observer.services["web"]?.ports.first?.port == 80)
+    #expect(observer.services["web"]?.prefix == address && observer.declarationProblems.isEmpty)
+    try cluster.change(0, to: [:])
+    #expect(observer.services["web"] == nil && cluster.world.problem == nil)
+  }
+
+  @Test func aServiceOutlastsARestartOfItsHostButNotItsLoss() throws {
+    let cluster = try FileCluster(seed: testSeed(), folders: [web(80), [:]])
+    let observer: Dispatcher = try cluster.host(1)
+    let address: IPv4Prefix = try #require(observer.services["web"]?.prefix)
+    cluster.world.kill(cluster.world.machines[0], isDark: true)
+    cluster.world.pass(.seconds(300))
+    #expect(observer.services["web"] != nil)
+    cluster.world.pass(.seconds(600))
+    #expect(observer.services["web"] == nil)
+    cluster.world.start(cluster.world.machines[0])
+    cluster.settle()
+    #expect(observer.services["web"]?.prefix == address && cluster.world.problem == nil)
+  }
+
+  @Test func aPolicyGovernsOnlyItsHostAndEveryHostKnowsThat() throws {
+    let cluster = try FileCluster(seed: testSeed(), folders: [Self.policy, [:], [:]])
+    cluster.addContainers()
+    for host in try (0..<3).map(cluster.host) {
+      #expect(try host.admits(from: 1, to: 0) && !host.admits(from: 2, to: 0))
+      #expect(host.declarationProblems.map(\.code) == [.policyDiffers])
+    }
+    try cluster.change(1, to: Self.policy)
+    try cluster.change(0, to: [:])
+    for host in try (0..<3).map(cluster.host) { #expect(try host.admits(from: 2, to: 0)) }
+  }
+
+  @Test func equalFilesAreSentByOneHost() throws {
+    let cluster = try FileCluster(
+      seed: testSeed(), folders: Array(repeating: Self.policy, count: 3))
+    let view: ClusterView = try cluster.host(2).cluster.replicator.currentView
+    #expect(view.hostEntries.count { $0.hostRecord.files?.content != nil } == 1)
+    #expect(view.files.policies.map(\.hosts.count) == [3])
+    #expect(try cluster.host(2).declarationProblems.isEmpty)
+  }
+
+  @Test func whatCommandsMadeIsDriftUntilAFileDeclaresIt() throws {
+    let cluster = try FileCluster(seed: testSeed(), folders: [[:]])
+    let host: Dispatcher = try cluster.host(0)
+    let name = DNSRecordRequest(
+      hostname: "nas", addresses: [try #require(IPv4Address("192.0.2.7"))])
+    _ = try host.addNames(name)
+    try cluster.change(0, to: web(80))
+    #expect(host.drift.map(\.description) == ["name nas at 192.0.2.7"])
+    try cluster.change(
+      0, to: ["a.toml": "\n[[name]]\nname = 'NAS.weave.local'\naddress = '192.0.2.7'"])
+    #expect(host.drift.isEmpty)
+    let error = #expect(throws: ControlPlaneError.self) { try host.checkUndeclared(removing: name) }
+    #expect(error?.description.contains("a.toml:2") == true)
+  }
+
+  @Test func namesAndExportsAreAppliedTogether() throws {
+    let rounds: [Int] = try [20, 200].map { count in
+      let cluster = try FileCluster(seed: testSeed(), folders: [["a.toml": "[[expose]]"]])
+      let texts: [String] = (1...count).map {
+        "[[name]]\nname = 'n\($0)'\naddress = '192.0.2.7'\n[[export]]\nname = 'e\($0)'\n"
+          + "target = 'n1:\($0)'\n"
+      }
+      let (host, machine) = (try cluster.host(0), cluster.world.machines[0])
+      try cluster.deliver(["a.toml": "[[expose]]", "b.toml": texts.joined()], to: machine)
+      let before: Int = host.roundCount
+      cluster.reload(machine)
+      #expect(host.unappliedDeclarations.isEmpty)
+      return host.roundCount - before
+    }
+    #expect(rounds[0] == rounds[1])
+  }
+}
