@@ -107,7 +107,7 @@ final class ImportSchema: DeclarationSchema {
   let network: Setting<[String]?> = Setting(
     "network",
     .oneOrMore("a network's name, a subnet or \"default\"", atMost: ImportRequest.networkCountMax) {
-      .good($0)
+      ImportRequest.isNetwork($0) ? .good($0) : .bad("is not a network")
     },
     unset: "the default subnet; for one port, this host's subnets",
     help: "The networks that reach the machine.")

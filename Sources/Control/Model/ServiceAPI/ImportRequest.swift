@@ -90,7 +90,7 @@ package struct ImportRequest: StrictRequest {
     }
   }
 
-  private static func isNetwork(_ text: String) -> Bool {
+  package static func isNetwork(_ text: String) -> Bool {
     if text.contains("/") {
       return IPv4Prefix(text).map { $0 == $0.subnet && 8...30 ~= $0.length } == true
     }

@@ -67,7 +67,10 @@ function explainPolicy({ direction, rule, peer, port, transport, isReportOnly },
   if (found.length === 0) return null;
   // The narrowest policy opens the fewest containers.
   const [target] = [...found].sort((a, b) => a.subjects - b.subjects);
-  const command = { kubernetes: "kubectl apply", "report-only": "weft policy apply --report-only" };
+  const command = {
+    kubernetes: "kubectl apply", "report-only": "weft policy apply --report-only",
+    file: "weft reload",
+  };
   return {
     definition: found.map((report) => policyText(report, direction)).join("\n\n"),
     instruction: `add this line to the ${direction} rules of ${fullName(target.policy)}, then run `

@@ -279,6 +279,9 @@ package actor ControlPlane {
 
   /// Applies the settings that can change at run time (see `Dispatcher.reload`).
   package func reload(_ wanted: ControlPlaneOptions) async {
+    if wanted.config.declarations.contains(where: { $0.subject.kind == "policy" }) {
+      try? await activateReplication()
+    }
     guard !isStopping else { return }
     var wanted: ControlPlaneOptions = wanted
     if let enrolment = dispatcher.options.enrolment { wanted.adopt(enrolment) }
