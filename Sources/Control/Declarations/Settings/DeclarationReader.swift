@@ -146,7 +146,8 @@ struct DeclarationReader {
     if full.hasSuffix(suffix) {
       let label: Substring = full.dropLast(suffix.count)
       if !label.contains(".") { return String(label) }
-    } else if config != nil {
+    } else if let config, config.mesh.keysPath == nil || config.dns.line(of: \.domain) != nil {
+      // With keys, the domain may come from a token that only the host has.
       issues.add(
         section, key, "\(name) is not within \(suffix.dropFirst())",
         accepted: "a name like db, or db\(suffix)")
