@@ -62,7 +62,7 @@ import Testing
     try host.write("rekey_seconds = 600")
     #expect(await monitor.current().map(\.code) == [.restartNeeded, .reloadNeeded])
     await ConfigurationReloader(
-      configuration: running, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
+      logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
       threshold: LogThreshold(.info), read: { (_) throws(DaemonError) in try host.read() },
       apply: { _ in }, drift: monitor
     ).reload(&running)
@@ -94,6 +94,27 @@ import Testing
     let monitor = try host.monitor()
     try FileManager.default.removeItem(atPath: host.path)
     #expect(await monitor.current().first?.message.contains("does not exist") == true)
+  }
+
+  @Test func aFileInTheFolderIsNoticed() async throws {
+    let host = try Host()
+    let monitor = try host.monitor()
+    #expect(await monitor.current().isEmpty)
+    try FileManager.default.createDirectory(
+      atPath: "\(host.directory)/weft.d", withIntermediateDirectories: false)
+    try host.write(password: "\nlog_levl = 'info'", to: "weft.d/log.toml")
+    #expect(await monitor.current().first?.message.contains("weft.d/log.toml:2") == true)
+  }
+
+  @Test(arguments: ["host.key", "membership"])
+  func aDeletedKeyIsReported(name: String) async throws {
+    let host = try Host()
+    try host.write("keys_directory = '\(host.directory)'")
+    for file in ["host.key", "membership"] { try host.write(password: "x", to: file) }
+    let monitor = try host.monitor()
+    #expect(await monitor.current().isEmpty)
+    try FileManager.default.removeItem(atPath: "\(host.directory)/\(name)")
+    #expect(await monitor.current().first?.message.contains("\(name) is missing") == true)
   }
 
   @Test func aChangedPasswordIsNamedByItsKey() async throws {

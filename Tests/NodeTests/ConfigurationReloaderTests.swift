@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Config
+import HostAPI
 import Logging
 import Synchronization
 import TOML
@@ -31,7 +32,7 @@ import Testing
       file.withLock { $0 = result }
     }
 
-    func reloader(_ configuration: Configuration) -> ConfigurationReloader {
+    var reloader: ConfigurationReloader {
       let logger = Logger(label: "test") { _ in
         LineLogHandler(threshold: self.threshold) { line in
           // Strip the timestamp.
@@ -40,7 +41,7 @@ import Testing
         }
       }
       return ConfigurationReloader(
-        configuration: configuration, logger: logger, threshold: threshold,
+        logger: logger, threshold: threshold,
         read: { (running) throws(DaemonError) in
           self.served.withLock { $0.append(running.udpPorts) }
           return try self.file.withLock { $0 }.get()
@@ -58,7 +59,7 @@ import Testing
     let before = running
     let world = World(running)
     world.write(text + "[overlay]\nmtu = 1\n[workers]\nframes = 1000\n[[vtep]]\n")
-    await world.reloader(running).reload(&running)
+    await world.reloader.reload(&running)
     #expect(running == before)
     #expect(world.applied.withLock { $0.isEmpty })
     let log = world.log
@@ -72,7 +73,7 @@ import Testing
     let world = World(running)
     world.write(
       text + "vxlan_port = 4790\n[workers]\nframes = 4096\n[overlay]\nmtu = 1400\n")
-    let reloader = world.reloader(running)
+    let reloader = world.reloader
     await reloader.reload(&running)
     #expect(running.overlay.mtu == 1400 && running.workers.frames == 16384)
     #expect(world.applied.withLock { $0 } == [running])
@@ -89,7 +90,7 @@ import Testing
   @Test func portOfTheFirstEndpointIsOurOwnFromThenOn() async throws {
     var running = try Configuration.parse(text: text, file: "x.toml")
     let world = World(running)
-    let reloader = world.reloader(running)
+    let reloader = world.reloader
     world.write(text + "[[vtep]]\naddress = \"192.0.2.2\"\nvni = 1\n")
     await reloader.reload(&running)
     world.write(text)
@@ -101,7 +102,7 @@ import Testing
   @Test func levelOfTheLogChangesAndTheChangeItselfIsSeen() async throws {
     var running = try Configuration.parse(text: text, file: "x.toml")
     let world = World(running)
-    let reloader = world.reloader(running)
+    let reloader = world.reloader
     world.write("log_level = \"critical\"\n" + text)
     await reloader.reload(&running)
     #expect(world.log == ["notice reloaded changed=log_level"])
@@ -110,6 +111,61 @@ import Testing
     await reloader.reload(&running)
     #expect(world.log.count == 2)
     #expect(world.threshold.level == .trace)
+  }
+
+  private func coordinator(
+    from old: String, to new: String, obstacle: String? = nil
+  ) async throws -> (ReloadCoordinator, World) {
+    let running = try Configuration.parse(text: old, file: "x.toml")
+    let world = World(running)
+    world.write(new)
+    let coordinator = ReloadCoordinator(running: running, hostName: "edge-1", obstacle: obstacle) {
+      throw DaemonError(.failed, "no memory")
+    }
+    await coordinator.begin(with: world.reloader)
+    return (coordinator, world)
+  }
+
+  @Test func aDryRunShowsWhatOneOfManyReloadsThenChanges() async throws {
+    let networks: String = ["edge", "core"].map {
+      "[[network]]\nname = '\($0)'\nhosts = ['\($0)-*']\n"
+    }.joined()
+    let (reloads, world) = try await coordinator(
+      from: "[mesh]\nrekey_seconds = 60", to: "[mesh]\nrekey_seconds = 90\n" + networks)
+    let plan: ReloadReport = try await reloads.reload(isDryRun: true)
+    #expect(plan.changes.map(\.subject) == ["mesh.rekey_seconds", "network edge"])
+    #expect(plan.changes.first?.from == "60" && plan.changes.first?.to == "90")
+    #expect(world.applied.withLock { $0.isEmpty })
+    var reports: [ReloadReport] = []
+    for task in (0..<8).map({ _ in Task { try await reloads.reload(isDryRun: false) } }) {
+      reports.append(try await task.value)
+    }
+    #expect(reports.filter(\.changed) == [plan])
+  }
+
+  @Test(arguments: [
+    ("[mesh]\n[ipam]\nrange = '10.2.0.0/16'", "ipam.range cannot"), ("# none", "mesh cannot"),
+    ("[mesh]\n[store]\npath = '/x.db'", "store.path cannot"), ("\r\n", "x.toml is empty"),
+    ("[mesh]\n[api]\nsocket = '/x.sock'", "api.socket cannot"),
+    ("[mesh]\nname = '02:00:00:00:00:01'", "mesh.name cannot"),
+    ("[mesh]\nrelay = false\nrekey_seconds = 9", "mesh.relay cannot be reloaded, because of this"),
+  ])
+  func aRefusedReloadChangesNothing(text: String, error: String) async throws {
+    let (reloads, world) = try await coordinator(from: "[mesh]", to: text, obstacle: "of this")
+    let report: ReloadReport = try await reloads.reload(isDryRun: false)
+    #expect(report.errors.first?.hasPrefix(error) == true && !report.changed)
+    #expect(world.applied.withLock { $0.isEmpty })
+  }
+
+  @Test func aFailedHandoverAppliesNoKey() async throws {
+    let (reloads, world) = try await coordinator(
+      from: "[mesh]", to: "[mesh]\nrelay = false\nrekey_seconds = 9")
+    #expect(try await reloads.reload(isDryRun: false).needsHandover)
+    #expect(await reloads.progress == ReloadProgress(replacing: false, failure: "no memory"))
+    #expect(world.applied.withLock { $0.isEmpty })
+    world.write("[mesh]")
+    #expect(try await !reloads.reload(isDryRun: false).changed)
+    #expect(await reloads.progress.failure == nil)
   }
 
   @Test func aLoggerThatWasMadeQuieterStaysSo() {

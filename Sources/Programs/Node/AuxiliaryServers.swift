@@ -24,7 +24,7 @@ struct AuxiliaryServers {
 
   init(
     _ configuration: Configuration, _ control: ControlPlane, _ found: Daemon.StartupResults,
-    logger: Logger
+    reloads: ReloadCoordinator, logger: Logger
   ) {
     let monitorSettings = MonitorSettingsMerger(control)
     let clock: MonitorTimestampClock = MonitorTimestampClock {
@@ -91,7 +91,8 @@ struct AuxiliaryServers {
       fastPathBlocker: found.fastPathBlocker,
       pageAccess: configuration.ui.ifPresent.map { WebUIAccess(at: $0.address, random: &random) },
       hostProblems: found.hostProblems, doctor: found.doctor, docker: dockerWatcher,
-      outages: outages, limitLog: limitLog, closedMesh: found.closedMesh, drift: found.drift)
+      outages: outages, limitLog: limitLog, closedMesh: found.closedMesh, drift: found.drift,
+      reloads: reloads)
     for case (let key, let address?, let isReadOnly) in [
       ("api.address", configuration.api.address, false),
       ("metrics.address", configuration.metrics.ifPresent?.address, true),

@@ -2,7 +2,8 @@
 
 internal import APICore
 internal import Config
-internal import FoundationEssentials
+internal import MeshAPI
+internal import Posix
 internal import TOML
 
 /// Reports where the running configuration differs from its file.
@@ -11,8 +12,14 @@ internal import TOML
 /// change: systemd sends no SIGHUP if its check of the file fails. Problems name keys and lines but
 /// never values, since a misplaced secret would reach everyone who may read the status.
 actor ConfigurationDriftMonitor {
+  private struct Stamps: Equatable {
+    let mainText: String?
+    let files: [FileStatus?]
+    let keyLoss: String?
+  }
+
   private struct Comparison {
-    let stamps: [String]
+    let stamps: Stamps
     let time: ContinuousClock.Instant
     let problems: [Problem]
   }
@@ -43,9 +50,10 @@ actor ConfigurationDriftMonitor {
 
   /// Validation reads the host's state and keys, so it is skipped while the files are unchanged.
   func current() -> [Problem] {
-    let stamps: [String] = currentStamps()
+    let stamps: Stamps = currentStamps()
+    let awaitsRoutes: Bool = running.underlay.isAutomatic && running.underlay.interface == nil
     if let last, last.stamps == stamps,
-      last.problems.isEmpty || clock() < last.time + Self.recheckInterval
+      last.problems.isEmpty && !awaitsRoutes || clock() < last.time + Self.recheckInterval
     {
       return last.problems
     }
@@ -54,29 +62,25 @@ actor ConfigurationDriftMonitor {
     return problems
   }
 
-  /// The text of the configuration file, and the metadata of the password files.
-  private func currentStamps() -> [String] {
-    var paths: [String] = running.mesh.acceptedPasswordFiles
-    if let path: String = running.mesh.passwordFile { paths.append(path) }
-    var stamps: [String] = paths.map { Self.metadata(of: $0) }
-    if let text: String = try? TOMLFile.text(running.file) { stamps.append(text) }
-    return stamps
-  }
-
-  private static func metadata(of path: String) -> String {
-    let target: String = URL(filePath: path).resolvingSymlinksInPath().path
-    guard let attributes = try? FileManager.default.attributesOfItem(atPath: target) else {
-      return ""
-    }
-    let keys: [FileAttributeKey] = [.systemFileNumber, .size, .posixPermissions]
-    let numbers: [Int] = keys.compactMap { attributes.number($0) }
-    let modified: Date? = attributes[.modificationDate] as? Date
-    return "\(numbers) \(modified?.timeIntervalSince1970 ?? 0)"
+  private func currentStamps() -> Stamps {
+    let mesh: Configuration.Mesh = running.mesh
+    let folder: String = ConfigurationFiles.folder(of: running.file)
+    let hostKey: String? = mesh.keysPath.map { "\($0)/\(KeyFiles.hostKey)" }
+    var paths: [String] = [folder, mesh.passwordFile, mesh.tokenFile, hostKey].compactMap(\.self)
+    paths += mesh.acceptedPasswordFiles
+    paths += Files.entries(of: folder).map { "\(folder)/\($0)" }
+    return Stamps(
+      mainText: try? TOMLFile.text(running.file), files: paths.map { try? Files.status(of: $0) },
+      keyLoss: running.keyLoss)
   }
 
   private func compare() -> [Problem] {
+    if let loss: String = running.keyLoss { return [Problem(.configurationInvalid, loss)] }
     let file: Configuration
     do { file = try read() } catch { return [problem(for: error)] }
+    if let message: String = running.truncation(in: file) {
+      return [Problem(.configurationInvalid, message)]
+    }
     var reloaded: Configuration = running
     let changes: ConfigurationChanges = reloaded.adopt(file)
     var restart: String = "restart weftd"
@@ -84,16 +88,17 @@ actor ConfigurationDriftMonitor {
       restart +=
         " (to keep containers attached, set attachments.on_stop = \"keep\" and reload first)"
     }
+    if running.fixedKeys(changedIn: file).isEmpty { restart = "run 'weft reload' or \(restart)" }
     return Problem.present([
       .restartNeeded: message(about: changes.waiting, remedy: restart),
-      .reloadNeeded: message(about: changes.taken, remedy: "reload weftd"),
+      .reloadNeeded: message(about: changes.taken, remedy: "run 'weft reload'"),
     ])
   }
 
   private func message(about keys: [String], remedy: String) -> String? {
     guard !keys.isEmpty else { return nil }
-    return "changes to \(keys.joined(separator: ", ")) in \(running.file) are not in effect: "
-      + "\(remedy), or undo them"
+    return "changes to \(keys.joined(separator: ", ")) in \(running.file) or its folder are not "
+      + "in effect: \(remedy), or undo them"
   }
 
   private func problem(for error: DaemonError) -> Problem {
@@ -103,11 +108,12 @@ actor ConfigurationDriftMonitor {
     }
     if first.line == nil, first.key.isEmpty {
       return Problem(
-        .configurationInvalid, "\(summary): \(running.file) \(first.message); restore the file")
+        .configurationInvalid, "\(summary): \(first.file) \(first.message); restore it")
     }
     var places: [String] = error.issues.prefix(8).map { (issue: ConfigurationIssue) -> String in
-      guard let line: Int = issue.line else { return issue.key }
-      return issue.key.isEmpty ? "line \(line)" : "line \(line) (\(issue.key))"
+      guard let line: Int = issue.line else { return issue.key.isEmpty ? issue.file : issue.key }
+      let place: String = issue.file == running.file ? "line \(line)" : "\(issue.file):\(line)"
+      return issue.key.isEmpty ? place : "\(place) (\(issue.key))"
     }
     if error.issues.count > places.count { places.append("and elsewhere") }
     return Problem(

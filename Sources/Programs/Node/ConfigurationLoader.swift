@@ -14,12 +14,14 @@ internal import Tuning
 /// Loads the daemon's configuration file and validates it against the host.
 package struct ConfigurationLoader: Sendable {
   let path: String
+  let machineAtStart: SystemInfo
   /// The usable cores: isolated ones plus the affinity mask from before the daemon narrowed it.
   private let cores: [Int]
 
   /// `machine` must be the host's state at start-up.
   package init(path: String, machine: SystemInfo) {
     self.path = path
+    machineAtStart = machine
     cores = machine.cores + SystemFiles().isolatedCores
   }
 
@@ -42,8 +44,9 @@ package struct ConfigurationLoader: Sendable {
     let configuration: Configuration
     do {
       configuration = try Configuration.load(
-        path: path, against: facts, environment: ProcessInfo.processInfo.environment, waits: waits
-      ) { try KeyDirectory($0)?.check(configuredName: $0.name).values ?? [:] }
+        path: path, against: facts, environment: ProcessInfo.processInfo.environment, waits: waits,
+        chooseUnderlay: { AutomaticUnderlay($0).interface(on: machine) },
+        clusterSettings: { try KeyDirectory($0)?.check(configuredName: $0.name).values ?? [:] })
     } catch {
       throw DaemonError(invalid: error)
     }

@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Config
-internal import Glibc
 internal import Logging
 internal import TOML
 
-/// Reloads the configuration and mesh passwords on SIGHUP.
+/// Reloads the configuration and mesh passwords within this process.
 ///
 /// An invalid file changes nothing. Changed keys that need a restart are logged at every reload.
 struct ConfigurationReloader: Sendable {
-  /// The configuration at start-up.
-  let configuration: Configuration
   let logger: Logger
   let threshold: LogThreshold
   /// Reads and validates the file. The error has one line per problem.
@@ -19,16 +16,19 @@ struct ConfigurationReloader: Sendable {
   let apply: @Sendable (Configuration) async -> Void
   var drift: ConfigurationDriftMonitor?
 
-  func run() async {
-    let hangups = await SignalStream(SIGHUP)
-    var running = configuration
-    for await _ in hangups.events { await reload(&running) }
+  /// Reads the files, and refuses a main file that has been truncated.
+  func files(for running: Configuration) throws(DaemonError) -> Configuration {
+    let file: Configuration = try read(running)
+    if let problem: String = running.truncation(in: file) {
+      throw DaemonError(.configuration, problem)
+    }
+    return file
   }
 
   func reload(_ running: inout Configuration) async {
     let file: Configuration
     do {
-      file = try read(running)
+      file = try files(for: running)
     } catch {
       await drift?.record(running)
       let problems = error.description.split(separator: "\n")
@@ -39,9 +39,14 @@ struct ConfigurationReloader: Sendable {
         "not reloaded, everything stays as it was", metadata: ["problems": "\(problems.count)"])
       return
     }
+    await adopt(file, into: &running)
+  }
+
+  func adopt(_ file: Configuration, into running: inout Configuration) async {
     file.remarks.log(to: logger)
     let levelBefore = running.logLevel
     let changes = running.adopt(file)
+    running.sources = file.sources
     // First, so that no status shows the effects of a reload and still asks for it.
     await drift?.record(running)
     // Log the reload at the more verbose of the old and new levels.

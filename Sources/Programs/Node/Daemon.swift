@@ -115,7 +115,13 @@ package struct Daemon: Sendable {
       metadata: [
         "count": "\(cores.count)", "cores": "\(coreList)", "ceiling": "\(workers.countMax)",
       ])
-    let side = AuxiliaryServers(configuration, control, found, logger: logger)
+    AutomaticUnderlay(configuration).record(logger: logger)
+    let reloads = ReloadCoordinator(
+      running: configuration, hostName: SystemInfo.hostName,
+      obstacle: SuccessorProcess.obstacle(isRolling: isRolling)
+    ) { [file] in try SuccessorProcess.start(path: file.path, machine: file.machineAtStart) }
+    let side = AuxiliaryServers(configuration, control, found, reloads: reloads, logger: logger)
+    await reloads.begin(with: reloader(side.service))
     found.inheritedList = nil
     var server = ControlServer(
       side.service, socketPath: configuration.api.socket, logger: logger
@@ -128,7 +134,7 @@ package struct Daemon: Sendable {
     server.limitLog = side.service.limitLog
     server.shutdown = side.shutdown
     var runner = ServiceRunner(
-      services: [server.run, reloader(side.service).run] + side.all,
+      services: [server.run, { await reloads.serveHangups() }] + side.all,
       shutdown: side.shutdown)
     var watch: HandoverListener?
     do {
@@ -152,7 +158,9 @@ package struct Daemon: Sendable {
       }
       throw DaemonError(.unavailable, "the API cannot be served at api.socket: \(error)")
     }
-    guard let successor = watch?.end() else {
+    let successor: ReplacementDaemon? = watch?.end()
+    await reloads.end(replacedBy: successor?.process)
+    guard let successor else {
       await side.service.discovery.stop()
       await control.stop()
       if await control.isReset {
@@ -204,7 +212,7 @@ package struct Daemon: Sendable {
 
   private func reloader(_ service: DaemonService) -> ConfigurationReloader {
     ConfigurationReloader(
-      configuration: configuration, logger: logger, threshold: threshold,
+      logger: logger, threshold: threshold,
       read: { [file] (running) throws(DaemonError) in
         try file.read(whileServing: running.udpPorts)
       },

@@ -2,6 +2,7 @@
 
 internal import APIServer
 internal import Components
+internal import Config
 internal import ControlPlane
 internal import DNSAPI
 internal import Discovery
@@ -26,9 +27,19 @@ struct DaemonService: ObservedService {
     ContainerWatcher.routes.served { try $0.watcher() },
     PodmanWatcher.routes.served { $0.podman },
     DiscoveryService.routes.served { $0.discovery },
-    observingRoutes,
+    observingRoutes, reloadRoutes,
     [.on(API.checkHost) { service, _ in await service.doctor?.findings() ?? [] }],
   ].flatMap { (routes: [APIRoute<Self>]) in routes }
+
+  private static let reloadRoutes: [APIRoute<Self>] = [
+    .on(API.planReload) { service, _ in try await service.reload(isDryRun: true) },
+    .on(API.reload) { service, _ in try await service.reload(isDryRun: false) },
+    .on(API.reloadProgress) { service, _ in
+      var progress: ReloadProgress = await service.reloads.progress
+      progress.pending = await service.control.unappliedDeclarations()
+      return progress
+    },
+  ]
 
   let context: RequestContext
   let recorder: FlowRecorder
@@ -50,7 +61,17 @@ struct DaemonService: ObservedService {
   let limitLog: RecentlyLimitedClients
   let closedMesh: ClosedMeshGuard?
   let drift: ConfigurationDriftMonitor?
+  let reloads: ReloadCoordinator
   let refusalCounter = RefusalCounter()
+
+  private func reload(isDryRun: Bool) async throws -> ReloadReport {
+    guard await !control.isReset else {
+      throw ServiceError(.conflict, ControlPlane.resetNotice, code: .hostReset)
+    }
+    var report: ReloadReport = try await reloads.reload(isDryRun: isDryRun)
+    report.drift = await control.drift().map { "\($0.kind) \($0.name)" }
+    return report
+  }
 
   private func watcher() throws(ServiceError) -> ContainerWatcher {
     guard let docker else {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import FoundationEssentials
 import HostAPI
 
@@ -12,6 +13,8 @@ package enum DaemonTaskRunner {
     let handlers: [Handler] = [
       on(DaemonTasks.checkHost, HostDiagnostics.findings(of:)),
       on(DaemonTasks.checkMeshSecurity, MeshSecurityCheck.findings(of:)),
+      on(DaemonTasks.checkFiles, FileCheck.report(on:)),
+      on(DaemonTasks.configurationSchema) { _ in ConfigurationJSONSchema.document },
       on(DaemonTasks.hasAddresses, HostReset.hasAddresses(inStoreAt:)),
       on(DaemonTasks.keys, KeyTaskRunner.run),
       on(DaemonTasks.surveyWeave, WeaveHostMigration.survey),

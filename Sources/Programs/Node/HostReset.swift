@@ -43,7 +43,9 @@ package enum HostReset {
   /// Removes the kernel state of the configuration at `path`, unless a daemon is running.
   package static func uninstall(configuredAt path: String) {
     guard !DaemonLock.isTaken else { return }
-    removeKernelState(underlay: (try? Configuration.load(path: path))?.underlay.interface)
+    let configuration: Configuration? = try? Configuration.load(path: path)
+    removeKernelState(
+      underlay: configuration.flatMap { AutomaticUnderlay($0).recorded ?? $0.underlay.interface })
   }
 
   /// Removes what a stopped or killed weftd has left, except for the interfaces of containers.

@@ -68,6 +68,8 @@ struct ReplacementDaemon: Sendable {
   /// Whether the new daemon can start while the old workers are running.
   fileprivate let allowsOverlap: Bool
 
+  var process: pid_t? { connection.peer }
+
   /// Hands the host over, calling `release` to drop the daemon lock. The daemons overlap if both
   /// support it.
   ///

@@ -9,8 +9,8 @@ import ArgumentParser
 // `DNSRecordArguments`. `ErrorReporter` maps API errors to messages and exit codes. `Docker/` has
 // the proxy and OCI runtime wrapper, `Launch/` starts weftd, `Membership/` invites and removes
 // hosts, `Netavark/` is the Podman plugin, `Observing/` has flows and captures, `Help/` has the
-// overview and the suggestions, `EtcFiles/` changes and restores containers' files, and
-// `BugReport/` writes the archive for maintainers.
+// overview and the suggestions, `EtcFiles/` changes and restores containers' files, `Files/` checks
+// and reloads the configuration, and `BugReport/` writes the archive for maintainers.
 //
 // Start-up time matters, so `TidyTests` restricts this target's dependencies.
 
@@ -73,6 +73,9 @@ struct Weft: ParsableCommand {
           ResetCommand.self,
           RootCommand.self, RequireKeysCommand.self,
         ]),
+      CommandGroup(
+        name: "Configuration files",
+        subcommands: [CheckCommand.self, ReloadCommand.self, WaitCommand.self]),
       CommandGroup(
         name: "From Weave Net",
         subcommands: [

@@ -29,7 +29,8 @@ struct Weftd: ParsableCommand {
       docs/reference/configuration.md \
       marks "reload" are applied without packet loss; changed keys that need a restart are logged. \
       If the configuration is invalid, the errors are logged and nothing changes. \
-      `weft status` reports a problem for as long as weftd differs from its file.
+      `weft status` reports a problem for as long as weftd differs from its files, and \
+      `weft reload` also applies the keys that need a restart.
 
       Core dumps are disabled to protect secrets.
 
@@ -65,7 +66,7 @@ struct Weftd: ParsableCommand {
     return "\(Version.withBuildKind) (commit \(String(decoding: commit, as: UTF8.self)))"
   }
 
-  @Option(help: ArgumentHelp("Run with this configuration file.", valueName: "file"))
+  @Option(help: ArgumentHelp("Run with this file and its folder (weft.d).", valueName: "file"))
   var config: String?
 
   @Option(help: ArgumentHelp("Validate this configuration file and exit.", valueName: "file"))
@@ -80,6 +81,10 @@ struct Weftd: ParsableCommand {
   @Flag(
     help: "For a DaemonSet: replace any running weftd and, once replaced, stand by until SIGTERM.")
   var rolling: Bool = false
+
+  /// A `SuccessorProcess.Stage`, if the running weftd has started this process for a reload.
+  @Option(help: .private)
+  var successor: String?
 
   /// The name of one of the `DaemonTasks`.
   @Option(help: .private)
@@ -130,6 +135,8 @@ struct Weftd: ParsableCommand {
         logError(
           try DPDKHostCheck(configuration, on: machine, isServed: DaemonLock.isTaken).remarks())
         print(TerminalSanitiser.line("\(check) is valid"))
+      } else if let config, let replace, successor == SuccessorProcess.Stage.detach.rawValue {
+        try SuccessorProcess.detach(path: config, replacing: replace)
       } else if let config {
         try serve(config)
       } else if let task {
@@ -139,6 +146,7 @@ struct Weftd: ParsableCommand {
       }
     } catch let error as DaemonError {
       logError(error.description.split(separator: "\n").map(String.init))
+      if successor != nil { SuccessorProcess.report(error.description) }
       throw ArgumentParser.ExitCode(error.code.rawValue)
     }
   }

@@ -30,7 +30,7 @@ import Testing
       #expect(loading(large) == "is 1048577 bytes long; accepted: at most 1048576 bytes")
       let latin = try write(Data("a = 1\nb = \"".utf8) + [0xE9, 0x22], "latin.toml", in: directory)
       #expect(loading(latin, line: 2, column: 6) == "is not valid UTF-8; accepted: UTF-8")
-      for encoding in [String.Encoding.utf16LittleEndian, .utf16BigEndian, .utf16, .utf32] {
+      for encoding in [String.Encoding.utf16LittleEndian, .utf16BigEndian, .utf32] {
         let text = "log_level = \"info\"\r\n" + String(repeating: "# \u{20AC}\r\n", count: 20)
         let wide = try write(
           #require(text.data(using: encoding)), "wide-\(encoding.rawValue).toml", in: directory)

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ForwardingAPI
-import HostAPI
-import IPAMAPI
 import ServiceAPI
 import StatusAPI
 
@@ -40,14 +38,5 @@ struct HealthProbes: Sendable {
 
   private static func verdict(_ problem: String?) -> APIResponse {
     .text((problem ?? "ok") + "\n", status: problem == nil ? 200 : 503)
-  }
-}
-
-extension StatusReport {
-  /// The reason a new container would get no connectivity; nil if the daemon is ready.
-  fileprivate var notReadyReason: String? {
-    guard underlay.state == .up else { return "the underlay is not up; see `weft status -v`" }
-    guard let phase = allocation?.phase, phase != .ready, phase != .idle else { return nil }
-    return "cannot allocate addresses (\(phase)); see `weft status ipam`"
   }
 }

@@ -34,6 +34,12 @@ package enum DaemonTasks {
     name: "check-host", failure: "cannot check the host:")
   package static let checkMeshSecurity = DaemonTask<String, [HostCheckResult]>(
     name: "check-mesh-security", failure: "cannot check the mesh:")
+  /// Takes the paths of files and folders.
+  package static let checkFiles = DaemonTask<[String], FileCheckReport>(
+    name: "check-files", failure: "cannot check the files:")
+  /// `packaging/stage` runs this task too.
+  package static let configurationSchema = DaemonTask<Empty, JSONValue>(
+    name: "configuration-schema", failure: "cannot generate the schema:")
   /// Takes the path of a store.
   package static let hasAddresses = DaemonTask<String, Bool>(
     name: "has-addresses", failure: "cannot examine the store")

@@ -128,6 +128,8 @@ package struct AllocationReport: Codable, Sendable, Equatable, ProblemReporting 
   package var activeCount: Int
   /// The allocations and claims that have not completed, oldest first.
   package var waiting: [PendingRequest]
+  /// Why a new container would have to wait for its address; nil if it would not.
+  package var obstacle: String?
   /// Current errors with suggested fixes.
   package var problems: [String]
   package var problemDetails: [Problem]?
@@ -150,7 +152,7 @@ package struct AllocationReport: Codable, Sendable, Equatable, ProblemReporting 
   }
 
   private enum CodingKeys: String, CodingKey {
-    case phase, range, consensus, parts, shares, waiting, problems
+    case phase, range, consensus, parts, shares, waiting, obstacle, problems
     case defaultSubnet = "default_subnet"
     case problemDetails = "problem_details"
     case ipv6Prefix = "ipv6_prefix"

@@ -704,6 +704,7 @@ extension IPAMController {
   package func report(at now: MeshInstant) -> AllocationReport {
     var report = AllocationReport(allocator.report(at: now.time))
     report.ipv6Prefix = dependencies.prefix
+    report.obstacle = allocator.main.obstacle.map(allocator.main.explain)
     let doubts: [String] = refusals.sorted { $0.key.bits < $1.key.bits }.map(\.value)
     report.add(doubts.coded(.addressInDoubt))
     report.add(Problem.present([.storeFailed: pendingWrites.problem]))

@@ -50,6 +50,14 @@ package struct KeyDirectory: Sendable {
     }
   }
 
+  /// The addresses at which this host first looks for members.
+  package func contacts() throws(MembershipError) -> [String] {
+    switch try read() {
+    case .token(let token): token.contacts.map(\.address)
+    case .enrolment(let enrolment): enrolment.contacts.map(\.address)
+    }
+  }
+
   /// Loads the enrolment, or creates keys and a certificate from the token.
   package func open(
     name: PeerName, nickname: String, random: inout some RandomNumberGenerator

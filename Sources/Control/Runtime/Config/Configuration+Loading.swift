@@ -8,14 +8,19 @@ extension Configuration {
   /// With `machine`, also validates against the host and loads the mesh passwords from their files
   /// or `environment`. If `waits` is true, a missing interface or address is not an error, because
   /// it may appear later. `clusterSettings` validates the host's keys, and returns TOML values by
-  /// dotted key, which replace the defaults.
+  /// dotted key, which replace the defaults. `chooseUnderlay` resolves `interface = "auto"`.
   package static func load(
     path: String, against machine: MachineFacts? = nil, environment: [String: String] = [:],
-    waits: Bool = false, clusterSettings: (Mesh) throws -> [String: String] = { _ in [:] }
+    waits: Bool = false, chooseUnderlay: (Configuration) -> String? = { _ in nil },
+    clusterSettings: (Mesh) throws -> [String: String] = { _ in [:] }
   ) throws(ConfigurationErrors) -> Configuration {
-    var (configuration, issues) = read(
-      ConfigurationFiles(path: path), against: machine, clusterSettings)
-    if machine != nil {
+    var (configuration, issues) = read(ConfigurationFiles(path: path), clusterSettings)
+    if let machine {
+      // An interface of that name keeps its meaning.
+      if configuration.underlay.isAutomatic, machine.interface(named: "auto") == nil {
+        configuration.underlay.interface = chooseUnderlay(configuration)
+      }
+      configuration.check(against: machine, into: &issues)
       configuration.mesh.ifPresent?.readPasswords(from: environment, into: &issues)
     }
     if let errors = issues.errors(waits: waits) { throw errors }
@@ -36,7 +41,8 @@ extension Configuration {
   package static func parse(
     _ files: ConfigurationFiles, against machine: MachineFacts? = nil
   ) throws(ConfigurationErrors) -> Configuration {
-    let (configuration, issues) = read(files, against: machine)
+    var (configuration, issues) = read(files)
+    if let machine { configuration.check(against: machine, into: &issues) }
     if let errors = issues.errors() { throw errors }
     return configuration
   }
@@ -45,12 +51,17 @@ extension Configuration {
   package static func issues(in files: ConfigurationFiles, isFragment: Bool) -> [ConfigurationIssue]
   {
     var reader = ConfigurationReader(files, isFragment: isFragment)
-    _ = reader.read()
-    return (reader.issues.errors()?.issues ?? []) + reader.issues.remarks
+    let result: Configuration = reader.read()
+    var errors: [ConfigurationIssue] = reader.issues.errors()?.issues ?? []
+    // The token or the main file may set the range that the subnet has to be in.
+    if result.ipam.range == nil, isFragment || result.mesh.keysPath != nil {
+      errors.removeAll { $0.key == "ipam.default_subnet" && $0.message.contains("not within") }
+    }
+    return errors + reader.issues.remarks
   }
 
   private static func read(
-    _ files: ConfigurationFiles, against machine: MachineFacts?,
+    _ files: ConfigurationFiles,
     _ clusterSettings: (Mesh) throws -> [String: String] = { _ in [:] }
   ) -> (Configuration, ConfigurationIssueCollector) {
     let unread = ConfigurationReader(files, isFragment: false)
@@ -69,7 +80,6 @@ extension Configuration {
         reader.issues.add(mesh, key, "\(error)", accepted: "")
       }
     }
-    if let machine { configuration.check(against: machine, into: &reader.issues) }
     return (configuration, reader.issues)
   }
 
@@ -83,5 +93,12 @@ extension Configuration {
       root.merge(added) { $0.adding($1) }
     }
     return root
+  }
+}
+
+extension Configuration.Underlay {
+  /// Whether the files leave the choice of the interface to weftd.
+  package var isAutomatic: Bool {
+    storage.nodes[schema.interface.name]?.content == .text("auto") && !self.mode.isTapped
   }
 }

@@ -75,21 +75,29 @@ package enum ConfigurationReference {
   private static let introduction = """
     # Configuration
 
-    `weftd --config FILE` reads one TOML file. `weftd --check FILE` reports all errors in the file
-    and exits. `configs/` has examples.
+    `weftd --config /etc/weft/weft.toml` reads that file and the folder `weft.d` beside it.
+    `weft check` validates them on any machine, and `weftd --check FILE` also against this host.
+    `configs/` has examples, and `/usr/share/weft/weft.schema.json` is a JSON Schema for editors.
+
+    The folder is named after its file. It has more keys in `*.toml`, and NetworkPolicies in
+    `*.yaml` or `*.yml`. Sections in double brackets add up, and any other key may be set only once.
+    Hidden files and backups such as `*~` or `*.dpkg-old` are skipped; other files and subfolders
+    are skipped with a warning. `weftd` does not start if it cannot read a file or the folder.
 
     Parsing is strict: an unknown key, a quoted number or a value with a unit is an error. All
     errors are reported at once, each with its line and the accepted values:
 
         two-hosts-a.toml:12: workers.cores: core 7 does not exist; accepted: 0 to 1
 
-    Parsing stops at the first syntax error. The file must be UTF-8 and at most 1 MiB. An absent
-    key has its default. `[mesh]`, `[docker]`, `[metrics]` and `[ui]` enable a feature even when
-    empty; other empty sections can be omitted.
+    Parsing a file stops at its first syntax error. A file is UTF-8, or UTF-16 with a byte order
+    mark, and at most 1 MiB. The folder may have 4,096 files, and all files together 16 MiB. An
+    absent key has its default. `[mesh]`, `[docker]`, `[metrics]` and `[ui]` enable a feature even
+    when empty; other empty sections can be omitted.
 
-    On SIGHUP, `weftd` rereads the file and the password files. Keys marked "reload" take effect
-    without packet loss. Keys marked "restart" keep their values, and `weft status` names those that
-    changed. If the new file has an error, nothing changes.
+    `weft reload` applies the files. Keys marked "reload" take effect without packet loss, also on
+    SIGHUP. For keys marked "restart", `weft reload` hands the host over to a new `weftd`. It
+    refuses to remove `[mesh]`, or to change `api.socket`, `store.path`, `mesh.name`,
+    `mesh.keys_directory` or `ipam.range`. If a file has an error, nothing changes.
 
     This page is generated from `Sources/Control/*/Settings`. To update it, run
     `WEFT_UPDATE_DOCS=1 swift test --filter ConfigurationReferenceTests`.

@@ -56,6 +56,7 @@ struct SectionStorage: Sendable {
   var secrets: [String: [Password]] = [:]
 
   mutating func copy(_ key: String, from other: SectionStorage) {
+    nodes[key] = other.nodes[key]
     values[key] = other.values[key]
     secrets[key] = other.secrets[key]
   }

@@ -64,7 +64,10 @@ package struct ConfigurationFiles: Sendable {
   }
 
   package mutating func read(_ path: String, as format: ConfigurationFile.Format) {
-    do { add(path, text: try TOMLFile.text(path), as: format) } catch { issues += error.issues }
+    let text: String
+    do { text = try TOMLFile.text(path) } catch { return issues += error.issues }
+    if text.allSatisfy(\.isWhitespace) { report(path, "is empty", accepted: "", .remark) }
+    add(path, text: text, as: format)
   }
 
   /// Reads the files in the order of their names. Only a folder that does not exist counts as
@@ -113,7 +116,7 @@ package struct ConfigurationFiles: Sendable {
     return (merger.root, found.allSatisfy { $0.weight == .remark })
   }
 
-  private static func isIgnored(_ name: String) -> Bool {
+  package static func isIgnored(_ name: String) -> Bool {
     let ending: Substring = name.split(separator: ".").dropFirst().last ?? ""
     return name.hasPrefix(".") || name == "README" || ignoredEndings.contains(where: name.hasSuffix)
       || ignoredMarks.contains { ending.hasPrefix($0) }

@@ -13,6 +13,8 @@ package struct SourcePlace: Hashable, Sendable, CustomStringConvertible {
 package struct SourceMap: Sendable {
   /// The file that an issue without a line belongs to.
   package let mainFile: String
+  /// Whether the main file has only white space, as after a failed write.
+  package private(set) var isMainFileEmpty: Bool = false
   private var files: [(path: String, firstLine: Int)] = []
   private var nextLine: Int = 1
 
@@ -21,6 +23,7 @@ package struct SourceMap: Sendable {
   /// Returns the number of the file's first line.
   package mutating func append(_ path: String, text: String) -> Int {
     let firstLine: Int = nextLine
+    if path == mainFile { isMainFileEmpty = text.allSatisfy(\.isWhitespace) }
     files.append((path, firstLine))
     nextLine += text.utf8.count { $0 == UInt8(ascii: "\n") } + 2
     return firstLine

@@ -31,6 +31,18 @@ package struct TOMLNode: Equatable, Sendable {
     }
   }
 
+  /// A plain value or a list of them in TOML's syntax, without spaces; nil for other values.
+  package var written: String? {
+    switch content {
+    case .text(let text): "\"\(SafeQuoting.plain(text, lengthMax: .max))\""
+    case .integer(let number): "\(number)"
+    case .boolean(let flag): "\(flag)"
+    case .array(let elements) where !elements.contains(where: \.isTable):
+      "[\(elements.compactMap(\.written).joined(separator: ","))]"
+    default: nil
+    }
+  }
+
   /// Returns this table with the members of `other` that it lacks.
   package func adding(_ other: TOMLNode) -> TOMLNode {
     guard case .table(let own) = content, case .table(let more) = other.content else { return self }

@@ -3,6 +3,7 @@
 import APIClient
 import APICore
 import FoundationEssentials
+import HostAPI
 import StatusAPI
 
 /// Gathers the files of a bug report. A part that fails leaves its error in the file.
@@ -42,7 +43,7 @@ struct BugReportCollector {
 
   init(config: String?, socket: String?) {
     self.config = config
-    file = GeneratedConfigFile(text: FileIO.text(config ?? GeneratedConfigFile.path))
+    file = (try? .read(config ?? GeneratedConfigFile.path)) ?? GeneratedConfigFile(text: "")
     client = APIClient(socketPath: socket ?? file.socketPath, timeout: .seconds(10))
   }
 
@@ -56,7 +57,8 @@ struct BugReportCollector {
     ]
     files += daemonFiles() + logs()
     files += Self.hostCommands.map { ($0, transcript(of: $1, by: runTool)) }
-    if let interface: String = file.texts(of: "underlay.interface").first {
+    if var interface: String = file.texts(of: "underlay.interface").first {
+      if interface == "auto" { interface = (try? client.call(API.status))?.underlay.interface ?? "" }
       let commands: [String] = ["i", "k", "l", "g", "S"].map { "ethtool -\($0) \(interface)" }
       files.append(("underlay.txt", transcript(of: commands, by: runTool)))
     }

@@ -63,7 +63,7 @@ extension GeneratedConfigFile {
 
   /// Whether the file has a `[docker]` section.
   var hasDocker: Bool {
-    values.contains { $0.key.hasPrefix("docker.") }
+    folder.sections.contains("docker") || values.contains { $0.key.hasPrefix("docker.") }
       || text.split(whereSeparator: \.isNewline).contains { $0.hasPrefix("[docker]") }
   }
 

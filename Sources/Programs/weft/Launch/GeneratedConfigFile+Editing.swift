@@ -43,6 +43,6 @@ extension GeneratedConfigFile {
       }
     }
     let body: String = kept.map { "\($0)\n" }.joined()
-    return GeneratedConfigFile(text: isEdited ? body : Self.marked(body))
+    return GeneratedConfigFile(text: isEdited ? body : Self.marked(body), folder: folder)
   }
 }

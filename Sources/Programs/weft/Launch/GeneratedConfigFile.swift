@@ -2,6 +2,7 @@
 
 import APIClient
 import MeshAPI
+import TOML
 
 /// The configuration file that `weft launch` writes. A checksum in the last line detects manual
 /// edits.
@@ -31,8 +32,14 @@ struct GeneratedConfigFile: Equatable {
   private static let mark: String = "# Checksum, by which 'weft launch' knows an edited file: "
 
   let text: String
+  var folder = FolderSettings()
 
-  init(text: String) { self.text = text }
+  init(text: String, folder: FolderSettings = FolderSettings()) {
+    self.text = text
+    self.folder = folder
+  }
+
+  static func == (left: Self, right: Self) -> Bool { left.text == right.text }
 
   /// Generates a file with the entries, a `[mesh]` section and `on_stop = "keep"`.
   init(_ entries: [Entry]) {
@@ -47,7 +54,11 @@ struct GeneratedConfigFile: Equatable {
 
   /// Returns nil if the file does not exist.
   static func read(_ path: String = path) throws -> GeneratedConfigFile? {
-    try FileIO.read(path).map { GeneratedConfigFile(text: String(decoding: $0, as: UTF8.self)) }
+    guard let bytes: [UInt8] = try FileIO.read(path) else { return nil }
+    let hasByteOrderMark: Bool = bytes.first ?? 0 >= 0xEF
+    let decoded: String? = hasByteOrderMark ? try? TOMLFile.text(path) : nil
+    return GeneratedConfigFile(
+      text: decoded ?? String(decoding: bytes, as: UTF8.self), folder: FolderSettings(beside: path))
   }
 
   /// Whether the file was edited by hand.
@@ -55,8 +66,11 @@ struct GeneratedConfigFile: Equatable {
     text.firstRange(of: Self.mark).map { Self.marked(String(text[..<$0.lowerBound])) } != text
   }
 
-  /// Whether this is the unmodified file from the package.
-  var isPackageDefault: Bool { !isEdited && !text.hasPrefix(Self.heading) }
+  /// Whether this is the unmodified file from the package, and the folder does not set up a mesh.
+  var isPackageDefault: Bool {
+    !isEdited && !text.hasPrefix(Self.heading) && !usesKeys
+      && folder.values["mesh.password_file"] == nil
+  }
 
   /// The path of weftd's API socket.
   var socketPath: String { texts(of: "api.socket").first ?? APIClient.defaultSocketPath }
@@ -64,9 +78,12 @@ struct GeneratedConfigFile: Equatable {
   /// The value of `mesh.peers`.
   var peers: [PeerTarget] { texts(of: "mesh.peers").compactMap { PeerTarget($0) } }
 
+  /// The keys of the file and of its folder.
+  var values: [(key: String, value: String)] { ownValues + folder.values.sorted(by: <) }
+
   /// The dotted keys, like `mesh.port`, with their raw values. Supports only a TOML subset: one key
   /// per line, and multi-line arrays.
-  var values: [(key: String, value: String)] {
+  var ownValues: [(key: String, value: String)] {
     var found: [(key: String, value: String)] = []
     var section = ""
     for whole in text.split(whereSeparator: \.isNewline) {

@@ -133,7 +133,7 @@ struct LaunchCommand: CommandWithShortHelp {
       let found = UnderlayDetection.interface(towards: options.host.map { [$0] } ?? hosts)
       all += [.text("underlay", "interface", found)].compactMap { $0 }
     }
-    let file = GeneratedConfigFile(all)
+    let file: GeneratedConfigFile = GeneratedConfigFile(all).yielding()
     guard !dryRun else { return print(file.text, terminator: "") }
     guard force || old?.isEdited != true else {
       throw LaunchFailure(
@@ -150,8 +150,25 @@ struct LaunchCommand: CommandWithShortHelp {
     }
     let draft = StagedConfiguration(
       file: file, password: password, old: old, dropsPassword: options.noPassword)
+    if draft.changesSomething, GeneratedConfigFile.isManaged {
+      return try startManaged(ignoring: draft, isMigration: move != nil)
+    }
     if isRestored, move == nil { explainRestoration(isMember: file.usesKeys) }
     try start(file, draft: draft.changesSomething ? draft : nil, move: move)
+  }
+
+  /// Starts with a file that must not be replaced, unless that would ignore a password.
+  private func startManaged(ignoring draft: StagedConfiguration, isMigration: Bool) throws {
+    let reason: String = "\(GeneratedConfigFile.path) is a link or read-only"
+    let installed: [UInt8]? = try draft.old?.texts(of: "mesh.password_file").first
+      .flatMap(FileIO.read)
+    guard let old = draft.old, !isMigration, !draft.dropsPassword,
+      draft.password ?? installed == installed
+    else {
+      throw LaunchFailure("\(reason): put these settings into that file, and run 'weft start'")
+    }
+    old.warn(ofIgnored: draft.file.ownValues, because: reason)
+    try start(old, draft: nil)
   }
 
   /// What a host with a password last ran with. A member gets these settings from its cluster.

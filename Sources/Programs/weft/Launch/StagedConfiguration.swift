@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 import MeshAPI
+import Posix
 
 /// A new configuration file and password, ready to be validated and installed.
 struct StagedConfiguration {
@@ -56,7 +57,12 @@ struct StagedConfiguration {
 
   private func check() throws {
     let (trial, secret) = ("\(GeneratedConfigFile.path).trial", "\(Self.passwordPath).trial")
-    defer { for path in [trial, secret] { try? FileManager.default.removeItem(atPath: path) } }
+    let folder: String = "\(trial).d"
+    defer { for path in [trial, secret, folder] { Files.remove(path) } }
+    if Files.exists(GeneratedConfigFile.folderPath) {
+      try? FileManager.default.createSymbolicLink(
+        atPath: folder, withDestinationPath: GeneratedConfigFile.folderPath)
+    }
     var text = file.text
     if let password {
       try FileIO.replace(secret, by: password, mode: 0o600)
@@ -66,7 +72,8 @@ struct StagedConfiguration {
     let outcome = try DaemonLauncher.program().run(["--check", trial])
     // Strip the temporary file's name and line numbers.
     let remarks = outcome.output.split(separator: "\n").filter { !$0.hasPrefix(trial) }.map {
-      $0.trimmingPrefix("weftd: \(trial)").drop { ":0123456789 ".contains($0) }
+      $0.replacing("weftd: \(folder)", with: GeneratedConfigFile.folderPath)
+        .trimmingPrefix("weftd: \(trial)").drop { ":0123456789 ".contains($0) }
         .replacing(secret, with: Self.passwordPath)
     }
     guard outcome.isSuccess else {

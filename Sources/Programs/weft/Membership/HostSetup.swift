@@ -6,6 +6,7 @@ import FoundationEssentials
 import HostAPI
 import IPAMAPI
 import MeshAPI
+import Posix
 import StatusAPI
 
 /// Configures this host for keys: the steps that `weft init` and `weft join` share.
@@ -76,6 +77,7 @@ struct HostSetup {
     ]
     var result: GeneratedConfigFile = kept ?? GeneratedConfigFile([])
     for entry in entries + mesh.compactMap(\.self) { result = result.setting(entry) }
+    result = result.yielding()
     let present: [String] = result.values.map(\.key)
     for (key, value) in defaults.sorted(by: <) where !present.contains(key) {
       result = result.setting(key, to: value)
@@ -116,6 +118,7 @@ struct HostSetup {
   /// Runs weftd with the token and then `confirm`. Any failure restores the previous state.
   func enrol(token: String, with new: GeneratedConfigFile, confirm: () throws -> Void) throws {
     try FileIO.makeDirectory(GeneratedConfigFile.directory, mode: 0o755)
+    try FileIO.makeDirectory(DaemonLauncher.logDirectory, mode: 0o700)
     try FileIO.makeDirectory(directory, mode: 0o700)
     // A daemon with keys would rewrite its files.
     if status?.mesh?.membership != nil { _ = try service.stop() }
@@ -126,13 +129,19 @@ struct HostSetup {
     let backups: [String?] = try paths.map(FileIO.setAside)
     let record: [UInt8]? = try FileIO.read(ClosedMeshRecord.defaultPath)
     var isInstalled: Bool = false
+    var hasAdditions: Bool = false
     do {
       try FileIO.replace(paths[0], by: Array(token.utf8), mode: 0o600)
-      try install(new)
+      if GeneratedConfigFile.isManaged {
+        hasAdditions = try (original ?? GeneratedConfigFile(text: "")).supplement(toMatch: new)
+      } else {
+        try install(new)
+      }
       isInstalled = true
       try activate()
       try confirm()
     } catch {
+      if hasAdditions { Files.remove(GeneratedConfigFile.additionsPath) }
       if isInstalled { try deactivate() }
       for (path, backup) in zip(paths, backups) {
         try? FileManager.default.removeItem(atPath: path)
@@ -165,12 +174,16 @@ struct HostSetup {
     }
   }
 
-  private func deactivate() throws {
+  private func restoreFile() throws {
     if let original {
       try FileIO.replace(GeneratedConfigFile.path, by: Array(original.text.utf8), mode: 0o644)
     } else {
       try FileManager.default.removeItem(atPath: GeneratedConfigFile.path)
     }
+  }
+
+  private func deactivate() throws {
+    if !GeneratedConfigFile.isManaged { try restoreFile() }
     if canReload {
       try service.reload()
       _ = DaemonLauncher.wait(seconds: 10) { membership == nil }
@@ -180,7 +193,8 @@ struct HostSetup {
   }
 
   /// Starts the Docker proxy and prints the daemon's state.
-  func finish(with new: GeneratedConfigFile, startsAtBoot: Bool) throws {
+  func finish(startsAtBoot: Bool) throws {
+    let new: GeneratedConfigFile = try GeneratedConfigFile.read() ?? GeneratedConfigFile([])
     if status == nil || !startsAtBoot { try service.setStartAtBoot(startsAtBoot) }
     if new.proxySettings != nil { try DockerProxyLauncher.start() }
     try LaunchSummary(file: new, service: service).show()

@@ -90,7 +90,7 @@ struct InitCommand: CommandWithShortHelp {
       if (try? FileIO.move(previous, to: path)) != nil { print("The previous root key is back.") }
       throw error
     }
-    try host.finish(with: file, startsAtBoot: !noRestart)
+    try host.finish(startsAtBoot: !noRestart)
     print(
       """
 

@@ -94,10 +94,7 @@ struct JoinCommand: CommandWithShortHelp {
     }
     if host.hasCertificate, !force, !isCopy, try isMember(host, of: token.cluster) {
       print("This host is already a member of cluster \(token.cluster).")
-      if options.advertise != nil {
-        print("--advertise was not applied: set mesh.addresses in weft.toml, and restart weftd.")
-      }
-      return
+      return warnOfIgnoredFlags(host)
     }
     let peers: [PeerTarget] = words.compactMap { PeerTarget($0) }
     let contacts: [PeerTarget] = peers + token.invitation.addresses.compactMap { PeerTarget($0) }
@@ -110,7 +107,7 @@ struct JoinCommand: CommandWithShortHelp {
     try host.enrol(token: token.token, with: file) {
       isAdmitted = try awaitAdmission(of: host, hadCertificate: hadCertificate, isCopy: isCopy)
     }
-    try host.finish(with: file, startsAtBoot: !noRestart)
+    try host.finish(startsAtBoot: !noRestart)
     guard isAdmitted else {
       throw LaunchFailure(
         "no member has answered yet, and weftd keeps trying: open the members' TCP and UDP ports, "
@@ -123,6 +120,20 @@ struct JoinCommand: CommandWithShortHelp {
       (try? host.service.client.call(API.listAttachments))?.isEmpty == false
     else { return }
     print("The removal has freed the addresses of this host's containers: restart the containers.")
+  }
+
+  private func warnOfIgnoredFlags(_ host: HostSetup) {
+    guard let file: GeneratedConfigFile = host.file else { return }
+    var entries: [GeneratedConfigFile.Entry?] = (try? options.settings()) ?? []
+    if options.namesDocker { entries += (try? options.docker()) ?? [] }
+    if options.keepSource != (file.texts(of: "firewall.keep_source") == ["true"]) {
+      entries.append(.plain("firewall", "keep_source", options.keepSource))
+    }
+    if !words.compactMap({ PeerTarget($0) }).allSatisfy(file.peers.contains) {
+      entries.append(.list("mesh", "peers", words))
+    }
+    let wanted = entries.compactMap(\.self).reduce(GeneratedConfigFile(text: "")) { $0.setting($1) }
+    file.warn(ofIgnored: wanted.values, because: "this host has already joined")
   }
 
   /// Sets aside the store of a cloned machine, whose addresses belong to the original. Returns

@@ -44,7 +44,14 @@ struct RequireKeysCommand: ParsableCommand {
           + "these hosts")
     }
     let keys: [String] = ["password_file", "accepted_password_files", "accept_open_peers"]
-    try host.install(keys.reduce(old) { $0.setting("mesh.\($1)", to: nil) })
+    let new: GeneratedConfigFile =
+      GeneratedConfigFile.isManaged ? old : keys.reduce(old) { $0.setting("mesh.\($1)", to: nil) }
+    if let key = keys.first(where: { ![[], ["false"]].contains(new.texts(of: "mesh.\($0)")) }) {
+      throw LaunchFailure(
+        "mesh.\(key) is set in \(GeneratedConfigFile.folderPath), or in a linked or read-only "
+          + "file: delete the key there, and run the command again")
+    }
+    try host.install(new)
     try host.service.reload()
     guard DaemonLauncher.wait(seconds: 10, until: { host.membership?.migration == nil }) else {
       throw LaunchFailure(

@@ -114,6 +114,26 @@ extension AddressAllocator {
     if ring.isEmpty {
       return .ring(known: election?.votes.count ?? 0, quorum: election?.quorum ?? 0)
     }
+    return suspension
+  }
+
+  /// Why a request for an address in the default subnet would wait for more than a peer's answer.
+  public var obstacle: AllocationWaitReason? {
+    guard hasRing else {
+      let known: Int = 1 + peers.count { $0.key != name && $0.value.isHere }
+      return known >= election?.quorum ?? 2
+        ? nil : .ring(known: known, quorum: election?.quorum ?? 0)
+    }
+    if let suspension { return suspension }
+    if claimsOnlyDeadline != nil { return .listening }
+    let hosts = AddressRange(hostsOf: settings.defaultSubnet)
+    if free.lowest(in: hosts) != nil { return nil }
+    let donors: [PeerName] = ring.donors(of: hosts, except: name).keys.sorted()
+    if donors.contains(where: isHere) { return nil }
+    return doubt(about: hosts) ?? (donors.isEmpty ? .space : .unreachable(donors))
+  }
+
+  private var suspension: AllocationWaitReason? {
     if restartWaitDeadline != nil { return .listening }
     if isCutOff { return .majority }
     return incompatiblePeers.first { $0.value.isStronger }.map { .stranger($0.key) }

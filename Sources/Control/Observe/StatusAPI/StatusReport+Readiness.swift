@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HostAPI
+import IPAMAPI
+import MeshAPI
+
+extension StatusReport {
+  /// The reason a new container would get no connectivity; nil if the daemon is ready.
+  package var notReadyReason: String? {
+    guard underlay.state == .up else { return "the underlay is not up; see `weft status -v`" }
+    return mesh?.membership?.notReadyReason ?? allocation?.notReadyReason
+  }
+}
+
+extension MembershipReport {
+  var notReadyReason: String? {
+    if state == .removed { return "this host was removed from the cluster" }
+    if duplicate == true { return "a running member has this host's name; see `weft status`" }
+    // During a migration to keys, peers also accept a host that is no member.
+    guard state == .joining, migration == nil else { return nil }
+    return refusal.map { "the cluster refuses this host: \($0)" }
+      ?? "no member has admitted this host yet; see `weft status connections`"
+  }
+}
+
+extension AllocationReport {
+  fileprivate var notReadyReason: String? {
+    guard obstacle != nil || phase != .ready && phase != .idle else { return nil }
+    let view: String = obstacle != nil && parts.isEmpty ? "connections" : "ipam"
+    let reason: String = phase == .left ? phase.rawValue : obstacle ?? phase.rawValue
+    return "cannot allocate addresses (\(reason)); see `weft status \(view)`"
+  }
+}

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Components
+internal import Config
+internal import Glibc
+internal import HostAPI
+internal import HostNetwork
+internal import Logging
+
+/// Runs the reloads of SIGHUP and of `weft reload` one at a time. For the latter, it starts a new
+/// daemon if a key needs that.
+actor ReloadCoordinator {
+  private let hostName: String
+  /// Why this daemon cannot be replaced; nil if it can.
+  private let obstacle: String?
+  private let startSuccessor: @Sendable () throws -> SuccessorProcess
+  private var running: Configuration
+  /// Nil until the daemon serves, and once it stops.
+  private var reloader: ConfigurationReloader?
+  private var lastTurn: Task<Void, Never>?
+  private var successor: pid_t?
+  private var failure: String?
+
+  init(
+    running: Configuration, hostName: String, obstacle: String?,
+    startSuccessor: @escaping @Sendable () throws -> SuccessorProcess
+  ) {
+    self.running = running
+    self.hostName = hostName
+    self.obstacle = obstacle
+    self.startSuccessor = startSuccessor
+  }
+
+  var progress: ReloadProgress { ReloadProgress(replacing: successor != nil, failure: failure) }
+
+  func begin(with reloader: ConfigurationReloader) { self.reloader = reloader }
+
+  /// Called when the daemon stops serving, with the process that takes over, if any.
+  func end(replacedBy process: pid_t?) {
+    reloader = nil
+    guard let successor else { return }
+    if successor == process {
+      // A unit without NotifyAccess=all ignores the successor's own message.
+      SystemdNotifier.notify("MAINPID=\(successor)")
+    } else {
+      kill(successor, SIGKILL)
+    }
+  }
+
+  func serveHangups() async {
+    let hangups = await SignalStream(SIGHUP)
+    for await _ in hangups.events { try? await inTurn { await self.reloadInPlace() } }
+  }
+
+  func reload(isDryRun: Bool) async throws -> ReloadReport {
+    try await inTurn { try await self.applyFiles(isDryRun: isDryRun) }
+  }
+
+  private func inTurn<Value: Sendable>(
+    _ work: @escaping @Sendable () async throws -> Value
+  ) async throws -> Value {
+    let turn = Task { [lastTurn] in
+      await lastTurn?.value
+      return try await work()
+    }
+    lastTurn = Task { _ = await turn.result }
+    return try await turn.value
+  }
+
+  private func reloadInPlace() async {
+    var next: Configuration = running
+    await reloader?.reload(&next)
+    running = next
+  }
+
+  private func applyFiles(isDryRun: Bool) async throws -> ReloadReport {
+    guard let reloader, successor == nil else {
+      throw ServiceError(.unavailable, "weftd is being replaced or stopped; try again", code: .busy)
+    }
+    let file: Configuration
+    do { file = try reloader.files(for: running) } catch {
+      var report = ReloadReport(file: running.file)
+      report.errors = error.description.split(separator: "\n").map(String.init)
+      return report
+    }
+    let report = ReloadReport(from: running, to: file, hostName: hostName, obstacle: obstacle)
+    guard !isDryRun, report.errors.isEmpty else { return report }
+    failure = nil
+    if report.needsHandover {
+      // The new daemon applies the other keys too, so that its failure changes nothing.
+      let keys: String = report.changes.filter(\.handover).map(\.subject).joined(separator: ",")
+      reloader.logger.notice("starting a new weftd", metadata: ["keys": "\(keys)"])
+      await replaceDaemon()
+    } else {
+      var next: Configuration = running
+      await reloader.adopt(file, into: &next)
+      running = next
+    }
+    return report
+  }
+
+  private func replaceDaemon() async {
+    let process: SuccessorProcess
+    do { process = try await onThread(startSuccessor) } catch { return fail("\(error)") }
+    successor = process.id
+    guard reloader != nil else { return end(replacedBy: nil) }
+    Task {
+      let (reason, isRunning) = await onThread(process.waitForFailure)
+      guard reloader != nil else { return }
+      if isRunning { kill(process.id, SIGKILL) }
+      fail(reason)
+    }
+  }
+
+  private func fail(_ reason: String) {
+    (successor, failure) = (nil, reason)
+    reloader?.logger.error("not replaced, this weftd goes on", metadata: ["problem": "\(reason)"])
+  }
+}

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Config
+internal import HostAPI
+internal import MeshAPI
+internal import Posix
+internal import TOML
+
+extension ReloadReport {
+  /// `obstacle` is the reason for which the daemon cannot be replaced, if any.
+  init(from running: Configuration, to file: Configuration, hostName: String, obstacle: String?) {
+    self.init(file: running.file)
+    var reloaded: Configuration = running
+    // Declarations are listed by name, and only those for this host.
+    reloaded.declarations = file.declarations
+    let keys: ConfigurationChanges = reloaded.adopt(file)
+    for key in keys.taken + keys.waiting {
+      let (old, new): (String?, String?) = (running.written(key), file.written(key))
+      let action: Change.Action =
+        (old == nil) == (new == nil) ? .changed : old == nil ? .added : .removed
+      var change = Change(action, key)
+      if old != new, old ?? new != "[\(key)]" { (change.from, change.to) = (old, new) }
+      change.handover = keys.waiting.contains(key)
+      changes.append(change)
+    }
+    changes += running.declarationChanges(to: file, hostName: hostName).map {
+      Change(Change.Action(rawValue: $0.action) ?? .changed, "\($0.kind) \($0.name)")
+    }
+    warnings = file.remarks.map(\.description)
+    errors = running.fixedKeys(changedIn: file).map {
+      "\($0) cannot change on a running host: undo the change, or stop the containers and restart "
+        + "weftd"
+    }
+    if needsHandover, let obstacle {
+      errors.append(
+        "\(keys.waiting.joined(separator: ", ")) cannot be reloaded, because \(obstacle): "
+          + "restart weftd")
+    }
+    if needsHandover, let loss: String = running.keyLoss { errors.append(loss) }
+    changed = !changes.isEmpty && errors.isEmpty
+  }
+}
+
+extension Configuration {
+  /// A message if a key file of this running host is gone. With a token, a start would not fail,
+  /// but make a new key that the cluster refuses.
+  var keyLoss: String? {
+    guard let directory: String = self.mesh.keysPath else { return nil }
+    let paths: [String] = [KeyFiles.hostKey, KeyFiles.membership].map { "\(directory)/\($0)" }
+    return paths.first { !Files.exists($0) }.map {
+      "\($0) is missing, so a restart would cost this host its membership: restore the file, or "
+        + "'weft remove' this host and join again"
+    }
+  }
+
+  /// A message if the main file has become empty.
+  func truncation(in next: Configuration) -> String? {
+    guard next.sources.isMainFileEmpty, !sources.isMainFileEmpty else { return nil }
+    return "\(file) is empty: restore the file, or write a comment into it if that is intended"
+  }
+}

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import APIClient
+import ArgumentParser
+import HostAPI
+
+struct ReloadCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "reload",
+    abstract: "Apply the configuration files, and show what changed.",
+    discussion: """
+      weftd rereads weft.toml and weft.d, and the command waits until they are in effect. Invalid \
+      files change nothing.
+
+      If a key needs a restart, a new weftd takes over as in an upgrade, and containers stay \
+      attached. If the new weftd cannot start, the old one goes on. Keys that no running host can \
+      change, such as ipam.range, are refused.
+
+      What commands have made stays; --dry-run lists it as drift.
+
+      EXAMPLES
+        weft reload
+        weft reload --dry-run
+        weft reload --json | jq .changed
+
+      EXIT CODES
+        0     the host is as its files say
+        1     the new weftd failed, or a declaration did not take effect in time
+        2     with --dry-run: a reload would change something
+        3     with --dry-run: a reload would change nothing, but there is drift
+      \(ExitCodeHelp.commonLines)
+        78    invalid files or a refused key; nothing was changed
+      """)
+
+  @Flag(help: "Only show the difference and the drift.")
+  var dryRun: Bool = false
+
+  @Option(help: ArgumentHelp("How long to wait for the changes.", valueName: "seconds"))
+  var timeout: UInt16 = 90
+
+  @OptionGroup var options: APIClientOptions
+
+  func run() throws {
+    // The socket is gone for a moment during another handover.
+    _ = try DaemonPoller(options.daemon, seconds: min(Int(timeout), 3)).call(API.reloadProgress)
+    let poller = DaemonPoller(options.daemon, seconds: Int(timeout))
+    var report: ReloadReport = try poller.call(dryRun ? API.planReload : API.reload)
+    let isRefused: Bool = !report.errors.isEmpty
+    if !isRefused, !dryRun { try complete(&report, poller) }
+    for line in report.warnings.map({ "warning: \($0)" }) + report.errors {
+      StandardError.write(TerminalSanitiser.line("weft: \(line)"))
+    }
+    try options.show(report) { $0.text(isDryRun: dryRun) }
+    if isRefused { throw ExitCode(LaunchFailure.Code.configuration.rawValue) }
+    if !report.errors.isEmpty { throw ExitCode.failure }
+    if dryRun, report.changed { throw ExitCode(2) }
+    if dryRun, !report.drift.isEmpty { throw ExitCode(3) }
+  }
+
+  private func complete(_ report: inout ReloadReport, _ poller: DaemonPoller) throws {
+    let progress: ReloadProgress = try poller.call(API.reloadProgress) {
+      $0.failure != nil || !$0.replacing && $0.pending.isEmpty
+    }
+    if let failure: String = progress.failure {
+      report.changed = false
+      report.errors = ["the new weftd did not start, and the old one goes on:"]
+      report.errors += failure.split(separator: "\n").map(String.init)
+    } else if progress.replacing {
+      report.errors = ["the new weftd is still starting after \(timeout) s: see its log"]
+    } else {
+      report.errors = progress.pending.map { "not in effect after \(timeout) s: \($0)" }
+      try restartProxy(after: report)
+    }
+  }
+
+  /// The proxy is a process of its own, which reads `[docker]` when it starts.
+  private func restartProxy(after report: ReloadReport) throws {
+    guard report.file == GeneratedConfigFile.path,
+      report.changes.contains(where: { $0.subject.hasPrefix("docker") })
+    else { return }
+    if DockerProxyLauncher.isRunning { try DockerProxyLauncher.stop() }
+    if try GeneratedConfigFile.read()?.proxySettings != nil { try DockerProxyLauncher.start() }
+  }
+}
+
+extension ReloadReport {
+  func text(isDryRun: Bool) -> String {
+    guard changed || errors.isEmpty else { return "Nothing was changed.\n" }
+    var lines: [String] = changes.map { (change: Change) -> String in
+      let values: String = [change.from, change.to].compactMap(\.self).joined(separator: " -> ")
+      return "\(change.action.rawValue) \(change.subject)" + (values.isEmpty ? "" : ": \(values)")
+    }
+    if !changed { lines.append(isDryRun ? "Nothing would change." : "Nothing changed.") }
+    if needsHandover, errors.isEmpty {
+      lines.append(isDryRun ? "A new weftd would take over." : "A new weftd has taken over.")
+    }
+    if isDryRun, !drift.isEmpty {
+      lines += ["Drift, made by commands and in no file:"] + drift.map { "  \($0)" }
+    }
+    return lines.map { TerminalSanitiser.line($0) + "\n" }.joined()
+  }
+}
