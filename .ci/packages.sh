@@ -34,7 +34,7 @@ soak_packages=(
   chromium dbus-daemon debootstrap dnf dnsperf e2fsprogs golang-go kmod knot-dnsutils ldnsutils
   libc-ares-dev lintian nebula nginx-light pebble polkitd qemu-system-{arm,x86} redis-server
   rpmlint systemd-container unbound wireguard-go wireguard-tools wrk
-  etcd-server postgresql python3-psycopg2 python3-redis
+  ansible-core python3-jsonschema etcd-server postgresql python3-psycopg2 python3-redis
 )
 
 # What the soak takes from conda-forge. The sysroot has the glibc of RHEL 9.

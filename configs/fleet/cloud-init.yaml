@@ -7,8 +7,7 @@ write_files:
   - path: /etc/weft/token
     permissions: "0600"
     content: TOKEN
-  # Moved into place after the installation, which brings a weft.toml of its own.
-  - path: /etc/weft/weft.toml.new
+  - path: /etc/weft/weft.toml
     content: |
       [mesh]
       token_file = "/etc/weft/token"
@@ -44,6 +43,5 @@ write_files:
       replica = "app=web"
 runcmd:
   - curl -fsSL RELEASE_URL/install.sh | sh
-  - mv /etc/weft/weft.toml.new /etc/weft/weft.toml
   - systemctl enable --now weft
   - weft wait --timeout 300
