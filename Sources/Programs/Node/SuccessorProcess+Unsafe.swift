@@ -39,7 +39,8 @@ package struct SuccessorProcess: Sendable {
     var ends: [Int32] = [-1, -1]
     let type = Int32(SOCK_SEQPACKET.rawValue | SOCK_CLOEXEC.rawValue)
     try Errno.check { unsafe socketpair(AF_UNIX, type, 0, &ends) }
-    let (near, far) = (FileDescriptor(owning: ends[0]), FileDescriptor(owning: ends[1]))
+    let near = FileDescriptor(owning: ends[0])
+    let far = FileDescriptor(owning: ends[1])
     let between: pid_t = try spawn(.detach, path: path, replacing: getpid(), input: far.rawValue)
     _ = consume far
     let first: String? = receive(from: near.rawValue)

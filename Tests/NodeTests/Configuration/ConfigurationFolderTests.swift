@@ -111,7 +111,8 @@ import Testing
     for section in SectionDocumentation.all {
       let outer: JSONValue = section.name.isEmpty ? root : root["properties"][section.name]
       for key in section.keys {
-        let schema: JSONValue = (section.isRepeated ? outer["items"] : outer)["properties"][key.name]
+        let schema: JSONValue = (section.isRepeated ? outer["items"] : outer)["properties"][
+          key.name]
         #expect(["type", "enum", "anyOf"].contains { schema[$0] != .null }, "\(key.dottedName)")
       }
     }

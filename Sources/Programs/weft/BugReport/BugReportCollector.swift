@@ -58,7 +58,9 @@ struct BugReportCollector {
     files += daemonFiles() + logs()
     files += Self.hostCommands.map { ($0, transcript(of: $1, by: runTool)) }
     if var interface: String = file.texts(of: "underlay.interface").first {
-      if interface == "auto" { interface = (try? client.call(API.status))?.underlay.interface ?? "" }
+      if interface == "auto" {
+        interface = (try? client.call(API.status))?.underlay.interface ?? ""
+      }
       let commands: [String] = ["i", "k", "l", "g", "S"].map { "ethtool -\($0) \(interface)" }
       files.append(("underlay.txt", transcript(of: commands, by: runTool)))
     }
