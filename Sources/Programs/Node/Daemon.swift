@@ -119,7 +119,7 @@ package struct Daemon: Sendable {
     let reloads = ReloadCoordinator(
       running: configuration, hostName: SystemInfo.hostName,
       obstacle: SuccessorProcess.obstacle(isRolling: isRolling)
-    ) { [file] in try SuccessorProcess.start(path: file.path, machine: file.machineAtStart) }
+    ) { try SuccessorProcess.start(with: file, beside: configuration.api.socket) }
     let side = AuxiliaryServers(configuration, control, found, reloads: reloads, logger: logger)
     await reloads.begin(with: reloader(side.service))
     found.inheritedList = nil

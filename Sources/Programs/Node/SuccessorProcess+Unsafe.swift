@@ -31,8 +31,13 @@ package struct SuccessorProcess: Sendable {
     return isService && environment["NOTIFY_SOCKET"] == nil ? "the unit lacks Type=notify" : nil
   }
 
-  /// `machine` has the cores that this process started with.
-  static func start(path: String, machine: SystemInfo) throws -> SuccessorProcess {
+  static func start(with file: ConfigurationLoader, beside api: String) throws -> SuccessorProcess {
+    // Without the socket, the new daemon's request would be a SIGTERM like any other.
+    guard Files.exists(HandoverMessage.path(beside: api)) else {
+      throw DaemonError(.failed, "\(HandoverMessage.path(beside: api)) is missing: restart weftd")
+    }
+    let (path, machine): (String, SystemInfo) = (file.path, file.machineAtStart)
+    // The new daemon inherits this thread's affinity, and needs the workers' cores too.
     let narrowed: [Int] = try SystemInfo().cores
     machine.restrict(to: machine.cores)
     defer { machine.restrict(to: narrowed) }

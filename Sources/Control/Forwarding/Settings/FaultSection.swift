@@ -106,7 +106,8 @@ extension Configuration {
 extension SettingValueSyntax<UInt32> {
   /// A percentage, converted to parts per million.
   fileprivate static let percentage: Self = SettingValueSyntax(
-    name: "percentage", accepted: "a number of percent from 0 to 100, like 10 or 0.5"
+    name: "percentage", accepted: "a number of percent from 0 to 100, like 10 or 0.5",
+    shape: .percentage
   ) { node in
     let percent: Double
     switch node.content {

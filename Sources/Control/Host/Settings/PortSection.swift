@@ -95,7 +95,8 @@ package final class PortSchema: SectionSchema {
 extension SettingValueSyntax<[String: String]> {
   fileprivate static let labels: Self = SettingValueSyntax(
     name: "table of texts",
-    accepted: "up to \(Labels.countMax) labels like { app = \"web\" } or [\"app=web\"]"
+    accepted: "up to \(Labels.countMax) labels like { app = \"web\" } or [\"app=web\"]",
+    shape: .either([.tableOfTexts, .list(of: .text, countMax: Labels.countMax)])
   ) { node in
     let written: [(prefix: String, value: TOMLNode)]
     switch node.content {

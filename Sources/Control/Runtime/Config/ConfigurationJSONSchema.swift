@@ -35,6 +35,10 @@ package enum ConfigurationJSONSchema {
     case .any: return .object([:])
     case .text: return .object(["type": .text("string")])
     case .boolean: return .object(["type": .text("boolean")])
+    case .percentage:
+      return .object(["type": .text("number"), "minimum": .integer(0), "maximum": .integer(100)])
+    case .tableOfTexts:
+      return .object(["type": .text("object"), "additionalProperties": schema(of: .text)])
     case .choice(let words): return .object(["enum": .list(words.map { .text($0) })])
     case .either(let shapes): return .object(["anyOf": .list(shapes.map(schema))])
     case .integer(let range):

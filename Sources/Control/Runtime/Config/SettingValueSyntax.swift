@@ -6,7 +6,7 @@ import TOML
 
 /// As much of a value's syntax as a JSON Schema states.
 indirect enum ValueShape: Sendable {
-  case any, text, boolean
+  case any, text, boolean, percentage, tableOfTexts
   case choice([String])
   case integer(ClosedRange<Int>)
   case list(of: ValueShape, countMax: Int)

@@ -58,8 +58,16 @@ struct ReloadCommand: ParsableCommand {
   }
 
   private func complete(_ report: inout ReloadReport, _ poller: DaemonPoller) throws {
-    let progress: ReloadProgress = try poller.call(API.reloadProgress) {
-      $0.failure != nil || !$0.replacing && $0.pending.isEmpty
+    let progress: ReloadProgress
+    do throws(APIClientError) {
+      progress = try poller.poll(API.reloadProgress) {
+        $0.failure != nil || !$0.replacing && $0.pending.isEmpty
+      }
+    } catch {
+      if report.needsHandover {
+        StandardError.write("weft: the new weftd failed after the old one had left; see its log")
+      }
+      throw ErrorReporter.exit(error)
     }
     if let failure: String = progress.failure {
       report.changed = false
