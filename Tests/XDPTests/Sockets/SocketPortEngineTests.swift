@@ -24,7 +24,7 @@ struct SocketPortEngineTests {
     #expect(writer.generation > 0)
     var options = Engine.Options(
       cores: Array(repeating: 0, count: workers), idle: idle, frameCount: 4096)
-    options.isElastic = isElastic
+    if isElastic { options.scaling = Engine.Scaling(ceiling: workers) }
     return try Engine(options: options, snapshot: memory)
   }
 
@@ -83,6 +83,8 @@ struct SocketPortEngineTests {
       let engine = try engine(8, isElastic: true)
       defer { engine.stop() }
       try engine.openSockets(request([6783]))
+      try engine.startPollers()
+      #expect(engine.status(of: port)?.queueCount == 8)
       try engine.addUDPPort(6784, port: port)
       #expect(try engine.cedeUDPPort(6783, port: port))
       try engine.reclaimUDPPort(6783, port: port)

@@ -27,8 +27,6 @@ struct UDPTransmitter: ~Copyable {
   private static var usualTimeToLive: UInt8 { 64 }
 
   let counters: CounterBlock
-  /// One allocation for all arrays, whose pages stay untouched until the queue sends.
-  private let storage: UnsafeMutableRawPointer
   // The window.
   private let datagrams: UnsafeMutablePointer<OutgoingDatagram>
   private var datagramCount = 0
@@ -52,28 +50,22 @@ struct UDPTransmitter: ~Copyable {
 
   init(counters: CounterBlock) {
     self.counters = counters
-    let perMessage: Int =
-      MemoryLayout<(OutgoingDatagram, OutgoingMessage, clinux_sent_datagrams, Int)>.stride
-    let perPiece: Int = unsafe MemoryLayout<iovec>.stride + MemoryLayout<UInt32>.stride
-    var next = UnsafeMutableRawPointer.allocate(
-      byteCount: Self.datagramCountMax * perMessage + Self.pieceCountMax * perPiece, alignment: 8)
-    unsafe storage = next
-    unsafe datagrams = Self.carve(Self.datagramCountMax, from: &next)
-    unsafe messages = Self.carve(Self.datagramCountMax, from: &next)
-    unsafe run = Self.carve(Self.datagramCountMax, from: &next)
-    unsafe runPlaces = Self.carve(Self.datagramCountMax, from: &next)
-    unsafe pieces = Self.carve(Self.pieceCountMax, from: &next)
-    unsafe chunks = Self.carve(Self.pieceCountMax, from: &next)
+    unsafe datagrams = .allocate(capacity: UDPTransmitter.datagramCountMax)
+    unsafe messages = .allocate(capacity: UDPTransmitter.datagramCountMax)
+    unsafe pieces = .allocate(capacity: UDPTransmitter.pieceCountMax)
+    unsafe chunks = .allocate(capacity: UDPTransmitter.pieceCountMax)
+    unsafe run = .allocate(capacity: UDPTransmitter.datagramCountMax)
+    unsafe runPlaces = .allocate(capacity: UDPTransmitter.datagramCountMax)
   }
 
-  private static func carve<Element>(
-    _ count: Int, from next: inout UnsafeMutableRawPointer
-  ) -> UnsafeMutablePointer<Element> {
-    defer { unsafe next += count * MemoryLayout<Element>.stride }
-    return unsafe next.bindMemory(to: Element.self, capacity: count)
+  deinit {
+    unsafe datagrams.deallocate()
+    unsafe messages.deallocate()
+    unsafe pieces.deallocate()
+    unsafe chunks.deallocate()
+    unsafe run.deallocate()
+    unsafe runPlaces.deallocate()
   }
-
-  deinit { unsafe storage.deallocate() }
 
   /// Sends until the queue is empty or the socket would block. Returns the number of system calls.
   mutating func transmit(
