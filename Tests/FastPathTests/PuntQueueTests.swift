@@ -6,6 +6,7 @@ import Foundation
 import HostNetwork
 import TestSupport
 import Testing
+import Wire
 
 @testable import Components
 @testable import FastPath
@@ -55,6 +56,28 @@ extension LoadedPrograms {
         let marks = try flood(bench, from: 4, count: 1700)
         let passed = try (2..<18).map { try flood(bench, from: 4, count: 40, sourcePort: $0).count }
         #expect(marks.count < 1700 && passed.contains(40) && passed.contains { $0 < 20 })
+      }
+    }
+
+    @Test func framesFollowTheirBucketToAWorkerThatWasAdded() throws {
+      try FastPathBench.run { bench throws in
+        let (first, added) = (bench.programs.backlogs, try bench.programs.addBacklogs(of: 5))
+        let steering = PuntSteering(first.words)
+        steering.enable()
+        let plan = LanePlan(workerCount: 1, remoteWorkerCount: 8, arePortsOpen: true)
+        for port in UInt16(1)...40 {
+          let frame = FrameBuilder(sourceMAC: stationMAC(50), destinationMAC: stationMAC(51))
+            .udp(sourcePort: port, destinationPort: 2)
+          let hash = outerSourcePort(flowHash(frame.span))
+          let bucket = Int(plan.lane(worker: 0, flowHash: hash).number) - 1
+          for (worker, memory) in [(0, first), (5, added)] {
+            steering.assign(bucket, to: worker)
+            #expect(try flood(bench, from: 4, count: 1, sourcePort: port).count == 1)
+            #expect(PuntSteering.takeWork(of: bucket, in: memory.words) == 12)
+          }
+        }
+        let queues = [2, 3].map { PuntBacklogs(added.words, queue: PuntQueue(index: $0)) }
+        #expect(queues[0].punted + queues[1].punted == 40 * 8)
       }
     }
 

@@ -49,7 +49,15 @@ def calls(_):
     return [(0, 160, 0.01)] * 100
 
 
-PATTERNS = {pattern.__name__: pattern for pattern in (changing, mebibyte, batches, calls)}
+def bursts(draw):
+    """64 flows send bursts of mixed lengths, four flows at a time, for about 5 s."""
+    for _ in range(600):
+        flows = draw.sample(range(64), 4)
+        for index in range(64):
+            yield draw.choice(flows), draw.choice([SHORT, LONG]), 0.008 if index == 63 else 0
+
+
+PATTERNS = {pattern.__name__: pattern for pattern in (changing, mebibyte, batches, calls, bursts)}
 
 
 def enter(path):

@@ -37,16 +37,15 @@ struct WorkerScaler {
   /// How long fewer workers would have sufficed, and the most that were needed in that time.
   private var quiet: (seconds: Double, count: Int) = (0, 0)
 
-  /// Returns a better assignment with a count in `limits`, if there is one.
-  mutating func propose(after sample: Sample, limits: ClosedRange<Int>) -> Assignment? {
+  /// Returns a better assignment with at most `ceiling` workers, if there is one.
+  mutating func propose(after sample: Sample, ceiling: Int) -> Assignment? {
     let weight: Double = min(sample.seconds, 1)
     meanLoads =
       meanLoads.isEmpty
       ? sample.loads : zip(meanLoads, sample.loads).map { $0 + ($1 - $0) * weight }
     defer { wasBusy = sample.loads.contains { $0 >= Self.busyLoad } }
-    if wasBusy, let next = relieving(sample, ceiling: limits.upperBound) { return next }
-    let fewer: Range<Int> = min(limits.lowerBound, assignment.count)..<assignment.count
-    guard let needed: Int = fewer.first(where: { merging(into: $0) != nil }) else {
+    if wasBusy, let next = relieving(sample, ceiling: ceiling) { return next }
+    guard let needed: Int = (1..<assignment.count).first(where: { merging(into: $0) != nil }) else {
       quiet = (0, 0)
       return nil
     }
@@ -113,7 +112,7 @@ struct WorkerScaler {
 extension WorkerScaler.Assignment {
   /// Returns an arbitrary assignment with another count, for `Engine.Scaling.isChurning`.
   func churned(step: Int, ceiling: Int) -> Self {
-    let next: Int = (count + step % max(ceiling - 1, 1)) % ceiling + 1
+    let next: Int = (count + step % 7 % max(ceiling - 1, 1)) % ceiling + 1
     let moved: [Int] = owners.enumerated().map { bucket, owner in
       let drawn: Int = (bucket + step) % next
       return owner >= next || drawn >= count ? drawn : owner

@@ -61,7 +61,7 @@ struct WorkerSupervisor {
     let proposal: WorkerScaler.Assignment? =
       scaling.isChurning
       ? scaler.assignment.churned(step: Int(engine.scalingStatus.moveCount), ceiling: ceiling)
-      : scaler.propose(after: sample, limits: 1...ceiling)
+      : scaler.propose(after: sample, ceiling: ceiling)
     if let proposal, start(proposal.count, on: free, engine) {
       move(to: proposal, by: steering, engine)
       return Self.moveMilliseconds
