@@ -3,6 +3,7 @@
 internal import Config
 internal import Dataplane
 internal import FastPath
+internal import HostAPI
 internal import HostNetwork
 internal import Posix
 internal import Tuning
@@ -76,7 +77,7 @@ struct WorkerPlan: Equatable {
   /// Returns the cores near a NIC, or near the NICs below a bridge, bond or VLAN.
   private static func localCores(of interface: String, _ files: SystemFiles) -> Set<Int> {
     let folder: String = "/sys/class/net/\(interface)"
-    return files.entries(folder).filter { $0.hasPrefix("lower_") }
+    return files.entries(of: folder).filter { $0.hasPrefix("lower_") }
       .reduce(Set(files.cores("\(folder)/device/local_cpulist"))) {
         $0.union(localCores(of: String($1.dropFirst("lower_".count)), files))
       }
