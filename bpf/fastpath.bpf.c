@@ -334,7 +334,10 @@ static __always_inline int punt_outer(struct __sk_buff* buffer, const struct out
   if (outer->ip.protocol == IPPROTO_UDP && lane - FIRST_LANE_PORT < LANE_COUNT)
     lane += bpf_ntohs(outer->udp.dest) - FIRST_LANE_PORT;
   lane += outer->ip.ttl;
-  __u32 pair = pair_for_lane(peer >> 16, lane, buffer->len / 1024);
+  // The packet sockets' filters count the port of the UDP sockets as an access port.
+  struct cprograms_lease* terms = find(&lease_2, 0);
+  enum side side = terms && underlay == terms->sockets ? FROM_ACCESS_PORTS : FROM_UNDERLAY;
+  __u32 pair = pair_for_lane(side, peer >> 16, lane, buffer->len / 1024);
   int mark =
       book(pair, flow_at(peer >> 21, lane & 0xffff), buffer->len / 1024 + 1, buffer->gso_size, now);
   if (mark == -1) {

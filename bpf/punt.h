@@ -145,8 +145,8 @@ static __always_inline __u32 pair_for_flow(__u32 hash, __u32 cost) {
 }
 
 /// `peer` is a 16-bit hash. The 64 lanes of one peer have different buckets.
-static __always_inline __u32 pair_for_lane(__u32 peer, __u32 lane, __u32 cost) {
-  return steer(FROM_UNDERLAY, peer + lane, ACCESS_BUCKET_COUNT + (peer + lane % 64) % 256, cost);
+static __always_inline __u32 pair_for_lane(enum side side, __u32 peer, __u32 lane, __u32 cost) {
+  return steer(side, peer + lane, ACCESS_BUCKET_COUNT + (peer + lane % 64) % 256, cost);
 }
 
 static __always_inline volatile struct punt_queue* queue_of(__u32 pair, __u32 mark) {

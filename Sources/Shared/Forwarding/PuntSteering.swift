@@ -24,9 +24,11 @@ public struct PuntSteering: Sendable {
 
   /// Returns an estimate of a bucket's work since the last call, from its worker's `PuntBacklogs`.
   public static func takeWork(of bucket: Int, in words: SharedAtomicWords) -> UInt64 {
-    let index: Int = PuntBacklogs.workIndex + bucket + (bucket < 47 ? PuntBacklogs.pairLength : 0)
-    defer { words[index] = 0 }
-    return words[index]
+    (0..<2).reduce(0) { sum, side in
+      let index: Int = side * PuntBacklogs.pairLength + PuntBacklogs.workIndex + bucket
+      defer { words[index] = 0 }
+      return sum &+ words[index]
+    }
   }
 }
 
