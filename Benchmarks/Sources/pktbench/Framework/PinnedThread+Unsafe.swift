@@ -8,6 +8,6 @@ extension PinnedThread {
   /// Confines this thread, and what it starts later, to `cores`. An empty list changes nothing.
   static func restrict(to cores: [Int]) {
     guard !cores.isEmpty else { return }
-    _ = unsafe clinux_restrict_thread(cores.map { UInt32($0) }, cores.count)
+    _ = unsafe clinux_restrict_thread(0, cores.map { UInt32($0) }, cores.count)
   }
 }
