@@ -5,8 +5,10 @@
 # The part of `guest` for `run workers` in which host a's worker loses its core. Host a has the
 # cores 1 and 2. All else runs on core 0, including pings through that worker.
 
-# The worker's folder in /proc.
-worker() { dirname "$(grep -lx weft-worker-0 "/proc/$(cat /run/a.pid)"/task/*/comm)"; }
+# The first worker's folder in /proc.
+worker() {
+  grep -l ^weft-worker "/proc/$(cat /run/a.pid)"/task/*/comm | sort -V | sed 's,/comm$,,; q'
+}
 current_core() { cut -d ' ' -f 39 "$(worker)/stat"; }
 allowed_cores() { awk '$1 == "Cpus_allowed_list:" { print $2 }' "$(worker)/status"; }
 reported_core() { weft a status --json | jq '.workers[0].core'; }
