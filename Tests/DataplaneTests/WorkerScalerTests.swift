@@ -74,6 +74,12 @@ struct WorkerScalerTests {
     #expect(changeCount == 0 && Double(count) > cores && Double(count) < 2.5 * cores)
   }
 
+  @Test mutating func manyLightWorkersDoNotMergeIntoAnOverloadedOne() {
+    scaler.adopt(.init(count: 30, owners: (0..<PuntSteering.bucketCount).map { $0 % 30 }))
+    run(streams(30, each: 0.045), steps: 300)
+    #expect(count == 3 && changeCount == 1)
+  }
+
   @Test func churnAlwaysChangesTheCount() {
     var assignment = WorkerScaler.Assignment()
     var counts: Set<Int> = []

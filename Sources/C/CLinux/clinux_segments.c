@@ -25,7 +25,7 @@ static int set(int descriptor, int level, int option, int value) {
   return setsockopt(descriptor, level, option, &value, sizeof value);
 }
 
-static int set_filter(int descriptor, uint32_t mark, bool is_inverse) {
+int clinux_admit_segments(int descriptor, uint32_t mark, bool is_inverse) {
   struct sock_filter code[] = {
       BPF_STMT(BPF_LD | BPF_W | BPF_ABS, SKF_AD_OFF + SKF_AD_MARK),
       BPF_STMT(BPF_ALU | BPF_AND | BPF_K, 0xfff),
@@ -35,7 +35,7 @@ static int set_filter(int descriptor, uint32_t mark, bool is_inverse) {
       BPF_STMT(BPF_RET | BPF_K, 0),
   };
   struct sock_fprog filter = {sizeof code / sizeof *code, code};
-  return setsockopt(descriptor, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter);
+  return setsockopt(descriptor, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter) ? -errno : 0;
 }
 
 /// Selects a frame's socket by the skb hash, which the tc programs set.
@@ -81,12 +81,12 @@ static int give_up(int descriptor) {
   return -error;
 }
 
-int clinux_open_segments(int interface_index, uint32_t mark, bool is_inverse, int* group) {
+int clinux_open_segments(int interface_index, int* group) {
   int descriptor = open_unbound();
   if (descriptor < 0)
     return -errno;
   bool is_failed = set(descriptor, SOL_SOCKET, SO_RCVMARK, 1) ||
-                   set_filter(descriptor, mark, is_inverse) ||
+                   clinux_admit_segments(descriptor, 0, false) ||
                    begin(descriptor, interface_index, group, set_punt_fanout) ||
                    set(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, PUNTED_LENGTH);
   return is_failed ? give_up(descriptor) : descriptor;

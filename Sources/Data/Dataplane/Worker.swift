@@ -35,6 +35,8 @@ public struct Worker: ~Copyable {
   private(set) var iterationNumber: UInt32 = 0
   /// The last iteration before a sleep.
   private var wakeupIteration: UInt32 = 0
+  /// The last iteration whose only work was waiting for a full queue or for held frames.
+  private var retryIteration: UInt32 = 0
   /// The last iteration that received a burst of bulk traffic.
   var streamIteration: UInt32 = 1 << 31
   /// The timestamp counter and the iteration at the last `doPeriodicWork`.
@@ -103,6 +105,9 @@ public struct Worker: ~Copyable {
   /// last 64 iterations. The window spans the ACKs in between.
   var carriesStream: Bool { iterationNumber &- streamIteration < 64 }
 
+  /// Whether the last iteration has only waited, which further workers would not relieve.
+  var onlyRetried: Bool { retryIteration == iterationNumber }
+
   /// Classifies the last iteration's packets as a container's request, a reply or neither.
   var arrival: ReplyPolling.Arrival {
     guard case .port(let slot) = arrivals.source else { return .other }
@@ -157,6 +162,7 @@ public struct Worker: ~Copyable {
     // Pending TX work and held frames must keep the worker awake.
     guard hasPendingWork || heldCount > 0 else { return drawn }
     mayHaveWork = true
+    if drawn == 0 { retryIteration = iterationNumber }
     return max(drawn, 1)
   }
 

@@ -87,7 +87,9 @@ final class WorkerThread: @unchecked Sendable {
       if box.worker.isStopping { break }
       let ended = cintrinsics_ticks()
       if drawn > 0 {
-        box.worker.io.counters.add(ended &- started, to: WorkerCounter.busyTicks.rawValue)
+        if !box.worker.onlyRetried {
+          box.worker.io.counters.add(ended &- started, to: WorkerCounter.busyTicks.rawValue)
+        }
         box.policy.record(
           dataFrameCount: box.worker.dataFrameCount, isStream: box.worker.carriesStream,
           from: started, to: ended)

@@ -11,7 +11,7 @@ internal import CIntrinsics
 ///
 /// Any jump ahead is accepted and changes only one word. A number at most 16,368 behind the newest
 /// is never too old. Weave tracks 2^20 numbers in 256 KiB per connection, but packets that late are
-/// useless to TCP. A lane other than 0 has one sender and one path, and a window of 4,096 numbers.
+/// useless to TCP. A lane other than 0 has one path, mostly one sender, and a window of 4,096.
 ///
 /// Why this is sound: the creator provides `length` or `shortLength` zeroed, word-aligned bytes.
 /// Indices are masked to that length, and all accesses are atomic.

@@ -52,12 +52,16 @@ struct clinux_sent_segment {
   int descriptor;
 };
 
-/// Opens a packet socket for frames whose skb mark has `mark` in its low 12 bits or, with
-/// `is_inverse`, any other nonzero value.
+/// Opens a punt socket that receives nothing before `clinux_admit_segments`. Between binding and
+/// joining its group, the socket would otherwise get a copy of every frame.
 ///
 /// Joins a fanout group, in which the skb hash is the index of a frame's socket. If `*group` is -1,
 /// creates a group and stores its ID.
-int clinux_open_segments(int interface_index, uint32_t mark, bool is_inverse, int* group);
+int clinux_open_segments(int interface_index, int* group);
+
+/// Admits the frames whose skb mark has `mark` in its low 12 bits or, with `is_inverse`, any other
+/// value. Frames with 0 there are never admitted.
+int clinux_admit_segments(int descriptor, uint32_t mark, bool is_inverse);
 
 /// Opens a packet socket that only sends.
 int clinux_open_segment_sender(void);

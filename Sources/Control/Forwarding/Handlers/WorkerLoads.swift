@@ -57,8 +57,8 @@ struct WorkerLoads {
       if let failure = scaling.failure {
         "a further worker could not start: \(failure)"
       } else if workers.count < scaling.ceiling {
-        "one flow stays on one worker, as does a peer without lanes, so spread the traffic over "
-          + "more connections or lower its rate"
+        "one flow stays on one worker, so spread the traffic over more connections or lower its "
+          + "rate; the manual's page on tuning lists the paths that reach only one worker"
       } else if scaling.isElastic {
         "no core is left for another worker, so give weftd more cores or CPU quota and restart it"
       } else {

@@ -16,14 +16,16 @@ struct HandoffSender: ~Copyable {
   /// This ring's index at the receiver.
   private let place: Int
   private let wakeEventFD: CInt
-  private var appendedEntryCount: UInt32 = 0
-  private var publishedEntryCount: UInt32 = 0
+  private var appendedEntryCount: UInt32
+  private var publishedEntryCount: UInt32
 
   @unsafe
   init(
     ring: consuming ProducerRing<HandoffEntry>, chunks: UnsafeMutableRawPointer,
     doorbell: HandoffDoorbell, place: Int, wakeEvent: CInt
   ) {
+    // An earlier worker with the same index may have used the ring.
+    (appendedEntryCount, publishedEntryCount) = (ring.cursor, ring.cursor)
     self.ring = ring
     unsafe self.chunks = chunks
     self.doorbell = doorbell

@@ -41,7 +41,9 @@ struct CoreKeeper {
       let seen = CorePlacement.Observation(
         allowed: thread.allowedCores,
         isWaiting: threads[worker].runTime == runTime && thread.isRunnable)
+      let former: Int = placement.workerCores[worker]
       if placement.observe(worker, seen) != nil { pin(worker) }
+      if !seen.allowed.contains(former), Self.idleTimes[former] == nil { placement.block(former) }
     }
     let checksIdle: Bool = placement.hasBlockedCore && now - idle.readAt >= 1_000_000_000
     if checksIdle { for worker in placement.recordIdle(takeIdleCores(at: now)) { pin(worker) } }
@@ -57,17 +59,28 @@ struct CoreKeeper {
   /// Leaves the threads alone whose affinity somebody else has chosen.
   private mutating func moveOtherThreads() {
     let wanted: [Int] = placement.otherCores
-    guard wanted != otherCores, KernelThread.current.allowedCores == otherCores else { return }
+    guard wanted != otherCores else { return }
+    let (own, online) = (KernelThread.current.allowedCores, Self.idleTimes.keys)
+    // The kernel widens a mask whose cores have all gone offline.
+    let expected: [Int] = otherCores.filter(online.contains)
+    guard Set(own).isSuperset(of: expected) else { return }
     for thread in Set(KernelThread.all).subtracting(threads.map(\.thread))
-    where thread.allowedCores == otherCores {
+    where thread.allowedCores == own {
       thread.restrict(to: wanted)
     }
-    otherCores = wanted
+    otherCores = KernelThread.current.allowedCores
   }
 
   /// Returns the cores that were idle for 0.3 s since the last call. Realtime throttling leaves
   /// even a blocked core idle for 5 % of the time.
   private mutating func takeIdleCores(at now: UInt64) -> Set<Int> {
+    let times: [Int: UInt64] = Self.idleTimes
+    defer { idle = (times, now) }
+    return Set(times.filter { $1 >= idle.times[$0, default: $1] + 30 }.keys)
+  }
+
+  /// The idle time of each core that is online.
+  private static var idleTimes: [Int: UInt64] {
     var times: [Int: UInt64] = [:]
     for line in Files.text("/proc/stat", limit: 1 << 17)?.split(separator: "\n") ?? []
     where line.hasPrefix("cpu") {
@@ -76,7 +89,6 @@ struct CoreKeeper {
         times[core] = UInt64(fields[4])
       }
     }
-    defer { idle = (times, now) }
-    return Set(times.filter { $1 >= idle.times[$0, default: $1] + 30 }.keys)
+    return times
   }
 }

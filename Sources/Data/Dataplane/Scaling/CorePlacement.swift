@@ -70,7 +70,7 @@ struct CorePlacement {
     return place.core
   }
 
-  /// Records that the kernel has refused a core, which is then offline or outside the cpuset.
+  /// Records that a core is offline or outside the cpuset.
   mutating func block(_ core: Int) { blocked[core] = 0 }
 
   /// Records which cores had idle time in the last second. Returns the workers to pin again.

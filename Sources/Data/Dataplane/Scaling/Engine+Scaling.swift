@@ -58,7 +58,13 @@ extension Engine {
   func startPollers() throws(EngineFailure) {
     try layout.withLock { layout throws(EngineFailure) in
       layout.permanentCount = workerCount
-      for core in options.cores.dropFirst(hosts.count) { try startWorker(on: core, layout) }
+      guard hosts.count < workerCount else { return }
+      // The caller's affinity has the cores that are online and have no worker.
+      let free: [Int] = options.usableCores.filter(KernelThread.current.allowedCores.contains)
+        .filter { core in !hosts.contains { $0.core == core } }
+      for core in (free + options.cores).prefix(workerCount - hosts.count) {
+        try startWorker(on: core, layout)
+      }
     }
   }
 

@@ -96,13 +96,16 @@ struct WorkerScaler {
   /// Gives all buckets to the first `count` workers, unless one would get too much.
   private func merging(into count: Int) -> Assignment? {
     var loads = Array(meanLoads.prefix(count))
+    // Beyond the limit, a worker may only get a negligible total besides its largest part.
+    var largest: [Double] = loads
     var successors = Array(meanLoads.indices)
     for worker in meanLoads.indices.dropFirst(count) {
-      guard let least: Int = loads.indices.min(by: { loads[$0] < loads[$1] }),
-        loads[least] + meanLoads[worker] <= Self.mergedLoadMax
-          || min(loads[least], meanLoads[worker]) < Self.reliefMin / 2
-      else { return nil }
+      guard let least: Int = loads.indices.min(by: { loads[$0] < loads[$1] }) else { return nil }
       loads[least] += meanLoads[worker]
+      largest[least] = max(largest[least], meanLoads[worker])
+      guard loads[least] <= max(Self.mergedLoadMax, largest[least] + Self.reliefMin / 2) else {
+        return nil
+      }
       successors[worker] = least
     }
     return Assignment(count: count, owners: assignment.owners.map { successors[$0] })

@@ -72,9 +72,19 @@ struct WorkerSupervisor {
   /// Returns nil if no interval has begun.
   private mutating func takeSample(_ engine: Engine, at now: UInt64) -> WorkerScaler.Sample? {
     let workers = Array(engine.workers().prefix(scaler.assignment.count))
-    let work: [UInt64] = engine.takeWork(owners: scaler.assignment.owners)
+    var work: [UInt64] = engine.takeWork(owners: scaler.assignment.owners)
     defer { (baseline, baselineAt) = (workers, now) }
     guard !baseline.isEmpty else { return nil }
+    // Moving buckets cannot relieve a worker whose frames come from UDP sockets or polled ports.
+    let (owners, received) = (scaler.assignment.owners, WorkerCounter.received.rawValue)
+    var punted = [UInt64](repeating: 0, count: workers.count)
+    for (owner, amount) in zip(owners, work) { punted[owner] += amount }
+    for (bucket, owner) in owners.enumerated()
+    where 4 * punted[owner] < workers[owner].counters[received]
+      &- baseline[owner].counters[received]
+    {
+      work[bucket] = 0
+    }
     return WorkerScaler.Sample(
       seconds: Double(now - baselineAt) / 1e9, loads: zip(baseline, workers).map(Self.load),
       work: work)

@@ -26,7 +26,7 @@ struct PuntPathResources: Sendable {
   }
 
   fileprivate mutating func openSockets() throws(EngineFailure) -> [CInt] {
-    try PacketSockets.open(at: interface, underlay: underlay, groups: &groups)
+    try PacketSockets.open(at: interface, groups: &groups)
   }
 }
 
@@ -38,13 +38,16 @@ extension PacketSockets {
 
 extension WorkerHandle {
   /// Makes the worker read its punt sockets. Call again after their descriptors were replaced.
-  fileprivate func read(_ sockets: PacketSockets) throws(EngineFailure) {
+  fileprivate func read(_ sockets: PacketSockets, underlay: PortIndex) throws(EngineFailure) {
     if channels.ports.puntPath == nil {
       channels.ports.puntPath = sockets.reader
       try command(WorkerCommand(.startPuntPath))
     }
     for (index, descriptor) in sockets.descriptors.enumerated() {
-      let result: CInt = channels.ports.watch(puntSocket: descriptor, as: PuntQueue(index: index))
+      let queue = PuntQueue(index: index)
+      let result: CInt = min(
+        clinux_admit_segments(descriptor, underlay.mark, !queue.isUnderlay),
+        channels.ports.watch(puntSocket: descriptor, as: queue))
       if result < 0 { throw PacketSockets.failure(-result) }
     }
   }
@@ -91,7 +94,9 @@ extension Engine {
       }
     }
     puntPath.withLock { [path] in $0 = path }
-    for (host, sockets) in zip(hosts, path.sockets) { try host.read(sockets) }
+    for (host, sockets) in zip(hosts, path.sockets) {
+      try host.read(sockets, underlay: path.underlay)
+    }
     if let failure = results.first(where: { $0 < 0 }) { throw PacketSockets.failure(-failure) }
     return path.takesUDP
   }
@@ -100,13 +105,17 @@ extension Engine {
   func joinPuntPath(_ host: WorkerHandle) throws(EngineFailure) {
     var path: PuntPathResources = puntPath.withLock { $0 }
     guard let memory = path.memory, let meters = path.meters else { return }
+    let descriptors: [CInt] = try path.openSockets()
+    // After this call's grace period, no CPU sees the sockets outside of their groups any more.
     let backlogs: AtomicWordsMapping
-    do { backlogs = try memory.addBacklogs(of: host.index) } catch { throw .memory(error) }
+    do { backlogs = try memory.addBacklogs(of: host.index) } catch {
+      for descriptor in descriptors { close(descriptor) }
+      throw .memory(error)
+    }
     if path.takesUDP { PuntBacklogs.recordUDPGSOSupport(in: backlogs.words) }
-    let sockets = PacketSockets(
-      try path.openSockets(), worker: 0, backlogs: backlogs, meters: meters)
+    let sockets = PacketSockets(descriptors, worker: 0, backlogs: backlogs, meters: meters)
     puntPath.withLock { $0.sockets.append(sockets) }
-    try host.read(sockets)
+    try host.read(sockets, underlay: path.underlay)
   }
 
   /// Closes the punt sockets of the last worker, which has stopped.

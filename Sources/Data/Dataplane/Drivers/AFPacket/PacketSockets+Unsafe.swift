@@ -60,12 +60,11 @@ final class PacketSockets: @unchecked Sendable {
   /// gives each socket the index that `punt` in the tc programs computes, so workers must leave in
   /// the reverse order.
   static func open(
-    at interface: Int32, underlay: PortIndex, groups: inout [CInt]
+    at interface: Int32, groups: inout [CInt]
   ) throws(EngineFailure) -> [CInt] {
     var opened: [CInt] = []
     for side in [0, 0, 1, 1] {
-      let descriptor = unsafe clinux_open_segments(
-        interface, underlay.mark, side == 1, &groups[side])
+      let descriptor = unsafe clinux_open_segments(interface, &groups[side])
       guard descriptor >= 0 else {
         for one in opened { close(one) }
         throw failure(-descriptor)
