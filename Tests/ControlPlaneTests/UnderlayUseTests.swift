@@ -272,6 +272,22 @@ struct UnderlayUseTests {
     }
   }
 
+  @Test func routedServerIsKnownByItsLoopback() async throws {
+    try await withHost { host in
+      try host.ip("link set lo up")
+      try host.ip("addr add 198.51.100.1/32 dev lo")
+      try host.ip("route add default via 192.0.2.2")
+      var lab = try host.underlay(PortEngine(), "eth0")
+      try lab.begin()
+      #expect(lab.underlay.facts.addresses.map(\.description) == ["192.0.2.1"])
+      try host.ip(
+        "route replace default src 198.51.100.1 nexthop via 192.0.2.2 nexthop via 192.0.2.66")
+      lab.track()
+      #expect(lab.underlay.facts.addresses.map(\.description) == ["198.51.100.1"])
+      #expect(lab.report.underlay.routedAddresses == lab.underlay.facts.addresses)
+    }
+  }
+
   // MARK: At boot
 
   @Test func interfaceItsAddressAndItsMTUMayComeLater() async throws {

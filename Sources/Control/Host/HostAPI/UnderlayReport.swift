@@ -44,6 +44,8 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
   package var addresses: [IPv4Prefix]
   /// The interface's IPv6 addresses, excluding link-local ones; nil if there are none.
   package var ipv6Addresses: [UnderlayPrefix]?
+  /// The loopback's addresses from which the default routes leave; nil if there are none.
+  package var routedAddresses: [UnderlayAddress]?
   /// The UDP port that VXLAN is received on.
   package var vxlanPort: UInt16
   package var state: State
@@ -70,6 +72,7 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
     case interface, method, mode, reason, mtu, addresses, state
     case methodReason = "method_reason"
     case ipv6Addresses = "ipv6_addresses"
+    case routedAddresses = "routed_addresses"
     case zeroCopy = "zero_copy"
     case vxlanPort = "vxlan_port"
   }

@@ -14,7 +14,12 @@ package struct DefaultRouteRole: Equatable, Sendable {
 
 extension IPv4Address {
   /// A documentation address (RFC 5737), used to look up the default route.
-  static let defaultRouteProbe = IPv4Address(bits: 0xcb00_7101)
+  package static let defaultRouteProbe = IPv4Address(bits: 0xcb00_7101)
+}
+
+extension IPv6Address {
+  /// Likewise, from RFC 9637.
+  package static let defaultRouteProbe = IPv6Address(high: 0x3fff << 48, low: 1)
 }
 
 extension ContainerInterface {

@@ -117,7 +117,7 @@ extension TextReport {
   private static func mode(of underlay: UnderlayReport) -> String {
     func because(_ reason: String) -> String { reason.isEmpty ? "" : " (\(reason))" }
     if underlay.method == .socket { return "sockets" + because(underlay.methodReason) }
-    guard let mode = underlay.mode else { return "-" }
+    guard let mode = underlay.mode else { return "-" + because(underlay.reason) }
     if mode == .memif { return "memif" + because(underlay.reason) }
     return "\(mode.rawValue), \(underlay.zeroCopy ? "zero-copy" : "copy")"
       + because(underlay.reason)

@@ -88,9 +88,9 @@ struct LaunchSummary {
 
   /// The address or, failing that, the name by which other hosts probably reach this host.
   static func ownAddress(_ status: StatusReport, file: GeneratedConfigFile) -> String {
-    let addresses: [UnderlayAddress] =
-      status.underlay.addresses.map { UnderlayAddress($0.address) }
-      + (status.underlay.ipv6Addresses ?? []).map(\.address)
+    var addresses: [UnderlayAddress] = status.underlay.routedAddresses ?? []
+    addresses += status.underlay.addresses.map { UnderlayAddress($0.address) }
+    addresses += (status.underlay.ipv6Addresses ?? []).map(\.address)
     let own: [String] =
       file.texts(of: "mesh.listen")
       + addresses.sorted { !$0.isAuxiliary && $1.isAuxiliary }.map(\.description)

@@ -201,6 +201,7 @@ struct InviteCommand: ParsableCommand {
       .filter { $0.outbound && !$0.isTunnel && $0.peer.name == name }.map(\.address)
       all.append(LaunchSummary.ownAddress(status, file: file))
       if file.texts(of: "mesh.listen").allSatisfy({ UnderlayAddress($0)?.isAny == true }) {
+        all += (status.underlay.routedAddresses ?? []).map(\.description)
         all += (status.underlay.ipv6Addresses ?? []).map(\.address)
           .filter { $0.isUnicast && !$0.isPrivate }.map(\.description)
       }

@@ -20,7 +20,7 @@ struct SocketFlowPlan: Equatable {
     let mayVary: Bool = !paths.ipsec.dependsOnSourcePort
     lanePorts = LanePortUse(
       meshPort: settings.meshPort ?? 0,
-      sendsLanes: mayVary && settings.isEncrypted && !routed.isEmpty,
+      sendsLanes: mayVary && settings.meshPort != nil && !routed.isEmpty,
       sendsVXLAN: mayVary && routed.contains { $0.count > 1 })
     guard settings.mode == .automatic else { return }
     let ports: [UInt16] = settings.udpPorts(besides: []).filter(boundPorts.contains)

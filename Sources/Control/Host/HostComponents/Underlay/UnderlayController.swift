@@ -81,7 +81,7 @@ package final class UnderlayController: Component {
       syncFlowPlan()
     case .hostChanged(let events):
       let concerns = PendingChecks(events, link: interface.link, name: settings.interface)
-      if concerns.interface { track(at: now, &outbox) }
+      if concerns.interface || concerns.underlayPaths { track(at: now, &outbox) }
       refreshPaths(&outbox)
       if concerns.underlayPaths { outbox.send(.peers(.reachable)) }
     case .second:
@@ -164,6 +164,7 @@ package final class UnderlayController: Component {
 
   private func track(at now: MeshInstant, _ outbox: inout EventOutbox) {
     let wasOpen = interface.link != nil
+    interface.readRoutedAddresses()
     interface.track(at: now, &outbox)
     // Hosts switch between the direct path and sockets.
     if wasOpen != (interface.link != nil) { refreshPaths(&outbox) }
@@ -269,7 +270,8 @@ extension UnderlayController {
     UnderlayProperties(
       overlayMTU: interface.overlayMTU, outerMTU: interface.outerMTU,
       onlyFamily: interface.onlyFamily,
-      addresses: settings.listenAddress.isAny ? interface.ownAddresses : [settings.listenAddress],
+      addresses: settings.listenAddress.isAny
+        ? interface.advertisedAddresses : [settings.listenAddress],
       networks: interface.networks, interface: interface.link?.name)
   }
 

@@ -27,6 +27,8 @@ struct UnderlayInterface {
       mtu.onlyFamily = families.count == 1 ? families.first : nil
     }
   }
+  /// The loopback's addresses that are routed over the interface.
+  private var routedAddresses: [UnderlayAddress] = []
   /// Whether the open port uses the tc programs, which do not depend on the number of queues.
   private var usesFastPath: Bool = false
   private var refusal = OpenFailure()
@@ -85,6 +87,7 @@ struct UnderlayInterface {
     } catch {
       throw .host(error)
     }
+    readRoutedAddresses()
     addresses.areAwaited = settings.interface != nil && addresses.prefixes.isEmpty
     addresses.lackedRoutable = lacksRoutableAddress
     addresses.wereUsable = isUsable(found)
@@ -407,6 +410,16 @@ struct UnderlayInterface {
 
   var ownAddresses: [UnderlayAddress] { addresses.prefixes.map(\.address) }
 
+  /// The addresses at which other hosts should reach this one.
+  var advertisedAddresses: [UnderlayAddress] {
+    let replaced: [AddressFamily] = routedAddresses.map(\.family)
+    return routedAddresses + ownAddresses.filter { !replaced.contains($0.family) }
+  }
+
+  mutating func readRoutedAddresses() {
+    routedAddresses = settings.interface.map { dependencies.host.routedAddresses(over: $0) } ?? []
+  }
+
   /// The only address family in which hosts can be dialled, or nil for both.
   var onlyFamily: AddressFamily? {
     settings.listenAddress.isAny ? mtu.onlyFamily : settings.listenAddress.family
@@ -522,6 +535,7 @@ extension UnderlayInterface {
       vxlanPort: settings.vxlanPort, state: state)
     let ipv6: [UnderlayPrefix] = addresses.prefixes.filter(\.address.isIPv6)
     if !ipv6.isEmpty { report.ipv6Addresses = ipv6 }
+    if !routedAddresses.isEmpty { report.routedAddresses = routedAddresses }
     return (report, problems(found, longestMTU: longestMTU))
   }
 
@@ -530,7 +544,8 @@ extension UnderlayInterface {
       var condition = condition($0)
       condition.owner = owner(of: $0)
       return condition.problems(
-        addresses: addresses.prefixes, overlayMTU: max(mtu.value, longestMTU),
+        addresses: addresses.prefixes + routedAddresses.map { UnderlayPrefix($0, clamping: 128) },
+        overlayMTU: max(mtu.value, longestMTU),
         isEncrypted: settings.isEncrypted, isIPv6: mtu.isForIPv6(settings))
     }
     let link: String? = lacksLink ? settings.tapped?.linkProblem : nil

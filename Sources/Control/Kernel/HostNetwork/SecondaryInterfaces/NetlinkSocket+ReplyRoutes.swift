@@ -28,7 +28,7 @@ private struct ReplyFamily {
       probe: UnderlayAddress(IPv4Address.defaultRouteProbe),
       nextHop: UnderlayAddress(IPv4Address(bits: 0xa9fe_003b))),
     ReplyFamily(
-      probe: UnderlayAddress(IPv6Address(high: 0x3fff << 48, low: 1)),
+      probe: UnderlayAddress(IPv6Address.defaultRouteProbe),
       nextHop: UnderlayAddress(IPv6Address(high: 0xfe80 << 48, low: 0x3b))),
   ]
 
