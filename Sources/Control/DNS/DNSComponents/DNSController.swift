@@ -541,18 +541,23 @@ package final class DNSController: Component, ClaimSource {
   ) -> [ControlPlaneError?] {
     defer { settle(&outbox) }
     let container: String = GossipedDNSRecord.outsideContainer
-    return records.map { (name, address) -> ControlPlaneError? in
-      let hostname: String
-      do throws(ControlPlaneError) { hostname = try hostnames([name])[0] } catch { return error }
-      guard exist else {
-        registry.remove(
-          container: container, hostname: hostname, address: address, wallClock: wallClock)
+    let now: Int64 = wallClock
+    let fullNames: [Result<String, ControlPlaneError>] = records.map { record in
+      Result { () throws(ControlPlaneError) in try hostnames([record.name])[0] }
+    }
+    return registry.batch { registry in
+      zip(fullNames, records.map(\.address)).map { (name, address) -> ControlPlaneError? in
+        switch name {
+        case .failure(let error): return error
+        case .success(let hostname) where exist:
+          do throws(NameRegistryError) { try registry.add(hostname, address, for: container) } catch
+          { return .name(error) }
+        case .success(let hostname):
+          registry.remove(
+            container: container, hostname: hostname, address: address, wallClock: now)
+        }
         return nil
       }
-      do throws(NameRegistryError) { try registry.add(hostname, address, for: container) } catch {
-        return .name(error)
-      }
-      return nil
     }
   }
 

@@ -23,7 +23,7 @@ internal import Store
 // the result depends neither on the order of the files nor on where an earlier daemon was stopped.
 extension Dispatcher {
   /// How many networks may seek a subnet at once.
-  private static let proposalCountMax: Int = 16
+  private static let proposalCountMax: Int = 64
 
   /// Takes the declarations from `options`, at the start and after a reload.
   func adoptDeclarations() {
@@ -95,9 +95,12 @@ extension Dispatcher {
     var batch = DeclarationBatch()
     withdrawEnded(&batch)
     batch.claimedNetworks = networks?.declaredSubnets ?? [:]
-    for one in declarations.wanted {
-      do { try apply(one, &batch) } catch { batch.errors[one.subject] = error }
-    }
+    let first: ArraySlice<Declaration> = declarations.wanted.prefix { $0.subject.kind == "network" }
+    networks?.beginBatch()
+    apply(first, &batch)
+    saveProgress(&batch)
+    run { networks?.endBatch(&$0) }
+    apply(declarations.wanted.dropFirst(first.count), &batch)
     saveProgress(&batch)
     commitNames(&batch)
     commitServices(&batch)
@@ -110,6 +113,12 @@ extension Dispatcher {
     recordObstacles(batch.errors)
     if addresses?.hasRing == false, batch.errors.values.contains(where: \.awaitsAddress) {
       run { addresses?.establish(at: dependencies.clock(), &$0) }
+    }
+  }
+
+  private func apply(_ some: ArraySlice<Declaration>, _ batch: inout DeclarationBatch) {
+    for one in some {
+      do { try apply(one, &batch) } catch { batch.errors[one.subject] = error }
     }
   }
 
@@ -162,7 +171,7 @@ extension Dispatcher {
     let (name, now): (String, MeshInstant) = (request.name, dependencies.clock())
     var awaited: String?
     do throws(ControlPlaneError) {
-      if let subnet: IPv4Prefix = request.subnet {
+      if let subnet: IPv4Prefix = request.subnet ?? networks.network(named: name)?.subnet {
         awaited = try advanceProposal(of: subnet, for: name).get()
         if awaited == nil {
           batch.claimedNetworks[name] = try run { outbox throws(ControlPlaneError) in
@@ -177,7 +186,7 @@ extension Dispatcher {
       throw error
     }
     guard batch.claimedNetworks[name] == nil else { return }
-    if request.subnet == nil {
+    if awaited == nil {
       batch.proposalCount += 1
       declarations.schedule(after: .milliseconds(100), from: now)
     }

@@ -85,6 +85,13 @@ import Testing
     #expect(error?.description.contains("a.toml:2") == true)
   }
 
+  @Test func aChosenSubnetAvoidsThoseThatTheFilesGive() throws {
+    let chosen: String = (1...20).map { "[[network]]\nname = 'n\($0)'\n" }.joined()
+    let folder = ["a.toml": chosen, "b.toml": "[[network]]\nname = 'big'\nsubnet = '10.40.0.0/13'"]
+    let cluster = try FileCluster(seed: testSeed(), folders: [folder, folder])
+    #expect(try cluster.host(0).outline.count { $0.hasSuffix(#"ok ["host0", "host1"]"#) } == 21)
+  }
+
   @Test func namesAndExportsAreAppliedTogether() throws {
     let rounds: [Int] = try [20, 200].map { count in
       let cluster = try FileCluster(seed: testSeed(), folders: [["a.toml": "[[expose]]"]])

@@ -70,11 +70,21 @@ extension NameRegistry {
 
   /// Applies pending changes to the lookup table.
   mutating func refreshTable() {
+    guard !defersRefresh else { return }
     refreshNames()
     for address in changedAddresses { refreshPointer(of: address) }
     // `refreshPointer` may add or remove the name of an address.
     refreshNames()
     changedAddresses.removeAll()
+  }
+
+  /// Makes many changes, and updates the table once.
+  public mutating func batch<Value>(_ body: (inout NameRegistry) -> Value) -> Value {
+    defersRefresh = true
+    let value: Value = body(&self)
+    defersRefresh = false
+    refreshTable()
+    return value
   }
 
   private mutating func refreshNames() {

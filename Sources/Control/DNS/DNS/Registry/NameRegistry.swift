@@ -117,6 +117,9 @@ public struct NameRegistry: Sendable {
     set { table.isComplete = newValue }
   }
 
+  /// Set while `batch` runs.
+  var defersRefresh: Bool = false
+
   /// All entries including tombstones, sorted by lower-case name.
   public var entries: [GossipedDNSRecord] {
     var entries: [GossipedDNSRecord] = []

@@ -78,6 +78,8 @@ package final class NetworkController: Component {
   private var rangeOwners: Set<PeerName>?
   private var table = NetworkTable()
   private var usage = LocalSubnetUsage()
+  /// The last announced version of `own` during a batch; nil outside of one.
+  private var batchVersion: Int?
   /// The networks of this host's files, by name.
   private var declared: [String: NetworkRequest] = [:]
   private var claimAttempts: [String: Attempt] = [:]
@@ -319,6 +321,19 @@ package final class NetworkController: Component {
   private func publish(_ claims: [NetworkClaim], _ outbox: inout EventOutbox) {
     own.claims = claims
     own.version = min(max(own.version + 1, wallClock() * 1000), HostNetworkClaims.versionMax)
+    if batchVersion == nil { announce(&outbox) }
+  }
+
+  /// Until `endBatch`, claims within the allocation range are neither stored nor broadcast, since
+  /// each announcement has all claims. Nothing may use those subnets before.
+  package func beginBatch() { batchVersion = own.version }
+
+  package func endBatch(_ outbox: inout EventOutbox) {
+    if let batchVersion, batchVersion != own.version { announce(&outbox) }
+    batchVersion = nil
+  }
+
+  private func announce(_ outbox: inout EventOutbox) {
     outbox.save([StoreChange(.networkClaims, "\(own.host)", own)])
     send(NetworkMessage(records: [own]), to: .everybody, &outbox)
     rebuild(&outbox)
@@ -382,8 +397,10 @@ package final class NetworkController: Component {
     if attempt.nextQuery <= now {
       attempt.nextQuery = now.advanced(by: Self.queryInterval)
       let query = attempt.proposal?.query ?? NetworkMessage.Query(version: 0, subnet: wanted.subnet)
+      // Within the range, the answer does not depend on this host's claims.
+      let sent: [HostNetworkClaims] = batchVersion == nil || isOutside ? ownRecords : []
       for peer in pending.sorted() {
-        send(NetworkMessage(records: ownRecords, query: query), to: .peer(peer), &outbox)
+        send(NetworkMessage(records: sent, query: query), to: .peer(peer), &outbox)
       }
     }
     claimAttempts[wanted.name] = attempt
@@ -396,6 +413,7 @@ package final class NetworkController: Component {
   ) throws(ControlPlaneError) -> IPv4Prefix {
     if let known = table.network(named: name) { return known.report.subnet }
     var taken: Set<IPv4Prefix> = attempt.occupied.union(unnamedAddresses).union(table.subnets)
+    taken.formUnion(declared.values.compactMap(\.subnet))
     // Higher peers yield. An unreachable peer may have committed its proposal since.
     for record in validRecords where record.host <= own.host || !reachable.contains(record.host) {
       taken.formUnion(record.claims.filter { $0.name != name }.map(\.subnet))
@@ -478,6 +496,7 @@ package final class NetworkController: Component {
         .limitReached, "there are too many named networks; remove one (`weft networks`)")
     }
     publish(kept + [claim], &outbox)
+    if !chooser.range.covers(claim.subnet) { endBatch(&outbox) }
   }
 
   /// Withdraws the proposal for a name, if any.
