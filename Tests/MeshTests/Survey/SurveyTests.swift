@@ -84,8 +84,8 @@ extension MachineNetwork {
     world.network.lines.queues[1] =
       .init(delayMax: .milliseconds(hasQueue ? 1500 : 0), period: .seconds(7), loss: loss)
     world.run(seconds: 120)
-    #expect(world.network.notes(1, "avoided faults changed") == [])
-    #expect(world.network.notes(2, "avoided faults changed") == [])
+    #expect(world.network.notes(1, "fault avoided") == [])
+    #expect(world.network.notes(2, "fault avoided") == [])
   }
 
   /// A queue with little room takes only the beginning of each burst.

@@ -161,3 +161,9 @@ package struct EncryptionReport: Codable, Sendable, Equatable {
     case keyAgeSeconds = "key_age_seconds"
   }
 }
+
+extension ConnectionReport {
+  /// The `overlayReason` while the problem `source_ports_avoided` keeps frames off VXLAN.
+  package static let avoidedPortsReason: String =
+    "fastdp cannot avoid the source ports that the network drops"
+}

@@ -174,6 +174,7 @@ struct DoctorCommand: ParsableCommand {
     if let small: HostCheckResult = connection.mtuFinding(overlayMTU: overlayMTU) { return small }
     // Between Weft hosts, encrypted sleeve is about as fast as ESP, which does not pass a NAT.
     guard connection.overlay == "sleeve", connection.path?.kind != .tcp,
+      connection.overlayReason != ConnectionReport.avoidedPortsReason,
       connection.encrypted != true || connection.security?.suite == "secretbox"
     else {
       return nil

@@ -38,12 +38,18 @@ extension SurveyMachine {
     return ", and likewise to \(names.count - 1) more \(names.count == 2 ? "peer" : "peers")"
   }
 
-  static func log(_ avoidance: SleeveAvoidance, of name: PeerName, _ context: inout MeshContext) {
-    context.record(
-      .peers, .info, "avoided faults changed",
-      [
-        "peer": name.description, "lane_ports": "\(avoidance.lanePorts.nonzeroBitCount)",
-        "mesh_port": "\(avoidance.meshPort)", "udp_gso": "\(avoidance.segmentation)",
-      ])
+  /// Logs the beginning and the end of each fault.
+  static func log(
+    _ avoidance: SleeveAvoidance, after former: SleeveAvoidance?, of name: PeerName,
+    _ context: inout MeshContext
+  ) {
+    func record(_ subject: String, _ isAvoided: (SleeveAvoidance) -> Bool) {
+      guard isAvoided(avoidance) != isAvoided(former ?? SleeveAvoidance()) else { return }
+      context.record(
+        .peers, .info, isAvoided(avoidance) ? "fault avoided" : "fault no longer avoided",
+        ["peer": name.description, "fault": subject])
+    }
+    record("some source ports are dropped") { $0.hasPorts }
+    record("UDP GSO packets are lost") { $0.segmentation }
   }
 }

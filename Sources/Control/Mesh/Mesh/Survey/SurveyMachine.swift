@@ -78,9 +78,7 @@ struct SurveyMachine: Sendable {
     var link: LinkSurvey = links.removeValue(forKey: name) ?? LinkSurvey(target)
     for probe in work(&link, budget) { context.probes += target.datagrams(of: probe, to: name) }
     let found: LinkFindings = link.findings
-    if found.avoidance != findings[name]?.avoidance ?? SleeveAvoidance() {
-      Self.log(found.avoidance, of: name, &context)
-    }
+    Self.log(found.avoidance, after: findings[name]?.avoidance, of: name, &context)
     (links[name], deadlines[name]) = (link, link.deadline)
     if found != findings[name] ?? LinkFindings() {
       findings[name] = found == LinkFindings() ? nil : found

@@ -3,6 +3,7 @@
 internal import Components
 internal import Inet
 internal import Mesh
+internal import MeshAPI
 
 /// Adds to the state machine's report how frames reach each neighbour.
 struct ConnectionReporter {
@@ -66,7 +67,7 @@ struct ConnectionReporter {
       connection.overlay = carrier.rawValue
       connection.overlayReason =
         if paths.avoidsVXLAN(to: neighbour) {
-          "fastdp cannot avoid the source ports that the network drops"
+          ConnectionReport.avoidedPortsReason
         } else if paths.isFasterBySleeve(neighbour) {
           "faster than fastdp when encrypted"
         } else { "fastdp is unavailable: ESP cannot use UDP sockets" }
