@@ -28,7 +28,8 @@ import Testing
     #expect(limit(HostLoad(workerPercent: 90), receiver: slower) == "worker b")
   }
 
-  @Test func theStreamsOwnThreadIsNotMistakenForThePath() {
+  @Test func theProcessorIsTheLimitOnlyIfTheStreamsNeedMoreOfIt() {
+    #expect(limit(HostLoad(coresPercent: 100, threadPercent: 9)) == "path -")
     #expect(limit(HostLoad(coresPercent: 10, threadPercent: 99)) == "processor a")
   }
 

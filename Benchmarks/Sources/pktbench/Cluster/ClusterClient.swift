@@ -115,6 +115,7 @@ struct ClusterClient {
     var result = BenchmarkResult(
       name: name, size: nil, ours: spread.median, unit: unit.rawValue, lost: 0)
     result.isLessBetter = unit.isLessBetter ? true : nil
+    guard rounds.count > 1 else { return result }
     result.rounds = rounds
     result.range = .init(min: spread.min, max: spread.max, rounds: spread.count)
     return result

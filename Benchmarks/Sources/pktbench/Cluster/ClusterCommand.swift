@@ -28,7 +28,7 @@ struct ClusterCommand: ParsableCommand {
 
         card       an interface runs at 90 % of its speed, or frames wait 1 ms to be sent
         worker     a worker is 85 % busy, or streams wait 2 ms for it
-        processor  all cores together, or one thread of the streams, are 90 % busy
+        processor  a thread of the streams runs or waits for a core 90 % of the time
         path       none of those: the network between the hosts, or a relay
 
       \(ExitStatus.help)
@@ -50,7 +50,7 @@ struct ClusterCommand: ParsableCommand {
 
   @Option(
     help: ArgumentHelp(
-      "Duration for each count and direction, up to 600 (default: 5).", valueName: "seconds"))
+      "Duration for each count and direction, up to 100 (default: 5).", valueName: "seconds"))
   var seconds: Int?
 
   @Option(
@@ -83,7 +83,7 @@ struct ClusterCommand: ParsableCommand {
         "--streams: out of range; accepted: from 1 to 256"
       ),
       (Set(streams).count == streams.count, "--streams: a number is given twice"),
-      ((1...600).contains(seconds ?? 1), "--seconds: out of range; accepted: from 1 to 600"),
+      ((1...100).contains(seconds ?? 1), "--seconds: out of range; accepted: from 1 to 100"),
     ]
     if let broken = rules.first(where: { !$0.holds }) { throw ValidationError(broken.message) }
     _ = (try option("<server>", address: server), try attachRequest())

@@ -25,7 +25,7 @@ struct HostLoad: Codable, Equatable {
   var cardWaitMilliseconds: Double = 0
   /// The load of all cores together.
   var coresPercent: Double = 0
-  /// The load of the busiest thread that writes or reads the streams.
+  /// The share of the time in which the busiest thread of the streams ran or waited for a core.
   var threadPercent: Double = 0
 }
 
@@ -72,8 +72,9 @@ final class HostMeter {
     if let before = last.cores, let spent = now.cores?.since(before) {
       load.coresPercent = 100 * spent.busySeconds / max(0.01, spent.busySeconds + spent.idleSeconds)
     }
-    let threads: [Double] = now.threads.entries.map {
-      ThreadTimes(entries: [$0]).seconds(since: last.threads)
+    let threads: [Double] = now.threads.entries.map { entry in
+      let before: ThreadTimes.Entry? = last.threads.entries.first { $0.thread == entry.thread }
+      return entry.runnableSeconds - (before?.runnableSeconds ?? 0)
     }
     load.threadPercent = 100 * (threads.max() ?? 0) / seconds
     let inner = Set(status.ports.filter { $0.kind != .underlay }.map { $0.interface } + ["lo"])

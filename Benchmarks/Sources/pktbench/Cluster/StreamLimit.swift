@@ -74,12 +74,12 @@ extension StreamLimit {
   }
 
   private static func processor(of end: End) -> StreamLimit? {
-    guard end[\.coresPercent] >= 90 || end[\.threadPercent] >= 90 else { return nil }
+    guard end[\.threadPercent] >= 90 else { return nil }
     return StreamLimit(
       kind: .processor, host: end.host,
-      text: "The limit is the processor of \(end.host): its cores are "
-        + "\(end.percent(\.coresPercent)) busy, and the busiest thread of the streams "
-        + "\(end.percent(\.threadPercent)).")
+      text: "The limit is the processor of \(end.host): a thread of the streams needs a core "
+        + "\(end.percent(\.threadPercent)) of the time, and all cores together are "
+        + "\(end.percent(\.coresPercent)) busy.")
   }
 
   private static func path(from sender: End, to receiver: End, streams: Int) -> StreamLimit {

@@ -10,6 +10,8 @@ struct ThreadTimes: Equatable {
     let thread: String
     let name: String
     let seconds: Double
+    /// The time for which it ran or waited for a core.
+    let runnableSeconds: Double
 
     /// Parses a thread's `comm` and `schedstat` files. Returns nil if malformed.
     init?(thread: String, comm: String, schedstat: String) {
@@ -18,6 +20,7 @@ struct ThreadTimes: Equatable {
       self.thread = thread
       name = String(comm.prefix { $0 != "\n" })
       seconds = Double(nanoseconds) / 1e9
+      runnableSeconds = seconds + Double(UInt64(words[1]) ?? 0) / 1e9
     }
   }
 

@@ -64,7 +64,9 @@ extension BenchmarkReport {
   /// One line for each rate whose limit is known.
   var streamLimits: [String] {
     measures.compactMap { one in
-      one.limit.map { "\(one.title): \(one.shown(one.ours)). \($0.text)" }
+      let megabits: Double = one.ours * 8 / 1e6
+      let rate: String = megabits < 1000 ? "\(digits(megabits)) Mbit/s" : one.shown(one.ours)
+      return one.limit.map { "\(one.title): \(rate). \($0.text)" }
     }
   }
 
