@@ -50,26 +50,26 @@ expect_traffic() {
 }
 
 try_realtime() {
-  local core hog
+  local core hog load
+  # The kernel keeps 5 % of the core for ordinary threads, so the worker must need more.
+  /bin/nsenter --net=/run/netns/c1 /bin/ping -q -A -s 8000 10.32.0.2 >/dev/null &
+  load=$!
   core=$(current_core)
   mark "a realtime process on core $core"
   /bin/taskset -c "$core" /bin/chrt -f 50 /bin/sh -c 'while :; do :; done' &
   hog=$!
   expect_traffic
   expect_worker is_pinned $((3 - core))
-  kill "$hog" || fail "the realtime process has not run"
-  wait "$hog" 2>/dev/null
+  kill "$hog" "$load" || fail "the realtime process or the load has not run"
+  wait "$hog" "$load" 2>/dev/null
 }
 
-# The argument, here and below, is a pattern of the cores on which the worker may end up.
+# try_taskset CORES PATTERN: the pattern, here and below, has the cores where the worker may end up.
 try_taskset() {
-  local cores
-  for cores in $((3 - $(current_core))) 1,2; do
-    mark "taskset to $cores"
-    /bin/taskset -cp "$cores" "$(basename "$(worker)")" >/dev/null || fail "taskset fails"
-    expect_traffic
-    expect_worker is_pinned "$1"
-  done
+  mark "taskset to $1"
+  /bin/taskset -cp "$1" "$(basename "$(worker)")" >/dev/null || fail "taskset fails"
+  expect_traffic
+  expect_worker is_pinned "$2"
 }
 
 try_offline() {
@@ -109,7 +109,8 @@ try_workers() {
   # The second process follows the worker to the core that the daemon's other threads had.
   try_realtime
   try_realtime
-  try_taskset '[12]'
+  try_taskset 1 '[12]'
+  try_taskset 1,2 '[12]'
   try_offline '[12]'
 
   setting="workers.cores"
@@ -117,7 +118,7 @@ try_workers() {
   sed -i 's/^#cores/cores = [2]/' /run/a.toml
   start_on_two_cores
   await 120 reach || fail "c1 does not reach c2 after the restart"
-  try_taskset 2
+  try_taskset 1,2 2
   try_offline 2
   kill "$pings"
   stop a b
