@@ -46,6 +46,11 @@ enum shape {
 /// on success.
 static __always_inline int load(struct __sk_buff* buffer, __u32 start, __u16* target,
                                 __u32 length) {
+  if (!__builtin_constant_p(start)) {
+    // The Linux 6.1 verifier loses the range of spilled values. All headers end far earlier.
+    barrier_var(start);
+    start &= 0xfff;
+  }
   const __u16* source = (void*)(long)buffer->data + start;
   if ((void*)source + length > (void*)(long)buffer->data_end)
     return bpf_skb_load_bytes(buffer, start, target, length);
