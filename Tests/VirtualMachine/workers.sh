@@ -100,6 +100,7 @@ try_workers() {
   sed -i 's/^cores = .*/cores = [0]/' /run/b.toml
   start_on_two_cores
   start b
+  ! grep 'no fast path' /run/a.log || fail "the kernel refuses the tc programs"
   attach
   await 120 reach || fail "c1 does not reach c2"
   /bin/ip netns exec c1 /bin/ping -D -n -i 0.1 10.32.0.2 >/run/pings &
@@ -120,6 +121,7 @@ try_workers() {
   await 120 reach || fail "c1 does not reach c2 after the restart"
   try_taskset 1,2 2
   try_offline 2
+  try_realtime
   kill "$pings"
   stop a b
   remove_hosts
