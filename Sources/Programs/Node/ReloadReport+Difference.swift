@@ -16,6 +16,8 @@ extension ReloadReport {
     let keys: ConfigurationChanges = reloaded.adopt(file)
     for key in keys.taken + keys.waiting {
       let (old, new): (String?, String?) = (running.written(key), file.written(key))
+      // A section that comes or goes stands for its defaults.
+      if old ?? new == nil, keys.waiting.contains(where: { key.hasPrefix("\($0).") }) { continue }
       let action: Change.Action =
         (old == nil) == (new == nil) ? .changed : old == nil ? .added : .removed
       var change = Change(action, key)
@@ -36,7 +38,9 @@ extension ReloadReport {
         "\(keys.waiting.joined(separator: ", ")) cannot be reloaded, because \(obstacle): "
           + "restart weftd")
     }
-    if needsHandover, let loss: String = running.keyLoss { errors.append(loss) }
+    if let loss: String = running.keyLoss {
+      if needsHandover { errors.append(loss) } else { warnings.append(loss) }
+    }
     changed = !changes.isEmpty && errors.isEmpty
   }
 }

@@ -23,6 +23,10 @@ extension Configuration {
       configuration.check(against: machine, into: &issues)
       configuration.mesh.ifPresent?.readPasswords(from: environment, into: &issues)
     }
+    if configuration.sources.isMainFileEmpty, issues.errors(waits: waits) != nil {
+      // The likely cause of the errors in the folder.
+      issues.add(line: nil, key: "", "is empty", accepted: "")
+    }
     if let errors = issues.errors(waits: waits) { throw errors }
     configuration.remarks = issues.remarks
     return configuration

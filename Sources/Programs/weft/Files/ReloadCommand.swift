@@ -26,8 +26,8 @@ struct ReloadCommand: ParsableCommand {
       EXIT CODES
         0     the host is as its files say
         1     the new weftd failed, or a declaration did not take effect in time
-        2     with --dry-run: a reload would change something
-        3     with --dry-run: a reload would change nothing, but there is drift
+        2     with --dry-run: the host differs from its files
+        3     with --dry-run: the only difference is drift
       \(ExitCodeHelp.commonLines)
         78    invalid files or a refused key; nothing was changed
       """)
@@ -42,18 +42,20 @@ struct ReloadCommand: ParsableCommand {
 
   func run() throws {
     // The socket is gone for a moment during another handover.
-    _ = try DaemonPoller(options.daemon, seconds: min(Int(timeout), 3)).call(API.reloadProgress)
+    let before: ReloadProgress = try DaemonPoller(options.daemon, seconds: min(Int(timeout), 3))
+      .call(API.reloadProgress)
     let poller = DaemonPoller(options.daemon, seconds: Int(timeout))
     var report: ReloadReport = try poller.call(dryRun ? API.planReload : API.reload)
     let isRefused: Bool = !report.errors.isEmpty
     if !isRefused, !dryRun { try complete(&report, poller) }
+    if dryRun { report.warnings += before.pending }
     for line in report.warnings.map({ "warning: \($0)" }) + report.errors {
       StandardError.write(TerminalSanitiser.line("weft: \(line)"))
     }
     try options.show(report) { $0.text(isDryRun: dryRun) }
     if isRefused { throw ExitCode(LaunchFailure.Code.configuration.rawValue) }
     if !report.errors.isEmpty { throw ExitCode.failure }
-    if dryRun, report.changed { throw ExitCode(2) }
+    if dryRun, report.changed || !before.pending.isEmpty { throw ExitCode(2) }
     if dryRun, !report.drift.isEmpty { throw ExitCode(3) }
   }
 
@@ -76,7 +78,7 @@ struct ReloadCommand: ParsableCommand {
     } else if progress.replacing {
       report.errors = ["the new weftd is still starting after \(timeout) s: see its log"]
     } else {
-      report.errors = progress.pending.map { "not in effect after \(timeout) s: \($0)" }
+      report.errors = progress.pending.map { "after \(timeout) s: \($0)" }
       try restartProxy(after: report)
     }
   }

@@ -38,7 +38,7 @@ struct WaitCommand: ParsableCommand {
     poller.deadline = min(poller.deadline, .now + .seconds(Self.declarationSeconds))
     let progress: ReloadProgress? = try? poller.poll(API.reloadProgress) { $0.pending.isEmpty }
     for line in progress?.pending ?? [] {
-      StandardError.write(TerminalSanitiser.line("weft: not in effect yet: \(line)"))
+      StandardError.write(TerminalSanitiser.line("weft: warning: \(line)"))
     }
   }
 }
