@@ -15,6 +15,25 @@ import Testing
 
 /// Tests the handoff of frames between workers.
 struct HandOverTests {
+  @Test func workerThatStartsAgainContinuesItsRing() throws {
+    let shared = try HandoffMemory(workerCount: 2)
+    var memory = FrameMemory(memory: try MappedMemory(length: 64 * 4096, name: "frames"))
+    var receiver = HandoffRings(worker: 0, memory: shared, wakeEvents: [-1, -1])
+    for value in UInt8(1)...3 {
+      var sender = HandoffRings(worker: 1, memory: shared, wakeEvents: [-1, -1])
+      let (allocated, bytes) = (
+        memory.allocateFrame(length: 60), [UInt8](repeating: value, count: 60)
+      )
+      let sent = try #require(allocated)
+      memory.scatter(bytes.span, into: sent, at: 0)
+      _ = sender.send(sent, to: 0, port: 1, from: memory)
+      sender.publish()
+      let handed = receiver.next(at: 0, into: &memory)?.frame
+      let word = memory.word(of: try #require(handed), at: 0)
+      #expect(UInt8(truncatingIfNeeded: word) == value)
+    }
+  }
+
   @Test func frameOfSeveralPiecesIsHandedOverWholeOrNotAtAll() throws {
     let pair = try WorkerPair()
     var handed: UInt64 = 0

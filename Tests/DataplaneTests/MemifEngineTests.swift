@@ -48,6 +48,18 @@ import Testing
     #expect(bench.eventually { bench.account.handedOver == 2 && bench.account.isBalanced })
   }
 
+  @Test func portStartsItsWorkersOnAnElasticEngineAndTheyStay() throws {
+    let bench = try Bench(portCount: 0, workerCount: 2, ceiling: 4)
+    #expect(bench.engine.workers().count == 1)
+    try bench.open(.station)
+    try bench.engine.startWorker(on: 0, Engine.Layout())
+    let client = try bench.connect(0, sending: 3)
+    #expect(bench.engine.device(of: port(0))?.port.queues.map(\.worker) == [0, 1, 0])
+    #expect((0..<2).map { _ in bench.engine.retireWorker(beyond: 1) } == [true, false])
+    #expect(bench.engine.workers().map(\.isActive) == [true, true, false])
+    withExtendedLifetime(client) {}
+  }
+
   @Test func silentPortsAreLeftToInterruptsAndWakeTheWorker() throws {
     let bench = try Bench(portCount: 12, idle: .spin)
     let clients = try (0..<12).map { try bench.connect($0) }
@@ -127,7 +139,8 @@ private final class Bench {
   private(set) var listeners: [CInt] = []
   private var model: ForwardingModel
 
-  init(portCount: Int, workerCount: Int = 1, idle: IdleMode = .adaptive) throws {
+  init(portCount: Int, workerCount: Int = 1, idle: IdleMode = .adaptive, ceiling: Int? = nil) throws
+  {
     let memory = try SnapshotMemory(pageCount: 512, entryCountMax: 4096)
     model = try ForwardingModel(memory: memory, seed: 1, options: .init())
     for number in 0..<portCount {
@@ -142,8 +155,9 @@ private final class Bench {
       underlayPort: port(portCount))
     _ = model.commit()
     let cores = Array(repeating: 0, count: workerCount)
-    engine = try Engine(
-      options: .init(cores: cores, idle: idle, frameCount: 1024), snapshot: memory)
+    var options = Engine.Options(cores: cores, idle: idle, frameCount: 1024)
+    options.scaling = ceiling.map(Engine.Scaling.init)
+    engine = try Engine(options: options, snapshot: memory)
     for _ in 0..<portCount { try open(.station) }
   }
 
