@@ -11,6 +11,10 @@ struct CoreKeeper {
   private var otherCores: [Int]
   /// Each core's idle time in hundredths of a second, and when that was read, in nanoseconds.
   private var idle: (times: [Int: UInt64], readAt: UInt64) = ([:], 0)
+  private(set) var checkedAt: UInt64 = 0
+  /// Whether a runnable worker has had to wait, so that the next check should come soon. Beside a
+  /// realtime process, a worker still gets 50 ms in each second.
+  private(set) var hasSuspect: Bool = false
 
   /// `cores` are all usable cores, best first.
   init(cores: [Int]) {
@@ -26,6 +30,8 @@ struct CoreKeeper {
   /// `now` is in nanoseconds.
   mutating func check(_ hosts: [WorkerHandle], at now: UInt64) {
     let before: [Int] = placement.workerCores
+    let interval: UInt64 = now - checkedAt
+    (checkedAt, hasSuspect) = (now, false)
     while let last = threads.last,
       threads.count > hosts.count || hosts[threads.count - 1].thread.kernelThread != last.thread
     {
@@ -38,9 +44,12 @@ struct CoreKeeper {
     }
     for (worker, (thread, runTime)) in threads.enumerated() {
       threads[worker].runTime = thread.runTime
+      let isSuspect: Bool =
+        threads[worker].runTime &- runTime < interval / 4 * 3 && thread.isRunnable
+      if isSuspect { hasSuspect = true }
       let seen = CorePlacement.Observation(
         allowed: thread.allowedCores,
-        isWaiting: threads[worker].runTime == runTime && thread.isRunnable)
+        isWaiting: threads[worker].runTime == runTime && isSuspect)
       let former: Int = placement.workerCores[worker]
       if placement.observe(worker, seen) != nil { pin(worker) }
       if !seen.allowed.contains(former), Self.idleTimes[former] == nil { placement.block(former) }

@@ -32,7 +32,6 @@ struct CorePlacement {
   init(cores: [Int]) { self.cores = cores }
 
   var workerCores: [Int] { places.map(\.core) }
-  var hasWaitingWorker: Bool { places.contains { $0.waitCount > 0 } }
   var hasBlockedCore: Bool { !blocked.isEmpty }
 
   /// The cores that further workers can take, best first.

@@ -19,7 +19,6 @@ struct WorkerSupervisor {
   private var baseline: [WorkerStatus] = []
   /// Times are CLOCK_MONOTONIC nanoseconds.
   private var baselineAt: UInt64 = 0
-  private var checkedAt: UInt64 = 0
   /// No worker is started before this time, because one could not be.
   private var retryAt: UInt64 = 0
   /// The steps that the current `BucketMove` has taken, if there is one.
@@ -30,14 +29,13 @@ struct WorkerSupervisor {
   /// Does what is due, and returns the milliseconds until the next step.
   mutating func step(_ engine: Engine) -> CInt {
     let now: UInt64 = clinux_monotonic_time()
-    if now - checkedAt >= UInt64(Self.busyMilliseconds) * 1_000_000 { checkCores(engine) }
+    if now - keeper.checkedAt >= UInt64(Self.busyMilliseconds) * 1_000_000 { checkCores(engine) }
     let delay: CInt = engine.options.isElastic ? scale(engine, at: now) : 1000
-    return keeper.placement.hasWaitingWorker ? min(delay, Self.busyMilliseconds) : delay
+    return keeper.hasSuspect ? min(delay, Self.busyMilliseconds) : delay
   }
 
   private mutating func checkCores(_ engine: Engine) {
-    checkedAt = clinux_monotonic_time()
-    keeper.check(engine.hosts, at: checkedAt)
+    keeper.check(engine.hosts, at: clinux_monotonic_time())
   }
 
   private mutating func scale(_ engine: Engine, at now: UInt64) -> CInt {
