@@ -58,7 +58,7 @@ struct Journal {
       .overlayMTU,
       .keyUsed, .sleeveTraffic,
       .keysRead, .passwords, .passwordsDropped, .identity, .congested, .silentLinksWanted,
-      .onlyFamily, .nat64, .addresses, .sources, .traffic, .relayedTraffic,
+      .onlyFamily, .nat64, .addresses, .sources, .traffic, .relayedTraffic, .underlayTraffic,
       .canSearchPorts:
       "\(input)"
     }
@@ -122,7 +122,7 @@ struct Journal {
       .overlayMTU, .onlyFamily, .nat64,
       .keyUsed, .sleeveTraffic, .keysRead, .passwords, .passwordsDropped, .identity, .congested,
       .refuse, .refuseUnicast, .digest,
-      .silentLinksWanted, .addresses, .sources, .traffic, .relayedTraffic,
+      .silentLinksWanted, .addresses, .sources, .traffic, .relayedTraffic, .underlayTraffic,
       .canSearchPorts:
       mix(5 << 32)
     }
