@@ -98,7 +98,8 @@ struct LaneOutputTests {
         flows[record.frame[35], default: []].append((lane, record.frame))
       }
     }
-    #expect(flows.count == 32 && Set(flows.values.map { $0[0].lane }).count > 16)
+    // More than half of the 16 lanes for short frames.
+    #expect(flows.count == 32 && Set(flows.values.map { $0[0].lane }).count > 8)
     for (flow, sent) in flows {
       #expect(sent.map(\.frame) == [frames[Int(flow)], frames[Int(flow) + 32]])
       #expect(Set(sent.map(\.lane)).count == 1)
