@@ -51,7 +51,8 @@ struct WorkerSupervisor {
       checkCores(engine)
     }
     guard let sample: WorkerScaler.Sample = takeSample(engine, at: now) else {
-      return scaling.isChurning ? 1 : Self.busyMilliseconds
+      // A short interval after a move, since the load may call for the next step.
+      return scaling.isChurning ? 1 : Self.busyMilliseconds / 2
     }
     let isCalm: Bool = sample.loads.allSatisfy { $0 < WorkerScaler.spareLoad / 2 }
     let free: [Int] = isCalm && !scaling.isChurning || now < retryAt ? [] : keeper.freeCores
