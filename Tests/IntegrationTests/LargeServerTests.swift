@@ -22,7 +22,8 @@ extension RealHosts {
         try eventually("both uplinks have the filter", within: .seconds(20)) {
           try b.order("status -v").contains("receiving through tc on eth0, eth1")
         }
-        try left.ping(right, count: 20)
+        // Only load opens the lanes' ports.
+        try left.namespace.run("ping -q -c 400 -i 0.01 -s 600 \(right.address)")
         let before = try sentBytes(a)
         try LaneTests.expectSpread(from: left, to: right, on: b)
         let sent = try zip(sentBytes(a), before).map { $0 - $1 }
