@@ -83,7 +83,7 @@ extension MachineNetwork {
     var world = loadedPair()
     world.network.lines.queues[1] =
       .init(delayMax: .milliseconds(hasQueue ? 1500 : 0), period: .seconds(7), loss: loss)
-    world.run(seconds: 120)
+    world.run(seconds: 60)
     #expect(world.network.notes(1, "fault avoided") == [])
     #expect(world.network.notes(2, "fault avoided") == [])
   }

@@ -27,7 +27,11 @@ struct SurveyMachine: Sendable {
   {
     forgetOutdated(paths, mesh)
     let active = paths.tables.filter { links[$0] != nil || $1.activity.sendsLoad }
-    for (name, table) in active.sorted(by: { $0.key < $1.key }) where table.choice.route != nil {
+    for (name, table) in active.sorted(by: { $0.key < $1.key }) {
+      let isUsed: Bool = table.choice.route != nil
+      // The session's route may have failed only for the mesh port.
+      let hasFailed: Bool = table.prober[table.prober.sessionRoute]?.monitor.state.isWorking != true
+      guard isUsed || (hasFailed && !mesh.options.forcesTCP) else { continue }
       guard let target = paths.surveyTarget(of: name, mesh), target.isEncrypted else { continue }
       let activity: PathActivity = table.activity
       let workerCount: Int? = mesh.peering(with: name)?.features.workerCount
@@ -35,7 +39,7 @@ struct SurveyMachine: Sendable {
         link.takeRound(
           hasFrames: activity.hasFrames,
           wantsPorts: activity.wantsPorts(remoteWorkerCount: workerCount),
-          isBulk: activity.isLongBulk, budget: budget, now: mesh.now)
+          isBulk: isUsed && activity.isLongBulk, budget: budget, now: mesh.now)
       }
     }
   }
