@@ -120,7 +120,7 @@ final class LabDaemon: Sendable {
       "weftd", [program, "--config", directory.path + "/weft.toml"], in: host, cores: affinity)
     run.atEnd { process.end() }
     self.process = process
-    try process.wait(until: "answers", in: run) { api.isServed() }
+    try process.wait(until: "answers", seconds: 120, in: run) { api.isServed() }
   }
 
   var api: APIClient { APIClient(socketPath: directory.path + "/weft.sock") }
