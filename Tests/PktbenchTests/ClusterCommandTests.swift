@@ -33,9 +33,13 @@ import Testing
     #expect(limit(HostLoad(coresPercent: 10, threadPercent: 99)) == "processor a")
   }
 
+  @Test func aWorkerThatOnlyWakesLateIsNoLimit() {
+    #expect(limit(HostLoad(workerPercent: 21, workerWaitMilliseconds: 4)) == "path -")
+  }
+
   @Test func oneDisturbedRoundDecidesNothing() {
     let calm = HostLoad(workerPercent: 20, card: "eth0", cardPercent: 10)
-    #expect(limit(calm, HostLoad(workerWaitMilliseconds: 40), calm) == "path -")
+    #expect(limit(calm, HostLoad(workerPercent: 99), calm) == "path -")
   }
 
   @Test func theBytesOfInterfacesAreReadByDirection() {

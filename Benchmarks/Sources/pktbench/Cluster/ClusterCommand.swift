@@ -27,7 +27,7 @@ struct ClusterCommand: ParsableCommand {
       up to 100 round trips a second. The limit is the first of these that either host shows:
 
         card       an interface runs at 90 % of its speed, or frames wait 1 ms to be sent
-        worker     a worker is 85 % busy, or streams wait 2 ms for it
+        worker     a worker is 85 % busy, or 35 % while streams wait 2 ms for it
         processor  a thread of the streams runs or waits for a core 90 % of the time
         path       none of those: the network between the hosts, or a relay
 

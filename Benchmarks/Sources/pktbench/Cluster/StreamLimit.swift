@@ -62,7 +62,9 @@ extension StreamLimit {
   }
 
   private static func worker(of end: End, streams: Int) -> StreamLimit? {
-    guard end[\.workerPercent] >= 85 || end[\.workerWaitMilliseconds] >= 2 else { return nil }
+    // A worker that shares its core is full earlier. A wait alone may be the scheduler's delay.
+    let hasBacklog: Bool = end[\.workerWaitMilliseconds] >= 2
+    guard end[\.workerPercent] >= (hasBacklog ? 35 : 85) else { return nil }
     let advice: String =
       streams == 1
       ? "One stream stays on one worker."
