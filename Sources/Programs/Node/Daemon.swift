@@ -117,7 +117,7 @@ package struct Daemon: Sendable {
       ])
     AutomaticUnderlay(configuration).record(logger: logger)
     let reloads = ReloadCoordinator(
-      running: configuration, hostName: SystemInfo.hostName,
+      running: configuration, hostName: await control.nickname,
       obstacle: SuccessorProcess.obstacle(isRolling: isRolling)
     ) { try SuccessorProcess.start(with: file, beside: configuration.api.socket) }
     let side = AuxiliaryServers(configuration, control, found, reloads: reloads, logger: logger)

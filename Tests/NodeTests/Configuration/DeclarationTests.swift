@@ -80,6 +80,16 @@ import Testing
     #expect(places == ["a.yaml:3", "a.yaml:5", "b.yaml:2", "c.yaml:1"])
   }
 
+  @Test func policyFilesShareOneLimit() {
+    let text: String =
+      "a: &a \(String(repeating: "x", count: 4096))\n"
+      + "b: [\(String(repeating: "*a, ", count: 1000))]"
+    var files = ConfigurationFiles(named: "a.yaml")
+    for number in 0..<50 { files.add("\(number).yaml", text: text, as: .yaml) }
+    let found: [ConfigurationIssue] = Configuration.issues(in: files, isFragment: true)
+    #expect(found.count == 4 && found.last?.message.contains("too large together") == true)
+  }
+
   @Test func tooManyDeclarationsAreRefusedUnread() {
     let found: [String] = mistakes(in: String(repeating: "[[name]]\n", count: 2049))
     #expect(found.count == 1 && found[0].hasPrefix("x.toml:2049: there are too many declarations"))

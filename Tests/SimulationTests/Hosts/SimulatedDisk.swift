@@ -132,7 +132,8 @@ extension HostWorld {
 
   /// Tells the control plane when policies become unsaved or saved again.
   private func checkStore(on machine: Machine, of daemon: Daemon) {
-    let lacksPolicies = daemon.writer.backlog.hasRecord(where: \.isOfPolicies)
+    let lacksPolicies = daemon.writer.backlog.hasRecord(
+      where: daemon.dispatcher.cluster.replicator.isOfPolicies)
     guard machine.daemon === daemon, lacksPolicies != daemon.writer.lacksPolicies else { return }
     daemon.writer.lacksPolicies = lacksPolicies
     send(.failClosed(.policiesUnsaved(lacksPolicies)), to: machine)

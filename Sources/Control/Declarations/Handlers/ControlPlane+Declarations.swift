@@ -11,6 +11,9 @@ extension ControlPlane {
   package func unappliedDeclarations() async -> [String] {
     let unapplied: [String] = dispatcher.unappliedDeclarations
     guard unapplied.isEmpty, dispatcher.declarations.hasRecentChanges else { return unapplied }
+    guard dispatcher.firewall?.isTakingOver != true else {
+      return ["nftables still has the rules of the previous daemon"]
+    }
     dispatcher.declarations.hasRecentChanges = false
     do throws(ControlPlaneError) {
       try await waitForFirewall(isUrgent: true)
@@ -25,6 +28,9 @@ extension ControlPlane {
     }
     return dispatcher.unappliedDeclarations
   }
+
+  /// The name that `hosts` is matched against. That of a limited host is in its certificate.
+  package var nickname: String { dispatcher.options.config.mesh.nickname }
 
   /// Returns what commands have made, and a host that starts from its files alone would lack.
   package func drift() -> [DeclarationSubject] { dispatcher.drift }

@@ -92,7 +92,9 @@ final class DeclarationProgress {
     wanted = ["network", "expose", "name", "service", "export", "import"].flatMap { kind in
       declarations.filter { $0.subject.kind == kind }
     }
+    let earlier: [DeclarationSubject: Declaration.Content] = bySubject.mapValues(\.content)
     bySubject = Dictionary(declarations.map { ($0.subject, $0) }) { $1 }
+    if earlier != bySubject.mapValues(\.content) { hasRecentChanges = true }
     (confirmed, lookups, lastOrdered) = ([], [:], [:])
   }
 

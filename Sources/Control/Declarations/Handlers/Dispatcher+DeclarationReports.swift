@@ -10,6 +10,7 @@ internal import HostComponents
 internal import IPAMAPI
 internal import Inet
 internal import Policy
+internal import PolicyComponents
 internal import Replication
 internal import ServiceAPI
 internal import ServiceComponents
@@ -30,6 +31,10 @@ extension Dispatcher {
       if case .import(let request) = one.content, cluster.imports.isPending(request) {
         reasons[one.subject] = "waiting for its addresses"
       }
+    }
+    for policy in cluster.policies.truncatedFilePolicies {
+      reasons[DeclarationSubject(.policy(policy))] =
+        "it exceeds a limit on rules; see `weft status`"
     }
     return sentences(reasons)
   }
@@ -75,7 +80,9 @@ extension Dispatcher {
 
   private var policyDifferences: [Problem] {
     let files: ClusterFiles = cluster.replicator.currentView.files
-    guard files.isComplete, files.hosts.contains(where: { !files.reachable.isSubset(of: $1) })
+    // A limited host is not shown the members' files.
+    guard !options.isLimited, files.isComplete,
+      files.hosts.contains(where: { !files.reachable.isSubset(of: $1) })
     else { return [] }
     let versions = files.policies.filter { $0.hosts.contains(where: files.reachable.contains) }
     let outdated: Set<PeerName> = cluster.replicator.hostsWithoutFiles

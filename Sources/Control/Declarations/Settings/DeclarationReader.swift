@@ -14,9 +14,12 @@ struct DeclarationReader {
   static let countMax: Int = 2048
   /// The limit on the JSON of services and policies, which hosts send to each other.
   static let sharedSizeMax: Int = 1 << 20
+  /// The limit on the values in all policy files, since aliases can make a short file expensive.
+  private static let policyCostMax: Int = 400_000
 
   private(set) var issues: ConfigurationIssueCollector
   private var declarations: [Declaration] = []
+  private var policyCost: Int = 0
   /// Nil for a fragment, whose other settings are unknown.
   private let config: Configuration?
   /// The DNS domain between dots, in lower case.
@@ -113,8 +116,13 @@ struct DeclarationReader {
   }
 
   mutating func add(policiesOf file: ConfigurationFile) {
-    guard declarations.count <= Self.countMax else { return }
-    let (policies, faults) = PolicyFileParser.parse(Array(file.text.utf8))
+    guard declarations.count <= Self.countMax, policyCost <= Self.policyCostMax else { return }
+    let (policies, faults) = PolicyFileParser.parse(Array(file.text.utf8), cost: &policyCost)
+    guard policyCost <= Self.policyCostMax else {
+      return issues.add(
+        line: file.firstLine, key: "", "the policy files are too large together",
+        accepted: "\(Self.policyCostMax) values in all, including expanded aliases")
+    }
     for fault in faults {
       issues.add(
         line: file.firstLine + fault.line - 1, key: "", fault.message, accepted: fault.accepted)
@@ -127,6 +135,11 @@ struct DeclarationReader {
     }
     for (policy, line) in policies {
       append(.policy(policy), line: file.firstLine + line - 1, hosts: [.all])
+      if max(policy.rules(.ingress).count, policy.rules(.egress).count)
+        > NetworkPolicy.ruleCountMax, let last = declarations.last
+      {
+        issues.add(last, "is too large", accepted: "\(NetworkPolicy.ruleCountMax) rules each way")
+      }
     }
   }
 

@@ -74,6 +74,9 @@ package struct NetworkPolicy: Codable, Hashable, Sendable {
   /// The namespace of policies and workloads that specify none.
   package static let defaultNamespace: String = "default"
 
+  /// The limit on the rules for one direction of a workload, and so of a policy.
+  package static let ruleCountMax: Int = 4096
+
   package var metadata: Metadata
   package var spec: Spec
 

@@ -28,7 +28,8 @@ package enum PolicyFileParser {
     guard bytes.count <= lengthMax else {
       throw RequestValidationError("\(name) is too long", accepted: "files of up to 4 MiB")
     }
-    let (policies, faults) = parse(Array(bytes))
+    var cost: Int = 0
+    let (policies, faults) = parse(Array(bytes), cost: &cost)
     if let fault: Fault = faults.first {
       throw RequestValidationError(
         "\(name):\(fault.line):\(fault.column): \(fault.message)", accepted: fault.accepted)
@@ -41,8 +42,10 @@ package enum PolicyFileParser {
   }
 
   /// Returns the valid policies, and the first error of each other one. A syntax error ends it all.
+  ///
+  /// Adds the number of values to `cost`, by which a caller can limit the work for many files.
   package static func parse(
-    _ bytes: [UInt8]
+    _ bytes: [UInt8], cost: inout Int
   ) -> (policies: [(policy: NetworkPolicy, line: Int)], faults: [Fault]) {
     var policies: [(policy: NetworkPolicy, line: Int)] = []
     var (faults, names): ([Fault], Set<String>) = ([], [])
@@ -62,6 +65,7 @@ package enum PolicyFileParser {
         }
       }
     } catch { faults.append(Fault(error, at: reader.text.original(error.position))) }
+    cost += reader.cost
     return (policies, faults)
   }
 

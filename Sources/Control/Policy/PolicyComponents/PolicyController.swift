@@ -163,6 +163,14 @@ extension PolicyController {
       + view.labelPolicyReports
   }
 
+  /// The policies of this host's files that allow less than they say, because of `RuleLimits`.
+  package var truncatedFilePolicies: [NetworkPolicy] {
+    let crowded: [Workload] = overRuleLimit.compactMap(view.workload(at:))
+    return view.files.own.policies.filter {
+      omitted.contains($0.fullName) || crowded.contains(where: $0.selects)
+    }
+  }
+
   /// One report for each version of a policy in the files of any host. `title` names a host.
   package func reportsOfFiles(title: (PeerName) -> String) -> [PolicyReport] {
     guard !view.files.hosts.isEmpty else { return [] }

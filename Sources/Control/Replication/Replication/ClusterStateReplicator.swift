@@ -137,13 +137,12 @@ package final class ClusterStateReplicator: Component {
       guard !documents.imports.isEmpty || !grants.hosts.isEmpty else { return }
     case .grants(let hosts): grants.hosts = hosts
     case .configured where !localContainers.isComplete:
-      storeFilePolicies(&outbox)
       localContainers.complete(&outbox)
+      storeFilePolicies(&outbox)
     case .configured(let options):
       let hasNewFiles: Bool = files.configure(options)
       guard labelServices.configure(options) || hasNewFiles else { return }
-      // As with `weft policy apply`, the user has now said which policies hold.
-      if storeFilePolicies(&outbox), documents.policies.isEmpty { base.isOutdated = false }
+      storeFilePolicies(&outbox)
     default: return track(event, at: now, &outbox)
     }
     renew(&outbox)
@@ -202,12 +201,11 @@ package final class ClusterStateReplicator: Component {
     renew(&outbox)
   }
 
-  /// Returns whether the policies differ from those in the store.
-  @discardableResult
-  private func storeFilePolicies(_ outbox: inout EventOutbox) -> Bool {
-    let changes: [StoreChange] = kubernetesPersistence.changes(forFilePolicies: files.own.policies)
+  private func storeFilePolicies(_ outbox: inout EventOutbox) {
+    let pods: [String] = files.own.policies.isEmpty ? [] : members.values.compactMap(\.pod)
+    let changes: [StoreChange] = kubernetesPersistence.changes(
+      forFilePolicies: files.own.policies, pods: pods)
     if !changes.isEmpty { outbox.save(changes) }
-    return !changes.isEmpty
   }
 
   /// Updates and persists the Kubernetes objects. Returns false if nothing changed.
@@ -483,6 +481,7 @@ package final class ClusterStateReplicator: Component {
       localContainers.recognise(base.held.keys, among: objects, &outbox)
     }
     base.ports = members
+    storeFilePolicies(&outbox)
     base.own.isNode = base.kubernetes == nil ? nil : true
     base.own.nodeAddresses = base.kubernetes?.node?.addresses
     base.own.nodeIPv6Addresses = base.prefix == nil ? nil : base.kubernetes?.node?.ipv6Addresses
@@ -675,6 +674,11 @@ extension ClusterStateReplicator {
   private var hasLabels: Bool {
     !localContainers.labelledMembers.isEmpty || !labelServices.isIdle || !files.own.isEmpty
       || documents.labelledHosts.contains { $0 != name }
+  }
+
+  /// Whether the next daemon would lack a policy without this record. Files are read at each start.
+  package func isOfPolicies(_ key: RecordKey) -> Bool {
+    key.isOfPolicies && (base.kubernetes != nil || key.kind != StoreRecordKind.kubernetes.rawValue)
   }
 
   /// Whether some hosts may not know that their containers are wanted.

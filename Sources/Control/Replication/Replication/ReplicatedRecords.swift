@@ -6,7 +6,7 @@ internal import Inet
 internal import Mesh
 internal import Policy
 internal import ServiceAPI
-package import Store
+internal import Store
 
 /// A versioned entry of the replicated cluster state. The field names are persisted.
 ///
@@ -417,7 +417,7 @@ extension StoreRecordKind {
 
 extension RecordKey {
   /// Whether the stored record affects policy enforcement.
-  package var isOfPolicies: Bool {
+  var isOfPolicies: Bool {
     [.kubernetes, .pod, .namespace, .clusterPolicy].contains(StoreRecordKind(rawValue: kind))
       || kind == StoreRecordKind.document.rawValue
         && name.hasPrefix("\(ReplicatedRecord.Kind.policy.rawValue) ")

@@ -101,7 +101,9 @@ extension ControlPlane {
   private func drop(_ changes: [StoreChange]) {
     guard dispatcher.options.mesh != nil, !changes.isEmpty else { return }
     storeState.hasDropped = true
-    for case .record(let key, _) in changes where key.isOfPolicies { record(lacksPolicies: true) }
+    for case .record(let key, _) in changes where dispatcher.cluster.replicator.isOfPolicies(key) {
+      record(lacksPolicies: true)
+    }
   }
 
   /// Retries failed writes when due. Called every second.
@@ -125,7 +127,8 @@ extension ControlPlane {
         dependencies.logger.notice("the store is writable again")
       }
     }
-    record(lacksPolicies: condition.backlog.hasRecord(where: \.isOfPolicies))
+    record(
+      lacksPolicies: condition.backlog.hasRecord(where: dispatcher.cluster.replicator.isOfPolicies))
     guard condition.failure != nil else { return }
     storeState.failedCheckCount += 1
     waiters.recheck()

@@ -360,6 +360,9 @@ final class Dispatcher {
   /// All changes go into one snapshot, and unchanged VTEPs lose no frames.
   func reload(_ wanted: ControlPlaneOptions) {
     options.config.adopt(wanted.config)
+    // The host name may have changed, but `hosts` must select the same for all components.
+    var wanted: ControlPlaneOptions = wanted
+    wanted.config.mesh.nickname = options.config.mesh.nickname
     var outbox = EventOutbox()
     outbox.emit(.faults(wanted.config.faults))
     outbox.emit(.configured(wanted))

@@ -61,6 +61,21 @@ import Testing
     for host in try (0..<3).map(cluster.host) { #expect(try host.admits(from: 2, to: 0)) }
   }
 
+  @Test func aPolicyOfFilesNeedsNoStore() throws {
+    let cluster = try FileCluster(seed: testSeed(), folders: [[:], [:], [:]])
+    let machine: HostWorld.Machine = cluster.world.machines[0]
+    cluster.addContainers()
+    machine.disk.condition = .full
+    try cluster.change(0, to: Self.policy)
+    #expect(try cluster.host(0).declarations.hasRecentChanges)
+    cluster.world.kill(machine, isDark: false)
+    machine.disk.condition = .sound
+    cluster.world.start(machine)
+    cluster.settle()
+    let host: Dispatcher = try cluster.host(0)
+    #expect(try host.admits(from: 1, to: 0) && !host.admits(from: 2, to: 0))
+  }
+
   @Test func equalFilesAreSentByOneHost() throws {
     let cluster = try FileCluster(
       seed: testSeed(), folders: Array(repeating: Self.policy, count: 3))

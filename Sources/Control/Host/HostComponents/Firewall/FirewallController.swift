@@ -158,7 +158,7 @@ package final class FirewallController: Component {
 
   /// Like `flush`, but leaves the rules of a previous daemon their time.
   package func syncIfStarted(_ outbox: inout EventOutbox) {
-    if lastEmitted != nil { flush(&outbox) }
+    if !isTakingOver { flush(&outbox) }
   }
 
   /// Starts a sync of nftables with the desired rules.

@@ -42,6 +42,9 @@ struct YAMLReader: ~Copyable {
   private var anchors: [String: Value] = [:]
   private var syntaxError: YAMLSyntaxError?
 
+  /// What has been read, with aliases expanded, in values. Long texts count as several.
+  var cost: Int { size.valueCount + size.length / 32 }
+
   // Two initialisers, because Swift 6.2 destroys default property values twice when one throws.
   init(_ file: [UInt8]) throws(YAMLError) { self.init(text: try NormalisedYAML(file)) }
 

@@ -64,7 +64,15 @@ struct KubernetesCachePersistence {
   }
 
   /// Returns the store changes that keep the policies of files in force after a downgrade.
-  mutating func changes(forFilePolicies policies: [NetworkPolicy]) -> [StoreChange] {
+  ///
+  /// The older version then waits for the labels of `pods`, and blocks them only if their
+  /// namespace has a policy.
+  mutating func changes(forFilePolicies own: [NetworkPolicy], pods: [String]) -> [StoreChange] {
+    var policies: [NetworkPolicy] = own
+    for namespace in Set(pods.map { String($0.prefix { $0 != "/" }) }).sorted()
+    where namespace != NetworkPolicy.defaultNamespace {
+      policies += NetworkPolicy.Direction.allCases.map { NetworkPolicy(closing: $0, in: namespace) }
+    }
     guard written == nil, policies != filePolicies else { return [] }
     filePolicies = policies
     var state = KubernetesState()
