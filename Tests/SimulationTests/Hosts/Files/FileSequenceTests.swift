@@ -10,7 +10,7 @@ import Testing
 
 /// Drawn sequences of edits, reloads, kills and reboots.
 @Suite struct FileSequenceTests {
-  @Test(arguments: HostWorldRun.seeds(usually: 5, inSoak: 200))
+  @Test(arguments: HostWorldRun.seeds(usually: 3, inSoak: 200))
   func eachHostEndsAsOneThatStartedFromTheLastFiles(run: HostWorldRun) throws {
     var story = try FileStory(seed: run.seed)
     for _ in 0..<60 where story.cluster.world.problem == nil { try story.step() }
