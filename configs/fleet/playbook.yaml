@@ -17,9 +17,12 @@
 
     - name: Install Weft from a release
       ansible.builtin.shell:
-        cmd: set -o pipefail; curl -fsSL {{ release_url | quote }}/install.sh | sh
+        cmd: |
+          set -o pipefail
+          command -v weft >/dev/null || curl -fsSL {{ release_url | quote }}/install.sh | sh
         executable: /bin/bash
-        creates: /etc/weft/weft.toml
+      register: install
+      changed_when: install.stdout != ""
       when: release_url is defined
 
     - name: Copy the token

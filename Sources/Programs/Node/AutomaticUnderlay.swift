@@ -21,24 +21,32 @@ struct AutomaticUnderlay {
     file = PrivateFile("\(configuration.storePath).underlay")
   }
 
-  var recorded: String? { (try? file.read()).map { String(decoding: $0, as: UTF8.self) } }
+  var recorded: String? { words.first }
+
+  /// The interface's name and, unless it is a NIC, its kind.
+  private var words: [String] {
+    String(decoding: (try? file.read()) ?? [], as: UTF8.self).split(separator: " ").map(String.init)
+  }
 
   func interface(on machine: SystemInfo) -> String? {
     let last: String? = recorded
-    // An interface that has become a port of a bridge or bond has lost its address.
-    if machine.links.contains(where: { $0.name == last && $0.masterIndex == nil }) { return last }
+    // A port of a bridge or bond has lost its address. A missing NIC was probably replaced, but a
+    // tunnel or VLAN may be yet to come.
+    let link: Link? = machine.links.first { $0.name == last }
+    if link.map({ $0.masterIndex == nil }) ?? (words.count > 1) { return last }
     let cards: [Link] = machine.links.filter {
       $0.kind == nil && $0.isEthernet && $0.masterIndex == nil
     }
-    return routed(on: machine) ?? last ?? (cards.count == 1 ? cards.first?.name : nil)
+    return routed(on: machine) ?? (cards.count == 1 ? cards.first?.name : last)
   }
 
   /// Records the interface with which the daemon has started.
-  func record(logger: Logger) {
+  func record(on machine: SystemInfo, logger: Logger) {
     let name: String? = configuration.underlay.isAutomatic ? configuration.underlay.interface : nil
     guard name != recorded else { return }
     guard let name else { return file.remove() }
-    do { try file.write(Array(name.utf8)) } catch {
+    let kind: String = machine.links.first { $0.name == name }?.kind ?? ""
+    do { try file.write(Array("\(name) \(kind)".utf8)) } catch {
       logger.warning("the underlay's choice is not saved", metadata: ["problem": "\(error)"])
     }
   }

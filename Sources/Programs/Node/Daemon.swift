@@ -115,7 +115,7 @@ package struct Daemon: Sendable {
       metadata: [
         "count": "\(cores.count)", "cores": "\(coreList)", "ceiling": "\(workers.countMax)",
       ])
-    AutomaticUnderlay(configuration).record(logger: logger)
+    AutomaticUnderlay(configuration).record(on: file.machineAtStart, logger: logger)
     let reloads = ReloadCoordinator(
       running: configuration, hostName: await control.nickname,
       obstacle: SuccessorProcess.obstacle(isRolling: isRolling)

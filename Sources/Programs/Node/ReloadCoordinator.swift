@@ -68,6 +68,8 @@ actor ReloadCoordinator {
   }
 
   private func reloadInPlace() async {
+    // It may have read the files already. The signal stays pending until it serves.
+    if let successor { kill(successor, SIGHUP) }
     var next: Configuration = running
     await reloader?.reload(&next)
     running = next

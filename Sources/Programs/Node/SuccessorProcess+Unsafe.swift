@@ -27,7 +27,10 @@ package struct SuccessorProcess: Sendable {
   static func obstacle(isRolling: Bool) -> String? {
     let environment: [String: String] = ProcessInfo.processInfo.environment
     if isRolling || getpid() == 1 { return "weftd is the main process of a container" }
-    let isService: Bool = environment["SYSTEMD_EXEC_PID"] == "\(getpid())"
+    // The first variable is new in systemd 248.
+    let isService: Bool =
+      environment["SYSTEMD_EXEC_PID"].map { $0 == "\(getpid())" }
+      ?? (environment["INVOCATION_ID"] != nil && getppid() == 1)
     return isService && environment["NOTIFY_SOCKET"] == nil ? "the unit lacks Type=notify" : nil
   }
 

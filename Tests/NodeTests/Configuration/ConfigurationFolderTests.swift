@@ -80,6 +80,14 @@ import Testing
     #expect(throws: ConfigurationErrors.self) { try self.load() }
   }
 
+  @Test(arguments: ["db.json", "db.yaml.txt", "policies/db.yaml"])
+  func aPolicyThatWouldBeSkippedIsAnError(name: String) throws {
+    try manager.createDirectory(
+      atPath: "\(root)/weft.d/policies", withIntermediateDirectories: true)
+    try write("{}", to: "weft.d/\(name)")
+    #expect(errors("").map { $0.contains("is not read") } == [true])
+  }
+
   @Test func tooManyFilesAreRefusedUnread() throws {
     for index in 0...ConfigurationFiles.countMax { try write("=", to: "weft.d/\(index).toml") }
     #expect(errors("") == ["weft.d: has 4097 files; accepted: at most 4096"])

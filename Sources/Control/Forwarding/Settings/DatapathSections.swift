@@ -17,7 +17,7 @@ package final class UnderlaySchema: SectionSchema {
       The interface that leads to the other hosts. Hosts behind other interfaces, and all hosts if \
       the key is unset, are reached through UDP sockets. In the modes `memif` and `dpdk` this is \
       the tap device that weftd creates, memif0 or dpdk0 by default. In other modes, "auto" \
-      chooses by the routes as `weft join` does, and keeps that choice while the interface exists.
+      chooses by the routes as `weft join` does, and keeps that choice until the NIC is replaced.
       """)
 
   package let mode: Setting<UnderlayMode> = Setting(

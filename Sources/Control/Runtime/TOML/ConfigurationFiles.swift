@@ -85,7 +85,10 @@ package struct ConfigurationFiles: Sendable {
     for name in names.sorted() {
       let path: String = "\(folder)/\(name)"
       guard let format = ConfigurationFile.Format(ofName: name) else {
-        report(path, "is not read", accepted: "files named *.toml, *.yaml or *.yml", .remark)
+        report(
+          path, "is not read",
+          accepted: "files named *.toml, *.yaml or *.yml, or *.disabled for what is to be skipped",
+          Self.mayHoldPolicies(path) ? .mistake : .remark)
         continue
       }
       read(path, as: format)
@@ -120,6 +123,12 @@ package struct ConfigurationFiles: Sendable {
     let ending: Substring = name.split(separator: ".").dropFirst().last ?? ""
     return name.hasPrefix(".") || name == "README" || ignoredEndings.contains(where: name.hasSuffix)
       || ignoredMarks.contains { ending.hasPrefix($0) }
+  }
+
+  /// Skipping such a file or subfolder with a mere warning could open containers.
+  private static func mayHoldPolicies(_ path: String) -> Bool {
+    [".json", ".toml.txt", ".yaml.txt", ".yml.txt"].contains(where: path.lowercased().hasSuffix)
+      || (try? FileManager.default.contentsOfDirectory(atPath: path))?.isEmpty == false
   }
 
   /// False for a dangling link. After an error in the main file's path, the folder's adds nothing.
