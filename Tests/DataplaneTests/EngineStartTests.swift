@@ -17,6 +17,15 @@ struct EngineStartTests {
       options: Engine.Options(cores: cores, idle: .adaptive, frameCount: 1024), snapshot: memory)
   }
 
+  @Test func batchOfAPreemptedWorkerCountsAsHeld() throws {
+    let resources = try WorkerResources(frameCount: 1024)
+    defer { withExtendedLifetime(resources) {} }
+    resources.counters.add(64, .received)
+    resources.counters.add(20, .sent)
+    let account = FrameAccounting(values: Engine.countersWithinBatch(resources.counters))
+    #expect(account.isBalanced && account.held == 44)
+  }
+
   @Test func asManyWorkersStartAsReadSnapshots() throws {
     let engine = try engine(cores: Array(repeating: 0, count: Engine.workerCountMax))
     #expect(engine.workerCount == 63)

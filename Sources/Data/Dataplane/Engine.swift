@@ -206,8 +206,7 @@ public final class Engine: Sendable {
 
   // MARK: Workers
 
-  /// Returns the status of each worker that has ever run. The counters of a worker that was
-  /// preempted during an update may lack part of one batch.
+  /// Returns the status of each worker that has ever run.
   public func workers() -> [WorkerStatus] {
     let active: [WorkerStatus] = hosts.map(status)
     let stopped: [Int: WorkerStatus] = history.withLock { $0.stopped }
@@ -218,9 +217,19 @@ public final class Engine: Sendable {
     let block: CounterBlock = host.channels.counters
     defer { withExtendedLifetime(host) {} }
     return WorkerStatus(
-      core: host.core, counters: block.values() ?? (0..<block.count).map(block.value(at:)),
+      core: host.core, counters: block.values() ?? Self.countersWithinBatch(block),
       frameCount: options.frameCount, isSpinning: options.idle == .spin,
       isSleeping: snapshot.isOffline(worker: host.index), ticks: ticks)
+  }
+
+  /// Reads the counters of a worker that is busy or preempted, with its batch counted as held.
+  /// Reading backwards, a frame's outcome is read before its arrival.
+  static func countersWithinBatch(_ block: CounterBlock) -> [UInt64] {
+    var values: [UInt64] = (0..<block.count).reversed().map(block.value(at:)).reversed()
+    values[WorkerCounter.takenOver.rawValue] = block.value(at: WorkerCounter.takenOver.rawValue)
+    let account = FrameAccounting(values: values)
+    values[WorkerCounter.held.rawValue] += account.sources - min(account.ends, account.sources)
+    return values
   }
 
   /// The current value of the clock used for `WorkerCounter.busyTicks`.

@@ -113,7 +113,8 @@ extension Engine {
     for device in ports.withLock({ Array($0.values) }) { device.port.disconnect(host) }
     leavePuntPath(host)
     var last: WorkerStatus = status(of: host)
-    last.isActive = false
+    (last.isActive, last.frameCount) = (false, 0)
+    last.counters[WorkerCounter.framesFree.rawValue] = 0
     history.withLock { history in
       history.stopped[host.index] = last
       history.traceLostCount += host.channels.trace.lostCount
