@@ -112,7 +112,8 @@ extension Dispatcher {
       + Problem.present([.peerOutdated: outdated.isEmpty ? nil : old])
   }
 
-  /// What commands have made on this host or for the whole cluster, and files could declare.
+  /// What commands have made on this host or for the whole cluster, and files could declare; and
+  /// this host's services that other hosts declare otherwise.
   var drift: [DeclarationSubject] {
     let view: ClusterView = cluster.replicator.currentView
     var made: [DeclarationSubject] = view.services.map(\.name)
@@ -137,7 +138,10 @@ extension Dispatcher {
     let policies: [DeclarationSubject] = (view.policies + view.reportOnlyPolicies).map {
       DeclarationSubject(.policy($0))
     }
-    return Set(made.filter { declarations.applied[$0] == nil } + policies).sorted()
+    let overruled: [DeclarationSubject] = view.files.own.services.filter { name, own in
+      view.files.variants(ofService: name).contains { $0.service != own }
+    }.map { DeclarationSubject("service", "\($0.key) (another host's files differ)") }
+    return Set(made.filter { declarations.applied[$0] == nil } + policies + overruled).sorted()
   }
 
   /// Spells a DNS name as declarations do.

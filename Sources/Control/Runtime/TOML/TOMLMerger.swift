@@ -48,8 +48,12 @@ package struct TOMLMerger {
 extension ConfigurationIssueCollector {
   fileprivate mutating func addDuplicate(_ path: [String], _ node: TOMLNode, after first: TOMLNode)
   {
+    let accepted: String =
+      path.count == 1 && node.isTable != first.isTable
+      ? "the same brackets in each file: [[name]] for a list such as [[service]], else [name]"
+      : "each key in one file only"
     add(
       line: node.line, key: path.map(SafeQuoting.key).joined(separator: "."),
-      "is already set in \(sources.place(of: first.line))", accepted: "each key in one file only")
+      "is already set in \(sources.place(of: first.line))", accepted: accepted)
   }
 }

@@ -105,7 +105,7 @@ extension ReloadReport {
       lines.append(isDryRun ? "A new weftd would take over." : "A new weftd has taken over.")
     }
     if isDryRun, !drift.isEmpty {
-      lines += ["Drift, made by commands and in no file:"] + drift.map { "  \($0)" }
+      lines += ["Drift, which is not in this host's files:"] + drift.map { "  \($0)" }
     }
     return lines.map { TerminalSanitiser.line($0) + "\n" }.joined()
   }
