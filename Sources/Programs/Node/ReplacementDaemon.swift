@@ -123,3 +123,14 @@ struct ReplacementDaemon: Sendable {
     return word
   }
 }
+
+extension SuccessorProcess {
+  static func start(with file: ConfigurationLoader, beside api: String) throws -> SuccessorProcess {
+    // Without the socket, the new daemon's request would be a SIGTERM like any other.
+    let socket: String = HandoverMessage.path(beside: api)
+    guard FileManager.default.fileExists(atPath: socket) else {
+      throw DaemonError(.failed, "\(socket) is missing: restart weftd")
+    }
+    return try start(path: file.path, machine: file.machineAtStart)
+  }
+}

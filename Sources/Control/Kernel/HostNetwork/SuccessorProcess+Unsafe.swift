@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CLinux
 internal import FoundationEssentials
 internal import Glibc
-internal import HostNetwork
 internal import Posix
 
 /// A weftd that the running one starts as its replacement. It inherits the environment, the log and
@@ -17,14 +17,18 @@ package struct SuccessorProcess: Sendable {
   /// The values of `weftd --successor`.
   package enum Stage: String, Sendable { case detach, serve }
 
+  private struct Failure: Error, CustomStringConvertible {
+    let description: String
+  }
+
   private static let startSecondsMax: Int = 60
 
-  let id: pid_t
+  package let id: Int32
   /// Blocks until the process has ended or is overdue, and returns the reason. Call it once.
-  let waitForFailure: @Sendable () -> (reason: String, isRunning: Bool)
+  package let waitForFailure: @Sendable () -> (reason: String, isRunning: Bool)
 
   /// Why this process must not exit in favour of another; nil if it may.
-  static func obstacle(isRolling: Bool) -> String? {
+  package static func obstacle(isRolling: Bool) -> String? {
     let environment: [String: String] = ProcessInfo.processInfo.environment
     if isRolling || getpid() == 1 { return "weftd is the main process of a container" }
     // The first variable is new in systemd 248.
@@ -34,12 +38,8 @@ package struct SuccessorProcess: Sendable {
     return isService && environment["NOTIFY_SOCKET"] == nil ? "the unit lacks Type=notify" : nil
   }
 
-  static func start(with file: ConfigurationLoader, beside api: String) throws -> SuccessorProcess {
-    // Without the socket, the new daemon's request would be a SIGTERM like any other.
-    guard Files.exists(HandoverMessage.path(beside: api)) else {
-      throw DaemonError(.failed, "\(HandoverMessage.path(beside: api)) is missing: restart weftd")
-    }
-    let (path, machine): (String, SystemInfo) = (file.path, file.machineAtStart)
+  /// `machine` has the cores that this process started with.
+  package static func start(path: String, machine: SystemInfo) throws -> SuccessorProcess {
     // The new daemon inherits this thread's affinity, and needs the workers' cores too.
     let narrowed: [Int] = try SystemInfo().cores
     machine.restrict(to: machine.cores)
@@ -55,7 +55,7 @@ package struct SuccessorProcess: Sendable {
     if first == nil { kill(between, SIGKILL) }
     _ = try? Errno.check { waitpid(between, nil, 0) }
     guard let id: pid_t = first.flatMap({ pid_t($0) }), id > 0 else {
-      throw DaemonError(.failed, reason(for: first))
+      throw Failure(description: reason(for: first))
     }
     let socket: Int32 = near.leak()
     return SuccessorProcess(id: id) {
@@ -95,7 +95,7 @@ package struct SuccessorProcess: Sendable {
 
   private static func spawn(
     _ stage: Stage, path: String, replacing old: pid_t, input: Int32
-  ) throws(DaemonError) -> pid_t {
+  ) throws(Failure) -> pid_t {
     // By its real path, so that the process is named weftd.
     var program: String = Files.linkTarget(of: "/proc/self/exe") ?? ""
     if program.hasSuffix(" (deleted)") { program.removeLast(" (deleted)".count) }
@@ -119,7 +119,7 @@ package struct SuccessorProcess: Sendable {
     defer { for index in words.indices { unsafe free(copies[index]) } }
     var id: pid_t = 0
     let code: Int32 = unsafe posix_spawn(&id, program, &actions, &attributes, copies, environ)
-    guard code == 0 else { throw DaemonError(.failed, "cannot run \(program): \(Errno(code))") }
+    guard code == 0 else { throw Failure(description: "cannot run \(program): \(Errno(code))") }
     return id
   }
 }
