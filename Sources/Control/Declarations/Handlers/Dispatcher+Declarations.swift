@@ -63,6 +63,7 @@ extension Dispatcher {
     !declarations.wanted.isEmpty || !declarations.applied.isEmpty || !declarations.obstacles.isEmpty
       || !declarations.strayServices.isEmpty
       || !cluster.replicator.currentView.files.recordedServices.isEmpty
+      || !undeclaredImports.isEmpty
   }
 
   private var surroundings: DeclarationProgress.Surroundings {
@@ -156,6 +157,8 @@ extension Dispatcher {
         forget(subject, &batch)
       } catch { batch.errors[subject] = error }
     }
+    // Cannot fail: a tombstone needs no room.
+    for record in undeclaredImports { try? write(.import, [record.recordName: ""]) }
     if !batch.endedNames.isEmpty {
       _ = run { names?.setExternal(batch.endedNames, exist: false, &$0) }
     }

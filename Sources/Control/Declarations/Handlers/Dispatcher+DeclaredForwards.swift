@@ -45,9 +45,9 @@ extension Dispatcher {
     if known != request {
       if known == nil { try cluster.portForwards.check(request) }
       if request.scope == nil { try checkUnbound(request.ports, isUDP: request.transport == .udp) }
-      try endImport(called: request.name)
       batch.forwards[request.name] = request
     }
+    try endImport(called: request.name)
     record(.forward(declared), &batch)
     try requireHostAddresses()
     guard hostAddresses.addresses.isEmpty else { return }
@@ -71,20 +71,29 @@ extension Dispatcher {
     let target: IPv4Address = try address(ofTarget: declared.host)
     var request: ImportRequest = declared
     request.host = "\(target)"
-    if ownImport(called: request.name)?.request != request {
+    let known: ImportRecord? = ownImport(called: request.name)
+    var new: ImportRecord?
+    if known?.request != request || known?.isDeclared != true {
       try checkExternal(target)
       try requireCluster()
-      let new: ImportRecord = try cluster.imports.record(for: request)
-      if cluster.portForwards.request(called: request.name) != nil {
-        batch.forwards.updateValue(nil, forKey: request.name)
-        saveProgress(&batch)
-        commitForwards(&batch)
-      }
-      record(.import(declared), &batch)
+      new = try cluster.imports.record(for: request)
+      new?.isDeclared = true
+    }
+    if cluster.portForwards.request(called: request.name) != nil {
+      batch.forwards.updateValue(nil, forKey: request.name)
       saveProgress(&batch)
-      try write(.import, [new.recordName: ReplicatedRecord.body(new)])
+      commitForwards(&batch)
     }
     record(.import(declared), &batch)
+    if let new { try write(.import, [new.recordName: ReplicatedRecord.body(new)]) }
+  }
+
+  /// The imports of former files that peers have brought back, because the store had lost them.
+  var undeclaredImports: [ImportRecord] {
+    cluster.replicator.currentView.imports.records.filter {
+      $0.isDeclared == true && $0.host == options.peerName
+        && declarations.bySubject[DeclarationSubject(.import($0.request))] == nil
+    }
   }
 
   func endForward(

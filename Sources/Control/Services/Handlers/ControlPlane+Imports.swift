@@ -37,7 +37,8 @@ extension ControlPlane {
     var resolved: ImportRequest = request
     resolved.host = "\(target)"
     try change { dispatcher, _ throws(ControlPlaneError) in
-      let record: ImportRecord = try dispatcher.cluster.imports.record(for: resolved)
+      var record: ImportRecord = try dispatcher.cluster.imports.record(for: resolved)
+      record.isDeclared = nil
       try dispatcher.cluster.admit([record.claim])
       try dispatcher.write(.import, [record.recordName: ReplicatedRecord.body(record)])
     }

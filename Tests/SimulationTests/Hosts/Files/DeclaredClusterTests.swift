@@ -76,6 +76,26 @@ import Testing
     #expect(try host.admits(from: 1, to: 0) && !host.admits(from: 2, to: 0))
   }
 
+  /// The peers have heard of the import, and the host's store has not.
+  @Test(arguments: [true, false])
+  func anImportThatWasNeverStoredStillEnds(isDeclaredAtStart: Bool) throws {
+    func nas(_ port: String) -> [String: String] {
+      ["a.toml": "[[import]]\nname = 'nas'\ntarget = '192.0.2.7\(port)'"]
+    }
+    let cluster = try FileCluster(seed: testSeed(), folders: [nas(":80"), [:]])
+    let machine: HostWorld.Machine = cluster.world.machines[0]
+    let earlier: SimulatedDisk = machine.disk
+    try cluster.change(0, to: nas(""))
+    cluster.world.kill(machine, isDark: false)
+    cluster.world.pass(.seconds(1))
+    machine.disk = earlier
+    if !isDeclaredAtStart { try cluster.deliver([:], to: machine) }
+    cluster.world.start(machine)
+    cluster.settle()
+    try cluster.change(0, to: [:])
+    #expect(try cluster.host(0).drift.isEmpty)
+  }
+
   @Test func equalFilesAreSentByOneHost() throws {
     let cluster = try FileCluster(
       seed: testSeed(), folders: Array(repeating: Self.policy, count: 3))

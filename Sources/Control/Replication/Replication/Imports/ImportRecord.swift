@@ -29,6 +29,8 @@ package struct ImportRecord: Codable, Equatable {
   /// In Unix seconds. The oldest import of a name is the primary one.
   package let createdAt: Int
   package var addresses: [Address] = []
+  /// True if the host's files declare the import.
+  package var isDeclared: Bool?
 
   package init(_ request: ImportRequest, host: PeerName, nickname: String, createdAt: Int) {
     (self.request, self.host, self.nickname, self.createdAt) = (request, host, nickname, createdAt)
