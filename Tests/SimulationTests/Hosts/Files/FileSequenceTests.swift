@@ -10,7 +10,9 @@ import Testing
 
 /// Drawn sequences of edits, reloads, kills and reboots.
 @Suite struct FileSequenceTests {
-  @Test(arguments: HostWorldRun.seeds(usually: 3, inSoak: 200))
+  /// Seed 69: an import changes its kind as its host is killed.
+  /// Seed 176: a network loses its `subnet` while hosts have different ones.
+  @Test(arguments: HostWorldRun.seeds(usually: 2, inSoak: 200, known: [69, 176]))
   func eachHostEndsAsOneThatStartedFromTheLastFiles(run: HostWorldRun) throws {
     var story = try FileStory(seed: run.seed)
     for _ in 0..<60 where story.cluster.world.problem == nil { try story.step() }

@@ -716,8 +716,10 @@ package final class NetworkController: Component {
     if !ended.isEmpty { releaseUnused(at: now, &outbox) }
   }
 
+  /// A declaration without a subnet follows the older part of a split network.
   private func isDeclared(_ claim: NetworkClaim) -> Bool {
-    declared[claim.name].map { $0.subnet ?? claim.subnet == claim.subnet } == true
+    guard let request: NetworkRequest = declared[claim.name] else { return false }
+    return request.subnet.map { $0 == claim.subnet } ?? !table.splitSubnets.contains(claim.subnet)
   }
 
   /// The subnet of each network that this host has claimed as its files declare it.

@@ -22,6 +22,8 @@ struct NetworkTable {
 
   /// Oldest first, in the same order on all hosts.
   private(set) var networks: [Network] = []
+  /// The subnets of the networks whose name an older network has.
+  private(set) var splitSubnets: Set<IPv4Prefix> = []
 
   init(_ records: [HostNetworkClaims] = []) {
     var merged: [String: Network] = [:]
@@ -68,6 +70,7 @@ struct NetworkTable {
     for (index, network) in networks.enumerated() where network.report.state == .ok {
       if let winner = oldest[network.report.name] {
         (networks[index].report.state, networks[index].winner) = (.split, winner)
+        splitSubnets.insert(network.report.subnet)
       } else {
         oldest[network.report.name] = network.report
       }
