@@ -43,10 +43,13 @@ mark() {
   grep icmp_seq /run/pings | tail -n 1 >/run/mark
 }
 
+# The round trips since the mark, in milliseconds.
+round_trips() { grep -F -A 70 -f /run/mark /run/pings | sed 's/.*time=//; s/[. ].*//' | xargs; }
+
 expect_traffic() {
-  await 20 outage || fail "traffic is not back: $(tail -n 12 /run/pings | cut -d ' ' -f 8 | xargs)"
+  await 20 outage || fail "traffic is not back: $(round_trips)"
   echo "   traffic is back after $(outage) ms, on core $(current_core)"
-  [ "$(outage)" -le 3000 ] || fail "that is more than 3 s"
+  [ "$(outage)" -le 3000 ] || fail "that is more than 3 s: $(round_trips)"
 }
 
 try_realtime() {
@@ -56,8 +59,12 @@ try_realtime() {
   load=$!
   core=$(current_core)
   mark "a realtime process on core $core"
-  /bin/taskset -c "$core" /bin/chrt -f 50 /bin/sh -c 'while :; do :; done' &
+  # Programs start slowly here, so the process marks its own start.
+  rm /run/mark
+  /bin/taskset -c "$core" /bin/chrt -f 50 /bin/sh -c \
+    'tail -n 1 /run/pings >/run/mark; while :; do :; done' &
   hog=$!
+  await 30 test -s /run/mark || fail "the realtime process does not start"
   expect_traffic
   expect_worker is_pinned $((3 - core))
   kill "$hog" "$load" || fail "the realtime process or the load has not run"
