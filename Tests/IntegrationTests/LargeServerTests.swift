@@ -88,7 +88,7 @@ extension RealHosts {
       return (left, right)
     }
 
-    /// Moves the host's address to the loopback, and routes the other host's over eth0 and eth1.
+    /// Moves the host's address to the loopback, with a default route over eth0 and eth1.
     private func route(_ host: TestHost, _ number: Int) throws {
       let (own, other) = (MeshBed.address(number), 3 - number)
       for setting in ["fib_multipath_hash_policy", "conf.all.ignore_routes_with_linkdown"] {
@@ -101,7 +101,7 @@ extension RealHosts {
         try host.namespace.ip("link set eth\(card) up")
       }
       try host.namespace.ip(
-        "route add \(MeshBed.address(other)) src \(own) nexthop via 198.18.0.\(other) "
+        "route add default src \(own) nexthop via 198.18.0.\(other) "
           + "nexthop via 198.18.1.\(other)")
     }
 
