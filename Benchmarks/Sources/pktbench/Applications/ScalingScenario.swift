@@ -25,7 +25,7 @@ enum ScalingScenario: Scenario {
 
         wireguard-go and Nebula get the same cores, and Nebula a routine for each. kernel-vxlan \
       runs on them too, and does not encrypt. kernel-wireguard cannot be confined: it encrypts on \
-      all cores that are online, and is compared only at the largest step. other-build is the \
+      all cores that are online, and is compared only on the whole machine. other-build is the \
       weftd in WEFT_OTHER_WEFTD. Tunnels that are not installed are skipped.
 
         The hosts share this machine's memory and caches, and a veth connects them; see --wire. \
@@ -45,7 +45,7 @@ enum ScalingScenario: Scenario {
     SystemInfo.raiseOpenFileLimit()
     let results: [BenchmarkResult] = try steps.flatMap { count in
       try compare(
-        with: others.filter { $0 != .kernelWireGuard || count == steps.last },
+        with: others.filter { $0 != .kernelWireGuard || count == cores.count },
         on: cores.prefix(count), plan, in: run)
     }
     return try WireGuardGo.addingVersion(to: results.grouped { $0.name }.flatMap { $0 })
