@@ -237,6 +237,8 @@ judge_zero_copy() {
 # Host a has two queues: RSS spreads the lanes of its peer, so neither worker has over 75 %.
 judge_lanes() {
   local counts before
+  # Lanes use their source ports only under load.
+  /bin/ip netns exec c2 /bin/ping -q -i 0.002 -s 1300 -w 8 "$(cat /run/a.address)" >/dev/null
   before=$(weft a status --json | jq -c '[.workers[].frames.received]')
   inside c2 sh -c 'for port in $(seq 7000 7127); do nc -w 1 "$0" $port; done' \
     "$(cat /run/a.address)" 2>/dev/null
