@@ -80,11 +80,11 @@ import Testing
     #expect(throws: ConfigurationErrors.self) { try self.load() }
   }
 
-  @Test(arguments: ["db.json", "db.yaml.txt", "policies/db.yaml"])
+  @Test(arguments: ["db.yam", "db.json", "db.yaml.txt", "policies/db.yaml"])
   func aPolicyThatWouldBeSkippedIsAnError(name: String) throws {
     try manager.createDirectory(
       atPath: "\(root)/weft.d/policies", withIntermediateDirectories: true)
-    try write("{}", to: "weft.d/\(name)")
+    try write(name == "db.yam" ? "kind: NetworkPolicy" : "{}", to: "weft.d/\(name)")
     #expect(errors("").map { $0.contains("is not read") } == [true])
   }
 

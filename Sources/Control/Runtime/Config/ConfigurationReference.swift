@@ -82,7 +82,7 @@ package enum ConfigurationReference {
     The folder is named after its file. It has more keys in `*.toml`, and NetworkPolicies in
     `*.yaml` or `*.yml`. Sections in double brackets add up, and any other key may be set only once.
     Hidden files, `*.disabled` and backups such as `*~` or `*.dpkg-old` are skipped. A subfolder,
-    `*.json` or `*.yaml.txt` is an error, since it may hold a policy; other files cause a warning.
+    `*.json`, `*.yaml.txt` or a misnamed policy is an error; other files cause a warning.
     `weftd` does not start if it cannot read a file or the folder.
 
     Parsing is strict: an unknown key, a quoted number or a value with a unit is an error. All

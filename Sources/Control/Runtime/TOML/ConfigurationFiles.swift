@@ -127,7 +127,15 @@ package struct ConfigurationFiles: Sendable {
 
   /// Skipping such a file or subfolder with a mere warning could open containers.
   private static func mayHoldPolicies(_ path: String) -> Bool {
-    [".json", ".toml.txt", ".yaml.txt", ".yml.txt"].contains(where: path.lowercased().hasSuffix)
+    // A further ending, as in `db.yaml.2`, marks a backup; a wrong one, as in `db.yam`, a typo.
+    let isBackup: Bool =
+      ConfigurationFile.Format(
+        ofName: String(path[..<(path.lastIndex(of: ".") ?? path.startIndex)])) != nil
+    let words: [Substring] =
+      isBackup ? [] : (try? TOMLFile.text(path))?.split { !$0.isLetter } ?? []
+    return words.contains("NetworkPolicy")
+      || [".json", ".toml.txt", ".yaml.txt", ".yml.txt"].contains(
+        where: path.lowercased().hasSuffix)
       || (try? FileManager.default.contentsOfDirectory(atPath: path))?.isEmpty == false
   }
 
