@@ -44,7 +44,8 @@ struct WakeupModerator {
   static var gapTicksMax: UInt64 { 1 << 19 }
   /// How long the delays last after a burst: about 6 ms.
   static var holdTicks: UInt64 { 1 << 24 }
-  static var delayNanosecondsMax: UInt64 { 200_000 }
+  /// A longer delay slows short connections, and a shorter one many clients of one server.
+  static var delayNanosecondsMax: UInt64 { 120_000 }
 
   /// Records an iteration and the timestamp counter at its start and end.
   mutating func record(_ arrivals: Arrivals, from started: UInt64, to ended: UInt64) {
