@@ -61,9 +61,8 @@ extension Worker {
   private mutating func forward(
     from queue: PuntQueue, _ path: PuntReader, snapshot: ForwardingSnapshot
   ) -> Int {
-    guard fence.mayForward() else { return 0 }
     var drawn: Int = 0
-    while drawn < Self.puntedFramesMax, let port = path.nextPort(queue) {
+    while drawn < Self.puntedFramesMax, let port = path.nextPort(queue), fence.mayForward() {
       let slot: UInt16 = io.ports.slot(for: port)
       guard slot < PortTable.capacity else {
         drawn &+= max(discard(from: queue, path), 1)

@@ -65,7 +65,11 @@ struct HandoffRings: ~Copyable {
   }
 
   /// Makes the sent frames visible to their receivers.
-  mutating func publish() {
+  @inline(__always)
+  mutating func publish() { if unpublished != 0 { publishPending() } }
+
+  @inline(never)
+  private mutating func publishPending() {
     while unpublished != 0 {
       let sender = unsafe senders + unpublished.trailingZeroBitCount
       unpublished &= unpublished &- 1
