@@ -53,7 +53,7 @@ struct WorkerScalerTests {
 
   @Test mutating func oneStreamAndOneBurstStartNoWorker() {
     run([3: 0.95, 100: 0.05], steps: 100)
-    run([:], steps: 1)
+    run([:], steps: 6)
     run(streams(40, each: 1), steps: 1)
     run(streams(40, each: 0.015), steps: 100)
     #expect(changeCount == 0)

@@ -20,7 +20,7 @@ struct WorkerScaler {
     var owners: [Int] = Array(repeating: 0, count: PuntSteering.bucketCount)
   }
 
-  /// A worker with this load in two consecutive samples gives buckets away.
+  /// A worker with this load gives buckets away, if a worker also had it in the last half second.
   static let busyLoad: Double = 0.8
   /// The load up to which a worker takes buckets although another worker could start.
   static let spareLoad: Double = 0.25
@@ -31,7 +31,7 @@ struct WorkerScaler {
   private static let quietSecondsMin: Double = 10
 
   private(set) var assignment = Assignment()
-  private var wasBusy: Bool = false
+  private var secondsSinceBusy: Double = .infinity
   /// The loads, averaged over about a second.
   private var meanLoads: [Double] = []
   /// How long fewer workers would have sufficed, and the most that were needed in that time.
@@ -43,7 +43,9 @@ struct WorkerScaler {
     meanLoads =
       meanLoads.isEmpty
       ? sample.loads : zip(meanLoads, sample.loads).map { $0 + ($1 - $0) * weight }
-    defer { wasBusy = sample.loads.contains { $0 >= Self.busyLoad } }
+    let wasBusy: Bool = secondsSinceBusy < 0.5
+    secondsSinceBusy =
+      sample.loads.contains { $0 >= Self.busyLoad } ? 0 : secondsSinceBusy + sample.seconds
     if wasBusy, let next = relieving(sample, ceiling: ceiling) { return next }
     guard let needed: Int = (1..<assignment.count).first(where: { merging(into: $0) != nil }) else {
       quiet = (0, 0)

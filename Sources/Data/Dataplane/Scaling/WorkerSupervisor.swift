@@ -96,8 +96,8 @@ struct WorkerSupervisor {
       Double(later.counters[counter.rawValue] &- earlier.counters[counter.rawValue])
     }
     let busy: Double = increase(.busyTicks) / Double(max(later.ticks &- earlier.ticks, 1))
-    let hasBacklog: Bool = increase(.bulkWait) > 2000 * increase(.bulkPackets)
-    return min(hasBacklog ? 2 * busy : busy, 1)
+    let waitMilliseconds: Double = increase(.bulkWait) / max(increase(.bulkPackets), 1) / 1000
+    return min(busy * min(max(waitMilliseconds, 1), 5), 1)
   }
 
   /// Starts workers until there are `count`. Returns whether there are so many.
