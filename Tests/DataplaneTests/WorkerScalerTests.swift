@@ -13,14 +13,17 @@ struct WorkerScalerTests {
   private var count: Int { scaler.assignment.count }
 
   /// `demand` is in cores, by bucket. Each step is 100 ms.
-  private mutating func run(_ demand: [Int: Double], steps: Int, ceiling: Int = 63) {
+  private mutating func run(
+    _ demand: [Int: Double], steps: Int, ceiling: Int = 63, isSwamped: Bool = false
+  ) {
     for _ in 0..<steps {
       let old = scaler.assignment
       var loads = Array(repeating: 0.0, count: count)
       for (bucket, load) in demand { loads[old.owners[bucket]] += load }
       let sample = WorkerScaler.Sample(
         seconds: 0.1, loads: loads.map { min($0, 1) },
-        work: old.owners.indices.map { UInt64(1000 * demand[$0, default: 0]) })
+        work: old.owners.indices.map { UInt64(1000 * demand[$0, default: 0]) },
+        hasLongBacklog: isSwamped)
       guard let next = scaler.propose(after: sample, ceiling: ceiling) else { continue }
       expectValidMove(from: old, to: next)
       scaler.adopt(next)
@@ -49,6 +52,11 @@ struct WorkerScalerTests {
     #expect(count == 8)
     run([:], steps: 200)
     #expect(scaler.assignment == WorkerScaler.Assignment())
+  }
+
+  @Test(arguments: [3, 40]) mutating func longBacklogStartsSeveralWorkersAtOnce(streamCount: Int) {
+    run(streams(streamCount, each: 1), steps: 2, isSwamped: true)
+    #expect(count == min(streamCount, 8) && changeCount == 1)
   }
 
   @Test mutating func oneStreamAndOneBurstStartNoWorker() {

@@ -12,6 +12,7 @@ struct WorkerScaler {
     var loads: [Double]
     /// Each bucket's work, in any unit.
     var work: [UInt64]
+    var hasLongBacklog: Bool = false
   }
 
   /// The workers `0..<count` are active. No worker both loses and gains buckets in one change.
@@ -25,9 +26,12 @@ struct WorkerScaler {
   /// The load up to which a worker takes buckets although another worker could start.
   static let spareLoad: Double = 0.25
   /// The least relief that justifies a move. A single stream's acknowledgements are below it.
-  private static let reliefMin: Double = 0.12
+  fileprivate static let reliefMin: Double = 0.12
   /// The highest load that merging two workers may produce.
   private static let mergedLoadMax: Double = 0.5
+  /// Each move must wait for the donors' backlogs. While those are long, one move starts up to so
+  /// many workers.
+  private static let leapCount: Int = 8
   private static let quietSecondsMin: Double = 10
 
   private(set) var assignment = Assignment()
@@ -63,36 +67,28 @@ struct WorkerScaler {
     let byLoad: [Int] = sample.loads.indices.sorted { sample.loads[$0] > sample.loads[$1] }
     var others: [Int] = byLoad.filter { sample.loads[$0] < Self.busyLoad }
     var next: Assignment = assignment
+    var halves: [Int] = []
     for donor in byLoad.dropLast(others.count) {
       let leastLoad: Double = others.last.map { sample.loads[$0] } ?? 1
       let startsWorker: Bool = leastLoad > Self.spareLoad && next.count < ceiling
       guard let recipient: Int = startsWorker ? next.count : others.last,
-        let moved: [Int] = split(donor, recipientLoad: startsWorker ? 0 : leastLoad, sample)
+        let moved: [Int] = next.split(
+          donor, loads: (sample.loads[donor], startsWorker ? 0 : leastLoad), work: sample.work)
       else { continue }
       for bucket in moved { next.owners[bucket] = recipient }
-      if startsWorker { next.count += 1 } else { others.removeLast() }
-    }
-    return next == assignment ? nil : next
-  }
-
-  /// Returns the buckets that a worker should give away, or nil if that would hardly relieve it.
-  private func split(_ donor: Int, recipientLoad: Double, _ sample: Sample) -> [Int]? {
-    let buckets: [Int] = assignment.owners.indices.filter { assignment.owners[$0] == donor }
-    let total: Double = buckets.reduce(0) { $0 + Double(sample.work[$1]) }
-    guard total > 0 else { return nil }
-    var (kept, given): (Double, Double) = (0, recipientLoad)
-    var moved: [Int] = []
-    for (rank, bucket) in buckets.sorted(by: { sample.work[$0] > sample.work[$1] }).enumerated() {
-      let load: Double = sample.loads[donor] * Double(sample.work[bucket]) / total
-      // Unused buckets are divided too, for the flows that start later.
-      if load > 0 ? given < kept : rank % 2 == 1 {
-        given += load
-        moved.append(bucket)
+      if startsWorker {
+        (halves, next.count) = (halves + [donor, recipient], next.count + 1)
       } else {
-        kept += load
+        others.removeLast()
       }
     }
-    return max(kept, given) <= sample.loads[donor] - Self.reliefMin ? moved : nil
+    while sample.hasLongBacklog, next.count < min(Self.leapCount, ceiling), !halves.isEmpty {
+      let half: Int = halves.removeFirst()
+      guard let moved: [Int] = next.split(half, loads: (1, 0), work: sample.work) else { continue }
+      for bucket in moved { next.owners[bucket] = next.count }
+      (halves, next.count) = (halves + [half, next.count], next.count + 1)
+    }
+    return next == assignment ? nil : next
   }
 
   /// Gives all buckets to the first `count` workers, unless one would get too much.
@@ -115,6 +111,28 @@ struct WorkerScaler {
 }
 
 extension WorkerScaler.Assignment {
+  /// Returns the buckets that a worker should give away, or nil if that would hardly relieve it.
+  fileprivate func split(
+    _ donor: Int, loads: (donor: Double, recipient: Double), work: [UInt64]
+  ) -> [Int]? {
+    let buckets: [Int] = owners.indices.filter { owners[$0] == donor }
+    let total: Double = buckets.reduce(0) { $0 + Double(work[$1]) }
+    guard total > 0 else { return nil }
+    var (kept, given): (Double, Double) = (0, loads.recipient)
+    var moved: [Int] = []
+    for (rank, bucket) in buckets.sorted(by: { work[$0] > work[$1] }).enumerated() {
+      let load: Double = loads.donor * Double(work[bucket]) / total
+      // Unused buckets are divided too, for the flows that start later.
+      if load > 0 ? given < kept : rank % 2 == 1 {
+        given += load
+        moved.append(bucket)
+      } else {
+        kept += load
+      }
+    }
+    return max(kept, given) <= loads.donor - WorkerScaler.reliefMin ? moved : nil
+  }
+
   /// Returns an arbitrary assignment with another count, for `Engine.Scaling.isChurning`.
   func churned(step: Int, ceiling: Int) -> Self {
     let next: Int = (count + step % 7 % max(ceiling - 1, 1)) % ceiling + 1

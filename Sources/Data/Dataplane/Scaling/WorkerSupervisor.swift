@@ -65,7 +65,7 @@ struct WorkerSupervisor {
       move(to: proposal, by: steering, engine)
       return Self.moveMilliseconds
     }
-    return isCalm && engine.hosts.count == 1 ? 400 : Self.busyMilliseconds
+    return isCalm && engine.hosts.count == 1 ? 250 : Self.busyMilliseconds
   }
 
   /// Returns nil if no interval has begun.
@@ -86,18 +86,22 @@ struct WorkerSupervisor {
     }
     return WorkerScaler.Sample(
       seconds: Double(now - baselineAt) / 1e9, loads: zip(baseline, workers).map(Self.load),
-      work: work)
+      work: work,
+      hasLongBacklog: zip(baseline, workers).contains { Self.wait(from: $0, to: $1) > 10 })
   }
 
   /// A worker that shares its core is the limit well before it is busy all the time. Its bulk
   /// frames then wait for milliseconds.
   private static func load(from earlier: WorkerStatus, to later: WorkerStatus) -> Double {
-    func increase(_ counter: WorkerCounter) -> Double {
-      Double(later.counters[counter.rawValue] &- earlier.counters[counter.rawValue])
-    }
-    let busy: Double = increase(.busyTicks) / Double(max(later.ticks &- earlier.ticks, 1))
-    let waitMilliseconds: Double = increase(.bulkWait) / max(increase(.bulkPackets), 1) / 1000
-    return min(busy * min(max(waitMilliseconds, 1), 5), 1)
+    let busy: Double =
+      later.increase(of: .busyTicks, since: earlier) / Double(max(later.ticks &- earlier.ticks, 1))
+    return min(busy * min(max(wait(from: earlier, to: later), 1), 5), 1)
+  }
+
+  /// The mean wait of bulk frames, in milliseconds.
+  private static func wait(from earlier: WorkerStatus, to later: WorkerStatus) -> Double {
+    later.increase(of: .bulkWait, since: earlier) / 1000
+      / max(later.increase(of: .bulkPackets, since: earlier), 1)
   }
 
   /// Starts workers until there are `count`. Returns whether there are so many.
@@ -132,5 +136,11 @@ struct WorkerSupervisor {
     engine.history.withLock { $0.moveCount += 1 }
     scaler.adopt(next)
     moveSteps = 0
+  }
+}
+
+extension WorkerStatus {
+  fileprivate func increase(of counter: WorkerCounter, since earlier: WorkerStatus) -> Double {
+    Double(counters[counter.rawValue] &- earlier.counters[counter.rawValue])
   }
 }
