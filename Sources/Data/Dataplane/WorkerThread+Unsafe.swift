@@ -82,6 +82,7 @@ final class WorkerThread: @unchecked Sendable {
     box.worker.reader.goOnline()
     clinux_request_precise_timers()
     var started = cintrinsics_ticks()
+    box.worker.io.lanes.setTime(ticks: started)
     while true {
       let drawn = box.worker.runIteration()
       if box.worker.isStopping { break }
