@@ -3,7 +3,7 @@
 internal import Forwarding
 internal import Tables
 
-/// The mutable tables that all workers of an engine use. None is written for each unicast frame.
+/// The mutable tables that all workers share. Unicast traffic writes them rarely, not per frame.
 struct SharedWorkerTables: Sendable {
   /// Whether any worker may send on any lane, since flows move between the workers.
   let sharesLanes: Bool

@@ -156,7 +156,7 @@ package final class FirewallController: Component {
     if lastEmitted != rules { reconcile(&outbox) }
   }
 
-  /// Like `flush`, but leaves the rules of a previous daemon their time.
+  /// Like `flush`, but does nothing during a takeover, while the old rules must stay.
   package func syncIfStarted(_ outbox: inout EventOutbox) {
     if !isTakingOver { flush(&outbox) }
   }
