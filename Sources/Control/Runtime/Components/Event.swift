@@ -112,6 +112,17 @@ package indirect enum Event {
   /// `peersForgotten`.
   case peersRestarting([PeerName])
 
+  // MARK: Ephemeral hosts
+
+  /// All ephemeral members, reachable or not, including this host. Empty until first emitted.
+  case ephemeralHosts([PeerName: EphemeralHost])
+  /// This host has retired the hosts, which may join again. Precedes the new `ephemeralHosts`.
+  case hostsRetired([PeerName: RetirementCause])
+  /// This host is about to announce its end, and must stop relying on its borrowed addresses.
+  case retiring
+  /// From IPAM: all peers whose blocks are not confirmed. No frames are exchanged with them.
+  case unconfirmedHosts(Set<PeerName>)
+
   // MARK: Limited hosts
 
   /// The limited hosts and their networks; a limited host gets only its own entry. Events such as

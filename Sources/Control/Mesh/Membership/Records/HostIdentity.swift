@@ -12,9 +12,13 @@ package struct HostIdentity: Hashable, Sendable {
   let signingKey: PublicKey
   /// Nil for a full member. As a part of the identity, the limit is in every later certificate too.
   package private(set) var grant: Grant.ID?
+  /// Nil unless the host is ephemeral.
+  package private(set) var tenure: Tenure?
 
-  package init(name: PeerName, nickname: String, keys: HostKeys, grant: Grant.ID? = nil) {
-    self.grant = grant
+  package init(
+    name: PeerName, nickname: String, keys: HostKeys, grant: Grant.ID? = nil, tenure: Tenure? = nil
+  ) {
+    (self.grant, self.tenure) = (grant, tenure)
     self.name = name
     self.nickname = nickname.asLabel
     handshakeKey = keys.handshake.publicKey

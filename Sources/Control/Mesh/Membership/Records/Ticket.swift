@@ -18,14 +18,18 @@ package struct Ticket: Hashable, Sendable {
     package let note: String
     /// Nil for an invitation of full members.
     package internal(set) var limit: Limit?
+    /// The term of ephemeral hosts in seconds; nil for an invitation of other hosts.
+    package internal(set) var term: Int?
 
     package init(
-      expiry: Int? = nil, isReusable: Bool = false, isFounding: Bool = false, note: String = ""
+      expiry: Int? = nil, isReusable: Bool = false, isFounding: Bool = false, note: String = "",
+      term: Int? = nil
     ) {
       self.expiry = expiry.map { min(max($0, 1), 1 << 40 - 1) }
       self.isReusable = isReusable
       self.isFounding = isFounding
       self.note = note.asLabel
+      self.term = term.map { min(max($0, 1), Int(UInt32.max)) }
     }
   }
 
