@@ -152,8 +152,8 @@ let folders: [String: [String]] = [
   "Control/IPAM": ["Handlers", "IPAM", "IPAMAPI", "IPAMComponents", "Messages", "Settings"],
   "Control/Kernel": ["HostNetwork", "Nftables"],
   "Control/Mesh": [
-    "Gob", "Handlers", "Membership", "Mesh", "MeshAPI", "MeshComponents", "Messages", "Settings",
-    "Transport",
+    "Gob", "Handlers", "Membership", "Mesh", "MeshAPI", "MeshComponents", "Messages", "Presence",
+    "Settings", "Transport",
   ],
   "Control/Model": ["Claims", "KubernetesAPI", "Policy", "PolicyRules", "ServiceAPI"],
   "Control/Observe": ["Flows", "Handlers", "LivePage", "Observing", "Settings", "StatusAPI"],
@@ -304,7 +304,8 @@ let lowerLayers: [Target] = [
 
   // Layer 2: pure protocol state machines, and AF_XDP sockets.
   module("Gob", settings: busyInTests),
-  module("IPAM", ["Gob", "Inet"], settings: busyInTests),
+  module("Presence", ["Inet"]),
+  module("IPAM", ["Gob", "Inet", "Presence"], settings: busyInTests),
   module("DNS", ["Gob", "Inet"], settings: busyInTests),
   module("Nftables", ["Inet"], settings: busyInTests),
   module("Membership", ["Inet", "Sealing"], settings: busyInTests),
@@ -376,14 +377,14 @@ let upperLayers: [Target] = [
     [
       "APICore", "Claims", "Config", "DNS", "Forwarding", "ForwardingAPI", "HealthChecks",
       "HostAPI", "HostNetwork", "IPAM", "Inet", "KubernetesAPI", "Membership", "Mesh", "MeshAPI",
-      "Policy", "Routing", "Sealing", "Store", "Watching", logging,
+      "Policy", "Presence", "Routing", "Sealing", "Store", "Watching", logging,
     ]),
   module(
     "Replication",
     [
       "APICore", "Claims", "Components", "Config", "DNS", "Forwarding", "HostAPI", "IPAM", "Inet",
-      "KubernetesAPI", "Membership", "Mesh", "MeshAPI", "Policy", "PolicyRules", "Routing",
-      "ServiceAPI", "Store", logging,
+      "KubernetesAPI", "Membership", "Mesh", "MeshAPI", "Policy", "PolicyRules", "Presence",
+      "Routing", "ServiceAPI", "Store", logging,
     ]),
   module(
     "PolicyComponents",
@@ -403,19 +404,19 @@ let upperLayers: [Target] = [
     "DNSComponents",
     [
       "APICore", "Claims", "Components", "Config", "DNS", "DNSAPI", "HostAPI", "HostNetwork",
-      "IPAMAPI", "Inet", "Mesh", "NameServer", "Store", logging,
+      "IPAMAPI", "Inet", "Mesh", "NameServer", "Presence", "Store", logging,
     ]),
   module(
     "IPAMComponents",
     [
       "APICore", "Components", "Forwarding", "HostAPI", "IPAM", "IPAMAPI", "Inet", "Membership",
-      "Mesh", "Routing", "Store", logging,
+      "Mesh", "Presence", "Routing", "Store", logging,
     ]),
   module(
     "MeshComponents",
     [
       "Components", "Config", "Forwarding", "HostNetwork", "Inet", "Membership", "Mesh", "MeshAPI",
-      "Routing", "Sealing", "Store", "Telemetry", "Transport", "Wire", logging,
+      "Presence", "Routing", "Sealing", "Store", "Telemetry", "Transport", "Wire", logging,
     ]),
   module(
     "ForwardingComponents",
@@ -436,7 +437,7 @@ let upperLayers: [Target] = [
       "Forwarding", "ForwardingAPI", "ForwardingComponents", "HealthChecks", "HostAPI",
       "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet", "KubernetesAPI",
       "Membership", "Mesh", "MeshAPI", "MeshComponents", "NameServer", "Policy", "PolicyComponents",
-      "Replication", "Routing", "ServiceAPI", "ServiceComponents", "StatusAPI", "Store",
+      "Presence", "Replication", "Routing", "ServiceAPI", "ServiceComponents", "StatusAPI", "Store",
       "Transport", "Waiting", "Watching", "Wire", logging,
     ]),
 
@@ -565,7 +566,7 @@ let lowerTests: [Target] = [
   tests("TelemetryTests", ["Telemetry"]),
   tests("SealingTests", ["CCiphers", "CSodium", "CaptureSupport", "Inet", "Sealing"]),
   tests("GobTests", ["CaptureSupport", "Gob", "Inet"]),
-  tests("IPAMTests", ["CaptureSupport", "Gob", "IPAM", "Inet"], settings: optimised),
+  tests("IPAMTests", ["CaptureSupport", "Gob", "IPAM", "Inet", "Presence"], settings: optimised),
   tests("DNSTests", ["CaptureSupport", "DNS", "Gob", "Inet"], settings: optimised),
   tests(
     "MeshTests",
@@ -604,11 +605,11 @@ let upperTests: [Target] = [
     [
       "APICore", "CLinux", "Components", "Config", "ControlPlane", "ControlPlaneTestSupport", "DNS",
       "DNSAPI", "DNSComponents", "Dataplane", "DataplaneTestSupport", "Forwarding",
-      "ForwardingComponents",
-      "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet",
-      "Membership", "Mesh", "MeshAPI", "MeshComponents", "MeshTestSupport", "Policy",
-      "PolicyComponents", "Replication", "Routing", "Sealing", "ServiceAPI", "ServiceComponents",
-      "Store", "TOML", "Tables", "Telemetry", "Transport", logging,
+      "ForwardingComponents", "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI",
+      "IPAMComponents", "Inet", "Membership", "Mesh", "MeshAPI", "MeshComponents",
+      "MeshTestSupport", "Policy", "PolicyComponents", "Presence", "Replication", "Routing",
+      "Sealing", "ServiceAPI", "ServiceComponents", "Store", "TOML", "Tables", "Telemetry",
+      "Transport", logging,
     ], settings: optimised),
   tests(
     "TransportTests",
@@ -629,8 +630,8 @@ let upperTests: [Target] = [
       "DNSAPI", "DNSComponents", "Forwarding", "ForwardingAPI", "ForwardingComponents", "HostAPI",
       "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet", "KubernetesAPI",
       "Laboratory", "Membership", "Mesh", "MeshAPI", "MeshComponents", "Policy", "PolicyComponents",
-      "PolicyRules", "Replication", "Routing", "Sealing", "ServiceAPI", "ServiceComponents",
-      "StatusAPI", "Store", "Transport", "Waiting", logging,
+      "PolicyRules", "Presence", "Replication", "Routing", "Sealing", "ServiceAPI",
+      "ServiceComponents", "StatusAPI", "Store", "Transport", "Waiting", logging,
     ]),
   tests("StoreTests", ["Inet", "Store"], resources: [.copy("Fixtures")]),
   tests(

@@ -28,7 +28,7 @@ enum LayerRules {
         1, .shared,
         ["Forwarding", "Wire", "Tables", "Inet", "Posix", "Telemetry", "Sealing", "Watching"]
       ),
-      (2, .control, ["Mesh", "Membership", "Gob", "IPAM", "DNS", "Nftables"]),
+      (2, .control, ["Mesh", "Membership", "Presence", "Gob", "IPAM", "DNS", "Nftables"]),
       (2, .data, ["XDP"]),
       (3, .control, ["Routing"]),
       (3, .data, ["Dataplane"]),

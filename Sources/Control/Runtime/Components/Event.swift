@@ -6,6 +6,7 @@ package import HostAPI
 package import HostNetwork
 package import Inet
 package import Mesh
+package import Presence
 package import Routing
 
 /// A notification broadcast to all components. For a single recipient, use a request in `Message`.
@@ -102,6 +103,8 @@ package indirect enum Event {
   case stateWanted(GossipChannel, by: GossipRecipients)
   /// Asks a gossip channel's owner for its digest. It must reply with `MeshRequest.digest`.
   case digestWanted(GossipChannel)
+  /// The table of hosts' presence has changed.
+  case presence(PresenceChange)
   /// Peers joined the topology. Only their names may be known so far.
   case peersFound([PeerName])
   /// Peers left the topology, and their state should be discarded.

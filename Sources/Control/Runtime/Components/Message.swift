@@ -5,6 +5,7 @@ package import HealthChecks
 package import HostNetwork
 package import IPAM
 package import Inet
+package import Presence
 package import Store
 
 /// An entry in the dispatcher's queue. Events, requests and effects share one queue, so they are
@@ -13,6 +14,8 @@ package indirect enum Message {
   /// Delivered to all components.
   case event(Event)
   case effect(Effect)
+  /// For the presence table. `Event.presence` follows before the next message.
+  case presence(PresenceInput)
 
   // Each of the following is delivered to one component.
   case underlay(UnderlayRequest)

@@ -16,6 +16,7 @@ internal import Logging
 internal import Mesh
 internal import MeshComponents
 internal import PolicyComponents
+internal import Presence
 internal import Replication
 internal import Routing
 internal import ServiceComponents
@@ -33,6 +34,7 @@ final class Dispatcher {
   private(set) var loads = WorkerLoads()
   /// How often messages have been delivered, which may have caused effects or moved a deadline.
   private(set) var roundCount: Int = 0
+  private(set) var presence = PresenceTable()
   private let savedPeers: SavedPeers
   private var effects: [Effect] = []
   /// Whether a new daemon has taken over and only the mesh sessions are kept alive.
@@ -151,6 +153,20 @@ final class Dispatcher {
     switch message {
     case .event(let event):
       for component in components { component.handle(event, at: now, &outbox) }
+      switch event {
+      case .minute: deliver(.presence(.minute), at: now, &outbox)
+      case .peersFound(let peers): deliver(.presence(.found(peers)), at: now, &outbox)
+      case .peersRestarting(let peers): deliver(.presence(.restarting(peers)), at: now, &outbox)
+      case .peersForgotten(let peers): deliver(.presence(.forgotten(peers)), at: now, &outbox)
+      case .peersRemoved(let peers): deliver(.presence(.removed(peers)), at: now, &outbox)
+      case .rangeOwners(let peers): deliver(.presence(.rangeOwners(peers)), at: now, &outbox)
+      case .viewPeers(let uids) where !options.isLimited:
+        deliver(.presence(.limited(uids)), at: now, &outbox)
+      default: break
+      }
+    case .presence(let input):
+      guard let change: PresenceChange = presence.apply(input, at: now.time) else { break }
+      deliver(.event(.presence(change)), at: now, &outbox)
     case .effect(.grant(let number, let result)) where declarations.grants[number] != nil:
       declarations.grants[number] = result
       declarations.schedule(from: now)
