@@ -73,6 +73,10 @@ import Testing
     expectTidy(Repository.swift, SeedRules.seedsComeFromOneFunction)
   }
 
+  @Test func onlyOwnerKnowsHowOwnersAreSpelled() {
+    expectTidy(Repository.swift, OwnerRules.spellingsStayInOneType)
+  }
+
   @Test func openWorkNamesItsIssue() {
     expectTidy(Repository.ownText, TextRules.openWorkHasANumber)
   }

@@ -9,6 +9,16 @@ import Testing
     #expect(lines(SizeRules.columns, "a.c", "\(euros)\n\(euros)x\n") == [2])
   }
 
+  @Test(arguments: [
+    #"holder.hasPrefix("/")"#, "entry.container.utf8.count == 64", #"name == "weave:extern""#,
+    #"let name = "docker \(mac)""#, "DockerName.isIdentifier(one.holder)",
+  ])
+  func decisionsByAnOwnersSpellingAreFound(_ line: String) {
+    let text = "Owner(holder).isService\n\(line)\n"
+    #expect(lines(OwnerRules.spellingsStayInOneType, "Sources/Control/A.swift", text) == [2])
+    #expect(lines(OwnerRules.spellingsStayInOneType, "Sources/Shared/Inet/Owner.swift", text) == [])
+  }
+
   @Test func largeFilesAreFound() {
     let large = RepositoryFile("Tests/Fixtures/a.pcap", "", length: 262_145)
     #expect(SizeRules.trackedLength(large).count == 1)

@@ -43,7 +43,7 @@ enum SeedRules {
       + findings(of: otherSource, in: text, file, "take the seed from testSeed()")
   }
 
-  private static func findings(
+  static func findings(
     of pattern: String, in text: String, _ file: RepositoryFile, _ advice: String
   ) -> [Finding] {
     guard let expression = try? NSRegularExpression(pattern: pattern) else {

@@ -3,6 +3,7 @@
 import APIClient
 import APICore
 import IPAMAPI
+import Inet
 
 /// The CNI IPAM role: allocates addresses for another plugin that creates the interface.
 struct IPAMPlugin {
@@ -30,12 +31,17 @@ struct IPAMPlugin {
 
   /// Returns the IPAM owner ID. It includes the network name because `GC` is per network.
   private func holder(_ attachmentID: CNIAttachmentID) -> String {
-    "cni \(attachmentID) \(invocation.network)"
+    Owner.cni(
+      container: attachmentID.containerID, interface: attachmentID.ifname,
+      network: invocation.network
+    ).description
   }
 
   private func attachmentID(_ holder: String) -> CNIAttachmentID? {
-    let attachmentID = CNIAttachmentID(words: holder.split(separator: " ").dropFirst().dropLast())
-    return attachmentID.map(self.holder) == holder ? attachmentID : nil
+    guard case .cni(let container, let interface, invocation.network) = Owner(holder) else {
+      return nil
+    }
+    return CNIAttachmentID(containerID: container, ifname: interface)
   }
 
   private func add() throws(PluginError) -> CNIResult {

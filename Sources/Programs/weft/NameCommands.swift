@@ -109,7 +109,7 @@ struct DNSLookupCommand: ParsableCommand {
   private func ipv6Addresses(of addresses: [IPv4Address]) -> [String] {
     guard let prefix: ContainerIPv6Prefix = families.prefix(daemon) else { return [] }
     let external: [IPv4Address] = ((try? daemon.client.call(API.names))?.entries ?? [])
-      .filter { $0.container == "weave:extern" }.map(\.address)
+      .filter { Owner($0.container) == .external }.map(\.address)
     return addresses.filter { !external.contains($0) }.map { "\(prefix.address(of: $0))" }
   }
 }

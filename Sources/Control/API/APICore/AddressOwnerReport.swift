@@ -5,7 +5,7 @@ package import Inet
 /// The addresses allocated to one owner on this host.
 package struct AddressOwnerReport: Codable, Sendable, Equatable {
   /// Weave Net's name for the owner `host`.
-  package static let hostInWeave: String = "weave:expose"
+  package static let hostInWeave: String = Owner.weaveHost.description
   /// The owner ID: a container ID, a network namespace path or `weft:expose`.
   package var holder: String
   package var addresses: [IPv4Prefix]
@@ -15,11 +15,13 @@ package struct AddressOwnerReport: Codable, Sendable, Equatable {
     self.addresses = addresses
   }
 
+  package var owner: Owner { Owner(holder) }
+
   /// The owner ID of the host's own overlay addresses.
-  package static let host = "weft:expose"
+  package static let host: String = Owner.host.description
   /// The anonymous owner ID. Each allocation is stored under its own address, so every request gets
   /// a new one.
-  package static let nameless = "_"
+  package static let nameless: String = Owner.anonymous.description
 
   /// Returns an attachment's owner ID: its namespace path, plus the interface name unless that is
   /// the default or chosen by Docker.
@@ -29,27 +31,19 @@ package struct AddressOwnerReport: Codable, Sendable, Equatable {
   }
 
   /// Returns the owner ID of the Docker endpoint with this MAC address.
-  package static func docker(_ mac: MACAddress) -> String { "docker \(mac)" }
+  package static func docker(_ mac: MACAddress) -> String { Owner.dockerEndpoint(mac).description }
 
   /// Whether an owner ID denotes a Docker endpoint (not a Docker network).
   package static func isDockerEndpoint(_ holder: String) -> Bool {
-    holder.hasPrefix("docker ") && MACAddress(String(holder.dropFirst(7))) != nil
+    Owner(holder).isDockerEndpoint
   }
 
   /// The owner ID of the `--ip` addresses of stopped Docker containers.
-  package static let staticAddresses: String = "docker, for stopped containers"
+  package static let staticAddresses: String = Owner.stoppedContainers.description
 
-  /// Returns the owner ID of an address for a Docker container that is being created. It looks like
-  /// a path, so that any version releases the address after a restart.
-  package static func reservation(_ name: String) -> String { "/reserved/\(name)" }
+  package static func reservation(_ name: String) -> String { Owner.reservation(name).description }
 
-  /// Whether the form of an owner ID shows that it belongs to Docker, podman or containerd.
-  package static func isOfRuntime(_ holder: String) -> Bool {
-    guard holder.hasPrefix("/") else { return isDockerEndpoint(holder) || holder.hasPrefix("cni ") }
-    let name: Substring = holder.split(separator: "/").last ?? ""
-    return name.hasPrefix("netns-") || name.hasPrefix("cni-")
-      || DockerName.container(linkedBy: holder) != nil
-  }
+  package static func service(_ name: String) -> String { Owner.service(name).description }
 
   /// Returns the ID under which an allocation is stored, resolving the anonymous owner.
   package static func holder(_ holder: String, of address: IPv4Prefix) -> String {

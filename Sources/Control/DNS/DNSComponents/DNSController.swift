@@ -370,9 +370,9 @@ package final class DNSController: Component, ClaimSource {
   private func removeStaleNames() {
     for container in registry.containers {
       let isGone =
-        NamedContainers.isAttachment(container)
+        Owner(container).isNamespace
         ? !namedContainers.isPresent(container)
-        : DockerName.isIdentifier(container)
+        : Owner(container).dockerID != nil
           && !registry.addresses(ofContainer: container).contains(where: namedContainers.hasAddress)
       if isGone { registry.remove(container: container, wallClock: wallClock) }
     }
@@ -442,7 +442,7 @@ package final class DNSController: Component, ClaimSource {
     guard isRestoring, !namedContainers.isPresent(usual), registry.hostnames(of: usual).isEmpty
     else { return usual }
     return registry.containers.first { container in
-      (container == report.netns || container.hasPrefix(report.netns + " "))
+      Owner(container).isInterface(ofNamespace: report.netns)
         && !registry.addresses(ofContainer: container).isDisjoint(with: addresses)
     } ?? usual
   }
@@ -513,7 +513,7 @@ package final class DNSController: Component, ClaimSource {
   ) throws(ControlPlaneError) -> [GossipedDNSRecord] {
     defer { settle(&outbox) }
     // Docker's start event arrives with a delay, and the container may have exited since.
-    guard !DockerName.isIdentifier(container) || addresses.allSatisfy(namedContainers.hasAddress)
+    guard Owner(container).dockerID == nil || addresses.allSatisfy(namedContainers.hasAddress)
     else {
       throw .notAttached(String(container.prefix(12)))
     }

@@ -27,9 +27,6 @@ struct NamedContainers {
       ? holder : "/\(report.hostInterface)"
   }
 
-  /// Whether the ID belongs to an attachment, whose records are removed with it.
-  static func isAttachment(_ container: String) -> Bool { container.hasPrefix("/") }
-
   func hasAddress(_ address: IPv4Address) -> Bool {
     present.values.contains { $0.addresses.contains(address) }
   }

@@ -299,7 +299,7 @@ extension Dispatcher {
     for port in ports { try containers.all.checkChangeable(port) }
     for port in ports { _ = try detach([], at: port) }
     for holder in addresses?.holders.map(\.holder) ?? []
-    where holder != AddressOwnerReport.host && !holder.hasPrefix(AddressOwnerReport.service("")) {
+    where holder != AddressOwnerReport.host && !Owner(holder).isService {
       _ = try release(nil, of: holder)
     }
   }

@@ -46,11 +46,9 @@ package struct AddressHistory: Sendable {
     case dockerNetwork, dockerProxy, plugin
 
     init(_ holder: String) {
-      let isNamespace: Bool =
-        holder.hasPrefix("/") && !holder.hasPrefix(AddressOwnerReport.reservation(""))
+      let owner = Owner(holder)
       self =
-        !isNamespace
-        ? .dockerNetwork : DockerName.container(linkedBy: holder) == nil ? .plugin : .dockerProxy
+        !owner.isNamespace ? .dockerNetwork : owner.linkedContainer == nil ? .plugin : .dockerProxy
     }
   }
 
@@ -103,8 +101,7 @@ package struct AddressHistory: Sendable {
 
   /// False for `weft attach --netns` and Weave Net's API, whose addresses are reused at once.
   func isTracked(_ holder: String) -> Bool {
-    starting[holder] != nil || AddressOwnerReport.isOfRuntime(holder)
-      || holder.hasPrefix(AddressAllocator.sharedPrefix)
+    starting[holder] != nil || Owner(holder).hasStableAddress
   }
 
   /// Returns the address in `range` of the same owner or container, or of the one that it replaces.
@@ -122,11 +119,11 @@ package struct AddressHistory: Sendable {
 
   /// `wasRequested` means that the holder has asked for this very address.
   mutating func recordAllocation(_ prefix: IPv4Prefix, to holder: String, wasRequested: Bool) {
+    let owner = Owner(holder)
     var entry = Entry(prefix: prefix, holder: holder, name: starting[holder]?.name)
     if let old = entries[prefix.address] {
       // Docker says only later which container has asked.
-      let isDockers: Bool =
-        AddressOwnerReport.isDockerEndpoint(holder) || holder == AddressOwnerReport.staticAddresses
+      let isDockers: Bool = owner.isDockerEndpoint || owner == .stoppedContainers
       if starting[holder].map(old.belongs) ?? (old.holder == holder || wasRequested && isDockers) {
         entry = old
         (entry.prefix, entry.holder) = (prefix, holder)
@@ -135,7 +132,7 @@ package struct AddressHistory: Sendable {
         evict(prefix.address)
       }
     }
-    if holder.hasPrefix(AddressOwnerReport.reservation("")) { entry.isMarked = true }
+    if owner.isReservation { entry.isMarked = true }
     if entries[prefix.address] != nil || isTracked(holder) { putLast(entry) }
   }
 

@@ -37,17 +37,14 @@ package struct AddressLeases {
 
   /// Schedules the saved container addresses for release, unless their owners reappear.
   package init(_ held: [AllocatedAddress], at now: MeshInstant) {
-    for address in held
-    where address.holder.hasPrefix("/") || Self.isStranger(address.holder)
-      || AddressOwnerReport.isDockerEndpoint(address.holder)
-    {
+    for address in held where Owner(address.holder).isLeased {
       pendingReleases[address.prefix.address] = Self.pendingRelease(of: address.holder, at: now)
     }
   }
 
   /// A Docker container attached by weftd keeps its addresses until Docker removes it.
   private static func pendingRelease(of holder: String, at now: MeshInstant) -> PendingRelease {
-    let isLinked = DockerName.container(linkedBy: holder) != nil
+    let isLinked: Bool = Owner(holder).linkedContainer != nil
     return PendingRelease(
       holder: holder, end: isLinked ? MeshInstant(nanoseconds: .max) : now.advanced(by: grace))
   }
@@ -132,7 +129,7 @@ package struct AddressLeases {
   mutating func setAside(
     _ address: IPv4Address, usedBy station: MACAddress, at now: MeshInstant
   ) -> String {
-    let holder = "\(Self.unknownOwnerPrefix)\(station)"
+    let holder: String = Owner.station(station).description
     pendingReleases[address] = PendingRelease(
       holder: holder, end: now.advanced(by: Self.quarantineTime))
     return holder
@@ -145,13 +142,4 @@ package struct AddressLeases {
     for address in due.keys { pendingReleases[address] = nil }
     return due.map { ($0.key, $0.value.holder) }.sorted { $0.0.bits < $1.0.bits }
   }
-
-  private static let unknownOwnerPrefix = "station "
-
-  private static func isStranger(_ holder: String) -> Bool { holder.hasPrefix(unknownOwnerPrefix) }
-}
-
-extension AddressOwnerReport {
-  /// Returns the owner ID of a service address, held on the host that owns that part of the range.
-  package static func service(_ name: String) -> String { AddressAllocator.sharedPrefix + name }
 }

@@ -302,9 +302,7 @@ package final class IPAMController: Component {
     case .answer(let number, let result):
       guard let order = orders.removeValue(forKey: number) else { return }
       if order.isPresent { return record(result, for: order) }
-      if case .success(let prefix) = result,
-        order.holder.hasPrefix(AddressOwnerReport.reservation(""))
-      {
+      if case .success(let prefix) = result, Owner(order.holder).isReservation {
         leases.awaitStart(at: prefix.address, of: order.holder, at: now)
       }
       outbox.perform(
@@ -361,9 +359,7 @@ package final class IPAMController: Component {
       return
     }
     // The owner of the range holds a service's address. This host's ring was outdated.
-    if order.holder.hasPrefix(AddressOwnerReport.service("")),
-      order.claimed.map(allocator.belongsToPeer) == true
-    {
+    if Owner(order.holder).isService, order.claimed.map(allocator.belongsToPeer) == true {
       return
     }
     guard order.claimed.map({ refusals[$0] == nil }) ?? true else { return }
@@ -546,7 +542,7 @@ package final class IPAMController: Component {
   package func handOver(
     at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> PeerName? {
-    for one in holders where one.holder.hasPrefix(AddressOwnerReport.service("")) {
+    for one in holders where one.owner.isService {
       _ = release(nil, of: one.holder, at: now, &outbox)
     }
     for (address, holder) in leases.dismissAll() { release(address, of: holder, at: now) }
@@ -762,7 +758,7 @@ extension IPAMController {
   package func checkOnlyHostHolds() throws(ControlPlaneError) {
     let held = allocator.held.first {
       $0.holder != AddressOwnerReport.host && !leases.isGone($0.holder, from: $0.prefix.address)
-        && !$0.holder.hasPrefix(AddressOwnerReport.service(""))
+        && !Owner($0.holder).isService
     }
     if let other: String = held?.holder {
       throw .refused(

@@ -43,7 +43,7 @@ package struct ContainerIndex: Sendable {
         + (entry.hostname.firstRange(of: "-on-") == nil ? 0 : 1)
     }
     for entry in entries.sorted(by: { rank($0) < rank($1) }) {
-      let id: String? = Self.shortID(entry.container)
+      let id: String? = Owner(entry.container).shortID
       let key: String = keys[entry.address] ?? id ?? "\(entry.address)"
       var container: Container = found[key] ?? Container()
       container.id = container.id ?? id
@@ -89,12 +89,5 @@ package struct ContainerIndex: Sendable {
     let suffix: [Substring] = dnsDomain.split(separator: ".")
     return labels.dropLast(labels.suffix(suffix.count) == suffix[...] ? suffix.count : 0)
       .joined(separator: ".")
-  }
-
-  private static func shortID(_ owner: String) -> String? {
-    guard owner.utf8.count >= DockerName.shortLength, isIDPrefix(owner) else {
-      return DockerName.container(linkedBy: owner)
-    }
-    return String(owner.prefix(DockerName.shortLength))
   }
 }

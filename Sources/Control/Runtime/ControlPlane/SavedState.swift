@@ -67,7 +67,7 @@ extension WeaveDatabase {
     let leases = AddressLeases([], at: MeshInstant(nanoseconds: 0))
     // For a duplicate address, the later entry wins.
     var held: [(IPv4Prefix, String)] = reserved.map {
-      ($0, $1 == "weave:expose" ? AddressOwnerReport.host : $1)
+      ($0, Owner($1) == .weaveHost ? AddressOwnerReport.host : $1)
     }
     held += exposed.map { ($0, AddressOwnerReport.host) }
     for report in containers { held += report.addresses.map { ($0, leases.holder(of: report)) } }

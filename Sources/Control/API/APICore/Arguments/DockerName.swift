@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Inet
+
 /// Helpers for Docker container names and IDs.
 package enum DockerName {
   /// The length of a short ID, as shown by `docker ps`.
-  package static let shortLength: Int = 12
-  /// The directory, next to the API socket, of symlinks that give containers a stable namespace
-  /// path across restarts.
-  package static let linkDirectory: String = "containers"
+  package static let shortLength: Int = Owner.shortIDLength
+  package static let linkDirectory: String = Owner.linkDirectory
 
   /// Whether `text` is exactly `length` lowercase hexadecimal digits.
   package static func isIdentifier(_ text: some StringProtocol, length: Int = 64) -> Bool {
@@ -31,10 +31,6 @@ package enum DockerName {
 
   /// Extracts the short container ID from a path in `linkDirectory`; nil for other paths.
   package static func container(linkedBy path: String) -> String? {
-    let parts = path.split(separator: "/").suffix(2)
-    guard let last = parts.last, parts.first == linkDirectory[...],
-      isIdentifier(last, length: shortLength)
-    else { return nil }
-    return String(last)
+    Owner.namespace(path).linkedContainer
   }
 }

@@ -20,9 +20,7 @@ public struct GossipedDNSRecord: Hashable, Sendable {
   public internal(set) var tombstone: Int64
 
   /// The pseudo container ID of external machines, as in Weave Net.
-  public static let outsideContainer: String = "weave:extern"
-  /// The pseudo container IDs of a host's own addresses, in Weft and Weave Net.
-  static let hostContainers: [String] = ["weft:expose", "weave:expose"]
+  public static let outsideContainer: String = Owner.external.description
 
   public init(
     hostname: String, container: String, origin: PeerName, address: IPv4Address,
@@ -44,15 +42,7 @@ public struct GossipedDNSRecord: Hashable, Sendable {
 
   public var isLive: Bool { tombstone == 0 }
 
-  var hasDockerID: Bool {
-    container.utf8.count == 64 && container.utf8.allSatisfy { 48...57 ~= $0 || 97...102 ~= $0 }
-  }
-
-  /// Whether Docker or podman runs the container. podman's namespaces are called `netns-UUID`.
-  var isOfRuntime: Bool {
-    guard container.hasPrefix("/") else { return hasDockerID }
-    return container.split(separator: "/").last?.hasPrefix("netns-") == true
-  }
+  public var owner: Owner { Owner(container) }
 
   /// The exclusive upper bound of versions, which prevents overflow.
   static let versionLimit: Int64 = 1 << 62

@@ -110,7 +110,9 @@ extension NameRegistry {
   }
 
   func dockerIDName(of entry: GossipedDNSRecord) -> String? {
-    entry.hasDockerID ? "\(entry.container.prefix(12)).\(table.zone.domain)".lowerCasedName : nil
+    entry.owner.dockerID.map {
+      "\($0.prefix(Owner.shortIDLength)).\(table.zone.domain)".lowerCasedName
+    }
   }
 
   /// Returns the lower-case names, without the zone, of the services and imports in a subnet.

@@ -68,8 +68,9 @@ extension NameRegistry {
 
   /// Returns the names of the containers that a runtime has on a host, running ones first.
   public func namesToRetain(of host: PeerName) -> [RetainedNames] {
-    let running: [RetainedNames] = entries(ofHost: host).filter { $0.isLive && $0.isOfRuntime }.map
-    {
+    let running: [RetainedNames] = entries(ofHost: host).filter {
+      $0.isLive && $0.owner.hasRuntimeNames
+    }.map {
       let hostnames: [String?] = [$0.hostname.lowerCasedName, dockerIDName(of: $0)]
       return RetainedNames(
         address: $0.address, hostnames: hostnames.compactMap(\.self), isAnswered: true)

@@ -13,7 +13,7 @@ extension NameRegistry {
       $0.isWithin(table.zone.domain)
     }
     guard overrideOfAddress[address] == nil, !names.isEmpty,
-      let entry = entries.first(where: \.isOfRuntime)
+      let entry = entries.first(where: \.owner.hasRuntimeNames)
     else {
       setAddressName(of: address, exists: false)
       return table.set(
@@ -38,13 +38,12 @@ extension NameRegistry {
   /// Whether no other container and no service has a name of this entry's container.
   private func isUnique(_ name: DomainName, to entry: GossipedDNSRecord) -> Bool {
     let hostname: String = "\(name)".lowerCasedName
-    // A space separates a namespace from its interface.
-    let owner: Substring = entry.container.prefix { $0 != " " }
+    let owner: Owner = entry.owner.withoutInterface
     return overrides[hostname] == nil && networkOverrides[hostname] == nil
       && imports[hostname] == nil
       && retainedAddresses[hostname] == nil
       && entriesOfName[hostname, default: []].allSatisfy {
-        !$0.isLive || $0.origin == entry.origin && $0.container.prefix { $0 != " " } == owner
+        !$0.isLive || $0.origin == entry.origin && $0.owner.withoutInterface == owner
       }
   }
 

@@ -150,7 +150,7 @@ extension NameRegistry {
       let scope: NameAddress.Scope =
         entry.container == GossipedDNSRecord.outsideContainer
         ? .outside
-        : GossipedDNSRecord.hostContainers.contains(entry.container)
+        : [Owner.host, .weaveHost].contains(entry.owner)
           || common?[entry.address] != nil
           ? .common : .network
       if !places.isEmpty, let place = places[entry.address] {

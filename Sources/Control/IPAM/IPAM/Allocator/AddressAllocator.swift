@@ -109,9 +109,7 @@ public struct AddressAllocator: Sendable {
   var isSpaceCurrent = false
 
   /// The anonymous holder ID. Each address allocated for it becomes its own holder ID.
-  public static let nameless = "_"
-  /// The ID prefix of cluster-wide holders (services), whose addresses any range owner reserves.
-  public static let sharedPrefix = "weft:service:"
+  public static let nameless: String = Owner.anonymous.description
   /// The interval between retries of unanswered messages.
   static let retryInterval = Duration.seconds(5)
   /// How long peers have to claim their addresses in the replacement of a lost ring.
