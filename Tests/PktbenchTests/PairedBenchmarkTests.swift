@@ -6,6 +6,10 @@ import Testing
 @testable import Workloads
 @testable import pktbench
 
+extension RoundSchedule {
+  static func exactly(_ count: Int) -> Self { Self(count: count, limit: count) }
+}
+
 @Suite("Alternating pairs")
 struct PairedBenchmarkTests {
   private static let subject = PairedBenchmark.Parameters(
@@ -14,7 +18,8 @@ struct PairedBenchmarkTests {
   @Test("the sides take turns in going first")
   func theSidesTakeTurns() throws {
     var order = ""
-    _ = try PairedBenchmark(subject: Self.subject, count: 3).measure(in: ScenarioRun()) {
+    _ = try PairedBenchmark(subject: Self.subject, schedule: .exactly(3)).measure(in: ScenarioRun())
+    {
       order += "o"
       return Sample(frames: 2, seconds: 1)
     } theirs: {
@@ -24,12 +29,12 @@ struct PairedBenchmarkTests {
     #expect(order == "ottoot")
   }
 
-  @Test("the ratio is the median of ratios within pairs, not of rates")
+  @Test("the ratios within the pairs are kept, with their median")
   func theRatioIsTheMedianOfRatios() throws {
     // The machine becomes ten times as fast in the middle; the ratios are 2, 4 and 3.
     var ours = [20, 400, 30].makeIterator()
     var theirs = [10, 100, 10].makeIterator()
-    let measure = try PairedBenchmark(subject: Self.subject, count: 3).measure(
+    let measure = try PairedBenchmark(subject: Self.subject, schedule: .exactly(3)).measure(
       in: ScenarioRun()
     ) {
       Sample(
@@ -55,7 +60,9 @@ struct PairedBenchmarkTests {
       sample.value = time
       return sample
     }
-    let measure = try PairedBenchmark(subject: subject, count: 1).measure(in: ScenarioRun()) {
+    let measure = try PairedBenchmark(subject: subject, schedule: .exactly(1)).measure(
+      in: ScenarioRun()
+    ) {
       sample(200)
     } theirs: {
       sample(100)
@@ -67,7 +74,7 @@ struct PairedBenchmarkTests {
 
   @Test("time of the forwarder is for each frame")
   func timeOfTheForwarderIsForEachFrame() throws {
-    let measure = try PairedBenchmark(subject: Self.subject, count: 1).measure(
+    let measure = try PairedBenchmark(subject: Self.subject, schedule: .exactly(1)).measure(
       in: ScenarioRun()
     ) {
       var sample = Sample(frames: 1000, seconds: 1)
@@ -85,7 +92,9 @@ struct PairedBenchmarkTests {
     var subject = Self.subject
     subject.size = nil
     subject.unit = .nanosecondsPerKey
-    let measure = try PairedBenchmark(subject: subject, count: 1).measure(in: ScenarioRun()) {
+    let measure = try PairedBenchmark(subject: subject, schedule: .exactly(1)).measure(
+      in: ScenarioRun()
+    ) {
       Sample(frames: 1_000_000, seconds: 0.002)
     } theirs: {
       Sample(frames: 1_000_000, seconds: 0.006)
@@ -100,7 +109,7 @@ struct PairedBenchmarkTests {
     var frames = [1, 3, 2].makeIterator()
     var subject = Self.subject
     subject.against = nil
-    let measure = try PairedBenchmark(subject: subject, count: 3).measure(
+    let measure = try PairedBenchmark(subject: subject, schedule: .exactly(3)).measure(
       in: ScenarioRun(), ours: { Sample(frames: frames.next() ?? 0, seconds: 1) })
     #expect(measure.ours == 2 && measure.theirs == nil && measure.ratio == nil)
     #expect(measure.range == .init(min: 1, max: 3, rounds: 3))
@@ -110,7 +119,9 @@ struct PairedBenchmarkTests {
   @Test("a side that moves nothing is an error that names it", arguments: [true, false])
   func aSideThatMovesNothingIsAnError(isOurs: Bool) {
     #expect {
-      _ = try PairedBenchmark(subject: Self.subject, count: 1).measure(in: ScenarioRun()) {
+      _ = try PairedBenchmark(subject: Self.subject, schedule: .exactly(1)).measure(
+        in: ScenarioRun()
+      ) {
         Sample(frames: isOurs ? 0 : 1, seconds: 1)
       } theirs: {
         Sample(frames: isOurs ? 1 : 0, seconds: 1)
@@ -132,7 +143,7 @@ struct PairedBenchmarkTests {
     let run = ScenarioRun()
     var count = 0
     #expect(throws: RunCancellationFlag.error) {
-      _ = try PairedBenchmark(subject: Self.subject, count: 5).measure(in: run) {
+      _ = try PairedBenchmark(subject: Self.subject, schedule: .exactly(5)).measure(in: run) {
         count += 1
         run.interruption.request()
         return Sample(frames: 1, seconds: 1)
@@ -148,7 +159,7 @@ struct PairedBenchmarkTests {
   func progressSaysWhatIsMeasured() throws {
     let lines = Mutex<[String]>([])
     let run = ScenarioRun { line in lines.withLock { $0.append(line) } }
-    _ = try PairedBenchmark(subject: Self.subject, count: 2).measure(in: run) {
+    _ = try PairedBenchmark(subject: Self.subject, schedule: .exactly(2)).measure(in: run) {
       Sample(frames: 1, seconds: 1)
     } theirs: {
       Sample(frames: 1, seconds: 1)

@@ -29,7 +29,8 @@ struct ScenarioPlanTests {
     #expect(
       plan
         == ScenarioPlan(
-          sizes: [64, 512], entries: [16], against: ["kernel-vxlan"], pairs: 5, seconds: 0.5))
+          sizes: [64, 512], entries: [16], against: ["kernel-vxlan"], pairs: 5, pairsMax: 15,
+          seconds: 0.5))
   }
 
   @Test("lists are given at once or by repeating the option")

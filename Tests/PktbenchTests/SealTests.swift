@@ -11,7 +11,7 @@ struct SealTests {
   private static func plan(sizes: [Int], against: [String]) throws -> ScenarioPlan {
     var plan = try CipherScenario.description.plan(
       for: ScenarioRequest(sizes: sizes, batches: [1, 5], peers: [3], against: against))
-    plan.pairs = 2
+    (plan.pairs, plan.pairsMax) = (2, nil)
     plan.seconds = 0.001
     return plan
   }

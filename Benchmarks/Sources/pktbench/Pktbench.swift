@@ -34,8 +34,10 @@ struct Pktbench: ParsableCommand {
       printed as a table with a description of the machine; --json also saves them. Progress goes \
       to standard error.
 
-      A result is the median of all rounds. Ratios are computed for each back-to-back pair of \
-      samples and shown as median, minimum and maximum; above 1, Weft is better. Frames per CPU \
+      A result is the median of all rounds. A ratio is that of the two sides' medians; above 1, \
+      Weft is better. Its confidence interval comes from the back-to-back pairs of samples, and \
+      the ratio is inconclusive if that interval includes 1. A noisy result gets further rounds, \
+      up to --pairs-max. Frames per CPU \
       second include all cores and interrupts. Load average and steal time are reported because \
       background load distorts results: compare ratios, and trust absolute rates only on an idle \
       machine.

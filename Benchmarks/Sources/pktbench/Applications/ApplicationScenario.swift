@@ -84,12 +84,17 @@ enum ApplicationScenario: Scenario {
     for side in sides + sides where load != .nginx {
       _ = try side.sample(load, seconds: plan.seconds / 10, busy: busy)
     }
-    let samples: [[[Figure: Sample]]] = try ApplicationTestbed.takeTurns(
-      sides, as: name, plan, in: run
-    ) {
+    return try plan.schedule.takeTurns(sides, as: "\(name): round", in: run) {
       try $0.sample(load, seconds: plan.seconds, busy: busy)
+    } results: {
+      try results(of: $0, on: sides, as: name)
     }
-    return try Figure.allCases.flatMap { figure in
+  }
+
+  private static func results(
+    of samples: [[[Figure: Sample]]], on sides: [ApplicationTestbed], as name: String
+  ) throws -> [BenchmarkResult] {
+    try Figure.allCases.flatMap { figure in
       try sides.indices.dropFirst(sides.count > 1 ? 1 : 0).map { index in
         let network: ApplicationTestbed.Network = sides[index].network
         let isFeature: Bool = network == .policy || network == .service

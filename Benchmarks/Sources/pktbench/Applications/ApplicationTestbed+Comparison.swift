@@ -20,31 +20,17 @@ extension ApplicationTestbed {
     }
   }
 
-  /// Samples each side once per round, in alternating order. Returns the samples by side.
-  static func takeTurns<Value>(
-    _ sides: [ApplicationTestbed], as name: String, _ plan: ScenarioPlan, in run: ScenarioRun,
-    sample: (ApplicationTestbed) throws -> Value
-  ) rethrows -> [[Value]] {
-    var samples: [[Value]] = sides.map { _ in [] }
-    for round in 0..<plan.pairs {
-      run.report("\(name): round \(round + 1) of \(plan.pairs)")
-      for index in round % 2 == 0 ? Array(sides.indices) : sides.indices.reversed() {
-        samples[index].append(try sample(sides[index]))
-      }
-    }
-    return samples
-  }
-
   /// Samples all sides in turns, and compares the first with each of the others.
   static func compare(
     _ sides: [ApplicationTestbed], as name: String, _ plan: ScenarioPlan, in run: ScenarioRun,
     sample: (ApplicationTestbed) throws -> [Figure]
   ) throws -> [BenchmarkResult] {
-    let samples: [[[Figure]]] = try takeTurns(sides, as: name, plan, in: run, sample: sample)
-    return try samples[0][0].enumerated().flatMap { place, figure in
-      try results(
-        of: samples.map { $0.map { Sample(value: $0[place].value) } }, on: sides,
-        as: name + figure.suffix, unit: figure.unit)
+    try plan.schedule.takeTurns(sides, as: "\(name): round", in: run, sample: sample) { samples in
+      try samples[0][0].enumerated().flatMap { place, figure in
+        try results(
+          of: samples.map { $0.map { Sample(value: $0[place].value) } }, on: sides,
+          as: name + figure.suffix, unit: figure.unit)
+      }
     }
   }
 
@@ -53,10 +39,8 @@ extension ApplicationTestbed {
     of samples: [[Sample]], on sides: [ApplicationTestbed], as name: String,
     unit: BenchmarkResult.Unit
   ) throws -> [BenchmarkResult] {
-    try sides.indices.dropFirst(sides.count > 1 ? 1 : 0).map { index in
-      try PairedBenchmark.measure(
-        of: .init(name: name, against: index > 0 ? sides[index].network.rawValue : nil, unit: unit),
-        from: zip(samples[0], samples[index]).map { .init(ours: $0, theirs: index > 0 ? $1 : nil) })
-    }
+    try PairedBenchmark.measures(
+      of: .init(name: name, unit: unit), against: sides.dropFirst().map { $0.network.rawValue },
+      from: samples)
   }
 }

@@ -79,10 +79,11 @@ enum ScalingScenario: Scenario {
     }
     let results: [BenchmarkResult] = try setting.counts.flatMap { streams in
       let name: String = "scaling\(setting.link == .wire ? ".wire" : "").x\(streams)"
-      let samples: [[Sample]] = try ApplicationTestbed.takeTurns(sides, as: name, plan, in: run) {
+      return try plan.schedule.takeTurns(sides, as: "\(name): round", in: run) {
         try sample($0.installation, streams: streams, seconds: plan.seconds, in: run)
+      } results: {
+        try ApplicationTestbed.results(of: $0, on: sides, as: name, unit: .bytesPerSecond)
       }
-      return try ApplicationTestbed.results(of: samples, on: sides, as: name, unit: .bytesPerSecond)
     }
     for side in sides {
       for account in try side.installation.accounts() { run.report("\(side.network): \(account)") }

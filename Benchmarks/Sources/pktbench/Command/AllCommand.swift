@@ -6,8 +6,10 @@ import Workloads
 
 /// `pktbench all`: runs the standard suite against the installed competitors.
 struct AllCommand: ParsableCommand {
+  private static let defaultPairs: Int = 5
+
   static let configuration = CommandConfiguration(
-    commandName: "all", abstract: "Run the standard benchmark set (about 15 minutes).",
+    commandName: "all", abstract: "Run the standard benchmark set (15 to 45 minutes).",
     discussion: """
       \(StandardSuite.defaultSteps.map { "  " + $0.title }.joined(separator: "\n"))
 
@@ -22,8 +24,12 @@ struct AllCommand: ParsableCommand {
       """)
 
   @Option(
-    help: ArgumentHelp("Number of Weft/competitor sample pairs per step.", valueName: "count"))
-  var pairs: Int = 5
+    help: ArgumentHelp(
+      "Number of Weft/competitor sample pairs per step. (default: \(defaultPairs))",
+      valueName: "count"))
+  var pairs: Int?
+
+  @Option(help: .pairsMax) var pairsMax: Int?
 
   @Option(help: ArgumentHelp("Duration of each sample, in seconds.", valueName: "seconds"))
   var seconds: Double = 0.5
@@ -33,7 +39,13 @@ struct AllCommand: ParsableCommand {
 
   @OptionGroup(title: "Results") var results: ResultOptions
 
-  private var set: StandardSuite { StandardSuite(pairs: pairs, seconds: seconds, isFull: full) }
+  private var set: StandardSuite {
+    StandardSuite(
+      pairs: pairs ?? Self.defaultPairs,
+      pairsMax: pairsMax
+        ?? (pairs == nil ? RoundSchedule.defaultSetCount * Self.defaultPairs : nil),
+      seconds: seconds, isFull: full)
+  }
 
   func validate() throws {
     do throws(OptionProblems) { _ = try set.plans(without: []) } catch {

@@ -6,6 +6,10 @@ import Workloads
 
 /// `pktbench report`: renders a saved result file.
 struct ReportCommand: ParsableCommand {
+  enum Plot: String, CaseIterable, ExpressibleByArgument, Sendable {
+    case curve, wait
+  }
+
   static let configuration = CommandConfiguration(
     commandName: "report", abstract: "Render a result file as a table or an HTML page.",
     discussion: ExitStatus.help)
@@ -16,8 +20,11 @@ struct ReportCommand: ParsableCommand {
   @Option(help: ArgumentHelp("Write an HTML page with plots to this file.", valueName: "file"))
   var html: String?
 
-  @Option(help: ArgumentHelp("Write the page's first plot to this SVG file.", valueName: "file"))
+  @Option(help: ArgumentHelp("Write one of the page's plots to this SVG file.", valueName: "file"))
   var svg: String?
+
+  @Option(help: "What --svg draws: the first curve, or the wait beside full-network's streams.")
+  var plot: Plot = .curve
 
   @Option(
     parsing: .upToNextOption,
@@ -30,6 +37,10 @@ struct ReportCommand: ParsableCommand {
       """, valueName: "file"))
   var markdown: [String] = []
 
+  func validate() throws {
+    if plot != .curve, svg == nil { throw ValidationError("--plot requires --svg FILE") }
+  }
+
   func run() throws {
     try ScenarioRunner.reportingErrors {
       let output = ReportOutput(json: nil, html: html)
@@ -39,8 +50,10 @@ struct ReportCommand: ParsableCommand {
       if html != nil || (svg == nil && markdown.isEmpty) { try output.write(report) }
       for path in markdown { try MarkdownTableUpdater(path: path).write(report) }
       guard let svg else { return }
-      guard let chart = report.charts.first else {
-        throw ScenarioError(.file, "--svg: \(file) has no curve; accepted: a run with three sizes")
+      let chart: (any Chart)? = plot == .wait ? WaitChart(report.plotted) : report.charts.first
+      guard let chart else {
+        let accepted: String = plot == .wait ? "of full-network or all" : "with three sizes"
+        throw ScenarioError(.file, "--svg: \(file) has no \(plot); accepted: a run \(accepted)")
       }
       do { try Data(chart.svg.utf8).write(to: URL(filePath: svg), options: .atomic) } catch {
         throw ScenarioError(.cannotWrite, "--svg: \(svg) cannot be written: \(error)")

@@ -191,6 +191,8 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
       valueName: "count"))
   var pairs: Int?
 
+  @Option(help: .pairsMax) var pairsMax: Int?
+
   @Option(help: ArgumentHelp("Duration of each sample, in seconds.", valueName: "seconds"))
   var seconds: Double?
 
@@ -209,7 +211,7 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
       workers: workers.isEmpty ? nil : workers,
       wireMTU: wireMTU, isEncrypted: encrypted ? true : nil,
       against: against.isEmpty ? nil : against == ["none"] ? [] : against, pairs: pairs,
-      seconds: seconds,
+      pairsMax: pairsMax, seconds: seconds,
       streams: StreamOptions(
         hasOffloads: offloads?.isOn, hostCount: hosts, paths: paths.isEmpty ? nil : paths,
         counts: streams.isEmpty ? nil : streams, isBothWays: bothWays ? true : nil,
@@ -319,5 +321,15 @@ extension ScenarioDescription {
     if hasSharedMemory { lines += [""] + Self.sharedMemoryValues }
     let method = hasSharedMemory ? method + "\n\n" + Self.sharedMemoryMethod : method
     return [method, lines.joined(separator: "\n"), ExitStatus.help].joined(separator: "\n\n")
+  }
+}
+
+extension ArgumentHelp {
+  static var pairsMax: ArgumentHelp {
+    ArgumentHelp(
+      """
+      Go on measuring a noisy result up to this many pairs. (default: the value of --pairs if \
+      given, else \(RoundSchedule.defaultSetCount) times its default)
+      """, valueName: "count")
   }
 }

@@ -12,7 +12,7 @@ struct ScenarioFile {
     "scenario", "size", "entries", "batch", "peers", "wire-mtu", "encrypted", "against", "pairs",
     "seconds", "offloads", "hosts", "path", "streams", "both-ways", "tunnel-segmentation", "wire",
     "round-trip", "isolation", "datapath", "ipv6", "ports", "underlay", "flows", "policy", "silent",
-    "client", "weftd", "hold", "ring", "workers",
+    "client", "weftd", "hold", "ring", "workers", "pairs-max",
   ]
 
   /// Reads and validates a file. Throws all errors together, in line order.
@@ -91,6 +91,7 @@ private struct ScenarioFileReader {
     requested.isEncrypted = value("encrypted", "true or false") { $0.flag }
     requested.against = list("against", of: "names in quotes") { $0.name }
     requested.pairs = value("pairs", "a whole number") { $0.wholeNumber }
+    requested.pairsMax = value("pairs-max", "a whole number") { $0.wholeNumber }
     requested.seconds = value("seconds", "a number") { $0.number }
     requested.streams = StreamOptions(
       hasOffloads: value("offloads", #""on" or "off""#) { $0.isOn },

@@ -45,7 +45,7 @@ enum DNSScenario: Scenario {
         func compare(
           _ sample: @escaping (DNSServerUnderTest) throws -> Sample
         ) throws -> BenchmarkResult {
-          try PairedBenchmark(subject: subject, count: plan.pairs).measure(
+          try PairedBenchmark(subject: subject, schedule: plan.schedule).measure(
             in: run, ours: { try sample(ours) }, theirs: theirs.map { one in { try sample(one) } })
         }
         let rates: BenchmarkResult = try compare { try $0.throughput(seconds: plan.seconds) }

@@ -47,7 +47,7 @@ enum FilterOverheadScenario: Scenario {
     ) throws -> BenchmarkResult {
       let subject: PairedBenchmark.Parameters = .init(
         name: "connections.\(name)", entries: entries, against: competitor?.rawValue, unit: unit)
-      return try PairedBenchmark(subject: subject, count: plan.pairs)
+      return try PairedBenchmark(subject: subject, schedule: plan.schedule)
         .measure(in: run, ours: ours, theirs: theirs)
     }
     var measures: [BenchmarkResult] = []

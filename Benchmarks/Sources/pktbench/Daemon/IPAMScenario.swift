@@ -44,7 +44,7 @@ enum IPAMScenario: Scenario {
       ) throws -> BenchmarkResult {
         try PairedBenchmark(
           subject: .init(name: name, entries: count, against: competitor, unit: unit),
-          count: plan.pairs
+          schedule: plan.schedule
         ).measure(in: run, ours: own, theirs: theirs)
       }
       let gross = { Sample(value: try allocation(at: ours.api, seconds: plan.seconds)) }

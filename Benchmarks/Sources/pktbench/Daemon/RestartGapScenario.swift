@@ -39,7 +39,7 @@ enum RestartGapScenario: Scenario {
         name, signal in
         try PairedBenchmark(
           subject: .init(name: "crowd.\(name)", entries: count, unit: .milliseconds),
-          count: plan.pairs
+          schedule: plan.schedule
         ).measure(in: run) { Sample(value: try host.pause(by: signal, seconds: plan.seconds)) }
       }
       try host.checkWhatIsLeft()

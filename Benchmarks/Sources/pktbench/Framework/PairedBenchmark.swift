@@ -3,9 +3,6 @@
 import Workloads
 
 /// Measures Weft and a competitor alternately and compares them pairwise.
-///
-/// The order is ABBA, so that drift in machine performance favours neither side. The result is the
-/// median of the per-pair ratios, not the ratio of the medians.
 struct PairedBenchmark {
   /// The name and parameters that identify a measurement.
   struct Parameters: Equatable {
@@ -29,38 +26,37 @@ struct PairedBenchmark {
   }
 
   let subject: Parameters
-  /// How many pairs are measured; at least 1.
-  let count: Int
+  let schedule: RoundSchedule
 
-  /// Takes `count` samples of Weft (`ours`) and, if given, of the competitor (`theirs`).
+  /// Takes samples of Weft (`ours`) and, if given, of the competitor (`theirs`).
   func measure(
     in run: ScenarioRun, ours: () throws -> Sample, theirs: (() throws -> Sample)? = nil
   ) throws -> BenchmarkResult {
-    try measurePairs(in: run) { isOursFirst in
-      guard let theirs else { return Pair(ours: try ours()) }
-      if isOursFirst {
-        let sample = try ours()
-        try run.check()
-        return Pair(ours: sample, theirs: try theirs())
-      }
-      let sample = try theirs()
-      try run.check()
-      return Pair(ours: try ours(), theirs: sample)
-    }
+    let kind: String = subject.against == nil ? "round" : "pair"
+    return try schedule.takeTurns(
+      theirs == nil ? [nil] : [nil, theirs], as: "\(title): \(kind)", in: run
+    ) {
+      (competitor: (() throws -> Sample)?) in
+      try competitor?() ?? ours()
+    } results: { samples in
+      try Self.measures(of: subject, against: [subject.against], from: samples)
+    }[0]
   }
 
-  /// Measures `count` pairs, alternating which side goes first.
-  func measurePairs(
-    in run: ScenarioRun, _ pair: (_ isOursFirst: Bool) throws -> Pair
-  ) throws -> BenchmarkResult {
-    var pairs: [Pair] = []
-    for number in 0..<count {
-      try run.check()
-      let kind = subject.against == nil ? "round" : "pair"
-      run.report("\(title): \(kind) \(number + 1) of \(count)")
-      pairs.append(try pair(number % 2 == 0))
+  /// Compares the samples of the first side, which is Weft, with those of each competitor. All
+  /// results thus have the same figure for Weft.
+  static func measures(
+    of subject: Parameters, against competitors: [String?], from samples: [[Sample]]
+  ) throws -> [BenchmarkResult] {
+    guard samples.count > 1 else {
+      return [try measure(of: subject, from: samples[0].map { Pair(ours: $0) })]
     }
-    return try PairedBenchmark.measure(of: subject, from: pairs)
+    return try zip(competitors, samples.dropFirst()).map { competitor, theirs in
+      var subject: Parameters = subject
+      subject.against = competitor
+      return try measure(
+        of: subject, from: zip(samples[0], theirs).map { Pair(ours: $0, theirs: $1) })
+    }
   }
 
   /// Aggregates pairs into a result, using each sample's `value` or else its rate. Throws if any
@@ -99,6 +95,7 @@ struct PairedBenchmark {
     if let ratio = SampleStatistics(ratios) {
       measure.ratio = .init(
         median: ratio.median, min: ratio.min, max: ratio.max, pairs: ratio.count, rounds: ratios)
+      if measure.isInconclusive { measure.ratio?.inconclusive = true }
     }
     return measure
   }

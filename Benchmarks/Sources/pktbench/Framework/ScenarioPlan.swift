@@ -14,6 +14,7 @@ struct ScenarioRequest: Equatable, Sendable {
   /// The competitors. Empty measures only Weft.
   var against: [String]?
   var pairs: Int?
+  var pairsMax: Int?
   var seconds: Double?
   var streams = StreamOptions()
   var sharedMemory = SharedMemoryOptions()
@@ -38,12 +39,16 @@ struct ScenarioPlan: Equatable, Sendable {
   var against: [String]
   /// The number of sample pairs, or of rounds without a competitor.
   var pairs: Int
+  /// The number of pairs up to which a noisy measurement goes on. Nil ends it after `pairs`.
+  var pairsMax: Int?
   /// The duration of one sample.
   var seconds: Double
   /// Settings for TCP streams through complete daemons, if used.
   var streams: StreamSetting?
   /// Settings for a daemon with shared-memory ports, if used.
   var sharedMemory: SharedMemorySetting?
+
+  var schedule: RoundSchedule { RoundSchedule(count: pairs, limit: pairsMax ?? pairs) }
 }
 
 /// A validation error in one option.
@@ -110,6 +115,12 @@ extension ScenarioDescription {
     add("against", requested.against.flatMap { problem($0, among: competitors + others) })
     let pairs = requested.pairs ?? self.pairs
     add("pairs", Self.pairsRange.contains(pairs) ? nil : "\(pairs) is out of range")
+    if let limit = requested.pairsMax {
+      add("pairs-max", limit < pairs ? "\(limit) is less than the \(pairs) pairs" : nil)
+      add("pairs-max", limit > Self.pairsRange.upperBound ? "\(limit) is out of range" : nil)
+    }
+    let pairsMax: Int? =
+      requested.pairsMax ?? (requested.pairs == nil ? RoundSchedule.defaultSetCount * pairs : nil)
     let seconds = requested.seconds ?? self.seconds
     add("seconds", Self.secondsRange.contains(seconds) ? nil : "\(seconds) is out of range")
     if hasStreams {
@@ -145,7 +156,8 @@ extension ScenarioDescription {
       peers: requested.peers ?? peers?.fallback ?? [], workers: requested.workers ?? [],
       wireMTU: requested.wireMTU ?? wireMTU?.fallback.first ?? TwoHostTopology.defaultWireMTU,
       isEncrypted: isEncrypted,
-      against: requested.against ?? others + usual, pairs: pairs, seconds: seconds,
+      against: requested.against ?? others + usual, pairs: pairs, pairsMax: pairsMax,
+      seconds: seconds,
       streams: hasStreams ? requested.streamSetting : fewOptions,
       sharedMemory: requested.sharedMemorySetting)
   }
@@ -182,6 +194,7 @@ extension ScenarioDescription {
           + (competitorsOfEncrypted.map {
             $0.isEmpty ? "" : "; with --encrypted \(listed($0, "or"))"
           } ?? "")
+    case "pairs-max": "a whole number from the number of pairs to \(Self.pairsRange.upperBound)"
     case "pairs":
       "a whole number from \(Self.pairsRange.lowerBound) to \(Self.pairsRange.upperBound)"
     default:

@@ -130,6 +130,7 @@ struct StandardSuite {
   ]
 
   let pairs: Int
+  var pairsMax: Int?
   let seconds: Double
   var isFull: Bool = false
 
@@ -185,6 +186,7 @@ struct StandardSuite {
     try steps.map { (step) throws(OptionProblems) in
       var requested: ScenarioRequest = step.requested
       (requested.pairs, requested.seconds) = (pairs, max(0.001, seconds * step.brevity))
+      requested.pairsMax = pairsMax
       requested.against?.removeAll(where: absent.contains)
       return try step.scenario.description.plan(for: requested)
     }

@@ -3,7 +3,7 @@
 import Foundation
 import Workloads
 
-/// Compares TCP performance through complete daemons with a competitor.
+/// Compares TCP performance through complete daemons with competitors.
 struct DaemonStreamBenchmark {
   /// The environment variable with the path of the `other-build` competitor's weftd.
   static let otherBuild: String = "WEFT_OTHER_WEFTD"
@@ -33,11 +33,14 @@ struct DaemonStreamBenchmark {
     let cores: HostCores = try HostCores.halves()
     let version: String? = competitors.contains(.wireGuard) ? try WireGuardGo.find().version() : nil
     if let version { run.report("wireguard-go is version \(version)") }
-    return try setting.testCases(against: competitors).flatMap { testCase in
-      let benchmark = DaemonStreamBenchmark(plan: plan, testCase: testCase, cores: cores, run: run)
-      return try benchmark.measures().map { found in
+    let groups: [[StreamTestCase]] = setting.testCases(against: competitors).grouped {
+      $0.name(count: 1)
+    }
+    return try groups.flatMap { group in
+      let benchmark = DaemonStreamBenchmark(plan: plan, testCase: group[0], cores: cores, run: run)
+      return try benchmark.measures(against: group.compactMap(\.competitor)).map { found in
         var measure: BenchmarkResult = found
-        if testCase.competitor == .wireGuard { measure.theirVersion = version }
+        if found.against == StreamCompetitor.wireGuard.rawValue { measure.theirVersion = version }
         return measure
       }
     }
@@ -84,30 +87,32 @@ struct DaemonStreamBenchmark {
       })
   }
 
-  private func measures() throws -> [BenchmarkResult] {
-    let ours: EndToEndTestbed = try install(nil)
-    defer { ours.close() }
-    let theirs: EndToEndTestbed? = try testCase.competitor.map { try install($0) }
-    defer { theirs?.close() }
-    let sides: [EndToEndTestbed] = [ours, theirs].compactMap { $0 }
+  private func measures(against competitors: [StreamCompetitor]) throws -> [BenchmarkResult] {
+    var sides: [EndToEndTestbed] = [try install(nil)]
+    defer { for side in sides.reversed() { side.close() } }
+    for competitor in competitors { sides.append(try install(competitor)) }
     // Warm up: learn MAC addresses and select an overlay.
     run.report("warming up")
     for side in sides { _ = try streams(side, count: 1, seconds: min(plan.seconds, 2)) }
-    let longest: BenchmarkResult.ValuePair? = try longestPacket(ours).map { length in
-      BenchmarkResult.ValuePair(ours: length, theirs: try theirs.flatMap { try longestPacket($0) })
-    }
-    let measures: [BenchmarkResult] = try setting.counts.map { count in
+    let longest: [Double?] = try sides.map(longestPacket)
+    let measures: [BenchmarkResult] = try setting.counts.flatMap { count in
       let subject: PairedBenchmark.Parameters = .init(
-        name: testCase.name(count: count), against: testCase.competitor?.rawValue,
+        name: testCase.name(count: count),
         unit: setting.isRoundTrip ? .microseconds : .bytesPerSecond)
-      func sampler(_ side: EndToEndTestbed) -> () throws -> Sample {
-        if setting.isRoundTrip { return { try roundTrips(side) } }
-        return { try streams(side, count: count, seconds: plan.seconds) }
+      var results: [BenchmarkResult] = try plan.schedule.takeTurns(
+        sides, as: "\(subject.name): round", in: run
+      ) {
+        try setting.isRoundTrip ? roundTrips($0) : streams($0, count: count, seconds: plan.seconds)
+      } results: {
+        try PairedBenchmark.measures(
+          of: subject, against: competitors.map { $0.rawValue }, from: $0)
       }
-      var measure: BenchmarkResult = try PairedBenchmark(subject: subject, count: plan.pairs)
-        .measure(in: run, ours: sampler(ours), theirs: theirs.map(sampler))
-      measure.longestPacket = longest
-      return measure
+      for index in results.indices {
+        results[index].longestPacket = longest[0].map {
+          .init(ours: $0, theirs: competitors.isEmpty ? nil : longest[index + 1])
+        }
+      }
+      return results
     }
     for side in sides {
       for (number, account) in try side.accounts().enumerated() {

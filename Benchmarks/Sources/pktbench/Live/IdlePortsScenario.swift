@@ -96,7 +96,7 @@ private struct IdlePortsComparison {
     try many.bench.prove()
     let subject = PairedBenchmark.Parameters(
       name: "ports.rate", size: size, entries: count, against: plan.against.first)
-    let pairs = PairedBenchmark(subject: subject, count: plan.pairs)
+    let pairs = PairedBenchmark(subject: subject, schedule: plan.schedule)
     guard subject.against != nil else {
       return try pairs.measure(in: run) { try live.sample(many) }
     }

@@ -80,7 +80,7 @@ private struct LatencyComparison {
     PairedBenchmark(
       subject: .init(
         name: name, size: size, against: competitor, unit: .microseconds),
-      count: plan.pairs)
+      schedule: plan.schedule)
   }
 
   private func sample(_ junction: VXLANTestbed, size: Int, pause: Double) throws -> Sample {

@@ -119,7 +119,7 @@ struct LiveComparison {
 
   private func pairs(_ flows: TrafficProfile, _ competitor: String?) -> PairedBenchmark {
     PairedBenchmark(
-      subject: .init(name: name, size: flows.size, against: competitor), count: plan.pairs)
+      subject: .init(name: name, size: flows.size, against: competitor), schedule: plan.schedule)
   }
 }
 

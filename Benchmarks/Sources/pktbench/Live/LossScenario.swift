@@ -15,7 +15,7 @@ enum LossScenario: Scenario {
       interval, and a rate passes if two of three trials of --seconds meet the goal (RFC 2544 \
       requires 60 s). The lowest failing rate is retried at the end. Trials of the two sides are \
       interleaved. If the generator is the bottleneck, its rate is the result. A measurement is \
-      marked noisy if its rounds deviate from their median by more than 10 %.
+      marked noisy if its median is uncertain by more than 10 %.
 
       With --ports memif or dpdk, a frame is lost if three quarters of --ring are in flight at its \
       send time, as with a full NIC ring. GAP is the longest time for which the machine takes the \

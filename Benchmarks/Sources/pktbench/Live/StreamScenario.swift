@@ -120,7 +120,7 @@ private struct StreamComparison {
   private func pairs(_ size: Int, _ competitor: String?) -> PairedBenchmark {
     PairedBenchmark(
       subject: .init(name: "stream", size: size, against: competitor, unit: .bytesPerSecond),
-      count: plan.pairs)
+      schedule: plan.schedule)
   }
 
   /// Checks connectivity with a short stream.

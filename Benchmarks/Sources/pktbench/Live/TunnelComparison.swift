@@ -18,7 +18,7 @@ struct TunnelComparison {
       subject: .init(
         name: ours.measureName, size: size, against: theirs?.name,
         unit: isStream ? .bytesPerSecond : .framesPerSecond),
-      count: plan.pairs)
+      schedule: plan.schedule)
     let ourHosts = try hosts(ours)
     defer { ourHosts.close() }
     guard let theirs else {

@@ -117,18 +117,18 @@ extension BenchmarkResult {
   }
 }
 
-extension [BenchmarkResult] {
-  /// Groups results by key, in order of first appearance.
-  func grouped(by key: (BenchmarkResult) -> String) -> [[BenchmarkResult]] {
+extension Array {
+  /// Groups elements by key, in order of first appearance.
+  func grouped(by key: (Element) -> String) -> [[Element]] {
     var places: [String: Int] = [:]
-    var groups: [[BenchmarkResult]] = []
-    for measure in self {
-      let place: Int = places[key(measure), default: groups.count]
+    var groups: [[Element]] = []
+    for element in self {
+      let place: Int = places[key(element), default: groups.count]
       if place == groups.count {
-        places[key(measure)] = place
+        places[key(element)] = place
         groups.append([])
       }
-      groups[place].append(measure)
+      groups[place].append(element)
     }
     return groups
   }

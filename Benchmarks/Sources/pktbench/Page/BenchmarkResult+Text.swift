@@ -145,6 +145,10 @@ extension BenchmarkResult {
 }
 
 /// Formats a number with about three significant digits.
-func digits(_ value: Double) -> String {
-  String(format: abs(value) >= 100 ? "%.0f" : abs(value) >= 10 ? "%.1f" : "%.2f", value)
+func digits(_ value: Double) -> String { digits(value, fineBelow: 1) }
+
+/// Formats a number with at most two decimals, or with more if it is smaller than `limit`.
+func digits(_ value: Double, fineBelow limit: Double) -> String {
+  let thresholds: [Double] = [100, 10] + (value == 0 ? [] : [limit, limit / 10])
+  return String(format: "%.\(thresholds.count { abs(value) < $0 })f", value)
 }

@@ -3,7 +3,7 @@
 import Foundation
 
 /// An SVG line chart with evenly spaced x-axis categories.
-struct LineChart {
+struct LineChart: Chart {
   struct Curve {
     let name: String
     /// One value per step, or nil if not measured.
@@ -61,10 +61,9 @@ struct LineChart {
       """
   }
 
-  /// A standalone SVG document with a title and legend, for light and dark themes.
   var svg: String {
     let columns: Int = curves.contains { $0.name.count > 14 } ? 2 : 4
-    let height: Double = 316 + 18 * Double((curves.count - 1) / columns)
+    let height: Double = 268 + 18 * Double((curves.count - 1) / columns)
     let legend: [HTMLFragment] = curves.enumerated().map { number, curve in
       let start: Double = Double(420 / columns * (number % columns))
       let level: Double = 264 + 18 * Double(number / columns)
@@ -74,21 +73,7 @@ struct LineChart {
         <text x="\(start + 24)" y="\(level + 4)">\(curve.name)</text>
         """
     }
-    let picture: HTMLFragment = """
-      <svg xmlns="http://www.w3.org/2000/svg" viewBox="-12 -36 444 \(height)" \
-      width="560" role="img">
-      <title>\(title)</title>
-      <style>\(markup: PageStyle.colours)
-      \(markup: PageStyle.curves)
-      svg { font: 12px system-ui, sans-serif }</style>
-      <rect x="-12" y="-36" width="444" height="\(height)" rx="8" style="fill: var(--card)"/>
-      <text y="-14" style="fill: var(--ink); font-weight: 600">\(title)</text>
-      \(markup: plot)
-      \(markup: legend)
-      </svg>
-
-      """
-    return picture.source
+    return document([plot] + legend, height: height)
   }
 
   private var plot: HTMLFragment {

@@ -59,7 +59,7 @@ struct MarkdownTableUpdater {
       if match.output["worst"]?.range == nil { others.append(one) } else { candidates.append(one) }
     }
     let worst: [BenchmarkResult] = candidates.grouped(by: \.competitor).compactMap { group in
-      group.min { ($0.ratio?.median ?? 1) < ($1.ratio?.median ?? 1) }
+      group.min { ($0.shownRatio?.value ?? 1) < ($1.shownRatio?.value ?? 1) }
     }
     return worst + others
   }
@@ -74,8 +74,10 @@ struct MarkdownTableUpdater {
     let titles: [String] =
       ["what", "Weft"] + (isCompared ? ["against", "competitor", "ratio"] : [])
     let rows: [[String]] = measures.map { one in
-      let ratio: String? = one.ratio.map {
-        "**\(digits($0.median))** (\(digits($0.min)) to \(digits($0.max)))"
+      let ratio: String? = one.shownRatio.map {
+        one.isInconclusive
+          ? "\(Estimate.text($0.value)) (\($0.intervalText)), inconclusive"
+          : "**\(Estimate.text($0.value))** (\($0.intervalText))"
       }
       return [
         plain(one.title), plain(one.shown(one.ours)) + (one.isNoisy ? " ~" : ""),

@@ -48,7 +48,8 @@ enum PageStyle {
     .scale span { position: absolute; transform: translateX(-50%); white-space: nowrap }
     .even { top: -7px; bottom: -7px; border-left: 1px solid var(--dim) }
     .bar { top: 2px; bottom: 2px; min-width: 2px; border-radius: 2px; background: var(--ours) }
-    .slower .bar { background: var(--other) } .level .bar { background: var(--third) }
+    .slower .bar { background: var(--other) }
+    .level .bar, .inconclusive .bar { background: var(--third) }
     .spread { top: 8px; height: 2px; background: var(--ink) }
     .stages { display: grid; grid-template-columns: auto 1fr auto; gap: 8px 10px;
       align-items: center }

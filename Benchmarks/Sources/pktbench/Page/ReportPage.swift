@@ -23,7 +23,7 @@ struct ReportPage {
       \(markup: report.warnings.map { #"<p class="warning">\#($0)</p>"# })
       \(markup: comparisons)
       \(markup: list("What limited the streams", report.streamLimits))
-      \(markup: section("Curves", report.charts.map(\.markup) + stages))
+      \(markup: section("Plots", plots))
       \(markup: list("Competitors that are not on this machine", report.absent))
       \(markup: list("What limits this machine", report.limits))
       \(markup: table)
@@ -31,6 +31,11 @@ struct ReportPage {
 
       """
     return page.source
+  }
+
+  private var plots: [HTMLFragment] {
+    let wait: [HTMLFragment] = WaitChart(report.plotted).map { [$0.markup] } ?? []
+    return wait + report.charts.map(\.markup) + stages
   }
 
   private var machine: String {
@@ -49,14 +54,15 @@ struct ReportPage {
   }
 
   private static func verdict(of measure: BenchmarkResult) -> String {
-    let ratio: Double = measure.ratio?.median ?? 1
+    guard !measure.isInconclusive else { return "inconclusive" }
+    let ratio: Double = measure.shownRatio?.value ?? 1
     return ratio >= levelFactor ? "faster" : ratio <= 1 / levelFactor ? "slower" : "level"
   }
 
   private var headline: String {
     guard report.lost == 0 else { return "This run is void" }
     let verdicts: [String] = compared.map(Self.verdict)
-    let parts: [String] = ["faster", "level", "slower"].compactMap { word in
+    let parts: [String] = ["faster", "level", "slower", "inconclusive"].compactMap { word in
       let count: Int = verdicts.count { $0 == word }
       return count == 0 ? nil : "\(word) in \(count)"
     }
@@ -77,17 +83,19 @@ struct ReportPage {
       <span class="scale">\(markup: marks)</span><span></span>\
       <span>Weft : the other</span><span>busy cores</span></div>
       \(markup: compared.map(row))</div>
-      <p class="dim">A bar is the median of pairs that were measured in turn, and its line goes \
-      from the least to the greatest. Within 10 % is called level. Busy cores are those of the \
+      <p class="dim">A bar is the ratio of the two sides' medians, and its line is the confidence \
+      interval from pairs that were measured in turn. A line that includes 1 is inconclusive; \
+      otherwise, within 10 % is called level. Busy cores are those of the \
       whole machine, with the programs that send and receive; in shared memory each switch has \
       one core. testpmd only hands frames on, and encapsulates nothing.</p>
       """
   }
 
   private func row(_ measure: BenchmarkResult) -> HTMLFragment {
-    guard let ratio = measure.ratio else { return "" }
+    guard let ratio = measure.shownRatio else { return "" }
+    let remark: String = measure.isInconclusive ? "inconclusive" : measure.isNoisy ? "noisy" : ""
     let place: (Double) -> Double = PageStyle.place(of:)
-    let (even, median): (Double, Double) = (place(1), place(ratio.median))
+    let (even, median): (Double, Double) = (place(1), place(ratio.value))
     let cores: String =
       measure.busyCores.map { "\(digits($0.ours)) : \($0.theirs.map(digits) ?? "?")" }
       ?? (measure.client == nil ? "" : "1 : 1")
@@ -96,9 +104,9 @@ struct ReportPage {
       <span class="what">\(measure.title) <small>against \(measure.competitor)</small></span>\
       <span class="track"><i class="even" style="left:\(even)%"></i>\
       <i class="bar" style="left:\(min(even, median))%;width:\(abs(median - even))%"></i>\
-      <i class="spread" style="left:\(place(ratio.min))%;\
-      width:\(place(ratio.max) - place(ratio.min))%"></i></span>\
-      <b>\(digits(ratio.median))×\(markup: measure.isNoisy ? " <small>noisy</small>" : "")</b>\
+      <i class="spread" style="left:\(place(ratio.low))%;\
+      width:\(place(ratio.high) - place(ratio.low))%"></i></span>\
+      <b>\(Estimate.text(ratio.value))× <small>\(remark)</small></b>\
       <span class="figures">\(digits(measure.ours / measure.shownUnit.size)) : \
       \(measure.shown(measure.theirs ?? 0))</span><span class="cores">\(cores)</span></div>
       """
@@ -138,12 +146,9 @@ struct ReportPage {
 
   private var table: HTMLFragment {
     let rows: [HTMLFragment] = report.measures.map { one in
-      let ratio: String? = one.ratio.map {
-        "\(digits($0.median)) (\(digits($0.min)) to \(digits($0.max)))"
-      }
       let cells: [String] = [
         one.title, one.shown(one.ours), one.competitor, one.theirs.map(one.shown) ?? "",
-        ratio ?? "", one.lost != 0 ? "void" : one.isNoisy ? "noisy" : "",
+        one.ratioText ?? "", one.lost != 0 ? "void" : one.isNoisy ? "noisy" : "",
       ]
       return "<tr>\(markup: cells.map { "<td>\($0)</td>" })</tr>"
     }

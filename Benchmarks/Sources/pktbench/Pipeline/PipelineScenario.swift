@@ -82,7 +82,7 @@ enum PipelineScenario: Scenario {
       subject: .init(
         name: "pipeline.\(options.way)", size: options.size, entries: options.entries,
         against: CTableBaseline.name, unit: .nanosecondsPerFrame),
-      count: plan.pairs)
+      schedule: plan.schedule)
     var measure = try pairs.measure(in: run) {
       let perFrame = try way.round(seconds: plan.seconds, in: run)
       return Sample(frames: 1, seconds: perFrame / 1e9)

@@ -73,7 +73,7 @@ enum WorkersScenario: Scenario {
       _ = try BenchmarkWorker.measure(lanes, seconds: plan.seconds, in: run)
       var measure: BenchmarkResult = try PairedBenchmark(
         subject: .init(name: "workers.curve", size: options.size, entries: options.entries),
-        count: plan.pairs
+        schedule: plan.schedule
       ).measure(in: run) {
         try BenchmarkWorker.measure(lanes, seconds: plan.seconds, in: run).whole
       }
@@ -91,7 +91,7 @@ enum WorkersScenario: Scenario {
     let lanes = [first, second]
     var subject = PairedBenchmark.Parameters(
       name: "workers", size: options.size, entries: options.entries, against: plan.against.first)
-    let pairs = PairedBenchmark(subject: subject, count: plan.pairs)
+    let pairs = PairedBenchmark(subject: subject, schedule: plan.schedule)
     // Warm up so that every MAC table entry is already marked as seen.
     _ = try BenchmarkWorker.measure(lanes, seconds: plan.seconds, in: run)
     var middle: (ours: [Sample], theirs: [Sample]) = ([], [])

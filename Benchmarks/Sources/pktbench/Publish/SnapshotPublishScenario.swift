@@ -75,7 +75,7 @@ enum SnapshotPublishScenario: Scenario {
       subject: .init(
         name: "publish", size: nil, entries: entries,
         against: isCompared ? Competitor.copy.rawValue : nil, unit: .nanosecondsPerChange),
-      count: plan.pairs)
+      schedule: plan.schedule)
     guard let copier else {
       return try pairs.measure(in: run) { try changes.publish(seconds: plan.seconds, in: run) }
     }
@@ -100,7 +100,7 @@ enum SnapshotPublishScenario: Scenario {
       subject: .init(
         name: "publish.cost", size: options.size, entries: options.entries,
         against: isCompared ? Competitor.quiet.rawValue : nil),
-      count: plan.pairs)
+      schedule: plan.schedule)
     func side(isPublishing: Bool) throws -> Sample {
       var sample = Sample(frames: 0, seconds: 0)
       repeat {

@@ -50,6 +50,8 @@ struct BenchmarkResult: Codable, Equatable, Sendable {
     var pairs: Int
     /// The ratio of each pair. Nil in older result files.
     var rounds: [Double]?
+    /// True or nil: `isInconclusive`, for readers of the JSON.
+    var inconclusive: Bool?
   }
 
   /// The spread across rounds of a measurement without a competitor.
@@ -144,9 +146,6 @@ struct BenchmarkResult: Codable, Equatable, Sendable {
     case longestGap = "longest_gap_us"
     case workers, flows, client, ring, cores, ratio, range, rounds, lost, limit
   }
-
-  /// Whether any of Weft's rounds differs from the median by more than 10 %.
-  var isNoisy: Bool { rounds?.contains { abs($0 - ours) > 0.1 * ours } ?? false }
 
   init(name: String, size: Int?, ours: Double, unit: String, lost: Int) {
     self.name = name

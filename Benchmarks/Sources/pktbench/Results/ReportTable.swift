@@ -19,8 +19,8 @@ extension BenchmarkReport {
     let noisy: Int = measures.count(where: \.isNoisy)
     if noisy > 0 {
       warnings.append(
-        "The machine is too noisy for \(noisy) of \(measures.count) measures: their rounds differ"
-          + " by more than 10 % from their median. See pktbench doctor.")
+        "The machine is too noisy for \(noisy) of \(measures.count) measures: Weft's figure"
+          + " is uncertain by more than 10 %. See pktbench doctor.")
     }
     return warnings
   }
@@ -39,6 +39,10 @@ extension BenchmarkReport {
   /// Notes on interpreting the results.
   var notes: [String] {
     var notes: [String] = caveats ?? []
+    if measures.contains(where: \.isInconclusive) {
+      notes.append(
+        "A ratio is inconclusive if its interval includes 1. A higher --pairs-max may narrow it.")
+    }
     if measures.contains(where: { ($0.idleBreaths ?? 0) > BenchmarkResult.idleBreathsMax }) {
       notes.append(
         "Where IDLE is above 5 % the generator was the limit: the ratio is a lower bound.")
@@ -100,6 +104,13 @@ extension BenchmarkResult {
     ("LIMIT", .left),
   ]
 
+  /// The ratio with its interval.
+  var ratioText: String? {
+    shownRatio.map {
+      "\(Estimate.text($0.value)) (\($0.intervalText))" + (isInconclusive ? ", inconclusive" : "")
+    }
+  }
+
   fileprivate var cells: [String] {
     let cells: [String?] = [
       name, size.map { "\($0)" }, entries.map { "\($0)" }, batch.map { "\($0)" },
@@ -107,7 +118,7 @@ extension BenchmarkResult {
       cores.map(distance),
       cores.map { "\($0.pairs)" }, against, figure(ours),
       range.map { "\(figure($0.min)) to \(figure($0.max))" }, theirs.map(figure), unit,
-      ratio.map { String(format: "%.2f (%.2f to %.2f)", $0.median, $0.min, $0.max) },
+      ratioText,
       perCPUSecond.map(sides), forwarderTime.map(sides),
       idleBreaths.map { String(format: "%.1f %%", $0 * 100) }, generatorWaiting.map(percents),
       longestPacket.map(lengths), longestGap.map { "\(figure($0)) µs" }, "\(lost)",
@@ -141,6 +152,7 @@ func figure(_ value: Double) -> String {
   case 1e6...: String(format: "%.3f M", value / 1e6)
   case 1e4...: String(format: "%.1f k", value / 1e3)
   case 100...: String(format: "%.0f", value)
-  default: String(format: "%.2f", value)
+  case 1...: String(format: "%.2f", value)
+  default: digits(value)
   }
 }

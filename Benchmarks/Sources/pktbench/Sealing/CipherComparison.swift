@@ -55,6 +55,6 @@ struct CipherComparison {
       subject: .init(
         name: "\(verb)-\(options.form.rawValue)", size: options.size, batch: options.batch,
         peers: options.peers, against: plan.against.first),
-      count: plan.pairs)
+      schedule: plan.schedule)
   }
 }

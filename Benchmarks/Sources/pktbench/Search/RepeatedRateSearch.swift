@@ -23,8 +23,15 @@ struct RepeatedRateSearch {
   func measures(of subject: PairedBenchmark.Parameters) throws -> [BenchmarkResult] {
     var rounds: [[RateSearch]] = []
     var unaccounted: Int = 0
-    for round in 1...plan.pairs {
-      run.report("\(subject.title): round \(round) of \(plan.pairs)")
+    func results() throws -> [BenchmarkResult] {
+      try RateSearch.Goal.allCases.compactMap { goal in
+        var measure: BenchmarkResult? = try measure(goal, of: subject, from: rounds)
+        measure?.lost = goal == .partialDrop ? unaccounted : 0
+        return measure
+      }
+    }
+    while try plan.schedule.continues(after: rounds.count, results: results) {
+      run.report("\(subject.title): round \(plan.schedule.progress(after: rounds.count))")
       var searches: [RateSearch] = try sides.map {
         RateSearch(loadMax: try $0.loadMax(), seconds: plan.seconds)
       }
@@ -37,11 +44,7 @@ struct RepeatedRateSearch {
       for (side, search) in zip(sides, searches) { report(search, of: side) }
       rounds.append(searches)
     }
-    return try RateSearch.Goal.allCases.compactMap { goal in
-      var measure: BenchmarkResult? = try measure(goal, of: subject, from: rounds)
-      measure?.lost = goal == .partialDrop ? unaccounted : 0
-      return measure
-    }
+    return try results()
   }
 
   private func measure(

@@ -70,13 +70,15 @@ struct SharedMemoryComparison {
   func measures() throws -> [BenchmarkResult] {
     run.report("\(name): starting the switches")
     let ours = try SharedMemoryWeft("weft", program: program, features, on: bench)
-    let others: [(any SharedMemorySwitch)?] =
-      competitors.isEmpty ? [nil] : try competitors.map { try start($0) }
+    let others: [any SharedMemorySwitch] = try competitors.map { try start($0) }
+    // Paced loads follow the competitor's rate, so those competitors cannot share their rounds.
+    let groups: [[any SharedMemorySwitch]] =
+      pacing == nil || others.isEmpty ? [others] : others.map { [$0] }
     var measures: [BenchmarkResult] = []
     for size in plan.sizes {
       for flows in setting.flows {
-        for theirs in others {
-          measures += try compare(ours, with: theirs, size: size, flows: flows)
+        for group in groups {
+          measures += try compare(ours, with: group, size: size, flows: flows)
         }
       }
     }
@@ -106,61 +108,53 @@ struct SharedMemoryComparison {
   }
 
   private func compare(
-    _ ours: SharedMemoryWeft, with theirs: (any SharedMemorySwitch)?, size: Int, flows: Int
+    _ ours: SharedMemoryWeft, with others: [any SharedMemorySwitch], size: Int, flows: Int
   ) throws -> [BenchmarkResult] {
-    let subject: PairedBenchmark.Parameters = .init(
-      name: name, size: size, against: theirs?.load.name)
+    let names: [String] = others.map { $0.load.name }
+    let subject: PairedBenchmark.Parameters = .init(name: name, size: size, against: names.first)
     run.report(
-      "\(subject.title), \(flows) flows" + (subject.against.map { ", against \($0)" } ?? ""))
-    var chosen: String?
-    if let theirs { chosen = try theirs.awake { try theirs.begin(size: size, flows: flows) } }
+      "\(subject.title), \(flows) flows"
+        + (names.isEmpty ? "" : ", against " + names.joined(separator: ", ")))
+    let chosen: [String?] = try others.map { side in
+      try side.awake { try side.begin(size: size, flows: flows) }
+    }
     _ = try ours.awake { try ours.begin(size: size, flows: flows) }
-    let measures: [BenchmarkResult] =
-      try pacing?.measures(of: [ours] + (theirs.map { [$0] } ?? []), subject)
-      ?? rates(ours, theirs, subject)
-    try ours.awake { try ours.verify(flows: flows) }
-    if let theirs { try theirs.awake { try theirs.verify(flows: flows) } }
+    let sides: [any SharedMemorySwitch] = [ours] + others
+    let measures: [BenchmarkResult]
+    if let pacing {
+      measures = try pacing.measures(of: sides, subject)
+    } else if let seconds = setting.holdSeconds {
+      measures = try ours.awake { try hold(ours, seconds: seconds) }.measures(of: subject)
+    } else {
+      measures = try alternate(sides, subject)
+    }
+    for side in sides { try side.awake { try side.verify(flows: flows) } }
     return measures.map { found in
       var measure: BenchmarkResult = found
-      (measure.flows, measure.theirSetting) = (flows, chosen)
-      (measure.ring, measure.theirVersion) = (setting.ring, theirs?.version)
+      (measure.flows, measure.ring) = (flows, setting.ring)
       measure.client = bench.client.choice.rawValue
+      if let index = names.firstIndex(where: { $0 == found.against }) {
+        (measure.theirSetting, measure.theirVersion) = (chosen[index], others[index].version)
+      }
       return measure
     }
   }
 
-  /// Measures throughput. Returns one result per core-to-core latency cluster.
-  private func rates(
-    _ ours: SharedMemoryWeft, _ theirs: (any SharedMemorySwitch)?,
-    _ subject: PairedBenchmark.Parameters
-  ) throws -> [BenchmarkResult] {
-    let pairs: [LoadSamplePair] =
-      try setting.holdSeconds.map { seconds in try ours.awake { try hold(ours, seconds: seconds) } }
-      ?? alternate(ours, theirs)
-    var measures: [BenchmarkResult] = try CoreLatencyMatchedPairs.sorted(pairs).map {
-      try $0.measure(of: subject)
-    }
-    // Include losses in discarded slices.
-    measures[0].lost = pairs.flatMap { $0.slices }.reduce(0) { $0 + $1.lost }
-    return measures
-  }
-
+  /// Measures throughput. Returns a result for each competitor and core-to-core latency cluster.
   private func alternate(
-    _ ours: SharedMemoryWeft, _ theirs: (any SharedMemorySwitch)?
-  ) throws -> [LoadSamplePair] {
-    var pairs: [LoadSamplePair] = []
-    while pairs.count < 2 * plan.pairs,
-      !CoreLatencyMatchedPairs.sorted(pairs).contains(where: { $0.pairs.count >= plan.pairs })
-    {
-      let isOursFirst: Bool = pairs.count % 2 == 0
-      var pair = LoadSamplePair(ours: isOursFirst ? try sample(ours) : [])
-      pair.theirs = try theirs.map { try sample($0) }
-      if !isOursFirst { pair.ours = try sample(ours) }
-      pairs.append(pair)
-      let sides: [String] = [pair.ours, pair.theirs].compactMap { $0.map(words) }
-      run.report("  \(pairs.count) of \(plan.pairs): " + sides.joined(separator: " : "))
+    _ sides: [any SharedMemorySwitch], _ subject: PairedBenchmark.Parameters
+  ) throws -> [BenchmarkResult] {
+    var rounds = LoadRounds(competitors: sides.dropFirst().map { $0.load.name })
+    while try rounds.needsAnother(plan.schedule, of: subject) {
+      let done: Int = rounds.slices.count
+      var round: [[LoadSample]] = sides.map { _ in [] }
+      for index in done % 2 == 0 ? Array(sides.indices) : sides.indices.reversed() {
+        round[index] = try sample(sides[index])
+      }
+      rounds.slices.append(round)
+      run.report("  round \(done + 1): " + round.map(words).joined(separator: " : "))
     }
-    return pairs
+    return try rounds.measures(of: subject)
   }
 
   private func sample(_ side: any SharedMemorySwitch) throws -> [LoadSample] {
@@ -174,15 +168,16 @@ struct SharedMemoryComparison {
   }
 
   /// Keeps Weft under load for profiling. Each second counts as a round.
-  private func hold(_ ours: SharedMemoryWeft, seconds: Double) throws -> [LoadSamplePair] {
+  private func hold(_ ours: SharedMemoryWeft, seconds: Double) throws -> LoadRounds {
     ScenarioRunner.logError(
       "holding for \(seconds) s: weftd is process \(ours.host.process.identifier), "
         + "its worker has core \(bench.cores.worker)")
-    return try stride(from: 0, to: seconds, by: 1).map { passed in
+    let rounds: [[[LoadSample]]] = try stride(from: 0, to: seconds, by: 1).map { passed in
       let slices: [LoadSample] = try ours.load.slices(seconds: max(0.1, min(1, seconds - passed)))
       run.report("  " + words(slices))
-      return LoadSamplePair(ours: slices)
+      return [slices]
     }
+    return LoadRounds(competitors: [], slices: rounds)
   }
 
   private func words(_ slices: [LoadSample]) -> String {

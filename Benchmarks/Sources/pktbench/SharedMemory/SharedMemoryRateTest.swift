@@ -100,28 +100,21 @@ struct SharedMemoryRateTest {
     of sides: [any SharedMemorySwitch], at load: Int, of rate: Double,
     _ subject: PairedBenchmark.Parameters
   ) throws -> [BenchmarkResult] {
-    run.report("\(subject.title): latency at \(load) %")
-    var rounds: [[LatencyHistogram]] = []
-    for round in 0..<plan.pairs {
-      var found: [LatencyHistogram] = sides.map { _ in LatencyHistogram() }
-      for side in round % 2 == 0 ? Array(sides.indices) : sides.indices.reversed() {
-        let order: RateSearch.TrialRequest = .init(
-          load: rate * Double(load) / 100, seconds: plan.seconds)
-        found[side] = try sides[side].awake { try sides[side].load.latencies(order) }
-      }
-      rounds.append(found)
-    }
-    return try LatencyHistogram.percentiles.map { name, percentile in
-      var own: PairedBenchmark.Parameters = subject
-      own.name = "latency" + subject.name.trimmingPrefix("loss") + ".\(load).\(name)"
-      own.unit = .microseconds
-      let pairs: [PairedBenchmark.Pair] = rounds.map { histograms in
-        let samples: [Sample] = histograms.map {
-          Sample(value: $0.microseconds(at: percentile) ?? 0)
+    let order: RateSearch.TrialRequest = .init(
+      load: rate * Double(load) / 100, seconds: plan.seconds)
+    let label: String = "\(subject.title): latency at \(load) %, round"
+    return try plan.schedule.takeTurns(sides, as: label, in: run) { side in
+      try side.awake { try side.load.latencies(order) }
+    } results: { (histograms: [[LatencyHistogram]]) in
+      try LatencyHistogram.percentiles.flatMap { name, percentile in
+        var own: PairedBenchmark.Parameters = subject
+        own.name = "latency" + subject.name.trimmingPrefix("loss") + ".\(load).\(name)"
+        own.unit = .microseconds
+        let samples: [[Sample]] = histograms.map {
+          $0.map { Sample(value: $0.microseconds(at: percentile) ?? 0) }
         }
-        return .init(ours: samples[0], theirs: samples[1...].first)
+        return try PairedBenchmark.measures(of: own, against: [own.against], from: samples)
       }
-      return try PairedBenchmark.measure(of: own, from: pairs)
     }
   }
 }

@@ -41,7 +41,7 @@ enum MACLookupScenario: Scenario {
           subject: .init(
             name: "table.lookup", size: nil, entries: entries, against: plan.against.first,
             unit: .nanosecondsPerKey),
-          count: plan.pairs)
+          schedule: plan.schedule)
         guard let theirs else {
           return try pairs.measure(in: run) { try ours.lookUp(seconds: plan.seconds, in: run) }
         }
