@@ -138,8 +138,8 @@ let noAccessChecks: [SwiftSetting] = [
 let folders: [String: [String]] = [
   "Control/API": ["APIClient", "APICore", "APIServer", "HTTP", "HTTPServer"],
   "Control/ContainerRuntimes": [
-    "ContainerRuntimeAPI", "Discovery", "DockerClient", "DockerPlugin", "DockerProxy", "Handlers",
-    "Podman", "Settings",
+    "ContainerComponents", "ContainerRuntimeAPI", "Discovery", "DockerClient", "DockerPlugin",
+    "DockerProxy", "Handlers", "Podman", "Settings",
   ],
   "Control/Declarations": ["Handlers", "Settings"],
   "Control/DNS": [
@@ -431,14 +431,21 @@ let upperLayers: [Target] = [
       "HostNetwork", "Inet", "Mesh", "MeshAPI", "Routing", "Store", "Wire", logging,
     ]),
   module(
+    "ContainerComponents",
+    [
+      "APICore", "Components", "ContainerRuntimeAPI", "DNSAPI", "HostAPI", "HostNetwork", "IPAMAPI",
+      "IPAMComponents", "Inet", "Mesh", "Policy", "Store", logging,
+    ]),
+  module(
     "ControlPlane",
     [
-      "APICore", "Claims", "Components", "Config", "DNS", "DNSAPI", "DNSComponents", "Flows",
-      "Forwarding", "ForwardingAPI", "ForwardingComponents", "HealthChecks", "HostAPI",
-      "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet", "KubernetesAPI",
-      "Membership", "Mesh", "MeshAPI", "MeshComponents", "NameServer", "Policy", "PolicyComponents",
-      "Presence", "Replication", "Routing", "ServiceAPI", "ServiceComponents", "StatusAPI", "Store",
-      "Transport", "Waiting", "Watching", "Wire", logging,
+      "APICore", "Claims", "Components", "Config", "ContainerComponents", "DNS", "DNSAPI",
+      "DNSComponents", "Flows", "Forwarding", "ForwardingAPI", "ForwardingComponents",
+      "HealthChecks", "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI",
+      "IPAMComponents", "Inet", "KubernetesAPI", "Membership", "Mesh", "MeshAPI", "MeshComponents",
+      "NameServer", "Policy", "PolicyComponents", "Presence", "Replication", "Routing",
+      "ServiceAPI", "ServiceComponents", "StatusAPI", "Store", "Transport", "Waiting", "Watching",
+      "Wire", logging,
     ]),
 
   // Layer 5: both ends of the API, and composition.
@@ -478,15 +485,15 @@ let upperLayers: [Target] = [
   module(
     "DockerPlugin",
     [
-      "APICore", "Components", "ContainerRuntimeAPI", "ControlPlane", "DNSAPI", "DockerClient",
-      "DockerProxy", "HostAPI", "HostNetwork", "IPAMAPI", "IPAMComponents", "Inet", "Policy",
-      "ServiceAPI", "Store", logging,
+      "APICore", "Components", "ContainerComponents", "ContainerRuntimeAPI", "ControlPlane",
+      "DNSAPI", "DockerClient", "DockerProxy", "HostAPI", "HostNetwork", "IPAMAPI",
+      "IPAMComponents", "Inet", "Policy", "ServiceAPI", "Store", logging,
     ]),
   module(
     "Podman",
     [
-      "APICore", "Components", "ContainerRuntimeAPI", "ControlPlane", "DockerPlugin", "HostAPI",
-      "IPAM", "Inet", "Policy", "Store",
+      "APICore", "Components", "ContainerComponents", "ContainerRuntimeAPI", "ControlPlane",
+      "DockerPlugin", "HostAPI", "IPAM", "Inet", "Policy", "Store",
     ]),
   module(
     "Node",
@@ -603,13 +610,13 @@ let upperTests: [Target] = [
   tests(
     "SimulationTests",
     [
-      "APICore", "CLinux", "Components", "Config", "ControlPlane", "ControlPlaneTestSupport", "DNS",
-      "DNSAPI", "DNSComponents", "Dataplane", "DataplaneTestSupport", "Forwarding",
-      "ForwardingComponents", "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI",
-      "IPAMComponents", "Inet", "Membership", "Mesh", "MeshAPI", "MeshComponents",
-      "MeshTestSupport", "Policy", "PolicyComponents", "Presence", "Replication", "Routing",
-      "Sealing", "ServiceAPI", "ServiceComponents", "Store", "TOML", "Tables", "Telemetry",
-      "Transport", logging,
+      "APICore", "CLinux", "Components", "Config", "ContainerComponents", "ContainerRuntimeAPI",
+      "ControlPlane", "ControlPlaneTestSupport", "DNS", "DNSAPI", "DNSComponents", "Dataplane",
+      "DataplaneTestSupport", "DockerProxy", "Forwarding", "ForwardingComponents", "HostAPI",
+      "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet", "Membership",
+      "Mesh", "MeshAPI", "MeshComponents", "MeshTestSupport", "Policy", "PolicyComponents",
+      "Presence", "Replication", "Routing", "Sealing", "ServiceAPI", "ServiceComponents", "Store",
+      "TOML", "Tables", "Telemetry", "Transport", logging,
     ], settings: optimised),
   tests(
     "TransportTests",

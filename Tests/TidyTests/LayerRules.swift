@@ -38,7 +38,7 @@ enum LayerRules {
         [
           "ControlPlane", "Components", "HostComponents", "MeshComponents", "IPAMComponents",
           "DNSComponents", "PolicyComponents", "ServiceComponents", "ForwardingComponents",
-          "Replication", "HealthChecks", "HTTP", "HTTPServer",
+          "Replication", "HealthChecks", "HTTP", "HTTPServer", "ContainerComponents",
 
           "MeshAPI", "IPAMAPI", "DNSAPI", "HostAPI", "ServiceAPI", "ContainerRuntimeAPI",
           "ForwardingAPI", "StatusAPI", "KubernetesAPI",
