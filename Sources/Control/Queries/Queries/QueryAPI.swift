@@ -9,7 +9,7 @@ extension API {
   package static let query = APIRequest<ClusterQuery, Data>(
     .post, "/queries", input: .json(), output: .bytes("application/json"), traits: [.cancellable],
     summary: """
-      [Sends a request to other hosts](../how-to/observing.md#queries-in-the-api). Returns \
+      [Sends a request to other hosts](flows.md#queries-in-the-api). Returns \
       `hosts`, each with a `response` or a `failure`.
       """, bodyLengthMax: 256 << 10)
 
