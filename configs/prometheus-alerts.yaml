@@ -52,6 +52,17 @@ groups:
           summary: "{{ $labels.instance }} cannot reach a host that owns container addresses."
           description: Run 'weft status ipam' there. If the host is gone for good, remove it.
 
+      # Fires in the last quarter of the time for which the token was seen, a week before at most.
+      - alert: WeftTokenExpiresSoon
+        expr: >-
+          min by (job, id) (weft_invitation_remaining_seconds)
+          < clamp_max(
+          max by (job, id) (max_over_time(weft_invitation_remaining_seconds[28d])) / 4, 7 * 86400)
+        labels: {severity: warning}
+        annotations:
+          summary: The reusable token {{ $labels.id }} expires in {{ $value | humanizeDuration }}.
+          description: Give new machines a new token, and then run 'weft invite withdraw' for this.
+
       - alert: WeftPathOverTCP
         expr: weft_peer_path_info{path="tcp"} == 1
         for: 10m

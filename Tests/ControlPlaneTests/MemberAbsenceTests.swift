@@ -5,6 +5,8 @@ import Config
 import ControlPlaneTestSupport
 import Inet
 import Membership
+import Mesh
+import Presence
 import TestSupport
 import Testing
 
@@ -31,6 +33,17 @@ import Testing
       options, name: hosts[0].host.name, random: random,
       Dependencies(engine: Engine(), clock: clock))
     var outbox = EventOutbox()
+    var presence = PresenceTable()
+    func deliver() {
+      while let message = outbox.next() {
+        guard case .presence(let input) = message,
+          let change = presence.apply(input, at: clock.now.time)
+        else { continue }
+        members.handle(.presence(change), at: clock.now, &outbox)
+      }
+    }
+    members.begin(&outbox)
+    deliver()
     var counts: [Int] = []
     for _ in 0...10 {
       members.handle(.minute, at: clock.now, &outbox)
@@ -38,7 +51,8 @@ import Testing
       clock.advance(by: .seconds(60))
     }
     #expect(counts == Array(repeating: 0, count: 10) + [1])
-    members.handle(.peersFound([hosts[1].host.name]), at: clock.now, &outbox)
+    outbox.send(.presence(.found([hosts[1].host.name])))
+    deliver()
     #expect(members.problems.isEmpty)
   }
 }

@@ -49,7 +49,7 @@ import Testing
       name: vps.host.name, key: vps.host.handshakeKey, credential: vps.credential(lengthMax: 8192))
     #expect(seen == vps.host && seen?.nickname == "vps")
     let refusal: Refusal.Cause? = cluster.meet(0, 2)
-    #expect(!cluster.hosts[0].roster.fullMembers.contains { $0.name == vps.host.name })
+    #expect(!cluster.hosts[0].roster.permanentMembers.contains { $0.name == vps.host.name })
     guard ![first, second].contains(.loseLimitedFile) else { return }
     #expect(refusal == nil && cluster.hosts[0].grants[id]?.networks == [Self.web])
   }
@@ -124,7 +124,7 @@ import Testing
     cluster.hosts[1].grant([], as: id, now: 7)
     let written: [[Grant]] = cluster.hosts.map(\.sortedGrants)
     for member in 0...1 { cluster.hosts[member].merge(written[1 - member], now: 7) }
-    #expect(cluster.hosts[0].digest == cluster.hosts[1].digest)
+    #expect(Set(cluster.hosts[0...1].map { $0.digest(with: $0.roster.bundle) }).count == 1)
     cluster.hosts[0].grant([Self.web], as: id, now: 1)
     cluster.hosts[0].merge(written[1], now: 7)
     #expect(cluster.hosts[0].grants[id]?.networks == [Self.web], "a slow clock loses no change")
@@ -138,7 +138,7 @@ import Testing
     for record in limited {
       #expect(!member.file.contains(record.bytes))
     }
-    #expect(!Enrolment.isLimited(file: member.file) && Enrolment.isLimited(file: vps.file))
+    #expect([member.file, vps.file].map(Enrolment.kind) == [.permanent, .limited])
   }
 
   @Test(arguments: [1])

@@ -14,6 +14,8 @@ struct TestCluster {
   var hosts: [Enrolment] = []
   /// The hosts that have no address ring yet.
   var awaitingRing: Set<Int> = []
+  /// The ephemeral members that are unreachable.
+  var absent: Set<PeerName> = []
   var now = 1_000_000
 
   init(seed: UInt64 = testSeed()) throws {
@@ -44,7 +46,7 @@ struct TestCluster {
     try hosts[judge].judge(
       name: hosts[peer].host.name, key: hosts[peer].keys.handshake.publicKey,
       credential: hosts[peer].credential(lengthMax: 8192), now: now,
-      awaitsRing: awaitingRing.contains(judge))
+      awaitsRing: awaitingRing.contains(judge), absent: absent)
   }
 
   /// A handshake and, if both hosts accept, an exchange of rosters.
@@ -85,8 +87,10 @@ struct TestCluster {
 
   mutating func restart(_ index: Int) throws {
     let limited: [UInt8]? = hosts[index].limitedFile
+    let ephemeral: [UInt8]? = hosts[index].ephemeralFile
     hosts[index] = try Enrolment(file: hosts[index].file, keys: hosts[index].keys)
     if let limited { try hosts[index].merge(limitedFile: limited) }
+    if let ephemeral { try hosts[index].merge(ephemeralFile: ephemeral) }
   }
 
   func members(at index: Int) -> [Int] {

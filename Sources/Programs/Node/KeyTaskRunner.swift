@@ -25,7 +25,9 @@ struct KeyTaskRunner {
       result.rootKey = root.text
       describe(root.invite(Ticket.Terms(isFounding: true), random: &random))
     case .readToken: describe(try Token(text: Array(task.secret)))
-    case .readMembership: result.isLimited = Enrolment.isLimited(file: Array(task.secret))
+    case .readMembership:
+      let kind: HostKind? = Enrolment.kind(file: Array(task.secret))
+      (result.isLimited, result.isEphemeral) = (kind == .limited, kind == .ephemeral)
     case .checkRoot: result.rootKey = try open().root.text
     case .invite: try invite()
     case .withdraw:
@@ -69,7 +71,7 @@ struct KeyTaskRunner {
     }
     var terms = Ticket.Terms(
       expiry: wanted.expiry, isReusable: wanted.isReusable, isFounding: wanted.isFounding,
-      note: wanted.note)
+      note: wanted.note, term: wanted.term)
     var replaced: [Ticket] = []
     if let name: String = wanted.limited {
       terms = RootKey.terms(
@@ -83,6 +85,10 @@ struct KeyTaskRunner {
       terms, settings: task.roster.map { ClusterSettings($0.settings) }, contacts: contacts,
       random: &random)
     describe(token)
+    if wanted.isReusable, !task.ids.isEmpty, !task.ids.contains("") {
+      let pins: SignedRecord = root.pin(token.ticket, to: Array(hosts(in: roster)))
+      result.pins = Data(RecordBundle(cluster: roster.cluster, records: [pins]).bytes)
+    }
     publish(
       token.roster.bundle.records + replaced.flatMap { root.withdraw($0, in: roster) }, in: roster)
   }
@@ -93,6 +99,7 @@ struct KeyTaskRunner {
     result.settings = token.settings.values
     result.invitationID = token.ticket.id
     result.isLimited = token.ticket.terms.limit != nil
+    result.isEphemeral = token.ticket.terms.term != nil
     result.invitation.expiry = token.ticket.terms.expiry
     result.invitation.addresses = token.contacts.map(\.address)
     result.records = Data(token.roster.bundle.bytes)

@@ -71,7 +71,7 @@ struct Weft: ParsableCommand {
           HostsCommand.self, LaunchCommand.self, StartCommand.self, StopCommand.self,
           ConnectCommand.self, ForgetCommand.self, LimitCommand.self, RemoveCommand.self,
           ResetCommand.self,
-          RootCommand.self, RequireKeysCommand.self,
+          RetireCommand.self, RootCommand.self, RequireKeysCommand.self,
         ]),
       CommandGroup(
         name: "Configuration files",

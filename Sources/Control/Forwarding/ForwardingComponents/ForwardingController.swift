@@ -26,6 +26,10 @@ package final class ForwardingController: Component {
   private var links: [MeshTableState.Link.Name: EndpointIndex] = [:]
   /// Desired state that did not fit in the tables, retried every second.
   private var leftOver = DeferredUpdates()
+  /// The latest state of the mesh, including the `unconfirmed` peers.
+  private var mesh: MeshTableState?
+  /// The peers that are left out of the tables, so that no frame passes from or to them.
+  private var unconfirmed: Set<PeerName> = []
   /// Nil without a fast path.
   private var fastPathWriter: FastPathTableWriter?
   private var denialLog = PolicyDenialLog()
@@ -42,7 +46,7 @@ package final class ForwardingController: Component {
   /// Desired state that did not fit in the tables.
   private struct DeferredUpdates {
     var endpoints: [StaticVTEPRoute]?
-    var meshState: MeshTableState?
+    var hasPeers: Bool = false
   }
 
   package init(_ model: consuming ForwardingModel, _ dependencies: Dependencies) {
@@ -114,7 +118,10 @@ package final class ForwardingController: Component {
       if !probes.isEmpty { outbox.send(.hostPort(.transmit(probes))) }
       denialLog.collect(from: model.tracker, at: now, dependencies.logger)
       if let routes = leftOver.endpoints { track(routes, at: now) }
-      if let meshState = leftOver.meshState { track(meshState, at: now) }
+      if leftOver.hasPeers, let mesh { track(mesh, at: now) }
+    case .unconfirmedHosts(let hosts) where hosts != unconfirmed:
+      unconfirmed = hosts
+      if let mesh { track(mesh, at: now) }
     case .minute: sweep(at: now)
     default: break
     }
@@ -281,7 +288,10 @@ package final class ForwardingController: Component {
 
   // MARK: The mesh
 
-  private func track(_ meshState: MeshTableState, at now: MeshInstant) {
+  private func track(_ whole: MeshTableState, at now: MeshInstant) {
+    mesh = whole
+    var meshState: MeshTableState = whole
+    meshState.peers.removeAll { unconfirmed.contains($0.name) }
     recoverIndices(at: now)
     let peersThere = Set(meshState.peers.map(\.name))
     for (name, index) in peers where !peersThere.contains(name) {
@@ -294,11 +304,11 @@ package final class ForwardingController: Component {
       links[name] = nil
     }
     let hasRoom = add(meshState.peers) && add(meshState.links)
-    if !hasRoom, leftOver.meshState == nil {
+    if !hasRoom, !leftOver.hasPeers {
       dependencies.logger.error(
         "peers not added", metadata: ["problem": "the forwarding tables are full for now"])
     }
-    leftOver.meshState = hasRoom ? nil : meshState
+    leftOver.hasPeers = !hasRoom
     describe(meshState)
     fastPathWriter?.track(meshState, at: peers)
     let hadKeyedPeers: Bool = hasKeyedPeers

@@ -49,6 +49,32 @@ extension ControlPlane {
     try change { _, outbox throws(ControlPlaneError) in try membership().publish(records, &outbox) }
   }
 
+  /// Retires this ephemeral host. The mesh stays closed until weftd restarts.
+  package func depart() async throws(ControlPlaneError) {
+    let members: MembershipController = try membership()
+    guard dispatcher.options.ephemeral != nil else {
+      throw .refused(
+        .forbidden,
+        "only an ephemeral host can retire: run 'weft reset' here, and 'weft remove' on a member")
+    }
+    guard dispatcher.peers != nil else { return }
+    try await changeAndSave { $1.emit(.retiring) }
+    try change {
+      $0.members?.sayFarewell(&$1)
+      $0.members?.poll(&$1)
+    }
+    // Closing a session discards unsent gossip. A member that misses the farewell waits the term.
+    try? await wait(for: "all members to answer", timeout: .seconds(1)) {
+      $0.members?.isPollComplete != false
+    }
+    changeUnlessStopping { dispatcher, _ in
+      dispatcher.peers?.sendGoodbye()
+      dispatcher.leaveMesh()
+      // The component reports the retirement, and refuses new containers.
+      dispatcher.members = members
+    }
+  }
+
   /// Stops maintaining the membership after a reset, and returns the files to set aside.
   package func releaseKeyFiles() -> [String] {
     dispatcher.members = nil
@@ -66,6 +92,7 @@ extension ControlPlane {
   /// get addresses while the cluster's first host is down.
   func obtainFirstShare() async {
     guard let enrolment = dispatcher.options.enrolment, dispatcher.addresses?.hasRing == false,
+      !enrolment.host.isEphemeral,
       !enrolment.isMember || enrolment.roster.rootHolder == enrolment.host
     else { return }
     let holder: String = "weft:join"

@@ -32,6 +32,7 @@ extension ControlPlane {
       dispatcher.cluster.replicator.removeImports(of: [dispatcher.options.peerName], &outbox)
       outbox.save([StoreChange(.reset, "host", true)])
     }
+    changeUnlessStopping { $0.members?.sayFarewell(&$1) }
     isReset = true
     Task { await closeMeshOnceHandedOver() }
     return heir

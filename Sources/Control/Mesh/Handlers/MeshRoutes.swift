@@ -11,5 +11,6 @@ extension RequestContext {
     .on(API.roster) { context, _ in try await context.control.rosterReport() },
     .on(API.limitHost) { try await $0.control.limit($1) },
     .on(API.publishRecords) { try await $0.control.publish(records: Array($1.records)) },
+    .on(API.retire) { context, _ in try await context.control.depart() },
   ]
 }

@@ -10,9 +10,9 @@ extension Enrolment {
 
   // MARK: Storage
 
-  /// The whole roster and the grants, with a SHA-256 checksum; nil without limited hosts.
+  /// The roster of 0.6.0 and the grants, with a SHA-256 checksum; nil without limited hosts.
   package var limitedFile: [UInt8]? {
-    let bundle: RecordBundle = roster.bundle
+    let bundle: RecordBundle = roster.bundle.readable(upTo: .limited)
     guard bundle.hasLimitedHosts else { return nil }
     let content = [UInt8](fields: [Self.limitedMagic, bundle.bytes, grantBytes])
     return content + SHA256.digest(of: content)
@@ -30,9 +30,9 @@ extension Enrolment {
     merge(stored, now: 0)
   }
 
-  /// The SHA-256 digest of the roster and the grants.
-  package var digest: [UInt8] {
-    grants.isEmpty ? roster.digest : SHA256.digest(of: roster.digest + grantBytes)
+  /// Returns the SHA-256 digest of some records and the grants.
+  package func digest(with records: RecordBundle) -> [UInt8] {
+    grants.isEmpty ? records.digest : SHA256.digest(of: records.digest + grantBytes)
   }
 
   package var sortedGrants: [Grant] { grants.values.sorted { $0.id < $1.id } }

@@ -37,10 +37,11 @@ extension Enrolment {
   /// Judges a peer that has proved possession of `key`. Only newcomers depend on `now`.
   ///
   /// `isReview` is true for a running session, after the roster has changed. `awaitsRing` is true
-  /// if this host allocates addresses and has no ring yet.
+  /// if this host allocates addresses and has no ring yet. `absent` has the ephemeral members that
+  /// are unreachable.
   package func judge(
     name: PeerName, key: PublicKey, credential: [UInt8], now: Int, isReview: Bool = false,
-    awaitsRing: Bool = false
+    awaitsRing: Bool = false, absent: Set<PeerName> = []
   ) throws(Refusal) -> Verdict {
     func isPeer(_ host: HostIdentity) -> Bool { host.name == name && host.handshakeKey == key }
     if let peer = roster.members(named: name).first(where: isPeer) {
@@ -69,6 +70,7 @@ extension Enrolment {
         ? Refusal(.invalid, "\(name) has no valid certificate for its name and key")
         : Refusal(.rootReplaced, "\(name) was invited under a root key that has been replaced")
     }
+    if peer.isEphemeral { try checkEphemeral(peer, in: trial, now: now, absent: absent) }
     if trial.isMember(peer) {
       if isMember { try checkFounders(among: added, in: trial, now: now, awaitsRing: awaitsRing) }
       try Self.checkName(of: peer, in: trial)
@@ -77,7 +79,10 @@ extension Enrolment {
       // A limited host can sign any number of further certificates with its ticket.
       return .member(peer.isLimited ? trial.chain(of: peer) : added)
     }
-    try Self.checkTerms(of: certificate, in: trial, now: now)
+    guard !host.isEphemeral else {
+      throw Refusal(.cannotAdmit, "\(host.title) is ephemeral, and only permanent hosts admit")
+    }
+    if !peer.isEphemeral { try Self.checkTerms(of: certificate, in: trial, now: now) }
     guard trial.isMember(host) else {
       throw Refusal(.cannotAdmit, "neither \(host.title) nor \(peer.title) is a member yet")
     }
@@ -93,10 +98,15 @@ extension Enrolment {
 
   /// Countersigns a newcomer's certificate, and returns the records that are new to the roster.
   /// A limited host admits nobody: it only carries the newcomer's handshake to a full member.
-  package mutating func admit(_ records: [SignedRecord]) -> [SignedRecord] {
-    guard !host.isLimited else { return [] }
-    let admissions: [SignedRecord] = records.filter { $0.subject != nil }.map {
-      SignedRecord(.admission($0.id, isLimited: $0.statement.isLimited), by: keys.signing)
+  package mutating func admit(_ records: [SignedRecord], now: Int = 0) -> [SignedRecord] {
+    guard host.kind == .permanent else { return [] }
+    let admissions: [SignedRecord] = records.compactMap { record in
+      guard let peer: HostIdentity = record.subject else { return nil }
+      let statement: Statement =
+        peer.isEphemeral
+        ? .ephemeralAdmission(record.id, generation: nextGeneration(of: peer.name, now: now))
+        : .admission(record.id, isLimited: peer.isLimited)
+      return SignedRecord(statement, by: keys.signing)
     }
     return roster.merge(records + admissions)
   }
@@ -143,6 +153,13 @@ extension Enrolment {
     guard let peer = certificate.subject, let ticket = roster.ticket(certificate.signer),
       !roster.removed.contains(peer)
     else { throw Refusal(.removed, "the certificate has been revoked") }
+    try checkIsOpen(ticket, for: peer, in: roster, now: now)
+    try checkName(of: peer, in: roster)
+  }
+
+  static func checkIsOpen(
+    _ ticket: Ticket, for peer: HostIdentity, in roster: Roster, now: Int
+  ) throws(Refusal) {
     let invitation: String = "the invitation of \(peer.title)"
     switch roster.state(of: ticket, for: peer, now: now) {
     case .open: break
@@ -156,15 +173,15 @@ extension Enrolment {
       let seconds: Int = now - (ticket.terms.expiry ?? now)
       throw Refusal(.expired, "\(invitation) expired \(age(seconds)) by the member's clock")
     }
-    try checkName(of: peer, in: roster)
   }
 
-  private static func checkName(of peer: HostIdentity, in roster: Roster) throws(Refusal) {
-    if let other = roster.members(named: peer.name).first(where: { $0 != peer }) {
-      throw Refusal(
-        .nameTaken,
-        "the peer name \(peer.name) belongs to member \(other.nickname): if that host still "
-          + "exists, join with another --name; otherwise run 'weft remove \(other.id)' first")
-    }
+  static func checkName(of peer: HostIdentity, in roster: Roster) throws(Refusal) {
+    guard let other = roster.members(named: peer.name).first(where: { $0 != peer }) else { return }
+    let remedy: String =
+      other.isEphemeral ? "wait until it is retired" : "run 'weft remove \(other.id)' first"
+    throw Refusal(
+      .nameTaken,
+      "the peer name \(peer.name) belongs to member \(other.nickname): if that host still "
+        + "exists, join with another --name; otherwise \(remedy)")
   }
 }

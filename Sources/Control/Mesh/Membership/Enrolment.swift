@@ -23,7 +23,8 @@ package struct Enrolment: Sendable {
     self.keys = keys
     let limit: Ticket.Limit? = token.ticket.terms.limit
     host = HostIdentity(
-      name: name, nickname: limit?.nickname ?? nickname, keys: keys, grant: limit?.grant)
+      name: name, nickname: limit?.nickname ?? nickname, keys: keys, grant: limit?.grant,
+      tenure: token.ticket.tenure)
     application = SignedRecord(.certificate(host), by: token.key)
     (settings, roster, contacts) = (token.settings, token.roster, token.contacts)
     if token.ticket.terms.isFounding { roster.merge([application]) }
@@ -52,18 +53,19 @@ package struct Enrolment: Sendable {
     return ByteReader(Array(content.dropFirst(magic.count)))
   }
 
-  /// Whether the contents of `file` are those of a limited host.
-  package static func isLimited(file: [UInt8]) -> Bool {
-    guard var reader = try? reader(of: file, after: magic) else { return false }
-    return (try? SignedRecord(&reader))?.statement.isLimited == true
+  /// Returns the kind of host whose `file` this is; nil if the file is damaged.
+  package static func kind(file: [UInt8]) -> HostKind? {
+    guard var reader = try? reader(of: file, after: magic) else { return nil }
+    return (try? SignedRecord(&reader))?.statement.hostKind
   }
 
-  /// Everything but the keys and `limitedFile`, followed by a SHA-256 checksum.
+  /// Everything but the keys, `limitedFile` and `ephemeralFile`, followed by a SHA-256 checksum.
   package var file: [UInt8] {
     let outranked: [[UInt8]] = roster.outranked.filter { !$0.isLimited }.map(\.bytes)
     let content = [UInt8](fields: [
       Self.magic, application.bytes, settings.bytes, .init(list: contacts.map(\.bytes)),
-      roster.bundle.withoutLimitedHosts.bytes, outranked.isEmpty ? [] : [UInt8](list: outranked),
+      roster.bundle.readable(upTo: .permanent).bytes,
+      outranked.isEmpty ? [] : [UInt8](list: outranked),
     ])
     return content + SHA256.digest(of: content)
   }
@@ -73,7 +75,16 @@ package struct Enrolment: Sendable {
   /// Whether the host has created the cluster, or a member has ever accepted the host.
   package var hasJoined: Bool {
     let hosts: Set<HostIdentity> = roster.hosts
-    return hosts.contains(host) && (hosts.count > 1 || roster.rootHolder == host)
+    guard hosts.contains(host) else { return false }
+    // Of retired hosts, only their ticket remains.
+    return hosts.count > 1 || roster.rootHolder == host
+      || roster.tickets.contains { $0.kind == .ephemeral }
+  }
+
+  /// Whether nothing lasting can depend on the host's identity. With a bootstrap token that has no
+  /// address, a single host is a cluster.
+  package var isDisposable: Bool {
+    host.isEphemeral || !hasJoined && !(isMember && contacts.isEmpty)
   }
 
   package func isFrom(_ token: Token) -> Bool { application.signer == token.ticket.key }

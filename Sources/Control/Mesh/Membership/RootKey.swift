@@ -66,6 +66,11 @@ extension RootKey {
       contacts: Array(contacts.prefix(Token.contactCountMax)))
   }
 
+  /// Records the members that a ticket's token names.
+  package func pin(_ ticket: Ticket, to hosts: [HostIdentity]) -> SignedRecord {
+    SignedRecord(.pins(ticket: ticket.key, hosts.map(\.handshakeKey)), by: key)
+  }
+
   /// Returns the terms on which one limited host may join.
   package static func terms(
     limiting nickname: String, expiry: Int?, note: String, in roster: Roster,
@@ -122,6 +127,7 @@ extension RootKey {
     random: inout some RandomNumberGenerator
   ) -> (root: RootKey, change: Change) {
     let next = SigningKey(seed: random.seed())
+    let holder: HostIdentity? = holder?.kind == .permanent ? holder : nil
     let succession = SignedRecord(.succession(root: next.publicKey, holder: holder), by: key)
     let kept: Set<HostIdentity> = roster.members.subtracting(hosts)
     let inForce: [PublicKey] = keepsLateRemovals ? roster.formerRootsInForce + [key.publicKey] : []

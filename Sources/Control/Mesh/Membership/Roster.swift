@@ -5,7 +5,8 @@ package import Inet
 /// The verified records of a cluster, and the members that follow from the records.
 ///
 /// Under one root the set only grows and merges by union. The members depend on the set alone, not
-/// on a clock or on the order of arrival. A succession starts a new set.
+/// on a clock or on the order of arrival. A succession starts a new set. The one exception is that
+/// a host may `forget` ephemeral hosts, on whose records no other membership depends.
 ///
 /// A member that is out of reach during a succession may have heard of a removal that the new root
 /// lacks. The new root then keeps its predecessor's removals valid, by a withdrawal that names the
@@ -42,7 +43,11 @@ package struct Roster: Sendable {
     var admissionsBySigner: [PublicKey: [(certificate: SignedRecord, record: SignedRecord)]] = [:]
     /// The signers of each host's certificates.
     var issuers: [HostIdentity: [PublicKey]] = [:]
+    /// The keys that may countersign: those of permanent hosts.
     var signingKeys: Set<PublicKey> = []
+    /// The certificates and admissions of each ephemeral host.
+    var forgettable: [HostIdentity: [SignedRecord]] = [:]
+    var pins: [PublicKey: [PublicKey]] = [:]
     /// The withdrawn tickets, and the former root keys whose removals stay valid.
     var withdrawn: Set<PublicKey> = []
     /// The tickets whose certificates are void because a host that used the ticket was removed.
@@ -121,14 +126,15 @@ package struct Roster: Sendable {
     case .succession where record.signer != root: !isFull && signsLateRemovals(record.signer)
     case .succession(let next, _): next != root && !successions.contains { $0.signer == next }
     case .removal(let host, _) where record.signer != root:
-      !isFull && signsLateRemovals(record.signer) && current.issuers[host] != nil
+      !isFull && signsLateRemovals(record.signer)
+        && (current.issuers[host] != nil || host.isEphemeral)
         && (!current.removed.contains(host) || current.lateRemovals[host] != nil)
     case .certificate(let host):
       record.signer == root || !isFull && ticket(record.signer)?.mayCertify(host) == true
-    case .admission(let id, let isLimited):
+    case .admission(let id, _), .ephemeralAdmission(let id, _):
       !isFull && current.signingKeys.contains(record.signer)
-        && current.all[id]?.subject?.isLimited == isLimited
-    case .ticket, .withdrawal, .removal: record.signer == root
+        && current.all[id]?.subject?.kind == record.statement.hostKind
+    case .ticket, .withdrawal, .removal, .pins: record.signer == root
     }
   }
 
@@ -143,10 +149,16 @@ package struct Roster: Sendable {
     case .certificate(let host):
       current.certificatesBySigner[record.signer, default: []].append(record)
       current.issuers[host, default: []].append(record.signer)
-      if !host.isLimited { current.signingKeys.insert(host.signingKey) }
-      current.certifiedNames.insert(host.name)
-    case .admission(let id, _):
-      guard let certificate = current.all[id] else { return }
+      if host.kind == .permanent { current.signingKeys.insert(host.signingKey) }
+      if host.isEphemeral {
+        current.forgettable[host, default: []].append(record)
+      } else {
+        current.certifiedNames.insert(host.name)
+      }
+    case .pins(let ticket, let keys): current.pins[ticket] = keys
+    case .admission(let id, _), .ephemeralAdmission(let id, _):
+      guard let certificate = current.all[id], let host = certificate.subject else { return }
+      current.forgettable[host]?.append(record)
       current.admissionsBySigner[record.signer, default: []].append((certificate, record))
     case .withdrawal(let ticket): current.withdrawn.insert(ticket)
     case .removal(let host, let tickets):
@@ -160,6 +172,20 @@ package struct Roster: Sendable {
       }
     }
     current.all[record.id] = record
+  }
+
+  /// Drops the certificates and admissions of ephemeral hosts. Their removals stay.
+  package mutating func forget(_ hosts: some Sequence<HostIdentity>) {
+    let count: Int = current.all.count
+    for host in hosts where host.isEphemeral {
+      current.issuers[host] = nil
+      for record in current.forgettable.removeValue(forKey: host) ?? [] {
+        current.all[record.id] = nil
+        current.certificatesBySigner[record.signer]?.removeAll { $0 === record }
+        current.admissionsBySigner[record.signer]?.removeAll { $0.record === record }
+      }
+    }
+    if current.all.count < count { findMembers() }
   }
 
   /// Searches breadth first from the certificates that need no countersignature.
@@ -180,11 +206,35 @@ package struct Roster: Sendable {
       else { continue }
       proofs[host] = proof
       membersByName[host.name, default: []].append(host)
-      // A limited host could have copied the signing key of a host that has admitted others.
-      guard !host.isLimited else { continue }
+      // Any other host could have copied the signing key of a host that has admitted others.
+      guard host.kind == .permanent else { continue }
       for (certificate, record) in current.admissionsBySigner[host.signingKey, default: []] {
         queue.append(Proof(certificate: certificate, admission: (record, host)))
       }
+    }
+    displaceEphemeralNamesakes()
+  }
+
+  /// An ephemeral host yields its name to a host of another kind, or of a higher generation.
+  private mutating func displaceEphemeralNamesakes() {
+    for (name, all) in membersByName where all.count > 1 {
+      var kept: [HostIdentity] = all.filter { !$0.isEphemeral }
+      if kept.isEmpty {
+        kept = all.sorted { (generation(of: $0), $0.id) < (generation(of: $1), $1.id) }.suffix(1)
+      }
+      membersByName[name] = kept
+      for host in all where !kept.contains(host) { proofs[host] = nil }
+    }
+  }
+
+  /// The highest generation with which a member has admitted an ephemeral host, or 0.
+  func generation(of host: HostIdentity) -> Int {
+    let signers: [PublicKey] = permanentMembers.map(\.signingKey)
+    return forgettableRecords(of: host).reduce(0) { highest, record in
+      guard case .ephemeralAdmission(_, let generation) = record.statement,
+        signers.contains(record.signer)
+      else { return highest }
+      return max(highest, generation)
     }
   }
 
@@ -232,15 +282,21 @@ package struct Roster: Sendable {
     return records
   }
 
+  package func forgettableRecords(of host: HostIdentity) -> [SignedRecord] {
+    current.forgettable[host] ?? []
+  }
+
   func withTicket(_ certificate: SignedRecord) -> [SignedRecord] {
     [certificate, current.tickets[certificate.signer]?.record].compactMap(\.self)
   }
 
   // MARK: Hosts
 
-  /// Includes the limited hosts.
+  /// Includes the limited and the ephemeral hosts.
   package var members: Set<HostIdentity> { Set(proofs.keys) }
-  package var fullMembers: Set<HostIdentity> { Set(proofs.keys.filter { !$0.isLimited }) }
+  package var permanentMembers: Set<HostIdentity> { members.filter { $0.kind == .permanent } }
+  /// The ephemeral hosts that have a certificate, even a void one.
+  package var ephemeralHosts: Set<HostIdentity> { Set(current.forgettable.keys) }
   package var removed: Set<HostIdentity> { current.removed }
   /// The hosts whose removal the current root has not repeated. Weft 0.4 accepts these hosts.
   package var removedLate: Set<HostIdentity> { Set(current.lateRemovals.keys) }
@@ -283,11 +339,18 @@ package struct Roster: Sendable {
   func ticket(_ key: PublicKey) -> Ticket? { current.tickets[key]?.ticket }
 
   package func tickets(of host: HostIdentity) -> [Ticket] {
-    current.issuers[host, default: []].compactMap(ticket)
+    (host.tenure.map { [$0.ticket] } ?? current.issuers[host, default: []]).compactMap(ticket)
   }
 
   package func users(of ticket: Ticket) -> [HostIdentity] {
     current.certificatesBySigner[ticket.key, default: []].compactMap(\.subject)
+  }
+
+  /// The members that a ticket's token trusts; nil if it trusts all, or if that is not recorded.
+  package func pinnedMembers(of ticket: Ticket) -> Set<HostIdentity>? {
+    current.pins[ticket.key].map { keys in
+      permanentMembers.filter { keys.contains($0.handshakeKey) }
+    }
   }
 
   func isClosed(_ ticket: Ticket) -> Bool { current.closed.contains(ticket.key) }

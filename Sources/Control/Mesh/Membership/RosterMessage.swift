@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A payload on the membership gossip channel.
+package import Inet
+
+/// A payload on the membership gossip channels.
 package enum RosterMessage: Sendable {
   /// New records or a whole roster.
   case records(RecordBundle)
@@ -10,6 +12,10 @@ package enum RosterMessage: Sendable {
   case summary(digest: [UInt8], requiresKeys: Bool)
   /// Like `records`, but includes limited hosts. Travels on a channel of its own.
   case withGrants(RecordBundle, [Grant])
+  /// An ephemeral host is about to leave for good.
+  case farewell(PeerName, signature: [UInt8])
+  /// Precedes a `summary` since 0.7.0.
+  case acceptsEphemeralHosts
 
   package init(bytes: [UInt8]) throws(MembershipError) {
     var reader = ByteReader(bytes)
@@ -18,6 +24,10 @@ package enum RosterMessage: Sendable {
     case 2: self = .poll
     case 3: self = .summary(digest: try reader.bytes(32), requiresKeys: try reader.flag())
     case 4: self = .withGrants(try RecordBundle(&reader), try reader.list(Grant.init))
+    case 5:
+      self = .farewell(
+        PeerName(bits: UInt64(try reader.number(width: 6))), signature: try reader.bytes(64))
+    case 6: self = .acceptsEphemeralHosts
     default: throw .malformed
     }
     try reader.finish()
@@ -29,6 +39,8 @@ package enum RosterMessage: Sendable {
     case .withGrants(let bundle, let grants):
       [UInt8](fields: [[4], bundle.bytes, .init(list: grants.map(\.bytes))])
     case .poll: [2]
+    case .farewell(let name, let signature): [UInt8](fields: [[5], name.octets, signature])
+    case .acceptsEphemeralHosts: [6]
     case .summary(let digest, let requiresKeys):
       [UInt8](fields: [[3], digest, [requiresKeys ? 1 : 0]])
     }

@@ -14,8 +14,9 @@ package struct Contact: Hashable, Sendable {
   package init(_ host: HostIdentity?, address: String) {
     name = host?.name ?? .unknown
     self.address = address
-    // A token vouches for the keys in it as those of full members.
-    handshakeKeyHash = Self.hash(host.flatMap { $0.isLimited ? nil : $0.handshakeKey } ?? [])
+    // A token vouches for the keys in it as those of permanent members.
+    handshakeKeyHash = Self.hash(
+      host.flatMap { $0.kind == .permanent ? $0.handshakeKey : nil } ?? [])
   }
 
   init(_ reader: inout ByteReader) throws(MembershipError) {

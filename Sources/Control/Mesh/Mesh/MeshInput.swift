@@ -78,6 +78,8 @@ public enum MeshInput: Sendable {
   case peerIsBack(PeerName, at: UnderlaySocketAddress? = nil)
   /// Replaces the neighbours of an earlier run, whose addresses are treated as discovered.
   case formerPeers([PeerName: UnderlaySocketAddress])
+  /// These peers are gone for good, so their last addresses are no longer dialled.
+  case retired([PeerName])
   /// Asks neighbours for their links with late heartbeats (`MeshReport.silentLinks`).
   case silentLinksWanted
   /// Stops dialling these targets, without closing existing connections.

@@ -38,6 +38,8 @@ package enum ViewPart: UInt8, CaseIterable, Sendable {
   case records
   /// From either: the DNS names of its containers in the granted networks.
   case names
+  /// From a permanent member: the roster with the ephemeral hosts.
+  case ephemeralHosts
 }
 
 extension EventOutbox {

@@ -8,6 +8,9 @@ extension StatusReport {
   /// The reason a new container would get no connectivity; nil if the daemon is ready.
   package var notReadyReason: String? {
     guard underlay.state == .up else { return "the underlay is not up; see `weft status -v`" }
+    if let retired = problemDetails?.first(where: { $0.code == .hostRetired }) {
+      return retired.message
+    }
     return mesh?.membership?.notReadyReason ?? allocation?.notReadyReason
   }
 }

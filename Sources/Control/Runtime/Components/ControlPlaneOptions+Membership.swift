@@ -2,6 +2,7 @@
 
 internal import IPAM
 internal import Config
+internal import Inet
 package import Membership
 package import MeshAPI
 
@@ -9,6 +10,11 @@ extension Enrolment {
   /// The token's hostnames and anonymous addresses, which are dialled like `mesh.peers`.
   package var permanentPeers: [PeerTarget] {
     contacts.filter { $0.socketAddress == nil }.compactMap { PeerTarget($0.address) }
+  }
+
+  /// The token's addresses at which any member may answer, even one that was just made anew.
+  package var unpinnedPeers: [PeerTarget] {
+    contacts.filter { $0.name == .unknown }.compactMap { PeerTarget($0.address) }
   }
 }
 
@@ -26,11 +32,12 @@ extension ControlPlaneOptions {
     config.mesh.peers += enrolment.permanentPeers.filter { !config.mesh.peers.contains($0) }
     // A newcomer, or a member without its store, must not divide the address range alone.
     var counted: Configuration = config
-    let hostCount: Int = enrolment.isMember ? enrolment.roster.fullMembers.count : 2
+    let hostCount: Int = enrolment.isMember ? enrolment.roster.permanentMembers.count : 2
     counted.ipam.hostCount = config.ipam.hostCount ?? max(hostCount, config.mesh.peers.count + 1)
     if let settings = AllocationOptions(counted, routes: [])?.settings {
       allocation?.settings = settings
     }
+    if enrolment.host.isEphemeral { allocation?.settings.start = .observer }
     guard enrolment.host.isLimited else { return }
     config.mesh.nickname = enrolment.host.nickname
     allocation?.isAlone = true

@@ -13,6 +13,8 @@ package struct KeyDirectory: Sendable {
   private let enrolmentFile: PrivateFile
   /// Exists only in a cluster with limited hosts.
   private let limitedFile: PrivateFile
+  /// Exists only in a cluster with ephemeral hosts or reusable tokens.
+  private let ephemeralFile: PrivateFile
   /// The token that `weft join` writes. Deleted once the certificate is signed.
   private let joinToken: PrivateFile
   /// The join token at `mesh.token_file`, if that is set.
@@ -24,21 +26,25 @@ package struct KeyDirectory: Sendable {
     hostKeyFile = PrivateFile("\(path)/\(KeyFiles.hostKey)")
     enrolmentFile = PrivateFile("\(path)/\(KeyFiles.membership)")
     limitedFile = PrivateFile("\(path)/\(KeyFiles.limited)")
+    ephemeralFile = PrivateFile("\(path)/\(KeyFiles.ephemeral)")
     joinToken = PrivateFile("\(path)/\(KeyFiles.token)")
     configuredToken = mesh.tokenFile.map(PrivateFile.init)
   }
 
-  package var paths: [String] { [enrolmentFile, limitedFile, hostKeyFile].map(\.writablePath) }
+  package var paths: [String] {
+    [enrolmentFile, limitedFile, ephemeralFile, hostKeyFile].map(\.writablePath)
+  }
 
   private enum Contents {
     case enrolment(Enrolment)
-    case token(Token)
+    /// `isCopy` is true if the directory has the keys of another machine.
+    case token(Token, isCopy: Bool)
   }
 
   /// Validates the files without changing them, and returns the cluster's settings.
   package func check(configuredName: PeerName?) throws(MembershipError) -> ClusterSettings {
-    switch try read() {
-    case .token(let token): return token.settings
+    switch try read(as: configuredName) {
+    case .token(let token, _): return token.settings
     case .enrolment(let enrolment):
       guard configuredName ?? enrolment.host.name == enrolment.host.name else {
         throw MembershipError(
@@ -53,7 +59,7 @@ package struct KeyDirectory: Sendable {
   /// The addresses at which this host first looks for members.
   package func contacts() throws(MembershipError) -> [String] {
     switch try read() {
-    case .token(let token): token.contacts.map(\.address)
+    case .token(let token, _): token.contacts.map(\.address)
     case .enrolment(let enrolment): enrolment.contacts.map(\.address)
     }
   }
@@ -63,9 +69,12 @@ package struct KeyDirectory: Sendable {
     name: PeerName, nickname: String, random: inout some RandomNumberGenerator
   ) throws(MembershipError) -> Enrolment {
     let enrolment: Enrolment
-    switch try read() {
+    switch try read(as: name) {
     case .enrolment(let stored): enrolment = stored
-    case .token(let token):
+    case .token(let token, let isCopy):
+      if isCopy {
+        for file in [enrolmentFile, limitedFile, ephemeralFile, hostKeyFile] { file.remove() }
+      }
       let file: [UInt8] = try parse(hostKeyFile) { $0 } ?? HostKeys.generate(random: &random)
       let keys = try HostKeys(file: file)
       try write(file, to: hostKeyFile)
@@ -79,9 +88,12 @@ package struct KeyDirectory: Sendable {
   package func save(_ enrolment: Enrolment) throws(MembershipError) {
     // The first file has all records, so a crash between the writes loses none.
     let limited: [UInt8]? = enrolment.limitedFile
+    let ephemeral: [UInt8]? = enrolment.ephemeralFile
+    if let ephemeral { try write(ephemeral, to: ephemeralFile) }
     if let limited { try write(limited, to: limitedFile) }
     try write(enrolment.file, to: enrolmentFile)
     if limited == nil { limitedFile.remove() }
+    if ephemeral == nil { ephemeralFile.remove() }
   }
 
   /// Returns a status message if `mesh.token_file` has a token of another cluster.
@@ -96,12 +108,17 @@ package struct KeyDirectory: Sendable {
   }
 
   /// A host that has joined ignores tokens, so a new shared token does not readmit a removed host.
-  private func read() throws(MembershipError) -> Contents {
+  ///
+  /// A certificate for another `name` stems from the trial start of a machine image, and yields to
+  /// a token if it is disposable.
+  private func read(as name: PeerName? = nil) throws(MembershipError) -> Contents {
     let stored: Enrolment? = try storedEnrolment()
-    if let stored, stored.hasJoined { return .enrolment(stored) }
+    let isCopy: Bool =
+      stored.map { name ?? $0.host.name != $0.host.name && $0.isDisposable } ?? false
+    if let stored, stored.hasJoined, !isCopy { return .enrolment(stored) }
     for file in [joinToken, configuredToken].compactMap(\.self) {
       guard let token = try parse(file, Token.init(text:)) else { continue }
-      guard stored?.isFrom(token) == true else { return .token(token) }
+      guard stored?.isFrom(token) == true, !isCopy else { return .token(token, isCopy: isCopy) }
       break
     }
     if let stored { return .enrolment(stored) }
@@ -120,6 +137,9 @@ package struct KeyDirectory: Sendable {
     }
     _ = try parse(limitedFile, advice: advice) { bytes throws(MembershipError) in
       try stored?.merge(limitedFile: bytes)
+    }
+    _ = try parse(ephemeralFile, advice: advice) { bytes throws(MembershipError) in
+      try stored?.merge(ephemeralFile: bytes)
     }
     return stored
   }

@@ -92,19 +92,20 @@ struct HostSetup {
     return found.map { ["underlay.interface": TOMLString.quoted($0)] } ?? [:]
   }
 
-  /// Throws if the host has the state of the other role. A limited host must not keep a full
-  /// member's records, and its own addresses and policies must not enter the cluster.
-  func checkRole(isLimited: Bool) throws {
-    var wasLimited: Bool = false
+  /// Throws if the host has the state of another role. A limited host must not keep a full
+  /// member's records, and its own addresses and policies must not enter the cluster. An ephemeral
+  /// host must own no range.
+  func checkRole(of token: KeyTask.Result) throws {
+    var former = KeyTask.Result()
     if let file: [UInt8] = try FileIO.read("\(directory)/\(KeyFiles.membership)") {
-      wasLimited = try KeyTask(.readMembership, secret: file).run().isLimited == true
+      former = try KeyTask(.readMembership, secret: file).run()
     }
-    guard isLimited != wasLimited else { return }
+    guard token.role != former.role else { return }
     let store: String =
       file?.texts(of: "store.path").first ?? "\(DaemonLauncher.logDirectory)/weft.db"
     guard try hasCertificate || status != nil || DaemonTasks.hasAddresses.run(store) else { return }
     throw LaunchFailure(
-      "the token is for a \(isLimited ? "limited host" : "full member"), and this host "
+      "the token is for \(token.role), and this host "
         + "has the state of another role: stop its containers, "
         + "and run 'weft reset --force' first")
   }
@@ -122,10 +123,9 @@ struct HostSetup {
     try FileIO.makeDirectory(directory, mode: 0o700)
     // A daemon with keys would rewrite its files.
     if status?.mesh?.membership != nil { _ = try service.stop() }
-    let paths: [String] = [KeyFiles.token, KeyFiles.membership, KeyFiles.limited, KeyFiles.hostKey]
-      .map {
-        "\(directory)/\($0)"
-      }
+    let paths: [String] = [
+      KeyFiles.token, KeyFiles.membership, KeyFiles.limited, KeyFiles.ephemeral, KeyFiles.hostKey,
+    ].map { "\(directory)/\($0)" }
     let backups: [String?] = try paths.map(FileIO.setAside)
     let record: [UInt8]? = try FileIO.read(ClosedMeshRecord.defaultPath)
     var isInstalled: Bool = false
@@ -198,5 +198,13 @@ struct HostSetup {
     if status == nil || !startsAtBoot { try service.setStartAtBoot(startsAtBoot) }
     if new.proxySettings != nil { try DockerProxyLauncher.start() }
     try LaunchSummary(file: new, service: service).show()
+  }
+}
+
+extension KeyTask.Result {
+  /// The kind of host that a token or a membership file is for.
+  var role: String {
+    isLimited == true
+      ? "a limited host" : isEphemeral == true ? "an ephemeral host" : "a full member"
   }
 }

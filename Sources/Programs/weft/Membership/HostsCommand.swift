@@ -15,6 +15,8 @@ struct HostsCommand: ParsableCommand {
       a host are protected: encrypted (on a direct link), end-to-end (through relays), hop-by-hop \
       (relays can read them), clear, or blocked.
 
+      An ephemeral host is listed with its term until it is retired.
+
       On a terminal, VERSION is each host's own answer, and LAST CONTACT says when this host lost \
       an unreachable member. '-' means that a host did not answer, or has not been seen since \
       weftd started.

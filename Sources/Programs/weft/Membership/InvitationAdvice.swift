@@ -12,6 +12,25 @@ enum InvitationAdvice {
         + "(--address changes that)."
   }
 
+  static func text(term: String) -> String {
+    "Each host is retired once it has been unreachable for \(term), and can return only while "
+      + "the invitation is open."
+  }
+
+  /// A host expects itself and a host at each address, and waits for a majority of these.
+  static func text(bootstrapAddressCount count: Int) -> String {
+    "In a new cluster, \((count + 1) / 2 + 1) hosts must start with this token before a container "
+      + "gets an address."
+  }
+
+  static func text(trustingAnyMemberAt names: [String]) -> String {
+    """
+    The token trusts any member, so that \(names.joined(separator: ", ")) can move to another host.
+    A removed host that a new one reaches first could pose as the cluster; a token with only IP \
+    addresses prevents that.
+    """
+  }
+
   /// Names private addresses only if they are the only way in, as a host elsewhere cannot use them.
   /// `dialled` has the targets at which this host may be waiting for the new one.
   static func text(detected addresses: [String], dialled: [String]) -> String {

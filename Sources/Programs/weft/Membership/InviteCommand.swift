@@ -20,6 +20,7 @@ struct InviteCommand: ParsableCommand {
         weft invite
         weft invite --install
         weft invite --reusable --expires 7d --note workers > token
+        weft invite --reusable --ephemeral 10m --expires 90d > token
         weft invite --limited vps --network web
         weft invite --address 203.0.113.7
         weft invite list
@@ -55,6 +56,12 @@ struct InviteCommand: ParsableCommand {
     @Flag(help: "Admit any number of hosts.")
     var reusable: Bool = false
 
+    @Option(
+      help: ArgumentHelp(
+        "Retire each host once it has been unreachable for this long, from 10s to 30d.",
+        valueName: "time"))
+    var ephemeral: String?
+
     @Option(help: ArgumentHelp("A reminder for 'weft invite list'.", valueName: "text"))
     var note: String = ""
 
@@ -80,19 +87,51 @@ struct InviteCommand: ParsableCommand {
 
     @OptionGroup var root: RootKeyOptions
 
-    /// In seconds; nil for `never`.
-    private func lifetime() throws -> Int? {
-      if expires == "never" { return nil }
+    private static func seconds(_ text: String) -> Int? {
       let units: [Character?: Int] = ["s": 1, "m": 60, "h": 3600, "d": 86_400]
-      guard let unit = units[expires.last], let count = UInt32(expires.dropLast()), count > 0 else {
-        throw ValidationError(
-          "--expires is '\(expires)': give a time like 15m, 24h or 7d, or never")
+      guard let unit = units[text.last], let count = UInt32(text.dropLast()), count > 0 else {
+        return nil
       }
       return Int(count) * unit
     }
 
+    /// In seconds; nil for `never`.
+    private func lifetime() throws -> Int? {
+      if expires == "never" { return nil }
+      guard let seconds: Int = Self.seconds(expires) else {
+        throw ValidationError(
+          "--expires is '\(expires)': give a time like 15m, 24h or 7d, or never")
+      }
+      return seconds
+    }
+
+    /// In seconds; nil for hosts that are not ephemeral.
+    private func term() throws -> Int? {
+      guard let ephemeral else { return nil }
+      guard let seconds: Int = Self.seconds(ephemeral), (10...30 * 86_400).contains(seconds) else {
+        throw ValidationError(
+          "--ephemeral is '\(ephemeral)': give a time from 10s to 30d, like 10m")
+      }
+      guard !bootstrap, limited == nil else {
+        throw ValidationError(
+          "an ephemeral host is a full member beside permanent ones: omit --bootstrap and --limited"
+        )
+      }
+      guard reusable else {
+        throw ValidationError(
+          "a retired host leaves no record of having used its token: add --reusable")
+      }
+      return seconds
+    }
+
+    /// The DNS names of a reusable token, which may pass to other members.
+    private var movableNames: [String] {
+      guard reusable else { return [] }
+      return address.filter { PeerTarget($0).flatMap { UnderlayAddress($0.host) } == nil }
+    }
+
     func validate() throws {
-      _ = try lifetime()
+      _ = (try lifetime(), try term())
       if let limited {
         _ = try grant.request(for: limited)
         guard !reusable, !offline, !bootstrap else {
@@ -117,12 +156,13 @@ struct InviteCommand: ParsableCommand {
       let scriptURL: String? = try installLine.scriptURL()
       let isOffline: Bool = offline || bootstrap
       var task: KeyTask = try root.task(.invite, isOffline: isOffline)
+      if ephemeral != nil, !isOffline { try checkVersions() }
       let contacts: [(id: String, address: String)] =
         isOffline ? address.map { ("", $0) } : Array(try members().prefix(3))
       (task.ids, task.invitation.addresses) = (contacts.map(\.id), contacts.map(\.address))
       task.invitation.expiry = try lifetime().map { Int(Date().timeIntervalSince1970) + $0 }
       (task.invitation.isReusable, task.invitation.isFounding) = (reusable || bootstrap, bootstrap)
-      task.invitation.note = note
+      (task.invitation.note, task.invitation.term) = (note, try term())
       let limit: LimitRequest? = try limited.map(grant.request)
       task.invitation.limited = limit?.host
       let result: KeyTask.Result = try task.run()
@@ -130,16 +170,29 @@ struct InviteCommand: ParsableCommand {
       guard limit == nil || result.isLimited == true else {
         throw LaunchFailure("the installed weftd does not know limited hosts: upgrade it")
       }
+      guard ephemeral == nil || result.isEphemeral == true else {
+        throw LaunchFailure("the installed weftd does not know ephemeral hosts: upgrade it")
+      }
       if var limit {
         limit.invitation = result.records
         StandardError.write(try grant.apply(limit, through: root.daemon))
       } else if !isOffline {
         try root.publish(result)
       }
-      let advice: String =
+      // A daemon before 0.7.0 rejects this record, which only 'weft invite list' needs.
+      if let pins: Data = result.pins {
+        try? root.daemon.client.call(API.publishRecords, PublishRecordsRequest(records: pins))
+      }
+      var advice: String =
         isOffline || !address.isEmpty
         ? InvitationAdvice.text(naming: task.invitation.addresses)
         : InvitationAdvice.text(detected: task.invitation.addresses, dialled: awaitedTargets())
+      if let ephemeral { advice += "\n" + InvitationAdvice.text(term: ephemeral) }
+      if bootstrap, !address.isEmpty {
+        advice += "\n" + InvitationAdvice.text(bootstrapAddressCount: address.count)
+      } else if !isOffline, !movableNames.isEmpty {
+        advice += "\n" + InvitationAdvice.text(trustingAnyMemberAt: movableNames)
+      }
       let instruction: String =
         scriptURL == nil
         ? "Run 'weft join' there and paste this secret token:"
@@ -154,9 +207,31 @@ struct InviteCommand: ParsableCommand {
           ?? result.token)
     }
 
+    /// Throws if a host would refuse ephemeral hosts, and warns of those that might.
+    private func checkVersions() throws {
+      let hosts: [HostReport] = try root.daemon.call(API.listHosts)
+      let keyless: [HostReport] = hosts.filter { $0.state == .withoutKey }
+      guard keyless.isEmpty else {
+        throw LaunchFailure(
+          "ephemeral hosts need a cluster with keys: run 'weft join' on \(keyless.nicknames)")
+      }
+      let doubtful: [HostReport] = hosts.filter {
+        $0.isAdmitted && $0.termSeconds == nil && $0.acceptsEphemeralHosts != true
+      }
+      let outdated: [HostReport] = doubtful.filter { $0.isInSync != nil }
+      guard outdated.isEmpty else {
+        throw LaunchFailure(
+          "ephemeral hosts need Weft 0.7.0 or later on every host: upgrade \(outdated.nicknames)")
+      }
+      guard !doubtful.isEmpty else { return }
+      StandardError.write(
+        "Check that Weft is 0.7.0 or later on \(doubtful.nicknames): earlier versions refuse "
+          + "ephemeral hosts.")
+    }
+
     /// A new full member can join through a limited host, but another limited host cannot.
     private func isContact(_ host: HostReport) -> Bool {
-      limited == nil ? host.isAdmitted : host.state == .member
+      host.termSeconds == nil && (limited == nil ? host.isAdmitted : host.state == .member)
     }
 
     /// Returns the peers that this host dials, unless the new host can dial another member.
@@ -172,14 +247,15 @@ struct InviteCommand: ParsableCommand {
     private func members() throws -> [(id: String, address: String)] {
       var hosts: [HostReport] = try root.daemon.call(API.listHosts).filter(isContact)
       guard let own = hosts.firstIndex(where: \.isLocal) else {
-        throw LaunchFailure("this host is not a member: see 'weft status', or add --offline")
+        throw LaunchFailure(
+          "this host is not a member, or is ephemeral: see 'weft status', or add --offline")
       }
       let local: HostReport = hosts.remove(at: own)
       let others: [HostReport] = hosts.filter { $0.isBehindNAT != true }
       let ordered: [HostReport] =
         others.filter(\.isReachable).shuffled() + others.filter { !$0.isReachable }
       return (address.isEmpty ? try ownAddresses(of: local.name) : address).map {
-        (local.id ?? "", $0)
+        (movableNames.contains($0) ? "" : local.id ?? "", $0)
       }
         + ordered.compactMap { host in host.address.map { (host.id ?? "", $0) } }
     }
@@ -220,7 +296,8 @@ struct InviteCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "List the invitations and the hosts that have used them.",
       discussion: """
-        An invitation that was created with --offline appears after its first use.
+        An invitation that was created with --offline appears after its first use. A reusable one is \
+        stranded if all members that its token names are gone or unreachable.
 
         EXAMPLES
           weft invite list

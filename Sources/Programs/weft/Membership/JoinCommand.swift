@@ -83,9 +83,10 @@ struct JoinCommand: CommandWithShortHelp {
     KeyTask.forbidDumps()
     let token: KeyTask.Result = try readToken()
     var options: LaunchOptions = options
+    adoptIPv6Prefix(of: token, in: &options)
     let isCopy: Bool = try resetCopy()
     let host = try HostSetup()
-    if !isCopy { try host.checkRole(isLimited: token.isLimited == true) }
+    if !isCopy { try host.checkRole(of: token) }
     // A member that has missed the removal of a former relay would refuse that relay's name.
     let isNewRelay: Bool = token.isLimited == true && !host.isInUse && host.status == nil
     if isCopy || isNewRelay, options.name == nil {
@@ -94,7 +95,7 @@ struct JoinCommand: CommandWithShortHelp {
     }
     if host.hasCertificate, !force, !isCopy, try isMember(host, of: token.cluster) {
       print("This host is already a member of cluster \(token.cluster).")
-      return warnOfIgnoredFlags(host)
+      return warnOfIgnoredFlags(options, on: host)
     }
     let peers: [PeerTarget] = words.compactMap { PeerTarget($0) }
     let contacts: [PeerTarget] = peers + token.invitation.addresses.compactMap { PeerTarget($0) }
@@ -115,14 +116,23 @@ struct JoinCommand: CommandWithShortHelp {
           + (Self.hasExpired(token) ? "; by this host's clock, the token has expired" : ""),
         code: .unavailable)
     }
-    print("Joined cluster \(token.cluster)\(token.isLimited == true ? " as a limited host" : "").")
+    let isOrdinary: Bool = token.isLimited != true && token.isEphemeral != true
+    print("Joined cluster \(token.cluster)\(isOrdinary ? "" : " as \(token.role)").")
     guard host.status?.mesh?.membership?.state == .removed,
       (try? host.service.client.call(API.listAttachments))?.isEmpty == false
     else { return }
     print("The removal has freed the addresses of this host's containers: restart the containers.")
   }
 
-  private func warnOfIgnoredFlags(_ host: HostSetup) {
+  /// Makes a bare `--ipv6` mean the cluster's prefix.
+  private func adoptIPv6Prefix(of token: KeyTask.Result, in options: inout LaunchOptions) {
+    guard options.ipv6Prefix ?? (options.hasIPv6 ? "auto" : nil) == "auto",
+      let prefix: String = token.settings["ipam.ipv6_prefix"]
+    else { return }
+    options.ipv6Prefix = prefix.filter { !"\"'".contains($0) }
+  }
+
+  private func warnOfIgnoredFlags(_ options: LaunchOptions, on host: HostSetup) {
     guard let file: GeneratedConfigFile = host.file else { return }
     var entries: [GeneratedConfigFile.Entry?] = (try? options.settings()) ?? []
     if options.namesDocker { entries += (try? options.docker()) ?? [] }

@@ -56,6 +56,8 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case tokenMismatch = "token_mismatch"
   case keysNotStored = "keys_not_stored"
   case memberAbsent = "member_absent"
+  case memberOutdated = "member_outdated"
+  case hostRetired = "host_retired"
   case memberDuplicated = "member_duplicated"
   case invitationReused = "invitation_reused"
   case rootKeyForked = "root_key_forked"

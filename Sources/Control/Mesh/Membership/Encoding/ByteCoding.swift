@@ -16,6 +16,10 @@ struct ByteReader {
 
   mutating func key() throws(MembershipError) -> PublicKey { try bytes(SigningKey.keyLength) }
 
+  mutating func keys() throws(MembershipError) -> [PublicKey] {
+    try list { reader throws(MembershipError) in try reader.key() }
+  }
+
   /// `width` is in bytes, and at most 7.
   mutating func number(width: Int) throws(MembershipError) -> Int {
     try bytes(width).reduce(0) { $0 << 8 | Int($1) }

@@ -32,17 +32,23 @@ package struct HostIdentity: Hashable, Sendable {
     signingKey = try reader.key()
   }
 
-  init(_ reader: inout ByteReader, isLimited: Bool) throws(MembershipError) {
+  init(_ reader: inout ByteReader, kind: HostKind) throws(MembershipError) {
     try self.init(&reader)
-    if isLimited { grant = Grant.ID(try reader.number(width: 3)) }
+    switch kind {
+    case .permanent: break
+    case .limited: grant = Grant.ID(try reader.number(width: 3))
+    case .ephemeral: tenure = Tenure(seconds: try reader.number(width: 4), ticket: try reader.key())
+    }
   }
 
   var bytes: [UInt8] {
-    let limit: [UInt8] = grant.map { .init(number: Int($0), width: 3) } ?? []
-    return [UInt8](fields: [name.octets, .init(text: nickname), handshakeKey, signingKey, limit])
+    let terms: [UInt8] = grant.map { .init(number: Int($0), width: 3) } ?? tenure?.bytes ?? []
+    return [UInt8](fields: [name.octets, .init(text: nickname), handshakeKey, signingKey, terms])
   }
 
   package var isLimited: Bool { grant != nil }
+  package var isEphemeral: Bool { tenure != nil }
+  package var kind: HostKind { isLimited ? .limited : isEphemeral ? .ephemeral : .permanent }
 
   package var id: String { fingerprint(of: bytes) }
   package var title: String { "\(nickname) (\(name))" }

@@ -11,11 +11,15 @@ enum Statement: Sendable {
   case certificate(HostIdentity)
   /// A member's countersignature of the certificate with this ID.
   case admission(SignedRecord.ID, isLimited: Bool = false)
+  /// The same for an ephemeral host. Of two such hosts with one name, the higher generation wins.
+  case ephemeralAdmission(SignedRecord.ID, generation: Int)
   /// Stops further admissions with a ticket, and voids the certificates of a founding ticket. With
   /// the key of a former root, it keeps that root's removals valid.
   case withdrawal(ticket: PublicKey)
   /// Ends a membership, and voids every certificate that the tickets have signed.
   case removal(HostIdentity, tickets: [PublicKey])
+  /// The handshake keys of the members to which a ticket's token is pinned. Only for display.
+  case pins(ticket: PublicKey, [PublicKey])
 
   /// The tag on the wire, and the label that separates the signatures of different kinds.
   ///
@@ -25,25 +29,27 @@ enum Statement: Sendable {
     case .succession: (1, "succession")
     case .ticket: (2, "ticket")
     case .certificate: (3, "certificate")
-    case .admission: (4, "admission")
+    case .admission, .ephemeralAdmission: (4, "admission")
     case .withdrawal: (5, "withdrawal")
     case .removal: (6, "removal")
+    case .pins: (7, "pins")
     }
   }
 
-  /// Marks the tag of a record about a limited host, so that versions before 0.6.0 reject it.
-  private static let limitedBit: UInt8 = 0x10
-
-  var isLimited: Bool {
+  var hostKind: HostKind {
     switch self {
-    case .succession, .withdrawal: false
-    case .ticket(let ticket): ticket.terms.limit != nil
-    case .certificate(let host), .removal(let host, _): host.isLimited
-    case .admission(_, let isLimited): isLimited
+    case .succession, .withdrawal: .permanent
+    case .ticket(let ticket): ticket.kind
+    case .certificate(let host), .removal(let host, _): host.kind
+    case .admission(_, let isLimited): isLimited ? .limited : .permanent
+    // Pins came with the same version.
+    case .ephemeralAdmission, .pins: .ephemeral
     }
   }
 
-  fileprivate var wireTag: UInt8 { isLimited ? kind.tag | Self.limitedBit : kind.tag }
+  var isLimited: Bool { hostKind == .limited }
+
+  fileprivate var wireTag: UInt8 { kind.tag | hostKind.rawValue }
 
   fileprivate var body: [UInt8] {
     switch self {
@@ -52,30 +58,32 @@ enum Statement: Sendable {
     case .certificate(let host): host.bytes
     case .admission(let bytes, _), .withdrawal(let bytes): bytes
     case .removal(let host, let tickets): host.bytes + [UInt8](list: tickets)
+    case .ephemeralAdmission(let id, let generation): id + [UInt8](number: generation, width: 7)
+    case .pins(let ticket, let keys): ticket + [UInt8](list: keys)
     }
   }
 
   fileprivate init(_ reader: inout ByteReader) throws(MembershipError) {
     let tag = UInt8(try reader.number(width: 1))
-    let isLimited: Bool = tag & Self.limitedBit != 0
-    switch tag & ~Self.limitedBit {
-    case 1 where !isLimited:
+    guard let kind = HostKind(rawValue: tag & 0xF0) else { throw .malformed }
+    switch tag & 0x0F {
+    case 1 where kind == .permanent:
       self = .succession(
         root: try reader.key(), holder: try reader.flag() ? try HostIdentity(&reader) : nil)
-    case 2: self = .ticket(try Ticket(&reader, isLimited: isLimited))
-    case 3: self = .certificate(try HostIdentity(&reader, isLimited: isLimited))
-    case 4: self = .admission(try reader.key(), isLimited: isLimited)
-    case 5 where !isLimited: self = .withdrawal(ticket: try reader.key())
-    case 6:
-      self = .removal(
-        try HostIdentity(&reader, isLimited: isLimited),
-        tickets: try reader.list { reader throws(MembershipError) in try reader.key() })
+    case 2: self = .ticket(try Ticket(&reader, kind: kind))
+    case 3: self = .certificate(try HostIdentity(&reader, kind: kind))
+    case 4 where kind == .ephemeral:
+      self = .ephemeralAdmission(try reader.key(), generation: try reader.number(width: 7))
+    case 4: self = .admission(try reader.key(), isLimited: kind == .limited)
+    case 5 where kind == .permanent: self = .withdrawal(ticket: try reader.key())
+    case 6: self = .removal(try HostIdentity(&reader, kind: kind), tickets: try reader.keys())
+    case 7 where kind == .ephemeral: self = .pins(ticket: try reader.key(), try reader.keys())
     default: throw .malformed
     }
   }
 
   fileprivate func message(by signer: PublicKey) -> [UInt8] {
-    let label: String = isLimited ? "limited \(kind.label)" : kind.label
+    let label: String = hostKind.label + kind.label
     return [UInt8](fields: [Array("weft membership 1 \(label)\0".utf8), signer, body])
   }
 }
@@ -122,6 +130,11 @@ package final class SignedRecord: Sendable {
   /// Whether the record can stay valid after the root key that signed it is replaced.
   var mayBeLate: Bool { if case .succession = statement { true } else { removed != nil } }
 
+  /// Whether the record ends with the retirement of an ephemeral host.
+  var isForgettable: Bool {
+    if case .ephemeralAdmission = statement { true } else { subject?.isEphemeral == true }
+  }
+
   /// The host that the record certifies; nil for other kinds.
   var subject: HostIdentity? { if case .certificate(let host) = statement { host } else { nil } }
 }
@@ -150,9 +163,23 @@ package struct RecordBundle: Sendable {
 
   package var hasLimitedHosts: Bool { records.contains(where: \.statement.isLimited) }
 
-  /// The records that versions before 0.6.0 can read.
-  package var withoutLimitedHosts: RecordBundle {
-    RecordBundle(cluster: cluster, records: records.filter { !$0.statement.isLimited })
+  package var hasEphemeralTags: Bool { records.contains { $0.statement.hostKind == .ephemeral } }
+
+  /// Returns the records that a version can read if `kind` is the latest that it knows.
+  package func readable(upTo kind: HostKind) -> RecordBundle {
+    filter { $0.statement.hostKind.rawValue <= kind.rawValue }
+  }
+
+  /// Without the records that end with a retirement.
+  package var lasting: RecordBundle { filter { !$0.isForgettable } }
+
+  /// The lasting records that decide who is a member. Hosts that share these are in sync.
+  package var decisive: RecordBundle {
+    filter { if case .pins = $0.statement { false } else { !$0.isForgettable } }
+  }
+
+  private func filter(_ isKept: (SignedRecord) -> Bool) -> RecordBundle {
+    RecordBundle(cluster: cluster, records: records.filter(isKept))
   }
 
   /// The SHA-256 digest of the records in their order.

@@ -44,20 +44,26 @@ package struct Ticket: Hashable, Sendable {
   package let terms: Terms
 
   package var id: String { fingerprint(of: key) }
+  var kind: HostKind { terms.limit != nil ? .limited : terms.term != nil ? .ephemeral : .permanent }
+  var tenure: Tenure? { terms.term.map { Tenure(seconds: $0, ticket: key) } }
 }
 
 extension Ticket {
-  init(_ reader: inout ByteReader, isLimited: Bool) throws(MembershipError) {
+  init(_ reader: inout ByteReader, kind: HostKind) throws(MembershipError) {
     key = try reader.key()
     let expiry: Int = try reader.number(width: 5)
     var terms = Terms(
       expiry: expiry == 0 ? nil : expiry, isReusable: try reader.flag(),
       isFounding: try reader.flag(), note: try reader.text(lengthMax: String.labelLengthMax))
-    if isLimited {
+    if kind == .limited {
       guard !terms.isReusable, !terms.isFounding else { throw .malformed }
       terms.limit = Limit(
         nickname: try reader.text(lengthMax: String.labelLengthMax),
         grant: Grant.ID(try reader.number(width: 3)))
+    }
+    if kind == .ephemeral {
+      terms.term = try reader.number(width: 4)
+      guard terms.term != 0, !terms.isFounding else { throw .malformed }
     }
     self.terms = terms
   }
@@ -70,11 +76,13 @@ extension Ticket {
     if let limit: Limit = terms.limit {
       fields += [.init(text: limit.nickname), .init(number: Int(limit.grant), width: 3)]
     }
+    if let term: Int = terms.term { fields.append(.init(number: term, width: 4)) }
     return [UInt8](fields: fields)
   }
 
-  /// A limited ticket certifies only the limited host that it names, and no other ticket does.
+  /// A ticket certifies only hosts of its kind, and a limited one only the host that it names.
   func mayCertify(_ host: HostIdentity) -> Bool {
     terms.limit == host.grant.map { Limit(nickname: host.nickname, grant: $0) }
+      && tenure == host.tenure
   }
 }

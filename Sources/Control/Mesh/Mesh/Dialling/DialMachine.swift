@@ -32,6 +32,14 @@ struct DialMachine: Sendable {
     (formerPeers, isPlanNeeded) = (peers, true)
   }
 
+  mutating func forget(_ peers: [PeerName]) {
+    for peer in peers {
+      lostInboundPeers.found(peer)
+      formerPeers[peer] = nil
+    }
+    isPlanNeeded = true
+  }
+
   /// Redials a peer at once. `address` counts as discovered.
   mutating func peerIsBack(
     _ peer: PeerName, at address: UnderlaySocketAddress?, _ context: MeshContext
@@ -58,9 +66,12 @@ struct DialMachine: Sendable {
     context.counts.refusals[HandshakeRejection.dial.rawValue, default: 0] += 1
     isPlanNeeded = true
     if scheduler.retrySoon(target, problem: reason.humanReadable, now: mesh.now) { return }
+    let isRepeated: Bool = scheduler.candidates[target]?.problem != nil
+    let isEager: Bool = scheduler.isTarget(
+      target, among: context.options.identity?.eagerTargets ?? [])
     scheduler.ended(
-      target, problem: reason.humanReadable, isFinal: false, hasWorked: false, now: mesh.now,
-      random: &context.random)
+      target, problem: reason.humanReadable, isFinal: false, hasWorked: false, isEager: isEager,
+      now: mesh.now, random: &context.random)
     // A NAT that passes a direct path rarely passes TCP too.
     let isExpected: Bool =
       scheduler.candidates[target]?.isUserMade == false
@@ -68,7 +79,7 @@ struct DialMachine: Sendable {
         $0.neighbour.isEstablished && $0.neighbour.sleeve?.remote?.address == target.address
       }
     context.record(
-      .peers, isExpected ? .debug : .info, "dialling failed",
+      .peers, isExpected || isEager && isRepeated ? .debug : .info, "dialling failed",
       ["address": target.description, "error": reason])
   }
 

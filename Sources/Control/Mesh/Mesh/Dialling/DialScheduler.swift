@@ -287,13 +287,18 @@ struct DialScheduler: Sendable {
     return true
   }
 
+  /// Whether an address belongs to one of the targets with these texts.
+  func isTarget(_ address: UnderlaySocketAddress, among texts: Set<String>) -> Bool {
+    targets.contains { texts.contains($0.text) && addresses(of: $0).contains(address) }
+  }
+
   /// Schedules a retry after a failed attempt or a closed connection, unless `isFinal`.
   ///
   /// The backoff resets only if an overlay was established (`hasWorked`): with UDP blocked, every
   /// connection lasts a minute without working.
   mutating func ended(
     _ address: UnderlaySocketAddress, problem: String, isFinal: Bool, hasWorked: Bool,
-    now: MeshInstant, random: inout some RandomNumberGenerator
+    isEager: Bool = false, now: MeshInstant, random: inout some RandomNumberGenerator
   ) {
     guard var candidate = candidates[address] else { return }
     defer { candidates[address] = candidate }
@@ -305,7 +310,7 @@ struct DialScheduler: Sendable {
       candidate.interval = Backoff.first
       candidate.phase = .waiting(until: now)
     } else {
-      let wait = Backoff.wait(candidate.interval, random: &random)
+      let wait = Backoff.wait(isEager ? Backoff.first : candidate.interval, random: &random)
       candidate.phase = .waiting(until: now.advanced(by: wait))
       candidate.interval = Backoff.next(after: candidate.interval)
     }

@@ -17,6 +17,9 @@ public struct MeshIdentity: Sendable {
   public var acceptsOpenPeers: Bool = false
   /// Whether this is a limited host (docs/internals/limited-hosts.md).
   public var isLimited: Bool = false
+  /// The targets that are redialled without backoff while nothing answers there. A new host at such
+  /// an address would otherwise start a second cluster.
+  public var eagerTargets: Set<String> = []
 
   public init(key: KeyPair, credential: [UInt8], judge: any PeerJudge) {
     self.key = key

@@ -82,6 +82,7 @@ extension MeshStateMachine {
     case .redirect(let target): dialling.replan { $0.redirect(target, now: now) }
     case .forget(let targets): dialling.replan { $0.forget(targets) }
     case .formerPeers(let peers): dialling.setFormerPeers(peers)
+    case .retired(let peers): dialling.forget(peers)
     case .peerIsBack(let peer, let address):
       dialling.peerIsBack(peer, at: sessions.sessionOfPeer[peer] == nil ? address : nil, context)
     }

@@ -8,6 +8,7 @@ package enum KeyFiles {
   package static let hostKey: String = "host.key"
   package static let membership: String = "membership"
   package static let limited: String = "limited"
+  package static let ephemeral: String = "ephemeral"
   package static let token: String = "token"
 }
 
@@ -27,6 +28,8 @@ package struct KeyTask: Codable, Sendable {
     package var note: String = ""
     /// The name of a limited host; nil for full members.
     package var limited: String?
+    /// The term of ephemeral hosts in seconds; nil for other hosts.
+    package var term: Int?
     /// The addresses to dial. `KeyTask.ids` has the host at each address, or an empty string.
     package var addresses: [String] = []
 
@@ -39,6 +42,8 @@ package struct KeyTask: Codable, Sendable {
     package var isTruncated: Bool = false
     /// Whether the token or the membership file is that of a limited host; nil means false.
     package var isLimited: Bool?
+    /// Likewise for an ephemeral host.
+    package var isEphemeral: Bool?
     /// The cluster's ID.
     package var cluster: String = ""
     package var settings: [String: String] = [:]
@@ -50,6 +55,8 @@ package struct KeyTask: Codable, Sendable {
     package var invitation = Invitation()
     /// Signed membership records, encoded for `API.publishRecords`.
     package var records = Data()
+    /// Likewise, the record of the members that a reusable token names.
+    package var pins: Data?
     /// The IDs of the hosts that the records certify anew.
     package var recertified: [String] = []
 

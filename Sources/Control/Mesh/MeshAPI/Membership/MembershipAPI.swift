@@ -19,6 +19,11 @@ extension API {
   package static let publishRecords = APIRequest<PublishRecordsRequest, Void>(
     .post, "/membership/records", input: .json(), output: .status(204),
     summary: "Stores and gossips records that the root key has signed.", bodyLengthMax: 4 << 20)
+
+  package static let retire = APIRequest<Void, Void>(
+    .post, "/membership/retirement", input: .empty, output: .status(204),
+    summary: "Retires this ephemeral host at once, and closes its mesh until weftd restarts.",
+    waitTime: { _ in .seconds(2) })
 }
 
 /// The public state that operations with the root key start from.

@@ -27,6 +27,12 @@ package struct MembershipReport: Codable, Sendable, Equatable {
   package var limited: [LimitedHostReport]?
   /// The messages that limited hosts were not allowed to send; nil if there were none.
   package var refusedMessages: UInt64?
+  /// How many of the members are ephemeral; nil if none is.
+  package var ephemeral: Int?
+  /// This host's term, if it is ephemeral.
+  package var termSeconds: UInt64?
+  /// The time until each open reusable invitation expires, by ID; nil if none will.
+  package var invitationSecondsLeft: [String: UInt64]?
 
   package init(cluster: String, state: State, members: Int, refusal: String?) {
     self.cluster = cluster
@@ -36,7 +42,9 @@ package struct MembershipReport: Codable, Sendable, Equatable {
   }
 
   private enum CodingKeys: String, CodingKey {
-    case cluster, state, members, refusal, migration, duplicate, limited
+    case cluster, state, members, refusal, migration, duplicate, limited, ephemeral
+    case termSeconds = "term_seconds"
+    case invitationSecondsLeft = "invitation_seconds_left"
     case refusedMessages = "refused_messages"
     case refusalCode = "refusal_code"
   }
@@ -76,6 +84,12 @@ package struct HostReport: Codable, Sendable, Equatable {
   package var authored: [String] = []
   /// What a limited host was given; nil for other hosts.
   package var networks: [LimitedHostReport.Network]?
+  /// How long an ephemeral host may be unreachable; nil for other hosts.
+  package var termSeconds: UInt64?
+  /// The rest of that term; nil while it does not run.
+  package var retiresInSeconds: UInt64?
+  /// False for a version before 0.7.0; nil if the host did not answer.
+  package var acceptsEphemeralHosts: Bool?
 
   package init(id: String?, name: PeerName, nickname: String, state: State) {
     self.id = id
@@ -96,6 +110,9 @@ package struct HostReport: Codable, Sendable, Equatable {
     case isInSync = "in_sync"
     case lastContactSeconds = "last_contact_seconds"
     case requiresKeys = "requires_keys"
+    case termSeconds = "term_seconds"
+    case retiresInSeconds = "retires_in_seconds"
+    case acceptsEphemeralHosts = "accepts_ephemeral_hosts"
   }
 }
 
@@ -111,6 +128,10 @@ package struct InvitationReport: Codable, Sendable, Equatable {
   package var hosts: [String]
   /// The name of the limited host that the invitation is for; nil for full members.
   package var limited: String?
+  /// The term of the ephemeral hosts that the invitation is for; nil for other hosts.
+  package var termSeconds: UInt64?
+  /// Whether all members that an open token trusts are unreachable or removed; nil if unknown.
+  package var stranded: Bool?
 
   package init(
     id: String, state: String, expires: Int?, reusable: Bool, note: String, hosts: [String]
@@ -121,5 +142,10 @@ package struct InvitationReport: Codable, Sendable, Equatable {
     self.reusable = reusable
     self.note = note
     self.hosts = hosts
+  }
+
+  private enum CodingKeys: String, CodingKey {
+    case id, state, expires, reusable, note, hosts, limited, stranded
+    case termSeconds = "term_seconds"
   }
 }

@@ -12,7 +12,9 @@ extension TextReport {
       let remarks: [String?] = [
         host.isLocal ? "this host" : nil, host.holdsRoot ? "made the root key" : nil,
         host.networks.map(summary),
+        host.termSeconds.map { "ephemeral (\(duration($0)))" },
         host.isAdmitted && !host.isReachable ? "unreachable" : nil,
+        host.retiresInSeconds.map { "retires in \(duration($0))" },
         host.isInSync == false ? "not in sync" : nil,
         host.requiresKeys == false ? "accepts hosts without a key" : nil,
       ]
@@ -60,13 +62,17 @@ extension TextReport {
         one.expires.map { "in \(duration(UInt64(clamping: $0 - now)))" } ?? "never"
       let users: String =
         one.hosts.count > 4 ? "\(one.hosts.count) hosts" : one.hosts.joined(separator: ", ")
+      let many: String = one.termSeconds.map { "ephemeral hosts (\(duration($0)))" } ?? "many hosts"
       table.append([
-        one.id, one.state,
-        one.limited.map { "\($0), limited" } ?? (one.reusable ? "many hosts" : "one host"),
+        one.id, one.stranded == true ? "stranded" : one.state,
+        one.limited.map { "\($0), limited" } ?? (one.reusable ? many : "one host"),
         one.state == "open" ? expiry : "-", users.isEmpty ? "-" : users, one.note,
       ])
     }
+    guard invitations.contains(where: { $0.stranded == true }) else { return table.text() }
     return table.text()
+      + "A stranded token is open, but names only members that are gone or unreachable."
+      + "\nUnless they return, withdraw it and make a new one.\n"
   }
 
   /// Says whether a mesh encrypts its frames, with the exceptions.
@@ -89,6 +95,10 @@ extension TextReport {
     guard let report = mesh.membership else { return rows }
     let state: String = report.state == .member ? "" : "; this host is \(report.state.rawValue)"
     rows.append(("Members", "\(report.members) in cluster \(report.cluster)\(state)"))
+    if let count: Int = report.ephemeral {
+      let own: String? = report.termSeconds.map { "; this host has a term of \(duration($0))" }
+      rows.append(("Ephemeral", "\(count) of the members\(own ?? "")"))
+    }
     for host in report.limited ?? [] {
       let title: String =
         host.local

@@ -5,10 +5,19 @@ internal import Mesh
 internal import MeshAPI
 
 extension Enrolment {
-  func report(refusal: PeerRefusal?) -> MembershipReport {
+  func report(refusal: PeerRefusal?, now: Int) -> MembershipReport {
     var report = MembershipReport(
       cluster: fingerprint(of: roster.cluster), state: state(refusal: refusal),
       members: roster.members.count, refusal: refusal?.reason)
+    let ephemeralCount: Int = roster.members.count(where: \.isEphemeral)
+    if ephemeralCount > 0 { report.ephemeral = ephemeralCount }
+    report.termSeconds = host.tenure.map { UInt64($0.seconds) }
+    var expiries: [String: UInt64] = [:]
+    for ticket in roster.tickets
+    where ticket.terms.isReusable && roster.state(of: ticket, now: now) == .open {
+      expiries[ticket.id] = ticket.terms.expiry.map { UInt64($0 - now) }
+    }
+    if !expiries.isEmpty { report.invitationSecondsLeft = expiries }
     if let refusal {
       let isNameTaken: Bool = Refusal.Cause(rawValue: refusal.code) == .nameTaken
       report.refusalCode = isNameTaken ? .nameTaken : .forbidden
@@ -70,6 +79,7 @@ extension Enrolment {
         roster.isMember(one) ? admitted : roster.removed.contains(one) ? .removed : .void
       var report = HostReport(id: one.id, name: one.name, nickname: nickname(one), state: state)
       (report.isLocal, report.holdsRoot) = (one == host, one == holder)
+      report.termSeconds = one.tenure.map { UInt64($0.seconds) }
       return report
     }
     let translated = Set(mesh.connections.filter(\.isBehindNAT).compactMap(\.peer))
@@ -134,8 +144,9 @@ extension Roster {
   }
 
   /// Omits the ticket with which `weft init` certified the first host.
-  func invitationReports(now: Int, called nickname: (HostIdentity) -> String) -> [InvitationReport]
-  {
+  func invitationReports(
+    now: Int, called nickname: (HostIdentity) -> String, isPresent: (HostIdentity) -> Bool
+  ) -> [InvitationReport] {
     tickets.filter { !$0.terms.isFounding || $0.terms.isReusable }.map {
       ticket -> InvitationReport in
       var report = InvitationReport(
@@ -143,6 +154,10 @@ extension Roster {
         reusable: ticket.terms.isReusable, note: ticket.terms.note,
         hosts: users(of: ticket).map(nickname).sorted())
       report.limited = ticket.terms.limit?.nickname
+      report.termSeconds = ticket.terms.term.map { UInt64($0) }
+      if state(of: ticket, now: now) == .open {
+        report.stranded = pinnedMembers(of: ticket).map { !$0.contains(where: isPresent) }
+      }
       return report
     }.sorted { ($0.expires ?? .max, $0.id) < ($1.expires ?? .max, $1.id) }
   }

@@ -3,6 +3,7 @@
 internal import Inet
 internal import Membership
 internal import Mesh
+internal import Presence
 
 /// Dials unreachable members at their last known addresses, so that a cluster reconnects without
 /// configured peers and without any particular host.
@@ -12,8 +13,6 @@ struct MemberDialer {
   /// The addresses kept for each member, such as those on a LAN and on the internet.
   private static let addressCountMax: Int = 3
 
-  /// The peers in the topology.
-  var reachable: Set<PeerName> = []
   /// Whether sessions or members have changed since the members' addresses were last recorded.
   var needsAddresses: Bool = false
   /// How long this host has waited for any member to admit or refuse it. A member that is reachable
@@ -24,9 +23,11 @@ struct MemberDialer {
   private var offset: Int = 0
 
   /// Returns the changes to the mesh's targets. `isRepeating` also resets their backoff.
-  mutating func inputs(for contacts: [Contact], isRepeating: Bool) -> [MeshInput] {
+  mutating func inputs(
+    for contacts: [Contact], in presence: PresenceTable, isRepeating: Bool
+  ) -> [MeshInput] {
     let needed: [Contact] = contacts.filter {
-      !reachable.contains($0.name) || unansweredSeconds > 3
+      presence.state(of: $0.name) != .connected || unansweredSeconds > 3
     }
     var addresses: [PeerName: [Contact]] = Dictionary(grouping: needed, by: \.name)
     let all: [ConfiguredDialTarget] = needed.compactMap { contact in

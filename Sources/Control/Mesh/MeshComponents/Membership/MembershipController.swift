@@ -7,32 +7,41 @@ package import Inet
 internal import Logging
 package import Mesh
 package import MeshAPI
+internal import Presence
 
-/// Replicates and stores the roster, admits newcomers, and gives the mesh its identity.
+/// Replicates and stores the roster, admits and retires hosts, and gives the mesh its identity.
 ///
 /// On a host that has only a password, the component waits for a reload that configures keys.
 package final class MembershipController: Component {
-  private static let channel = GossipChannel("weft-membership")
-  /// Has the limited hosts and their grants too, and passes only between full members.
-  private static let grantChannel = GossipChannel("weft-grants")
-  package static var channels: [GossipChannel] { [channel, grantChannel] }
+  package static let channels: [GossipChannel] = [
+    RosterGossip.channel, RosterGossip.grantChannel, RosterGossip.ephemeralChannel,
+  ]
 
   /// How long a member may be unreachable before that is a problem.
   private static let absenceMax: Duration = .seconds(600)
+  private static let departureNotice: String =
+    "this host has left its cluster by 'weft retire': restart weftd to join again"
 
   private let dependencies: Dependencies
   private let name: PeerName
   private var options: Configuration.Mesh
   private var random: any RandomNumberGenerator & Sendable
   private var enrolment: Enrolment?
-  private var digests = RosterDigests(nil)
+  private var gossip: RosterGossip?
+  private var presence = PresenceTable()
+  private var retirements = RetirementSchedule()
   /// As last announced to the other components.
   private var limitedHosts: [LimitedHost] = []
-  /// The limited hosts in the topology.
-  private var limitedPeers: Set<PeerName> = []
+  private var ephemeralHosts: [PeerName: EphemeralHost] = [:]
   private var dialer = MemberDialer()
   /// Each member's answer to the latest poll for the digest of its membership records.
   private var summaries: [PeerName: (digest: [UInt8], requiresKeys: Bool)] = [:]
+  /// The members that have told the latest poll that they accept ephemeral hosts.
+  private var upToDate: Set<PeerName> = []
+  /// The members that could not read this ephemeral host's certificate.
+  private var outdated: Set<PeerName> = []
+  /// Whether this ephemeral host has announced its end.
+  private var hasDeparted: Bool = false
   /// Why a member last refused this host; nil once a member has accepted this host.
   private var refusal: PeerRefusal?
   /// Whether this host allocates addresses and has no ring yet.
@@ -41,10 +50,6 @@ package final class MembershipController: Component {
   private var tokenProblem: String?
   /// The members' current nicknames. A certificate has the nickname at the time of joining.
   private var nicknames: [PeerName: String] = [:]
-  /// When each unreachable member was first missed. Updated every minute.
-  private var unreachableSince: [PeerName: MeshInstant] = [:]
-  /// The members in `unreachableSince` that were reachable until then.
-  private var lostMembers: Set<PeerName> = []
 
   package init(
     _ options: ControlPlaneOptions, name: PeerName, random: any RandomNumberGenerator & Sendable,
@@ -56,7 +61,7 @@ package final class MembershipController: Component {
     self.random = random
     self.awaitsRing = awaitsRing
     enrolment = options.enrolment
-    digests = RosterDigests(enrolment)
+    gossip = enrolment.map(RosterGossip.init)
     checkToken()
   }
 
@@ -68,10 +73,12 @@ package final class MembershipController: Component {
       judge: judge)
     identity.acceptsOpenPeers = options.acceptsOpenPeers
     identity.isLimited = isLimited
+    identity.eagerTargets = Set(judge.enrolment.unpinnedPeers.map(\.description))
     return identity
   }
 
   private var isLimited: Bool { enrolment?.host.isLimited == true }
+  private var isEphemeral: Bool { enrolment?.host.isEphemeral == true }
 
   /// Whether this host knows that it was removed from the cluster.
   package var isRemoved: Bool { enrolment?.state(refusal: refusal) == .removed }
@@ -83,8 +90,10 @@ package final class MembershipController: Component {
     }
   }
 
-  /// Throws if an address ring of this host would start a cluster with an expired token.
+  /// Throws if an address ring of this host would start a cluster with an expired token, or if this
+  /// host has retired.
   package func checkMayCreateRing() throws(ControlPlaneError) {
+    if hasDeparted { throw .refused(.forbidden, Self.departureNotice) }
     guard let reason: String = ownExpiry?.reason else { return }
     throw .refused(
       .forbidden,
@@ -99,15 +108,17 @@ package final class MembershipController: Component {
     return RosterJudge(
       enrolment: enrolment,
       requiresPin: options.requiresKeys && !hasOwnPeers && !enrolment.hasJoined,
-      requiresKeys: options.requiresKeys, awaitsRing: awaitsRing, wallClock: dependencies.wallClock)
+      requiresKeys: options.requiresKeys, awaitsRing: awaitsRing,
+      absent: retirements.names.subtracting(presence.present), wallClock: dependencies.wallClock)
   }
 
   // MARK: Events
 
   /// Dials the members. Call once the mesh's sockets are open.
   package func begin(_ outbox: inout EventOutbox) {
-    if let enrolment { outbox.emit(.peersRemoved(enrolment.namesWithoutState)) }
-    announceLimitedHosts(&outbox)
+    if let enrolment { retirements.track(enrolment, at: dependencies.clock().time) }
+    announceMembers(&outbox)
+    if !retirements.names.isEmpty { outbox.send(.peers(.mesh(.identity(identity)))) }
     dial(isRepeating: true, &outbox)
   }
 
@@ -123,26 +134,19 @@ package final class MembershipController: Component {
     case .authentication(let outcome): handle(outcome, &outbox)
     case .gossipDelivered(let message) where Self.channels.contains(message.channel):
       receive(message, &outbox)
-    case .stateWanted(Self.channel, let recipients): sendRoster(to: recipients, &outbox)
-    case .stateWanted(Self.grantChannel, let recipients) where digests.hasLimitedHosts:
-      sendRoster(to: recipients, &outbox)
-    case .digestWanted(Self.channel): outbox.send(.peers(.digest(Self.channel, digests.members)))
-    case .digestWanted(Self.grantChannel):
-      outbox.send(.peers(.digest(Self.grantChannel, digests.grants)))
-    case .viewReceived(.membership, let bytes, let member) where isLimited:
+    case .stateWanted(let channel, let recipients) where Self.channels.contains(channel):
+      gossip?.sendState(of: channel, living: living, to: recipients, &outbox)
+    case .digestWanted(let channel) where Self.channels.contains(channel):
+      let digest: GossipDigest = gossip?.digest(of: channel, living: living) ?? GossipDigest()
+      outbox.send(.peers(.digest(channel, digest)))
+    case .viewReceived(.membership, let bytes, let member) where isLimited,
+      .viewReceived(.ephemeralHosts, let bytes, let member) where isLimited:
       receiveView(bytes, from: member, &outbox)
-    case .viewPeers(let uids) where !isLimited:
-      // A limited host may have become a full member under the same name.
-      let gone: Set<PeerName> = limitedPeers.filter {
-        uids[$0] == nil && enrolment?.roster.members(named: $0).allSatisfy(\.isLimited) == true
-      }
-      limitedPeers = Set(uids.keys)
-      track(found: Array(limitedPeers), lost: Array(gone), at: now, &outbox)
-    case .peersFound(let peers): track(found: peers, lost: [], at: now, &outbox)
-    case .peersForgotten(let peers), .peersRestarting(let peers):
-      track(found: [], lost: peers.filter { !limitedPeers.contains($0) }, at: now, &outbox)
+    case .presence(let change): track(change, at: now, &outbox)
     case .second:
       if storageProblem != nil { save() }
+      retireDueHosts(at: now, &outbox)
+      if now.seconds % 10 == 0, seeksPermanentMember { dial(isRepeating: true, &outbox) }
       let isWaiting: Bool = enrolment?.isMember == false && refusal == nil
       guard isWaiting || dialer.unansweredSeconds > 0 else { return }
       dialer.unansweredSeconds = isWaiting ? dialer.unansweredSeconds + 1 : 0
@@ -152,27 +156,19 @@ package final class MembershipController: Component {
       if limitedHosts.contains(where: { $0.peer == nil }) {
         update(announcingTo: .nobody, &outbox) { _ in [] }
       }
-      let absent: [PeerName] = (enrolment?.roster.members ?? []).filter {
-        !isLimited || !$0.isLimited
-      }.map(\.name)
-        .filter { $0 != name && !dialer.reachable.contains($0) }
-      unreachableSince = Dictionary(absent.map { ($0, unreachableSince[$0] ?? now) }) { $1 }
-      lostMembers.formIntersection(absent)
       dial(isRepeating: true, &outbox)
     default: break
     }
   }
 
-  private func track(
-    found: [PeerName], lost: [PeerName], at now: MeshInstant, _ outbox: inout EventOutbox
-  ) {
-    dialer.reachable.formUnion(found)
-    for peer in found { unreachableSince[peer] = nil }
-    for peer in lost where dialer.reachable.remove(peer) != nil {
-      unreachableSince[peer] = now
-      lostMembers.insert(peer)
-    }
-    dial(&outbox)
+  private func track(_ change: PresenceChange, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    presence = change.table
+    let moved: [PeerName] = change.found + change.lost + change.forgotten
+    if !moved.isEmpty || change.affects(\.limited) { dial(&outbox) }
+    guard moved.contains(where: { ephemeralHosts[$0] != nil }) else { return }
+    retireDueHosts(at: now, &outbox)
+    outbox.send(.peers(.mesh(.identity(identity))))
+    gossip?.sendEphemeralViews(to: limitedHosts, living: living, &outbox)
   }
 
   private func adopt(_ wanted: Configuration.Mesh, _ outbox: inout EventOutbox) {
@@ -191,7 +187,7 @@ package final class MembershipController: Component {
         storageProblem = error.description
       }
     }
-    digests = RosterDigests(enrolment)
+    gossip = enrolment.map(RosterGossip.init)
     checkToken()
     outbox.send(.peers(.mesh(.identity(identity))))
     dial(isRepeating: true, &outbox)
@@ -209,18 +205,27 @@ package final class MembershipController: Component {
     case .accepted(let peer):
       if judge?.limitedNickname(of: peer) == nil { refusal = nil }
       dialer.needsAddresses = true
-      let isKnown: Bool = enrolment?.roster.members(named: peer.name).isEmpty == false
+      outdated.remove(peer.name)
+      let named: [HostIdentity] = enrolment?.roster.members(named: peer.name) ?? []
+      for host in named { retirements.setFarewell(of: host, at: nil) }
+      let isKnown: Bool = named.contains { $0.handshakeKey == peer.key }
       // A limited relay could pass the admission, which ends the pin, and then drop the removals.
-      if !isKnown, digests.hasLimitedHosts { sendRoster(to: .peer(peer.name), &outbox) }
+      if !isKnown, gossip?.hasLimitedHosts == true { sendRoster(to: peer.name, &outbox) }
       switch try? judge?.verdict(on: peer, isReview: false) {
-      case .newcomer(let records)?: update(announcingTo: .everybody, &outbox) { $0.admit(records) }
+      case .newcomer(let records)?:
+        update(announcingTo: .everybody, &outbox) {
+          $0.admit(records, now: dependencies.wallClock())
+        }
       // Another host used the invitation during the handshake. A review closes the session.
       case nil: return outbox.send(.peers(.mesh(.identity(identity))))
       case .member(let records)?:
         update(announcingTo: .everybody, &outbox) { $0.roster.merge(records) }
       }
       // A password session that was upgraded in place does not compare digests.
-      if !isKnown { sendRoster(to: .peer(peer.name), &outbox) }
+      if !isKnown { sendRoster(to: peer.name, &outbox) }
+    case .refusedBy(let peer, let reason)
+    where isEphemeral && reason.code == Refusal.Cause.invalid.rawValue:
+      outdated.insert(peer.name)
     case .refusedBy(let peer, let reason) where reason.code != Refusal.Cause.cannotAdmit.rawValue:
       // A member that believes itself removed starts no containers.
       if enrolment?.isMember == false || judge?.limitedNickname(of: peer) == nil {
@@ -252,14 +257,20 @@ package final class MembershipController: Component {
         defer { enrolment.merge(grants, now: dependencies.wallClock()) }
         return enrolment.roster.merge(bundle.records)
       }
+    case .farewell(let peer, let signature)?:
+      guard let host = enrolment?.signer(ofFarewell: signature, named: peer) else { return }
+      retirements.setFarewell(of: host, at: dependencies.clock().time)
     case .poll?:
-      let summary = RosterMessage.summary(digest: digests.whole, requiresKeys: options.requiresKeys)
+      send(.acceptsEphemeralHosts, to: .peer(message.source), &outbox)
+      let summary = RosterMessage.summary(digest: pollDigest, requiresKeys: options.requiresKeys)
       send(summary, to: .peer(message.source), &outbox)
-    case .summary(let theirs, let requiresKeys)? where dialer.reachable.contains(message.source):
+    case .acceptsEphemeralHosts? where presence.connected.contains(message.source):
+      upToDate.insert(message.source)
+    case .summary(let theirs, let requiresKeys)? where presence.connected.contains(message.source):
       let isFirst: Bool = summaries[message.source] == nil
       summaries[message.source] = (theirs, requiresKeys)
-      guard isFirst, theirs != digests.whole else { return }
-      sendRoster(to: .peer(message.source), &outbox)
+      guard isFirst, theirs != pollDigest else { return }
+      sendRoster(to: message.source, &outbox)
       send(.poll, to: .peer(message.source), &outbox)
     default: break
     }
@@ -277,67 +288,78 @@ package final class MembershipController: Component {
     }
   }
 
-  private func sendRoster(to recipients: GossipRecipients, _ outbox: inout EventOutbox) {
-    if let enrolment { send(enrolment.roster.bundle, to: recipients, &outbox) }
+  private var pollDigest: [UInt8] { gossip?.pollDigest ?? [] }
+
+  private func sendRoster(to peer: PeerName, _ outbox: inout EventOutbox) {
+    // A newcomer is not yet present.
+    let hosts: [HostIdentity] = living + (enrolment?.roster.members(named: peer) ?? [])
+    gossip?.sendState(of: RosterGossip.channel, living: hosts, to: .peer(peer), &outbox)
   }
 
-  /// The whole bundle goes first: a new root without its certificates would void limited hosts.
-  private func send(
-    _ bundle: RecordBundle, to recipients: GossipRecipients, _ outbox: inout EventOutbox
-  ) {
-    if digests.hasLimitedHosts, let grants: [Grant] = enrolment?.sortedGrants {
-      let payload: [UInt8] = RosterMessage.withGrants(bundle, grants).bytes
-      outbox.send(.peers(.sendGossip(Self.grantChannel, payload, to: recipients)))
-    }
-    send(.records(bundle.withoutLimitedHosts), to: recipients, &outbox)
-  }
-
-  private func announceLimitedHosts(_ outbox: inout EventOutbox) {
+  /// Tells the other components and the limited hosts who is a member.
+  private func announceMembers(_ outbox: inout EventOutbox) {
     guard let enrolment else { return }
-    let hosts: [LimitedHost] = enrolment.limitedHosts(now: dependencies.wallClock())
-    guard !hosts.isEmpty || !limitedHosts.isEmpty else { return }
-    if hosts != limitedHosts { outbox.emit(.grants(hosts)) }
-    limitedHosts = hosts
-    let bundle: RecordBundle = enrolment.roster.bundle
-    var views: [PeerName?: [UInt8]] = [:]
-    for host in hosts where host.peer != nil && !host.isLocal {
-      let grants: [Grant] = enrolment.sortedGrants.filter { $0.id == host.macPrefix }
-      views[host.peer] = RosterMessage.withGrants(bundle, grants).bytes
+    let members: Set<HostIdentity> = enrolment.roster.members
+    let expected: Set<PeerName> = retirements.names.union(members.map(\.name)).subtracting([name])
+    outbox.send(.presence(.removed(enrolment.namesWithoutState)))
+    outbox.send(.presence(.expected(expected, by: .roster)))
+    var ephemeral: [PeerName: EphemeralHost] = [:]
+    for host in Array(members) + [enrolment.host] { ephemeral[host.name] = EphemeralHost(host) }
+    if ephemeral != ephemeralHosts {
+      ephemeralHosts = ephemeral
+      outbox.send(.presence(.ephemeral(Set(ephemeral.keys))))
+      outbox.emit(.ephemeralHosts(ephemeral))
     }
-    outbox.send(.views(.membership, views))
+    let limited: [LimitedHost] = enrolment.limitedHosts(now: dependencies.wallClock())
+    guard !limited.isEmpty || !limitedHosts.isEmpty else { return }
+    if limited != limitedHosts { outbox.emit(.grants(limited)) }
+    limitedHosts = limited
+    gossip?.sendEphemeralViews(to: limited, living: living, &outbox)
+    gossip?.sendViews(to: limited, &outbox)
   }
 
   private func send(
     _ message: RosterMessage, to recipients: GossipRecipients, _ outbox: inout EventOutbox
   ) {
-    outbox.send(.peers(.sendGossip(Self.channel, message.bytes, to: recipients)))
+    outbox.send(.peers(.sendGossip(RosterGossip.channel, message.bytes, to: recipients)))
   }
 
   /// Stores, gossips and enforces the records that `change` adds, in that order.
   private func update(
-    announcingTo recipients: GossipRecipients, _ outbox: inout EventOutbox,
-    _ change: (inout Enrolment) -> [SignedRecord]
+    announcingTo recipients: GossipRecipients, retiring due: [HostIdentity: RetirementCause] = [:],
+    _ outbox: inout EventOutbox, _ change: (inout Enrolment) -> [SignedRecord]
   ) {
     guard var changed = enrolment else { return }
     let before: Enrolment = changed
-    let added: [SignedRecord] = change(&changed)
+    var added: [SignedRecord] = change(&changed)
+    var retired: [HostIdentity: RetirementCause] = due
+    if !added.isEmpty { for host in changed.displacedHosts { retired[host] = .replaced } }
+    if !retired.isEmpty {
+      changed.roster.forget(retired.keys)
+      added = added.filter(changed.roster.contains)
+    }
     changed.merge([], now: dependencies.wallClock())
     enrolment = changed
-    guard !added.isEmpty || changed.grants != before.grants else { return }
-    enrolment?.contacts.removeAll { changed.roster.isRevoked($0.name) }
-    digests = RosterDigests(changed)
+    guard !added.isEmpty || !due.isEmpty || changed.grants != before.grants else { return }
+    let gone: Set<PeerName> = retirements.names.subtracting(changed.roster.hosts.map(\.name))
+    enrolment?.contacts.removeAll { changed.roster.isRevoked($0.name) || gone.contains($0.name) }
+    for peer in gone { (nicknames[peer], summaries[peer]) = (nil, nil) }
+    gossip = RosterGossip(changed)
     dialer.needsAddresses = true
     save()
-    log(from: before, to: changed)
-    send(RecordBundle(cluster: before.roster.cluster, records: added), to: recipients, &outbox)
+    log(from: before, to: changed, retired: retired)
+    gossip?.send(added, to: recipients, &outbox)
+    retirements.track(changed, at: dependencies.clock().time)
     outbox.send(.peers(.mesh(.identity(identity))))
-    let revoked: Set<PeerName> = changed.namesWithoutState
-    if revoked != before.namesWithoutState { outbox.emit(.peersRemoved(revoked)) }
-    announceLimitedHosts(&outbox)
+    announce(
+      retired.filter { before.roster.isMember($0.key) || gone.contains($0.key.name) }, &outbox)
+    announceMembers(&outbox)
     dial(&outbox)
   }
 
-  private func log(from former: Enrolment, to current: Enrolment) {
+  private func log(
+    from former: Enrolment, to current: Enrolment, retired: [HostIdentity: RetirementCause]
+  ) {
     for grant in current.sortedGrants where former.grants[grant.id] != grant {
       let host: String = current.grantees(now: 0)[grant.id] ?? ""
       let names: String = grant.networks.map(\.name).joined(separator: ", ")
@@ -347,9 +369,10 @@ package final class MembershipController: Component {
     let (before, after): (Roster, Roster) = (former.roster, current.roster)
     if before.root != after.root { dependencies.logger.notice("the root key was replaced") }
     for host in after.members.symmetricDifference(before.members) {
-      dependencies.logger.notice(
-        after.isMember(host) ? "member added" : "member removed",
-        metadata: ["host": "\(host.title)", "id": "\(host.id)"])
+      var metadata: Logger.Metadata = ["host": "\(host.title)", "id": "\(host.id)"]
+      metadata["cause"] = retired[host].map { .string($0.rawValue) }
+      let ending: Logger.Message = retired[host] == nil ? "member removed" : "member retired"
+      dependencies.logger.notice(after.isMember(host) ? "member added" : ending, metadata: metadata)
     }
   }
 
@@ -364,10 +387,47 @@ package final class MembershipController: Component {
     }
   }
 
+  // MARK: Retirement
+
+  /// The ephemeral members whose records may be passed on.
+  private var living: [HostIdentity] {
+    guard let enrolment, !ephemeralHosts.isEmpty else { return [] }
+    let own: [HostIdentity] = isEphemeral && !hasDeparted ? [enrolment.host] : []
+    let others: [HostIdentity] = retirements.living(in: presence, at: dependencies.clock().time)
+    return (own + others).filter(enrolment.roster.isMember)
+  }
+
+  /// Whether this host's term may be running, or it waits for the name of its predecessor.
+  private var seeksPermanentMember: Bool {
+    isEphemeral && presence.connected.isSubset(of: presence.ephemeral)
+      && (refusal == nil || refusal?.code == Refusal.Cause.nameTaken.rawValue)
+  }
+
+  private func retireDueHosts(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    let due: [HostIdentity: RetirementCause] = retirements.due(in: presence, at: now.time)
+    if !due.isEmpty { update(announcingTo: .nobody, retiring: due, &outbox) { _ in [] } }
+  }
+
+  private func announce(_ retired: [HostIdentity: RetirementCause], _ outbox: inout EventOutbox) {
+    guard !retired.isEmpty else { return }
+    outbox.emit(.hostsRetired(retired.reduce(into: [:]) { $0[$1.key.name] = $1.value }))
+    let ended: [PeerName] = retired.filter { $1 != .replaced }.map(\.key.name).sorted()
+    outbox.send(.presence(.retired(ended)))
+    outbox.send(.peers(.mesh(.retired(ended))))
+  }
+
+  /// Has the members retire this host as soon as it leaves the mesh, if it is ephemeral.
+  package func sayFarewell(_ outbox: inout EventOutbox) {
+    guard let enrolment, isEphemeral else { return }
+    hasDeparted = true
+    send(enrolment.farewell, to: .everybody, &outbox)
+  }
+
   // MARK: Addresses of members
 
   private func dial(isRepeating: Bool = false, _ outbox: inout EventOutbox) {
-    for input in dialer.inputs(for: enrolment?.contacts ?? [], isRepeating: isRepeating) {
+    let contacts: [Contact] = enrolment?.contacts ?? []
+    for input in dialer.inputs(for: contacts, in: presence, isRepeating: isRepeating) {
       outbox.send(.peers(.mesh(input)))
     }
   }
@@ -453,16 +513,16 @@ package final class MembershipController: Component {
 
   /// Asks all hosts for their digests.
   package func poll(_ outbox: inout EventOutbox) {
-    summaries = [:]
+    (summaries, upToDate) = ([:], [])
     if enrolment != nil { send(.poll, to: .everybody, &outbox) }
   }
 
   /// Whether every reachable member has answered the poll with this host's digest.
   package var isPollComplete: Bool {
     isLimited
-      || dialer.reachable.subtracting(limitedPeers).allSatisfy {
+      || presence.connected.allSatisfy {
         enrolment?.roster.members(named: $0).isEmpty != false
-          || summaries[$0]?.digest == digests.whole
+          || summaries[$0]?.digest == pollDigest
       }
   }
 
@@ -482,25 +542,33 @@ package final class MembershipController: Component {
   }
 
   package func hosts(in mesh: MeshReport) throws(ControlPlaneError) -> [HostReport] {
-    try enrolled().hostReports(in: mesh, called: nickname).map { host in
+    let now: Duration = dependencies.clock().time
+    return try enrolled().hostReports(in: mesh, called: nickname).map { host in
       guard host.isAdmitted else { return host }
       var host: HostReport = host
-      let summary = host.isLocal ? (digests.whole, options.requiresKeys) : summaries[host.name]
-      (host.isInSync, host.requiresKeys) = (summary.map { $0.0 == digests.whole }, summary?.1)
-      if !host.isReachable, lostMembers.contains(host.name), let time = unreachableSince[host.name]
-      {
-        host.lastContactSeconds = UInt64(time.duration(to: dependencies.clock()).components.seconds)
+      let summary = host.isLocal ? (pollDigest, options.requiresKeys) : summaries[host.name]
+      (host.isInSync, host.requiresKeys) = (summary.map { $0.0 == pollDigest }, summary?.1)
+      host.acceptsEphemeralHosts = summary.map { _ in host.isLocal || upToDate.contains(host.name) }
+      if !host.isReachable, presence.wasConnected(host.name) {
+        host.lastContactSeconds = UInt64(
+          presence.absence(of: host.name, at: now).components.seconds)
       }
+      host.retiresInSeconds = enrolment?.roster.members(named: host.name).first
+        .flatMap { retirements.remainingTerm(of: $0, in: presence, at: now) }
+        .map { UInt64($0.components.seconds) }
       return host
     }
   }
 
   package func invitations() throws(ControlPlaneError) -> [InvitationReport] {
-    try enrolled().roster.invitationReports(now: dependencies.wallClock(), called: nickname)
+    try enrolled().roster.invitationReports(now: dependencies.wallClock(), called: nickname) {
+      $0.name == name || presence.isPresent($0.name)
+    }
   }
 
   package func report(in mesh: MeshReport) -> MembershipReport? {
-    var report: MembershipReport? = enrolment?.report(refusal: refusal ?? ownExpiry)
+    var report: MembershipReport? = enrolment?.report(
+      refusal: refusal ?? ownExpiry, now: dependencies.wallClock())
     if mesh.counts.refusedMessages > 0 { report?.refusedMessages = mesh.counts.refusedMessages }
     if !options.requiresKeys { report?.migration = enrolment?.migrationStep(in: mesh) }
     return report
@@ -509,16 +577,28 @@ package final class MembershipController: Component {
   package var problems: [Problem] {
     let own: [Problem] = Problem.present([
       .keysNotStored: storageProblem, .tokenMismatch: tokenProblem, .memberAbsent: absenceProblem,
+      .memberOutdated: outdatedProblem, .hostRetired: hasDeparted ? Self.departureNotice : nil,
     ])
     return own + (enrolment?.problems(refusal: refusal ?? ownExpiry) ?? [])
   }
 
+  private var outdatedProblem: String? {
+    guard let enrolment else { return nil }
+    let names: [String] = outdated.filter { !enrolment.roster.isRevoked($0) }.map {
+      enrolment.roster.members(named: $0).first.map(nickname) ?? "\($0)"
+    }
+    return names.sorted().abridged.map {
+      "members refuse this host because it is ephemeral: \($0); upgrade them to Weft 0.7.0 or later"
+    }
+  }
+
   private var absenceProblem: String? {
     guard let enrolment, enrolment.isMember, refusal == nil else { return nil }
-    let now: MeshInstant = dependencies.clock()
-    let absent: [HostIdentity] = unreachableSince.filter { $1.duration(to: now) >= Self.absenceMax }
-      .keys
-      .flatMap(enrolment.roster.members(named:))
+    let now: Duration = dependencies.clock().time
+    let absent: Set<HostIdentity> = enrolment.roster.members.filter {
+      ($0.kind == .permanent || $0.isLimited && !isLimited) && $0.name != name
+        && presence.absence(of: $0.name, at: now) >= Self.absenceMax
+    }
     return absent.map(nickname).sorted().abridged.map {
       "members have been unreachable for more than 10 minutes: \($0); start Weft there and check "
         + "the network, or run 'weft remove' for a host that is gone"
@@ -527,6 +607,13 @@ package final class MembershipController: Component {
 }
 
 extension Enrolment {
+  /// The other ephemeral hosts whose names have passed to a new key.
+  fileprivate var displacedHosts: Set<HostIdentity> {
+    roster.ephemeralHosts.filter {
+      $0 != host && !roster.isMember($0) && !roster.members(named: $0.name).isEmpty
+    }
+  }
+
   /// The peers that own no addresses or records: removed hosts and other hosts that are limited.
   fileprivate var namesWithoutState: Set<PeerName> {
     roster.revokedNames.union(roster.limitedNames.subtracting([host.name]))

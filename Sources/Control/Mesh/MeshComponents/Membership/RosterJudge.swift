@@ -14,6 +14,8 @@ struct RosterJudge: PeerJudge {
   var requiresKeys: Bool = true
   /// Whether this host allocates addresses and has no ring yet.
   var awaitsRing: Bool = false
+  /// The ephemeral members that are unreachable.
+  var absent: Set<PeerName> = []
   /// Returns Unix time in seconds.
   let wallClock: @Sendable () -> Int
 
@@ -53,7 +55,7 @@ struct RosterJudge: PeerJudge {
   func verdict(on peer: PeerCredential, isReview: Bool) throws(Refusal) -> Enrolment.Verdict {
     try enrolment.judge(
       name: peer.name, key: peer.key, credential: peer.credential, now: wallClock(),
-      isReview: isReview, awaitsRing: awaitsRing)
+      isReview: isReview, awaitsRing: awaitsRing, absent: absent)
   }
 
   func remedy(for refusal: PeerRefusal) -> String? {

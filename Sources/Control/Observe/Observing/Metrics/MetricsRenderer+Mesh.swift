@@ -34,6 +34,13 @@ extension MetricsRenderer {
       "weft_limited_messages_refused_total",
       "Messages that limited hosts were not allowed to send.",
       [Sample(mesh.membership?.refusedMessages ?? 0)])
+    gauge(
+      "weft_ephemeral_hosts", "Ephemeral hosts that have joined and are not retired.",
+      [Sample(UInt64(mesh.membership?.ephemeral ?? 0))])
+    let expiries: [String: UInt64] = mesh.membership?.invitationSecondsLeft ?? [:]
+    gauge(
+      "weft_invitation_remaining_seconds", "Time until an open reusable invitation expires.",
+      expiries.sorted { $0.key < $1.key }.map { Sample($0.value, [("id", $0.key)]) })
     let paths: [PeerPathReport] = mesh.paths ?? []
     gauge(
       "weft_peer_path_info", "How frames reach the peer.",

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Components
+import Inet
+import Membership
+import Presence
+
+/// Decides when this host forgets an ephemeral host, and whose records it passes on until then.
+///
+/// Each host decides alone, and no tombstone is needed: only the records of hosts that are present
+/// are passed on, so gossip cannot keep a dead host alive.
+struct RetirementSchedule {
+  /// How soon after its farewell a host must leave the mesh.
+  private static let farewellTimeout: Duration = .seconds(30)
+
+  private struct Entry {
+    /// When the roster got the host. Its name may have been absent for longer, under another key.
+    let listed: Duration
+    var farewell: Duration?
+  }
+
+  /// The other ephemeral hosts that have a certificate.
+  private var entries: [HostIdentity: Entry] = [:]
+  /// The permanent members; nil if this host is one of them.
+  private var anchors: [PeerName]?
+
+  var names: Set<PeerName> { Set(entries.keys.map(\.name)) }
+
+  mutating func track(_ enrolment: Enrolment, at now: Duration) {
+    let hosts: Set<HostIdentity> = enrolment.roster.ephemeralHosts.subtracting([enrolment.host])
+    entries = hosts.reduce(into: [:]) { $0[$1] = entries[$1] ?? Entry(listed: now) }
+    anchors =
+      enrolment.host.kind == .permanent ? nil : enrolment.roster.permanentMembers.map(\.name)
+  }
+
+  /// Nil withdraws a farewell.
+  mutating func setFarewell(of host: HostIdentity, at time: Duration?) {
+    entries[host]?.farewell = time
+  }
+
+  private func isLeaving(_ entry: Entry, at now: Duration) -> Bool {
+    entry.farewell.map { now - $0 <= Self.farewellTimeout } ?? false
+  }
+
+  /// Returns the other hosts whose records may be passed on.
+  func living(in presence: PresenceTable, at now: Duration) -> [HostIdentity] {
+    entries.filter { presence.isPresent($0.name) && !isLeaving($1, at: now) }.map(\.key)
+  }
+
+  func due(in presence: PresenceTable, at now: Duration) -> [HostIdentity: RetirementCause] {
+    var due: [HostIdentity: RetirementCause] = [:]
+    for (host, entry) in entries where presence.state(of: host.name) != .connected {
+      if isLeaving(entry, at: now) {
+        due[host] = .departed
+      } else if remainingTerm(of: host, in: presence, at: now) == .zero {
+        due[host] = .absent
+      }
+    }
+    return due
+  }
+
+  /// Returns nil while the term does not run. It does not on a host that is cut off from all
+  /// permanent members, or else both sides of a partition would retire each other.
+  func remainingTerm(
+    of host: HostIdentity, in presence: PresenceTable, at now: Duration
+  ) -> Duration? {
+    guard let entry: Entry = entries[host], let tenure: Tenure = host.tenure,
+      !presence.isPresent(host.name)
+    else { return nil }
+    var elapsed: Duration = now - entry.listed
+    if !presence.isRetired(host.name) {
+      elapsed = min(elapsed, presence.age(of: host.name, at: now))
+    }
+    if let reached: [PeerName] = anchors?.filter(presence.connected.contains) {
+      guard let longest = reached.map({ presence.age(of: $0, at: now) }).max() else { return nil }
+      elapsed = min(elapsed, longest)
+    }
+    return max(.zero, .seconds(tenure.seconds) - elapsed)
+  }
+}
