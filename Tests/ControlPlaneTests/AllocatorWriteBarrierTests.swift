@@ -23,7 +23,7 @@ import Testing
   }
 
   private func say(_ text: String) -> AllocatorWriteBarrier.DeferredEffect {
-    .sendGossip(Array(text.utf8), of: nil, to: .everybody)
+    .sendGossip(Array(text.utf8), on: RingGossip.channel, to: .everybody)
   }
 
   @Test func whatFollowsFromNothingIsDoneAtOnce() {
@@ -37,10 +37,10 @@ import Testing
     var pendingWrites = AllocatorWriteBarrier()
     pendingWrites.add(change)
     pendingWrites.add(say("a"))
-    #expect(!pendingWrites.hasReadyEffects)
+    #expect(pendingWrites.takeDeferredEffects().isEmpty)
     #expect(pendingWrites.takeChanges() == [change])
     pendingWrites.add(say("b"))
-    #expect(!pendingWrites.hasReadyEffects, "b may tell of the change as well")
+    #expect(pendingWrites.takeDeferredEffects().isEmpty, "b may tell of the change as well")
     pendingWrites.recordSaved(nil, at: now)
     #expect(texts(pendingWrites.takeDeferredEffects()) == ["a", "b"])
   }
@@ -70,7 +70,7 @@ import Testing
     pendingWrites.add(change)
     pendingWrites.recordSaved("the disk is full", at: now)
     #expect(pendingWrites.problem == "the disk is full")
-    #expect(!pendingWrites.hasReadyEffects && pendingWrites.takeChanges() == nil)
+    #expect(pendingWrites.takeDeferredEffects().isEmpty && pendingWrites.takeChanges() == nil)
     pendingWrites.tryAgain(at: now.advanced(by: .seconds(4)))
     #expect(pendingWrites.takeChanges() == nil, "not at once")
     pendingWrites.tryAgain(at: now.advanced(by: .seconds(5)))

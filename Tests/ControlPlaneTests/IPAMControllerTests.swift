@@ -153,7 +153,7 @@ import Testing
       return false
     }
     #expect(
-      try !says { $0.handle(.stateWanted(IPAMController.channel, by: .everybody), at: now, &$1) })
+      try !says { $0.handle(.stateWanted(RingGossip.channel, by: .everybody), at: now, &$1) })
     #expect(try says { $0.saveFinished(problem: nil, at: now, &$1) })
   }
 

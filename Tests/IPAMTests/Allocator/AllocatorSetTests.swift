@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Presence
 import TestSupport
 import Testing
 
@@ -30,7 +31,7 @@ private struct TwoHosts {
       .init(range: .of("10.32.0.0/12"), start: .observer), name: Self.names[host], uid: 1,
       nickname: "h\(host)", saved: disks[host], subnetRings: rows[host],
       random: SeededGenerator(seed: testSeed()), now: .zero)
-    set.withEach { $0.peersFound([Self.names[1 - host]]) }
+    set.withEach { $0.apply(.found([Self.names[1 - host]])) }
     return set
   }
 

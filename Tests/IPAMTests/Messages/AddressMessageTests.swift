@@ -3,6 +3,7 @@
 import CaptureSupport
 import Gob
 import Inet
+import Presence
 import TestSupport
 import Testing
 
@@ -195,7 +196,7 @@ import Testing
       .init(range: .of("10.32.0.0/12"), start: .consensus(peerCount: 3)), name: c, uid: 7,
       nickname: "hostC", saved: SavedAllocatorState(), random: SeededGenerator(seed: testSeed()),
       now: .zero)
-    allocator.peersFound([PeerName(bits: 0x0200_0000_000A), PeerName(bits: 0x0200_0000_000B)])
+    allocator.apply(.found([PeerName(bits: 0x0200_0000_000A), PeerName(bits: 0x0200_0000_000B)]))
     for (way, source, payload) in try Self.messages() {
       try allocator.handle(payload, way, from: source, at: .seconds(1))
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Presence
 import TestSupport
 import Testing
 
@@ -82,10 +83,10 @@ import Testing
     var world = try world(3)
     let (lost, removed, now) = (world.hosts[1].name, world.hosts[2].name, world.now)
     for host in 1...2 { try world.lose(host) }
-    if isRemovedFirst { try world.act(0) { $0.setRevoked([removed]) } }
+    if isRemovedFirst { try world.act(0) { $0.apply(.removed([removed])) } }
     try world.act(0) { try $0.takeOver(lost, at: now) }
     #expect(world.hosts[0].allocator?.takeovers[lost]?.awaits.isEmpty == isRemovedFirst)
-    try world.act(0) { $0.setRevoked([removed]) }
+    try world.act(0) { $0.apply(.removed([removed])) }
     #expect(world.hosts[0].allocator?.takeovers[lost]?.ranges == [])
   }
 
@@ -94,10 +95,10 @@ import Testing
     let (removed, late, now) = (world.hosts[1].name, world.hosts[2].name, world.now)
     for host in 1...2 { try world.lose(host) }
     try world.act(0) {
-      $0.setRevoked([removed])
+      $0.apply(.removed([removed]))
       try $0.takeOver(removed, at: now)
-      $0.peersFound([removed])
-      $0.peersForgotten([removed], at: now)
+      $0.apply(.found([removed]))
+      $0.apply(.forgotten([removed]), at: now)
     }
     #expect(world.hosts[0].allocator?.takeovers[removed]?.awaits == [late])
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Presence
 import TestSupport
 
 @testable import IPAM
@@ -140,8 +141,8 @@ struct World {
       let (lost, new) = (hosts[host].found.subtracting(there), there.subtracting(hosts[host].found))
       hosts[host].found = there
       let names = (lost.sorted().map { hosts[$0].name }, new.sorted().map { hosts[$0].name })
-      if !lost.isEmpty { try act(host) { $0.peersForgotten(names.0, at: now) } }
-      if !new.isEmpty { try act(host) { $0.peersFound(names.1) } }
+      if !lost.isEmpty { try act(host) { $0.apply(.forgotten(names.0), at: now) } }
+      if !new.isEmpty { try act(host) { $0.apply(.found(names.1)) } }
       for other in new.sorted() { try emitState(of: host, to: other, .gossip, isSure: true) }
     }
   }
@@ -153,6 +154,7 @@ struct World {
     guard var allocator = hosts[host].allocator else { return }
     let before = isLogging ? allocator.summary : ""
     try body(&allocator)
+    _ = allocator.presence.apply(.expected(allocator.expectedPeers, by: .addresses), at: now)
     let after = isLogging ? allocator.summary : ""
     let effects = allocator.takeEffects()
     hosts[host].allocator = allocator

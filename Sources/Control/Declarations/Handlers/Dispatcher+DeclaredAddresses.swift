@@ -53,8 +53,7 @@ extension Dispatcher {
   ) throws(ControlPlaneError) -> IPv4Prefix {
     try checkNotRemoved()
     let typed: IPv4Prefix? = argument.certain.flatMap { prefix in
-      needsConsent || addresses?.outsideSubnets.contains { $0.contains(prefix.address) } == true
-        ? nil : prefix
+      needsConsent || addresses?.needsConsent(for: prefix.address) == true ? nil : prefix
     }
     if let typed, addresses?.hasRing != true { return typed }
     if declarations.orders[subject]?.argument != argument {

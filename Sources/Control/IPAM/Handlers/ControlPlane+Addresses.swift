@@ -55,7 +55,7 @@ extension ControlPlane {
 
   /// False for a claim in the allocation range that waits for neither a peer nor the disk.
   private func canBeGranted(_ number: UInt64, _ argument: AddressArgument) -> Bool {
-    guard case .address(let prefix) = argument, !isInOutsideSubnet(prefix.address),
+    guard case .address(let prefix) = argument, !needsConsent(for: prefix.address),
       let addresses = dispatcher.addresses
     else { return true }
     return addresses.awaitsPeer(number, at: dependencies.clock()) || addresses.isSaving
@@ -85,12 +85,12 @@ extension ControlPlane {
   ///
   /// If the owning peer is unreachable or holds a possibly stale lease, the address is used anyway
   /// and only ARP detects conflicts. `IPAMController` retries the claim while a container has the
-  /// address, and reports this in the status. Subnets outside the allocation range make no such
-  /// exception: there the claim may wait for `timeout`, and must succeed.
+  /// address, and reports this in the status. If the address `needsConsent`, there is no such
+  /// exception: the claim may wait for `timeout`, and must succeed.
   private func claim(
     _ prefix: IPv4Prefix, for holder: String, timeout: Duration
   ) async throws(ControlPlaneError) -> AddressGrant {
-    if isInOutsideSubnet(prefix.address) {
+    if needsConsent(for: prefix.address) {
       return try await obtain(.address(prefix), for: holder, timeout: timeout)
     }
     let typed = AddressGrant(address: prefix, isNew: false)
@@ -103,8 +103,8 @@ extension ControlPlane {
     }
   }
 
-  private func isInOutsideSubnet(_ address: IPv4Address) -> Bool {
-    dispatcher.addresses?.outsideSubnets.contains { $0.contains(address) } == true
+  private func needsConsent(for address: IPv4Address) -> Bool {
+    dispatcher.addresses?.needsConsent(for: address) == true
   }
 
   private func giveBack(_ grants: [AddressGrant], of holder: String) {
@@ -333,6 +333,12 @@ extension Dispatcher {
 
   /// Returns the IPAM status, or nil if IPAM is not configured.
   func allocationReport() -> AllocationReport? {
-    addresses?.report(at: dependencies.clock()) ?? options.reportWithoutAllocation
+    guard var report = addresses?.report(at: dependencies.clock()) else {
+      return options.reportWithoutAllocation
+    }
+    for (index, loan) in (report.loans ?? []).enumerated() {
+      report.loans?[index].owner = reference(to: loan.owner.name)
+    }
+    return report
   }
 }

@@ -22,6 +22,8 @@ public enum AddressError: Error, Hashable, Sendable {
   case ambiguousPeer(String, peers: [PeerName])
   /// This host has handed over its ranges and no longer allocates.
   case hasLeft
+  /// An ephemeral host cannot own ranges.
+  case ephemeral
 }
 
 extension AddressError: CustomStringConvertible {
@@ -45,6 +47,8 @@ extension AddressError: CustomStringConvertible {
     case .ambiguousPeer(let nickname, let peers):
       "several peers are called '\(nickname)'; name one of "
         + peers.map(\.description).joined(separator: ", ")
+    case .ephemeral:
+      "an ephemeral host cannot take addresses over; run 'weft rmpeer' on a permanent host"
     case .hasLeft: "this host has handed its addresses over to the others; start weftd again"
     }
   }

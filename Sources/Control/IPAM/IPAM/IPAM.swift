@@ -7,6 +7,7 @@
 // turns requests, messages and time into `AllocatorEffect`s; `SavedAllocatorState` is its
 // persistent state and `AllocatorStatus` its status. Ring/ has the ring and its merge, Election/
 // the initial consensus, Space/ free and allocated addresses, and Messages/ the wire format.
+// Ephemeral hosts own no part of the ring, and borrow addresses instead (`LoanExchange`).
 //
 // Addresses are unique because only a range's owner modifies it, and changes are durable before
 // they are sent. Three cases need extra care:

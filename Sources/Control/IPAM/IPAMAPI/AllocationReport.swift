@@ -124,6 +124,10 @@ package struct AllocationReport: Codable, Sendable, Equatable, ProblemReporting 
   package var parts: [OwnedRange]
   /// The address space per peer, local peer first.
   package var shares: [PeerTotal]
+  /// What each ephemeral host has borrowed, also outside the range; nil without any loan.
+  package var loans: [PeerTotal]?
+  /// The number of addresses that this host has lent of its share; nil without any loan.
+  package var lentCount: UInt64?
   /// The number of addresses allocated from the range on this host.
   package var activeCount: Int
   /// The allocations and claims that have not completed, oldest first.
@@ -152,7 +156,8 @@ package struct AllocationReport: Codable, Sendable, Equatable, ProblemReporting 
   }
 
   private enum CodingKeys: String, CodingKey {
-    case phase, range, consensus, parts, shares, waiting, obstacle, problems
+    case phase, range, consensus, parts, shares, loans, waiting, obstacle, problems
+    case lentCount = "lent"
     case defaultSubnet = "default_subnet"
     case problemDetails = "problem_details"
     case ipv6Prefix = "ipv6_prefix"
@@ -189,7 +194,7 @@ extension AllocationReport {
   /// The number of addresses this host can allocate without requesting space from peers.
   package var freeCount: UInt64 {
     let own = shares.first?.count ?? 0
-    return own - min(own, UInt64(clamping: activeCount))
+    return own - min(own, UInt64(clamping: activeCount) &+ (lentCount ?? 0))
   }
 
   /// The number of addresses owned by unreachable peers.

@@ -17,6 +17,13 @@ extension TextReport {
           ? "this host, \(allocation.activeCount) in use" : share.isReachable ? "" : "unreachable",
       ])
     }
+    for loan in allocation.loans ?? [] where loan.owner.name != allocation.shares.first?.owner.name
+    {
+      table.append([
+        loan.owner.title, "\(loan.owner.name)", "\(loan.count)", "",
+        loan.isReachable ? "borrowed" : "borrowed, unreachable",
+      ])
+    }
     let status: [(String, String)] =
       allocation.phase == .ready ? [] : [("Status", WeaveCompatibleRenderer.phase(allocation))]
     let rows: [(String, String)] =

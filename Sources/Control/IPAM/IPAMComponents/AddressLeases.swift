@@ -32,7 +32,7 @@ package struct AddressLeases {
   static let quarantineTime = Duration.seconds(600)
 
   /// The active leases, keyed by host interface name.
-  private var present: [String: Lease] = [:]
+  private(set) var present: [String: Lease] = [:]
   private var pendingReleases: [IPv4Address: PendingRelease] = [:]
 
   /// Schedules the saved container addresses for release, unless their owners reappear.

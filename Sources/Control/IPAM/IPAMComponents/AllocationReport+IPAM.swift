@@ -10,19 +10,26 @@ extension AllocationReport {
       phase: Phase(report.phase), range: report.range, defaultSubnet: report.defaultSubnet,
       consensus: report.consensus.map { Consensus(known: $0.knownCount, quorum: $0.quorum) },
       parts: report.entries.map { OwnedRange($0) },
-      shares: report.shares.map { share in
-        PeerTotal(
-          owner: PeerReference(name: share.peer, nickname: share.nickname), count: share.count,
-          isReachable: share.isReachable,
-          goneSeconds: share.goneFor.map { UInt64(clamping: $0.components.seconds) })
-      },
+      shares: report.shares.map { PeerTotal($0) },
       activeCount: report.activeCount,
       waiting: report.waiting.map { waiting in
         PendingRequest(
           holder: waiting.holder, wanted: waiting.wanted, isClaim: waiting.isClaim,
           seconds: UInt64(clamping: waiting.time.components.seconds), reason: waiting.explanation)
       })
-    add(report.conflicts.coded(.rangeOwnership))
+    if !report.loans.isEmpty {
+      (loans, lentCount) = (report.loans.map { PeerTotal($0) }, report.lentCount)
+    }
+    add(report.conflicts.coded(.rangeOwnership) + report.shortages.coded(.addressesStranded))
+  }
+}
+
+extension AllocationReport.PeerTotal {
+  fileprivate init(_ share: AllocatorStatus.PeerTotal) {
+    self.init(
+      owner: PeerReference(name: share.peer, nickname: share.nickname), count: share.count,
+      isReachable: share.isReachable,
+      goneSeconds: share.goneFor.map { UInt64(clamping: $0.components.seconds) })
   }
 }
 

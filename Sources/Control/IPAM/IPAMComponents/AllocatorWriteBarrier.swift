@@ -12,7 +12,7 @@ internal import Store
 struct AllocatorWriteBarrier {
   /// An effect that is visible to peers or clients.
   enum DeferredEffect {
-    case sendGossip([UInt8], of: SubnetRingID?, to: GossipRecipients)
+    case sendGossip([UInt8], on: GossipChannel, to: GossipRecipients)
     /// Completes the request with this ID.
     case answer(UInt64, Result<IPv4Prefix, AddressError>)
   }
@@ -44,9 +44,6 @@ struct AllocatorWriteBarrier {
   }
 
   var isWriting: Bool { inFlight != nil }
-
-  /// Whether any effect is ready to run.
-  var hasReadyEffects: Bool { !free.isEmpty }
 
   /// Removes and returns the ready effects, in order.
   mutating func takeDeferredEffects() -> [DeferredEffect] {

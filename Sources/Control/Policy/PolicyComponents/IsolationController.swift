@@ -24,6 +24,8 @@ package final class IsolationController: Component {
   private var blocked: Set<IPv4Prefix> = []
   /// The subnets of the cluster's named networks outside `range`.
   private var outside: Set<IPv4Prefix> = []
+  /// A container with one of these addresses is isolated whatever the configuration says.
+  private var lost: Set<IPv4Address> = []
   private var lastEmitted = IsolationRules()
   /// Whether a `Message.isolationDue` is queued. Startup restores hundreds of containers at once.
   private var isDue: Bool = false
@@ -40,6 +42,7 @@ package final class IsolationController: Component {
       containersByPort[port] = attachedContainer
     case .configured(let wanted): options = wanted.config.isolation
     case .hostAddresses(let addresses) where addresses != hostAddresses: hostAddresses = addresses
+    case .addressesLost(let addresses): lost = addresses
     default: return
     }
     if !isDue { outbox.send(.isolationDue) }
@@ -62,13 +65,13 @@ package final class IsolationController: Component {
 
   private func permitted(_ container: AttachedContainer) -> IsolationRules.PermittedSourceAddresses
   {
-    guard !blocked.isEmpty else { return container.identity }
+    guard !blocked.isEmpty || !lost.isEmpty else { return container.identity }
     // A port without any address would receive from all subnets.
     let unusable = IPv4Prefix(IPv4Address(bits: .max), clamping: 32)
     return IsolationRules.PermittedSourceAddresses(
       mac: container.identity.mac,
       addresses: container.identity.addresses.map {
-        blocked.contains($0.subnet) ? unusable : $0
+        blocked.contains($0.subnet) || lost.contains($0.address) ? unusable : $0
       })
   }
 
@@ -81,10 +84,13 @@ package final class IsolationController: Component {
   private var rules: IsolationRules {
     var rules = IsolationRules()
     rules.prefix = prefix
-    guard options.scope != .off else { return rules }
-    rules.ports = containersByPort.compactMapValues {
-      $0.isIsolated ?? (options.scope == .all) ? permitted($0) : nil
+    rules.ports = containersByPort.compactMapValues { container in
+      let isIsolated: Bool =
+        options.scope != .off && container.isIsolated ?? (options.scope == .all)
+      return isIsolated || container.identity.addresses.contains { lost.contains($0.address) }
+        ? permitted(container) : nil
     }
+    guard options.scope != .off else { return rules }
     // Needed even without isolated ports: the host must not route between remote containers.
     rules.subnets = subnets(
       rules.ports.isEmpty ? [] : containersByPort.values.flatMap(\.identity.addresses))

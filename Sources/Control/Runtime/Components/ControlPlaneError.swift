@@ -138,6 +138,7 @@ extension ControlPlaneError: ServiceErrorConvertible {
     case .held, .owned: .addressTaken
     case .connected: .inUse
     case .hasLeft: .hostReset
+    case .ephemeral: .conflict
     case .unreachable: .addressPending
     }
   }
@@ -161,7 +162,7 @@ extension ControlPlaneError: ServiceErrorConvertible {
     switch error {
     case .malformed, .subnet, .ambiguousPeer: .invalidRequest
     case .unknownPeer: .notFound
-    case .held, .owned, .connected, .hasLeft: .conflict
+    case .held, .owned, .connected, .hasLeft, .ephemeral: .conflict
     case .unreachable: .unavailable
     }
   }

@@ -82,6 +82,8 @@ package indirect enum Event {
 
   /// All overlay addresses that IPAM has allocated to the host itself.
   case hostAddresses([IPv4Prefix])
+  /// All addresses of local interfaces that another host may use, because of a loan or its end.
+  case addressesLost(Set<IPv4Address>)
   /// The local containers, running or not, that addresses now belong to; nil if no longer to any.
   case containerAddressesChanged([IPv4Address: ContainerAddress?])
   /// The hosts that own a part of any address ring.

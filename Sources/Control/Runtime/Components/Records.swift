@@ -30,6 +30,8 @@ package enum StoreRecordKind: String, Sendable {
   case subnetRing = "subnet ring"
   /// An `AddressHistory.Entry`, keyed by address.
   case addressHistory = "address history"
+  /// A `Loan`, keyed by its first address.
+  case loan
   /// The subnet of a named network, keyed by its name in podman.
   case podmanNetwork = "podman network"
   /// The `ContainerDeclaration` of a Docker container with Weft's labels, keyed by short ID.

@@ -97,7 +97,9 @@ final class Dispatcher {
     {
       addresses = IPAMController(
         allocation, name: name, nickname: mesh.nickname, saved: saved.addresses,
-        subnetRings: saved.subnetRings, history: saved.addressHistory, random: random, dependencies)
+        subnetRings: saved.subnetRings, history: saved.addressHistory,
+        loans: Array(saved.loans.values), term: options.ephemeral?.term, random: random,
+        dependencies)
       networks = NetworkController(
         allocation.settings, name: name, nickname: mesh.nickname, saved: saved.networks,
         logger: dependencies.logger, at: dependencies.clock(), wallClock: dependencies.wallClock,

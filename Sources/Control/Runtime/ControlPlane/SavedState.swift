@@ -20,6 +20,7 @@ extension ControlPlane {
     var addresses = SavedAllocatorState()
     var subnetRings: [SubnetRingID: [String: PersistedRingRow]] = [:]
     var addressHistory = AddressHistory()
+    var loans: [String: Loan] = [:]
     /// The peers to dial.
     var targets = StoredPeerTargets(configured: [], wanted: [])
     var networks = SavedNetworks()
@@ -44,6 +45,7 @@ extension ControlPlane {
       addresses = try SavedAllocatorState(stored, from: path)
       subnetRings = try stored.subnetRings(from: path)
       addressHistory = try AddressHistory(stored, from: path)
+      loans = try stored.records(.loan, from: path)
       networks = try SavedNetworks(stored, from: path)
       targets = stored.targets
       peers = SavedPeers(stored, from: path)

@@ -7,7 +7,6 @@ import Forwarding
 import Foundation
 import IPAM
 import IPAMAPI
-import IPAMComponents
 import Inet
 import Membership
 import MeshAPI
@@ -20,6 +19,7 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
+@testable import IPAMComponents
 @testable import Mesh
 @testable import Replication
 
@@ -294,7 +294,9 @@ final class LimitedCluster {
 extension HostWorld.Machine {
   var name: PeerName { options.peerName }
   var mesh: MeshStateMachine? { field("machine", of: daemon?.dispatcher.peers) }
-  var allocators: AllocatorSet? { field("allocator", of: daemon?.dispatcher.addresses) }
+  var allocators: AllocatorSet? {
+    (field("book", of: daemon?.dispatcher.addresses) as AddressBook?)?.allocator
+  }
   var enrolment: Enrolment? { field("enrolment", of: daemon?.dispatcher.members) }
 
   func lookUp(_ name: String) -> [String] { daemon?.dispatcher.names?.lookUp(name) ?? [] }

@@ -2,7 +2,6 @@
 
 import DNSComponents
 import DataplaneTestSupport
-import IPAM
 import IPAMComponents
 import Inet
 import Replication
@@ -11,6 +10,7 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
+@testable import IPAM
 @testable import Membership
 @testable import Mesh
 @testable import MeshComponents
@@ -25,6 +25,7 @@ final class MisbehavingHost {
     case topology, nameserver
     case addresses = "IPallocation"
     case subnets = "weft-subnets"
+    case loans = "weft-loans"
     case networks = "weft-networks"
     case weights = "weft-weights"
     case directory = "weft-directory"
@@ -177,6 +178,11 @@ final class MisbehavingHost {
       let state: [[UInt8]] = ownState(on: channel)
       try cluster.check(!state.isEmpty, "vps has state on \(channel)")
       return state + [[]]
+    case .loans:
+      let loan = Loan(
+        range: AddressRange(LimitedCluster.closed), version: 9, borrower: PeerName(bits: 2),
+        termSeconds: 600)
+      return [LoanMessage.update([loan]).bytes, LoanMessage.audit([loan]).bytes]
     case .subnets:
       let ring = SubnetRingID(read("172.22.1.0/24"), created: 1)
       return [Array("\(ring)\n".utf8) + (try ownRing())]

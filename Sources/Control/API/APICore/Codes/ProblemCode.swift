@@ -67,6 +67,8 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   // Addresses and names.
   case rangeOverlapsRoute = "range_overlaps_route"
   case rangeOwnership = "range_ownership"
+  case addressesStranded = "addresses_stranded"
+  case addressLost = "address_lost"
   case addressInDoubt = "address_in_doubt"
   case addressDuplicated = "address_duplicated"
   case networkConflict = "network_conflict"

@@ -18,6 +18,8 @@ package final class HostAddressController: Component {
   private static let retrySeconds: Int = 5
   /// For how many ticks an address must be unused, so that the next replica still finds it.
   private static let lingerSeconds: Int = 2
+  /// For how many ticks a lost address may come back, before claims get another one.
+  private static let regainSeconds: Int = 10
 
   private struct Allocation {
     /// Nil while the request is pending.
@@ -36,7 +38,9 @@ package final class HostAddressController: Component {
   private var outsideSubnets: [IPv4Prefix] = []
   /// The last value sent in `Event.routeCollisions`.
   private var collisions: [IPv4Prefix: String] = [:]
-  /// The addresses that are kept off weft0 because of `collisions`.
+  /// For how many ticks each address of `Event.addressesLost` has been lost.
+  private var secondsLost: [IPv4Address: Int] = [:]
+  /// The addresses that are kept off weft0 because of `collisions`, or because they are lost.
   private var withdrawn: [IPv4Prefix] = []
   /// The last value sent in `Event.overlayAddresses`.
   private var reportedAddresses: [IPv4Prefix] = []
@@ -76,12 +80,14 @@ package final class HostAddressController: Component {
       outsideSubnets = subnets
       yieldToRoutes(leaving: former.filter { !outsideSubnets.contains($0) }, &outbox)
     case .grants(let hosts): grant = hosts.first(where: \.isLocal)
+    case .addressesLost(let lost): setAside(lost: lost, &outbox)
     case .minute: yieldToRoutes(&outbox)
     case .second:
       if !stored.isEmpty { restore(stored, &outbox) }
       stored = []
       for subnet in allocations.keys { allocations[subnet]?.secondsToRetry? -= 1 }
       giveBackUnused(&outbox)
+      giveBackLost(&outbox)
       if let grant { moveAddresses(into: grant, &outbox) }
       takeMissing(&outbox)
     default: break
@@ -156,6 +162,29 @@ package final class HostAddressController: Component {
       allocations[old.subnet] = Allocation()
       outbox.perform(.allocateHostAddress(in: old.subnet))
     }
+  }
+
+  /// Withdraws the addresses that another host may use, and restores those that are regained.
+  private func setAside(lost: Set<IPv4Address>, _ outbox: inout EventOutbox) {
+    let changed: Set<IPv4Address> = lost.symmetricDifference(secondsLost.keys)
+    for address in changed { secondsLost[address] = lost.contains(address) ? 0 : nil }
+    // After a restart, the stored addresses are still on weft0.
+    let affected: [IPv4Prefix] = (stored + exposed + withdrawn).filter {
+      changed.contains($0.address)
+    }
+    guard !affected.isEmpty, link != nil else { return }
+    stored.removeAll(where: affected.contains)
+    withdrawn.removeAll(where: affected.contains)
+    restore(affected, &outbox)
+  }
+
+  private func giveBackLost(_ outbox: inout EventOutbox) {
+    secondsLost = secondsLost.mapValues { $0 + 1 }
+    let overdue: [IPv4Prefix] = withdrawn.filter {
+      secondsLost[$0.address, default: 0] > Self.regainSeconds
+        && leases.bySubnet[$0.subnet]?.pinned.contains($0.address) == false
+    }
+    giveBack(overdue, &outbox)
   }
 
   private func held(in subnet: IPv4Prefix) -> [IPv4Prefix] {
@@ -273,7 +302,9 @@ package final class HostAddressController: Component {
 
   /// Assigns addresses that the host had before, and logs any failure.
   package func restore(_ prefixes: [IPv4Prefix], _ outbox: inout EventOutbox) {
-    let colliding: [IPv4Prefix] = prefixes.filter { collision(with: $0) != nil }
+    let colliding: [IPv4Prefix] = prefixes.filter {
+      collision(with: $0) != nil || secondsLost[$0.address] != nil
+    }
     withdrawn += colliding.filter { !withdrawn.contains($0) }
     withdraw(colliding)
     do throws(ControlPlaneError) { try assign(prefixes.filter { !colliding.contains($0) }) } catch {
@@ -287,6 +318,10 @@ package final class HostAddressController: Component {
   private func assign(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
     guard let link else { throw .host(.interfaceMissing(name: "weft0")) }
     for prefix in prefixes {
+      guard secondsLost[prefix.address] == nil else {
+        throw .refused(
+          .inUse, "another host may use \(prefix.address) now; give it up with `weft hide`")
+      }
       guard let route: String = collision(with: prefix) else { continue }
       throw .refused(
         .subnetUnavailable,

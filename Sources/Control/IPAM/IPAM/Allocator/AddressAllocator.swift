@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import Inet
+internal import Presence
 
 /// The per-host state machine of the distributed IPv4 address allocator.
 ///
@@ -14,6 +15,7 @@ public struct AddressAllocator: Sendable {
   var random: any RandomNumberGenerator & Sendable
   /// The monotonic time of the latest call.
   var now: Duration
+  let startedAt: Duration
   /// The Unix time in seconds at which `now` was 0; nil until known.
   var epoch: Int?
 
@@ -29,8 +31,8 @@ public struct AddressAllocator: Sendable {
   var takeovers: [PeerName: RangeTakeover] = [:] {
     didSet { (isRingSaved, isSpaceCurrent) = (false, false) }
   }
-  /// The peers that can never connect again, whether or not their ranges have been reclaimed.
-  var revoked: Set<PeerName> = []
+  var presence = PresenceTable()
+  var loans = LoanView()
   /// Our ranges that other peers also claim.
   var ownershipConflicts: [PeerName: OwnershipConflict] = [:] {
     didSet { isSpaceCurrent = false }
@@ -47,7 +49,7 @@ public struct AddressAllocator: Sendable {
   }
   /// Ranges that we recently kept against another peer's claim, with each record's expiry.
   var retainedRanges: [(range: AddressRange, until: Duration)] = []
-  /// The undisputed ranges that we own, allocated or free.
+  /// The undisputed ranges that we own and have not lent, or have borrowed; allocated or free.
   var usable: [AddressRange] = []
   /// The unallocated part of `usable`.
   var free = FreeAddressRanges()
@@ -100,6 +102,8 @@ public struct AddressAllocator: Sendable {
   // MARK: Pending effects
 
   var outbox = PendingAllocatorEffects()
+  /// For `LoanExchange` to send.
+  var loanRequests: [(peer: PeerName, request: LoanRequest)] = []
   var savedRing: AddressRing
   /// The peer name under which the ring was saved; nil if no ring is saved.
   var savedOwner: PeerName?
@@ -132,10 +136,11 @@ public struct AddressAllocator: Sendable {
     random: any RandomNumberGenerator & Sendable, now: Duration
   ) {
     self.settings = settings
+    if settings.loanTerm != nil { self.settings.takesOverAfter = nil }
     self.name = name
     self.nickname = nickname
     self.random = random
-    self.now = now
+    (self.now, startedAt) = (now, now)
     allocationRange = AddressRange(settings.range)
     ring = AddressRing(allocationRange: allocationRange)
     savedRing = ring
@@ -145,7 +150,7 @@ public struct AddressAllocator: Sendable {
     let earlierName = restore(saved)
     begin(
       uid: uid, vote: saved.allocationRange == nil ? saved.rows[PersistedRingChange.voteKey] : nil)
-    if let earlierName, earlierName != name { takeOverRanges(earlierName) }
+    if let earlierName, earlierName != name, !isBorrower { takeOverRanges(earlierName) }
     (isRingSaved, isSpaceCurrent) = (false, false)
     settle()
   }
@@ -153,7 +158,7 @@ public struct AddressAllocator: Sendable {
   /// Restores the saved ring and returns the peer name that it was saved under.
   private mutating func restore(_ saved: SavedAllocatorState) -> PeerName? {
     for case .peer(let peer, let nickname) in saved.rows.values where peer != name {
-      peers[peer] = KnownPeer(nickname: nickname, wasHere: true, goneSince: now)
+      peers[peer] = KnownPeer(nickname: nickname, isRestored: true)
     }
     guard let row = saved.rows[PersistedRingChange.ringKey] else { return nil }
     guard case .ring(let owner, allocationRange, let seeds) = row else {
@@ -169,21 +174,24 @@ public struct AddressAllocator: Sendable {
     ring.entries.sort { $0.token < $1.token }
     ring.seeds = seeds
     (savedRing, savedTakeovers, savedOwner) = (ring, takeovers, owner)
-    // Wait for peers: they may have reclaimed our ranges, or the saved state may be stale.
-    if ring.owners != [owner] || !peers.isEmpty {
-      restartWaitDeadline = now + settings.listensFirst
-    }
+    if ring.owners != [owner] || !peers.isEmpty { listenFirst() }
     return owner
   }
 
+  /// Waits for peers after a restart: they may have reclaimed our ranges, or the saved state may be
+  /// stale.
+  mutating func listenFirst() {
+    if hasRing { restartWaitDeadline = now + settings.listensFirst }
+  }
+
   private mutating func begin(uid: UInt64, vote: PersistedRingRow?) {
-    guard ring.isEmpty else { return }
+    guard ring.isEmpty, !isBorrower else { return }
     switch settings.start {
     case .observer: break
     case .seed(let peers):
       ring = AddressRing(allocationRange: allocationRange, dividedAmong: peers)
       // This may not be the first start.
-      if ring.owners != [name] { restartWaitDeadline = now + settings.listensFirst }
+      if ring.owners != [name] { listenFirst() }
     case .consensus(let peerCount):
       // Restore the vote: an acceptor that forgets it could let two different rings be chosen.
       if case .vote(let elector, let vote) = vote, elector.name == name {
@@ -198,7 +206,7 @@ public struct AddressAllocator: Sendable {
   /// Sets how long a peer must be absent before its ranges are reclaimed automatically; nil
   /// disables this.
   public mutating func setTakeover(after time: Duration?) {
-    guard settings.takesOverAfter != time else { return }
+    guard settings.takesOverAfter != time, !isBorrower else { return }
     settings.takesOverAfter = time
     majoritySeen = now
   }

@@ -25,10 +25,7 @@ extension AddressAllocator {
     if hasLeft { return .done(.failure(.hasLeft)) }
     if let reason = blocker() { return .wait(reason) }
     if claimsOnlyDeadline != nil { return .wait(.listening) }
-    let hosts = AddressRange(hostsOf: subnet)
-    let open: [AddressRange] = [hosts.intersection(allocationRange)].subtracting(
-      reservedSubnets.filter { $0.length > subnet.length }.map { AddressRange($0) }.joined()
-    ).subtracting(withheld)
+    let open: [AddressRange] = openRanges(of: subnet)
     let address: UInt32
     if let local = availableAddress(in: open, of: subnet, preferring: request.preferred) {
       address = local
@@ -40,7 +37,15 @@ extension AddressAllocator {
     }
     let prefix = IPv4Prefix(IPv4Address(bits: address), clamping: subnet.length)
     hold(prefix, for: isNamed ? holder : prefix.address.description)
+    if isBorrower { borrowReserve(in: subnet) }
     return .done(.success(prefix))
+  }
+
+  /// Returns the addresses that a request for any address of a subnet may get.
+  func openRanges(of subnet: IPv4Prefix) -> [AddressRange] {
+    [AddressRange(hostsOf: subnet).intersection(allocationRange)].subtracting(
+      reservedSubnets.filter { $0.length > subnet.length }.map { AddressRange($0) }.joined()
+    ).subtracting(withheld).subtracting(loans.pinned)
   }
 
   /// Returns a local free address that is not reserved for another container.
@@ -50,12 +55,20 @@ extension AddressAllocator {
     if let address = preferred?.bits, free.contains(address), open.contains(address) {
       return address
     }
+    let safe: [AddressRange] = open.subtracting(loans.takenBack)
     // Prefer addresses outside nested subnets, which belong to other networks.
-    for ranges in [open.subtracting(allocations.subnets(within: subnet)), open] {
+    return firstAvailable(in: [safe.subtracting(allocations.subnets(within: subnet)), safe])
+      ?? firstAvailable(in: [loans.oldest(.takenBack, in: open)])
+  }
+
+  private func firstAvailable(in choices: [[AddressRange]]) -> UInt32? {
+    for ranges in choices {
       for range in ranges {
         if let address = used.lowestUnused(in: range, of: free) { return address }
       }
-      if let address = used.oldest(in: ranges, of: free, isReserved: false) { return address }
+      if let oldest = used.oldest(in: ranges.joined(), of: free, isReserved: false) {
+        return oldest
+      }
     }
     return nil
   }
@@ -69,7 +82,7 @@ extension AddressAllocator {
     if known == nil, withheld.contains(address) {
       return .done(.failure(.held(prefix.address, holder: "another host (see `weft hosts`)")))
     }
-    guard allocationRange.contains(address), known == nil || ring.owner(of: address) != name else {
+    guard allocationRange.contains(address), known == nil || keeper(of: address) != name else {
       if known?.prefix != prefix { hold(prefix, for: request.holder) }
       return .done(.success(prefix))
     }
@@ -79,7 +92,7 @@ extension AddressAllocator {
       hold(prefix, for: request.holder)
       return .done(.success(prefix))
     }
-    guard let owner = ring.owner(of: address), owner != name else {
+    guard let owner = keeper(of: address), owner != name else {
       return .wait(doubt(about: AddressRange(single: address)) ?? .space)
     }
     return queryOwner(owner, for: prefix.address, &request)
@@ -100,7 +113,7 @@ extension AddressAllocator {
         ? .done(.failure(.unreachable(address, peer: title(of: owner))))
         : .wait(.unreachable([owner]))
     }
-    outbox.add(.request(owner, range))
+    ask(owner, for: range, .exact)
     return .wait(.peer(owner))
   }
 
@@ -120,7 +133,7 @@ extension AddressAllocator {
   /// Why a request for an address in the default subnet would wait for more than a peer's answer.
   public var obstacle: AllocationWaitReason? {
     guard hasRing else {
-      let known: Int = 1 + peers.count { $0.key != name && $0.value.isHere }
+      let known: Int = 1 + peers.keys.count(where: isHere)
       return known >= election?.quorum ?? 2
         ? nil : .ring(known: known, quorum: election?.quorum ?? 0)
     }
@@ -130,10 +143,10 @@ extension AddressAllocator {
     if free.lowest(in: hosts) != nil { return nil }
     let donors: [PeerName] = ring.donors(of: hosts, except: name).keys.sorted()
     if donors.contains(where: isHere) { return nil }
-    return doubt(about: hosts) ?? (donors.isEmpty ? .space : .unreachable(donors))
+    return shortage(in: hosts, absentDonors: donors)
   }
 
-  private var suspension: AllocationWaitReason? {
+  var suspension: AllocationWaitReason? {
     if restartWaitDeadline != nil { return .listening }
     if isCutOff { return .majority }
     return incompatiblePeers.first { $0.value.isStronger }.map { .stranger($0.key) }
@@ -151,7 +164,7 @@ extension AddressAllocator {
   }
 
   /// Requests space from random peers, weighted by their free space; from several if many requests
-  /// are pending. Unresponsive peers come last.
+  /// are pending. Unresponsive peers come last, and then the hosts that have borrowed there.
   private mutating func seekSpace(_ range: AddressRange) -> AllocationWaitReason {
     let donors = ring.donors(of: range, except: name).sorted { $0.key < $1.key }
     var asked = asked[range] ?? []
@@ -162,22 +175,34 @@ extension AddressAllocator {
       others.append((peer, silent.contains(peer) ? -1 / (1 + weight) : weight))
     }
     others.sort { $0.weight > $1.weight }
-    let count = min(requests.count + 1, Self.askedMax) - asked.count
+    if others.isEmpty, asked.isEmpty {
+      others = borrowers(in: range).filter { isHere($0) && !tried.contains($0) }.map { ($0, 0) }
+    }
+    let count: Int = (isBorrower ? 1 : min(requests.count + 1, Self.askedMax)) - asked.count
     for (peer, _) in others.prefix(max(0, count)) {
       asked.insert(peer)
-      outbox.add(.request(peer, range))
+      ask(peer, for: range, .block)
     }
     if let peer = asked.min() {
       self.asked[range] = asked
       return .peer(peer)
     }
+    return shortage(in: range, absentDonors: donors.map(\.key).filter { !isHere($0) })
+  }
+
+  private func borrowers(in range: AddressRange) -> [PeerName] {
+    Set(loans.table.loans(in: [range]).map(\.borrower)).subtracting([name, .unknown]).sorted()
+  }
+
+  private func shortage(in range: AddressRange, absentDonors: [PeerName]) -> AllocationWaitReason {
     if let doubt = doubt(about: range) { return doubt }
-    let gone = donors.map(\.key).filter { !isHere($0) }
-    return gone.isEmpty ? .space : .unreachable(gone)
+    guard absentDonors.isEmpty else { return .unreachable(absentDonors) }
+    let absent: [PeerName] = borrowers(in: range).filter { !isHere($0) }
+    return absent.isEmpty ? .space : .lent(absent)
   }
 
   /// Returns the pending takeover or ownership conflict that blocks part of `range`, if any.
-  private func doubt(about range: AddressRange) -> AllocationWaitReason? {
+  func doubt(about range: AddressRange) -> AllocationWaitReason? {
     for (peer, takeover) in takeovers.sorted(by: { $0.key < $1.key })
     where !takeover.ranges.intersecting([range]).isEmpty {
       return .takeover(from: peer, awaiting: takeover.awaits.sorted())
@@ -201,7 +226,7 @@ extension AddressAllocator {
     allocations.remove(address)
     if usable.contains(address) {
       free.insert(AddressRange(single: address))
-      if let index = ring.index(covering: address) {
+      if !isBorrower, let index = ring.index(covering: address) {
         announceSpace(at: index, isAwaited: hasRefused)
       }
       hasRefused = false
@@ -228,7 +253,10 @@ extension AddressAllocator {
     let doubtful =
       takeovers.values.flatMap(\.ranges) + ownershipConflicts.values.flatMap(\.ranges)
       + duplicates.keys.map { AddressRange(single: $0) }
-    let current = mine.subtracting(doubtful.joined())
+    let current: [AddressRange] =
+      isBorrower
+      ? loans.borrowed.intersecting([allocationRange])
+      : mine.subtracting(doubtful.joined()).subtracting(loans.lent)
     guard current != usable else { return }
     for range in usable.subtracting(current) { free.remove(range) }
     for range in current.subtracting(usable) {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+public import Inet
+
 extension AddressAllocator {
   /// Starts establishing the address ring without waiting for the first request.
   public mutating func establish(at now: Duration) {
@@ -10,15 +12,15 @@ extension AddressAllocator {
     settle()
   }
 
-  /// Creates a ring in which this host owns the whole range, unless a ring exists. The caller
-  /// ensures that no other host does the same.
+  /// Creates a ring in which `owner`, by default this host, has the whole range, unless a ring
+  /// exists. The caller ensures that no other host does the same.
   ///
   /// If `join` was called, an earlier ring has been lost and containers may still use addresses.
   /// For `claimTime`, only requests for a specific address are then served.
-  public mutating func seed(at now: Duration) {
+  public mutating func seed(for owner: PeerName? = nil, at now: Duration) {
     advance(to: now)
     guard ring.isEmpty, !hasLeft else { return }
-    ring = AddressRing(allocationRange: allocationRange, dividedAmong: [name])
+    ring = AddressRing(allocationRange: allocationRange, dividedAmong: [owner ?? name])
     (election, outbox.isNew) = (nil, true)
     if isRingWanted { claimsOnlyDeadline = now + Self.claimTime }
     settle()
@@ -35,7 +37,7 @@ extension AddressAllocator {
     guard ring.isEmpty, !isProposed else { return }
     isProposed = true
     outbox.isNew = true
-    guard election != nil else { return }
+    guard election != nil, now - startedAt >= settings.listensBeforeElection else { return }
     election?.propose()
     vote()
   }

@@ -101,7 +101,7 @@ extension AddressAllocator {
   /// Records a peer whose ring has a different allocation range or different seed peers.
   private mutating func meet(_ theirs: AddressRing, of source: PeerName) {
     guard incompatiblePeers[source] != nil || incompatiblePeers.count < 64 else { return }
-    var here = Set(peers.filter(\.value.isHere).keys)
+    var here = Set(peers.keys.filter(isHere))
     here.insert(name)
     func strength(_ ring: AddressRing) -> (Int, UInt64) {
       (ring.owners.intersection(here).count, ring.usedCount)

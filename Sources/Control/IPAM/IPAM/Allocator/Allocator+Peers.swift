@@ -1,16 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import Inet
+public import Presence
 
+/// A permanent host.
 struct KnownPeer: Sendable, Equatable {
   /// The nickname from IPAM gossip; nil if the peer has not appeared there and may not run IPAM.
   var nickname: String?
-  /// Whether the peer is reachable, directly or through other peers.
-  var isHere = false
-  /// Whether the peer has ever been reachable, or was restored from the saved state.
-  var wasHere = false
-  /// When the peer became unreachable, in the allocator's monotonic time; nil if reachable.
-  var goneSince: Duration?
+  /// Whether an earlier run of this host knew the peer.
+  var isRestored: Bool = false
   /// Whether the peer has lost all its ranges since it last became reachable, as by a removal.
   var hasLostRanges: Bool = false
 }
@@ -27,7 +25,24 @@ public struct RangeTakeover: Hashable, Sendable, Codable {
 }
 
 extension AddressAllocator {
-  func isHere(_ peer: PeerName) -> Bool { peers[peer]?.isHere ?? false }
+  func isHere(_ peer: PeerName) -> Bool { peer != name && presence.connected.contains(peer) }
+
+  /// Whether a peer can be given ranges now. Ephemeral hosts never put their nicknames into gossip.
+  func mayOwn(_ peer: PeerName) -> Bool { isHere(peer) && peers[peer]?.nickname != nil }
+
+  /// The peers that can never connect again, whether or not their ranges have been reclaimed.
+  private var revoked: Set<PeerName> { presence.removed.subtracting([name]) }
+
+  /// The owners of ranges, and the permanent hosts that run IPAM and have been seen.
+  private var participants: Set<PeerName> {
+    ring.owners.union(
+      peers.filter { $1.nickname != nil && ($1.isRestored || presence.wasConnected($0)) }.keys)
+  }
+
+  /// The hosts whose absence the presence table has to time for this allocator.
+  public var expectedPeers: Set<PeerName> {
+    loans.borrowers.union(peers.keys).subtracting([name])
+  }
 
   /// Formats a peer as `name(nickname)`.
   func title(of peer: PeerName) -> String {
@@ -38,63 +53,61 @@ extension AddressAllocator {
   mutating func learnNames(_ nicknames: [PeerName: String]) {
     for (peer, nickname) in nicknames where peer != name && peers[peer]?.nickname != nickname {
       guard peers[peer] != nil || peers.count < IPAMMessageLimits.peerCount else { continue }
-      peers[peer, default: KnownPeer(goneSince: now)].nickname = nickname
+      peers[peer, default: KnownPeer()].nickname = nickname
       outbox.saves.append(.ring(.peer(peer, nickname: nickname)))
     }
   }
 
   // MARK: Reachability
 
-  /// Marks peers as reachable, directly or through other peers.
-  public mutating func peersFound(_ found: [PeerName]) {
-    for peer in found where peer != name {
-      guard peers[peer] != nil || peers.count < 2 * IPAMMessageLimits.peerCount else { continue }
-      peers[peer, default: KnownPeer()].isHere = true
-      peers[peer]?.wasHere = true
-      peers[peer]?.goneSince = nil
-      peers[peer]?.hasLostRanges = false
-      // A removed peer may be back. Its next message shows which ranges it still claims.
-      if takeovers[peer]?.ranges.isEmpty == false {
-        takeovers[peer]?.awaits.insert(peer)
-      } else {
-        takeovers[peer] = nil
-      }
+  public mutating func setPresence(_ table: PresenceTable, at now: Duration) {
+    advance(to: now)
+    checkMajority()
+    let former: PresenceTable = exchange(&presence, with: table)
+    for peer in table.connected.subtracting(former.connected).sorted() { recordArrival(of: peer) }
+    for peer in former.connected.subtracting(table.connected).sorted() { recordLoss(of: peer) }
+    for peer in revoked.subtracting(former.removed).sorted() {
+      ownershipConflicts[peer] = nil
+      stopAwaiting(peer)
     }
+    for peer in table.ephemeral where peers[peer]?.nickname == nil { peers[peer] = nil }
     checkMajority()
     settle()
   }
 
-  /// Marks peers as unreachable.
-  public mutating func peersForgotten(_ forgotten: [PeerName], at now: Duration) {
-    advance(to: now)
-    checkMajority()
-    for peer in forgotten where isHere(peer) {
-      peers[peer]?.isHere = false
-      peers[peer]?.goneSince = now
-      incompatiblePeers[peer] = nil
-      unacknowledgedPeers.remove(peer)
-      silent.remove(peer)
-      for range in asked.keys { asked[range]?.remove(peer) }
-      for (address, other) in duplicates where other == peer { duplicates[address] = nil }
-      // A neighbour's outdated topology can make a removed peer seem reachable for a moment.
-      if revoked.contains(peer) { stopAwaiting(peer) }
+  private mutating func recordArrival(of peer: PeerName) {
+    guard peer != name, peers[peer] != nil || peers.count < 2 * IPAMMessageLimits.peerCount else {
+      return
     }
-    settle()
+    peers[peer, default: KnownPeer()].hasLostRanges = false
+    // A removed peer may be back. Its next message shows which ranges it still claims.
+    if takeovers[peer]?.ranges.isEmpty == false {
+      takeovers[peer]?.awaits.insert(peer)
+    } else {
+      takeovers[peer] = nil
+    }
+  }
+
+  private mutating func recordLoss(of peer: PeerName) {
+    incompatiblePeers[peer] = nil
+    unacknowledgedPeers.remove(peer)
+    silent.remove(peer)
+    for range in asked.keys { asked[range]?.remove(peer) }
+    for (address, other) in duplicates where other == peer { duplicates[address] = nil }
+    // A neighbour's outdated topology can make a removed peer seem reachable for a moment.
+    if revoked.contains(peer) { stopAwaiting(peer) }
   }
 
   /// Returns the other peers that may own or have reclaimed ranges, excluding permanently removed
   /// ones.
   func others() -> Set<PeerName> {
-    var others = ring.owners
-    for (peer, known) in peers where known.nickname != nil && known.wasHere { others.insert(peer) }
-    others.remove(name)
-    return others.subtracting(revoked)
+    participants.subtracting([name]).subtracting(revoked)
       .filter { isHere($0) || (takeovers[$0] == nil && !isLongGone($0)) }
   }
 
   /// Returns the other hosts that run IPAM and were seen in the last hour, with or without ranges.
   public func recentPeers(at now: Duration) -> Set<PeerName> {
-    others().filter { now - (peers[$0]?.goneSince ?? now) < Self.memory }
+    others().filter { presence.absence(of: $0, at: now) < Self.memory }
   }
 
   /// Whether an unreachable peer has left or was removed, on this host or another.
@@ -104,19 +117,16 @@ extension AddressAllocator {
   }
 
   /// Whether a peer has been unreachable for at least `takesOverAfter`.
-  private func isLongGone(_ peer: PeerName) -> Bool {
-    guard let limit = settings.takesOverAfter, let since = peers[peer]?.goneSince else {
-      return false
-    }
+  func isLongGone(_ peer: PeerName) -> Bool {
+    guard let limit = settings.takesOverAfter, peer != name, let since = presence.missedSince(peer)
+    else { return false }
     return now - since >= limit
   }
 
   /// Whether more than half of all peers, including this host, are reachable.
   var hasMajority: Bool {
-    var all = ring.owners
-    for (peer, known) in peers where known.nickname != nil && known.wasHere { all.insert(peer) }
-    all.insert(name)
-    all = all.subtracting(revoked).filter { isHere($0) || takeovers[$0] == nil }
+    let all: Set<PeerName> = participants.union([name]).subtracting(revoked)
+      .filter { isHere($0) || takeovers[$0] == nil }
     return 2 * all.count { $0 == name || isHere($0) } > all.count
   }
 
@@ -139,21 +149,13 @@ extension AddressAllocator {
   public mutating func takeOver(_ peer: PeerName, at now: Duration) throws(AddressError) -> UInt64 {
     advance(to: now)
     guard peer != name, !isHere(peer) else { throw .connected(peer: title(of: peer)) }
+    guard !isBorrower else { throw .ephemeral }
+    guard ring.owners.contains(peer) || !loans.borrowers.contains(peer) else { return 0 }
     let count = takeOverRanges(peer)
     ownershipConflicts[peer] = nil
     stopAwaiting(peer)
     settle()
     return count
-  }
-
-  /// Sets the peers that were removed from the cluster. Nothing waits for these peers any more.
-  public mutating func setRevoked(_ names: Set<PeerName>) {
-    revoked = names.subtracting([name])
-    for peer in revoked.sorted() {
-      ownershipConflicts[peer] = nil
-      stopAwaiting(peer)
-    }
-    settle()
   }
 
   mutating func stopAwaiting(_ peer: PeerName) {
@@ -162,10 +164,11 @@ extension AddressAllocator {
     }
   }
 
-  /// Resolves a peer name or nickname entered by a user.
+  /// Resolves a peer name or nickname entered by a user. A shared nickname means the absent peer.
   public func peer(called text: String) throws(AddressError) -> PeerName {
     if let peer = PeerName(text) { return peer }
-    let named = peers.filter { $0.value.nickname == text }.keys.sorted()
+    var named: [PeerName] = peers.filter { $0.value.nickname == text }.keys.sorted()
+    if !named.allSatisfy(isHere) { named.removeAll(where: isHere) }
     guard let first = named.first else { throw .unknownPeer(text) }
     guard named.count == 1 else { throw .ambiguousPeer(text, peers: named) }
     return first
@@ -242,7 +245,7 @@ extension AddressAllocator {
 
   /// Returns the reachable peers that run IPAM, sorted.
   private func successors() -> [PeerName] {
-    peers.filter { $0.value.isHere && $0.value.nickname != nil }.keys.sorted()
+    peers.keys.filter(mayOwn).sorted()
   }
 
   /// Picks the peer that receives our ranges, preferring one that already owns some.

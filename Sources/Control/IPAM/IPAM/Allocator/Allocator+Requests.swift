@@ -39,6 +39,8 @@ public enum AllocationWaitReason: Hashable, Sendable, Codable {
   case dispute(PeerName)
   /// All free addresses belong to these unreachable peers.
   case unreachable([PeerName])
+  /// All other addresses are lent to these unreachable ephemeral hosts.
+  case lent([PeerName])
   /// All addresses are in use.
   case space
   /// This peer belongs to a larger group with an incompatible ring.
@@ -46,7 +48,10 @@ public enum AllocationWaitReason: Hashable, Sendable, Codable {
 
   /// Whether no reachable host has an address to give.
   var isLackOfSpace: Bool {
-    if case .unreachable = self { true } else { self == .space }
+    switch self {
+    case .unreachable, .lent, .space: true
+    default: false
+    }
   }
 }
 

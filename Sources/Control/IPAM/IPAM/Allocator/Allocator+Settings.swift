@@ -27,6 +27,11 @@ extension AddressAllocator {
     public var takesOverAfter: Duration?
     /// How long a restarted host waits for a peer's ring before it allocates.
     public var listensFirst: Duration
+    /// How long after its start a host without a ring waits for one before it proposes another.
+    public var listensBeforeElection: Duration = .zero
+    /// On an ephemeral host, how long it may be absent before it loses its addresses. Such a host
+    /// ignores `start` and `takesOverAfter`.
+    public var loanTerm: Duration?
 
     public init(
       range: IPv4Prefix, defaultSubnet: IPv4Prefix? = nil, start: RingBootstrap,

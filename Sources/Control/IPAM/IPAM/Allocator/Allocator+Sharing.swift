@@ -25,7 +25,7 @@ extension AddressAllocator {
     updateSpace()
     // A host that has left may be about to delete its record of donations.
     let mayGive =
-      restartWaitDeadline == nil && !isCutOff && !hasLeft
+      restartWaitDeadline == nil && !isCutOff && !hasLeft && !isBorrower
       && (claimsOnlyDeadline == nil || wanted.count == 1)
       && ring.entries.count < IPAMMessageLimits.entryCount
     if mayGive, isHere(peer) || takeovers[peer] == nil, let range = donation(in: wanted, to: peer) {
@@ -46,7 +46,10 @@ extension AddressAllocator {
   /// Chooses unused space if there is any, and otherwise a single address.
   private mutating func donation(in wanted: AddressRange, to peer: PeerName) -> AddressRange? {
     guard wanted.count > 1 else { return free.donation(in: wanted) }
-    let unused: FreeAddressRanges = used.unused(in: wanted, of: free)
+    var unused: FreeAddressRanges = used.unused(in: wanted, of: free)
+    if !unused.ranges.subtracting(loans.takenBack).isEmpty {
+      for range in loans.takenBack { unused.remove(range) }
+    }
     // Only `prefetchSpace` includes a subnet's first and last address in its request.
     if wanted == wanted.largestSubnet, wanted.count >= 2 * Self.prefetchThreshold,
       unused.count(in: wanted) < free.count(in: wanted)
@@ -79,6 +82,7 @@ extension AddressAllocator {
   /// addresses. No request waits for the answer.
   public mutating func prefetchSpace(in subnet: IPv4Prefix, at now: Duration) {
     advance(to: now)
+    guard !isBorrower else { return borrowReserve(in: subnet) }
     let range = AddressRange(subnet)
     prefetchedAt = prefetchedAt.filter { now - $1 < Self.retryInterval }
     guard !hasLeft, prefetchedAt[subnet] == nil,
@@ -111,7 +115,7 @@ extension AddressAllocator {
     let owners: Set<PeerName> = ring.owners
     let members: [PeerName] = owners.filter(isHere).sorted()
     let creator: PeerName? =
-      shares.count == 1 && !hosts.contains(name) ? hosts.first(where: isHere) : nil
+      shares.count == 1 && !hosts.contains(name) ? hosts.first(where: mayOwn) : nil
     var unused: FreeAddressRanges = used.unused(in: range, of: free)
     if hasReserves {
       let size: UInt32 = range.count / (owners.count > 5 ? 16 : 8)

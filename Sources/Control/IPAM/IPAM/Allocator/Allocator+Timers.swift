@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Inet
+internal import Presence
 
 extension AddressAllocator {
   /// When to call `tick`, or nil if no timer is pending.
   public var deadline: Duration? {
     var times = [retryAt, restartWaitDeadline, claimsOnlyDeadline].compactMap(\.self)
     if let limit = settings.takesOverAfter, !ring.isEmpty {
-      let gone = ring.owners.compactMap { peers[$0]?.goneSince }
+      let gone = ring.owners.compactMap(presence.missedSince)
       if let first = gone.min() { times.append(max(first + limit, now + Self.retryInterval)) }
     }
     return times.min()
@@ -73,8 +74,8 @@ extension AddressAllocator {
   /// Removes long-departed peers that own no ranges.
   private mutating func forget() {
     let owners = ring.owners
-    for (peer, known) in peers where !owners.contains(peer) {
-      guard let since = known.goneSince, now - since >= Self.memory else { continue }
+    for peer in peers.keys where !owners.contains(peer) {
+      guard presence.absence(of: peer, at: now) >= Self.memory else { continue }
       peers[peer] = nil
       ownershipConflicts[peer] = nil
       outbox.saves.append(.ring(.peer(peer, nickname: nil)))
@@ -86,11 +87,9 @@ extension AddressAllocator {
   /// Reclaims the ranges of peers absent for `takesOverAfter`, if this host has the lowest name in
   /// a majority partition.
   private mutating func takeOverGone() {
-    guard let limit = settings.takesOverAfter, !ring.isEmpty, hasMajority, !isCutOff else { return }
+    guard settings.takesOverAfter != nil, !ring.isEmpty, hasMajority, !isCutOff else { return }
     guard !others().contains(where: { isHere($0) && $0 < name }) else { return }
-    let gone = ring.owners.filter { owner in
-      peers[owner]?.goneSince.map { now - $0 >= limit } ?? false
-    }
+    let gone: Set<PeerName> = ring.owners.filter(isLongGone)
     // Mark all as removed first, so that no takeover awaits their confirmation.
     for peer in gone where takeovers[peer] == nil { takeovers[peer] = RangeTakeover() }
     for peer in gone.sorted() { takeOverRanges(peer) }

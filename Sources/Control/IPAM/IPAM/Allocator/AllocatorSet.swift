@@ -49,8 +49,8 @@ public struct AllocatorSet: Sendable {
     var allocator = AddressAllocator(
       settings, name: main.name, uid: 1, nickname: main.nickname, saved: saved, random: main.random,
       now: now)
-    allocator.peersFound(main.peers.filter(\.value.isHere).keys.sorted())
-    allocator.setRevoked(main.revoked)
+    allocator.setPresence(main.presence, at: now)
+    allocator.setLoans(main.loans)
     allocator.withheld = main.withheld
     if main.hasLeft { allocator.leave(at: now) }
     return Member(ring: ring, allocator: allocator, storedKeys: Set(saved.rows.keys))
@@ -174,9 +174,27 @@ public struct AllocatorSet: Sendable {
     members[index(of: address)].allocator.allocations[address.bits]?.holder
   }
 
-  /// Whether a ring assigns an address to another host.
+  /// Whether a ring or a loan assigns an address to another host.
   public func belongsToPeer(_ address: IPv4Address) -> Bool {
-    members[index(of: address)].allocator.ring.owner(of: address.bits) ?? main.name != main.name
+    members[index(of: address)].allocator.keeper(of: address.bits) ?? main.name != main.name
+  }
+
+  /// Whether an address is lent to another host or, on an ephemeral host, is not lent to this one.
+  public func isLost(_ address: IPv4Address) -> Bool {
+    members[index(of: address)].allocator.isLost(address.bits)
+  }
+
+  /// Whether an address is or has been lent.
+  public func wasLent(_ address: IPv4Address) -> Bool {
+    !main.loans.table.loans(in: [AddressRange(single: address.bits)]).isEmpty
+  }
+
+  /// The hosts that have borrowed addresses.
+  public var borrowers: Set<PeerName> { main.loans.borrowers }
+
+  /// The host that is to own a ring which this host creates; nil if none is reachable.
+  public var founder: PeerName? {
+    main.isBorrower ? main.rangeOwners.filter(main.isHere).min() : main.name
   }
 
   public func isFree(_ address: IPv4Address) -> Bool {
@@ -222,6 +240,7 @@ public struct AllocatorSet: Sendable {
     var status: AllocatorStatus = main.report(at: now)
     for other in members.dropFirst().map({ $0.allocator.report(at: now) }) {
       status.waiting += other.waiting
+      status.shortages += other.shortages
       status.conflicts += other.conflicts.map { "in \(other.range): \($0)" }
       for var share in other.shares where !status.shares.contains(where: { $0.peer == share.peer })
       {

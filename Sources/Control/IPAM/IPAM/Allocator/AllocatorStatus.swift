@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import Inet
+internal import Presence
 
 /// The allocator's status, as shown to users.
 public struct AllocatorStatus: Sendable, Equatable {
@@ -81,6 +82,12 @@ public struct AllocatorStatus: Sendable, Equatable {
   public var waiting: [PendingRequest]
   /// A message for each conflict, including the remedy.
   public var conflicts: [String]
+  /// A message for each ring in which absent hosts own most of a subnet's free addresses.
+  public var shortages: [String]
+  /// The addresses that each ephemeral host has borrowed in all rings, by name.
+  public var loans: [PeerTotal]
+  /// The number of addresses that this host has lent of its share.
+  public var lentCount: UInt64
 }
 
 extension AddressAllocator {
@@ -98,7 +105,10 @@ extension AddressAllocator {
       shares: shares(at: now),
       activeCount: allocations.activeCount,
       waiting: requests.all.map { waiting($0, now) },
-      conflicts: conflicts())
+      conflicts: conflicts(), shortages: [strandedAddresses(at: now)].compactMap(\.self),
+      loans: Dictionary(grouping: loans.table.running, by: \.borrower).sorted { $0.key < $1.key }
+        .map { total($1.ranges, of: $0, at: now) },
+      lentCount: loans.lent.intersecting(ring.ranges(of: name)).addressCount)
   }
 
   private var phase: AllocatorStatus.Phase {
@@ -116,11 +126,19 @@ extension AddressAllocator {
   }
 
   private func shares(at now: Duration) -> [AllocatorStatus.PeerTotal] {
-    ring.owners.sorted { ($0 == name ? 0 : 1, $0.bits) < ($1 == name ? 0 : 1, $1.bits) }.map {
-      .init(
-        peer: $0, nickname: nickname(of: $0), count: ring.ranges(of: $0).addressCount,
-        isReachable: $0 == name || isHere($0), goneFor: peers[$0]?.goneSince.map { now - $0 })
-    }
+    let owned: [AllocatorStatus.PeerTotal] = ring.owners
+      .sorted { ($0 == name ? 0 : 1, $0.bits) < ($1 == name ? 0 : 1, $1.bits) }
+      .map { total(ring.ranges(of: $0), of: $0, at: now) }
+    return isBorrower && hasRing ? [total(usable, of: name, at: now)] + owned : owned
+  }
+
+  private func total(
+    _ ranges: [AddressRange], of peer: PeerName, at now: Duration
+  ) -> AllocatorStatus.PeerTotal {
+    .init(
+      peer: peer, nickname: nickname(of: peer), count: ranges.addressCount,
+      isReachable: peer == name || isHere(peer),
+      goneFor: peer == name ? nil : presence.missedSince(peer).map { now - $0 })
   }
 
   private func waiting(_ request: AddressRequest, _ now: Duration) -> AllocatorStatus.PendingRequest
@@ -142,6 +160,7 @@ extension AddressAllocator {
   /// Returns a user-facing explanation of why a request is waiting, with any remedy.
   public func explain(_ reason: AllocationWaitReason) -> String {
     switch reason {
+    case .ring where isBorrower: "waiting for the permanent hosts to divide the range"
     case .ring(_, 0): "waiting for other hosts to divide the range; this host is an observer"
     case .ring(let known, let quorum):
       "waiting for IPAM quorum: \(known) of \(quorum) hosts are known"
@@ -159,6 +178,9 @@ extension AddressAllocator {
     case .unreachable(let peers):
       "all free addresses are owned by unreachable hosts: \(list(peers)); if one is permanently "
         + "gone, run 'weft remove' or 'weft rmpeer' for it"
+    case .lent(let peers):
+      "all other addresses are lent to \(peers.count) unreachable hosts, such as "
+        + "\(list(peers.prefix(3))); wait for the end of their term, or run 'weft rmpeer' for them"
     case .space where !withheld.isEmpty:
       "all addresses that this host may use are taken; release some, or resize a limited host's "
         + "block with 'weft limit HOST --addresses COUNT' on a full member"

@@ -96,9 +96,9 @@ extension AddressAllocator {
   private mutating func currentState() -> IPAMGossipState {
     countFree()
     var state = IPAMGossipState()
-    state.nicknames[name] = nickname
+    if !isBorrower { state.nicknames[name] = nickname }
     let owners = ring.owners
-    for (peer, known) in peers where known.isHere || owners.contains(peer) {
+    for (peer, known) in peers where isHere(peer) || owners.contains(peer) {
       state.nicknames[peer] = known.nickname
     }
     state.ring = ring.isEmpty ? nil : ring

@@ -13,6 +13,8 @@ public struct AllocatedAddress: Hashable, Sendable, Codable {
     self.prefix = prefix
     self.holder = holder
   }
+
+  var range: AddressRange { AddressRange(single: prefix.address.bits) }
 }
 
 /// This host's allocated addresses, including those outside the allocation range.
@@ -63,6 +65,11 @@ struct AllocationTable: Sendable {
     let subnet = prefix.subnet
     let count: Int = countBySubnet[subnet, default: 0] + change
     countBySubnet[subnet] = count == 0 ? nil : count
+  }
+
+  /// The subnets in use, sorted.
+  var subnets: [IPv4Prefix] {
+    countBySubnet.keys.sorted { ($0.address, $0.length) < ($1.address, $1.length) }
   }
 
   /// Returns the subnets in use that are strictly contained in `outer`.

@@ -18,6 +18,13 @@ struct UsedAddresses: Sendable {
   /// The keys of `ranks`.
   private var addresses = FreeAddressRanges()
 
+  var all: [AddressRange] { addresses.ranges }
+
+  /// The addresses whose containers still exist.
+  var reserved: [AddressRange] {
+    ranks.filter(\.value.isReserved).map { AddressRange(single: $0.key) }.joined()
+  }
+
   mutating func set(_ rank: ReuseRank?, of address: UInt32) {
     if rank == nil {
       addresses.remove(AddressRange(single: address))

@@ -1,0 +1,173 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import APICore
+internal import Components
+internal import HostAPI
+internal import IPAM
+internal import IPAMAPI
+internal import Inet
+internal import Mesh
+
+/// Keeps the allocations in line with the addresses that containers and weft0 have.
+struct InterfaceAddressKeeper {
+  private let book: AddressBook
+  private let orders: AddressOrders
+  private(set) var leases: AddressLeases
+  /// Whether containers' static addresses are claimed in the ring. Claiming starts with the first
+  /// allocation on any host, as no ring is needed before then.
+  private var isClaiming: Bool = false
+  /// The subnets in which the host keeps its addresses allocated although weft0 lacks them.
+  private var colliding: [IPv4Prefix] = []
+  /// The holders of the addresses in the last `Event.addressesLost`.
+  private var lost: [IPv4Address: String] = [:]
+
+  init(_ book: AddressBook, _ orders: AddressOrders, at now: MeshInstant) {
+    (self.book, self.orders) = (book, orders)
+    leases = AddressLeases(book.allocator.held, at: now)
+  }
+
+  /// Returns false if the event is of no concern.
+  mutating func handle(_ event: Event, at now: MeshInstant) -> Bool {
+    switch event {
+    case .routeCollisions(let routes): colliding = Array(routes.keys)
+    case .attached(let report) where !DockerEndpoint.isSwarms(report):
+      track(report.addresses, of: leases.holder(of: report), behind: report.hostInterface, at: now)
+    case .detached(let report, let isWanted):
+      let holder: String = leases.holder(of: report)
+      // Docker releases its own addresses shortly afterwards.
+      let gone: [IPv4Address] = leases.recordEnd(
+        behind: report.hostInterface, isWanted: isWanted && !report.isDockerEndpoint, at: now)
+      for address in gone { release(address, of: holder, at: now) }
+    case .hostAddresses(let prefixes):
+      let withdrawn: [IPv4Prefix] = hostAddresses.filter { held in
+        lost[held.address] != nil || colliding.contains { $0.contains(held.address) }
+      }
+      track(prefixes + withdrawn, of: AddressOwnerReport.host, behind: "weft0", at: now)
+    case .second:
+      for (address, holder) in leases.due(at: now) { release(address, of: holder, at: now) }
+    case .minute: claimAgain(at: now) { _ in true }
+    default: return false
+    }
+    return true
+  }
+
+  private var hostAddresses: [IPv4Prefix] { book.allocator.addresses(of: AddressOwnerReport.host) }
+
+  /// Releases the addresses that an interface no longer has, and claims its static ones.
+  private mutating func track(
+    _ addresses: [IPv4Prefix], of holder: String, behind interface: String, at now: MeshInstant
+  ) {
+    let lease = AddressLeases.Lease(holder: holder, addresses: addresses)
+    for address in leases.record(lease, behind: interface) { release(address, of: holder, at: now) }
+    if isClaiming { claim(lease, at: now) }
+  }
+
+  private func claim(_ lease: AddressLeases.Lease, at now: MeshInstant) {
+    for prefix in lease.addresses { orders.claim(prefix, for: lease.holder, at: now) }
+  }
+
+  /// Claims the addresses already in use before any can be allocated.
+  mutating func beginClaiming(at now: MeshInstant) {
+    guard !isClaiming else { return }
+    isClaiming = true
+    for lease in leases.all { claim(lease, at: now) }
+  }
+
+  /// Retries rejected claims, as the conflicting owner may be gone.
+  func claimAgain(at now: MeshInstant, where isDue: (IPv4Address) -> Bool) {
+    guard !orders.refusals.isEmpty else { return }
+    for var lease in leases.all {
+      lease.addresses.removeAll { orders.refusals[$0.address] == nil || !isDue($0.address) }
+      claim(lease, at: now)
+    }
+  }
+
+  // MARK: Requests
+
+  /// Starts a client's request for a specific address.
+  mutating func claim(_ prefix: IPv4Prefix, for holder: String, _ id: UInt64, at now: MeshInstant) {
+    open(id, for: holder, at: now)
+    endGracePeriod(of: prefix.address, for: holder, at: now)
+    orders.claim(prefix, for: holder, number: id, at: now)
+  }
+
+  /// Starts a client's request for any address of a subnet.
+  mutating func allocate(
+    in subnet: IPv4Prefix, for holder: String, _ id: UInt64, at now: MeshInstant
+  ) {
+    // A container that starts again must not get back an address that it has lost.
+    for address in book.allocator.addresses(of: holder).map(\.address)
+    where book.allocator.isLost(address) && leases.isGone(holder, from: address) {
+      release(address, of: holder, at: now)
+    }
+    open(id, for: holder, at: now)
+    let last: IPv4Address? = book.history.lastAddress(of: holder, in: subnet)
+    if let last { endGracePeriod(of: last, for: holder, at: now) }
+    book.allocator.allocate(subnet, for: holder, preferring: last, request: id, at: now.time)
+    // A request that is still waiting has asked the peers itself.
+    if book.history.isTracked(holder),
+      book.allocator.addresses(of: holder).contains(where: subnet.covers)
+    {
+      book.allocator.prefetchSpace(in: subnet, at: now.time)
+    }
+  }
+
+  private mutating func open(_ id: UInt64, for holder: String, at now: MeshInstant) {
+    beginClaiming(at: now)
+    leases.expect(holder, at: now)
+    orders.open(id, for: holder)
+  }
+
+  private mutating func endGracePeriod(
+    of address: IPv4Address, for holder: String, at now: MeshInstant
+  ) {
+    if let gone = leases.dismiss(address, for: holder) { release(address, of: gone, at: now) }
+  }
+
+  mutating func endGracePeriods(at now: MeshInstant) {
+    for (address, holder) in leases.dismissAll() { release(address, of: holder, at: now) }
+  }
+
+  mutating func recordGrant(_ granted: AllocatedAddress, at now: MeshInstant) {
+    guard Owner(granted.holder).isReservation else { return }
+    leases.awaitStart(at: granted.prefix.address, of: granted.holder, at: now)
+  }
+
+  mutating func release(_ address: IPv4Address, of holder: String, at now: MeshInstant) {
+    leases.forget(address, of: holder)
+    orders.release(address, of: holder, at: now)
+  }
+
+  /// Claims an address for its local user, or else for `AddressLeases.quarantineTime`.
+  mutating func setAside(_ prefix: IPv4Prefix, usedBy station: MACAddress, at now: MeshInstant) {
+    if let lease = leases.lease(with: prefix.address) { return claim(lease, at: now) }
+    orders.claim(prefix, for: leases.setAside(prefix.address, usedBy: station, at: now), at: now)
+  }
+
+  // MARK: Lost addresses
+
+  /// Has the interfaces closed whose addresses another host may use, and the others reopened.
+  mutating func announceLost(_ outbox: inout EventOutbox) {
+    var found: [IPv4Address: String] = [:]
+    if book.allocator.main.isBorrower || !book.allocator.borrowers.isEmpty {
+      let host = AddressLeases.Lease(holder: AddressOwnerReport.host, addresses: hostAddresses)
+      for lease in leases.present.values.filter({ $0.holder != host.holder }) + [host] {
+        for prefix in lease.addresses where book.allocator.isLost(prefix.address) {
+          found[prefix.address] = lease.holder
+        }
+      }
+    }
+    if found != lost { outbox.emit(.addressesLost(Set(found.keys))) }
+    lost = found
+  }
+
+  var problems: [Problem] {
+    let users: [String] = lost.sorted { $0.key < $1.key }
+      .map { "\($0) (\(ContainerNamespace.label($1)))" }
+    let text: String? = users.abridged.map {
+      "traffic of \($0) is dropped, because another host may use the address since this host or "
+        + "its lender was away; restart the container to give it a new address"
+    }
+    return Problem.present([.addressLost: text])
+  }
+}
