@@ -305,7 +305,7 @@ import Testing
       ["dns-lookup", "-h"], ["dns-balance", "-h"], ["hide", "-h"], ["prime", "-h"],
       ["rmpeer", "-h"], ["reset", "-h"], ["env", "-h"], ["service", "-h"], ["top", "-h"],
       ["launch", "-h"], ["stop", "-h"], ["init", "-h"], ["invite", "-h"], ["join", "-h"],
-      ["hosts", "-h"], ["remove", "-h"], ["root", "-h"], ["require-keys", "-h"],
+      ["hosts", "-h"], ["remove", "-h"], ["root", "-h"], ["require-keys", "-h"], ["retire", "-h"],
       ["networks", "-h"], ["start", "-h"],
     ] {
       let outcome = try await Self.run(arguments)

@@ -59,6 +59,9 @@ extension ControlPlane {
     }
     guard dispatcher.peers != nil else { return }
     try await changeAndSave { $1.emit(.retiring) }
+    try await wait(for: "the end of the loans to be saved", timeout: .seconds(5)) {
+      $0.addresses?.isSaving != true
+    }
     try change {
       $0.members?.sayFarewell(&$1)
       $0.members?.poll(&$1)

@@ -19,6 +19,7 @@ extension MembershipReport {
   var notReadyReason: String? {
     if state == .removed { return "this host was removed from the cluster" }
     if duplicate == true { return "a running member has this host's name; see `weft status`" }
+    if termSeconds != nil, let refusal { return "the cluster refuses this host: \(refusal)" }
     // During a migration to keys, peers also accept a host that is no member.
     guard state == .joining, migration == nil else { return nil }
     return refusal.map { "the cluster refuses this host: \($0)" }

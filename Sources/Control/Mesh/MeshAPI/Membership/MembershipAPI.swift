@@ -23,7 +23,7 @@ extension API {
   package static let retire = APIRequest<Void, Void>(
     .post, "/membership/retirement", input: .empty, output: .status(204),
     summary: "Retires this ephemeral host at once, and closes its mesh until weftd restarts.",
-    waitTime: { _ in .seconds(2) })
+    waitTime: { _ in .seconds(6) })
 }
 
 /// The public state that operations with the root key start from.
