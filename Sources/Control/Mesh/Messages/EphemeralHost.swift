@@ -17,16 +17,6 @@ package struct EphemeralHost: Equatable, Sendable {
   }
 }
 
-/// Why an ephemeral host is no longer a member.
-package enum RetirementCause: String, Sendable {
-  /// It was unreachable for its term, and may still run behind a partition.
-  case absent
-  /// It has announced its end and left the mesh, so its addresses are free at once.
-  case departed
-  /// A new key has its peer name. The former host may still run behind a partition.
-  case replaced
-}
-
 extension ControlPlaneOptions {
   /// This host, if it is ephemeral.
   package var ephemeral: EphemeralHost? { enrolment.flatMap { EphemeralHost($0.host) } }

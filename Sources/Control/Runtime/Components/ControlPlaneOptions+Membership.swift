@@ -38,6 +38,10 @@ extension ControlPlaneOptions {
       allocation?.settings = settings
     }
     if enrolment.host.isEphemeral { allocation?.settings.start = .observer }
+    if enrolment.bootstrapTicket != nil, !enrolment.unpinnedPeers.isEmpty {
+      // Members of a running cluster dial these addresses, with pauses of up to 4 s between SYNs.
+      allocation?.settings.listensBeforeElection = .seconds(10)
+    }
     guard enrolment.host.isLimited else { return }
     config.mesh.nickname = enrolment.host.nickname
     allocation?.isAlone = true

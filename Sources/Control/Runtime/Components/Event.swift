@@ -119,10 +119,6 @@ package indirect enum Event {
 
   // MARK: Ephemeral hosts
 
-  /// All ephemeral members, reachable or not, including this host. Empty until first emitted.
-  case ephemeralHosts([PeerName: EphemeralHost])
-  /// This host has retired the hosts, which may join again. Precedes the new `ephemeralHosts`.
-  case hostsRetired([PeerName: RetirementCause])
   /// This host is about to announce its end, and must stop relying on its borrowed addresses.
   case retiring
   /// From IPAM: all peers whose blocks are not confirmed. No frames are exchanged with them.

@@ -296,8 +296,8 @@ struct InviteCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "List the invitations and the hosts that have used them.",
       discussion: """
-        An invitation that was created with --offline appears after its first use. A reusable one is \
-        stranded if all members that its token names are gone or unreachable.
+        An invitation that was created with --offline appears after its first use. A reusable one \
+        is stranded if all members that its token names are gone or unreachable.
 
         EXAMPLES
           weft invite list

@@ -32,7 +32,6 @@ package final class MembershipController: Component {
   private var retirements = RetirementSchedule()
   /// As last announced to the other components.
   private var limitedHosts: [LimitedHost] = []
-  private var ephemeralHosts: [PeerName: EphemeralHost] = [:]
   private var dialer = MemberDialer()
   /// Each member's answer to the latest poll for the digest of its membership records.
   private var summaries: [PeerName: (digest: [UInt8], requiresKeys: Bool)] = [:]
@@ -165,7 +164,7 @@ package final class MembershipController: Component {
     presence = change.table
     let moved: [PeerName] = change.found + change.lost + change.forgotten
     if !moved.isEmpty || change.affects(\.limited) { dial(&outbox) }
-    guard moved.contains(where: { ephemeralHosts[$0] != nil }) else { return }
+    guard moved.contains(where: presence.ephemeral.contains) else { return }
     retireDueHosts(at: now, &outbox)
     outbox.send(.peers(.mesh(.identity(identity))))
     gossip?.sendEphemeralViews(to: limitedHosts, living: living, &outbox)
@@ -303,13 +302,8 @@ package final class MembershipController: Component {
     let expected: Set<PeerName> = retirements.names.union(members.map(\.name)).subtracting([name])
     outbox.send(.presence(.removed(enrolment.namesWithoutState)))
     outbox.send(.presence(.expected(expected, by: .roster)))
-    var ephemeral: [PeerName: EphemeralHost] = [:]
-    for host in Array(members) + [enrolment.host] { ephemeral[host.name] = EphemeralHost(host) }
-    if ephemeral != ephemeralHosts {
-      ephemeralHosts = ephemeral
-      outbox.send(.presence(.ephemeral(Set(ephemeral.keys))))
-      outbox.emit(.ephemeralHosts(ephemeral))
-    }
+    let ephemeral: [PeerName] = members.union([enrolment.host]).filter(\.isEphemeral).map(\.name)
+    outbox.send(.presence(.ephemeral(Set(ephemeral))))
     let limited: [LimitedHost] = enrolment.limitedHosts(now: dependencies.wallClock())
     guard !limited.isEmpty || !limitedHosts.isEmpty else { return }
     if limited != limitedHosts { outbox.emit(.grants(limited)) }
@@ -351,8 +345,11 @@ package final class MembershipController: Component {
     gossip?.send(added, to: recipients, &outbox)
     retirements.track(changed, at: dependencies.clock().time)
     outbox.send(.peers(.mesh(.identity(identity))))
-    announce(
-      retired.filter { before.roster.isMember($0.key) || gone.contains($0.key.name) }, &outbox)
+    if !due.isEmpty {
+      let ended: [PeerName] = due.keys.map(\.name).sorted()
+      outbox.send(.presence(.retired(ended)))
+      outbox.send(.peers(.mesh(.retired(ended))))
+    }
     announceMembers(&outbox)
     dial(&outbox)
   }
@@ -391,7 +388,7 @@ package final class MembershipController: Component {
 
   /// The ephemeral members whose records may be passed on.
   private var living: [HostIdentity] {
-    guard let enrolment, !ephemeralHosts.isEmpty else { return [] }
+    guard let enrolment else { return [] }
     let own: [HostIdentity] = isEphemeral && !hasDeparted ? [enrolment.host] : []
     let others: [HostIdentity] = retirements.living(in: presence, at: dependencies.clock().time)
     return (own + others).filter(enrolment.roster.isMember)
@@ -406,14 +403,6 @@ package final class MembershipController: Component {
   private func retireDueHosts(at now: MeshInstant, _ outbox: inout EventOutbox) {
     let due: [HostIdentity: RetirementCause] = retirements.due(in: presence, at: now.time)
     if !due.isEmpty { update(announcingTo: .nobody, retiring: due, &outbox) { _ in [] } }
-  }
-
-  private func announce(_ retired: [HostIdentity: RetirementCause], _ outbox: inout EventOutbox) {
-    guard !retired.isEmpty else { return }
-    outbox.emit(.hostsRetired(retired.reduce(into: [:]) { $0[$1.key.name] = $1.value }))
-    let ended: [PeerName] = retired.filter { $1 != .replaced }.map(\.key.name).sorted()
-    outbox.send(.presence(.retired(ended)))
-    outbox.send(.peers(.mesh(.retired(ended))))
   }
 
   /// Has the members retire this host as soon as it leaves the mesh, if it is ephemeral.

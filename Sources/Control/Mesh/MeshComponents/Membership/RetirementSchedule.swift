@@ -1,9 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Components
 import Inet
 import Membership
 import Presence
+
+enum RetirementCause: String {
+  /// The host was unreachable for its term, and may still run behind a partition.
+  case absent
+  /// It has announced its end and left the mesh.
+  case departed
+  /// A new key has its peer name.
+  case replaced
+}
 
 /// Decides when this host forgets an ephemeral host, and whose records it passes on until then.
 ///
