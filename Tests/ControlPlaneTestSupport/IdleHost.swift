@@ -67,6 +67,7 @@ extension IdleHost {
     in namespace: NamespaceReference
   ) throws(HostNetworkError) -> any ContainerNetfilter { throw absent }
   package func hostEndNetfilter() throws(HostNetworkError) -> any HostEndNetfilter { throw absent }
+  package func dnsFallback() throws(HostNetworkError) -> any DNSFallbackHost { throw absent }
   package func removeHostPair() throws(HostNetworkError) {}
   package func give(
     _ address: IPv4Prefix, to link: Link, isFallback: Bool

@@ -402,7 +402,7 @@ import Testing
     server.error = nil
     host.pass(.second)
     #expect(host.part.problems.isEmpty && !server.firewall.isEmpty)
-    host.part.removeAll()
+    host.part.stop(keepsAttachments: false)
     #expect(server.firewall.isEmpty)
   }
 }

@@ -27,6 +27,16 @@ import Testing
   }
 
   @Test(arguments: [
+    ("", "169.254.87.55"), (#""169.254.87.53","169.254.87.55""#, "169.254.87.55"),
+    (#""169.254.87.53","169.254.87.55","192.0.2.53""#, "192.0.2.53"),
+  ])
+  func onlyAContainerWithoutItsOwnServersGetsTheFallback(given: String, second: String) throws {
+    var one = try request(#"{"HostConfig":{"Dns":[\#(given)]}}"#)
+    one.put(resolver: OverlayDNS.resolverAddress)
+    #expect(one.body["HostConfig"]["Dns"] == .list([.text("169.254.87.53"), .text(second)]))
+  }
+
+  @Test(arguments: [
     (#"{"Hostname":"own"}"#, "db"), (#"{"HostConfig":{"UTSMode":"host"}}"#, "db"), ("{}", ""),
     ("{}", String(repeating: "a", count: 64)),
   ])

@@ -91,10 +91,11 @@ struct ContainerCreateRequest {
     return Set(names.map { $0.isEmpty || $0 == "default" ? "bridge" : $0 })
   }
 
-  /// Makes `resolver` the container's first DNS server.
+  /// Makes `resolver` the container's first DNS server, followed by its own or by the fallback.
   mutating func put(resolver: IPv4Address) {
-    let server: JSONValue = .text("\(resolver)")
-    host[anyCase: "Dns"] = .list([server] + host[anyCase: "Dns"].elements.filter { $0 != server })
+    let ours: [JSONValue] = [resolver, OverlayDNS.fallbackAddress].map { .text("\($0)") }
+    let own: [JSONValue] = host[anyCase: "Dns"].elements.filter { !ours.contains($0) }
+    host[anyCase: "Dns"] = .list(own.isEmpty ? ours : [ours[0]] + own)
   }
 
   mutating func put(label: String) {

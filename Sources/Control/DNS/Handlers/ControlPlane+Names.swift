@@ -85,6 +85,7 @@ extension ControlPlane {
   package func recordDocker(servers: [UnderlayAddress], isAskedOnHost: Bool) {
     changeUnlessStopping {
       $0.names?.recordDocker(servers: servers, isAskedOnHost: isAskedOnHost, &$1)
+      $0.secondaryInterfaces.setDockerServers(servers)
     }
   }
 

@@ -129,6 +129,7 @@ package protocol HostNetworking: Sendable {
   ) throws(HostNetworkError) -> any ContainerNetfilter
   /// Connects to the host's tables for secondary interfaces.
   func hostEndNetfilter() throws(HostNetworkError) -> any HostEndNetfilter
+  func dnsFallback() throws(HostNetworkError) -> any DNSFallbackHost
   func delete(_ interface: ContainerInterface) throws(HostNetworkError)
 
   // MARK: Ports in shared memory

@@ -425,10 +425,8 @@ final class Dispatcher {
     names?.end()
     leaveMesh()
     var left: [(what: String, problem: String)] = []
-    if !keepsAttachments {
-      left += containers.removeAll()
-      secondaryInterfaces.removeAll()
-    }
+    if !keepsAttachments { left += containers.removeAll() }
+    secondaryInterfaces.stop(keepsAttachments: keepsAttachments)
     underlay.cancelPortChange()
     left += dependencies.engine.stop(keepsPrograms: keepsAttachments).map { ("a port", "\($0)") }
     vlans.end()

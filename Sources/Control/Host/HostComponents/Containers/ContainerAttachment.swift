@@ -187,7 +187,11 @@ package struct ContainerAttachment {
   func lead(to resolver: IPv4Prefix?, _ dependencies: Dependencies) {
     guard vlan == nil, interface.record.isVeth, !interface.record.isAwaited else { return }
     var interface: ContainerInterface = interface
-    if let resolver { try? dependencies.host.change(&interface, .route(resolver)) }
+    if let resolver {
+      let route: IPv4Prefix =
+        report.isDockerEndpoint ? OverlayDNS.dockerResolverAddresses : resolver
+      try? dependencies.host.change(&interface, .route(route))
+    }
     mirror(dependencies)
   }
 

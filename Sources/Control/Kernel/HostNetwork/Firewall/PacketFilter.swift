@@ -56,6 +56,7 @@ package final class KernelPacketFilter: PacketFilter {
       try? netlink.commit(NFTCommand.removeTable, to: NFTTable(family, "weft_secondary"))
     }
     try? netlink.commit(NFTCommand.removeTable, to: StartingPortTable.table)
+    try? netlink.commit(NFTCommand.removeTable, to: DNSFallback.table)
   }
 
   package func protect(_ rules: HostRules) {

@@ -31,6 +31,7 @@ package final class SecondaryInterfaceFirewall: Component {
   private var tables: ContainerTableEnforcer
   private var hostEnds: HostEndEnforcer
   private var replies: ReplyRouter
+  private var fallback: DNSFallbackEnforcer
   private var containers: [HostEndFirewall.Container] = []
   private var egress = SecondaryEgressState()
   private var refusals = RefusalCollector()
@@ -57,6 +58,7 @@ package final class SecondaryInterfaceFirewall: Component {
     tables = ContainerTableEnforcer(dependencies)
     hostEnds = HostEndEnforcer(dependencies.host)
     replies = ReplyRouter(dependencies.host)
+    fallback = DNSFallbackEnforcer(dependencies)
   }
 
   // MARK: Inputs
@@ -67,6 +69,7 @@ package final class SecondaryInterfaceFirewall: Component {
     switch event {
     case .configured(let options):
       if !isConfigured, let port = options.names?.config.port { egress.resolverPort = port }
+      if !isConfigured, options.hasFirewall { fallback.options = options.names }
       (isConfigured, needsGrouping) = (true, true)
     case .attached, .detached: needsGrouping = true
     case .attachedContainer(let port, nil):
@@ -95,6 +98,7 @@ package final class SecondaryInterfaceFirewall: Component {
     if egress.age() { needsCompiling = true }
     if bindings.age() { needsCompiling = true }
     hostEnds.audit()
+    fallback.tick()
     startingPorts.tick()
     refusals.tick()
   }
@@ -140,6 +144,8 @@ package final class SecondaryInterfaceFirewall: Component {
     if filter.externalNames != .all { needsCompiling = true }
   }
 
+  package func setDockerServers(_ servers: [UnderlayAddress]) { fallback.dockerServers = servers }
+
   /// Sets the names whose queries bypass Docker's DNS server in each container.
   package func setInterceptedNames(_ names: [PortIndex: [String]]) {
     guard names != egress.interceptedNames else { return }
@@ -183,8 +189,10 @@ package final class SecondaryInterfaceFirewall: Component {
     return replyPorts == earlierReplyPorts ? nil : replyPorts
   }
 
-  /// Removes all tables, when the daemon stops and detaches its containers.
-  package func removeAll() {
+  /// Removes the tables that no remaining container needs, when the daemon stops.
+  package func stop(keepsAttachments: Bool) {
+    fallback.stop(keepsAttachments: keepsAttachments)
+    guard !keepsAttachments else { return }
     group(AttachmentTable())
     startingPorts.update([]) { try? hostEnds.connect() }
     hostEnds.enforce(HostEndFirewall())
@@ -216,6 +224,7 @@ package final class SecondaryInterfaceFirewall: Component {
   }
 
   private func installAll() {
+    fallback.update(inventory, filters: filters)
     let multihomed: [Int32: AttachedNamespace] = inventory.multihomed
     guard !multihomed.isEmpty || starting.hasNamespaces else {
       (containers, replyPorts) = ([], [:])

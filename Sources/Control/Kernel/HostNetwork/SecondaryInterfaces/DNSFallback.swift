@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+internal import Nftables
+
+/// The host's table that leads Docker's queries for a second DNS server to an upstream server, and
+/// refuses them unless their sender is listed (docs/internals/decisions/069-without-weftd.md).
+package struct DNSFallback: Equatable, Sendable {
+  package struct Client: Hashable, Sendable {
+    let bridge: String
+    package let address: IPv4Address
+
+    package init(bridge: String, address: IPv4Address) {
+      (self.bridge, self.address) = (bridge, address)
+    }
+
+    var element: NFTElement { NFTElement([.name(bridge), .address(address)]) }
+  }
+
+  package enum Upstream: Equatable, Sendable {
+    case routed(IPv4Address)
+    /// A server in 127.0.0.0/8. Queries are routed to `host`, which is another local address.
+    case loopback(IPv4Address, host: IPv4Address)
+  }
+
+  static let table = NFTTable(.ip, "weft_dns")
+  private static let clientSet = NFTSet("clients", key: [.inputInterface, .source])
+  /// 127.0.87.55, the client that a loopback server sees.
+  private static let loopbackClient: NFTValue = .address(IPv4Address(bits: 0x7F00_5737))
+
+  private let address: IPv4Address
+  private let domain: String
+  package var upstream: Upstream?
+  package var clients: Set<Client> = []
+
+  package init(at address: IPv4Address, domain: String) {
+    (self.address, self.domain) = (address, domain)
+  }
+
+  /// Returns the commands that turn `old` into this table; nil unless only the clients differ.
+  func changes(since old: DNSFallback) -> [NFTCommand]? {
+    guard (address, domain, upstream) == (old.address, old.domain, old.upstream) else { return nil }
+    let gone: [NFTElement] = old.clients.subtracting(clients).map(\.element)
+    return (gone.isEmpty ? [] : [.deleteElements(Self.clientSet, gone)])
+      + Self.add(clients.subtracting(old.clients))
+  }
+
+  var commands: [NFTCommand] {
+    [.addTable, .addSet(Self.clientSet)] + Self.add(clients) + NFTCommand.add(chains)
+  }
+
+  var chains: [NFTChain] {
+    let query = NFTRule(.match(.destination, .address(address)))
+    let refusal = NFTChain("refuse", .filter(.forward, priority: -10), rules: [query.then(.reject)])
+    switch upstream {
+    case nil: return [refusal]
+    case .routed(let server): return [refusal] + translate(query, to: server)
+    case .loopback(let server, let host):
+      return [refusal] + translate(query, to: host) + deliver(to: server, from: host)
+    }
+  }
+
+  private static func add(_ clients: Set<Client>) -> [NFTCommand] {
+    clients.isEmpty ? [] : [.addElements(clientSet, clients.map(\.element))]
+  }
+
+  private func translate(_ query: NFTRule, to server: IPv4Address) -> [NFTChain] {
+    func allowed(_ transport: NFTValue) -> NFTRule {
+      query.then(
+        .match(.transport, transport), .match(.destinationPort, .port(53)),
+        .lookup([.inputInterface, .source], in: Self.clientSet.name))
+    }
+    let rules: [NFTRule] =
+      [allowed(.udp).then(.jump("internal_names"))]
+      + [NFTValue.udp, .tcp].map { allowed($0).then(.dnat(.value(.address(server)))) }
+    return [
+      NFTChain("translate", .nat(.prerouting, priority: -110), rules: rules),
+      NFTChain("internal_names", rules: internalNames.map { $0.then(.accept) }),
+    ]
+  }
+
+  /// Matches names without a dot and those in `domain`. An upstream server would deny that they
+  /// exist, and clients would cache that.
+  private var internalNames: [NFTRule] {
+    let suffix: [UInt8] =
+      domain.split(separator: ".").flatMap { [UInt8(clamping: $0.utf8.count)] + $0.utf8 } + [0]
+    // The question follows the headers of UDP and DNS. Older kernels read offsets up to 255.
+    let start: Int = 8 + 12
+    return (1...63).flatMap { (length: Int) -> [NFTRule] in
+      let end: Int = start + 1 + length
+      return [
+        NFTRule(.transportText([UInt8(length)], offset: start), .transportText([0], offset: end)),
+        NFTRule(.transportText(Array(suffix.prefix(128)), offset: end)),
+      ]
+    }
+  }
+
+  /// The kernel routes no loopback address from or to a bridge. The server's address is therefore
+  /// written after routing, and taken out of the response before conntrack.
+  private func deliver(to server: IPv4Address, from host: IPv4Address) -> [NFTChain] {
+    let query = NFTRule(
+      .match(.originalDestination, .address(address)), .match(.direction, .original), .wasDNATed)
+    let response = NFTRule(
+      .match(.destination, Self.loopbackClient), .setSource(.address(host)))
+    return [
+      NFTChain(
+        "loopback_client", .nat(.input, priority: 90),
+        rules: [query.then(.snat(.value(Self.loopbackClient)))]),
+      NFTChain(
+        "loopback_server", .filter(.input, priority: 200),
+        rules: [query.then(.setDestination(.address(server)))]),
+      NFTChain("loopback_response", .filter(.output, priority: -300), rules: [response]),
+    ]
+  }
+}
+
+/// The host's side of a `DNSFallback`.
+package protocol DNSFallbackHost: AnyObject {
+  /// Returns the contents of a resolv.conf; nil if it cannot be read.
+  func resolverFile(at path: String) -> [UInt8]?
+  /// Makes the table equal to `fallback`; nil removes the table.
+  func install(_ fallback: DNSFallback?) throws(HostNetworkError)
+  /// Returns false if rules were added or removed since `install`.
+  func isIntact() throws(HostNetworkError) -> Bool
+}
