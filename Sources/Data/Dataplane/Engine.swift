@@ -213,6 +213,13 @@ public final class Engine: Sendable {
     return active + (active.count...).prefix { stopped[$0] != nil }.compactMap { stopped[$0] }
   }
 
+  /// The iterations of each running worker. One that sleeps still makes an iteration each second.
+  public var iterationCounts: [KernelThread: UInt64] {
+    hosts.filter(\.thread.isRunning).reduce(into: [:]) {
+      $0[$1.thread.kernelThread] = $1.channels.counters.value(at: WorkerCounter.breaths.rawValue)
+    }
+  }
+
   func status(of host: WorkerHandle) -> WorkerStatus {
     let block: CounterBlock = host.channels.counters
     defer { withExtendedLifetime(host) {} }

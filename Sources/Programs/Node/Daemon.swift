@@ -86,6 +86,7 @@ package struct Daemon: Sendable {
     replacing predecessor: PreviousDaemon? = nil, isRolling: Bool = false
   ) async throws(DaemonError) -> ExitReason {
     try closedMesh.check(configuration)
+    let watchdogPeriod: Int? = try Watchdog.period(in: ProcessInfo.processInfo.environment)
     let readiness: ReadyFile? = isRolling ? ReadyFile() : nil
     configuration.remarks.log(to: logger)
     warnIfNoCoreIsLeft()
@@ -141,6 +142,11 @@ package struct Daemon: Sendable {
       try server.prepare()
       watch = watchForSuccessor(side.service.discovery)
       if let watch { runner.services.append(watch.run) }
+      if let watchdogPeriod, let engine = found.engine {
+        let watchdog = Watchdog(microseconds: watchdogPeriod, control, engine, logger: logger)
+        // The first service is the last to stop.
+        runner.services.insert(watchdog.run, at: 0)
+      }
       let survey = Task { [drift = found.drift] in
         _ = await drift?.current()
         await hostProblems.run()
@@ -248,6 +254,7 @@ package struct Daemon: Sendable {
     var records = SavedDockerPluginState()
     var discovery: SavedDiscovery?
     var inheritedList: InheritedList?
+    var engine: Engine?
     /// Why the configured kernel fast path is unavailable.
     var fastPathBlocker: String?
     var hostProblems: HostProblemMonitor?
@@ -262,6 +269,7 @@ package struct Daemon: Sendable {
   private func datapath(
     _ engine: Engine, _ found: inout StartupResults, _ claim: DaemonLockHolder
   ) throws(DaemonError) -> any ForwardingEngine {
+    found.engine = engine
     let programs =
       configuration.datapath == .engine
       ? nil : Result { try TCPrograms(workerCount: cores.count) }

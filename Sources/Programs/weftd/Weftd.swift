@@ -44,6 +44,9 @@ struct Weftd: ParsableCommand {
             used. Only a password file can be changed without a restart
         WEFT_READY_FILE
             with --rolling, a file created once weftd is ready, for a readiness probe
+        WEFT_WATCHDOG_SECONDS
+            under systemd, how long weftd may be stuck before it is killed: 6 to 3600, or 0 for
+            no limit
 
       EXIT STATUS
         0   clean shutdown, or the checked file is valid

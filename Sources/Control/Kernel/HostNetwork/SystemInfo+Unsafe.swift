@@ -111,6 +111,9 @@ package struct SystemInfo: Sendable {
     return Int(clamping: limit.rlim_cur)
   }
 
+  /// The kernel's ID of the calling thread. Needs no system call.
+  package static var threadID: Int32 { clinux_identifier_of_thread(UInt64(pthread_self())) }
+
   /// Disables core dumps and unprivileged ptrace for this process. Returns whether that succeeded.
   ///
   /// Its files in `/proc` are then owned by root.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Dispatch
-internal import Glibc
+internal import HostNetwork
 internal import Synchronization
 
 /// Runs an actor on a dedicated dispatch queue that dispatch sources can also target.
@@ -15,8 +15,9 @@ final class SerialQueueExecutor: SerialExecutor {
   /// The queue that runs the actor's jobs. Other code on it enters the actor with `run`.
   let queue: DispatchQueue
   private let lock = Mutex(())
-  /// The thread that holds `lock`, or 0.
-  private let owner = Atomic<pthread_t>(0)
+  /// The kernel's ID of the thread that holds `lock`, or 0.
+  fileprivate let owner = Atomic<Int32>(0)
+  fileprivate let jobCount = Atomic<UInt64>(0)
 
   init(label: String) { queue = DispatchQueue(label: label) }
 
@@ -33,17 +34,26 @@ final class SerialQueueExecutor: SerialExecutor {
   func runIfIdle(_ body: () -> Void) { _ = lock.withLockIfAvailable { _ in runAsOwner(body) } }
 
   private func runAsOwner(_ body: () -> Void) {
-    owner.store(pthread_self(), ordering: .relaxed)
+    jobCount.wrappingAdd(1, ordering: .relaxed)
+    owner.store(SystemInfo.threadID, ordering: .relaxed)
     body()
     owner.store(0, ordering: .relaxed)
   }
 
   func checkIsolated() {
-    precondition(owner.load(ordering: .relaxed) == pthread_self(), "the executor is not locked")
+    precondition(
+      owner.load(ordering: .relaxed) == SystemInfo.threadID, "the executor is not locked")
   }
 }
 
 extension ControlPlane {
+  /// The number of jobs begun, which a timer raises each second, and the ID of the thread that runs
+  /// one now. Never waits for the actor.
+  package nonisolated var progress: (jobCount: UInt64, thread: Int32?) {
+    let thread: Int32 = executor.owner.load(ordering: .relaxed)
+    return (executor.jobCount.load(ordering: .relaxed), thread == 0 ? nil : thread)
+  }
+
   /// The actor's own executor (SE-0392).
   package nonisolated var unownedExecutor: UnownedSerialExecutor {
     unsafe executor.asUnownedSerialExecutor()

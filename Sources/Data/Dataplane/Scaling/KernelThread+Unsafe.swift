@@ -6,14 +6,16 @@ internal import Posix
 /// A thread of this process, as the scheduler sees it.
 ///
 /// Proof of safety: all buffers are local and passed with their lengths.
-struct KernelThread: Hashable {
-  static var current: KernelThread { KernelThread(identifier: clinux_thread_identifier()) }
+public struct KernelThread: Hashable, Sendable {
+  public static var current: KernelThread { KernelThread(identifier: clinux_thread_identifier()) }
 
-  static var all: [KernelThread] {
+  public static var all: [KernelThread] {
     Files.entries(of: "/proc/self/task").compactMap { CInt($0) }.map(KernelThread.init)
   }
 
-  let identifier: CInt
+  public let identifier: CInt
+
+  public init(identifier: CInt) { self.identifier = identifier }
 
   /// The online cores of the affinity mask, ascending. Empty if the thread has ended.
   var allowedCores: [Int] {
@@ -29,9 +31,9 @@ struct KernelThread: Hashable {
   }
 
   /// The processor time so far, in nanoseconds.
-  var runTime: UInt64 { clinux_thread_time(identifier) }
+  public var runTime: UInt64 { clinux_thread_time(identifier) }
 
-  var isRunnable: Bool {
+  public var isRunnable: Bool {
     let fields: [Substring]? = Files.text("/proc/self/task/\(identifier)/stat", limit: 64)?
       .split(separator: " ")
     return fields?.dropFirst(2).first == "R"
