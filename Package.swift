@@ -499,9 +499,9 @@ let upperLayers: [Target] = [
     "Node",
     [
       "APICore", "APIServer", "Components", "Config", "ContainerRuntimeAPI", "ControlPlane",
-      "DNSAPI", "Dataplane", "Discovery", "DockerPlugin", "FastPath", "Forwarding", "ForwardingAPI",
-      "HTTPServer", "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "Inet",
-      "Membership", "Mesh", "MeshAPI", "Observing", "Podman", "Posix", "Queries", "Routing",
+      "DNSAPI", "Dataplane", "Discovery", "DockerPlugin", "DockerProxy", "FastPath", "Forwarding",
+      "ForwardingAPI", "HTTPServer", "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI",
+      "Inet", "Membership", "Mesh", "MeshAPI", "Observing", "Podman", "Posix", "Queries", "Routing",
       "Sealing", "StatusAPI", "Store", "TOML", "Transport", "Tuning", "XDP", nioHTTP1, logging,
     ]),
   module(

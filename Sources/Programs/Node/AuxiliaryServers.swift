@@ -7,6 +7,7 @@ internal import ContainerRuntimeAPI
 internal import ControlPlane
 internal import Discovery
 internal import DockerPlugin
+internal import DockerProxy
 internal import FoundationEssentials
 internal import HTTPServer
 internal import Logging
@@ -64,6 +65,7 @@ struct AuxiliaryServers {
           var server = ControlServer(socketPath: path, logger: logger, onRunning: onRunning) {
             await driver.respond(to: $0, $1, in: scope)
           }
+          server.replacesListener = StandbySocket.exists(at: path)
           server.limitLog = limitLog
           server.shutdown = shutdown
           try await server.run()

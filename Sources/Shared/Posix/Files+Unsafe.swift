@@ -117,6 +117,11 @@ public enum Files {
     try Errno.check { unsafe rename(path, target) }
   }
 
+  /// Creates a hard link. Fails if `target` exists.
+  public static func link(_ path: String, at target: String) throws(Errno) {
+    try Errno.check { unsafe Glibc.link(path, target) }
+  }
+
   public static func remove(_ path: String) { unsafe unlink(path) }
 
   /// Calls fsync(2) on a file or directory.

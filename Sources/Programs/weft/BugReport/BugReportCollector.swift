@@ -82,7 +82,7 @@ struct BugReportCollector {
     }
     guard DaemonLauncher.manager(of: "weft.service") != nil else { return files }
     let commands: [String] = [
-      "journalctl -o short-iso -n 3000 -u weft -u weft-proxy",
+      "journalctl -o short-iso -n 3000 -u weft -u weft-proxy -u weft-standby",
       "journalctl -o short-iso -n 200 -k -p warning",
     ]
     return files + [("journal.txt", transcript(of: commands, by: runTool))]

@@ -37,7 +37,12 @@ struct ProxyCommand: ParsableCommand {
   @Flag(help: .private)
   var remount: Bool = false
 
+  /// Runs the `PluginStandby` in place of the proxy.
+  @Flag(help: .private)
+  var standby: Bool = false
+
   func run() throws {
+    if standby { return try StandbyLauncher(configuredAt: config).serve() }
     guard let file = try GeneratedConfigFile.read(config) else {
       throw LaunchFailure(
         "there is no \(config): run \(InstalledHost.current.startCommand), or give --config")
@@ -75,7 +80,10 @@ extension GeneratedConfigFile {
 
   /// Nil if the Docker proxy is disabled.
   var proxySettings: ProxySettings? {
-    guard hasDocker, texts(of: "docker.proxy") != ["false"] else { return nil }
+    hasDocker && texts(of: "docker.proxy") != ["false"] ? dockerSettings : nil
+  }
+
+  var dockerSettings: ProxySettings {
     var settings = ProxySettings(
       engineSocket: texts(of: "docker.engine").first ?? Self.defaultEngineSocket,
       daemonSocket: socketPath)

@@ -88,7 +88,7 @@ struct DaemonLauncher {
   }
 
   /// The PID of a weftd in this network namespace that uses the launch configuration.
-  private static var launchedDaemon: pid_t? {
+  static var launchedDaemon: pid_t? {
     Files.entries(of: "/proc").compactMap { pid_t($0) }.first { id in
       FileIO.text("/proc/\(id)/comm") == "weftd\n"
         && Files.linkTarget(of: "/proc/\(id)/ns/net") == Files.linkTarget(of: "/proc/self/ns/net")

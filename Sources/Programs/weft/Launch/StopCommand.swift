@@ -53,6 +53,7 @@ struct StopCommand: ParsableCommand {
     if !didRun { _ = try? DaemonTasks.endLease.run(.init()) }
     try service.setStartAtBoot(false)
     guard !toWeave else { return try giveBack() }
+    if path == own, file.hasDocker { StandbyLauncher().startIfNeeded() }
     print(
       didRun
         ? "Weft has stopped; \(InstalledHost.current.startCommand) starts it again."
