@@ -72,8 +72,20 @@ import Testing
     func blockBridgePorts(except running: Set<String>?) { unblockedPorts = running }
   }
 
+  private final class Fallback: DNSFallbackHost {
+    var files = ["/etc/resolv.conf": "nameserver 192.0.2.53"]
+    var table: DNSFallback?
+
+    var clients: [String]? { table?.clients.map(\.address.description).sorted() }
+
+    func resolverFile(at path: String) -> [UInt8]? { files[path].map { Array($0.utf8) } }
+    func install(_ new: DNSFallback?) { table = new }
+    func isIntact() -> Bool { table != nil }
+  }
+
   private final class Machine: IdleHost, @unchecked Sendable {
     let tables = HostTables()
+    let fallback = Fallback()
     let containers = (0..<8).map { _ in Container() }
     var attachments = AttachmentTable()
     lazy var part = SecondaryInterfaceFirewall(Dependencies(engine: Engine(), host: self))
@@ -98,6 +110,7 @@ import Testing
     }
 
     func hostEndNetfilter() -> any HostEndNetfilter { tables }
+    func dnsFallback() -> any DNSFallbackHost { fallback }
 
     /// Docker has yet to create the namespace of container 7.
     func containerNamespace(at path: String) throws(HostNetworkError) -> UInt64 {
@@ -152,6 +165,63 @@ import Testing
   private let host = Machine()
 
   init() { host.pass(.configured(.plain)) }
+
+  /// A host that serves DNS, with Docker's containers 2 and 3.
+  private func dockerHost() throws -> Machine {
+    let host = Machine()
+    var options = ControlPlaneOptions.plain
+    (options.names, options.hasFirewall) = (DNSOptions(), true)
+    host.pass(.configured(options))
+    for number in 2...3 {
+      host.containers[number].hostEnds = [
+        HostEnd(
+          index: InterfaceIndex(rawValue: 1), name: "veth\(number)", bridge: "docker0",
+          addresses: [read("172.17.0.\(number)")])
+      ]
+      try host.attach(UInt8(number), isDocker: true)
+    }
+    return host
+  }
+
+  @Test func anEgressRuleClosesTheDNSFallback() throws {
+    let host = try dockerHost()
+    host.allow()
+    #expect(host.fallback.clients == ["172.17.0.2", "172.17.0.3"])
+    host.pass(.filters([PortIndex(2): PortFilter(egress: [FilterRule("all", admits: false)])]))
+    #expect(host.fallback.clients == ["172.17.0.3"])
+    host.containers[3].hostEnds += host.containers[2].hostEnds
+    host.pass(.containersChanged([.overflow]))
+    #expect(host.fallback.clients == ["172.17.0.3"])
+  }
+
+  @Test func theDNSFallbackFollowsTheHostsServers() throws {
+    let host = try dockerHost()
+    func upstream(_ servers: String) -> DNSFallback.Upstream? {
+      host.fallback.files["/etc/resolv.conf"] = "nameserver \(servers)"
+      for _ in 0..<5 { host.pass(.second) }
+      return host.fallback.table?.upstream
+    }
+    host.fallback.files["/run/systemd/resolve/resolv.conf"] = "nameserver 192.0.2.2"
+    #expect(upstream("169.254.87.53 2001:db8::1 192.0.2.1") == .routed(read("192.0.2.1")))
+    #expect(upstream("127.0.0.53") == .routed(read("192.0.2.2")))
+    #expect(upstream("127.0.0.1") == .loopback(read("127.0.0.1"), host: read("172.17.0.1")))
+    #expect(upstream("2001:db8::1") == nil)
+    host.part.setDockerServers([read("169.254.87.53"), read("192.0.2.3")])
+    #expect(upstream("192.0.2.1") == .routed(read("192.0.2.3")))
+  }
+
+  @Test func theDNSFallbackIsRepairedAndStaysOnlyForContainers() throws {
+    let host = try dockerHost()
+    host.fallback.table = nil
+    for _ in 0..<5 { host.pass(.second) }
+    host.part.stop(keepsAttachments: true)
+    #expect(host.fallback.clients?.count == 2)
+    try host.detach(2)
+    try host.detach(3)
+    #expect(host.fallback.clients == [])
+    for _ in 0..<65 { host.pass(.second) }
+    #expect(host.fallback.table == nil)
+  }
 
   @Test func aKernelThatRefusesReplyRoutesStillFilters() throws {
     let (server, _) = (try host.attach(2), try host.attach(3))

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import DockerClient
 import Glibc
 import HTTP

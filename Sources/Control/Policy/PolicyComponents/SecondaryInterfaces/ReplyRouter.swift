@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import APICore
+internal import Components
 internal import Forwarding
 internal import HostNetwork
 internal import Inet
