@@ -54,7 +54,7 @@ struct Journal {
     case .refuse(let message, let problem): "refuse what \(message.neighbour) said: \(problem)"
     case .refuseUnicast(let peer, let problem): "refuse a unicast of \(peer): \(problem)"
     case .bridged, .deadline, .datagramTooLong, .forget, .redirect, .peerIsBack, .formerPeers,
-      .underlayMTU,
+      .retired, .underlayMTU,
       .overlayMTU,
       .keyUsed, .sleeveTraffic,
       .keysRead, .passwords, .passwordsDropped, .identity, .congested, .silentLinksWanted,
@@ -117,7 +117,7 @@ struct Journal {
     case .closed(let link, _): mix(link.number ^ 4 << 32)
     case .sendGossip(_, let payload, _): mix(payload)
     case .bridged, .deadline, .datagramTooLong, .connect, .forget, .redirect, .peerIsBack,
-      .formerPeers,
+      .formerPeers, .retired,
       .underlayMTU,
       .overlayMTU, .onlyFamily, .nat64,
       .keyUsed, .sleeveTraffic, .keysRead, .passwords, .passwordsDropped, .identity, .congested,

@@ -31,6 +31,7 @@ final class MisbehavingHost {
     case directory = "weft-directory"
     case membership = "weft-membership"
     case grants = "weft-grants"
+    case ephemeral = "weft-ephemeral"
     case gateways = "weft-gateways"
     case queries = "weft-queries"
     case unknown = "of-a-later-version"
@@ -187,7 +188,7 @@ final class MisbehavingHost {
       let ring = SubnetRingID(read("172.22.1.0/24"), created: 1)
       return [Array("\(ring)\n".utf8) + (try ownRing())]
     case .weights, .upgrade, .unknown: return ownState(on: channel) + [[]]
-    case .membership, .grants: return [try widerGrant(), RosterMessage.poll.bytes]
+    case .membership, .grants, .ephemeral: return [try widerGrant(), RosterMessage.poll.bytes]
     case .gateways:
       return [CrashGateways.Announcement(offers: [Self.stranger: ShortID(truncating: 1)]).payload]
     case .queries, .limitedQueries: return [[1] + random.bytes(8) + Array("GET /status ".utf8)]
@@ -256,7 +257,7 @@ final class MisbehavingHost {
     return try ViewPart.allCases.flatMap { part -> [[UInt8]] in
       let bodies: [[UInt8]] =
         switch part {
-        case .membership: [try widerGrant()]
+        case .membership, .ephemeralHosts: [try widerGrant()]
         case .records:
           ownState(on: .directory) + [claims]
         case .names: [Array(#"{"entries":[\#(entries.joined(separator: ","))]}"#.utf8)]
