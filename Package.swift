@@ -428,7 +428,7 @@ let upperLayers: [Target] = [
     "HostComponents",
     [
       "APICore", "Claims", "Components", "Config", "Forwarding", "ForwardingAPI", "HostAPI",
-      "HostNetwork", "Inet", "Mesh", "MeshAPI", "Routing", "Store", "Wire", logging,
+      "HostNetwork", "Inet", "Mesh", "MeshAPI", "Presence", "Routing", "Store", "Wire", logging,
     ]),
   module(
     "ContainerComponents",

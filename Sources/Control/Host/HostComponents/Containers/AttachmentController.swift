@@ -9,6 +9,7 @@ internal import HostNetwork
 package import Inet
 internal import Logging
 package import Mesh
+internal import Presence
 
 /// Manages the containers attached to the switch and their ports (indices 2 and up).
 ///
@@ -40,6 +41,7 @@ package final class AttachmentController: Component {
   /// The numbers of attachments and addresses removed externally.
   private var losses: (attachments: UInt64, addresses: UInt64) = (0, 0)
   private var connectionScanner = ExistingConnectionScanner()
+  private var announcements = RepeatedAnnouncements()
 
   package init(
     _ options: ControlPlaneOptions, random: any RandomNumberGenerator & Sendable,
@@ -65,6 +67,13 @@ package final class AttachmentController: Component {
       for port in attachments.byPort.keys { applyFaults(to: port) }
     case .portOpened(let port, _): if attachments[port] != nil { applyFaults(to: port) }
     case .portClosing(let port): close(port, at: now, &outbox)
+    case .attachedContainer(let port, nil): announcements.remove(port)
+    case .presence(let change):
+      let limited: [PeerName: UInt64] = change.table.limited
+      announcements.hasPeers = !change.table.connected.isEmpty || !limited.isEmpty
+      if !change.found.isEmpty || limited.contains(where: { change.previous.limited[$0] != $1 }) {
+        announcements.peerConnected()
+      }
     case .hostChanged(let events):
       for case .filterChanged(let index) in events {
         portsWithChangedFilters.formUnion(attachments.ports(with: .hostEndIndex(index)))
@@ -84,6 +93,10 @@ package final class AttachmentController: Component {
     case .second:
       connectionScanner.isAsking = true
       checkEnvironment(at: now, &outbox)
+      for one in announcements.tick().compactMap({ attachments[$0] }) where one.vlan == nil {
+        // Best effort: neighbours can still use ARP.
+        try? dependencies.host.announce(one.interface)
+      }
       guard !conflicts.addressConflicts.isEmpty else { return }
       let held = Set(
         attachments.byPort.values.flatMap { $0.interface.record.addresses.map(\.address) })
@@ -269,7 +282,7 @@ package final class AttachmentController: Component {
     dependencies.logger.info("attached", metadata: attachment.metadata)
     attachment.emit(&outbox)
     // Best effort: the namespace path may be inaccessible, and neighbours can still use ARP.
-    try? dependencies.host.announce(attachment.interface)
+    try? announce(attachment.port)
     // `adopt` may just have added addresses.
     var presence = presence
     presence.addresses = attachment.interface.record.addresses
@@ -442,6 +455,7 @@ package final class AttachmentController: Component {
   /// Sends gratuitous ARP for a container's addresses.
   package func announce(_ port: PortIndex) throws(ControlPlaneError) {
     guard let attachment = attachments[port] else { return }
+    announcements.add(port)
     do { try dependencies.host.announce(attachment.interface) } catch { throw .host(error) }
     dependencies.logger.info("attached", metadata: attachment.metadata)
   }
