@@ -38,6 +38,10 @@ struct LostReplicaTests {
     #expect(try Array(bed.send(FilterBed.frame((3, 999), service, 16)).keys) == [2])
   }
 
+  @Test func theProbeIsASYNACKWhichStatefulFirewallsAdmit() {
+    #expect(bed.bridge.model.tracker.takeProbes(from: stationMAC(0)).map { $0[47] } == [0x12])
+  }
+
   @Test func aSilentClientIsProbedThreeTimes() {
     let counts = (0..<5).map { _ in bed.bridge.model.tracker.takeProbes(from: stationMAC(0)).count }
     #expect(counts == [1, 1, 1, 0, 0])

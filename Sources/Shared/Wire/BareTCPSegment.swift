@@ -8,16 +8,18 @@ public struct BareTCPSegment: BitwiseCopyable, Sendable {
 
   /// The frame's length with IPv6.
   public static var lengthMax: Int { 74 }
+  private static var synchronise: UInt8 { 2 }
   private static var reset: UInt8 { 4 }
   private static var acknowledgement: UInt8 { 16 }
 
   private let source: End
   private let destination: End
   private var sequence: UInt32 = 0
-  private var flags: UInt8 = BareTCPSegment.acknowledgement
+  private var flags: UInt8 = BareTCPSegment.synchronise | BareTCPSegment.acknowledgement
 
-  /// A segment that is almost certainly outside the receiver's window, and thus makes the receiver
-  /// send an acknowledgement (RFC 9293, section 3.10.7.4). The ends must have one address family.
+  /// A SYN-ACK, which makes a connected client send an acknowledgement (RFC 5961, section 4.2).
+  /// Linux's conntrack lets it pass with any sequence number, unlike a plain ACK. The ends must
+  /// have one address family.
   public init(probeFrom source: End, to destination: End) {
     (self.source, self.destination) = (source, destination)
   }

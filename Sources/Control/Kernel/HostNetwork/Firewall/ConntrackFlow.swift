@@ -16,6 +16,8 @@ struct ConntrackFlow {
   let target: SocketAddress
   /// The source after SNAT.
   let seen: SocketAddress
+  /// Whether this is a TCP connection that neither end has begun to close.
+  let isEstablished: Bool
   /// The original tuple, zone and ID, which distinguish this entry from any later one.
   private let identity: [NetlinkAttribute]
 
@@ -34,6 +36,20 @@ struct ConntrackFlow {
     (client, asked) = original
     (target, seen) = answer
     identity = attributes.filter { [1, 12, 18].contains($0.type) }
+    // CTA_PROTOINFO_TCP_STATE is TCP_CONNTRACK_ESTABLISHED.
+    let tcp: NetlinkAttribute? = try attributes[type: 4]?.nested(call: Self.call)[type: 1]
+    isEstablished = try tcp?.nested(call: Self.call)[type: 1]?.uint8 == 3
+  }
+
+  /// Returns `client` and `asked` with real addresses in place of placeholders.
+  func realEnds() throws(HostNetworkError) -> (UnderlaySocketAddress, UnderlaySocketAddress) {
+    let addresses: [NetlinkAttribute]? = try identity[type: 1]?.nested(call: Self.call)[type: 1]?
+      .nested(call: Self.call)
+    func real(_ end: SocketAddress, ipv6Type: Int) -> UnderlaySocketAddress {
+      let ipv6 = addresses?[type: ipv6Type].flatMap { UnderlayAddress(bytes: $0.payload) }
+      return UnderlaySocketAddress(ipv6 ?? UnderlayAddress(end.address), port: end.port)
+    }
+    return (real(client, ipv6Type: 3), real(asked, ipv6Type: 4))
   }
 
   /// Returns a tuple's source and destination, or nil if it has another protocol.
@@ -59,11 +75,12 @@ struct ConntrackFlow {
 
   /// Deletes stale entries, so that their next packets traverse the NAT rules again.
   ///
-  /// Operates on IPv6 flows if `shorten` is given.
+  /// Operates on IPv6 flows if `shorten` is given. Returns the deleted entries.
+  @discardableResult
   static func delete(
     transport: UInt8 = UInt8(IPPROTO_UDP), shortening shorten: IPv6Mapping? = nil,
     where isStale: (ConntrackFlow) -> Bool
-  ) throws(HostNetworkError) {
+  ) throws(HostNetworkError) -> [ConntrackFlow] {
     let header = NetfilterHeader(isIPv6: shorten != nil)
     var netlink = try NetlinkSocket(family: .netfilter)
     var listing = NetlinkRequestBuilder(type: 0x101, header: header)
@@ -82,5 +99,6 @@ struct ConntrackFlow {
       try netlink.request(
         deletion, call: call, subject: "the flow from \(flow.client)", tolerating: [ENOENT])
     }
+    return stale
   }
 }

@@ -17,17 +17,23 @@ extension FirewallRules {
   }
 
   /// Deletes the conntrack entries of backends that are not in `handled`. A client's next segment
-  /// then reaches another replica or the host, and either answers with a reset.
+  /// then reaches another replica or the host, and either answers with a reset. A probe makes a
+  /// waiting client send that segment.
   func endLostConnections(except handled: Set<LostBackend>, isIPv6: Bool) throws(HostNetworkError) {
     let new = Dictionary(grouping: lostBackends.subtracting(handled), by: \.address)
     guard !new.isEmpty else { return }
     let shorten: ConntrackFlow.IPv6Mapping = { prefix?.embedded(in: $0) ?? .defaultRouteProbe }
-    try ConntrackFlow.delete(transport: 6, shortening: isIPv6 ? shorten : nil) { flow in
+    let ended = try ConntrackFlow.delete(transport: 6, shortening: isIPv6 ? shorten : nil) { flow in
       flow.asked != flow.target
         && new[flow.target.address, default: []].contains {
           [flow.asked.address, flow.target.address].contains($0.service)
             || $0.hostPorts.contains { $0.contains(flow.asked.port) }
         }
+    }
+    guard !ended.isEmpty, let socket = TCPProbeSocket(isIPv6: isIPv6) else { return }
+    for flow in ended where flow.isEstablished {
+      let (client, server) = try flow.realEnds()
+      socket.probe(client, from: server)
     }
   }
 }
