@@ -7,7 +7,8 @@ import Testing
 
 @testable import HostNetwork
 
-/// Runs `body` while a process in the namespace holds sockets of every kind, at ports 80 to 87.
+/// Runs `body` while a process in the namespace holds sockets of every kind, at ports 80 to 87,
+/// and an unconnected UDP socket at an ephemeral port.
 private func withSockets(in namespace: TestNamespace, _ body: () throws -> Void) throws {
   let script: String = """
     import os, time
@@ -19,7 +20,7 @@ private func withSockets(in namespace: TestNamespace, _ body: () throws -> Void)
       return held[-1]
     for port, address in enumerate(["0.0.0.0", "::", "127.0.0.1", "::1", "::ffff:127.0.0.1"], 80):
       bound(SOCK_STREAM, address, port).listen()
-    bound(SOCK_DGRAM, "0.0.0.0", 85)
+    for port in 85, 51820: bound(SOCK_DGRAM, "0.0.0.0", port)
     bound(SOCK_STREAM, "0.0.0.0", 86)
     for kind in SOCK_STREAM, SOCK_DGRAM: bound(kind, "0.0.0.0", 87).connect(("127.0.0.1", 80))
     child = os.fork()
@@ -50,6 +51,25 @@ extension KernelTests {
               #expect(listeners.listenAddresses(port: port, transport: transport) == expected)
             }
           }
+        }
+      }
+    }
+
+    @Test func anEphemeralUDPPortIsLeftOutOfRangesWithoutAComplaint() throws {
+      try withNamespaces(1) { namespaces in
+        try withSockets(in: namespaces[0]) {
+          let found = try namespaces[0].run { () throws(HostNetworkError) -> [[UInt16]] in
+            var rules = FirewallRules()
+            rules.hostFrontends = [ServiceFrontend(nil, port: 1, count: 65535, isUDP: true)]
+            rules.redirections = [
+              .init(
+                port: 49152, count: 9999, isUDP: true, isForOverlay: false, targets: [],
+                targetPort: 49152)
+            ]
+            let reported: [UInt16] = try rules.excludeListenersFromRanges()
+            return [reported] + (rules.hostFrontends + rules.redirected).map(\.excludedPorts)
+          }
+          #expect(found == [[85], [85, 51820], [51820]])
         }
       }
     }

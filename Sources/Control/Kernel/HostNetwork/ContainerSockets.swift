@@ -119,6 +119,12 @@ struct ContainerSockets {
       .sorted()
   }
 
+  /// Whether a listener may really be a client. The kernel does not tell an unconnected UDP client
+  /// from a server at an ephemeral port, such as WireGuard.
+  func mayBeClient(port: UInt16, transport: UInt8) -> Bool {
+    transport == 17 && port >= ephemeralPortMin
+  }
+
   /// The local ports of all sockets, connected or not.
   var localPorts: Set<UInt16> {
     Set(listenAddresses.keys.map { UInt16($0 & 0xFFFF) } + connected.map(\.key.local.port))

@@ -33,6 +33,8 @@ package struct FirewallRules: Equatable, Sendable {
     /// The backend addresses, used round-robin.
     package let targets: [IPv4Address]
     package let targetPort: UInt16
+    /// The ports of a range that stay with processes of the host.
+    var excludedPorts: [UInt16] = []
 
     package init(
       port: UInt16, count: UInt16 = 1, isUDP: Bool, isForOverlay: Bool, targets: [IPv4Address],
@@ -451,6 +453,9 @@ extension FirewallRules {
         return (one.isForOverlay ? toOwn : NFTRule.toHost).then(
           one.transport,
           .match(.destinationPort, .ports(PortRange(one.port, count: one.count).numbers)),
+          one.excludedPorts.isEmpty
+            ? nil
+            : .matchAny(.destinationPort, one.excludedPorts.map(NFTValue.port), negated: true),
           rest == 1 ? nil : .below(draw, 1),
           .dnat(.value(.address(target)), port: one.count > 1 ? nil : .value(.port(one.targetPort)))
         )
@@ -497,6 +502,7 @@ extension FirewallRules.PortForward {
   fileprivate func entrance(at address: IPv4Address?) -> ServiceFrontend {
     var entrance = ServiceFrontend(address, port: port, count: count, isUDP: isUDP)
     for target in targets { entrance.targets[SocketAddress(target, port: targetPort)] = 1 }
+    entrance.excludedPorts = excludedPorts
     return entrance
   }
 }

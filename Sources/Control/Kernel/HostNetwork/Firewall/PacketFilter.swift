@@ -118,6 +118,8 @@ package final class KernelPacketFilter: PacketFilter {
     else {
       return ports.first { Netfilter.isTaken(port: $0, isUDP: isUDP) }
     }
-    return sockets.listeningPorts(among: ports, transport: transport).first
+    return sockets.listeningPorts(among: ports, transport: transport).first {
+      !sockets.mayBeClient(port: $0, transport: transport)
+    }
   }
 }

@@ -53,7 +53,7 @@ struct RuleReconciler {
             isIPv6: isIPv6)
       }
       if !taken.isEmpty { rules.hostFrontends.removeAll(where: taken.contains) }
-      let excluded: [UInt16] = try rules.hostFrontends.excludeListenersFromRanges()
+      let excluded: [UInt16] = try rules.excludeListenersFromRanges()
       var filter = try NetlinkSocket(family: .netfilter)
       var generation = try filter.nftablesGeneration()
       if formerFrontends == nil {

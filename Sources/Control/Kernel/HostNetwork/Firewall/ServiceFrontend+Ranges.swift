@@ -39,17 +39,35 @@ extension [ServiceFrontend] {
       $0.portMatch.then(.wasDNATed, .to($0.targets.keys.map(\.address).sorted()))
     }
   }
+}
 
-  /// Sets `excludedPorts` from the sockets of the calling thread's namespace. Returns those ports.
+extension FirewallRules {
+  /// Sets `excludedPorts` from the sockets of the calling thread's namespace. Returns the ports
+  /// that are worth reporting, because they certainly belong to servers.
   mutating func excludeListenersFromRanges() throws(HostNetworkError) -> [UInt16] {
-    let ranges: [Int] = indices.filter { self[$0].key.isRange && self[$0].yieldsToListeners }
-    guard !ranges.isEmpty else { return [] }
-    func transport(_ index: Int) -> UInt8 { self[index].key.transport == .udp ? 17 : 6 }
-    let sockets: ContainerSockets = try .readListeners(transports: Set(ranges.map(transport)))
-    for index in ranges {
-      self[index].excludedPorts = sockets.listeningPorts(
-        among: self[index].key.ports.numbers, transport: transport(index))
+    let published: [(index: Int, transport: UInt8)] = hostFrontends.enumerated()
+      .filter { $1.key.isRange && $1.yieldsToListeners }
+      .map { ($0, $1.key.transport == .udp ? 17 : 6) }
+    let forwarded: [Int] = redirections.indices.filter {
+      redirections[$0].count > 1 && redirections[$0].isUDP
     }
-    return Set(ranges.flatMap { self[$0].excludedPorts }).sorted()
+    let transports = Set<UInt8>(published.map(\.transport) + (forwarded.isEmpty ? [] : [17]))
+    guard !transports.isEmpty else { return [] }
+    let sockets: ContainerSockets = try .readListeners(transports: transports)
+    // A server's port has kept the forward from being made.
+    for index in forwarded {
+      let range = PortRange(redirections[index].port, count: redirections[index].count)
+      redirections[index].excludedPorts =
+        sockets.listeningPorts(among: range.numbers, transport: 17)
+        .filter { sockets.mayBeClient(port: $0, transport: 17) }
+    }
+    var servers: Set<UInt16> = []
+    for (index, transport) in published {
+      let ports: [UInt16] = sockets.listeningPorts(
+        among: hostFrontends[index].key.ports.numbers, transport: transport)
+      hostFrontends[index].excludedPorts = ports
+      servers.formUnion(ports.filter { !sockets.mayBeClient(port: $0, transport: transport) })
+    }
+    return servers.sorted()
   }
 }
