@@ -23,6 +23,15 @@ import Testing
     }
   }
 
+  @Test func aProtocolInCapitalsIsAcceptedAndPassedOnInLowerCase() {
+    #expect(PortMapping(rawValue: "5000-5010/UDP")?.rawValue == "5000-5010:5000-5010/udp")
+    #expect(NetworkLabels.Port("80/Tcp")?.mapping == "80:80/tcp")
+    let labels = LabelService.labels(announcing: [
+      "weft.service": "53/UDP", "weft.publish": "53/UDP",
+    ])
+    #expect(labels.values.count { $0.hasSuffix("53/udp") } == 2)
+  }
+
   @Test func aRecordHasOnlyWhatReleasedHostsRead() throws {
     var service = BalancedService(name: "turn")
     service.ports = ["80", "1-65535/udp"].compactMap(PortMapping.init)

@@ -172,8 +172,9 @@ package struct PortMapping: PortTranslation, RawRepresentable, Codable, Hashable
   var transport: String { isUDP ? "udp" : "tcp" }
 
   package init?(rawValue text: String) {
-    isUDP = text.hasSuffix("/udp")
-    let ports: Substring = text.dropLast(isUDP || text.hasSuffix("/tcp") ? 4 : 0)
+    let suffix: String = text.suffix(4).lowercased()
+    isUDP = suffix == "/udp"
+    let ports: Substring = text.dropLast(isUDP || suffix == "/tcp" ? 4 : 0)
     guard let parsed = PortScope.parse(ports: ports) else { return nil }
     (scope, port, target, count) = parsed
   }
