@@ -149,11 +149,13 @@ extension TextReport {
         "\(losses.attachments) attachments, \(losses.addresses) addresses, "
           + "underlay \(losses.underlay) times"
       ),
-    ] + budget(status.budget)
+    ] + budget(of: status)
   }
 
-  private static func budget(_ budget: MemoryBudgetReport) -> [(String, String)] {
-    let (kernel, frames) = (budget.kernel, budget.frames)
+  /// The budget limits only AF_XDP ports.
+  private static func budget(of status: StatusReport) -> [(String, String)] {
+    guard status.ports.contains(where: { [.native, .generic].contains($0.mode) }) else { return [] }
+    let (kernel, frames) = (status.budget.kernel, status.budget.frames)
     return [
       (
         "Budget",
