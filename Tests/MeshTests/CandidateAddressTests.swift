@@ -20,10 +20,20 @@ struct CandidateAddressTests {
   ])
   func aNAT64PrefixOfAnyLengthIsDiscovered(answer: String, translated: String) throws {
     let others = ["192.0.0.170", "2001:db8::1"].map { UnderlayAddress($0)! }
-    #expect(NAT64Prefix(answers: others) == nil)
-    let prefix = try #require(NAT64Prefix(answers: others + [UnderlayAddress(answer)!]))
+    #expect(NAT64Prefix.all(in: others).isEmpty)
+    let prefix = try #require(NAT64Prefix.all(in: others + [UnderlayAddress(answer)!]).first)
     #expect(prefix.translating(remote) == UnderlaySocketAddress("[\(translated)]:6783"))
     #expect(prefix.translating(UnderlaySocketAddress("192.168.1.2:6783")!) == nil)
+  }
+
+  @Test func everyNAT64PrefixIsDialledOnce() {
+    let answers = ["2001:db8::c000:aa", "64:ff9b::c000:ab", "64:ff9b::c000:aa"]
+    var scheduler = DialScheduler(port: 6783)
+    scheduler.nat64 = NAT64Prefix.all(in: answers.map { UnderlayAddress($0)! })
+    let dials = scheduler.plan(.init(discovered: [remote]), now: MeshInstant(nanoseconds: 0))
+    let translated = ["[64:ff9b::c000:221]:6783", "[2001:db8::c000:221]:6783"]
+    #expect(scheduler.nat64.count == 2)
+    #expect(Set(dials) == Set([remote] + translated.map { UnderlaySocketAddress($0)! }))
   }
 
   @Test func aSearchLeavesOutThePortsInUse() {

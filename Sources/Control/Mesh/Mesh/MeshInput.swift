@@ -29,8 +29,8 @@ public enum MeshInput: Sendable {
   case underlayMTU(Int)
   /// The host's only address family changed; nil means dual-stack or unknown.
   case onlyFamily(AddressFamily?)
-  /// The prefix by which this IPv6-only host reaches IPv4 addresses, if any.
-  case nat64(NAT64Prefix?)
+  /// The prefixes by which this host reaches IPv4 addresses over IPv6.
+  case nat64([NAT64Prefix])
   /// The addresses of the underlay interface, or the networks that it is connected to, changed.
   case addresses([UnderlayAddress], networks: [UnderlayPrefix])
   /// The source address of the kernel's route to each remote address changed.

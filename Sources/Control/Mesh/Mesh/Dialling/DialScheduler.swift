@@ -73,7 +73,7 @@ struct DialScheduler: Sendable {
   /// The addresses at which the last session reached this daemon itself.
   var ownAddresses: Set<UnderlaySocketAddress> = []
 
-  var nat64: NAT64Prefix?
+  var nat64: [NAT64Prefix] = []
 
   init(port: UInt16) { self.port = port }
 
@@ -117,7 +117,7 @@ struct DialScheduler: Sendable {
     let plain: [UnderlaySocketAddress] =
       target.hasPort
       ? target.addresses : target.addresses.map { UnderlaySocketAddress($0.address, port: port) }
-    return plain + plain.compactMap { nat64?.translating($0) }.filter { !plain.contains($0) }
+    return plain + plain.flatMap(nat64.translations).filter { !plain.contains($0) }
   }
 
   /// Resets the backoff of the addresses at which a peer was last seen.
@@ -194,7 +194,7 @@ struct DialScheduler: Sendable {
         wanted[address] = true
       }
     }
-    let translated: [UnderlaySocketAddress] = view.discovered.compactMap { nat64?.translating($0) }
+    let translated: [UnderlaySocketAddress] = view.discovered.flatMap(nat64.translations)
     for address in view.discovered.union(translated)
     where wanted[address] == nil && view.canReach(address) {
       wanted[address] = false

@@ -13,7 +13,7 @@ struct PathFinder: Sendable {
     /// The local UDP ports that NAT traversal may open; empty if it may open none.
     var traversalPorts: Range<UInt16> = 0..<0
     var usedPorts: @Sendable () -> Set<UInt16> = { [] }
-    var nat64: NAT64Prefix?
+    var nat64: [NAT64Prefix] = []
     /// The traversal ports in use, counted for each peer.
     var openPortCount: Int = 0
   }
@@ -205,8 +205,8 @@ struct PathFinder: Sendable {
   ) -> [PathRoute] {
     guard let round, round.role != .plain else {
       let families: [AddressFamily] = host.candidates.all.map(\.address.family)
-      let usable: [UnderlaySocketAddress] = remote.candidates.all.map {
-        host.nat64?.translating($0) ?? $0
+      let usable: [UnderlaySocketAddress] = remote.candidates.all.flatMap {
+        host.nat64.translations(of: $0) + [$0]
       }.filter {
         !host.candidates.local.contains($0) && families.contains($0.address.family)
       }

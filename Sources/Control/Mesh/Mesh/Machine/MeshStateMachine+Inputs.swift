@@ -48,9 +48,9 @@ extension MeshStateMachine {
       // A heartbeat must fit its fields, and its length field has 16 bits.
       context.options.overlayMTU = min(max(mtu, 68), 65_000)
       sessions.overlayChanged(context.options.overlayMTU, &context)
-    case .nat64(let prefix):
-      dialling.replan { $0.nat64 = prefix }
-      paths.setNAT64(prefix)
+    case .nat64(let prefixes):
+      dialling.replan { $0.nat64 = prefixes }
+      paths.setNAT64(prefixes)
     case .onlyFamily(let family):
       context.options.onlyFamily = family
       dialling.replan()

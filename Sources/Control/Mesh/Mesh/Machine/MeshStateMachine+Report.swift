@@ -118,7 +118,7 @@ extension MeshStateMachine {
   public var roundTrips: [PeerName: Duration] { paths.roundTrips(view) }
   /// This host's NAT and the address outside of it; nil until a neighbour has seen a datagram.
   public var nat: (mapping: NATMapping, address: UnderlaySocketAddress)? { paths.nat(view) }
-  public var nat64: NAT64Prefix? { paths.nat64 }
+  public var nat64: [NAT64Prefix] { paths.nat64 }
   /// The peers whose packets `MeshInput.traffic` must count.
   public var peersWithPathTables: Set<PeerName> { Set(paths.tables.keys) }
 

@@ -82,7 +82,7 @@ extension PathMachine {
   /// Leaves out the addresses that this host has itself, or in whose family it has none.
   func reachable(_ addresses: [UnderlaySocketAddress], _ mesh: MeshView) -> [UnderlaySocketAddress]
   {
-    addresses.map { nat64?.translating($0) ?? $0 }.filter { remote in
+    addresses.flatMap { nat64.translations(of: $0) + [$0] }.filter { remote in
       !direct.addresses.contains(remote.address)
         && mesh.options.onlyFamily ?? remote.address.family == remote.address.family
     }
@@ -94,7 +94,7 @@ extension PathMachine {
     (direct.addresses, self.networks, direct.isStale) = (addresses, networks, true)
   }
 
-  mutating func setNAT64(_ prefix: NAT64Prefix?) { (nat64, direct.isStale) = (prefix, true) }
+  mutating func setNAT64(_ prefixes: [NAT64Prefix]) { (nat64, direct.isStale) = (prefixes, true) }
 
   mutating func setCanSearchPorts(_ can: Bool) { (direct.canSearch, direct.isStale) = (can, true) }
 

@@ -36,8 +36,8 @@ struct PathMachine: Sendable {
   var hasSteadyTraffic: Bool = false
   /// Whether the addresses that neighbours were told may be outdated.
   var areAddressesStale: Bool = false
-  /// The prefix by which an IPv6-only host reaches IPv4 addresses.
-  var nat64: NAT64Prefix?
+  /// The prefixes by which a host without an IPv4 default route reaches IPv4 addresses.
+  var nat64: [NAT64Prefix] = []
   var direct = DirectPeers()
   /// Measures round-trip times to the peers without pings.
   var echoes = PeerEchoes()

@@ -11,24 +11,35 @@ public struct NAT64Prefix: Equatable, Sendable {
   /// The indices of the IPv4 address's bytes in `template`.
   private let places: [Int]
 
-  /// Returns nil unless an answer for `discoveryName` embeds a well-known address exactly once.
-  public init?(answers: [UnderlayAddress]) {
+  /// Each prefix multiplies the dials and the probes.
+  private static let countMax: Int = 4
+
+  /// Returns the prefixes in the answers for `discoveryName`, whatever the answers' order.
+  public static func all(in answers: [UnderlayAddress]) -> [NAT64Prefix] {
+    var found: [NAT64Prefix] = []
+    for prefix in answers.sorted().compactMap(Self.init) where !found.contains(prefix) {
+      found.append(prefix)
+    }
+    return Array(found.prefix(countMax))
+  }
+
+  /// Returns nil unless the answer embeds a well-known address exactly once.
+  private init?(answer: UnderlayAddress) {
+    guard answer.isIPv6 else { return nil }
     // Prefixes have these numbers of bytes, and byte 8 is reserved (RFC 6052, section 2.2).
     let layouts: [[Int]] = [4, 5, 6, 7, 8, 12].map { (start: Int) in
       Array((start..<16).filter { $0 != 8 }.prefix(4))
     }
-    for answer in answers where answer.isIPv6 {
-      let bytes: [UInt8] = (0..<16).map { (index: Int) in
-        UInt8(truncatingIfNeeded: answer.mapped.number >> (120 - 8 * index))
-      }
-      for last: UInt8 in [170, 171] {
-        let found: [[Int]] = layouts.filter { $0.map { bytes[$0] } == [192, 0, 0, last] }
-        guard found.count == 1 else { continue }
-        (template, places) = (
-          Array(bytes[..<found[0][0]]) + repeatElement(0, count: 16 - found[0][0]), found[0]
-        )
-        return
-      }
+    let bytes: [UInt8] = (0..<16).map { (index: Int) in
+      UInt8(truncatingIfNeeded: answer.mapped.number >> (120 - 8 * index))
+    }
+    for last: UInt8 in [170, 171] {
+      let found: [[Int]] = layouts.filter { $0.map { bytes[$0] } == [192, 0, 0, last] }
+      guard found.count == 1 else { continue }
+      (template, places) = (
+        Array(bytes[..<found[0][0]]) + repeatElement(0, count: 16 - found[0][0]), found[0]
+      )
+      return
     }
     return nil
   }
@@ -44,5 +55,11 @@ public struct NAT64Prefix: Equatable, Sendable {
     }
     let number: UInt128 = bytes.reduce(0) { $0 << 8 | UInt128($1) }
     return UnderlaySocketAddress(UnderlayAddress(IPv6Address(number: number)), port: remote.port)
+  }
+}
+
+extension [NAT64Prefix] {
+  func translations(of remote: UnderlaySocketAddress) -> [UnderlaySocketAddress] {
+    compactMap { $0.translating(remote) }
   }
 }

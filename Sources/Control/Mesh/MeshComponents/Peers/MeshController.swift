@@ -273,9 +273,11 @@ package final class MeshController: Component {
     case .mesh(let input): take(input, at: now, &outbox)
     case .nameAnswered(NAT64Prefix.discoveryName, let addresses):
       isDiscoveringNAT64 = false
-      // A failed lookup says nothing about the prefix.
-      if !addresses.isEmpty, lastEmitted.facts.onlyFamily == .ipv6 {
-        setNAT64(NAT64Prefix(answers: addresses), at: now, &outbox)
+      if !needsNAT64 {
+        setNAT64([], at: now, &outbox)
+      } else if !addresses.isEmpty {
+        // A failed lookup says nothing about the prefixes.
+        setNAT64(NAT64Prefix.all(in: addresses), at: now, &outbox)
       }
     case .nameAnswered(let name, let addresses):
       let outcome = targets.answered(name, addresses, at: now)
@@ -401,7 +403,7 @@ package final class MeshController: Component {
     }
     if facts.onlyFamily != before.onlyFamily {
       take(.onlyFamily(facts.onlyFamily), at: now, &outbox)
-      setNAT64(nil, at: now, &outbox)
+      setNAT64([], at: now, &outbox)
       discoverNAT64(&outbox)
     }
     if (facts.addresses, facts.networks) != (before.addresses, before.networks) {
@@ -474,15 +476,26 @@ package final class MeshController: Component {
     if !gone.isEmpty { outbox.emit(.peersForgotten(gone)) }
   }
 
+  /// Whether only IPv6 leads to the internet. The host may still have IPv4 in its LAN.
+  private var needsNAT64: Bool {
+    if let family: AddressFamily = lastEmitted.facts.onlyFamily { return family == .ipv6 }
+    func hasRoute(to address: UnderlayAddress) -> Bool {
+      (try? dependencies.host.socketRoute(to: address)) != nil
+    }
+    return !hasRoute(to: UnderlayAddress(IPv4Address.defaultRouteProbe))
+      && hasRoute(to: UnderlayAddress(IPv6Address.defaultRouteProbe))
+  }
+
   private func discoverNAT64(_ outbox: inout EventOutbox) {
-    guard lastEmitted.facts.onlyFamily == .ipv6, !isDiscoveringNAT64 else { return }
-    (isDiscoveringNAT64, nat64AgeSeconds) = (true, 0)
+    nat64AgeSeconds = 0
+    guard !isDiscoveringNAT64, !machine.nat64.isEmpty || needsNAT64 else { return }
+    isDiscoveringNAT64 = true
     outbox.perform(.lookUp([NAT64Prefix.discoveryName]))
   }
 
-  private func setNAT64(_ prefix: NAT64Prefix?, at now: MeshInstant, _ outbox: inout EventOutbox) {
-    guard prefix != machine.nat64 else { return }
-    take(.nat64(prefix), at: now, &outbox)
+  private func setNAT64(_ all: [NAT64Prefix], at now: MeshInstant, _ outbox: inout EventOutbox) {
+    guard all != machine.nat64 else { return }
+    take(.nat64(all), at: now, &outbox)
   }
 
   /// Starts pending hostname lookups off the queue.
