@@ -102,6 +102,22 @@ import Testing
     #expect(journal.list(on: ["web"], after: next.cursor).containers?.count == 3)
   }
 
+  @Test mutating func changesCannotGrowAListBeyondItsLimit() {
+    _ = step(0, .connected)
+    func send(_ digit: String, removing: String = "f") -> [Int] {
+      var large = ListedContainer(
+        id: String(repeating: digit, count: 64), name: "web", image: "box", created: 1, ports: [])
+      large.endpoints = web.endpoints
+      large.labels = ["note": String(repeating: "x", count: 6 << 20)]
+      var list = ContainerList(version: "2", containers: nil)
+      list.changes = [large.id: large, String(repeating: removing, count: 64): nil]
+      cluster.finish(b, with: .success(list), at: .zero)
+      return [cluster.count(on: "web"), cluster.problems.count { $0.message.contains("16 MiB") }]
+    }
+    let states = ["1", "1", "2", "3", "3"].map { send($0) } + [send("3", removing: "1")]
+    #expect(states == [[2, 0], [2, 0], [3, 0], [3, 0], [3, 1], [3, 0]])
+  }
+
   @Test mutating func changesToADiscardedListAreIgnored() {
     var list = ContainerList(version: "2", containers: nil)
     list.changes = [web.id: web]

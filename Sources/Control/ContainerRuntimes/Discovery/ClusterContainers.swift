@@ -2,6 +2,7 @@
 
 import APICore
 import ContainerRuntimeAPI
+import FoundationEssentials
 import Inet
 import Queries
 
@@ -15,6 +16,9 @@ struct ClusterContainers {
     /// When the host became absent; nil while it is not.
     var absentSince: Duration?
     var containers: [String: ListedContainer] = [:]
+    /// The bytes of JSON of each container, and their sum.
+    var lengths: [String: Int] = [:]
+    var length: Int = 0
     var omissions: ContainerList.Omissions?
     /// The cursor or version of `containers`; nil if the whole list is needed.
     var version: String?
@@ -38,8 +42,10 @@ struct ClusterContainers {
   private static let patience: (listed: Duration, other: Duration) = (.seconds(45), .seconds(5))
   /// Leaves room for the queries of users.
   private static let requestCountMax: Int = 16
-  /// A longer list is always fetched whole, so that the size of a response bounds its growth.
-  private static let incrementalCountMax: Int = 4096
+  /// The bytes of JSON of one host's list, whether it comes whole or as changes.
+  private static let lengthMax: Int = 16 << 20
+  private static let tooLong = HostFailure(
+    .tooLarge, "the list exceeds 16 MiB, so the last one stays; remove containers or labels there")
   private var hosts: [PeerName: Host] = [:]
   private var local: PeerName?
   /// The hosts of the previous daemon's last list; nil if there was none.
@@ -128,13 +134,12 @@ struct ClusterContainers {
   ) {
     guard var host: Host = hosts.removeValue(forKey: name) else { return }
     var delay: Duration = Self.renewal
-    switch result {
-    case .success(let list):
+    switch result.flatMap({ apply($0, to: &host, isLocal: name == local) }) {
+    case .success:
       (host.hasAnswered, host.failure, host.failureCount) = (true, nil, 0)
-      apply(list, to: &host, isLocal: name == local)
-      host.omissions = list.omissions
     case .failure(let failure):
       host.failure = failure == .notServed ? .tooOld : failure
+      if failure.reason == .tooLarge { host.failure = Self.tooLong }
       let delayMax: Duration = host.failure == .tooOld ? Self.renewal : .seconds(60)
       delay = min(.seconds(1 << min(host.failureCount, 9)), delayMax)
       host.failureCount += 1
@@ -146,29 +151,42 @@ struct ClusterContainers {
     hosts[name] = host
   }
 
-  private mutating func apply(_ list: ContainerList, to host: inout Host, isLocal: Bool) {
+  private mutating func apply(
+    _ list: ContainerList, to host: inout Host, isLocal: Bool
+  ) -> Result<Void, HostFailure> {
     var changes: [String: ListedContainer?] = list.changes ?? [:]
+    var keptLength: Int = 0
     if let whole = list.containers {
-      clear(&host)
       changes = Dictionary(whole.map { ($0.id, $0) }) { first, _ in first }
     } else if host.version == nil {
       // The list was discarded during the request, and another request is due.
-      return
+      return .success(())
+    } else {
+      keptLength = changes.keys.reduce(host.length) { $0 - (host.lengths[$1] ?? 0) }
     }
+    let lengths: [String: Int] = changes.compactMapValues { container in
+      container.map { (try? JSONCoding.compact($0).count) ?? Self.lengthMax }
+    }
+    let length: Int = lengths.values.reduce(keptLength, +)
+    guard length <= Self.lengthMax else { return .failure(Self.tooLong) }
+    if list.containers != nil { clear(&host) }
     for (id, container) in changes {
       let isUsable: Bool = container?.id == id && container?.isWellFormed == true
       host.containers[id] =
         isLocal ? container : isUsable ? container?.restricted(to: networks) : nil
+      host.lengths[id] = host.containers[id] == nil ? nil : lengths[id]
+      keptLength += host.lengths[id] ?? 0
       changed.insert(id)
     }
-    let canContinue: Bool =
-      host.askedNetworks == networks && host.containers.count <= Self.incrementalCountMax
-    host.version = canContinue ? list.cursor ?? list.version : nil
+    (host.length, host.omissions) = (keptLength, list.omissions)
+    host.version = host.askedNetworks == networks ? list.cursor ?? list.version : nil
+    return .success(())
   }
 
   private mutating func clear(_ host: inout Host) {
     changed.formUnion(host.containers.keys)
     (host.containers, host.version, host.omissions) = ([:], nil, nil)
+    (host.lengths, host.length) = ([:], 0)
   }
 
   /// Returns the containers that may have changed, by ID, with nil for those that are gone. Returns
