@@ -36,7 +36,8 @@ struct DaemonService: ObservedService {
     .on(API.reload) { service, _ in try await service.reload(isDryRun: false) },
     .on(API.reloadProgress) { service, _ in
       var progress: ReloadProgress = await service.reloads.progress
-      progress.pending = await service.control.unappliedDeclarations()
+      let unapplied = await service.control.unappliedDeclarations()
+      (progress.pending, progress.blocked) = (unapplied.sentences, unapplied.hasFailed)
       return progress
     },
   ]

@@ -7,12 +7,14 @@ internal import Inet
 
 extension ControlPlane {
   /// Returns a sentence for each declaration that is not in effect. If there is none, all are also
-  /// in nftables and on disk.
-  package func unappliedDeclarations() async -> [String] {
+  /// in nftables and on disk. `hasFailed` tells an error from a wait.
+  package func unappliedDeclarations() async -> (sentences: [String], hasFailed: Bool) {
     let unapplied: [String] = dispatcher.unappliedDeclarations
-    guard unapplied.isEmpty, dispatcher.declarations.hasRecentChanges else { return unapplied }
+    guard unapplied.isEmpty, dispatcher.declarations.hasRecentChanges else {
+      return (unapplied, dispatcher.hasFailedDeclarations)
+    }
     guard dispatcher.firewall?.isTakingOver != true else {
-      return ["nftables still has the rules of the previous daemon"]
+      return (["nftables still has the rules of the previous daemon"], false)
     }
     dispatcher.declarations.hasRecentChanges = false
     do throws(ControlPlaneError) {
@@ -24,9 +26,9 @@ extension ControlPlane {
       }
     } catch {
       dispatcher.declarations.hasRecentChanges = true
-      return [error.description]
+      return ([error.description], !error.isWait)
     }
-    return dispatcher.unappliedDeclarations
+    return (dispatcher.unappliedDeclarations, dispatcher.hasFailedDeclarations)
   }
 
   /// The name that `hosts` is matched against. That of a limited host is in its certificate.

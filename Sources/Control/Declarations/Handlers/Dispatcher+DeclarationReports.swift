@@ -39,6 +39,15 @@ extension Dispatcher {
     return sentences(reasons)
   }
 
+  /// Whether one of `unappliedDeclarations` is not expected to take effect by itself.
+  var hasFailedDeclarations: Bool {
+    declarations.obstacles.values.contains { !$0.error.isWait }
+      || !cluster.policies.truncatedFilePolicies.isEmpty
+      || cluster.claimPlan.conflicts.map(\.loser.owner).contains {
+        declarations.bySubject[DeclarationSubject($0.kind.noun, $0.name)] != nil
+      }
+  }
+
   var declarationProblems: [Problem] {
     let lasting = declarations.obstacles.filter {
       !$1.error.isWait || declarations.seconds - $1.since >= Self.graceSeconds

@@ -56,6 +56,8 @@ package struct ReloadProgress: Codable, Equatable, Sendable {
   package var failure: String?
   /// The declarations that are not in effect yet, each with its place and the reason.
   package var pending: [String] = []
+  /// Whether one of `pending` has met an error, and does not merely wait.
+  package var blocked: Bool?
 
   package init(replacing: Bool, failure: String?) {
     self.replacing = replacing

@@ -32,6 +32,9 @@ struct ReloadCommand: ParsableCommand {
         78    invalid files or a refused key; nothing was changed
       """)
 
+  /// How long an error may last, as while a port moves between two hosts that reload together.
+  private static let errorGrace: Duration = .seconds(5)
+
   @Flag(help: "Only show the difference and the drift.")
   var dryRun: Bool = false
 
@@ -61,9 +64,12 @@ struct ReloadCommand: ParsableCommand {
 
   private func complete(_ report: inout ReloadReport, _ poller: DaemonPoller) throws {
     let progress: ReloadProgress
+    var lastUnblocked: ContinuousClock.Instant = .now
     do throws(APIClientError) {
       progress = try poller.poll(API.reloadProgress) {
-        $0.failure != nil || !$0.replacing && $0.pending.isEmpty
+        if $0.replacing || $0.blocked != true { lastUnblocked = .now }
+        return $0.failure != nil || !$0.replacing && $0.pending.isEmpty
+          || .now - lastUnblocked >= Self.errorGrace
       }
     } catch {
       if report.needsHandover {
@@ -78,7 +84,8 @@ struct ReloadCommand: ParsableCommand {
     } else if progress.replacing {
       report.errors = ["the new weftd is still starting after \(timeout) s: see its log"]
     } else {
-      report.errors = progress.pending.map { "after \(timeout) s: \($0)" }
+      let start: String = progress.blocked == true ? "" : "after \(timeout) s: "
+      report.errors = progress.pending.map { start + $0 }
       try restartProxy(after: report)
     }
   }
