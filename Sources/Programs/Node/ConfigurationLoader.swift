@@ -32,7 +32,8 @@ package struct ConfigurationLoader: Sendable {
   /// if another daemon is running (`isServed`). Missing interfaces and addresses are errors unless
   /// `waits` is true.
   package func read(
-    whileServing ports: Set<UInt16> = [], isServed: Bool = false, waits: Bool = true
+    whileServing ports: Set<UInt16> = [], isServed: Bool = false, waits: Bool = true,
+    running: Configuration? = nil
   ) throws(DaemonError) -> Configuration {
     let machine: SystemInfo
     do { machine = try SystemInfo() } catch { throw DaemonError(.failed, error.description) }
@@ -45,7 +46,7 @@ package struct ConfigurationLoader: Sendable {
     do {
       configuration = try Configuration.load(
         path: path, against: facts, environment: ProcessInfo.processInfo.environment, waits: waits,
-        chooseUnderlay: { AutomaticUnderlay($0).interface(on: machine) },
+        running: running, chooseUnderlay: { AutomaticUnderlay($0).interface(on: machine) },
         clusterSettings: { try KeyDirectory($0)?.check(configuredName: $0.name).values ?? [:] })
     } catch {
       throw DaemonError(invalid: error)

@@ -220,7 +220,7 @@ package struct Daemon: Sendable {
     ConfigurationReloader(
       logger: logger, threshold: threshold,
       read: { [file] (running) throws(DaemonError) in
-        try file.read(whileServing: running.udpPorts)
+        try file.read(whileServing: running.udpPorts, running: running)
       },
       apply: {
         closedMesh.record($0, logger: logger)
@@ -233,8 +233,8 @@ package struct Daemon: Sendable {
 
   private func driftMonitor() -> ConfigurationDriftMonitor {
     ConfigurationDriftMonitor(running: configuration, clock: { .now }) {
-      [file, closedMesh] () throws(DaemonError) -> Configuration in
-      let next: Configuration = try file.read(isServed: true)
+      [file, closedMesh, configuration] () throws(DaemonError) -> Configuration in
+      let next: Configuration = try file.read(isServed: true, running: configuration)
       try closedMesh.check(next)
       return next
     }

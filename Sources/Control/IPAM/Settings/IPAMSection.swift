@@ -108,12 +108,15 @@ extension ConfigurationSection<IPAMSchema> {
     }
   }
 
+  /// The default subnet, if it is not within the range.
+  var strayDefaultSubnet: IPv4Prefix? {
+    guard isValid(\.range), let subnet = self.defaultSubnet else { return nil }
+    return network.covers(subnet) ? nil : subnet
+  }
+
   func check(into issues: inout ConfigurationIssueCollector) {
-    let whole: IPv4Prefix = network
-    guard isValid(\.range), let subnet = self.defaultSubnet,
-      !whole.contains(subnet.network) || subnet.length < whole.length
-    else { return }
-    issues.add(self, \.defaultSubnet, "\(subnet) is not within the range \(whole)")
+    guard let subnet: IPv4Prefix = strayDefaultSubnet else { return }
+    issues.add(self, \.defaultSubnet, "\(subnet) is not within the range \(network)")
   }
 }
 

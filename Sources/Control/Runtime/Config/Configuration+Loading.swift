@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Inet
 package import TOML
 
 extension Configuration {
@@ -9,12 +10,15 @@ extension Configuration {
   /// or `environment`. If `waits` is true, a missing interface or address is not an error, because
   /// it may appear later. `clusterSettings` validates the host's keys, and returns TOML values by
   /// dotted key, which replace the defaults. `chooseUnderlay` resolves `interface = "auto"`.
+  /// `running` is the configuration of the daemon that reads its files again.
   package static func load(
     path: String, against machine: MachineFacts? = nil, environment: [String: String] = [:],
-    waits: Bool = false, chooseUnderlay: (Configuration) -> String? = { _ in nil },
+    waits: Bool = false, running: Configuration? = nil,
+    chooseUnderlay: (Configuration) -> String? = { _ in nil },
     clusterSettings: (Mesh) throws -> [String: String] = { _ in [:] }
   ) throws(ConfigurationErrors) -> Configuration {
     var (configuration, issues) = read(ConfigurationFiles(path: path), clusterSettings)
+    try configuration.checkRangeIsKept(from: running)
     if let machine {
       // An interface of that name keeps its meaning.
       if configuration.underlay.isAutomatic, machine.interface(named: "auto") == nil {
@@ -30,6 +34,22 @@ extension Configuration {
     if let errors = issues.errors(waits: waits) { throw errors }
     configuration.remarks = issues.remarks
     return configuration
+  }
+
+  /// Blames the range if it has moved away from the default subnet of the daemon or the token.
+  private func checkRangeIsKept(from running: Configuration?) throws(ConfigurationErrors) {
+    guard let subnet: IPv4Prefix = self.ipam.strayDefaultSubnet else { return }
+    var issues = ConfigurationIssueCollector(sources: sources)
+    let keysLine: Int? = self.mesh.line(of: \.tokenFile) ?? self.mesh.line(of: \.keysDirectory)
+    if let running, running.fixedKeys(changedIn: self).contains("ipam.range") {
+      issues.add(
+        self.ipam, \.range, "cannot change on a running host", accepted: "\(running.ipam.network)")
+    } else if self.ipam.line(of: \.defaultSubnet) == keysLine {
+      issues.add(
+        self.ipam, \.range, "does not contain \(subnet), the default subnet of the cluster",
+        accepted: "the range of the other hosts, which applies without this key")
+    }
+    if let errors = issues.errors() { throw errors }
   }
 
   /// Parses and validates `text`; `file` is used only in messages.
