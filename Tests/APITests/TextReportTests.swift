@@ -10,6 +10,12 @@ import Testing
 @testable import HostAPI
 
 @Suite struct TextReportTests {
+  @Test func statusHasNoBudgetWithoutAFXDP() {
+    var status = Samples.status
+    for index in status.ports.indices { status.ports[index].mode = .segments }
+    #expect(!TextReport.text(status).contains("Budget"))
+  }
+
   @Test func statusLooksLikeThis() {
     let golden = """
         Problem: eth0 has no carrier; check the cable and the link partner

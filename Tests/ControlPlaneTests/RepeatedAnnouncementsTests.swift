@@ -9,7 +9,7 @@ import Testing
   private var repeats = RepeatedAnnouncements()
 
   init() {
-    for number in PortIndex.containers.prefix(10) { repeats.add(PortIndex(truncating: number)) }
+    for number in PortIndex.containers.prefix(10) { repeats.add(PortIndex(number)) }
   }
 
   private mutating func connect(after seconds: Int, watching count: Int) -> [Int] {
