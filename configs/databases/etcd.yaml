@@ -1,4 +1,6 @@
 # etcd on host-a, host-b and host-c (docs/how-to/databases.md). Clients use http://etcd:2379.
+#
+#     HOST=host-a docker compose -p etcd -f etcd.yaml up -d
 services:
   etcd:
     image: databases

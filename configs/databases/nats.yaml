@@ -1,5 +1,7 @@
 # NATS with JetStream on host-a, host-b and host-c (docs/how-to/databases.md).
 # Clients use nats:4222.
+#
+#     HOST=host-a docker compose -p nats -f nats.yaml up -d
 services:
   nats:
     image: databases

@@ -1,5 +1,7 @@
 # PostgreSQL with its first primary on host-a, and standbys on host-b and host-c
 # (docs/how-to/databases.md). Clients use postgres:5432, which leads to the primary.
+#
+#     HOST=host-a PASSWORD=secret docker compose -p postgres -f postgres.yaml up -d
 services:
   postgres:
     image: databases
@@ -17,9 +19,30 @@ services:
       - sh
       - -ec
       - |
+        # Each promotion begins a new timeline. This prints 0 if no member answers.
+        latest_timeline() {
+          for member in $$(echo $$MEMBERS | tr , ' '); do
+            echo 0
+            psql "host=$$member replication=true connect_timeout=3" -Atc IDENTIFY_SYSTEM \
+              2>/dev/null | cut -d '|' -f 2
+          done | sort -n | tail -n 1
+        }
+        is_former_primary() {
+          [ -e $$PGDATA ] && [ ! -e $$PGDATA/standby.signal ] || return 1
+          if psql -tc 'table pg_stat_replication' 2>/dev/null | grep -q quorum; then return 1; fi
+          latest=$$(latest_timeline)
+          own=$$(ls $$PGDATA/pg_wal | sed -n 's/[.]history$$//p' | tail -n 1)
+          [ $$latest -gt $$((0x$${own:-1})) ]
+        }
+        if is_former_primary; then
+          echo "another member was promoted: becoming a standby; the old data is in $$PGDATA.old"
+          rm -rf $$PGDATA.old
+          mv $$PGDATA $$PGDATA.old
+        fi
         if [ ! -e $$PGDATA ]; then
           rm -rf $$PGDATA.new
-          if [ ${HOST:?} = ${FIRST:-host-a} ]; then
+          if [ ${HOST:?} = ${FIRST:-host-a} ] && [ ! -e $$PGDATA.old ] &&
+            [ $$(latest_timeline) = 0 ]; then
             printenv PGPASSWORD | initdb --pwfile /dev/stdin --auth-host scram-sha-256 $$PGDATA.new
             echo 'host all,replication all all scram-sha-256' >>$$PGDATA.new/pg_hba.conf
           else
@@ -28,8 +51,10 @@ services:
           fi
           mv $$PGDATA.new $$PGDATA
         fi
+        # A primary that was cut off learns of its successor later. Docker then restarts it.
+        (while sleep 5; do if is_former_primary; then pg_ctl stop -m immediate; fi; done &)
         exec postgres -c 'listen_addresses=*' -c 'synchronous_standby_names=ANY 1 (*)' \
-          -c wal_keep_size=1GB
+          -c wal_keep_size=1GB -c wal_receiver_timeout=15s
     volumes: ["postgres:/var/lib/postgresql"]
     # Passes only on a primary with a standby, and thus not on a former primary that comes back.
     healthcheck:

@@ -1,6 +1,8 @@
 # Redis with its first master on host-a, and a Sentinel on each of three hosts
 # (docs/how-to/databases.md). Clients use redis:6379, which leads to the master, or sentinel:26379.
 # Both programs record a failover in their configuration files, so those are written only once.
+#
+#     HOST=host-a docker compose -p redis -f redis.yaml up -d
 services:
   redis:
     image: databases
