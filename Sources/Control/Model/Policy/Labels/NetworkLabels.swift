@@ -210,7 +210,9 @@ package struct NetworkLabels: Equatable, Sendable {
 extension PolicyPortProtocol {
   /// Splits off a suffix like `/udp`, in any case.
   static func split(_ text: Substring) -> (rest: Substring, transport: PolicyPortProtocol?) {
-    let found: Self? = allCases.first { text.lowercased().hasSuffix("/\($0.rawValue.lowercased())") }
+    let found: Self? = allCases.first {
+      text.lowercased().hasSuffix("/" + $0.rawValue.lowercased())
+    }
     return (text.dropLast(found.map { $0.rawValue.count + 1 } ?? 0), found)
   }
 }
