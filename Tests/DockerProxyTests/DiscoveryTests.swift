@@ -13,6 +13,7 @@ import Testing
   private let a = PeerName(bits: 1)
   private let b = PeerName(bits: 2)
   private var cluster = ClusterContainers(expecting: [PeerName(bits: 2)])
+  private var outageStart: Int?
   private var web = ListedContainer(
     id: String(repeating: "a", count: 64), name: "web-1", image: "box", created: 1, ports: [])
 
@@ -29,9 +30,11 @@ import Testing
   private mutating func step(
     _ seconds: Int, _ presence: DiscoveryHosts.Presence, failure: HostFailure? = nil
   ) -> Int? {
+    outageStart = presence == .absent ? outageStart ?? seconds : nil
     let hosts = DiscoveryHosts(
       local: a,
-      all: [.init(name: a, nickname: "a"): .connected, .init(name: b, nickname: "b"): presence])
+      all: [.init(name: a, nickname: "a"): .connected, .init(name: b, nickname: "b"): presence],
+      outages: outageStart.map { [b: .seconds(seconds - $0)] } ?? [:])
     for (host, _) in cluster.advance(hosts, at: .seconds(seconds)) {
       var result = Result<ContainerList, HostFailure>.success(
         .init(version: "1", containers: host == b ? [web] : []))

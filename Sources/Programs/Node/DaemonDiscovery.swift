@@ -35,13 +35,14 @@ struct DaemonDiscovery: DiscoveryEnvironment {
 
   func hosts() async -> DiscoveryHosts {
     let cluster: ClusterHosts = await control.clusterHosts()
+    let living: Set<PeerName> = cluster.living
     func presence(of host: PeerName) -> DiscoveryHosts.Presence {
-      if cluster.silent.contains(host) { return .absent }
-      if host == cluster.local || cluster.connected.contains(host) { return .connected }
+      if living.contains(host) { return .connected }
       return cluster.forwarding.contains(host) ? .restarting : .absent
     }
     return DiscoveryHosts(
-      local: cluster.local, all: Dictionary(cluster.all.map { ($0, presence(of: $0.name)) }) { $1 })
+      local: cluster.local, all: Dictionary(cluster.all.map { ($0, presence(of: $0.name)) }) { $1 },
+      outages: cluster.outages)
   }
 
   func networkNames() async -> [IPv4Prefix: String] {

@@ -4,6 +4,7 @@ import APICore
 import IPAM
 import IPAMComponents
 import Inet
+import Mesh
 import TestSupport
 
 @testable import Components
@@ -43,6 +44,10 @@ extension HostWorld {
       change()
       machine.daemon?.dispatcher.send(.underlay(.portChanged))
       settle(machine)
+    case .sendOnceSaved(let channel, let payload, let peer):
+      save([], areLasting: true, on: machine, of: daemon) { [unowned self] _ in
+        send(.peers(.sendGossip(channel, payload, to: .peer(peer))), to: machine)
+      }
     case .save(let changes, let isAwaited):
       save(changes, areLasting: !isAwaited, on: machine, of: daemon) { [unowned self] problem in
         guard isAwaited else { return }

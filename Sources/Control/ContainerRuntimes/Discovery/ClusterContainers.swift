@@ -13,8 +13,6 @@ struct ClusterContainers {
   private struct Host {
     var nickname: String = ""
     var presence: DiscoveryHosts.Presence = .absent
-    /// When the host became absent; nil while it is not.
-    var absentSince: Duration?
     var containers: [String: ListedContainer] = [:]
     /// The bytes of JSON of each container, and their sum.
     var lengths: [String: Int] = [:]
@@ -98,8 +96,8 @@ struct ClusterContainers {
       }
       host.presence = known[name]?.1 ?? .absent
       if host.presence != .connected { host.due = .zero }
-      host.absentSince = host.presence == .absent ? host.absentSince ?? now : nil
-      let isGone: Bool = host.absentSince.map { now - $0 >= Self.absenceMax } ?? false
+      let outage: Duration = cluster.outages[name] ?? Self.absenceMax
+      let isGone: Bool = host.presence == .absent && outage >= Self.absenceMax
       if isGone { clear(&host) }
       let isForgotten: Bool = isGone && isReady && known[name] == nil && !host.isBeingAsked
       hosts[name] = isForgotten ? nil : host

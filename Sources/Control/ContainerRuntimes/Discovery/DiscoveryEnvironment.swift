@@ -53,9 +53,11 @@ package struct DiscoveryHosts: Sendable {
   let local: PeerName
   /// Includes this host.
   let all: [PeerReference: Presence]
+  /// For how long each host has been absent. An absent host without an entry is gone.
+  let outages: [PeerName: Duration]
 
-  package init(local: PeerName, all: [PeerReference: Presence]) {
-    (self.local, self.all) = (local, all)
+  package init(local: PeerName, all: [PeerReference: Presence], outages: [PeerName: Duration] = [:]) {
+    (self.local, self.all, self.outages) = (local, all, outages)
   }
 }
 

@@ -60,7 +60,9 @@ extension ControlPlane {
     }
     if let subnet = try subnet.get() { return subnet }
     if isStopping { throw .stopping }
-    throw .addressAwaited("too few hosts have answered to choose a subnet for the network \(name)")
+    throw .addressAwaited(
+      "too few hosts have answered to choose a subnet for the network \(name)"
+        + (dispatcher.networks?.adviceAboutAbsentHosts ?? ""))
   }
 
   /// Waits until the other hosts accept a subnet outside the allocation range.

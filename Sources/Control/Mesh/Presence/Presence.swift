@@ -14,6 +14,8 @@ public enum PresenceInput: Sendable {
   case restarting([PeerName])
   /// Peers left the mesh topology.
   case forgotten([PeerName])
+  /// Replaces the peers that frames reach, and `PresenceTable.silent`.
+  case paths(reached: Set<PeerName>, silent: Set<PeerName>)
   /// Replaces `PresenceTable.limited`.
   case limited([PeerName: UInt64])
   /// Replaces `PresenceTable.removed`.

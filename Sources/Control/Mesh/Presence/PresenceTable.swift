@@ -18,6 +18,8 @@ public struct PresenceTable: Equatable, Sendable {
     var changed: Duration
     /// When the host was last connected; nil if it never was.
     var lastContact: Duration?
+    /// When frames ceased to reach the host; nil while they do.
+    var outageStart: Duration?
     let created: Duration
   }
 
@@ -25,12 +27,15 @@ public struct PresenceTable: Equatable, Sendable {
   private static let memory: Duration = .seconds(7200)
   /// How long a connected host has to leave after its retirement. Exceeds a session's timeout.
   private static let leavingTimeout: Duration = .seconds(90)
-  /// The retirements to remember, so that late gossip does not bring a host's records back.
   private static let retiredCountMax: Int = 1024
 
   /// The connected peers, without limited hosts.
   public private(set) var connected: Set<PeerName> = []
   public private(set) var restarting: Set<PeerName> = []
+  /// The peers that have stopped answering under traffic, although they may still be connected.
+  public private(set) var silent: Set<PeerName> = []
+  /// The peers that frames reach, whether or not their daemons run.
+  private var reached: Set<PeerName> = []
   /// The UIDs of the connected limited hosts; empty on a limited host.
   public private(set) var limited: [PeerName: UInt64] = [:]
   /// The hosts that may own no ranges or records: removed hosts, and other hosts that are limited.
@@ -48,7 +53,9 @@ public struct PresenceTable: Equatable, Sendable {
   /// Until when the retirement of each connected host applies.
   private var leaving: [PeerName: Duration] = [:]
 
-  public init() {}
+  private let isOnLimitedHost: Bool
+
+  public init(isOnLimitedHost: Bool = false) { self.isOnLimitedHost = isOnLimitedHost }
 
   // MARK: Reading
 
@@ -63,6 +70,19 @@ public struct PresenceTable: Equatable, Sendable {
 
   public func isPresent(_ peer: PeerName) -> Bool {
     connected.contains(peer) || restarting.contains(peer)
+  }
+
+  /// The connected peers that have not stopped answering.
+  public var living: Set<PeerName> { connected.subtracting(silent) }
+
+  /// Whether frames are expected to reach a peer's containers.
+  public func forwards(_ peer: PeerName) -> Bool {
+    !silent.contains(peer) && (connected.contains(peer) || reached.contains(peer))
+  }
+
+  /// For how long `forwards` has been false for each known host.
+  public func outages(at now: Duration) -> [PeerName: Duration] {
+    entries.compactMapValues { entry in entry.outageStart.map { now - $0 } }
   }
 
   /// For how long a host has been in its state; zero for an unknown host.
@@ -93,11 +113,10 @@ public struct PresenceTable: Equatable, Sendable {
   /// owners of the ranges are not known yet.
   public func holdsAddresses(_ host: PeerName) -> Bool? {
     if isGone(host) { return false }
-    return borrowers.contains(host) ? true : rangeOwners?.contains(host)
+    // A limited host does not see the members' rings.
+    if isOnLimitedHost { return expected[.roster]?.contains(host) }
+    return borrowers.contains(host) || ephemeral.contains(host) ? true : rangeOwners?.contains(host)
   }
-
-  /// The number of hosts of which the table has an age or a retirement.
-  public var count: Int { entries.count + retired.count }
 
   // MARK: Writing
 
@@ -134,6 +153,10 @@ public struct PresenceTable: Equatable, Sendable {
       connected.subtract(peers)
       restarting.subtract(peers)
       return peers
+    case .paths(let nowReached, let nowSilent):
+      defer { (reached, silent) = (nowReached, nowSilent) }
+      return reached.symmetricDifference(nowReached).union(silent.symmetricDifference(nowSilent))
+        .sorted()
     case .limited(let uids):
       defer { limited = uids }
       return Set(limited.keys).symmetricDifference(uids.keys).sorted()
@@ -166,6 +189,7 @@ public struct PresenceTable: Equatable, Sendable {
       entry.changed = now
       if state == .connected || former == .connected { entry.lastContact = now }
     }
+    entry.outageStart = forwards(host) ? nil : entry.outageStart ?? now
     entries[host] = entry
   }
 

@@ -8,6 +8,7 @@ package import Inet
 internal import Mesh
 package import MeshAPI
 package import MeshComponents
+internal import Presence
 internal import Replication
 
 /// The hosts that a cluster query can address.
@@ -20,6 +21,11 @@ package struct ClusterHosts: Sendable {
   package let forwarding: Set<PeerName>
   /// The peers that have stopped answering under traffic.
   package let silent: Set<PeerName>
+  /// For how long frames have not reached each host that is not `forwarding`, if that is known.
+  package let outages: [PeerName: Duration]
+
+  /// This host, and the connected peers that answer.
+  package var living: Set<PeerName> { connected.subtracting(silent).union([local]) }
 }
 
 // The mesh as the transport of cluster queries.
@@ -61,7 +67,8 @@ extension ControlPlane {
   package func clusterHosts() -> ClusterHosts {
     let options: ControlPlaneOptions = dispatcher.options
     let local: PeerName = options.mesh?.name ?? .unknown
-    let connected: Set<PeerName> = dispatcher.queries.connectedPeers.subtracting([local])
+    let presence: PresenceTable = dispatcher.presence
+    let connected: Set<PeerName> = presence.connected.subtracting([local])
     var nicknames: [PeerName: String] = [:]
     for share in allocationReport()?.shares ?? [] where share.count > 0 {
       nicknames[share.owner.name] = share.owner.nickname
@@ -70,15 +77,14 @@ extension ControlPlane {
     {
       nicknames[host.name] = host.nickname
     }
-    for peer in connected.union(dispatcher.queries.restartingPeers) {
+    for peer in presence.present {
       let current: String = dispatcher.peers?.nickname(of: peer) ?? ""
       nicknames[peer] = current.isEmpty ? nicknames[peer] ?? "" : current
     }
     nicknames[local] = options.mesh?.nickname ?? options.hostName
-    let paths: [PeerName: PeerPath] = dispatcher.peers?.peerPaths ?? [:]
-    let silent: Set<PeerName> = Set(paths.filter { $1 == .silent }.keys)
     return ClusterHosts(
       local: local, connected: connected, all: nicknames.map(PeerReference.init(name:nickname:)),
-      forwarding: Set(paths.keys).subtracting(silent), silent: silent)
+      forwarding: Set(nicknames.keys.filter(presence.forwards)), silent: presence.silent,
+      outages: presence.outages(at: dependencies.clock().time))
   }
 }

@@ -37,6 +37,7 @@ extension Dispatcher {
     let mesh: MeshSummaryReport? = meshSummary()
     problems += members?.problems ?? []
     problems += peers?.problems(at: now) ?? []
+    problems += nicknameProblems
     problems += allocationReport()?.codedProblems ?? []
     problems += networks?.problems ?? []
     problems += names?.report.codedProblems ?? []

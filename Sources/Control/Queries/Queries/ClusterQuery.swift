@@ -61,12 +61,17 @@ package struct ClusterQuery: StrictRequest {
   }
 
   /// Resolves `hosts`. A peer name need not be known, since a host can leave between two queries.
-  package func select(from known: [PeerReference]) throws(RequestValidationError) -> [PeerReference]
-  {
+  /// A nickname that several hosts have means the `living` one.
+  package func select(
+    from known: [PeerReference], living: Set<PeerName> = []
+  ) throws(RequestValidationError) -> [PeerReference] {
     guard let hosts else { return known }
     var selected: Set<PeerReference> = []
     for word in hosts {
-      let named: [PeerReference] = known.filter { $0.nickname == word }
+      var named: [PeerReference] = known.filter { $0.nickname == word }
+      if !living.isDisjoint(with: named.map(\.name)) {
+        named.removeAll { !living.contains($0.name) }
+      }
       if named.count == 1 {
         selected.formUnion(named)
       } else if named.isEmpty, let name = PeerName(word) {

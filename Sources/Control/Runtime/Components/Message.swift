@@ -5,6 +5,7 @@ package import HealthChecks
 package import HostNetwork
 package import IPAM
 package import Inet
+package import Mesh
 package import Presence
 package import Store
 
@@ -72,6 +73,8 @@ package indirect enum Effect {
   case changeUnderlayPort(@Sendable () -> Void)
   /// Persists changes atomically. If `isAwaited`, the result goes to `IPAMController.saveFinished`.
   case save([StoreChange], isAwaited: Bool)
+  /// Sends a gossip unicast once the store has written all earlier changes, or has failed to.
+  case sendOnceSaved(GossipChannel, [UInt8], to: PeerName)
   /// Completes the address allocation request with this ID.
   case grant(UInt64, Result<AddressGrant, ControlPlaneError>)
   /// Installs firewall rules. The result arrives as `Event.enforced`.

@@ -396,6 +396,12 @@ package actor ControlPlane {
         send(.underlay(.portChanged))
       }
     case .save(let changes, let isAwaited): save(changes, isAwaited: isAwaited)
+    case .sendOnceSaved(let channel, let payload, let peer):
+      storeState.writer?.save([], areLasting: true) { [weak self] _ in
+        self?.enqueue {
+          $0.changeUnlessStopping { $1.send(.peers(.sendGossip(channel, payload, to: .peer(peer)))) }
+        }
+      }
     case .enforce(let rules):
       guard !isStopping else { return }
       packetFilter?.enforce(rules) { [weak self] findings in

@@ -34,7 +34,7 @@ final class Dispatcher {
   private(set) var loads = WorkerLoads()
   /// How often messages have been delivered, which may have caused effects or moved a deadline.
   private(set) var roundCount: Int = 0
-  private(set) var presence = PresenceTable()
+  private(set) var presence: PresenceTable
   private let savedPeers: SavedPeers
   private var effects: [Effect] = []
   /// Whether a new daemon has taken over and only the mesh sessions are kept alive.
@@ -83,6 +83,7 @@ final class Dispatcher {
     self.options = options
     self.dependencies = dependencies
     savedPeers = saved.peers
+    presence = PresenceTable(isOnLimitedHost: options.isLimited)
     declarations = DeclarationProgress(saved: Array(saved.declarations.values))
     underlay = UnderlayController(options, dependencies)
     hostPort = HostPortController(options, random: random, dependencies)

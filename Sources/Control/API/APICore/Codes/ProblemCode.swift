@@ -59,6 +59,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case memberOutdated = "member_outdated"
   case hostRetired = "host_retired"
   case memberDuplicated = "member_duplicated"
+  case nicknameDuplicated = "nickname_duplicated"
   case invitationReused = "invitation_reused"
   case rootKeyForked = "root_key_forked"
   case removalUnconfirmed = "removal_unconfirmed"

@@ -74,6 +74,9 @@ struct NetworkMessage: Codable {
   /// The creation time of the sender's ring for such a subnet, if any. Versions before 0.6.0 omit
   /// the field.
   var ringCreated: Int?
+  /// True if the sender of a query waits for the unreachable hosts that may have its network.
+  /// Versions before 0.7.0 omit the field.
+  var heedsAbsent: Bool?
 }
 
 /// The stored state of `NetworkController`.

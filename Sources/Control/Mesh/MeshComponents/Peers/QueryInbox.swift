@@ -4,6 +4,7 @@ internal import Telemetry
 package import Components
 package import Inet
 package import Mesh
+internal import Presence
 
 extension GossipChannel {
   /// Carries only unicasts, and so has no state or digest.
@@ -26,55 +27,45 @@ package final class QueryInbox: Component {
 
   /// The items awaiting the consumer. Senders repeat the messages that an overflow drops.
   private let queue = AsyncStream.makeStream(of: Item.self, bufferingPolicy: .bufferingOldest(1024))
-  private var connected: Set<PeerName> = []
-  private var restarting: Set<PeerName> = []
+  private var presence = PresenceTable()
   private let isLimited: Bool
-  /// The UIDs of the limited hosts in the topology.
-  private var limitedPeers: [PeerName: UInt64] = [:]
   /// Each message of a limited host can run a handler, or draw 64 KiB.
   private var budgets: [PeerName: TokenBucket] = [:]
 
   package init(isLimited: Bool = false) { self.isLimited = isLimited }
 
   package func channel(to peer: PeerName) -> GossipChannel {
-    isLimited || limitedPeers[peer] != nil ? .limitedQueries : .queries
+    isLimited || presence.limited[peer] != nil ? .limitedQueries : .queries
   }
 
   package var items: AsyncStream<Item> { queue.stream }
-  package var connectedPeers: Set<PeerName> { connected }
-  package var restartingPeers: Set<PeerName> { restarting }
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
     case .gossipDelivered(let message) where message.channel == channel(to: message.source):
       guard message.way == .unicast, message.payload.count <= Self.payloadLengthMax else { return }
-      if limitedPeers[message.source] != nil {
+      if presence.limited[message.source] != nil {
         let budget = TokenBucket(countMax: 128, pause: .milliseconds(100))
         guard budgets[message.source, default: budget].take(now: now) else {
           return outbox.refuseUnicast(from: message.source, problem: "too many queries")
         }
         queue.continuation.yield(.messageOfLimitedHost(message.payload, from: message.source))
-      } else if connected.contains(message.source) {
+      } else if presence.connected.contains(message.source) {
         queue.continuation.yield(.message(message.payload, from: message.source))
       }
-    case .viewPeers(let uids) where !isLimited:
-      queue.continuation.yield(.peersLost(limitedPeers.keys.filter { uids[$0] == nil }))
-      queue.continuation.yield(.peersFound(uids.keys.filter { uids[$0] != limitedPeers[$0] }))
-      limitedPeers = uids
+    case .presence(let change): apply(change)
     // The greeting makes their Docker sockets ask again.
-    case .grantsInForce: queue.continuation.yield(.peersFound(Array(limitedPeers.keys)))
-    case .peersFound(let peers):
-      connected.formUnion(peers)
-      restarting.subtract(peers)
-      queue.continuation.yield(.peersFound(peers))
-    case .peersRestarting(let peers):
-      connected.subtract(peers)
-      restarting.formUnion(peers)
-    case .peersForgotten(let peers):
-      connected.subtract(peers)
-      restarting.subtract(peers)
-      queue.continuation.yield(.peersLost(peers))
+    case .grantsInForce: queue.continuation.yield(.peersFound(Array(presence.limited.keys)))
     default: break
     }
+  }
+
+  private func apply(_ change: PresenceChange) {
+    presence = change.table
+    let (old, new) = (change.previous.limited, change.table.limited)
+    let lost: [PeerName] = change.forgotten + old.keys.filter { new[$0] == nil }
+    let found: [PeerName] = change.found + new.keys.filter { new[$0] != old[$0] }
+    if !lost.isEmpty { queue.continuation.yield(.peersLost(lost)) }
+    if !found.isEmpty { queue.continuation.yield(.peersFound(found)) }
   }
 }

@@ -19,7 +19,7 @@ extension ObservedService {
   func ask(_ query: ClusterQuery) async throws -> [HostAnswer<Data>] {
     let known: ClusterHosts = await control.clusterHosts()
     let isOpen: Bool = await !control.isMeshAuthenticated
-    let hosts: [PeerReference] = try query.select(from: known.all)
+    let hosts: [PeerReference] = try query.select(from: known.all, living: known.living)
     let request: RemoteRequest = try query.request(for: known.local)
     let asked: Set<PeerName> = isOpen ? [] : known.connected.intersection(hosts.map(\.name))
     let requests: [PeerName: RemoteRequest] = try asked.reduce(into: [:]) {
