@@ -88,7 +88,7 @@ final class ClaimHost {
       kind: kind, name: name, version: 1_800_000_000_000 + Int(clock.now.seconds), writer: writer,
       body: value.map { ReplicatedRecord.body($0) } ?? "")
     let message = GossipMessage(
-      ReplicatedRecord.payload([record]), on: ClusterStateReplicator.channel, by: .gossip,
+      ReplicatedRecord.payload([record]), on: RecordExchange.channel, by: .gossip,
       source: writer, neighbour: writer)
     try change { $1.emit(.gossipDelivered(message)) }
   }

@@ -111,7 +111,7 @@ final class ClusterHost {
 
   func handle(_ payload: [UInt8]) {
     let message = GossipMessage(
-      payload, on: ClusterStateReplicator.channel, by: .gossip, source: .unknown,
+      payload, on: RecordExchange.channel, by: .gossip, source: .unknown,
       neighbour: .unknown)
     pass(.gossipDelivered(message))
   }
@@ -123,7 +123,7 @@ final class ClusterHost {
       from.said = []
       from.paths[to.name] = .routed
       from.pass(
-        .peersFound([to.name]), .stateWanted(ClusterStateReplicator.channel, by: .neighbours))
+        .peersFound([to.name]), .stateWanted(RecordExchange.channel, by: .neighbours))
       for payload in from.said { to.handle(payload) }
       to.wait()
     }

@@ -71,7 +71,7 @@ import Testing
     var hosts = (1...3).map {
       NameRegistry(name: PeerName(bits: $0), random: SeededGenerator(seed: testSeed($0)))
     }
-    for index in hosts.indices { hosts[index].peersFound((1...3).map { PeerName(bits: $0) }) }
+    for index in hosts.indices { hosts[index].acceptEntries(of: (1...3).map { PeerName(bits: $0) }) }
     for number in 0..<UInt32(24_000) {
       try hosts[number < 20_000 ? 0 : 1].add(
         "c\(number).weave.local", IPv4Address(bits: number), for: String(repeating: "c", count: 64))
@@ -125,11 +125,11 @@ import Testing
       let number = Int.random(in: hosts.indices, using: &random)
       let (name, peer) = ("n\(random.next() % 5).weave.local", hosts[number].name)
       switch random.next() % 8 {
-      case 0: hosts[0].peersForgotten([peer])
+      case 0: hosts[0].dropEntries(of: [peer])
       case 1: hosts[0].sweep(wallClock: time)
       case 2, 3: hosts[number].remove(hostname: name, wallClock: time)
       default:
-        hosts[0].peersFound([peer])
+        hosts[0].acceptEntries(of: [peer])
         try hosts[number].add(name, IPv4Address(bits: 5), for: "c\(random.next() % 2)")
       }
       for saying in hosts[number].takeGossipPayloads(wallClock: time) where number != 0 {
@@ -156,7 +156,7 @@ import Testing
       own.digest(of: .names, in: ours, wallClock: time)
         == other.digest(of: .names, in: theirs, wallClock: time)
     }
-    theirs.peersFound([ours.name])
+    theirs.acceptEntries(of: [ours.name])
     try ours.add("web.weave.local", IPv4Address(bits: 5), for: "c")
     ours.remove(container: "c", wallClock: begin)
     // A restarted host must receive its own tombstones, or they would supersede its new records.

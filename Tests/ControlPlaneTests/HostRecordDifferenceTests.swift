@@ -26,7 +26,7 @@ import Testing
     host.said = []
     let sender = host === a ? b.name : a.name
     for payload in payloads {
-      let channel = ClusterStateReplicator.channel
+      let channel = RecordExchange.channel
       host.pass(
         .gossipDelivered(.init(payload, on: channel, by: way, source: sender, neighbour: sender)))
     }

@@ -106,7 +106,7 @@ import Testing
     var peer = NameRegistry(name: PeerName(bits: 2), random: SeededGenerator(seed: testSeed()))
     try registry.add("db.weave.local", try #require(IPv4Address("10.40.0.2")), for: "own")
     try peer.add("db.weave.local", try #require(IPv4Address("10.41.0.9")), for: "other")
-    registry.peersFound([peer.name])
+    registry.acceptEntries(of: [peer.name])
     for one in peer.takeGossipPayloads(wallClock: 1) {
       _ = try registry.handle(one.payload, on: one.channel, by: .broadcast, wallClock: 1)
     }

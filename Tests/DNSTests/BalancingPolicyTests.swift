@@ -18,7 +18,7 @@ import Testing
     }
     var registry = NameRegistry(name: here, saved: saved, random: SeededGenerator(seed: testSeed()))
     var other = NameRegistry(name: there, random: SeededGenerator(seed: testSeed(2)))
-    registry.peersFound([there])
+    registry.acceptEntries(of: [there])
     for index in 0..<otherCount {
       try other.add("web.weave.local", IPv4Address(bits: 0x0A30_0000 + UInt32(index)), for: "b")
     }
@@ -121,7 +121,7 @@ import Testing
   @Test func rulesTravelToOtherHostsAndLeaveWithTheirs() throws {
     var one = try Self.registry(2, .weighted)
     var two = NameRegistry(name: there, random: SeededGenerator(seed: testSeed(3)))
-    two.peersFound([here])
+    two.acceptEntries(of: [here])
     try one.add("other.weave.local", address("10.32.9.9"), for: "c")
     let gossipPayloads = one.takeGossipPayloads(wallClock: noon)
     #expect(gossipPayloads.map(\.channel) == [.names, .balancing])
@@ -133,17 +133,17 @@ import Testing
     #expect(two.balancing(of: "web.weave.local") == .weighted)
     // The latest rule wins on both hosts.
     try two.setBalancing(.roundRobin, of: "web.weave.local", wallClock: noon + 1)
-    one.peersForgotten([there])
+    one.dropEntries(of: [there])
     for saying in two.takeGossipPayloads(wallClock: noon + 1) {
       _ = try one.handle(saying.payload, on: saying.channel, by: .broadcast, wallClock: noon)
     }
     #expect(one.balancing(of: "WEB.weave.local.") == .weighted, "strangers set nothing")
-    one.peersFound([there])
+    one.acceptEntries(of: [there])
     for payload in two.state(of: .balancing, wallClock: noon + 1) {
       _ = try one.handle(payload, on: .balancing, by: .gossip, wallClock: noon)
     }
     #expect(one.balancing(of: "web.weave.local") == .roundRobin)
-    one.peersForgotten([there])
+    one.dropEntries(of: [there])
     #expect(one.balancing(of: "web.weave.local") == .weighted)
   }
 
@@ -152,7 +152,7 @@ import Testing
     let old = before.state(of: .balancing, wallClock: noon)
     var restarted = NameRegistry(name: here, random: SeededGenerator(seed: testSeed(4)))
     var other = NameRegistry(name: there, random: SeededGenerator(seed: testSeed(5)))
-    other.peersFound([here])
+    other.acceptEntries(of: [here])
     for payload in old {
       _ = try other.handle(payload, on: .balancing, by: .gossip, wallClock: noon)
       #expect(try restarted.handle(payload, on: .balancing, by: .gossip, wallClock: noon).isEmpty)

@@ -74,7 +74,7 @@ import Testing
   @Test func changesAreToldOnceAndTogether() throws {
     var registry = Self.registry()
     var other = Self.registry(there)
-    other.peersFound([here])
+    other.acceptEntries(of: [here])
     try registry.add("c1.weave.local", address("10.32.0.1"), for: "c1")
     try registry.add("c2.weave.local", address("10.32.0.2"), for: "c2")
     registry.remove(container: "c2", wallClock: noon)
@@ -89,7 +89,7 @@ import Testing
   @Test func broadcastsArePassedOnThoughTheyAreNoNews() throws {
     var registry = Self.registry()
     var other = Self.registry(there)
-    other.peersFound([here])
+    other.acceptEntries(of: [here])
     try registry.add("c1.weave.local", address("10.32.0.1"), for: "c1")
     let payload = try #require(registry.takeGossipPayloads(wallClock: noon).first?.payload)
     for _ in 0..<2 {
@@ -104,9 +104,9 @@ import Testing
     try registry.add("c1.weave.local", address("10.32.0.1"), for: "c1")
     let gossipPayloads = registry.takeGossipPayloads(wallClock: noon)
     #expect(try Self.emit(gossipPayloads, to: &other) == 0 && other.count == 0)
-    other.peersFound([here])
+    other.acceptEntries(of: [here])
     #expect(other.count == 1 && other.table.count == 1)
-    other.peersForgotten([here])
+    other.dropEntries(of: [here])
     #expect(other.count == 0 && other.table.count == 0)
     #expect(other.table.name(of: address("10.32.0.1")) == nil)
   }
@@ -116,7 +116,7 @@ import Testing
     try registry.add("c1.weave.local", address("10.32.0.1"), for: "c1")
     let gossipPayloads = registry.takeGossipPayloads(wallClock: noon)
     var other = Self.registry(there)
-    other.peersFound([here])
+    other.acceptEntries(of: [here])
     #expect(try Self.emit(gossipPayloads, to: &other, at: noon - 900) == 1)
     #expect(throws: NameRegistryError.clock(901)) {
       try Self.emit(gossipPayloads, to: &other, at: noon - 901)
@@ -129,7 +129,7 @@ import Testing
   @Test func olderNewsReviveNothing() throws {
     var registry = Self.registry()
     var other = Self.registry(there)
-    other.peersFound([here])
+    other.acceptEntries(of: [here])
     try registry.add("c1.weave.local", address("10.32.0.1"), for: "c1")
     let added = registry.takeGossipPayloads(wallClock: noon)
     registry.remove(container: "c1", wallClock: noon)
@@ -141,7 +141,7 @@ import Testing
   @Test func tombstonesStayHalfAnHourAndDoNotComeBack() throws {
     var registry = Self.registry()
     var other = Self.registry(there)
-    other.peersFound([here])
+    other.acceptEntries(of: [here])
     try registry.add("c1.weave.local", address("10.32.0.1"), for: "c1")
     registry.remove(container: "c1", wallClock: noon)
     registry.sweep(wallClock: noon + 1800)
@@ -159,14 +159,14 @@ import Testing
   @Test func restartedHostTakesBackWhatItSaidBefore() throws {
     var before = Self.registry()
     var other = Self.registry(there)
-    other.peersFound([here])
+    other.acceptEntries(of: [here])
     try before.add("gone.weave.local", address("10.32.0.1"), for: "old")
     try before.add("stays.weave.local", address("10.32.0.2"), for: "same")
     before.remove(container: "same", wallClock: noon)
     #expect(try Self.emit(before.takeGossipPayloads(wallClock: noon), to: &other) == 1)
 
     var restarted = Self.registry()
-    restarted.peersFound([there])
+    restarted.acceptEntries(of: [there])
     try restarted.add("stays.weave.local", address("10.32.0.2"), for: "same")
     let state = other.state(of: .names, wallClock: noon).map {
       NameGossipPayload(channel: .names, payload: $0)
@@ -197,7 +197,7 @@ import Testing
   @Test func registryDoesNotGrowBeyondItsLimit() throws {
     var registry = NameRegistry(name: here, countMax: 3, random: SeededGenerator(seed: testSeed()))
     var other = Self.registry(there)
-    registry.peersFound([there])
+    registry.acceptEntries(of: [there])
     for index in 0..<5 {
       try other.add("c\(index).weave.local", address("10.32.0.1"), for: "c")
     }

@@ -80,7 +80,7 @@ import Testing
     } else {
       try peer.add("db.weave.local", address("10.40.0.20"), for: String(repeating: "a", count: 64))
     }
-    registry.peersFound([there])
+    registry.acceptEntries(of: [there])
     for one in peer.takeGossipPayloads(wallClock: noon) {
       _ = try registry.handle(one.payload, on: one.channel, by: .broadcast, wallClock: noon)
     }
@@ -92,7 +92,7 @@ import Testing
     var registry = try registryWithPeer(isStopped: isStopped)
     #expect(try hears("db", from: shop, in: registry) == (isStopped ? "none" : "10.40.0.20"))
     let names = registry.namesToRetain(of: there)
-    registry.peersForgotten([there])
+    registry.dropEntries(of: [there])
     registry.retain(names, of: there)
     #expect(try hears("db", from: shop, in: registry) == "10.40.0.20")
     #expect(try hears("db", from: blog, in: registry) == "10.41.0.13")
@@ -306,7 +306,7 @@ import Testing
   @Test func nameThatIsMadeCommonIsSoOnAllHosts() throws {
     var origin = try registry()
     var other = NameRegistry(name: there, random: SeededGenerator(seed: testSeed(2)))
-    other.peersFound([here])
+    other.acceptEntries(of: [here])
     for (isCommon, expected) in [(true, "10.41.0.13"), (false, "none")] {
       try origin.setCommon(isCommon, "DB.weave.local", at: address("10.41.0.13"), wallClock: noon)
       for saying in origin.takeGossipPayloads(wallClock: noon) {

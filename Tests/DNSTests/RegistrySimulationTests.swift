@@ -52,8 +52,8 @@ private struct NamedWorld {
 
   private mutating func start(_ host: PeerName) {
     var registry = NameRegistry(name: host, random: generator)
-    registry.peersFound(hosts.keys)
-    for other in hosts.keys { hosts[other]?.peersFound([host]) }
+    registry.acceptEntries(of: hosts.keys)
+    for other in hosts.keys { hosts[other]?.acceptEntries(of: [host]) }
     hosts[host] = registry
     names[host] = []
     skews[host] = Int64(generator.number(below: 400)) - 200
@@ -119,7 +119,7 @@ private struct NamedWorld {
     hosts[host] = nil
     names[host] = nil
     cutOff.remove(host)
-    for other in hosts.keys { hosts[other]?.peersForgotten([host]) }
+    for other in hosts.keys { hosts[other]?.dropEntries(of: [host]) }
   }
 
   private mutating func cut() {
@@ -128,14 +128,14 @@ private struct NamedWorld {
     guard generator.number(below: 2) == 0 else { return }
     for host in hosts.keys {
       let others = hosts.keys.filter { cutOff.contains($0) != cutOff.contains(host) }
-      hosts[host]?.peersForgotten(others)
+      hosts[host]?.dropEntries(of: others)
     }
   }
 
   private mutating func heal() {
     cutOff = []
     let all = Array(hosts.keys)
-    for host in all { hosts[host]?.peersFound(all.filter { $0 != host }) }
+    for host in all { hosts[host]?.acceptEntries(of: all.filter { $0 != host }) }
   }
 
   // MARK: Messages

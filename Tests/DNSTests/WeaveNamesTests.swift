@@ -41,7 +41,7 @@ import Testing
 
   @Test func messagesOfWeaveAreRead() throws {
     var registry = NameRegistry(name: there, random: SeededGenerator(seed: testSeed()))
-    registry.peersFound([here])
+    registry.acceptEntries(of: [here])
     _ = try registry.handle(
       Self.definitions + Self.live, on: .names, by: .gossip, wallClock: noon)
     #expect(registry.table.addresses(of: name("c1.weave.local")) == [address("10.32.0.1")])
@@ -71,7 +71,7 @@ import Testing
     let messages = try Self.recorded()
     #expect(messages.count >= 4)
     var registry = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: testSeed()))
-    registry.peersFound([here, there])
+    registry.acceptEntries(of: [here, there])
     for message in messages {
       var decoder = GobDecoder(message)
       let time = try #require(try decoder.next()).structure(at: 0).int("Timestamp")
@@ -84,7 +84,7 @@ import Testing
     #expect(entries.allSatisfy { $0.hostname.hasSuffix(".weave.local.") })
     // Re-encoding preserves the entries.
     var other = NameRegistry(name: PeerName(bits: 2), random: SeededGenerator(seed: testSeed(2)))
-    other.peersFound([here, there])
+    other.acceptEntries(of: [here, there])
     let time = try #require(entries.map(\.tombstone).max())
     for message in registry.state(of: .names, wallClock: time) {
       _ = try other.handle(message, on: .names, by: .gossip, wallClock: time)
@@ -97,7 +97,7 @@ import Testing
   func whateverComesInIsPassedOnInOrderAndOnce(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     var registry = NameRegistry(name: PeerName(bits: 1), random: generator)
-    registry.peersFound([here, there])
+    registry.acceptEntries(of: [here, there])
     let names = ["a", "A", "b", "B", "c"]
     let entries = (0..<200).map { _ in
       let version = Int64(generator.number(below: 3))
@@ -174,7 +174,7 @@ import Testing
   ])
   func entriesThatNoHostCanHaveMeantAreRefusedAndCounted(entry: GossipedDNSRecord) throws {
     var registry = NameRegistry(name: there, random: SeededGenerator(seed: testSeed()))
-    registry.peersFound([here])
+    registry.acceptEntries(of: [here])
     let message = Self.message([entry])
     #expect(try registry.handle(message, on: .names, by: .broadcast, wallClock: noon).isEmpty)
     #expect(registry.count == 0 && registry.refusedCount == 1)
@@ -182,7 +182,7 @@ import Testing
 
   @Test func namesOutsideTheDomainAreKeptForOthersAndNotAnswered() throws {
     var registry = NameRegistry(name: there, random: SeededGenerator(seed: testSeed()))
-    registry.peersFound([here])
+    registry.acceptEntries(of: [here])
     let entries = ["www.example.org.", "a..weave.local."].map {
       GossipedDNSRecord(hostname: $0, container: "c", origin: here, address: address("10.32.0.1"))
     }

@@ -102,8 +102,8 @@ extension World {
 
   func hearOfNames(_ effect: MeshEffect, _ number: Int) {
     switch effect {
-    case .peersFound(let names): hosts[number].names?.peersFound(names)
-    case .peersForgotten(let names): hosts[number].names?.peersForgotten(names)
+    case .peersFound(let names): hosts[number].names?.acceptEntries(of: names)
+    case .peersForgotten(let names): hosts[number].names?.dropEntries(of: names)
     case .stateWanted(let channel, let audience):
       guard let own = NameGossipChannel(rawValue: channel.name), let names = hosts[number].names
       else { return }

@@ -5,6 +5,7 @@ import Components
 import DNS
 import FoundationEssentials
 import Inet
+import Presence
 
 /// Exchanges the names in granted networks between limited hosts and full members.
 ///
@@ -41,7 +42,8 @@ struct LimitedHostNames {
     case .grantsInForce(let all):
       (hosts, sentRevision) = (all, nil)
       if all.isEmpty { outbox.send(.views(.names, [:])) }
-    case .viewPeers(let uids): claimed = claimed.filter { uids[$0.key] != nil }
+    case .presence(let change) where change.affects(\.limited):
+      claimed = claimed.filter { change.table.limited[$0.key] != nil }
     case .viewReceived(.names, let bytes, let peer):
       guard let view = try? JSONCoding.decode(View.self, from: Data(bytes)) else {
         return outbox.refuseUnicast(from: peer, problem: "a malformed list of names")

@@ -3,13 +3,14 @@
 import Components
 import DNS
 import Inet
+import Presence
 import Store
 
 /// Stores the names of other hosts' containers, and retains them while a host is unreachable.
 ///
 /// They are stored while the host is still reachable, because a power cut may hit both hosts.
 struct RemoteNameKeeper {
-  private struct ReachableHost {
+  private struct CheckSchedule {
     /// The registry's revision at the last check.
     var revision: UInt64?
     var secondsToCheck: Int = 0
@@ -17,12 +18,10 @@ struct RemoteNameKeeper {
     var secondsRetained: Int = 5
   }
 
-  private var reachable: [PeerName: ReachableHost] = [:]
+  /// For each present host.
+  private var schedules: [PeerName: CheckSchedule] = [:]
   /// The hash of each host's stored names.
   private var stored: [PeerName: Int] = [:]
-  /// Nil until known.
-  private var rangeOwners: Set<PeerName>?
-  private var removed: Set<PeerName> = []
 
   init(saved: [PeerName: [RetainedNames]], _ registry: inout NameRegistry) {
     for (host, names) in saved.sorted(by: { $0.key < $1.key }) {
@@ -35,34 +34,35 @@ struct RemoteNameKeeper {
   mutating func handle(_ event: Event, _ registry: inout NameRegistry, _ outbox: inout EventOutbox)
   {
     switch event {
-    case .peersFound(let peers), .peersRestarting(let peers):
-      registry.peersFound(peers)
-      for peer in peers where peer != registry.name && reachable[peer] == nil {
-        reachable[peer] = ReachableHost()
-      }
-    case .peersForgotten(let peers):
-      let last: [[RetainedNames]] = peers.map(registry.namesToRetain)
-      registry.peersForgotten(peers)
-      for (peer, names) in zip(peers, last) where reachable.removeValue(forKey: peer) != nil {
-        registry.retain(names, of: peer)
-        store(names, of: peer, &outbox)
-      }
-    case .rangeOwners(let owners): rangeOwners = owners
-    case .peersRemoved(let peers): removed = peers
-    case .second: return tick(&registry, &outbox)
-    default: return
+    case .presence(let change): apply(change, &registry, &outbox)
+    case .second: tick(&registry, &outbox)
+    default: break
+    }
+  }
+
+  private mutating func apply(
+    _ change: PresenceChange, _ registry: inout NameRegistry, _ outbox: inout EventOutbox
+  ) {
+    let table: PresenceTable = change.table
+    let arrived: Set<PeerName> = table.present.subtracting(change.previous.present)
+    if !arrived.isEmpty { registry.acceptEntries(of: arrived) }
+    for peer in arrived where peer != registry.name { schedules[peer] = CheckSchedule() }
+    let last: [[RetainedNames]] = change.forgotten.map(registry.namesToRetain)
+    registry.dropEntries(of: change.forgotten)
+    for (peer, names) in zip(change.forgotten, last) where schedules.removeValue(forKey: peer) != nil {
+      registry.retain(names, of: peer)
+      store(names, of: peer, &outbox)
     }
     // Other containers may get the addresses of these hosts.
     for host in stored.keys.sorted()
-    where reachable[host] == nil && (removed.contains(host) || rangeOwners?.contains(host) == false)
-    {
+    where !table.isPresent(host) && table.holdsAddresses(host) == false {
       outbox.send(.addressesVacated(registry.retain([], of: host)))
       store([], of: host, &outbox)
     }
   }
 
   private mutating func tick(_ registry: inout NameRegistry, _ outbox: inout EventOutbox) {
-    for (peer, var host) in reachable {
+    for (peer, var host) in schedules {
       if host.secondsRetained == 1, !registry.retain([], of: peer).isEmpty { host.revision = nil }
       host.secondsRetained = max(0, host.secondsRetained - 1)
       host.secondsToCheck = max(0, host.secondsToCheck - 1)
@@ -72,7 +72,7 @@ struct RemoteNameKeeper {
         host.secondsToCheck = registry.nameCount(of: peer) / 100
         store(registry.namesToRetain(of: peer), of: peer, &outbox)
       }
-      reachable[peer] = host
+      schedules[peer] = host
     }
   }
 

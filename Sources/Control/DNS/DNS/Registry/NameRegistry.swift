@@ -36,7 +36,7 @@ public struct NameRegistry: Sendable {
 
   /// The limit on `count` for gossiped entries, and on `ownCount` for local ones.
   let countMax: Int
-  /// The known peers. Only their entries are merged.
+  /// The peers whose entries are merged.
   private var peers: Set<PeerName> = []
   /// Entries that arrived before their origin appeared in the topology.
   private var early: [GossipedDNSRecord] = []
@@ -263,7 +263,7 @@ public struct NameRegistry: Sendable {
   // MARK: Peers
 
   /// Starts accepting entries from these peers, and merges any that arrived early.
-  public mutating func peersFound(_ names: some Sequence<PeerName>) {
+  public mutating func acceptEntries(of names: some Sequence<PeerName>) {
     peers.formUnion(names)
     peers.remove(name)
     let known = early.filter { peers.contains($0.origin) }
@@ -273,8 +273,8 @@ public struct NameRegistry: Sendable {
     refreshTable()
   }
 
-  /// Removes departed peers and their entries.
-  public mutating func peersForgotten(_ names: some Sequence<PeerName>) {
+  /// Removes the entries of these peers, and stops accepting them.
+  public mutating func dropEntries(of names: some Sequence<PeerName>) {
     let gone = peers.intersection(names)
     guard !gone.isEmpty else { return }
     peers.subtract(gone)

@@ -3,6 +3,7 @@
 internal import Components
 internal import Inet
 internal import Mesh
+internal import Presence
 
 /// How likely a host's replicas are to accept a new connection, best first.
 package enum HostAvailability: Comparable {
@@ -18,8 +19,8 @@ package enum HostAvailability: Comparable {
   package var isDraining: Bool { self == .resuming || self == .unattended }
 }
 
-/// Tracks which hosts are in the mesh and when departed hosts expire.
-struct MeshMembership {
+/// Decides how far the record of each other host still counts.
+struct RemoteHosts {
   /// How long policies keep matching the containers of a departed host.
   private static let memory: Duration = .seconds(600)
   /// The grace period after startup during which all hosts are assumed reachable.
@@ -27,16 +28,10 @@ struct MeshMembership {
   /// How long a dead host can stay in the topology: `MeshTiming.silence`.
   private static let sessionTimeout: Duration = .seconds(60)
 
-  /// The peers currently in the mesh topology.
-  private(set) var present: Set<PeerName> = []
-  /// The hosts that were removed from the cluster, whose containers no policy matches any more.
-  var removed: Set<PeerName> = []
-  var rangeOwners: Set<PeerName> = []
+  private(set) var presence = PresenceTable()
   /// The lost hosts whose records are kept only for their services.
-  var expired: Set<PeerName> = []
+  private(set) var expired: Set<PeerName> = []
   var distances: [PeerName: PeerDistance] = [:]
-  /// When each host was first found absent from the mesh.
-  private var missed: [PeerName: MeshInstant] = [:]
   /// Until when all hosts are assumed reachable after startup; nil once that time has passed.
   private var startupGraceEnd: MeshInstant?
   private var paths: [PeerName: PeerPath]
@@ -75,9 +70,7 @@ struct MeshMembership {
     return suspects.count < count
   }
 
-  var silentPeers: Set<PeerName> { Set(paths.filter { $1 == .silent }.keys) }
-
-  func availability(of peer: PeerName) -> HostAvailability {
+  private func availability(of peer: PeerName) -> HostAvailability {
     switch (paths[peer], wasServing[peer]) {
     case (.silent?, _): .unattended
     case (.upgrading?, false?): .unattended
@@ -89,15 +82,11 @@ struct MeshMembership {
     }
   }
 
-  mutating func record(_ peers: [PeerName], arePresent: Bool) {
-    if arePresent { present.formUnion(peers) } else { present.subtract(peers) }
-    expired.subtract(peers)
-    for peer in peers { missed[peer] = nil }
-    for peer in peers where !arePresent { (wasServing[peer], suspects[peer]) = (nil, nil) }
+  mutating func apply(_ change: PresenceChange) {
+    presence = change.table
+    expired = expired.filter { !change.table.isPresent($0) }
+    for peer in change.forgotten { (wasServing[peer], suspects[peer]) = (nil, nil) }
   }
-
-  /// Whether a host counts as a member of the mesh.
-  func isReachable(_ peer: PeerName) -> Bool { startupGraceEnd != nil || present.contains(peer) }
 
   /// Returns true, once, when the startup grace period ends.
   mutating func endStartupGrace(at now: MeshInstant) -> Bool {
@@ -106,26 +95,30 @@ struct MeshMembership {
     return true
   }
 
-  /// Returns the peers that have been absent for longer than the retention time.
-  mutating func lost(of peers: [PeerName], at now: MeshInstant) -> [PeerName] {
-    let absent = peers.filter { !present.contains($0) }
-    missed = Dictionary(uniqueKeysWithValues: absent.map { ($0, missed[$0] ?? now) })
-    return missed.filter { $1.advanced(by: Self.memory) <= now || removed.contains($0) }.map(\.key)
+  /// Updates `expired`, and returns those of `hosts` whose records must go.
+  mutating func expire(
+    _ hosts: Set<PeerName>, with records: [PeerName: HostRecord], at now: MeshInstant
+  ) -> Set<PeerName> {
+    let lost: Set<PeerName> = hosts.filter {
+      !presence.isPresent($0)
+        && (presence.isGone($0) || presence.age(of: $0, at: now.time) >= Self.memory)
+    }
+    expired = lost.filter {
+      presence.holdsAddresses($0) == true && records[$0]?.labels?.services.isEmpty == false
+    }
+    return lost.subtracting(expired)
   }
-}
 
-/// A leading-edge rate limiter: runs the first request at once and coalesces later ones.
-struct Throttle {
-  private var nextAllowedTime = MeshInstant(nanoseconds: 0)
-  /// Whether the throttled action is waiting to run.
-  var isWanted: Bool = false
-
-  var deadline: MeshInstant? { isWanted ? nextAllowedTime : nil }
-
-  /// Returns true, and starts the next interval, if a pending request may run now.
-  mutating func take(at now: MeshInstant, pause: Duration) -> Bool {
-    guard isWanted, nextAllowedTime <= now else { return false }
-    (isWanted, nextAllowedTime) = (false, now.advanced(by: pause))
-    return true
+  /// Present hosts come first, since a departed host's addresses may have been reassigned.
+  func entries(of records: [PeerName: HostRecord]) -> [ClusterView.HostEntry] {
+    let sorted = records.sorted { $0.key < $1.key }
+    return [true, false].flatMap { isPresent in
+      sorted.filter { presence.isPresent($0.key) == isPresent }.map { peer, record in
+        ClusterView.HostEntry(
+          hostRecord: expired.contains(peer) ? record.withOnlyServices : record, isLocal: false,
+          isReachable: isPresent || startupGraceEnd != nil, peer: peer,
+          availability: availability(of: peer), distance: distances[peer] ?? .unknown)
+      }
+    }
   }
 }
