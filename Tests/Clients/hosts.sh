@@ -300,6 +300,8 @@ make_host() {
   [[ -e /run/netns/$1 ]] || add_to_wire "$1"
   printf '%s\n' "${@:2}" '[underlay]' 'interface = "eth0"' '[store]' "path = '/run/$1.db'" \
     '[api]' "socket = '/run/$1.sock'" 'address = "127.0.0.1:6784"' '[metrics]' >"/run/$1.toml"
+  # These hosts share the machine's host name.
+  grep -q nickname "/run/$1.toml" || sed -i "/^\[mesh\]$/a nickname = 'host$1'" "/run/$1.toml"
   ip netns exec "$1" weftd --config "/run/$1.toml" 2>"/run/$1.log" &
   daemon[$1]=$!
   eventually on "$1" curl -sSf --fail-early 127.0.0.1:678{2,4}/status

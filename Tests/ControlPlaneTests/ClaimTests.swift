@@ -7,6 +7,7 @@ import HostNetwork
 import Inet
 import KubernetesAPI
 import Policy
+import Presence
 import Routing
 import ServiceAPI
 import Store
@@ -295,7 +296,7 @@ private struct Owner {
   @Test func theImportOfARemovedHostFreesItsName() throws {
     try Owner.imported("nas", at: "10.40.0.11/24", by: PeerName(bits: 2)).set(host, true)
     #expect(refusal("nas", "10.40.0.20/24", "80") == .nameTaken)
-    try host.change { $1.emit(.peersRemoved([PeerName(bits: 2)])) }
+    try host.change { $1.send(.presence(.removed([PeerName(bits: 2)]))) }
     #expect(refusal("nas", "10.40.0.20/24", "80") == nil)
   }
 

@@ -9,6 +9,7 @@ import Inet
 import Logging
 import Mesh
 import PolicyComponents
+import Presence
 import Routing
 import ServiceComponents
 import Store
@@ -31,8 +32,16 @@ final class ClusterHost {
   var frontends: [[Frontend]] = []
   var hostFrontends: [ServiceFrontend] = []
   var probes: [String] = []
+  private var presence = PresenceTable()
   var refusalCount: Int = 0
-  var paths: [PeerName: PeerPath] = [:] { didSet { send(.replicator(.peerPaths(paths))) } }
+  var paths: [PeerName: PeerPath] = [:] {
+    didSet {
+      let silent = Set(paths.filter { $1 == .silent }.keys)
+      send(
+        .presence(.paths(reached: Set(paths.keys).subtracting(silent), silent: silent)),
+        .replicator(.peerPaths(paths)))
+    }
+  }
 
   /// Starts from stored state and adopts the containers in `finding`.
   init(
@@ -57,6 +66,8 @@ final class ClusterHost {
 
   func pass(_ events: Event...) { run { for event in events { $0.emit(event) } } }
 
+  func learn(_ inputs: PresenceInput...) { for input in inputs { send(.presence(input)) } }
+
   func send(_ messages: Message...) { run { for message in messages { $0.send(message) } } }
 
   func finishFirstCheck(hasPassed: Bool) {
@@ -78,6 +89,9 @@ final class ClusterHost {
       case .event(.filters(let all)): filters.append(all)
       case .event(let event):
         for part in parts.deliveryOrder { part.handle(event, at: clock.now, &outbox) }
+      case .presence(let input):
+        guard let change = presence.apply(input, at: clock.now.time) else { break }
+        for part in parts.deliveryOrder { part.handle(.presence(change), at: clock.now, &outbox) }
       case .claimsChanged:
         parts.resolveClaims(of: parts.deliveryOrder.compactMap { $0 as? any ClaimSource }, &outbox)
       case .failClosed(let request): parts.failClosed.handle(request, &outbox)
@@ -122,8 +136,8 @@ final class ClusterHost {
       from.wait()
       from.said = []
       from.paths[to.name] = .routed
-      from.pass(
-        .peersFound([to.name]), .stateWanted(RecordExchange.channel, by: .neighbours))
+      from.learn(.found([to.name]))
+      from.pass(.stateWanted(RecordExchange.channel, by: .neighbours))
       for payload in from.said { to.handle(payload) }
       to.wait()
     }

@@ -7,6 +7,7 @@ import Inet
 import KubernetesAPI
 import Mesh
 import Policy
+import Presence
 import Routing
 import ServiceAPI
 import ServiceComponents
@@ -81,7 +82,8 @@ import Testing
     a.pass(.attachedContainer(PortIndex(3), nil))
     a.wait(11)
     a.paths = [:]
-    a.pass(.peersForgotten([b.name]), .minute)
+    a.learn(.forgotten([b.name]))
+    a.pass(.minute)
     #expect(a.replicas == [4], "it may be restarting, and there is no other")
     a.arrive(3, labels: ["app": "web"])
     #expect(a.replicas == [3])

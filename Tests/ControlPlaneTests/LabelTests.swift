@@ -9,6 +9,7 @@ import Membership
 import Mesh
 import Policy
 import PolicyRules
+import Presence
 import Replication
 import Routing
 import ServiceAPI
@@ -134,11 +135,12 @@ import Testing
     a.grant(100)
     a.meet(b)
     let peer = try #require(b.parts.replicator.currentView.hostEntries.last?.peer)
-    b.pass(.rangeOwners([peer]), .peersForgotten([peer]), .minute)
+    b.learn(.rangeOwners([peer]), .forgotten([peer]))
+    b.pass(.minute)
     b.wait(700)
     b.pass(.minute)
     #expect(b.services.count == 1 && b.parts.replicator.currentView.containerEntries.count == 0)
-    b.pass(.rangeOwners([]))
+    b.learn(.rangeOwners([]))
     #expect(b.services.isEmpty)
   }
 

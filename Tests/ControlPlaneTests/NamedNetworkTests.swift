@@ -4,6 +4,7 @@ import Components
 import IPAMAPI
 import Inet
 import Mesh
+import Presence
 import TestSupport
 import Testing
 
@@ -72,7 +73,7 @@ import Testing
     try cluster.create([2: "shop"])
     cluster.hosts[0] = try cluster.start(0)
     for (owners, names) in [(3, ["shop"]), (2, [])] {
-      cluster.on(0) { $0.setRangeOwners(Set(cluster.peers.prefix(owners)), &$1) }
+      cluster.learn(.rangeOwners(Set(cluster.peers.prefix(owners))), on: 0)
       #expect(cluster.hosts[0].reports.map(\.name) == names)
     }
   }

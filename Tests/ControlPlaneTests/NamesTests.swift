@@ -8,6 +8,7 @@ import DNSComponents
 import HostAPI
 import Inet
 import Mesh
+import Presence
 import Store
 import TestSupport
 import Testing
@@ -134,7 +135,7 @@ import Testing
     try other.add("c7.weave.local", read("10.32.0.7"), for: "c7")
     let dispatcher = try dispatcher(targets: ["host-b"])
     #expect(dispatcher.namesReport(withRemoved: false)?.isComplete == false)
-    dispatcher.pass(.peersFound([peer]))
+    dispatcher.send(.presence(.found([peer])))
     let now = Int64(dispatcher.dependencies.wallClock())
     for payload in other.state(of: .names, wallClock: now) {
       dispatcher.pass(
@@ -146,7 +147,7 @@ import Testing
     clock.advance(by: .seconds(1))
     dispatcher.pass(.due)
     #expect(dispatcher.namesReport(withRemoved: false)?.isComplete == true)
-    dispatcher.pass(.peersForgotten([peer]))
+    dispatcher.send(.presence(.forgotten([peer])))
     #expect(lookUp("c7", dispatcher) == [])
   }
 

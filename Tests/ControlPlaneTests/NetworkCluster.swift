@@ -8,6 +8,7 @@ import IPAMAPI
 import Inet
 import Logging
 import Mesh
+import Presence
 import Store
 import TestSupport
 import Testing
@@ -37,6 +38,9 @@ final class NetworkCluster {
   var now = MeshInstant(nanoseconds: 1)
   /// A host that neither sends nor receives.
   var silent: Int?
+  /// A host that, like 0.5.0, proposes without regard to unreachable hosts.
+  var heedless: Int?
+  private var tables = Array(repeating: PresenceTable(), count: 3)
   private var inFlight: [(host: Int, message: GossipMessage)] = []
   private var random = GossipHash()
 
@@ -44,11 +48,12 @@ final class NetworkCluster {
     self.range = try #require(IPv4Prefix(range))
     random.add(seed)
     hosts = try (0..<3).map(start)
-    for host in 0..<3 { pass(.peersFound(peers.filter { $0 != peers[host] }), to: host) }
+    for host in 0..<3 { learn(.found(peers.filter { $0 != peers[host] }), on: host) }
   }
 
   func start(_ host: Int) throws -> NetworkController {
-    NetworkController(
+    tables[host] = PresenceTable()
+    return NetworkController(
       .init(range: range, start: .observer), name: peers[host], nickname: "h\(host)",
       saved: try SavedNetworks(stores[host], from: ""),
       logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() }, at: now,
@@ -65,6 +70,11 @@ final class NetworkCluster {
     let value: Value = try body(hosts[host], &outbox)
     while let message = outbox.next() ?? (outbox.published() ? outbox.next() : nil) {
       switch message {
+      case .presence(let input):
+        guard let change = tables[host].apply(input, at: now.time) else { break }
+        hosts[host].handle(.presence(change), at: now, &outbox)
+      case .effect(.sendOnceSaved(let channel, let payload, let peer)):
+        outbox.send(.peers(.sendGossip(channel, payload, to: .peer(peer))))
       case .blockedSubnets(let subnets): blocked[host] = subnets
       case .isolatedSubnets(let subnets): isolated[host] = subnets
       case .subnetRings(let current): rings[host] = current
@@ -73,7 +83,7 @@ final class NetworkCluster {
         for case .record(let key, let json) in changes { stores[host].records[key] = json }
       case .peers(.sendGossip(let channel, let payload, let to)) where host != silent:
         let message = GossipMessage(
-          host == older ? Self.downgraded(payload) : payload, on: channel,
+          downgraded(payload, from: host, to: to), on: channel,
           by: to == .everybody ? .broadcast : .unicast, source: peers[host], neighbour: peers[host])
         for other in 0..<3 where other != host && other != silent {
           if to == .everybody || to == .peer(peers[other]) { inFlight.append((other, message)) }
@@ -84,13 +94,20 @@ final class NetworkCluster {
     return value
   }
 
-  private static func downgraded(_ payload: [UInt8]) -> [UInt8] {
+  private func downgraded(_ payload: [UInt8], from host: Int, to: GossipRecipients) -> [UInt8] {
+    guard host == older || heedless != nil else { return payload }
     var message = try? JSONCoding.decode(NetworkMessage.self, from: Data(payload))
-    message?.isolates = nil
+    if host == older { message?.isolates = nil }
+    if host == heedless { message?.heedsAbsent = nil }
+    if let heedless, to == .peer(peers[heedless]) {
+      message?.records.removeAll { $0.host != peers[host] }
+    }
     return Array((try? JSONCoding.compact(message)) ?? Data())
   }
 
   func pass(_ event: Event, to host: Int) { on(host) { $0.handle(event, at: now, &$1) } }
+
+  func learn(_ input: PresenceInput, on host: Int) { on(host) { $1.send(.presence(input)) } }
 
   private func number(below bound: Int) -> Int {
     random.add(1)
@@ -133,7 +150,7 @@ final class NetworkCluster {
   /// Creates networks with a given subnet concurrently. Returns why each other host has failed.
   func create(_ names: [Int: String], at subnet: IPv4Prefix) -> [Int: String] {
     var (open, failures): ([Int: String], [Int: String]) = (names, [:])
-    for host in 0..<3 { on(host) { $0.setRangeOwners(owners, &$1) } }
+    for host in 0..<3 { learn(.rangeOwners(owners), on: host) }
     for _ in 0..<2000 where !open.isEmpty {
       now = now.advanced(by: .milliseconds(10))
       deliver(number(below: 3))
@@ -161,8 +178,8 @@ final class NetworkCluster {
   func cutOff(_ host: Int) {
     silent = host
     for other in 0..<3 where other != host {
-      pass(.peersForgotten([peers[host]]), to: other)
-      pass(.peersForgotten([peers[other]]), to: host)
+      learn(.forgotten([peers[host]]), on: other)
+      learn(.forgotten([peers[other]]), on: host)
     }
   }
 

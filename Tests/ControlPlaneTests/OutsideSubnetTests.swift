@@ -5,6 +5,7 @@ import IPAM
 import IPAMAPI
 import Inet
 import Mesh
+import Presence
 import Store
 import TestSupport
 import Testing
@@ -50,7 +51,7 @@ import Testing
   func aHostThatMayHaveCommittedUnseenPreventsASecondRing(ownerCount: Int) {
     cluster.owners = Set(cluster.peers.prefix(ownerCount))
     cluster.recentPeers[1] = Set(cluster.peers)
-    for host in 0..<3 { cluster.on(host) { $0.setRangeOwners(cluster.owners, &$1) } }
+    for host in 0..<3 { cluster.learn(.rangeOwners(cluster.owners), on: host) }
     // Only host 1 learns of the proposal.
     cluster.silent = 0
     cluster.on(2) { _ = try? $0.propose("mail", at: subnet, at: cluster.now, &$1) }
@@ -62,6 +63,39 @@ import Testing
     #expect(cluster.founders.isEmpty)
     cluster.owners.remove(cluster.peers[2])
     cluster.departed = [cluster.peers[2]]
+    #expect(cluster.create([0: "mail"], at: subnet) == [:])
+  }
+
+  @Test(arguments: ["mail", "post"], [false, true])
+  func aRefusalNamesTheHostThatDiedWithAProposal(name: String, isMissed: Bool) throws {
+    cluster.on(2) { _ = try? $0.propose("mail", at: subnet, at: cluster.now, &$1) }
+    cluster.deliver()
+    if isMissed { cluster.cutOff(2) } else { cluster.silent = 2 }
+    let refusal = try #require(cluster.create([0: name], at: subnet)[0])
+    #expect(refusal.contains("h2 ") && refusal.contains("weft rmpeer \(cluster.peers[2])"))
+  }
+
+  @Test func aRefusalNamesTheDeadHostOfAnOverlappingNetwork() {
+    #expect(cluster.create([2: "mail"], at: subnet) == [:])
+    cluster.cutOff(2)
+    #expect(cluster.create([0: "post"], at: subnet)[0]?.contains("h2 is unreachable") == true)
+  }
+
+  @Test func aWitnessKeepsAnOlderProposerFromCreatingASecondRing() {
+    (cluster.silent, cluster.heedless) = (0, 0)
+    cluster.on(2) { _ = try? $0.propose("mail", at: subnet, at: cluster.now, &$1) }
+    cluster.deliver()
+    cluster.cutOff(2)
+    cluster.pass(seconds: 60)
+    #expect(cluster.create([0: "mail"], at: subnet)[0]?.contains("h1 knows other users") == true)
+    #expect(cluster.founders.isEmpty)
+  }
+
+  @Test func anEphemeralHostHasNoVote() {
+    cluster.owners = Set(cluster.peers.prefix(2))
+    cluster.recentPeers[0] = Set(cluster.peers)
+    cluster.learn(.ephemeral([cluster.peers[2]]), on: 0)
+    cluster.cutOff(0)
     #expect(cluster.create([0: "mail"], at: subnet) == [:])
   }
 
@@ -85,7 +119,7 @@ import Testing
     let current = cluster.rings[1]
     cluster.cutOff(0)
     for (host, peer) in [(1, 2), (2, 1)] {
-      cluster.pass(.peersFound([cluster.peers[peer]]), to: host)
+      cluster.learn(.found([cluster.peers[peer]]), on: host)
     }
     #expect(cluster.create([2: "mail"], at: subnet)[2] != nil)
     #expect(cluster.rings[1] == current)
@@ -113,10 +147,10 @@ import Testing
     #expect(cluster.create([0: "mail"], at: subnet)[0]?.contains("h2 runs a version") == true)
     (cluster.older, cluster.silent) = (nil, 2)
     #expect(cluster.create([0: "mail"], at: subnet)[0]?.contains("h2 does not confirm") == true)
-    cluster.pass(.peersRestarting([cluster.peers[2]]), to: 0)
+    cluster.learn(.restarting([cluster.peers[2]]), on: 0)
     #expect(cluster.create([0: "mail"], at: subnet)[0]?.contains("h2 does not confirm") == true)
     cluster.silent = nil
-    cluster.pass(.peersFound([cluster.peers[2]]), to: 0)
+    cluster.learn(.found([cluster.peers[2]]), on: 0)
     cluster.setDockerSubnets([subnet], on: 1)
     #expect(cluster.create([0: "mail"], at: subnet)[0]?.contains("h1 knows other users") == true)
     #expect(cluster.founders.isEmpty)
@@ -156,7 +190,7 @@ import Testing
     }
     cluster.pass(seconds: 20)
     #expect(cluster.founders.isEmpty)
-    for host in 0..<3 { cluster.on(host) { $0.setRangeOwners(Set(cluster.peers), &$1) } }
+    for host in 0..<3 { cluster.learn(.rangeOwners(Set(cluster.peers)), on: host) }
     cluster.pass(seconds: 20)
     #expect(cluster.founders == [1])
   }
@@ -167,8 +201,8 @@ import Testing
     cluster.pass(seconds: 10)
     #expect(cluster.hosts[0].problems.isEmpty)
     cluster.older = 2
-    cluster.pass(.peersRestarting([cluster.peers[2]]), to: 0)
-    cluster.pass(.peersFound([cluster.peers[2]]), to: 0)
+    cluster.learn(.restarting([cluster.peers[2]]), on: 0)
+    cluster.learn(.found([cluster.peers[2]]), on: 0)
     cluster.pass(seconds: 10)
     #expect(cluster.hosts[0].problems.first?.message.contains("all containers on h2,") == true)
     cluster.pass(.routeCollisions([subnet: "a route"]), to: 1)

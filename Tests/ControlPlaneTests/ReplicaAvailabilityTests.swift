@@ -6,6 +6,7 @@ import Inet
 import KubernetesAPI
 import Mesh
 import Policy
+import Presence
 import Replication
 import Routing
 import ServiceAPI
@@ -64,7 +65,7 @@ import Testing
     a.meet(b)
     #expect(serving(a, b: .silent, c: .routed) == [3])
     let next = try ClusterHost(1, disk: a.disk)
-    next.pass(.peersFound([b.name, c.name]))
+    next.learn(.found([b.name, c.name]))
     next.send(.replicator(.peerUIDs([b.name: 7])))
     #expect(serving(next, b: .relayed, c: .relayed) == [3])
     next.wait(30)
@@ -72,7 +73,7 @@ import Testing
     switch sign {
     case .session: next.paths[b.name] = .routed
     case .restart: next.send(.replicator(.peerUIDs([b.name: 8])))
-    case .rejoin: next.pass(.peersForgotten([b.name]), .peersFound([b.name]))
+    case .rejoin: next.learn(.forgotten([b.name]), .found([b.name]))
     case .outlivedTimeout: next.wait(30)
     }
     #expect(serving(next, b: .relayed, c: .relayed) == [2, 3])
@@ -102,7 +103,7 @@ import Testing
   @Test func hostThatRecordsFlowsAsksANewPeerForItsContainers() throws {
     let host = try ClusterHost(4)
     host.send(.replicator(.membersWanted), .replicator(.membersWanted))
-    host.pass(.peersFound([b.name]))
+    host.learn(.found([b.name]))
     #expect(host.said.count(where: \.isEmpty) == 1 && host.parts.replicator.needsWaking)
     host.send(.replicator(.membersWanted), .replicator(.membersWanted))
     #expect(host.said.count(where: \.isEmpty) == 2)

@@ -82,7 +82,7 @@ struct SimulatedWriter {
   fileprivate var secondsToRetry = 0
   fileprivate var pendingCount = 0
   /// When the last save is done.
-  fileprivate var doneAt = MeshInstant(nanoseconds: 0)
+  var doneAt = MeshInstant(nanoseconds: 0)
 
   /// Whether all changes are on disk.
   var isDone: Bool { isOpen && backlog.isEmpty && pendingCount == 0 }

@@ -153,8 +153,8 @@ extension Dispatcher {
       guard !report.isDockerEndpoint else { return }
       // All interfaces share the labels; otherwise an extra interface could bypass policies.
       let ports: [PortIndex] = containers.ports(ofContainerBehind: report.hostInterface)
-      let identity: ContainerIdentity = cluster.replicator.containerIdentity(
-        for: request, at: ports)
+      let identity: ContainerIdentity = cluster.replicator.labeller(ofContainerAt: ports)
+.identity(for: request)
       for port in ports { outbox.emit(.identitySet(port, identity)) }
     }
   }
@@ -163,13 +163,14 @@ extension Dispatcher {
   func label(_ request: LabelRequest) throws(ControlPlaneError) -> [String: String] {
     let ports = try containers.ports(called: request.container, among: cluster.replicator.members)
     guard !request.labels.isEmpty || !request.remove.isEmpty else {
-      return cluster.replicator.labels(at: ports)
+      return cluster.replicator.labeller(ofContainerAt: ports).labels
     }
     let isDockerEndpoint: Bool = ports.contains {
       containers.report(of: $0)?.isDockerEndpoint == true
     }
     return try run { outbox throws(ControlPlaneError) in
-      try cluster.replicator.label(request, at: ports, isDockerEndpoint: isDockerEndpoint, &outbox)
+      try cluster.replicator.labeller(ofContainerAt: ports)
+.label(request, isDockerEndpoint: isDockerEndpoint, &outbox)
     }
   }
 }
