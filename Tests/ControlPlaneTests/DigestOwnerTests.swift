@@ -71,7 +71,9 @@ import Testing
     var hosts = (1...3).map {
       NameRegistry(name: PeerName(bits: $0), random: SeededGenerator(seed: testSeed($0)))
     }
-    for index in hosts.indices { hosts[index].acceptEntries(of: (1...3).map { PeerName(bits: $0) }) }
+    for index in hosts.indices {
+      hosts[index].acceptEntries(of: (1...3).map { PeerName(bits: $0) })
+    }
     for number in 0..<UInt32(24_000) {
       try hosts[number < 20_000 ? 0 : 1].add(
         "c\(number).weave.local", IPv4Address(bits: number), for: String(repeating: "c", count: 64))

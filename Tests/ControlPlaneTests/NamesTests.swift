@@ -130,6 +130,21 @@ import Testing
     }
   }
 
+  @Test func theNamesOfALostAddressAreWithheldButStayStored() throws {
+    let (dispatcher, container) = (try dispatcher(), try report("10.32.0.1/12"))
+    let stored = name("c1.weave.local.", "/run/netns/c1", "10.32.0.1")
+    dispatcher.pass(.attached(container))
+    try dispatcher.giveNames(nil, to: container)
+    for isLost in [true, false, true] {
+      dispatcher.pass(.addressesLost(isLost ? [stored.address] : []))
+      #expect(lookUp("c1", dispatcher).isEmpty == isLost)
+      #expect(!notes(dispatcher).contains(.unnamed(stored)))
+    }
+    dispatcher.pass(.detached(container, isWanted: true))
+    dispatcher.pass(.addressesLost([]))
+    #expect(lookUp("c1", dispatcher).isEmpty && notes(dispatcher).contains(.unnamed(stored)))
+  }
+
   @Test func peersTellOfTheirContainersUntilTheyAreForgotten() throws {
     var other = NameRegistry(name: peer, random: SeededGenerator(seed: testSeed()))
     try other.add("c7.weave.local", read("10.32.0.7"), for: "c7")

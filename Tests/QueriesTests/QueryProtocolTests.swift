@@ -174,11 +174,13 @@ private struct Network {
     #expect(answer.hosts.count { $0.failure == .unreadable } == bodies.count - 2)
   }
 
-  @Test func aSharedNicknameNeedsThePeerName() throws {
+  @Test func aSharedNicknameNeedsThePeerNameUnlessOneHostLives() throws {
     let known = [host, asker].map { PeerReference(name: $0, nickname: "twin") }
     #expect(throws: RequestValidationError.self) {
       try ClusterQuery(get: "/status", hosts: ["twin"]).select(from: known)
     }
     #expect(try ClusterQuery(get: "/status", hosts: ["\(host)"]).select(from: known) == [known[0]])
+    let query = ClusterQuery(get: "/status", hosts: ["twin"])
+    #expect(try query.select(from: known, living: [asker]) == [known[1]])
   }
 }

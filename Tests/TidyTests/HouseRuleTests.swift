@@ -77,6 +77,10 @@ import Testing
     expectTidy(Repository.swift, OwnerRules.spellingsStayInOneType)
   }
 
+  @Test func oneTableKnowsWhichHostsAreThere() {
+    expectTidy(Repository.swift, PresenceRules.oneTable)
+  }
+
   @Test func openWorkNamesItsIssue() {
     expectTidy(Repository.ownText, TextRules.openWorkHasANumber)
   }

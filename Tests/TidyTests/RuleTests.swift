@@ -19,6 +19,16 @@ import Testing
     #expect(lines(OwnerRules.spellingsStayInOneType, "Sources/Shared/Inet/Owner.swift", text) == [])
   }
 
+  @Test(arguments: [
+    "case .peersFound(let peers):", "outbox.send(.presence(.forgotten(peers)))",
+    "_ = presence.apply(input, at: now)", "reachable.formUnion(change.found)",
+    "var goneSince: Duration?",
+  ])
+  func aSecondAccountOfPresenceIsFound(_ line: String) {
+    let text = "presence = change.table\n\(line)\n"
+    #expect(lines(PresenceRules.oneTable, "Sources/Control/A.swift", text) == [2])
+  }
+
   @Test func largeFilesAreFound() {
     let large = RepositoryFile("Tests/Fixtures/a.pcap", "", length: 262_145)
     #expect(SizeRules.trackedLength(large).count == 1)

@@ -2,6 +2,7 @@
 
 import APICore
 import Config
+import ControlPlaneTestSupport
 import IPAM
 import IPAMAPI
 import IPAMComponents
@@ -117,12 +118,13 @@ private struct RingStory {
     _ count: Int, in subnet: IPv4Prefix?, on machine: HostWorld.Machine
   ) throws -> Set<IPv4Address> {
     let daemon = try #require(machine.daemon)
+    let usual = try #require(machine.options.allocation).settings.defaultSubnet
     var addresses: Set<IPv4Address> = []
     for _ in 0..<count {
       let number: UInt64 = try daemon.dispatcher.nextAllocationID()
       daemon.callers[number] = { addresses.insert($0) }
       try daemon.dispatcher.withAddresses {
-        $0.order(number, .subnet(subnet ?? $0.defaultSubnet), for: "h\(number)", at: $1, &$2)
+        $0.order(number, .subnet(subnet ?? usual), for: "h\(number)", at: $1, &$2)
       }
     }
     world.settle(machine)

@@ -56,7 +56,8 @@ package struct DiscoveryHosts: Sendable {
   /// For how long each host has been absent. An absent host without an entry is gone.
   let outages: [PeerName: Duration]
 
-  package init(local: PeerName, all: [PeerReference: Presence], outages: [PeerName: Duration] = [:]) {
+  package init(local: PeerName, all: [PeerReference: Presence], outages: [PeerName: Duration] = [:])
+  {
     (self.local, self.all, self.outages) = (local, all, outages)
   }
 }

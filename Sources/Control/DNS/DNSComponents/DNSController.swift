@@ -104,16 +104,20 @@ package final class DNSController: Component, ClaimSource {
       return
     case .containersChanged, .outsideSubnets, .routeCollisions: return publish()
     case .gossipDelivered(let message) where Self.channels.contains(message.channel): break
-    case .presence(let change) where !change.affects(\.present) && !change.affects(\.limited): return
+    case .presence(let change) where !change.affects(\.present) && !change.affects(\.limited):
+      return
     case .grantsInForce, .presence, .viewReceived(.names, _, _):
       limitedNames.handle(event, &local.registry, &outbox)
-      if case .viewReceived = event, limitedNames.isLimited { gossiper.syncTimer.handle(at: now.time) }
+      if case .viewReceived = event, limitedNames.isLimited {
+        gossiper.syncTimer.handle(at: now.time)
+      }
     case .serviceAddressesChanged(let changes):
       // Services of labels, named NAME@SUBNET, arrive as `DNSControlRequest.networkService`.
       // Imports are named likewise, and arrive as `DNSControlRequest.imports`.
-      local.registry.setOverrides(changes.filter { !$0.key.contains("@") }.mapValues { $0?.address })
+      local.registry.setOverrides(
+        changes.filter { !$0.key.contains("@") }.mapValues { $0?.address })
     case .attached, .detached, .containerAddressesChanged, .hostAddresses, .overlayAddresses,
-      .configured, .minute, .due:
+      .addressesLost, .configured, .minute, .due:
       break
     default: return
     }
@@ -122,7 +126,8 @@ package final class DNSController: Component, ClaimSource {
 
   package func handle(_ request: DNSControlRequest, _ outbox: inout EventOutbox) {
     switch request {
-    case .inNamespace(let number, let name): server.resolverClients.setNamespace(number, behind: name)
+    case .inNamespace(let number, let name):
+      server.resolverClients.setNamespace(number, behind: name)
     case .networkService(let name, let subnet, let address, let replicas):
       local.registry.setOverride(name, in: subnet, to: address, replicas: replicas)
       publish()
@@ -168,9 +173,13 @@ package final class DNSController: Component, ClaimSource {
     local.container(of: report)
   }
 
-  package func hostnames(of container: String) -> [String] { local.registry.hostnames(of: container) }
+  package func hostnames(of container: String) -> [String] {
+    local.registry.hostnames(of: container)
+  }
 
-  package func hostnames(at address: IPv4Address) -> [String] { local.registry.hostnames(at: address) }
+  package func hostnames(at address: IPv4Address) -> [String] {
+    local.registry.hostnames(at: address)
+  }
 
   /// The addresses of containers on unreachable hosts.
   package var retainedAddresses: [IPv4Address] { local.registry.addressesOfUnreachableHosts }
@@ -197,7 +206,8 @@ package final class DNSController: Component, ClaimSource {
   /// See `InterceptedNames.take`.
   package func takeInterceptedNames(_ outbox: inout EventOutbox) -> [String: [String]]? {
     // The names of the previous daemon's containers need those containers' ports.
-    guard !local.isRestoring, let taken = interceptedNames.take(from: local.registry, &outbox) else {
+    guard !local.isRestoring, let taken = interceptedNames.take(from: local.registry, &outbox)
+    else {
       return nil
     }
     if server.resolverClients.setPins(taken.mapValues(\.pins)) { publish() }

@@ -23,6 +23,7 @@ final class LocalNameKeeper {
   /// False until the first `Event.second`, which restores the host's addresses after a boot.
   private var hasTicked: Bool = false
   private var stoppedNames = StoppedNameAnnouncer()
+  private var withheld = WithheldNames()
   private var globalNames: Set<GlobalDNSName> = []
 
   init(
@@ -36,11 +37,11 @@ final class LocalNameKeeper {
         GossipedDNSRecord(
           hostname: $0.hostname, container: $0.container, origin: name, address: $0.address)
       }, hasLostState: !saved.isKnown, random: random)
-    for rule in saved.rules.sorted(by: { $0.since < $1.since }) { 
+    for rule in saved.rules.sorted(by: { $0.since < $1.since }) {
       do { try rule.apply(to: &registry) } catch {
         dependencies.logger.error("a rule is lost", metadata: ["problem": "\(error)"])
       }
- }
+    }
     globalNames = Set(saved.common.values)
     for name in globalNames {
       try? registry.setCommon(true, name.hostname, at: name.address, wallClock: wallClock)
@@ -61,7 +62,9 @@ final class LocalNameKeeper {
       stoppedNames.record(changes, &registry, wallClock: wallClock)
     case .hostAddresses(let prefixes):
       track(AddressOwnerReport.host, prefixes, behind: "weft0")
+    case .addressesLost(let addresses): withheld.lostAddresses = addresses
     case .configured:
+      withheld.restore(to: &registry)
       isRestoring = false
       removeStaleNames()
     case .minute where hasTicked: removeHostNames(except: overlayAddresses)
@@ -71,16 +74,20 @@ final class LocalNameKeeper {
 
   /// Removes the records that match all non-nil arguments and returns their count.
   @discardableResult
-  func remove(container: String? = nil, hostname: String? = nil, address: IPv4Address? = nil) -> Int {
-    registry.remove(
+  func remove(container: String? = nil, hostname: String? = nil, address: IPv4Address? = nil) -> Int
+  {
+    withheld.restore(to: &registry)
+    return registry.remove(
       container: container, hostname: hostname, address: address, wallClock: wallClock)
   }
 
   /// Gossips and persists the pending changes.
   func settle(_ outbox: inout EventOutbox) {
+    withheld.update(&registry, wallClock: wallClock)
     let news = registry.takeUpdates(wallClock: wallClock)
+    let stored: [GossipedDNSRecord] = news.entries.map { withheld.entry(like: $0) ?? $0 }
     var gossipPayloads: [NameGossipPayload] = news.gossipPayloads
-    for name in news.entries.lazy.filter({ !$0.isLive }).map(GlobalDNSName.init)
+    for name in stored.lazy.filter({ !$0.isLive }).map(GlobalDNSName.init)
     where globalNames.contains(name) {
       guard !registry.entries(of: name.hostname).contains(where: { GlobalDNSName($0) == name })
       else {
@@ -95,8 +102,8 @@ final class LocalNameKeeper {
         .peers(.sendGossip(GossipChannel(saying.channel.rawValue), saying.payload, to: .everybody)))
     }
     if !news.entries.isEmpty {
-      outbox.save(news.entries.map { StoreChange($0) })
-      outbox.send(.replicator(.named(news.entries)))
+      outbox.save(stored.map { StoreChange($0) })
+      outbox.send(.replicator(.named(stored)))
     }
   }
 
@@ -248,6 +255,7 @@ final class LocalNameKeeper {
     let fullNames: [Result<String, ControlPlaneError>] = records.map { record in
       Result { () throws(ControlPlaneError) in try hostnames([record.name])[0] }
     }
+    withheld.restore(to: &registry)
     return registry.batch { registry in
       zip(fullNames, records.map(\.address)).map { (name, address) -> ControlPlaneError? in
         switch name {
@@ -326,6 +334,8 @@ final class LocalNameKeeper {
     }
     let container = request.container.map { self.container(called: $0) }
     let addresses = request.addresses.isEmpty ? [nil] : request.addresses.map(Optional.some)
-    return addresses.reduce(0) { $0 + remove(container: container, hostname: hostname, address: $1) }
+    return addresses.reduce(0) {
+      $0 + remove(container: container, hostname: hostname, address: $1)
+    }
   }
 }

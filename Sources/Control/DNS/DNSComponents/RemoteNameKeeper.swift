@@ -49,14 +49,19 @@ struct RemoteNameKeeper {
     for peer in arrived where peer != registry.name { schedules[peer] = CheckSchedule() }
     let last: [[RetainedNames]] = change.forgotten.map(registry.namesToRetain)
     registry.dropEntries(of: change.forgotten)
-    for (peer, names) in zip(change.forgotten, last) where schedules.removeValue(forKey: peer) != nil {
+    for (peer, names) in zip(change.forgotten, last)
+    where schedules.removeValue(forKey: peer) != nil {
       registry.retain(names, of: peer)
       store(names, of: peer, &outbox)
     }
     // Other containers may get the addresses of these hosts.
     for host in stored.keys.sorted()
     where !table.isPresent(host) && table.holdsAddresses(host) == false {
-      outbox.send(.addressesVacated(registry.retain([], of: host)))
+      let vacated: [IPv4Address] = registry.retain([], of: host)
+      // The loans remember which addresses an ephemeral host had.
+      if !change.previous.ephemeral.contains(host), !change.previous.borrowers.contains(host) {
+        outbox.send(.addressesVacated(vacated))
+      }
       store([], of: host, &outbox)
     }
   }

@@ -19,8 +19,8 @@ extension Dispatcher {
     return groups.values.filter { $0.count > 1 }.map { group in
       let names: [String] = group.map { $0.name == options.peerName ? "this host" : "\($0.name)" }
       return "several hosts are called \(group[0].nickname) (\(names.abridged ?? "")), so replica "
-        + "names and @HOST are ambiguous: give each its own host name or mesh.nickname, and restart "
-        + "Weft there"
+        + "names and @HOST are ambiguous: give each its own host name or mesh.nickname, and "
+        + "restart Weft there"
     }.sorted().prefix(8).coded(.nicknameDuplicated)
   }
 }

@@ -154,7 +154,7 @@ extension Dispatcher {
       // All interfaces share the labels; otherwise an extra interface could bypass policies.
       let ports: [PortIndex] = containers.ports(ofContainerBehind: report.hostInterface)
       let identity: ContainerIdentity = cluster.replicator.labeller(ofContainerAt: ports)
-.identity(for: request)
+        .identity(for: request)
       for port in ports { outbox.emit(.identitySet(port, identity)) }
     }
   }
@@ -170,7 +170,7 @@ extension Dispatcher {
     }
     return try run { outbox throws(ControlPlaneError) in
       try cluster.replicator.labeller(ofContainerAt: ports)
-.label(request, isDockerEndpoint: isDockerEndpoint, &outbox)
+        .label(request, isDockerEndpoint: isDockerEndpoint, &outbox)
     }
   }
 }

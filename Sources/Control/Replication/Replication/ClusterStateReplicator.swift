@@ -10,7 +10,7 @@ package import Inet
 internal import KubernetesAPI
 internal import Logging
 package import Mesh
-package import Policy
+internal import Policy
 internal import Presence
 package import ServiceAPI
 package import Store
@@ -113,6 +113,7 @@ package final class ClusterStateReplicator: Component {
     case .networks(let named, let defaultSubnet):
       networks = named.merging([ImportRequest.defaultNetwork: [defaultSubnet]]) { $1 }
       guard !documents.imports.isEmpty || !grants.hosts.isEmpty else { return }
+    case .addressesLost(let addresses): localContainers.lostAddresses = addresses
     case .grants(let hosts): grants.hosts = hosts
     case .configured where !localContainers.isComplete:
       localContainers.complete(&outbox)
@@ -200,7 +201,10 @@ package final class ClusterStateReplicator: Component {
       // Force a digest mismatch: possibly stale policies are trusted only after a neighbour sends
       // its own.
       outbox.send(
-        .peers(.digest(RecordExchange.channel, exchange.arePoliciesOutdated ? digest.salted(than: name) : digest)))
+        .peers(
+          .digest(
+            RecordExchange.channel,
+            exchange.arePoliciesOutdated ? digest.salted(than: name) : digest)))
     case .presence(let change): apply(change, at: now, &outbox)
     case .second:
       if labelServices.tick() { renew(&outbox) }
@@ -246,7 +250,8 @@ package final class ClusterStateReplicator: Component {
     }
     removeImports(of: Set(change.retired), &outbox)
     let hasEnded: Bool =
-      change.affects(\.removed) || (change.forgotten + change.retired).contains(where: presence.isGone)
+      change.affects(\.removed)
+      || (change.forgotten + change.retired).contains(where: presence.isGone)
       || remoteHosts.expired.contains { presence.holdsAddresses($0) != true }
     if hasEnded { sweep(at: now, &outbox) }
   }
@@ -262,7 +267,9 @@ package final class ClusterStateReplicator: Component {
   }
 
   private func sweep(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    let (hosts, expired): (Set<PeerName>, Set<PeerName>) = (exchange.otherHosts, remoteHosts.expired)
+    let (hosts, expired): (Set<PeerName>, Set<PeerName>) = (
+      exchange.otherHosts, remoteHosts.expired
+    )
     let gone: Set<PeerName> = remoteHosts.expire(hosts, with: documents.hostRecords, at: now)
     outbox.send(.presence(.expected(hosts.subtracting(gone), by: .records)))
     exchange.sweep(hosts: gone, &outbox)
@@ -312,7 +319,7 @@ package final class ClusterStateReplicator: Component {
     base.own.isNode = kubernetes.objects == nil ? nil : true
     base.own.nodeAddresses = kubernetes.objects?.node?.addresses
     base.own.nodeIPv6Addresses = base.prefix == nil ? nil : kubernetes.objects?.node?.ipv6Addresses
-    base.own.members = localContainers.identifiedMembers
+    base.own.members = localContainers.announcedMembers
     base.own.imports = documents.imports.isEmpty ? nil : importStates
     base.imports = documents.imports.isEmpty ? ClusterImports() : imports
     base.own.labels = nil
@@ -421,7 +428,8 @@ package final class ClusterStateReplicator: Component {
 
   /// Whether the next daemon would lack a policy without this record. Files are read at each start.
   package func isOfPolicies(_ key: RecordKey) -> Bool {
-    key.isOfPolicies && (kubernetes.objects != nil || key.kind != StoreRecordKind.kubernetes.rawValue)
+    key.isOfPolicies
+      && (kubernetes.objects != nil || key.kind != StoreRecordKind.kubernetes.rawValue)
   }
 
   /// Whether some hosts may not know that their containers are wanted.

@@ -9,11 +9,11 @@ struct HostRecordAnnouncer {
   private let name: PeerName
   private var encoder = HostRecordEncoder()
   var throttle = Throttle()
-    /// Whether a peer may have missed a difference, so that the whole record must be announced.
-    var isWholeRecordWanted: Bool = false
-    /// Counts down after a difference is sent. An older host that is discovered meanwhile may have
-    /// joined before that broadcast and ignored it, so the whole record is then sent.
-    private var differenceSecondsLeft: Int = 0
+  /// Whether a peer may have missed a difference, so that the whole record must be announced.
+  var isWholeRecordWanted: Bool = false
+  /// Counts down after a difference is sent. An older host that is discovered meanwhile may have
+  /// joined before that broadcast and ignored it, so the whole record is then sent.
+  private var differenceSecondsLeft: Int = 0
   /// The UID of each daemon that this host's broadcasts reach.
   private(set) var peerUIDs: [PeerName: UInt64] = [:]
 

@@ -24,6 +24,8 @@ struct LocalContainers {
   private(set) var identifiedMembers: [ContainerRecord] = []
   /// The containers whose labels declare a service or a policy.
   private(set) var labelledMembers: [PortIndex: ContainerRecord] = [:]
+  /// The addresses that may now belong to another host.
+  var lostAddresses: Set<IPv4Address> = []
   /// The DNS domain suffix, which records omit.
   private let suffix: String
 
@@ -31,6 +33,11 @@ struct LocalContainers {
     self.suffix = suffix
     stored = containerIdentities
     for name in names { self.names[name.address, default: []].insert(name) }
+  }
+
+  var announcedMembers: [ContainerRecord] {
+    guard !lostAddresses.isEmpty else { return identifiedMembers }
+    return identifiedMembers.filter { lostAddresses.isDisjoint(with: $0.addresses) }
   }
 
   /// Records the container at a port, or its removal if nil. Returns false if nothing changed.

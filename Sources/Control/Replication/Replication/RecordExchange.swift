@@ -22,14 +22,14 @@ struct RecordExchange {
   var arePoliciesOutdated: Bool = false
   /// Whether a peer has changed anything since `takeNews`.
   private var hasNews: Bool = false
-    /// Seconds left to report an exceeded size limit in the status.
-    private var overflow: Int = 0
-    /// The last invalid-version error, and the seconds left to report it in the status.
-    private var refusal: (problem: String, seconds: Int) = ("", 0)
-    /// The monotonic time, in seconds, at which `Tombstones.clock` was 0.
-    private var clockZero: Int = 0
-    /// The last stored value of `Tombstones.clock`.
-    private var storedClock: Int = 0
+  /// Seconds left to report an exceeded size limit in the status.
+  private var overflow: Int = 0
+  /// The last invalid-version error, and the seconds left to report it in the status.
+  private var refusal: (problem: String, seconds: Int) = ("", 0)
+  /// The monotonic time, in seconds, at which `Tombstones.clock` was 0.
+  private var clockZero: Int = 0
+  /// The last stored value of `Tombstones.clock`.
+  private var storedClock: Int = 0
 
   init(name: PeerName, saved: SavedCluster, _ dependencies: Dependencies) {
     (self.name, self.dependencies) = (name, dependencies)
@@ -41,9 +41,9 @@ struct RecordExchange {
 
   /// Call every second.
   mutating func tick(at now: MeshInstant) {
-      overflow = max(0, overflow - 1)
-      refusal.seconds = max(0, refusal.seconds - 1)
-      documents.removals.clock = Int(now.seconds) - clockZero
+    overflow = max(0, overflow - 1)
+    refusal.seconds = max(0, refusal.seconds - 1)
+    documents.removals.clock = Int(now.seconds) - clockZero
   }
 
   mutating func takeNews() -> Bool {
@@ -74,7 +74,9 @@ struct RecordExchange {
       // A broadcast was just sent by its writer, so its age is 0.
       if let kept = take(one, age: message.way == .broadcast ? 0 : age) { news.append(kept) }
     }
-    if arePoliciesOutdated, message.way != .broadcast, passed.contains(where: { $0.kind == .policy }) {
+    if arePoliciesOutdated, message.way != .broadcast,
+      passed.contains(where: { $0.kind == .policy })
+    {
       arePoliciesOutdated = false
       hasNews = true
     }

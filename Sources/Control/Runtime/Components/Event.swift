@@ -86,8 +86,6 @@ package indirect enum Event {
   case addressesLost(Set<IPv4Address>)
   /// The local containers, running or not, that addresses now belong to; nil if no longer to any.
   case containerAddressesChanged([IPv4Address: ContainerAddress?])
-  /// The hosts that own a part of any address ring.
-  case rangeOwners(Set<PeerName>)
   /// The subnets of the usable named networks, by name, and the default subnet.
   case networks([String: [IPv4Prefix]], defaultSubnet: IPv4Prefix)
   /// The subnets of all named networks outside the allocation range. They do not overlap.
@@ -107,15 +105,6 @@ package indirect enum Event {
   case digestWanted(GossipChannel)
   /// The table of hosts' presence has changed.
   case presence(PresenceChange)
-  /// Peers joined the topology. Only their names may be known so far.
-  case peersFound([PeerName])
-  /// Peers left the topology, and their state should be discarded.
-  case peersForgotten([PeerName])
-  /// All peers that have been removed from the cluster. Nothing may wait for these peers.
-  case peersRemoved(Set<PeerName>)
-  /// The peers' daemons are down but their containers remain reachable. Followed by `peersFound` or
-  /// `peersForgotten`.
-  case peersRestarting([PeerName])
 
   // MARK: Ephemeral hosts
 
@@ -126,13 +115,10 @@ package indirect enum Event {
 
   // MARK: Limited hosts
 
-  /// The limited hosts and their networks; a limited host gets only its own entry. Events such as
-  /// `peersFound` omit limited hosts.
+  /// The limited hosts and their networks; a limited host gets only its own entry.
   case grants([LimitedHost])
   /// `grants` without the suspended networks. These decide what a limited host may see.
   case grantsInForce([LimitedHost])
-  /// The UIDs of the limited hosts in the topology or, on a limited host, of the full members.
-  case viewPeers([PeerName: UInt64])
-  /// One of the `viewPeers` has replaced a part of its view.
+  /// A limited host or, on a limited host, a full member has replaced a part of its view.
   case viewReceived(ViewPart, [UInt8], from: PeerName)
 }

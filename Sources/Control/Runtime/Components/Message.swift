@@ -31,6 +31,9 @@ package indirect enum Message {
   case tables(ForwardingRequest)
   /// For `ViewExchange`: replaces a part of the views, by recipient; nil stands for all.
   case views(ViewPart, [PeerName?: [UInt8]])
+  /// For `ViewExchange`: the UIDs of the limited hosts in the topology or, on a limited host, of
+  /// the full members.
+  case viewPeers([PeerName: UInt64])
   /// For `VLANController`: a VLAN container. It causes no `attached` or `attachedContainer` event.
   case onVLAN(PortIndex, VLANMember)
   /// From `IsolationController` to itself, to compute the rules once for all changes in the queue.

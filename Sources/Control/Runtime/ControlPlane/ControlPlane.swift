@@ -399,7 +399,9 @@ package actor ControlPlane {
     case .sendOnceSaved(let channel, let payload, let peer):
       storeState.writer?.save([], areLasting: true) { [weak self] _ in
         self?.enqueue {
-          $0.changeUnlessStopping { $1.send(.peers(.sendGossip(channel, payload, to: .peer(peer)))) }
+          $0.changeUnlessStopping {
+            $1.send(.peers(.sendGossip(channel, payload, to: .peer(peer))))
+          }
         }
       }
     case .enforce(let rules):

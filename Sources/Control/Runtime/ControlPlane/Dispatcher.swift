@@ -156,17 +156,7 @@ final class Dispatcher {
     switch message {
     case .event(let event):
       for component in components { component.handle(event, at: now, &outbox) }
-      switch event {
-      case .minute: deliver(.presence(.minute), at: now, &outbox)
-      case .peersFound(let peers): deliver(.presence(.found(peers)), at: now, &outbox)
-      case .peersRestarting(let peers): deliver(.presence(.restarting(peers)), at: now, &outbox)
-      case .peersForgotten(let peers): deliver(.presence(.forgotten(peers)), at: now, &outbox)
-      case .peersRemoved(let peers): deliver(.presence(.removed(peers)), at: now, &outbox)
-      case .rangeOwners(let peers): deliver(.presence(.rangeOwners(peers)), at: now, &outbox)
-      case .viewPeers(let uids) where !options.isLimited:
-        deliver(.presence(.limited(uids)), at: now, &outbox)
-      default: break
-      }
+      if case .minute = event { deliver(.presence(.minute), at: now, &outbox) }
     case .presence(let input):
       guard let change: PresenceChange = presence.apply(input, at: now.time) else { break }
       deliver(.event(.presence(change)), at: now, &outbox)
@@ -184,6 +174,7 @@ final class Dispatcher {
       _ = addresses?.release(address, of: AddressOwnerReport.host, at: now, &outbox)
     case .containers(let request): containers.handle(request, at: now, &outbox)
     case .views(let part, let all): views.replace(part, by: all, &outbox)
+    case .viewPeers(let uids): views.setPeers(uids, &outbox)
     case .onVLAN(let port, let member):
       vlans.add(member, at: port, &outbox)
       secondaryInterfaces.vlanAttachmentChanged()

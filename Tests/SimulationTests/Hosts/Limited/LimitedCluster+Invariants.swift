@@ -9,6 +9,7 @@ import Inet
 import Membership
 import MeshAPI
 import MeshComponents
+import Presence
 import Replication
 import Store
 import TestSupport
@@ -103,7 +104,7 @@ extension LimitedCluster {
     try check(peers.isSubset(of: world.machines.map(\.name)), "\(peers) exist")
     try check(mesh.tunnels.attempts.count <= 64, "few handshakes are pending")
     try check(parts.members?.isRemoved == false, "host \(member.number) is still a member")
-    try check(!parts.queries.connectedPeers.contains(vps.name), "vps counts as no member")
+    try check(!parts.presence.connected.contains(vps.name), "vps counts as no member")
   }
 
   var forgedDeliveries: [(host: Int, container: Int?, frame: [UInt8])] {

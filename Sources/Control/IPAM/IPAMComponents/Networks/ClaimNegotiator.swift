@@ -90,7 +90,8 @@ struct ClaimNegotiator {
     _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> IPv4Prefix? {
     if claimAttempts[name]?.isJoining != nil { claimAttempts[name] = nil }
-    let subnet: IPv4Prefix = try subnet(for: name, claimAttempts[name] ?? Attempt(), in: space, avoiding: used)
+    let subnet: IPv4Prefix = try subnet(
+      for: name, claimAttempts[name] ?? Attempt(), in: space, avoiding: used)
     let pending: Set<PeerName> = try poll(
       NetworkClaim(name: name, subnet: subnet), at: now, &outbox)
     return pending.isEmpty ? subnet : nil
@@ -129,7 +130,8 @@ struct ClaimNegotiator {
       // Within the range, the answer does not depend on this host's claims.
       let sent: [HostNetworkClaims] = !directory.isInBatch || isOutside ? directory.ownRecords : []
       for peer in pending.sorted() {
-        directory.send(NetworkMessage(records: sent, query: query, heedsAbsent: true), to: .peer(peer), &outbox)
+        directory.send(
+          NetworkMessage(records: sent, query: query, heedsAbsent: true), to: .peer(peer), &outbox)
       }
     }
     claimAttempts[wanted.name] = attempt
@@ -143,7 +145,8 @@ struct ClaimNegotiator {
     if let known = table.network(named: name) { return known.report.subnet }
     var taken: Set<IPv4Prefix> = attempt.occupied.union(used).union(table.subnets)
     // Higher peers yield. An unreachable peer may have committed its proposal since.
-    for record in directory.validRecords where record.host <= own.host || !voters.reachable.contains(record.host) {
+    for record in directory.validRecords
+    where record.host <= own.host || !voters.reachable.contains(record.host) {
       taken.formUnion(record.claims.filter { $0.name != name }.map(\.subnet))
     }
     if let proposed = attempt.proposal?.query.subnet, !taken.contains(where: proposed.intersects) {
@@ -197,7 +200,8 @@ struct ClaimNegotiator {
             + "addresses outside that range and 169.254.0.0/16, a /8 at most"))
     }
     if !exists, table.network(of: claim)?.report.state ?? .blocked == .blocked,
-      let other = directory.reports.first(where: { $0.name != name && $0.subnet.intersects(subnet) })
+      let other = directory.reports.first(where: { $0.name != name && $0.subnet.intersects(subnet) }
+      )
     {
       throw .refused(
         .subnetUnavailable,
@@ -219,7 +223,7 @@ struct ClaimNegotiator {
   /// Returns nil once `commit` may follow, and until then what it waits for.
   mutating func propose(
     _ name: String, at subnet: IPv4Prefix, witness: ProposalWitness, at now: MeshInstant,
- _ outbox: inout EventOutbox
+    _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> String? {
     let wanted = NetworkClaim(name: name, subnet: subnet)
     guard !chooser.range.covers(subnet), !directory.isCommitted(wanted) else { return nil }
@@ -255,7 +259,8 @@ struct ClaimNegotiator {
     toCreating wanted: NetworkClaim, pending: Set<PeerName>, _ witness: ProposalWitness
   ) -> String? {
     func overlaps(_ claim: NetworkClaim) -> Bool { claim.subnet.intersects(wanted.subnet) }
-    if let host = directory.absentClaimants({ $0.name == wanted.name && overlaps($0) }).first?.host {
+    if let host = directory.absentClaimants({ $0.name == wanted.name && overlaps($0) }).first?.host
+    {
       return "\(voters.title(host)) is unreachable and may have this network; "
         + voters.remedy(for: host)
     }
@@ -321,19 +326,21 @@ struct ClaimNegotiator {
   }
 
   /// Whether an answer accepts the proposal for `name`. If not, records why.
-  private mutating func isConsent(_ answer: NetworkMessage, of peer: PeerName, to name: String) -> Bool {
+  private mutating func isConsent(
+    _ answer: NetworkMessage, of peer: PeerName, to name: String
+  ) -> Bool {
+    let (host, range): (String, IPv4Prefix) = (voters.title(peer), chooser.range)
     if answer.isolates == nil {
       claimAttempts[name]?.refusal =
-        "\(voters.title(peer)) runs a version before 0.5.0, which cannot isolate a subnet outside "
-        + "\(chooser.range); upgrade that host, or give no subnet"
+        "\(host) runs a version before 0.5.0, which cannot isolate a subnet outside "
+        + "\(range); upgrade that host, or give no subnet"
     } else if let route = answer.route {
       claimAttempts[name]?.refusal = Self.objection(
-        route: String(route.prefix(128)), on: voters.title(peer))
+        route: String(route.prefix(128)), on: host)
     }
     claimAttempts[name]?.objections[peer] = answer.occupied.map {
-      Self.objection($0, on: voters.title(peer))
+      Self.objection($0, on: host)
     }
     return answer.isolates == true && answer.route == nil && answer.occupied == nil
   }
-
 }

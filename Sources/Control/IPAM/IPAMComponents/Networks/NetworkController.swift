@@ -83,7 +83,8 @@ package final class NetworkController: Component {
     switch gossip.way {
     // A unicast may have brought the same records first, but not to the hosts further down.
     case .broadcast: directory.send(message, to: gossip.onward, &outbox)
-    case .gossip: if !news.isEmpty { directory.send(.init(records: news), to: gossip.onward, &outbox) }
+    case .gossip:
+      if !news.isEmpty { directory.send(.init(records: news), to: gossip.onward, &outbox) }
     case .unicast:
       witness.answer(message, of: gossip.source, &outbox)
       guard message.answered != nil, !directory.voters.isAbsent(gossip.source) else { return }
@@ -104,7 +105,9 @@ package final class NetworkController: Component {
     if let held = directory.own.claims.first(where: { $0.name == name && $0.created != nil }) {
       return try claim(name, at: held.subnet, at: now, &outbox)
     }
-    if let known = directory.table.network(named: name)?.report.subnet, !directory.chooser.range.covers(known) {
+    if let known = directory.table.network(named: name)?.report.subnet,
+      !directory.chooser.range.covers(known)
+    {
       guard try propose(name, at: known, at: now, &outbox) == nil else { return nil }
       return try claim(name, at: known, at: now, &outbox)
     }
@@ -171,7 +174,9 @@ package final class NetworkController: Component {
   /// The subnet of each network that this host has claimed as its files declare it.
   package var declaredSubnets: [String: IPv4Prefix] {
     Dictionary(
-      directory.own.claims.filter { $0.created != nil && isDeclared($0) }.map { ($0.name, $0.subnet) }
+      directory.own.claims.filter { $0.created != nil && isDeclared($0) }.map {
+        ($0.name, $0.subnet)
+      }
     ) { $1 }
   }
 
@@ -208,7 +213,9 @@ package final class NetworkController: Component {
   /// Announces, once, the networks that neither a host nor a service uses any more.
   package func announceEndedNetworks(_ outbox: inout EventOutbox) {
     let due: Set<IPv4Prefix> = directory.takeReleased { !retention.usage.hasService(in: $0) }
-    if !due.isEmpty { outbox.send(.hostAddresses(.networksEnded(due.subtracting(retention.usage.subnets)))) }
+    if !due.isEmpty {
+      outbox.send(.hostAddresses(.networksEnded(due.subtracting(retention.usage.subnets))))
+    }
   }
 
   // MARK: Reports
@@ -238,5 +245,7 @@ package final class NetworkController: Component {
   }
 
   /// Returns a clause that names the unreachable hosts whose addresses or votes may be missing.
-  package var adviceAboutAbsentHosts: String { directory.voters.advice(about: directory.voters.all) }
+  package var adviceAboutAbsentHosts: String {
+    directory.voters.advice(about: directory.voters.all)
+  }
 }

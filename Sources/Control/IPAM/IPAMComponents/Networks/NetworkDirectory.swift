@@ -103,7 +103,9 @@ final class NetworkDirectory {
 
   /// This host's record of claims; empty if the host has never claimed a network.
   var ownRecords: [HostNetworkClaims] { own.version == 0 ? [] : [own] }
-  private var records: [HostNetworkClaims] { ownRecords + others.values.filter { voters.counts($0.host) } }
+  private var records: [HostNetworkClaims] {
+    ownRecords + others.values.filter { voters.counts($0.host) }
+  }
 
   /// `records` without expired proposals. Should one have been committed after all, the older
   /// network wins once its host is back.
@@ -186,7 +188,6 @@ final class NetworkDirectory {
     ([own] + others.values + granted).flatMap(\.claims).map(\.subnet)
   }
 
-
   func takeReleased(where isDue: (IPv4Prefix) -> Bool) -> Set<IPv4Prefix> {
     let due: Set<IPv4Prefix> = released.filter(isDue)
     released.subtract(due)
@@ -217,8 +218,8 @@ final class NetworkDirectory {
   }
 
   func sendState(to recipients: GossipRecipients, _ outbox: inout EventOutbox) {
-      let wanted: [HostNetworkClaims] = records.filter { recipients.lacks(Self.hash($0).bucket) }
-      if !wanted.isEmpty { send(NetworkMessage(records: wanted), to: recipients, &outbox) }
+    let wanted: [HostNetworkClaims] = records.filter { recipients.lacks(Self.hash($0).bucket) }
+    if !wanted.isEmpty { send(NetworkMessage(records: wanted), to: recipients, &outbox) }
   }
 
   /// Returns the records that are new.
@@ -283,5 +284,4 @@ final class NetworkDirectory {
     send(NetworkMessage(records: [own]), to: .everybody, &outbox)
     rebuild(&outbox)
   }
-
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
+internal import Components
 internal import Inet
 internal import Presence
 
@@ -52,7 +52,6 @@ struct NetworkVoters {
     guard let owners = rangeOwners, areMost(of: owners) else { return false }
     return owners.isSubset(of: hosts) || areMost(of: all)
   }
-
 
   /// Says how to stop waiting for an unreachable host.
   func remedy(for host: PeerName) -> String {

@@ -13,17 +13,20 @@ struct ProposalWitness {
 
   var unnamedAddresses: [IPv4Prefix] {
     let named: Set<IPv4Prefix> = directory.table.subnets
-    return usage.occupied(defaultSubnet: directory.chooser.defaultSubnet).filter { !named.contains($0) }
+    return usage.occupied(defaultSubnet: directory.chooser.defaultSubnet).filter {
+      !named.contains($0)
+    }
   }
 
   /// Returns a subnet that overlaps `subnet`, and that is in use here or claimed by another host
   /// than the proposer.
   func occupant(of subnet: IPv4Prefix, besides proposer: PeerName) -> IPv4Prefix? {
-    let claimed: [IPv4Prefix] = directory.validRecords.filter { $0.host != proposer }.flatMap(\.claims)
-      .map(\.subnet)
+    let claimed: [IPv4Prefix] = directory.validRecords.filter { $0.host != proposer }.flatMap(
+      \.claims
+    )
+    .map(\.subnet)
     return (usage.interfaceSubnets + claimed).first(where: subnet.intersects)
   }
-
 
   func answer(_ message: NetworkMessage, of peer: PeerName, _ outbox: inout EventOutbox) {
     guard let query: NetworkMessage.Query = message.query else { return }

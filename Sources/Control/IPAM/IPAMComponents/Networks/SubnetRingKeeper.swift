@@ -30,7 +30,8 @@ struct SubnetRingKeeper {
   /// Call every second.
   mutating func tick(_ outbox: inout EventOutbox) {
     let ownRings: [SubnetRingID] = directory.ownRings
-    let peers: Set<PeerName> = ownRings.isEmpty ? [] : voters.reachable.subtracting([directory.own.host])
+    let peers: Set<PeerName> =
+      ownRings.isEmpty ? [] : voters.reachable.subtracting([directory.own.host])
     for peer in confirmations.advance(with: peers) {
       let query = ownRings.first.map { NetworkMessage.Query(version: 0, subnet: $0.subnet) }
       directory.send(NetworkMessage(records: [], query: query), to: .peer(peer), &outbox)
@@ -58,13 +59,13 @@ struct SubnetRingKeeper {
 
   /// Whether this is the lowest of a network's hosts, and reaches all of them and a majority.
   private func isInCharge(of subnet: IPv4Prefix) -> Bool {
-    voters.isMajority(voters.reachable.union([directory.own.host])) && directory.absentClaimants { $0.subnet == subnet }.isEmpty
+    voters.isMajority(voters.reachable.union([directory.own.host]))
+      && directory.absentClaimants { $0.subnet == subnet }.isEmpty
       && directory.others.values.allSatisfy { record in
         !record.claims.contains { $0.subnet == subnet } || !voters.counts(record.host)
           || record.host > directory.own.host && voters.reachable.contains(record.host)
       }
   }
-
 
   var problem: Problem? {
     guard let hosts = confirmations.overdue.map(voters.title).abridged,

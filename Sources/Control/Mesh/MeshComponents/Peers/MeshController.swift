@@ -42,7 +42,8 @@ package final class MeshController: Component {
     self.transport = transport
     self.options = options
     targets = PeerTargets(defaultPort: options.port, dependencies.logger)
-    writer = MeshTableWriter(options, vxlanPort: vxlanPort, copiesDSCP: copiesDSCP, facts: facts, dependencies)
+    writer = MeshTableWriter(
+      options, vxlanPort: vxlanPort, copiesDSCP: copiesDSCP, facts: facts, dependencies)
     var random = random
     let uid = UInt64.random(in: 1 ... .max, using: &random)
     let table: (any FastPathTable)? = dependencies.engine.kernelTable
@@ -133,14 +134,16 @@ package final class MeshController: Component {
 
   /// Persists the peer targets if they changed.
   private func recordTargets(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    addressBook.record(StoredPeerTargets(configured: options.targets, wanted: targets.texts), &outbox)
+    addressBook.record(
+      StoredPeerTargets(configured: options.targets, wanted: targets.texts), &outbox)
     if let input = addressBook.sync(machine, &outbox) { take(input, at: now, &outbox) }
   }
 
   // MARK: Events
 
   package var deadline: MeshInstant? {
-    [machine.nextDeadline, targets.deadline, writer.keys.deadline, tracker.restarting.deadline].compactMap(\.self)
+    [machine.nextDeadline, targets.deadline, writer.keys.deadline, tracker.restarting.deadline]
+      .compactMap(\.self)
       .min()
   }
 
@@ -165,7 +168,9 @@ package final class MeshController: Component {
       if tracker.receive(message, machine, &outbox) { syncForwarding(&outbox) }
     case .gossipDelivered(let message)
     where message.channel == GracefulRestartMessage.upgradeChannel:
-      if message.way == .unicast { tracker.expectUpgrade(of: message.source, in: machine.forwarding) }
+      if message.way == .unicast {
+        tracker.expectUpgrade(of: message.source, in: machine.forwarding)
+      }
     case .underlay(let facts): track(facts, at: now, &outbox)
     case .overlayAddresses(let prefixes): writer.routes.setOverlayAddresses(prefixes.map(\.address))
     case .underlayPaths(let all):
@@ -173,8 +178,12 @@ package final class MeshController: Component {
       writer.record(all, machine)
       guard writer.routes.underlayPaths != former.underlayPaths else { break }
       emitMeshState(&outbox)
-      if writer.routes.sources != former.sources { take(.sources(writer.routes.sources), at: now, &outbox) }
-      if let can: Bool = writer.paths.canSearchPorts { take(.canSearchPorts(can), at: now, &outbox) }
+      if writer.routes.sources != former.sources {
+        take(.sources(writer.routes.sources), at: now, &outbox)
+      }
+      if let can: Bool = writer.paths.canSearchPorts {
+        take(.canSearchPorts(can), at: now, &outbox)
+      }
     default: break
     }
   }
@@ -257,14 +266,18 @@ package final class MeshController: Component {
   }
 
   private func sampleTraffic(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    if let input = sampler.peerTraffic(machine, writer.keys, &outbox) { take(input, at: now, &outbox) }
+    if let input = sampler.peerTraffic(machine, writer.keys, &outbox) {
+      take(input, at: now, &outbox)
+    }
     if let input = sampler.underlayTraffic(machine, dependencies.engine) {
       // The control frames among those packets must be counted first.
       takeControlFrames(at: now, &outbox)
       take(input, at: now, &outbox)
     }
     sampler.reportDistances(machine, &outbox)
-    if let input = sampler.sleeveTraffic(machine, &writer.keys, at: now) { take(input, at: now, &outbox) }
+    if let input = sampler.sleeveTraffic(machine, &writer.keys, at: now) {
+      take(input, at: now, &outbox)
+    }
   }
 
   /// Applies reloaded settings.
@@ -346,7 +359,9 @@ package final class MeshController: Component {
       case .note(let note): dependencies.logger.log(note)
       }
     }
-    if machine.silentPeers != tracker.silentPeers { tracker.reportPaths(machine, options: options, &outbox) }
+    if machine.silentPeers != tracker.silentPeers {
+      tracker.reportPaths(machine, options: options, &outbox)
+    }
     if machine.findings != writer.findings {
       writer.findings = machine.findings
       emitMeshState(&outbox)
@@ -399,7 +414,8 @@ package final class MeshController: Component {
         // A beacon shows that the peer's daemon is running, but it may have no target to dial.
         if signal == .beacon, tracker.restarting.contains(frame.peer) {
           take(
-            .peerIsBack(frame.peer, at: tracker.restarting.overdueAddress(of: frame.peer)), at: now, &outbox
+            .peerIsBack(frame.peer, at: tracker.restarting.overdueAddress(of: frame.peer)), at: now,
+            &outbox
           )
         }
       } else {
@@ -485,7 +501,8 @@ package final class MeshController: Component {
     var report: MeshReport = machine.report(now: now)
     report.counts.frameStreams = transport.frameStreamCounts ?? MeshReport.FrameStreamCounts()
     ConnectionReporter(
-      forwarding: machine.forwarding, paths: writer.paths, underlayPaths: writer.routes.underlayPaths,
+      forwarding: machine.forwarding, paths: writer.paths,
+      underlayPaths: writer.routes.underlayPaths,
       restarting: tracker.restarting.neighbours, crashGateways: tracker.crashGateways
     ).complete(&report, isKnown: isKnown, title: title(of:))
     return report

@@ -48,7 +48,7 @@ struct MeshTableWriter {
   }
 
   mutating func record(_ all: [UnderlayAddress: UnderlayPath], _ machine: MeshStateMachine) {
-      routes.record(all, wanted: lastEmitted.hosts, inUse: machine.forwarding.neighbours.addresses)
+    routes.record(all, wanted: lastEmitted.hosts, inUse: machine.forwarding.neighbours.addresses)
   }
 
   /// The state machine's routes and neighbours, plus direct links and paths to restarting hosts.
@@ -71,7 +71,8 @@ struct MeshTableWriter {
     let hosts: Set<UnderlayAddress> = links.addresses.union(direct.compactMap(\.searchTarget))
       .union(routes.loopedHosts)
     emit(hosts, as: \.hosts, &outbox) { .reach($0, for: .neighbour) }
-    let ports: [UInt16] = otherPorts(of: neighbours) + Set(direct.compactMap(\.traversalPort)).sorted()
+    let ports: [UInt16] =
+      otherPorts(of: neighbours) + Set(direct.compactMap(\.traversalPort)).sorted()
     emit(ports, as: \.ports, &outbox) { .meshPorts($0) }
     let encryptedPackets = neighbours.flatMap { neighbour in
       (neighbour.fastdp?.security?.openings ?? []).map {
@@ -91,7 +92,9 @@ struct MeshTableWriter {
     outbox.send(.underlay(request(value)))
   }
 
-  mutating func emitMeshState(_ machine: MeshStateMachine, _ tracker: PeerPathTracker, _ outbox: inout EventOutbox) {
+  mutating func emitMeshState(
+    _ machine: MeshStateMachine, _ tracker: PeerPathTracker, _ outbox: inout EventOutbox
+  ) {
     isMeshStateDeferred = isInBatch
     guard !isInBatch, let name = options.name else { return }
     let forwarding: MeshForwardingState = forwarding(machine, tracker)
@@ -157,7 +160,9 @@ struct MeshTableWriter {
   }
 
   /// Returns the encryption status of each peer with an encrypted link.
-  func securityReports(of forwarding: MeshForwardingState, at now: MeshInstant) -> [PeerName: EncryptionReport] {
+  func securityReports(
+    of forwarding: MeshForwardingState, at now: MeshInstant
+  ) -> [PeerName: EncryptionReport] {
     let paths = paths
     var reports: [PeerName: EncryptionReport] = [:]
     for neighbour in forwarding.neighbours where neighbour.isEncrypted {

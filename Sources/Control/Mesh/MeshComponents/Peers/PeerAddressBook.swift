@@ -49,7 +49,7 @@ struct PeerAddressBook {
 
   /// Call every second.
   mutating func track(_ machine: MeshStateMachine) {
-      remembered?.track(machine.neighbourAddresses, connectedTargets: machine.connectedTargets)
+    remembered?.track(machine.neighbourAddresses, connectedTargets: machine.connectedTargets)
   }
 
   /// Stores the former neighbours, and returns an input if those to dial have changed.

@@ -38,16 +38,18 @@ struct PeerPathTracker {
   /// Reports the old daemon's neighbours as restarting.
   mutating func reportInherited(_ outbox: inout EventOutbox) {
     absent = Set(restarting.neighbours.map(\.name))
-    if !absent.isEmpty { outbox.emit(.peersRestarting(absent.sorted())) }
+    if !absent.isEmpty { outbox.send(.presence(.restarting(absent.sorted()))) }
   }
 
   mutating func report(found peers: [PeerName], _ outbox: inout EventOutbox) {
-        absent.subtract(peers)
-        outbox.emit(.peersFound(peers))
+    absent.subtract(peers)
+    outbox.send(.presence(.found(peers)))
   }
 
   /// Reports departed peers as forgotten, or as restarting if they are expected back.
-  mutating func report(departed peers: [PeerName], _ machine: MeshStateMachine, _ outbox: inout EventOutbox) {
+  mutating func report(
+    departed peers: [PeerName], _ machine: MeshStateMachine, _ outbox: inout EventOutbox
+  ) {
     func isExpected(_ peer: PeerName) -> Bool {
       restarting.isExpected(peer) || crashGateways.routes[peer] != nil
         || machine.forwarding.directLinks[peer] != nil
@@ -55,8 +57,8 @@ struct PeerPathTracker {
     let (kept, gone) = (peers.filter(isExpected), peers.filter { !isExpected($0) })
     absent.formUnion(kept)
     absent.subtract(gone)
-    if !kept.isEmpty { outbox.emit(.peersRestarting(kept)) }
-    if !gone.isEmpty { outbox.emit(.peersForgotten(gone)) }
+    if !kept.isEmpty { outbox.send(.presence(.restarting(kept))) }
+    if !gone.isEmpty { outbox.send(.presence(.forgotten(gone))) }
   }
 
   /// Reports the restarting peers that are no longer expected back.
@@ -85,7 +87,9 @@ struct PeerPathTracker {
   var silentPeers: Set<PeerName> { lastEmitted.silentPeers }
 
   /// Updates the routes through gateways, and reports which peers have a path.
-  mutating func reportPaths(_ machine: MeshStateMachine, options: Configuration.Mesh, _ outbox: inout EventOutbox) {
+  mutating func reportPaths(
+    _ machine: MeshStateMachine, options: Configuration.Mesh, _ outbox: inout EventOutbox
+  ) {
     let known: MeshForwardingState = machine.forwarding
     let previous: Set<PeerName> = Set(crashGateways.routes.keys)
     // With host keys, relayed frames are encrypted end to end, which no kernel can do.
@@ -118,12 +122,18 @@ struct PeerPathTracker {
     let uids: [PeerName: UInt64] = machine.peerUIDs
     if uids != lastEmitted.peerUIDs { outbox.send(.replicator(.peerUIDs(uids))) }
     let viewPeers: [PeerName: UInt64] = machine.viewPeers
-    if viewPeers != lastEmitted.viewPeers { outbox.emit(.viewPeers(viewPeers)) }
+    if viewPeers != lastEmitted.viewPeers {
+      outbox.send(.viewPeers(viewPeers))
+      outbox.send(.presence(.limited(viewPeers.filter { known.limitedHosts.contains($0.key) })))
+    }
     (lastEmitted.peerPaths, lastEmitted.peerUIDs, lastEmitted.viewPeers) = (paths, uids, viewPeers)
   }
 
   /// Whether an unencrypted path to a disconnected neighbour must not be retained.
-  private static func isForbidden(_ neighbour: MeshForwardingState.Neighbour, _ machine: MeshStateMachine, _ options: Configuration.Mesh) -> Bool {
+  private static func isForbidden(
+    _ neighbour: MeshForwardingState.Neighbour, _ machine: MeshStateMachine,
+    _ options: Configuration.Mesh
+  ) -> Bool {
     guard !machine.isRemoved(neighbour.name), let remote = neighbour.fastdp?.remote else {
       return true
     }
@@ -142,8 +152,8 @@ struct PeerPathTracker {
       outbox.send(.peers(.sendGossip(GracefulRestartMessage.upgradeChannel, [], to: .peer(name))))
     }
     return neighbours.flatMap { one in
-        one.overlays.map { GracefulRestartMessage.upgrade.probe(for: one.name, by: $0) }
-      }
+      one.overlays.map { GracefulRestartMessage.upgrade.probe(for: one.name, by: $0) }
+    }
   }
 
   mutating func expectUpgrade(of peer: PeerName, in known: MeshForwardingState) {
@@ -164,7 +174,7 @@ struct PeerPathTracker {
     else { return false }
     guard let announcement = CrashGateways.Announcement(payload: message.payload) else {
       outbox.send(.peers(.refuse(message, problem: "not a list of crashed hosts")))
-return false
+      return false
     }
     crashGateways.record(announcement, from: neighbour)
     return true

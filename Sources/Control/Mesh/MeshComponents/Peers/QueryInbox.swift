@@ -19,7 +19,7 @@ package final class QueryInbox: Component {
   package enum Item: Sendable {
     case message([UInt8], from: PeerName)
     case messageOfLimitedHost([UInt8], from: PeerName)
-    case peersFound([PeerName])
+    case peersJoined([PeerName])
     case peersLost([PeerName])
   }
 
@@ -55,7 +55,7 @@ package final class QueryInbox: Component {
       }
     case .presence(let change): apply(change)
     // The greeting makes their Docker sockets ask again.
-    case .grantsInForce: queue.continuation.yield(.peersFound(Array(presence.limited.keys)))
+    case .grantsInForce: queue.continuation.yield(.peersJoined(Array(presence.limited.keys)))
     default: break
     }
   }
@@ -66,6 +66,6 @@ package final class QueryInbox: Component {
     let lost: [PeerName] = change.forgotten + old.keys.filter { new[$0] == nil }
     let found: [PeerName] = change.found + new.keys.filter { new[$0] != old[$0] }
     if !lost.isEmpty { queue.continuation.yield(.peersLost(lost)) }
-    if !found.isEmpty { queue.continuation.yield(.peersFound(found)) }
+    if !found.isEmpty { queue.continuation.yield(.peersJoined(found)) }
   }
 }

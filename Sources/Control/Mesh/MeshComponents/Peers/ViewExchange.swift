@@ -56,17 +56,19 @@ package final class ViewExchange: Component {
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
-    case .viewPeers(let uids):
-      transfers = transfers.filter { uids[$0.key.peer] == peers[$0.key.peer] }
-      received = received.filter { uids[$0.key.peer] != nil }
-      for (peer, uid) in uids where peers[peer] != uid { awaited[peer] = 8 }
-      peers = uids
-      sendChanges(&outbox)
     case .gossipDelivered(let message) where message.channel == .views:
       receive(message, &outbox)
     case .second where !peers.isEmpty: tick(&outbox)
     default: break
     }
+  }
+
+  package func setPeers(_ uids: [PeerName: UInt64], _ outbox: inout EventOutbox) {
+    transfers = transfers.filter { uids[$0.key.peer] == peers[$0.key.peer] }
+    received = received.filter { uids[$0.key.peer] != nil }
+    for (peer, uid) in uids where peers[peer] != uid { awaited[peer] = 8 }
+    peers = uids
+    sendChanges(&outbox)
   }
 
   package func replace(_ part: ViewPart, by new: [PeerName?: [UInt8]], _ outbox: inout EventOutbox)

@@ -45,7 +45,7 @@ extension ObservedService {
     let handler = RemoteRequestHandler(self)
     for await item in await control.queryInbox {
       switch item {
-      case .peersFound(let peers):
+      case .peersJoined(let peers):
         if await control.isMeshAuthenticated { await queries.greet(peers) }
         for peer in peers { await onConnect(peer) }
       case .peersLost(let peers): await queries.forget(peers)

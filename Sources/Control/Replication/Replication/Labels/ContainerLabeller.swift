@@ -2,7 +2,7 @@
 
 internal import APICore
 package import Components
-package import Forwarding
+internal import Forwarding
 package import HostAPI
 package import Policy
 
@@ -22,7 +22,8 @@ package struct ContainerLabeller {
       pod = pod ?? known.pod
     }
     var identity = ContainerIdentity(labels: Labels.usable(labels), pod: pod)
-    identity.declaration = ports.compactMap { containers.containerIdentity(at: $0).declaration }.first
+    identity.declaration =
+      ports.compactMap { containers.containerIdentity(at: $0).declaration }.first
     return identity
   }
 
@@ -37,7 +38,9 @@ package struct ContainerLabeller {
     _ request: LabelRequest, isDockerEndpoint: Bool,
     _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> [String: String] {
-    if isDockerEndpoint || ports.contains(where: { containers.containerIdentity(at: $0).pod != nil }) {
+    if isDockerEndpoint
+      || ports.contains(where: { containers.containerIdentity(at: $0).pod != nil })
+    {
       throw .request(
         RequestValidationError(
           "that container's labels are managed by Docker or Kubernetes", field: "container",
