@@ -486,14 +486,14 @@ let upperLayers: [Target] = [
     "DockerPlugin",
     [
       "APICore", "Components", "ContainerComponents", "ContainerRuntimeAPI", "ControlPlane",
-      "DNSAPI", "DockerClient", "DockerProxy", "HostAPI", "HostNetwork", "IPAMAPI",
-      "IPAMComponents", "Inet", "Policy", "ServiceAPI", "Store", logging,
+      "DNSAPI", "DockerClient", "DockerProxy", "HostAPI", "HostNetwork", "IPAMAPI", "Inet",
+      "Policy", "Posix", "Store", logging,
     ]),
   module(
     "Podman",
     [
       "APICore", "Components", "ContainerComponents", "ContainerRuntimeAPI", "ControlPlane",
-      "DockerPlugin", "HostAPI", "IPAM", "Inet", "Policy", "Store",
+      "DockerPlugin", "HostAPI", "IPAM", "Inet", "Policy", "Store", logging,
     ]),
   module(
     "Node",

@@ -3,10 +3,7 @@
 import Foundation
 
 enum OwnerRules {
-  private static let exempt = [
-    "Sources/Shared/Inet/Owner.swift",
-    "Sources/Control/ContainerRuntimes/DockerPlugin/",
-  ]
+  private static let exempt = ["Sources/Shared/Inet/Owner.swift"]
 
   /// Taking an owner's text apart, comparing its length with that of an ID, and spelling one.
   private static let mistakes: String = [

@@ -35,24 +35,21 @@ struct AuxiliaryServers {
       configuration.flows, monitorSettings: monitorSettings, clock: clock, logger: logger
     ) { UInt64.random(in: .min ... .max) }
     let limitLog = RecentlyLimitedClients()
-    let podman = PodmanWatcher(control, saved: found.records.podmanReplicas)
+    let podman = PodmanWatcher(control)
     Task { await podman.resume() }
     var servers: [(key: String, run: AuxiliaryServer.Run)] = []
-    var dockerWatcher: (watcher: ContainerWatcher, settings: String)?
+    var dockerWatcher: ContainerWatcher?
     var runtimes: [any ContainerSource] = [podman]
     let directory: String = configuration.api.socket.split(separator: "/").dropLast()
       .map { "/\($0)" }.joined()
     if let docker = configuration.docker.ifPresent {
-      var driver = DockerPluginDispatcher(control, records: found.records, logger: logger) {
-        UInt64.random(in: .min ... .max)
-      }
       let name = docker.plugin.split(separator: "/").last?.dropLast(".sock".count) ?? ""
       let watcher = ContainerWatcher(
-        control, driver, called: String(name), records: found.records, engineSocket: docker.engine,
+        control, called: String(name), networks: found.dockerNetworks, engineSocket: docker.engine,
         settings: docker.settingsFile, directory: directory, logger: logger)
-      driver.watcher = watcher
+      let driver = DockerPluginDispatcher(watcher) { UInt64.random(in: .min ... .max) }
       runtimes.append(watcher)
-      dockerWatcher = (watcher, docker.settingsFile)
+      dockerWatcher = watcher
       servers.append(
         ("docker.engine", { _ in await watcher.run() }))
       let sockets: [(String, String, DockerPluginDispatcher.Scope)] = [
@@ -87,7 +84,7 @@ struct AuxiliaryServers {
       publisher: ContainerPublisher(runtimes, environment), environment)
     var random = SystemRandomNumberGenerator()
     let service = DaemonService(
-      context: RequestContext(control, runtime: dockerWatcher?.watcher), recorder: recorder,
+      context: RequestContext(control, runtime: dockerWatcher), recorder: recorder,
       capturer: PacketCapturer(monitorSettings: monitorSettings, clock: clock, logger: logger),
       podman: podman, queries: queries, discovery: discovery,
       fastPathBlocker: found.fastPathBlocker,

@@ -251,7 +251,7 @@ package struct Daemon: Sendable {
 
   /// Start-up state needed by the auxiliary servers.
   struct StartupResults {
-    var records = SavedDockerPluginState()
+    var dockerNetworks: [String: SavedDockerNetwork] = [:]
     var discovery: SavedDiscovery?
     var inheritedList: InheritedList?
     var engine: Engine?
@@ -358,10 +358,7 @@ package struct Daemon: Sendable {
     do throws(StoreError) {
       let (writer, stored) = try HostReset.openStore(at: path)
       let contents = try ControlPlane.SavedState(stored, from: path)
-      found.records.networks = try stored.records(.dockerNetwork, from: path)
-      found.records.containers = try stored.records(.dockerContainer, from: path)
-      found.records.labels = try stored.records(.dockerLabels, from: path)
-      found.records.podmanReplicas = try stored.records(.podmanReplica, from: path)
+      found.dockerNetworks = try stored.records(.dockerNetwork, from: path)
       found.discovery = try stored.records(.discovery, from: path)[SavedDiscovery.recordName]
       if configuration.mesh.name == nil, let derived = options.mesh?.name {
         let known: [String: PersistedPeerName] = try stored.records(.identity, from: path)

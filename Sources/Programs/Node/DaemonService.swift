@@ -56,8 +56,8 @@ struct DaemonService: ObservedService {
   let hostProblems: HostProblemMonitor?
   /// Runs the host checks that API clients request.
   let doctor: HostCheckRunner?
-  /// The container watcher and the path of daemon.json; nil if Docker integration is disabled.
-  let docker: (watcher: ContainerWatcher, settings: String)?
+  /// Nil if Docker integration is disabled.
+  let docker: ContainerWatcher?
   let outages: AuxiliaryServerErrors
   let limitLog: RecentlyLimitedClients
   let closedMesh: ClosedMeshGuard?
@@ -81,7 +81,7 @@ struct DaemonService: ObservedService {
         "Docker integration is disabled; add a [docker] section to the configuration and restart "
           + "weftd, or specify the container with --netns or --pid", code: .featureDisabled)
     }
-    return docker.watcher
+    return docker
   }
 
   func status() async -> StatusReport {
@@ -95,9 +95,9 @@ struct DaemonService: ObservedService {
       // A reset removes the keys that the file names.
       report.add(await drift.current())
     }
-    report.add(await podman.problems() + discovery.problems)
+    report.add(await control.containerProblems + discovery.problems)
     report.docker = docker != nil
-    if let docker { report.add(await docker.watcher.problems(settings: docker.settings)) }
+    if let docker { report.add(await docker.problems()) }
     return report
   }
 

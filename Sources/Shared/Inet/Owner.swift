@@ -164,7 +164,7 @@ extension Owner {
     description == path || description.hasPrefix(path + " ")
   }
 
-  private var isPodmanNamespace: Bool { isNamespace(startingWith: "netns-") }
+  public var isPodmanNamespace: Bool { isNamespace(startingWith: "netns-") }
 
   private func isNamespace(startingWith start: String) -> Bool {
     guard case .namespace(let path) = self else { return false }

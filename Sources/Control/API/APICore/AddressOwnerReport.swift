@@ -33,16 +33,6 @@ package struct AddressOwnerReport: Codable, Sendable, Equatable {
   /// Returns the owner ID of the Docker endpoint with this MAC address.
   package static func docker(_ mac: MACAddress) -> String { Owner.dockerEndpoint(mac).description }
 
-  /// Whether an owner ID denotes a Docker endpoint (not a Docker network).
-  package static func isDockerEndpoint(_ holder: String) -> Bool {
-    Owner(holder).isDockerEndpoint
-  }
-
-  /// The owner ID of the `--ip` addresses of stopped Docker containers.
-  package static let staticAddresses: String = Owner.stoppedContainers.description
-
-  package static func reservation(_ name: String) -> String { Owner.reservation(name).description }
-
   package static func service(_ name: String) -> String { Owner.service(name).description }
 
   /// Returns the ID under which an allocation is stored, resolving the anonymous owner.

@@ -8,11 +8,13 @@ package struct AddressReservationRequest: StrictRequest {
     ("network", "the name or ID of a Docker network"),
     ("name", "the container's name, or any unique word"),
     ("container", "the full ID of the container, if it exists"),
+    ("copied", "the address in the mark, if the endpoint is a copy of another container's"),
   ]
 
   package let network: String
   package let name: String
   package let container: String?
+  package var copied: IPv4Address?
 
   package init(network: String, name: String, container: String?) {
     (self.network, self.name, self.container) = (network, name, container)
@@ -32,6 +34,8 @@ package struct AddressReservationRequest: StrictRequest {
 package enum AddressMark {
   /// A persistent format. The value is the `name` of the reservation.
   package static let option: String = "weft.reserved"
+  /// Tells an `--ip` from the address of a mark that a tool has copied without its option.
+  package static let fixedOption: String = "weft.fixed"
 
   /// Returns an endpoint's settings with the mark. Without an address, any address is allocated.
   package static func marking(

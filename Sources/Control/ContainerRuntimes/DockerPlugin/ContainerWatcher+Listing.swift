@@ -24,8 +24,8 @@ extension ContainerWatcher: ContainerSource {
     /// Whether a list has been read.
     fileprivate(set) var isInUse: Bool = false
     // Containers are named by short ID.
-    /// When each container that is being stopped got its signal.
-    var stopping: [String: ContinuousClock.Instant] = [:]
+    /// The containers that have got their stop signal.
+    fileprivate var stopping: Set<String> = []
     var details: [String: InspectedDetails] = [:]
     /// The containers to read again; nil for all.
     fileprivate var changed: Set<String>?
@@ -37,8 +37,6 @@ extension ContainerWatcher: ContainerSource {
     private var age: Duration = .zero
     fileprivate var onChange: (@Sendable () -> Void)?
 
-    var followsChanges: Bool { isInUse || changed != nil }
-
     /// Has everything read every 5 minutes, because Docker has no event for a lost interface.
     mutating func age(by time: Duration) {
       age += time
@@ -47,7 +45,12 @@ extension ContainerWatcher: ContainerSource {
       onChange.take()?()
     }
 
-    mutating func noteChange(of short: String) {
+    mutating func noteChange(of short: String, isStopping: Bool) {
+      if isStopping { stopping.insert(short) } else { stopping.remove(short) }
+      noteChange(of: short)
+    }
+
+    private mutating func noteChange(of short: String) {
       changed?.insert(short)
       if changed?.count ?? 0 > Self.changedCountMax { changed = nil }
       onChange.take()?()
@@ -59,7 +62,7 @@ extension ContainerWatcher: ContainerSource {
 
     /// For when events may have been missed.
     mutating func reset() {
-      (stopping, changed) = ([:], nil)
+      (stopping, changed) = ([], nil)
       onChange.take()?()
     }
 
@@ -101,7 +104,7 @@ extension ContainerWatcher: ContainerSource {
     /// The short ID of the container whose network this one shares (`--network container:ID`).
     var namespaceOwner: String? {
       guard let mode = HostConfig?.NetworkMode, mode.hasPrefix("container:") else { return nil }
-      return ContainerWatcher.short(String(mode.trimmingPrefix("container:")))
+      return DockerName.short(String(mode.trimmingPrefix("container:")))
     }
 
     var health: ListedContainer.Health? {
@@ -111,9 +114,6 @@ extension ContainerWatcher: ContainerSource {
       }
     }
   }
-
-  /// After this time, a container that has survived its stop signal is listed again.
-  private static let stopTime: Duration = .seconds(60)
 
   package func takeChanges(
     onChange: @escaping @Sendable () -> Void
@@ -151,7 +151,7 @@ extension ContainerWatcher: ContainerSource {
       path += "?filters=" + FormParameters.encoded(String(decoding: filters, as: UTF8.self))
     }
     let summaries: [Summary] = try await engine.fetch(path) ?? []
-    let found = Dictionary(summaries.map { (Self.short($0.Id), $0) }) { $1 }
+    let found = Dictionary(summaries.map { (DockerName.short($0.Id), $0) }) { $1 }
     let read: Set<String> = wanted ?? Set(found.keys).union(listing.summaries.keys)
     for short in read { listing.setSummary(found[short], of: short) }
     return read
@@ -159,12 +159,12 @@ extension ContainerWatcher: ContainerSource {
 
   private func entry(of short: String) async -> Listing.Entry? {
     guard let summary = listing.summaries[short], summary.State == "running",
-      listing.stopping[short] == nil
+      !listing.stopping.contains(short)
     else { return nil }
     // Legacy links add names like /web/db.
     let name: Substring? = summary.Names?.map { $0.dropFirst() }.first { !$0.contains("/") }
     // Docker's list omits the ports of a container that has no bridge.
-    let exposed: [ListedContainer.Port] = known[short]?.exposedPorts ?? []
+    let exposed: [ListedContainer.Port] = listing.details[short]?.exposedPorts ?? []
     var container = ListedContainer(
       id: summary.Id, name: String(name ?? summary.Id[...]), image: summary.Image ?? "",
       created: summary.Created ?? 0,
@@ -174,7 +174,7 @@ extension ContainerWatcher: ContainerSource {
     var attachments: [AttachmentReport] = []
     if let owner: Summary = listing.summaries[summary.namespaceOwner ?? short] {
       attachments = await control.attachmentReports(
-        in: links.path(Self.short(owner.Id)),
+        in: reconciler.links.path(DockerName.short(owner.Id)),
         orWith: owner.endpoints.compactMap { MACAddress($0.MacAddress ?? "") })
       container.endpoints = await endpoints(of: owner, attachments)
     }
@@ -187,29 +187,15 @@ extension ContainerWatcher: ContainerSource {
     listing.noteDeletion(ofEndpoint: endpoint.EndpointID)
   }
 
-  /// Lets proxies avoid a container from its stop signal on, while it still answers.
-  func unlist(stopping short: String) {
-    guard listing.isInUse, listing.stopping[short] == nil else { return }
-    let now: ContinuousClock.Instant = .now
-    listing.stopping[short] = now
-    listing.noteChange(of: short)
-    Task {
-      try? await Task.sleep(for: Self.stopTime)
-      guard listing.stopping[short] == now else { return }
-      listing.stopping[short] = nil
-      listing.noteChange(of: short)
-    }
-  }
-
   /// Returns the containers that run on while Docker is stopped, as with `live-restore`; nil if
   /// Docker should have answered, or if its containers are unknown.
   private func containersWithoutDocker() async -> ContainerChanges? {
-    guard await !labels.isEngineUp else { return nil }
+    guard !isEngineUp else { return nil }
     listing.changed = nil
     let attachments: [AttachmentReport] = await control.attachmentReports()
     guard listing.isInUse else {
       let hasContainers: Bool = attachments.contains {
-        $0.isDockerEndpoint || DockerName.container(linkedBy: $0.netns) != nil
+        $0.isDockerEndpoint
       }
       return hasContainers ? nil : .replaced([])
     }
@@ -241,7 +227,8 @@ extension ContainerWatcher: ContainerSource {
     }
     // Docker does not know the addresses from the proxy and from `weft attach`.
     return found
-      + attachments.filter { $0.netns == links.path(Self.short(summary.Id)) }.flatMap {
+      + attachments.filter { $0.netns == reconciler.links.path(DockerName.short(summary.Id)) }
+      .flatMap {
         $0.listedEndpoints(network: DockerProxyEndpointOptions.network)
       }
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import ContainerComponents
 import ContainerRuntimeAPI
 import ControlPlane
 import DNSAPI
@@ -7,7 +8,7 @@ import DockerClient
 import IPAMAPI
 import Inet
 
-// Tells the resolver which networks each container is on.
+// Reads Docker's networks.
 extension ContainerWatcher {
   /// The fields of `docker network inspect` that Weft uses.
   struct NetworkDescription: Decodable {
@@ -22,30 +23,34 @@ extension ContainerWatcher {
 
   private static let cachedNetworkCountMax: Int = 1024
 
-  func recordNetworks(of container: DockerContainer, inNamespaces paths: [String]) async throws {
-    let networking = DockerNetworking(
-      networks: try await describe(container.NetworkSettings.Networks ?? [:]),
-      servers: container.servers, names: container.localNames)
-    await control.record(networking, of: container.shortIdentifier, inNamespaces: paths)
+  /// Catches up on what happened to networks while Docker was not connected.
+  func recoverNetworks() async throws {
+    // Docker removes a network even if its driver does not respond.
+    for network in await networks.identifiers where try await !engine.hasNetwork(network) {
+      try await networks.forget(network)
+    }
+    await networks.recoverNames(from: try await engine.networks(), driver: reconciler.driver)
+    try await restoreProxyNetwork()
   }
 
-  /// Records a container's networks before its process starts, so that even its first DNS query is
-  /// answered from the right network.
-  func recordNetworks(
-    ofStarting container: DockerLabelReader.StartingContainer, servers: [UnderlayAddress],
-    in sandbox: String
-  ) async {
-    // The reconciliation after the start repeats the request, and reports a failure.
-    guard let identifier = container.identifier,
-      let described = try? await describe(container.endpoints)
-    else { return }
-    let short: String = Self.short(identifier)
-    await control.record(
-      DockerNetworking(networks: described, servers: servers), of: short,
-      inNamespaces: [sandbox, links.path(short)])
+  /// Nil unless this host allocates the addresses of the network's containers.
+  func pool(of name: String, id: String) async throws -> NetworkPool? {
+    guard let network = try await description(of: name, id: id),
+      await networks.isAllocatedHere(network.Id),
+      let subnet = await networks.subnet(of: network.Id)?.subnet
+    else { return nil }
+    guard let ipam = network.IPAM, ipam["Driver"] == .text(reconciler.driver) else { return nil }
+    let pool: JSONValue? = ipam["Config"].elements.first {
+      IPv4Prefix($0["Subnet"].string ?? "") != nil
+    }
+    // Docker lists the driver's gateway if the driver has chosen the subnet, and since 29.0 always.
+    let isChosen: Bool = pool?["Gateway"].string?.prefix { $0 != "/" } == "\(subnet.network)"
+    return NetworkPool(
+      subnet: subnet, range: IPv4Prefix(pool?["IPRange"].string ?? "") ?? subnet,
+      acceptsMarks: isChosen ? try await hasVersion([29, 1]) : pool != nil)
   }
 
-  private func describe(
+  func describe(
     _ endpoints: [String: DockerContainer.Endpoint]
   ) async throws -> [DockerNetworking.Network] {
     var described: [DockerNetworking.Network] = []
@@ -54,7 +59,7 @@ extension ContainerWatcher {
       let id: String = endpoint.NetworkID ?? ""
       // A starting Docker answers only after its containers have started.
       let assumed = await NetworkDescription(Id: id, Internal: networks.internals[id])
-      let isAnswering: Bool = await labels.isEngineUp || id.isEmpty
+      let isAnswering: Bool = isEngineUp || id.isEmpty
       guard
         let found = isAnswering
           ? try await description(of: name, id: id) : networkDescriptions[id] ?? assumed

@@ -2,6 +2,8 @@
 
 import APICore
 import Components
+import ContainerComponents
+import ContainerRuntimeAPI
 import Dispatch
 import DockerClient
 import FoundationEssentials
@@ -22,14 +24,13 @@ extension DockerClient {
   enum Update: Sendable {
     /// The stream was opened; earlier events may have been missed.
     case connected
-    /// An event occurred for the container with this ID.
-    case changed(String)
-    case signalled(String, signal: String)
-    case exited(String)
+    case event(RuntimeEvent)
+    case networkRemoved(id: String, name: String?)
   }
 
   private struct ContainerSummary: Decodable {
     let Id: String
+    let State: String?
     let NetworkSettings: DockerContainer.Settings?
   }
 
@@ -39,6 +40,7 @@ extension DockerClient {
       let Attributes: [String: String]?
     }
 
+    let `Type`: String?
     let Action: String
     let Actor: EventActor
 
@@ -49,17 +51,22 @@ extension DockerClient {
 
     var update: Update? {
       guard let container, DockerName.isIdentifier(container) else { return nil }
+      if self.Type == "network", !Action.hasSuffix("connect") {
+        let name: String? = Actor.Attributes?["name"]
+        return Action == "destroy" ? .networkRemoved(id: Actor.ID, name: name) : nil
+      }
+      let id: String = DockerName.short(container)
       return switch Action {
-      case "kill": .signalled(container, signal: Actor.Attributes?["signal"] ?? "")
-      case "die": .exited(container)
-      default: .changed(container)
+      case "kill": .event(.signalled(id, signal: Actor.Attributes?["signal"] ?? ""))
+      case "die": .event(.exited(id))
+      default: .event(.changed(id))
       }
     }
   }
 
   private static let filters: String =
     #"{"type":["container","network"],"event":["create","start","destroy","rename","connect","#
-    + #""disconnect","health_status","kill","die","pause","unpause"]}"#
+    + #""disconnect","health_status","kill","die","pause","unpause","update"]}"#
 
   /// Inspects a container by name or ID; nil if it does not exist. Docker blocks this call while
   /// the container is starting.
@@ -67,21 +74,35 @@ extension DockerClient {
     try await fetch("/containers/\(FormParameters.encoded(name))/json")
   }
 
-  /// Returns the IDs of running containers.
-  func running() async throws -> [String] {
-    let listed: [ContainerSummary]? = try await fetch("/containers/json")
-    return listed?.map(\.Id) ?? []
+  /// Whether the container cannot be inspected for some seconds, as during its start.
+  func isLocked(_ container: String) async -> Bool {
+    struct Anything: Decodable {}
+    do {
+      let _: Anything? = try await fetch("/containers/\(container)/json", timeout: .seconds(4))
+      return false
+    } catch {
+      return true
+    }
   }
 
-  /// Returns the IDs of containers whose exit code indicates a failed start.
-  func failed() async throws -> [String] {
-    let filters: String = FormParameters.encoded(#"{"exited":["128","255"]}"#)
-    let listed: [ContainerSummary]? = try await fetch("/containers/json?all=1&filters=\(filters)")
-    return listed?.map(\.Id) ?? []
+  /// Returns the IDs of all containers, the running ones first.
+  func identifiers() async throws -> [String] {
+    let all: [ContainerSummary] = try await fetch("/containers/json?all=1") ?? []
+    return (all.filter { $0.State == "running" } + all.filter { $0.State != "running" }).map(\.Id)
   }
 
-  func start(_ container: String) async throws {
-    try await post("/containers/\(container)/start", nil)
+  func perform(_ command: RuntimeCommand, on container: String) async throws {
+    switch command {
+    case .start: try await post("/containers/\(container)/start", nil, timeout: .seconds(60))
+    case .mark(let network, let name, let address):
+      try await rewriteEndpoint(of: container, in: network) {
+        AddressMark.marking($0, name: name, address: address)
+      }
+    case .renewProxyEndpoint(let new, let disconnectsFirst):
+      let network: String = DockerProxyEndpointOptions.network
+      if disconnectsFirst { try await disconnect(container, from: network) }
+      if let new { try await connect(container, to: network, options: new.options) }
+    }
   }
 
   /// Returns the endpoints of all containers, including stopped ones, by container ID and network
@@ -114,6 +135,7 @@ extension DockerClient {
       DispatchQueue(label: "weft.docker").async {
         var updates: [Update] = [.connected]
         events(matching: Self.filters) { lines in
+          // Each event of a container or a network has these fields.
           updates += lines.compactMap { try? JSONCoding.decode(Event.self, from: Data($0)).update }
           for one in updates {
             guard case .enqueued = continuation.yield(one) else { return false }
@@ -128,7 +150,7 @@ extension DockerClient {
 
   /// Connects a container to a network with driver options. Replaces a stopped container's existing
   /// endpoint.
-  func connect(
+  private func connect(
     _ container: String, to network: String, options: [String: String]
   ) async throws {
     let endpoint: JSONValue = .object(["DriverOpts": .object(options.mapValues { .text($0) })])
@@ -136,14 +158,14 @@ extension DockerClient {
       "/networks/\(network)/connect", ["Container": .text(container), "EndpointConfig": endpoint])
   }
 
-  /// Changes the settings of a stopped container's endpoint. Returns false for a running container.
-  func rewriteEndpoint(
+  /// Changes the settings of an endpoint, unless its container runs.
+  private func rewriteEndpoint(
     of container: String, in network: String, _ change: @Sendable (JSONValue) -> JSONValue
-  ) async throws -> Bool {
+  ) async throws {
     guard let facts: JSONValue = try await fetch("/containers/\(container)/json"),
       facts["State"]["Running"] == .flag(false), facts["State"]["Status"] != .text("removing"),
       case let endpoint = facts["NetworkSettings"]["Networks"][network], endpoint != .null
-    else { return false }
+    else { return }
     let network: String = FormParameters.encoded(network)
     func connect(_ settings: JSONValue) async throws {
       try await post(
@@ -151,25 +173,26 @@ extension DockerClient {
     }
     // Docker ignores new settings for an existing endpoint.
     try await disconnect(container, from: network)
-    guard (try? await connect(change(endpoint))) == nil else { return true }
-    // A start in between gives the container an endpoint without its aliases.
+    // A start in between gives the container an endpoint without its aliases, which is in the way.
+    guard (try? await connect(change(endpoint))) == nil else { return }
+    // If there is no such endpoint, the next step reports the real cause.
     try? await disconnect(container, from: network)
     do { try await connect(change(endpoint)) } catch {
       try await connect(endpoint)
       throw error
     }
-    return true
   }
 
-  func disconnect(_ container: String, from network: String) async throws {
+  private func disconnect(_ container: String, from network: String) async throws {
     try await post("/networks/\(network)/disconnect", ["Container": .text(container)])
   }
 
-  private func post(_ path: String, _ members: [String: JSONValue]?) async throws {
+  private func post(
+    _ path: String, _ members: [String: JSONValue]?, timeout: Duration = .seconds(10)
+  ) async throws {
     do {
       _ = try await onThread { () throws(DockerError) in
-        try with(timeout: .seconds(10))
-          .send("POST", path, members.map(JSONValue.object))
+        try with(timeout: timeout).send("POST", path, members.map(JSONValue.object))
       }
     } catch {
       throw ServiceError(.unavailable, "Docker rejected POST \(path): \(error.message)")
@@ -187,7 +210,8 @@ extension DockerClient {
     } catch {
       throw ServiceError(
         .unavailable,
-        "Docker does not answer as expected on \(socketPath); start it, or set docker.engine")
+        "Docker does not answer as expected on \(socketPath); start it, or set docker.engine "
+          + "(\(error.message))")
     }
   }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
+import Components
 import ContainerRuntimeAPI
 import Inet
 
@@ -20,9 +21,12 @@ enum DockerPluginRequest {
   struct Address: Decodable {
     struct AddressOptions: Decodable {
       let mac: String?
+      /// The container's name, since Docker 29.
+      let name: String?
 
       private enum CodingKeys: String, CodingKey {
         case mac = "com.docker.network.endpoint.macaddress"
+        case name = "com.docker.network.endpoint.name"
       }
     }
 
@@ -83,6 +87,14 @@ enum DockerPluginRequest {
     }
 
     var interfaceName: String? { Options?[DockerInterfaceName.option]?.string }
+
+    /// `isSwarms` means that a Swarm manager owns the address.
+    func endpoint(isSwarms: Bool = false) throws(ServiceError) -> DockerEndpoint {
+      guard let endpoint = DockerEndpoint(EndpointID, isSwarms: isSwarms) else {
+        throw ServiceError(.invalidRequest, "invalid endpoint ID '\(EndpointID.prefix(64))'")
+      }
+      return endpoint
+    }
   }
 }
 

@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Docker integration: libnetwork network and IPAM drivers, and a container watcher.
+// Docker's adapter for the `ContainerReconciler`, which makes the decisions about containers.
 //
 // Docker sends plugin requests over HTTP on a Unix socket. `DockerPluginDispatcher` dispatches each
-// `DockerPluginRequest` to `NetworkDriver` or `IPAMDriver`, which call the `ControlPlane`.
+// `DockerPluginRequest` to `NetworkDriver` or `IPAMDriver`.
 //
-// The plugin protocol has no container information, so `ContainerWatcher` gets it from
-// `DockerClient`. It registers DNS names and attaches containers that use `WEAVE_CIDR`, `weft
-// attach` or the API proxy (`DockerProxy`). `NamespaceSymlinks` gives these containers a stable
-// identity across restarts. `StoppedContainerRecovery` and `StaticIPReservations` preserve what a
-// container needs for its next start.
+// The plugin protocol has no container information. `ContainerWatcher` gets that from Docker's API
+// and `DockerFiles`, reports it as `ContainerFacts`, and carries out each `RuntimeEffect`.
 //
 // Docker replays nothing after either side restarts. An `AddressPool` ID therefore encodes its
-// subnet, an endpoint ID is part of its interface name, and other state is in
-// `SavedDockerPluginState`.
+// subnet, an endpoint ID is part of its interface name, and each network has a
+// `SavedDockerNetwork`.

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
-package import ControlPlane
+import ContainerComponents
 package import FoundationEssentials
-package import Logging
+import Logging
 
 /// Dispatches Docker plugin requests to the network and IPAM drivers.
 package struct DockerPluginDispatcher: Sendable {
@@ -15,22 +15,14 @@ package struct DockerPluginDispatcher: Sendable {
     case global
   }
 
-  let networks: NetworkDriver
-  let fixed: StaticIPReservations
-  /// Attaches the proxy's containers. Set after initialisation because it depends on the driver.
-  package var watcher: ContainerWatcher?
+  private let watcher: ContainerWatcher
+  private let networks: NetworkDriver
   private let ipamDriver: IPAMDriver
   private let logger: Logger
 
-  /// Restores the networks stored in `records`.
-  package init(
-    _ control: ControlPlane, records: SavedDockerPluginState, logger: Logger,
-    random: @escaping @Sendable () -> UInt64
-  ) {
-    self.logger = logger
-    networks = NetworkDriver(control, networks: records.networks, logger: logger)
-    fixed = StaticIPReservations(control)
-    ipamDriver = IPAMDriver(control: control, fixed: fixed, random: random)
+  package init(_ watcher: ContainerWatcher, random: @escaping @Sendable () -> UInt64) {
+    (self.watcher, networks, logger) = (watcher, watcher.networks, watcher.logger)
+    ipamDriver = IPAMDriver(watcher: watcher, random: random)
   }
 
   /// Returns the JSON response to a request, which also carries any error.
@@ -44,8 +36,9 @@ package struct DockerPluginDispatcher: Sendable {
         error is DecodingError ? "the request cannot be read" : ServiceError.text(of: error)
       logger.warning("refused", metadata: ["request": "\(path)", "reason": "\(reason)"])
       // Docker reads IPAM and network driver errors from different fields.
-      let refusal = [path.hasPrefix("IpamDriver.") ? "Error" : "Err": reason]
-      return (try? JSONCoding.compact(refusal)) ?? Data()
+      let field: String = path.hasPrefix("IpamDriver.") ? "Error" : "Err"
+      // A dictionary of strings can always be encoded.
+      return (try? JSONCoding.compact([field: DockerContainers.refusalPrefix + reason])) ?? Data()
     }
   }
 
@@ -63,22 +56,20 @@ package struct DockerPluginDispatcher: Sendable {
       let request: DockerPluginRequest.Network = try read()
       try await networks.forget(request.NetworkID)
     case "NetworkDriver.CreateEndpoint":
-      if let answer = try await watcher?.prepare(endpoint: read()) { return answer }
-      try await fixed.checkSubstitution(of: read())
+      if let answer = try await watcher.prepare(endpoint: read()) { return answer }
       return try await networks.create(endpoint: read())
     case "NetworkDriver.EndpointOperInfo":
       // Docker asks after it has written /etc/hosts, and before it starts the process.
       if let joined = try await networks.takeJoined(read()) {
-        await watcher?.unmapHostsEntry(for: joined.address, of: joined.container)
+        await watcher.unmapHostsEntry(for: joined.address, of: joined.container)
       }
       return DockerPluginResponse.EndpointInfo()
     case "NetworkDriver.Join":
-      if let answer = try await watcher?.join(read()) { return answer }
+      if let answer = try await watcher.join(read()) { return answer }
       return try await join(read(), in: scope)
     case "NetworkDriver.DeleteEndpoint":
-      try await watcher?.drop(endpoint: read())
       try await networks.delete(endpoint: read())
-      try await watcher?.noteDeletion(of: read())
+      try await watcher.noteDeletion(of: read())
     case "NetworkDriver.FreeNetwork", "NetworkDriver.Leave", "NetworkDriver.DiscoverNew",
       "NetworkDriver.DiscoverDelete", "NetworkDriver.ProgramExternalConnectivity",
       "NetworkDriver.RevokeExternalConnectivity", "IpamDriver.ReleasePool":
@@ -98,16 +89,10 @@ package struct DockerPluginDispatcher: Sendable {
   private func join(
     _ request: DockerPluginRequest.Endpoint, in scope: Scope
   ) async throws -> DockerPluginResponse.Join {
-    let container: DockerLabelReader.StartingContainer? = try await watcher?.identify(
-      joining: request)
-    await networks.identify(request, as: container)
+    let (container, networkCount) = await watcher.container(joining: request)
+    await networks.identify(request, as: container, networkCount: networkCount)
     let response: DockerPluginResponse.Join = try await networks.join(request, in: scope)
-    if let container, let sandbox = request.SandboxKey {
-      await watcher?.announce(container, joining: request)
-      await watcher?.recordNetworks(
-        ofStarting: container, servers: networks.servers(of: request), in: sandbox)
-    }
-    await watcher?.holdStart(of: container?.identifier, in: request.SandboxKey)
+    await watcher.holdStart(of: container.fullID, in: request.SandboxKey)
     return response
   }
 }

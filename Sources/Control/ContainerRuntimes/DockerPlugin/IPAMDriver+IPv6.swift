@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import ContainerComponents
 import ControlPlane
 import IPAMAPI
 import Inet
@@ -55,10 +56,8 @@ extension IPAMDriver {
       return DockerPluginResponse.Address(
         Address: "\(typed ?? subnet?.network ?? prefix.base)/\(subnet?.length ?? 96)")
     }
-    let holder: AddressOwnerReport? = await control.holderReports().first {
-      $0.holder == AddressOwnerReport.docker(mac)
-    }
-    guard let own: IPv4Prefix = holder?.addresses.last else {
+    guard let own: IPv4Prefix = await control.addresses(of: "\(Owner.dockerEndpoint(mac))").last
+    else {
       throw ServiceError(.invalidRequest, "a Weft network needs IPv4: omit --ipv4=false")
     }
     let length: UInt8 = networks.first { $0.contains(own.address) }?.length ?? own.length
@@ -67,8 +66,7 @@ extension IPAMDriver {
       ?? prefix.prefix(of: IPv4Prefix(own.address, clamping: length))
     if let typed, typed != address.address {
       // Docker does not release the IPv4 address after this failure.
-      try? await control.takeBack(own.address, of: AddressOwnerReport.docker(mac))
-      await fixed.keep(own.address)
+      await watcher.reconciler.tell { $0.addresses.release(own.address) }
       throw ServiceError(
         .invalidRequest,
         "the IPv6 address is derived from the IPv4 address, here \(address.address): use --ip, and "

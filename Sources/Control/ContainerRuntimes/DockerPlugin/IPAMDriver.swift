@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import ContainerComponents
 import ControlPlane
 import HostAPI
 import IPAMAPI
@@ -7,9 +8,10 @@ import Inet
 
 /// The Docker IPAM driver, which allocates addresses that are unique across the cluster.
 struct IPAMDriver: Sendable {
-  let control: ControlPlane
-  let fixed: StaticIPReservations
+  let watcher: ContainerWatcher
   let random: @Sendable () -> UInt64
+
+  var control: ControlPlane { watcher.control }
 
   /// Handles `RequestPool`. Rejects a subnet that overlaps one of `networks` without being equal to
   /// it.
@@ -81,40 +83,48 @@ struct IPAMDriver: Sendable {
         "the network with the subnet \(pool.subnet) is blocked or not yet restored; see "
           + "`weft networks`")
     }
-    let holder = request.Options?.mac.flatMap { MACAddress($0) }.map(AddressOwnerReport.docker)
-    guard let text = request.Address, !text.isEmpty else {
-      guard let holder = pool.requester == .manager ? keeper(pool) : holder else {
-        throw ServiceError(.invalidRequest, "the address request has no owner")
-      }
-      let found = try await fixed.allocate(pool.range, for: holder)
-      return DockerPluginResponse.Address(Address: "\(pool.prefix(of: found.address))")
-    }
-    guard let address = IPv4Address(text), pool.subnet.contains(address) else {
+    let text: String = request.Address ?? ""
+    guard text.isEmpty || IPv4Address(text).map(pool.subnet.contains) == true else {
       throw ServiceError(.invalidRequest, "'\(text)' is not an address within \(pool.subnet)")
     }
-    let wanted = pool.prefix(of: address)
-    if pool.requester == .engine, let holder {
-      let given: IPv4Address = try await fixed.give(wanted, orAnyOf: pool.range, to: holder)
-      return DockerPluginResponse.Address(Address: "\(pool.prefix(of: given))")
-    } else if pool.requester != .node, address != pool.subnet.network {
+    let given: IPv4Address = try await obtain(IPv4Address(text), from: pool, request.Options)
+    return DockerPluginResponse.Address(Address: "\(pool.prefix(of: given))")
+  }
+
+  private func obtain(
+    _ wanted: IPv4Address?, from pool: AddressPool,
+    _ options: DockerPluginRequest.Address.AddressOptions?
+  ) async throws -> IPv4Address {
+    if let wanted, pool.requester == .node { return wanted }
+    if pool.requester != .manager, let mac = MACAddress(options?.mac ?? "") {
+      var request = EndpointAddressRequest(
+        pool: NetworkPool(subnet: pool.subnet, range: pool.range), mac: mac, address: wanted,
+        name: options?.name)
+      request.candidates = await watcher.candidates(for: request)
+      return try await watcher.reconciler.ask { [request] in $0.addresses.request(request, $1) }
+    }
+    guard let wanted else {
+      guard pool.requester == .manager else {
+        throw ServiceError(.invalidRequest, "the address request has no owner")
+      }
+      return try await order(.subnet(pool.range), for: pool).address
+    }
+    guard wanted != pool.subnet.network else { return wanted }
+    do { _ = try await order(.address(pool.prefix(of: wanted)), for: pool) } catch {
       // Conflicts are expected: every host claims the same gateway and auxiliary addresses, and a
       // new manager reclaims the old one's addresses. The first claim keeps them reserved.
-      do {
-        try await withAllocationTimeout { try await control.claim(wanted, holder: keeper(pool)) }
-      } catch  where ServiceError(error).kind == .conflict || pool.requester == .manager {}
+      guard ServiceError(error).kind == .conflict || pool.requester == .manager else { throw error }
     }
-    return DockerPluginResponse.Address(Address: "\(wanted)")
+    return wanted
   }
 
-  /// Returns the IPAM owner for an address requested without a container MAC address.
-  private func keeper(_ pool: AddressPool) -> String {
-    pool.requester == .manager
-      ? SwarmAddressReclaimer.holder(in: pool.subnet, number: random())
-      : Self.keeper(of: pool.subnet)
+  /// Obtains an address that belongs to the network or to Swarm.
+  private func order(_ wanted: AddressArgument, for pool: AddressPool) async throws -> IPv4Prefix {
+    let owner: Owner =
+      pool.requester == .manager
+      ? .swarm(pool.subnet, tag: String(random(), radix: 36)) : .dockerNetwork(pool.subnet)
+    return try await watcher.reconciler.ask { $0.addresses.order(wanted, for: owner, $1) }
   }
-
-  /// Returns the IPAM owner of a network's gateway and auxiliary addresses.
-  static func keeper(of subnet: IPv4Prefix) -> String { "docker \(subnet)" }
 
   /// Handles `ReleaseAddress`. Docker may release the same address twice.
   func release(_ request: DockerPluginRequest.Address) async throws {
@@ -122,16 +132,12 @@ struct IPAMDriver: Sendable {
     let pool = try AddressPool(identifier: request.PoolID)
     guard pool.requester != .node, let address = request.Address.flatMap({ IPv4Address($0) })
     else { return }
-    guard let holder = await control.holder(of: address) else { return }
-    if pool.requester == .manager {
-      guard SwarmAddressReclaimer.subnet(of: holder) == pool.subnet else { return }
-    } else if holder != keeper(pool) {
-      let used = await control.attachmentReports().filter { $0.vlan == nil }.flatMap(\.addresses)
-        .map(
-          \.address)
-      guard AddressOwnerReport.isDockerEndpoint(holder), !used.contains(address) else { return }
+    guard let owner = await control.owner(of: address) else { return }
+    switch (owner, pool.requester) {
+    case (.swarm(pool.subnet, _), .manager), (.dockerNetwork(pool.subnet), .engine):
+      try await control.takeBack(address, of: owner)
+    case (_, .engine): try await watcher.reconciler.change { $0.addresses.release(address) }
+    default: break
     }
-    _ = try await withAllocationTimeout { try await control.release(address, of: holder) }
-    await fixed.keep(address)
   }
 }

@@ -5,6 +5,7 @@ import FoundationEssentials
 
 /// What the cluster's Docker socket shows of a container, and Docker's list lacks.
 struct InspectedDetails {
+  let exposedPorts: [ListedContainer.Port]
   private let hostname: String?
   private let domainName: String?
   private let created: String?
@@ -13,6 +14,7 @@ struct InspectedDetails {
   private let names: [String: (aliases: [String], all: [String]?)]
 
   init(_ container: DockerContainer) {
+    exposedPorts = container.hasNamespace ? container.exposedPorts : []
     (hostname, domainName) = (container.Config.Hostname, container.Config.Domainname)
     (created, started) = (container.Created, container.State.StartedAt)
     names = (container.NetworkSettings.Networks ?? [:]).mapValues {
@@ -30,6 +32,7 @@ struct InspectedDetails {
   }
 
   private static func seconds(_ timestamp: String?) -> Double? {
+    // The socket omits a time that it cannot read.
     (try? Date(timestamp ?? "", strategy: .iso8601))?.timeIntervalSince1970
   }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Components
+import ContainerComponents
 import ContainerRuntimeAPI
 import ControlPlane
 import DNSAPI
@@ -14,7 +15,7 @@ import Store
 /// The Docker network driver, which tracks networks and creates an interface per endpoint.
 actor NetworkDriver {
   /// An endpoint's addresses, saved by `CreateEndpoint` for `Join`.
-  private struct Interface {
+  struct Interface {
     let address: IPv4Prefix
     let mac: MACAddress
     /// The DNS aliases that the proxy hid from Docker, so that weftd answers them instead.
@@ -23,14 +24,19 @@ actor NetworkDriver {
     let servers: [UnderlayAddress]
     /// The name that the user has chosen for the interface.
     let name: String?
-    var container: DockerLabelReader.StartingContainer?
+    var container: StartingContainer
+    var networkCount: Int = 1
     /// Whether Docker has yet to ask for the endpoint's details after `Join`.
     var hasJustJoined: Bool = false
+
+    /// False for a running container, to which anything may have been attached.
+    var isOnlyEndpoint: Bool { networkCount == 1 && container.facts?.process == 0 }
   }
 
   private let control: ControlPlane
+  private let reconciler: ReconcilerClient
   private let logger: Logger
-  private var networks: [String: SavedDockerPluginState.Network]
+  private var networks: [String: SavedDockerNetwork]
   /// The subnets of named networks that Docker has but the store has lost, by network ID.
   private var recovered: [String: IPv4Prefix] = [:]
   private var interfacesByEndpoint: [String: Interface] = [:]
@@ -43,11 +49,8 @@ actor NetworkDriver {
   /// from 0.
   private static let ownNumberMin: Int = 100
 
-  init(
-    _ control: ControlPlane, networks: [String: SavedDockerPluginState.Network],
-    logger: Logger
-  ) {
-    self.control = control
+  init(_ reconciler: ReconcilerClient, networks: [String: SavedDockerNetwork], logger: Logger) {
+    (self.reconciler, control) = (reconciler, reconciler.control)
     self.logger = logger
     self.networks = networks
   }
@@ -145,7 +148,7 @@ actor NetworkDriver {
       logger.warning(
         "option ignored", metadata: ["network": "\(subnet)", "option": "\(option)"])
     }
-    var network = SavedDockerPluginState.Network(
+    var network = SavedDockerNetwork(
       subnet: subnet, isInternal: request.Options?.isInternal ?? false,
       hasMulticast: options.hasMulticast,
       isSwarms: hasOurAddresses && scope == .global, isIsolated: options.isIsolated)
@@ -159,7 +162,7 @@ actor NetworkDriver {
   }
 
   private func keep(
-    _ network: SavedDockerPluginState.Network?, as name: String
+    _ network: SavedDockerNetwork?, as name: String
   ) async throws {
     try await ignoringUnsaved {
       try await control.save(record: StoreChange(.dockerNetwork, name, network))
@@ -210,7 +213,7 @@ actor NetworkDriver {
     guard let gone = networks.removeValue(forKey: identifier) else { return }
     // Docker releases these addresses only if weftd is running when the network is removed.
     if gone.vlan == nil, !subnets.contains(gone.subnet) {
-      try await control.takeBack(nil, of: IPAMDriver.keeper(of: gone.subnet))
+      try await control.takeBack(nil, of: .dockerNetwork(gone.subnet))
     }
     try await keep(nil, as: identifier)
   }
@@ -219,7 +222,7 @@ actor NetworkDriver {
 
   func create(
     endpoint request: DockerPluginRequest.Endpoint
-  ) throws -> DockerPluginResponse.Endpoint {
+  ) async throws -> DockerPluginResponse.Endpoint {
     guard let text = request.Interface?.Address, let address = IPv4Prefix(text) else {
       throw ServiceError(
         .invalidRequest,
@@ -232,6 +235,10 @@ actor NetworkDriver {
       throw ServiceError(
         .unavailable, "the limit of \(Self.countMax) endpoints is reached; stop a container first")
     }
+    let hasMark: Bool = request.Options?[AddressMark.option] != nil
+    let fullID: String? = try await reconciler.change {
+      try $0.addresses.confirm(address.address, hasMark: hasMark)
+    }
     let given = request.Interface?.MacAddress.flatMap { MACAddress($0) }
     // Docker's scheme: 02:42 followed by the IPv4 address.
     let mac = given ?? MACAddress(bits: 0x0242_0000_0000 | UInt64(address.address.bits))
@@ -239,27 +246,23 @@ actor NetworkDriver {
       address: address, mac: mac,
       withheldAliases: ServiceAliases.withheld(
         in: request.Options?.compactMapValues(\.string) ?? [:]),
-      servers: request.dnsServers, name: request.interfaceName)
+      servers: request.dnsServers, name: request.interfaceName,
+      container: StartingContainer(fullID: fullID, labels: .unknown))
     return DockerPluginResponse.Endpoint(
       Interface: given == nil ? .init(MacAddress: "\(mac)") : nil)
   }
 
   /// Call before `join`.
   func identify(
-    _ request: DockerPluginRequest.Endpoint, as container: DockerLabelReader.StartingContainer?
+    _ request: DockerPluginRequest.Endpoint, as container: StartingContainer, networkCount: Int
   ) {
     interfacesByEndpoint[request.EndpointID]?.container = container
+    interfacesByEndpoint[request.EndpointID]?.networkCount = networkCount
     interfacesByEndpoint[request.EndpointID]?.hasJustJoined = true
   }
 
-  /// Returns the endpoint's overlay address; nil if the endpoint is unknown or on a VLAN.
-  func address(of request: DockerPluginRequest.Endpoint) -> IPv4Prefix? {
-    networks[request.NetworkID ?? ""]?.vlan == nil
-      ? interfacesByEndpoint[request.EndpointID]?.address : nil
-  }
-
-  func servers(of request: DockerPluginRequest.Endpoint) -> [UnderlayAddress] {
-    interfacesByEndpoint[request.EndpointID]?.servers ?? []
+  func interface(of request: DockerPluginRequest.Endpoint) -> Interface? {
+    interfacesByEndpoint[request.EndpointID]
   }
 
   /// Returns an endpoint's address and container ID at the first call after `join`.
@@ -270,7 +273,7 @@ actor NetworkDriver {
       return nil
     }
     interfacesByEndpoint[request.EndpointID]?.hasJustJoined = false
-    return (interface.address.address, interface.container?.identifier)
+    return (interface.address.address, interface.container.fullID)
   }
 
   func join(
@@ -289,10 +292,9 @@ actor NetworkDriver {
       throw ServiceError(.notFound, "weftd does not know this network: remove and create it again")
     }
     var routes = try await routes(of: network)
-    let all: [AttachmentReport] = await control.attachmentReports().filter { $0.vlan == nil }
-    let others: [AttachmentReport] = all.filter {
-      $0.mac != interface.mac && NamespaceSymlinks.areSame($0.netns, request.SandboxKey ?? "")
-    }
+    let others: [AttachmentReport] = await attachments(
+      in: request.SandboxKey ?? "", of: interface.isOnlyEndpoint ? interface.container.fullID : nil
+    ).filter { $0.vlan == nil && $0.mac != interface.mac }
     // A route duplicated from another network would make the container fail to start.
     for other in others {
       let its = networks.values.first {
@@ -317,23 +319,36 @@ actor NetworkDriver {
       Task { await self.join(request, in: scope, after: awaited.hostInterface) }
       return .init(InterfaceName: nil, StaticRoutes: [])
     }
-    let made = try await control.join(
-      request.EndpointID, wanted, isSwarms: network?.isSwarms ?? false, mtu: network?.mtu,
-      hasCustomName: name != nil)
-    try await control.declare(interface.container?.declaration, in: request.SandboxKey)
-    if let container = interface.container?.identifier {
-      await control.register(
-        withheld: interface.withheldAliases, of: container, at: interface.address)
+    var endpoint: DockerEndpoint = try request.endpoint(isSwarms: network?.isSwarms == true)
+    endpoint.hasCustomName = name != nil
+    var container: StartingContainer = interface.container
+    container.withheldAliases = interface.withheldAliases
+    try await reconciler.change { [endpoint, wanted, container] in
+      try $0.join(endpoint, wanted, mtu: network?.mtu, as: container)
     }
     guard wanted.interface == nil else { return .init(InterfaceName: nil, StaticRoutes: []) }
     return DockerPluginResponse.Join(
-      InterfaceName: .init(SrcName: made.name, DstPrefix: prefix ?? made.prefix),
+      InterfaceName: .init(
+        SrcName: endpoint.containerEnd, DstPrefix: prefix ?? endpoint.interfacePrefix),
       StaticRoutes: routes.map { .init(Destination: $0) })
+  }
+
+  /// A container's ID limits the search to its own paths.
+  private func attachments(in sandbox: String, of fullID: String?) async -> [AttachmentReport] {
+    var found: [AttachmentReport] = []
+    if let fullID {
+      for path in [sandbox, reconciler.links.path(DockerName.short(fullID))] {
+        found += await control.attachmentReports(in: path, orWith: [])
+      }
+    } else {
+      found = await control.attachmentReports()
+    }
+    return found.filter { NamespaceSymlinks.areSame($0.netns, sandbox) }
   }
 
   private func usableName(of interface: Interface, isSwarms: Bool) -> String? {
     guard let name: String = interface.name else { return nil }
-    let networkCount: Int = interface.container?.endpoints.count ?? 1
+    let networkCount: Int = interface.networkCount
     guard isSwarms || !DockerInterfaceName.isUsable(name, networkCount: networkCount) else {
       return name
     }
@@ -350,7 +365,7 @@ actor NetworkDriver {
   /// Whether Docker (before 28) has yet to move the proxy network's interface into the container.
   private static func isAwaitingDockerMove(_ attachment: AttachmentReport) -> Bool {
     DockerName.container(linkedBy: attachment.netns) != nil
-      && !attachment.interface.hasPrefix(NamespaceSymlinks.interface)
+      && !attachment.interface.hasPrefix(APIDefaults.interfaceName)
   }
 
   /// Defers a join until Docker has configured the peer of veth `hostEnd`, which would fail with an
@@ -394,29 +409,28 @@ actor NetworkDriver {
         "the container is already in \(subnet) through WEAVE_CIDR or `weft attach`: use either "
           + "that or this network")
     }
-    return (ownNumberMin...).lazy.map { "\(NamespaceSymlinks.interface)\($0)" }.first { name in
+    return (ownNumberMin...).lazy.map { "\(APIDefaults.interfaceName)\($0)" }.first { name in
       !others.contains { $0.interface == name }
     }
   }
 
   private func hasOurAddress(_ interface: Interface) async -> Bool {
-    let own = await control.holderReports().first {
-      $0.holder == AddressOwnerReport.docker(interface.mac)
-    }
-    return own?.addresses.contains { $0.address == interface.address.address } ?? false
+    await control.owner(of: interface.address.address) == .dockerEndpoint(interface.mac)
   }
 
   /// Joins a VLAN network, using the VLAN's gateway instead of Docker's gateway bridge.
   private func join(
     _ request: DockerPluginRequest.Endpoint, _ interface: Interface,
-    on network: SavedDockerPluginState.Network
+    on network: SavedDockerNetwork
   ) async throws -> DockerPluginResponse.Join {
     var wanted = AttachRequest(
       netns: request.SandboxKey, addresses: [.address(interface.address)], mac: interface.mac)
     wanted.parent = network.vlan
-    let made = try await control.join(request.EndpointID, wanted, isSwarms: false, mtu: nil)
+    let endpoint: DockerEndpoint = try request.endpoint()
+    try await control.join(endpoint, onVLAN: wanted)
     return DockerPluginResponse.Join(
-      InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix), StaticRoutes: [],
+      InterfaceName: .init(SrcName: endpoint.containerEnd, DstPrefix: endpoint.interfacePrefix),
+      StaticRoutes: [],
       Gateway: network.gateway?.description ?? "", DisableGatewayService: true)
   }
 
@@ -425,7 +439,7 @@ actor NetworkDriver {
   /// Internal networks also need routes to the host's overlay addresses, which daemon.json may list
   /// as DNS servers.
   private func routes(
-    of network: SavedDockerPluginState.Network?
+    of network: SavedDockerNetwork?
   ) async throws -> [String] {
     // Without these routes, multicasts and broadcasts would leave by Docker's gateway bridge.
     let multicast = network?.hasMulticast ?? true ? ["224.0.0.0/4", "255.255.255.255/32"] : []
@@ -446,7 +460,9 @@ actor NetworkDriver {
 
   func delete(endpoint request: DockerPluginRequest.Endpoint) async throws {
     interfacesByEndpoint[request.EndpointID] = nil
-    try await control.leave(request.EndpointID)
+    let endpoint: DockerEndpoint = try request.endpoint()
+    await reconciler.tell { $0.cancelArrival(at: endpoint) }
+    try await control.leave(endpoint)
   }
 }
 

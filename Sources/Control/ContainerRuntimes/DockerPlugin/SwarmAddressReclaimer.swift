@@ -16,28 +16,18 @@ struct SwarmAddressReclaimer {
   /// The number of polls to wait for the last tasks to stop.
   private static let absenceCountMax: Int = 4
 
-  /// Returns the IPAM owner name for a Swarm address; `number` makes it unique.
-  static func holder(in subnet: IPv4Prefix, number: UInt64) -> String {
-    "swarm \(subnet) \(String(number, radix: 36))"
-  }
-
-  /// Extracts the subnet from a Swarm owner name; nil for other owners.
-  static func subnet(of holder: String) -> IPv4Prefix? {
-    guard holder.hasPrefix("swarm ") else { return nil }
-    return holder.split(separator: " ").dropFirst().first.flatMap { IPv4Prefix(String($0)) }
-  }
-
-  /// Releases the addresses of removed networks. Does nothing unless this host is a Swarm manager.
-  mutating func reconcile(_ control: ControlPlane, _ engine: DockerClient) async {
-    let holders = await control.holderReports().map(\.holder)
-    let held = Set(holders.compactMap(Self.subnet))
+  /// Releases the addresses of removed networks.
+  mutating func reconcile(_ control: ControlPlane, _ engine: DockerClient) async throws {
+    var held: [IPv4Prefix: [Owner]] = [:]
+    for owner in await control.holderReports().map(\.owner) {
+      if case .swarm(let subnet, _) = owner { held[subnet, default: []].append(owner) }
+    }
+    // Docker refuses unless this host is a manager of a healthy swarm, and only that one can know.
     guard !held.isEmpty, let present = try? await engine.subnetsOfManager() else { return }
-    missedPolls = Dictionary(
-      uniqueKeysWithValues: held.subtracting(present).map { ($0, missedPolls[$0, default: 0] + 1) })
-    for holder in holders
-    where Self.subnet(of: holder).flatMap({ missedPolls[$0] }) ?? 0 >= Self.absenceCountMax {
-      // The next poll retries on failure.
-      _ = try? await control.release(nil, of: holder)
+    let missing: Set<IPv4Prefix> = Set(held.keys).subtracting(present)
+    missedPolls = Dictionary(missing.map { ($0, missedPolls[$0, default: 0] + 1) }) { $1 }
+    for (subnet, count) in missedPolls where count >= Self.absenceCountMax {
+      for owner in held[subnet] ?? [] { try await control.takeBack(nil, of: owner) }
     }
   }
 }

@@ -12,6 +12,8 @@ struct ContainerCreateRequest {
   private(set) var body: JSONValue
   /// The requested container name; nil if Docker generates one.
   private let name: String?
+  /// Whether the client has copied the settings of a container that the proxy created.
+  private let isCopy: Bool
 
   /// Whether `head` is a container creation request.
   static func isOne(_ head: HTTPMessageHead) -> Bool {
@@ -24,6 +26,8 @@ struct ContainerCreateRequest {
       case .object = body
     else { return nil }
     self.body = body
+    let servers: [JSONValue] = body[anyCase: "HostConfig"][anyCase: "Dns"].elements
+    isCopy = servers.first == .text("\(OverlayDNS.resolverAddress)")
     let query: Substring = target.drop { $0 != "?" }.dropFirst()
     name = FormParameters(encoded: query)?.values(of: "name").first.map {
       String($0.trimmingPrefix("/"))
@@ -141,7 +145,7 @@ struct ContainerCreateRequest {
     var warnings: [String] = []
     for (network, endpoint) in endpoints.sorted(by: { $0.key < $1.key }) {
       let request = AddressReservationRequest(network: network, name: own, container: nil)
-      let marked: JSONValue = marker.mark(endpoint, request, warnings: &warnings)
+      let marked: JSONValue = marker.mark(endpoint, request, isOfCopy: isCopy, warnings: &warnings)
       if marked != endpoint {
         body[anyCase: "NetworkingConfig"][anyCase: "EndpointsConfig"][network] = marked
       }

@@ -13,12 +13,16 @@ struct EndpointMarker {
   let reserve: (AddressReservationRequest) throws -> IPv4Address?
   /// Returns the name of a network that may be given by its ID.
   var networkName: (String) -> String = { $0 }
+  /// Whether Weft allocates the addresses of a network.
+  var isAllocating: (String) -> Bool = { _ in true }
 
-  /// Leaves the user's own addresses alone, and replaces a mark that was copied from another
-  /// container.
+  /// Leaves the user's own addresses alone, and lets weftd judge a mark that was copied from another
+  /// container. With `isOfCopy`, an address may be what a tool has kept of a mark.
   func mark(
-    _ endpoint: JSONValue, _ request: AddressReservationRequest, warnings: inout [String]
+    _ endpoint: JSONValue, _ request: AddressReservationRequest, isOfCopy: Bool,
+    warnings: inout [String]
   ) -> JSONValue {
+    var (endpoint, request): (JSONValue, AddressReservationRequest) = (endpoint, request)
     let isCopy: Bool = endpoint["DriverOpts"][AddressMark.option] != .null
     let wanted: JSONValue = endpoint[anyCase: "IPAMConfig"]
     let hasAddress: Bool = ["IPv4Address", "IPv6Address"].contains {
@@ -26,12 +30,20 @@ struct EndpointMarker {
     }
     // The driver recognises a container by its MAC address, which a corrected mark would lose.
     let hasMAC: Bool = endpoint[anyCase: "MacAddress"].string?.isEmpty == false
-    guard isCopy || !hasAddress && !hasMAC else { return endpoint }
+    guard isCopy || !hasAddress && !hasMAC else {
+      if hasAddress, !isOfCopy, isAllocating(request.network) {
+        endpoint["DriverOpts"][AddressMark.fixedOption] = .text("true")
+      }
+      return endpoint
+    }
+    request.copied = IPv4Address(wanted[anyCase: "IPv4Address"].string ?? "")
     var address: IPv4Address?
     do {
       address = try reserve(request)
       guard address != nil || isCopy else { return endpoint }
     } catch {
+      // weftd judges a copied address again at the start.
+      if request.copied != nil { return endpoint }
       // weftd completes the mark when the container first stops.
       warnings.append("no address is reserved in \(request.network) yet: \(error)")
     }
@@ -42,7 +54,7 @@ struct EndpointMarker {
   func rewrite(connect bytes: [UInt8], to network: String, _ settings: ProxySettings) -> [UInt8]? {
     guard var body = try? JSONCoding.decode(JSONValue.self, from: Data(bytes)),
       let given = body[anyCase: "Container"].string,
-      (try? settings.docker.network(network))?.IPAM?["Driver"] == .text(settings.driver),
+      isAllocating(network),
       let container: JSONValue = try? settings.docker.get(
         "/containers/\(FormParameters.encoded(given))/json"),
       let name = container["Name"].string?.trimmingPrefix("/")
@@ -51,8 +63,11 @@ struct EndpointMarker {
       network: network, name: DockerName.permanent(String(name)), container: container["Id"].string)
     // Docker's response has no place for warnings.
     var warnings: [String] = []
+    let endpoint: JSONValue = body[anyCase: "EndpointConfig"]
+    // Only settings that come from an inspection have the network's ID.
+    let isOfCopy: Bool = endpoint["NetworkID"].string?.isEmpty == false
     body[anyCase: "EndpointConfig"] = mark(
-      body[anyCase: "EndpointConfig"], request, warnings: &warnings)
+      endpoint, request, isOfCopy: isOfCopy, warnings: &warnings)
     return try? Array(JSONCoding.compact(body))
   }
 }
@@ -69,6 +84,8 @@ extension EndpointMarker {
         return nil
       }
     }
+    // Docker itself refuses a request for a network that cannot be inspected.
+    isAllocating = { (try? settings.docker.network($0))?.IPAM?["Driver"] == .text(settings.driver) }
     networkName = {
       $0.allSatisfy(\.isHexDigit) ? (try? settings.docker.network($0))?.Name ?? $0 : $0
     }

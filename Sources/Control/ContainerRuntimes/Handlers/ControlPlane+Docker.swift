@@ -5,24 +5,20 @@ import DNS
 import DNSComponents
 package import HostAPI
 import HostComponents
-package import HostNetwork
+internal import HostNetwork
 package import Inet
 import PolicyComponents
 
 // Requests from the Docker network driver.
 extension ControlPlane {
-  /// Creates an endpoint's interface for Docker to move into the container.
-  ///
-  /// The request names the future namespace. `mtu` may be lower than the overlay MTU.
+  /// Creates an interface for Docker to move into the future namespace that the request names.
   package func join(
-    _ endpoint: DockerEndpoint, _ request: AttachRequest, mtu: Int? = nil
+    _ endpoint: DockerEndpoint, onVLAN request: AttachRequest
   ) throws(ControlPlaneError) {
     let valid: AttachRequest.Validated
     do { valid = try request.validated() } catch { throw .request(error) }
-    try change { dispatcher, outbox throws(ControlPlaneError) in
-      try dispatcher.join(endpoint, valid, mtu: mtu)
-      guard let mac = valid.mac, let options = request.resolver else { return }
-      dispatcher.names?.choose(options, for: mac, &outbox)
+    try change { dispatcher, _ throws(ControlPlaneError) in
+      try dispatcher.join(endpoint, valid, mtu: nil)
     }
   }
 
@@ -43,17 +39,16 @@ extension ControlPlane {
 
   /// Whether the subnet overlaps that of any host interface address.
   package func hasRoute(into subnet: IPv4Prefix) -> Bool {
+    // Without the list, Docker itself reports an overlap.
     let own = (try? dependencies.host.addresses(of: nil)) ?? []
     return own.contains { $0.contains(subnet.network) || subnet.contains($0.network) }
   }
 
-  /// Records the ports that Docker publishes for the container with these namespace paths.
-  package func setBindings(_ bindings: [RuntimePortBinding], inNamespaces paths: [String]) {
-    changeUnlessStopping { dispatcher, _ in
-      for port in dispatcher.containers.ports(inNamespaces: paths) {
-        dispatcher.secondaryInterfaces.setBindings(bindings, at: port)
-      }
-    }
+  /// Returns the host's IPv4 addresses without loopback, in the order of its interfaces. Empty if
+  /// they cannot be read, so that a label which names the host allows nothing.
+  package func hostAddresses() -> [String] {
+    ((try? dependencies.host.addresses(of: nil)) ?? []).map { UnderlayAddress($0.address) }
+      .filter { !$0.isLoopback }.map(\.description)
   }
 
   /// Waits until an attachment meets a condition or is gone.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import ContainerComponents
 internal import ContainerRuntimeAPI
 internal import DockerPlugin
 internal import FoundationEssentials
@@ -84,11 +85,8 @@ struct PodmanDatabase: Sendable {
 
   /// A container, and the files that change with its state.
   struct Reading {
-    /// The name of the container or, for an infra container, of its pod.
-    let name: String
-    let declaration: ContainerDeclaration?
-    let observation: ReplicaTracker.Observation
-    let closedPortsWarning: String?
+    /// An infra container has the name of its pod.
+    let facts: ContainerFacts
     /// The paths of the database, its write-ahead log and the health log.
     let files: [String]
     /// Whether podman has truncated the health log to rewrite it.
@@ -169,6 +167,7 @@ struct PodmanDatabase: Sendable {
 
   /// Returns the interface of a bridge network, from the files of netavark or CNI.
   private static func bridge(ofNetwork name: String) -> String? {
+    // A network has one of these files. Without either, its bridge stays closed.
     let netavark: JSONValue? = try? JSONValue(file: "/etc/containers/networks/\(name).json")
     let cni: JSONValue? = try? JSONValue(file: "/etc/cni/net.d/\(name).conflist")
     return netavark?["network_interface"].string ?? cni?["plugins"].elements.first?["bridge"].string
@@ -193,13 +192,10 @@ struct PodmanDatabase: Sendable {
         log.status.map { ContainerDeclaration.ReplicaState(health: $0) ?? .starting }
       default: .starting
       }
-    return Reading(
-      name: name,
-      declaration: declaration,
-      observation: .init(
-        declaration, namespaces: [request.netns], process: state.pid ?? 0, health: health),
-      closedPortsWarning: Self.closedPortsWarning(of: container, under: declaration?.parsed),
-      files: [path, "\(path)-wal", log.path], isPartial: log.isPartial)
+    var facts = ContainerFacts(fullID: request.container, name: name, phase: .running)
+    (facts.declaration, facts.process, facts.health) = (declaration, state.pid ?? 0, health)
+    facts.closedPortsWarning = Self.closedPortsWarning(of: container, under: declaration?.parsed)
+    return Reading(facts: facts, files: [path, "\(path)-wal", log.path], isPartial: log.isPartial)
   }
 
   private static func closedPortsWarning(
@@ -227,6 +223,7 @@ struct PodmanDatabase: Sendable {
     }
     guard state.state == State.running, container.healthcheck?.Test?.first ?? "NONE" != "NONE"
     else { return (path, nil, false) }
+    // podman rewrites the log in place, so it may be incomplete.
     let status: String? = (try? JSONValue(file: path))?["Status"].string
     return (
       path, status ?? "starting", status == nil && FileManager.default.fileExists(atPath: path)
@@ -240,6 +237,7 @@ struct PodmanDatabase: Sendable {
       .joined(separator: "/")
     let key: String = Data("sha256:\(image)".utf8).base64EncodedString()
     let path: String = "/\(containers.dropLast("containers".count))images/\(image)/=\(key)"
+    // Without the image's labels, none that grants something counts as the container's own.
     guard let document = try? JSONValue(file: path), document != .object([:]) else { return nil }
     guard case .object(let labels) = document["config"]["Labels"] else { return [:] }
     let typed: [String] = container.CreateCommand ?? []
@@ -293,6 +291,7 @@ extension PodmanDatabase {
       + (given.newPortMappings ?? []).map {
         ($0.number, $0.transports.split(separator: ",").map(String.init))
       }
+    // The socket omits a time that it cannot read.
     let created: Date? = try? Date(given.createdTime ?? "", strategy: .iso8601)
     var container = ListedContainer(
       id: id, name: given.name, image: given.rootfsImageName ?? "",
@@ -306,6 +305,7 @@ extension PodmanDatabase {
     container.imageID = given.rootfsImageID.map { "sha256:\($0)" }
     container.hostname = given.spec?.hostname ?? String(id.prefix(DockerName.shortLength))
     container.createdAt = created?.timeIntervalSince1970
+    // A container that has never run has no such time.
     let started: Date? = try? Date(state.startedTime ?? "", strategy: .iso8601)
     container.startedAt = started?.timeIntervalSince1970
     let check: HealthLog = healthLog(of: given, state)

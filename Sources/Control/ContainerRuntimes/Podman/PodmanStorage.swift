@@ -92,6 +92,7 @@ struct PodmanStorage {
     var rest: ArraySlice<Data> =
       bolt == nil ? try query("SELECT ID, JSON FROM ContainerState" + filter)[...] : []
     while let id = rest.popFirst(), let state = rest.popFirst() {
+      // One damaged record must not hide the other containers.
       guard let path = (try? JSONCoding.decode(JSONValue.self, from: state))?["netns"].string
       else { continue }
       owners[path] = String(decoding: id, as: UTF8.self)

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Components
+internal import ContainerComponents
 package import ContainerRuntimeAPI
 package import ControlPlane
 internal import DockerPlugin
 internal import FoundationEssentials
 internal import HostAPI
-internal import Policy
-internal import Store
+internal import Inet
+internal import Logging
 
-/// Applies the `NetworkLabels` of podman's containers, and follows the state of replicas.
+/// Reports podman's containers to the reconciler.
 ///
 /// podman has no daemon to send events, so the watcher polls the modification times of its files.
 package actor PodmanWatcher {
@@ -20,118 +21,109 @@ package actor PodmanWatcher {
   private static let interval: Duration = .milliseconds(100)
 
   private let control: ControlPlane
-  private let replicas: ReplicaTracker
-  /// The running replicas, by container ID. Persisted.
-  private var runningReplicas: [String: PodmanLabelsRequest]
   private var watchedDatabases: Set<String> = []
-  /// The error of each database whose last reading failed, by path.
-  private var readErrors: [String: String] = [:]
-  /// The containers that no database has, by namespace path.
-  private var unread: [String: PodmanLabelsRequest] = [:]
-  /// Warnings of published ports that `weft.allow` closes, by namespace path.
-  private var closedPorts: [String: String] = [:]
+  /// The databases to read again in full.
+  private var failedDatabases: Set<String> = []
+  /// The request for which each replica's files are being polled, by container ID.
+  private var polledReplicas: [String: PodmanLabelsRequest] = [:]
   /// The health of the containers that were last listed for the Docker socket, by ID.
   private var listedHealth: [String: ListedContainer.Health] = [:]
   private var onListChange: (@Sendable () -> Void)?
   /// Polls the files of the last list.
   private var listPoller: Task<Void, Never>?
 
-  package init(_ control: ControlPlane, saved: [String: PodmanLabelsRequest]) {
-    (self.control, replicas, runningReplicas) = (control, ReplicaTracker(control), saved)
-  }
+  package init(_ control: ControlPlane) { self.control = control }
 
   /// Follows the containers of the previous run, and reads the labels of all other running
   /// containers again, because the store may have lost those labels.
   package func resume() async {
-    for request in runningReplicas.values { Task { await follow(request) } }
-    for database in await control.containerAddresses().compactMap(\.database) {
+    await control.tellReconciler { $0.podman.forgetDetached() }
+    for request in await runningReplicas.values { startPolling(request) }
+    for database in await control.readContainers({ $0.podman.databases }) {
       startWatching(database)
     }
-    for database in PodmanStorage.usualPaths { await applyAll(in: database, onlyShared: false) }
+    for database in PodmanStorage.usualPaths where await !report(database, onlyShared: false) {
+      startWatching(database, hasFailed: true)
+    }
   }
 
-  /// podman names its namespaces like this.
+  private var runningReplicas: [String: PodmanLabelsRequest] {
+    get async { await control.readContainers { $0.podman.runningReplicas } }
+  }
+
   private func attachments() async -> [AttachmentReport] {
-    await control.attachmentReports().filter { $0.netns.contains("/netns/netns-") }
+    await control.attachmentReports().filter { Owner($0.netns).isPodmanNamespace }
   }
 
-  private func applyAll(in database: String, onlyShared: Bool) async {
-    let paths: [String] = await attachments().map(\.netns)
-    var owners: [String: String] = [:]
-    do {
-      if !paths.isEmpty, FileManager.default.fileExists(atPath: database) {
-        owners = try await onThread {
-          try PodmanStorage(path: database, lockSecondsMax: PodmanLabelsRequest.lockSecondsMax)
-            .namespaceOwners(onlyShared: onlyShared)
-        }
-      }
-      readErrors[database] = nil
-    } catch {
-      readErrors[database] = "\(error)"
-      startWatching(database)
-    }
-    for path in Set(paths) {
-      guard let container = owners[path], runningReplicas[container] == nil else { continue }
-      _ = try? await apply(.init(container: container, netns: path, database: database))
-    }
-  }
-
-  private func startWatching(_ database: String) {
+  private func startWatching(_ database: String, hasFailed: Bool = false) {
+    if hasFailed { failedDatabases.insert(database) }
     if watchedDatabases.insert(database).inserted { Task { await watch(database) } }
   }
 
-  /// podman calls no plugin for a container that joins a pod or another container's namespace.
+  /// podman calls no plugin for a container that joins a pod or another container's namespace, or
+  /// when it removes a stopped container.
   private func watch(_ database: String) async {
     var seen: [Date?]?
-    while (try? await Task.sleep(for: .seconds(1))) != nil {
+    while await RuntimePause.files(.seconds(1)).pass() {
       let times: [Date?] = Self.modificationTimes(of: [database, "\(database)-wal"])
-      let hasFailed: Bool = readErrors[database] != nil
-      if hasFailed || times != seen {
-        await applyAll(in: database, onlyShared: !hasFailed)
-        await forgetRemovedContainers(in: database)
+      let hasFailed: Bool = failedDatabases.remove(database) != nil
+      if hasFailed || times != seen, await !report(database, onlyShared: !hasFailed) {
+        failedDatabases.insert(database)
       }
       seen = Self.areSettled(times) ? times : nil
     }
   }
 
-  /// podman calls no plugin when it removes a stopped container.
-  private func forgetRemovedContainers(in database: String) async {
-    var removed = Set(
-      await control.containerAddresses().filter { $0.database == database }.map(\.id))
-    if !removed.isEmpty, FileManager.default.fileExists(atPath: database) {
-      do {
-        let existing: [String] = try await onThread {
-          try PodmanStorage(path: database, lockSecondsMax: 5).containerIDs()
-        }
-        removed.subtract(existing.map { String($0.prefix(DockerName.shortLength)) })
-      } catch {
-        readErrors[database] = "\(error)"
-        return
-      }
+  /// Returns false if the database cannot be read.
+  private func report(_ database: String, onlyShared: Bool) async -> Bool {
+    var problem: String?
+    do {
+      try await reportRunning(in: database, onlyShared: onlyShared)
+      try await reportRemoved(from: database)
+    } catch {
+      problem = "\(error)"
     }
-    for id in removed.sorted() { await control.setAddresses([], of: id) }
+    await control.tellReconciler { [problem] in $0.podman.setReadError(problem, of: database) }
+    return problem == nil
   }
 
-  private func recordAddresses(
-    of request: PodmanLabelsRequest, _ reading: PodmanDatabase.Reading
-  ) async {
-    let id = String(request.container.prefix(DockerName.shortLength))
-    let reports: [AttachmentReport] = await control.attachmentReports().filter {
-      $0.netns == request.netns && $0.vlan == nil
+  private func reportRunning(in database: String, onlyShared: Bool) async throws {
+    let paths = Set(await attachments().map(\.netns))
+    guard !paths.isEmpty, FileManager.default.fileExists(atPath: database) else { return }
+    let owners: [String: String] = try await onThread {
+      try PodmanStorage(path: database, lockSecondsMax: PodmanLabelsRequest.lockSecondsMax)
+        .namespaceOwners(onlyShared: onlyShared)
     }
-    for report in reports where reading.declaration?.service != nil {
-      await control.addMemberName(of: reading.name, to: report)
+    for path in paths {
+      guard let container = owners[path], polledReplicas[container] == nil else { continue }
+      do { _ = try await apply(.init(container: container, netns: path, database: database)) } catch
+      {
+        // The status has invalid labels already, and the container may have stopped.
+        guard ServiceError(error).kind == .failed else { continue }
+        await log(error, of: container)
+      }
     }
-    // podman connects one network at a time, so the other networks' addresses must stay reserved.
-    for prefix in reports.flatMap(\.addresses) {
-      var address = ContainerAddress(
-        id: id, name: reading.name, prefix: prefix, recognition: .runtime)
-      (address.service, address.database) = (reading.declaration?.service, reading.files.first)
-      await control.assign(address, keepsNames: true)
+  }
+
+  private func reportRemoved(from database: String) async throws {
+    var removed: Set<String> = await control.readContainers { $0.podman.containers(in: database) }
+    if !removed.isEmpty, FileManager.default.fileExists(atPath: database) {
+      let existing: [String] = try await onThread {
+        try PodmanStorage(path: database, lockSecondsMax: 5).containerIDs()
+      }
+      removed.subtract(existing.map(DockerName.short))
     }
+    if !removed.isEmpty { await control.tellReconciler { [removed] in $0.podman.forget(removed) } }
+  }
+
+  private func log(_ error: any Error, of container: String) async {
+    let (id, problem) = (DockerName.short(container), ServiceError(error).message)
+    await control.logger.warning(
+      "container", metadata: ["container": "\(id)", "problem": "\(problem)"])
   }
 
   private static func modificationTimes(of files: [String]) -> [Date?] {
+    // A file that does not exist has no time.
     files.map { try? FileManager.default.attributesOfItem(atPath: $0)[.modificationDate] as? Date }
   }
 
@@ -141,88 +133,47 @@ package actor PodmanWatcher {
   }
 
   /// Throws for invalid labels, after closing the container.
-  package func apply(_ request: PodmanLabelsRequest) async throws(ServiceError) -> [String: String]
-  {
+  private func apply(_ request: PodmanLabelsRequest) async throws -> [String: String] {
     let reading: PodmanDatabase.Reading? = try await read(
       request, lockSecondsMax: PodmanLabelsRequest.lockSecondsMax)
-    await forgetDetached()
-    // A database that podman has open lacks only build steps.
-    let isVisible: Bool = request.database.map(FileManager.default.fileExists(atPath:)) == true
-    unread[request.netns] = reading == nil && !isVisible ? request : nil
-    if let database = reading?.files.first { startWatching(database) }
     onListChange.take()?()
-    if let reading { await recordAddresses(of: request, reading) }
-    guard let reading, let declaration = reading.declaration else { return [:] }
-    do throws(ControlPlaneError) {
-      guard try await replicas.record(reading.observation, of: request.container) else {
-        throw .notAttached(request.netns)
+    guard let facts = reading?.facts, let database = reading?.files.first else {
+      // A database that podman has open lacks only build steps.
+      if request.database.map(FileManager.default.fileExists(atPath:)) != true {
+        await control.tellReconciler { $0.podman.recordMissingDatabase(of: request) }
       }
-    } catch {
-      throw error.serviceError
+      return [:]
     }
-    closedPorts[request.netns] = reading.closedPortsWarning.map { "\(reading.name): \($0)" }
-    if let error = declaration.error { throw ServiceError(.invalidRequest, error) }
-    if declaration.service != nil, runningReplicas[request.container] != request {
-      await remember(request, as: request.container)
-      Task { await follow(request) }
+    startWatching(database)
+    let labels: [String: String] = try await control.changeContainers {
+      try $0.podman.apply(facts, from: database, for: request)
     }
-    return declaration.labels ?? [:]
+    if await runningReplicas[request.container] == request { startPolling(request) }
+    return labels
   }
 
-  package func problems() async -> [Problem] {
-    await forgetDetached()
-    return databaseProblems() + closedPorts.values.sorted().prefix(8).coded(.publishedPortClosed)
+  private func startPolling(_ request: PodmanLabelsRequest) {
+    guard polledReplicas.updateValue(request, forKey: request.container) != request else { return }
+    Task { await poll(request) }
   }
 
-  private func databaseProblems() -> [Problem] {
-    let names: [String] = unread.values.map { String($0.container.prefix(DockerName.shortLength)) }
-    let unreadable: [Problem] = readErrors.sorted(by: <).map {
-      "the labels of containers that join a pod have no effect until weftd can read \($0): \($1); "
-        + "check that file with 'podman ps'"
-    }.coded(.podmanUnreadable)
-    guard let list = names.sorted().abridged else { return unreadable }
-    let remedy: String =
-      unread.values.compactMap(\.database).min().map { "let weftd read \($0)" }
-      ?? "set graphroot in storage.conf and let weftd read that directory"
-    return unreadable + [
-      Problem(
-        .podmanUnreadable,
-        "Weft's labels have no effect on \(list), because podman's database was not found; "
-          + "\(remedy), then restart those containers")
-    ]
-  }
-
-  private func forgetDetached() async {
-    for path in Set(unread.keys).union(closedPorts.keys)
-    where await control.networkStack(inNamespaces: [path]) == nil {
-      (unread[path], closedPorts[path]) = (nil, nil)
+  private func poll(_ request: PodmanLabelsRequest) async {
+    defer {
+      if polledReplicas[request.container] == request { polledReplicas[request.container] = nil }
     }
-  }
-
-  private func follow(_ request: PodmanLabelsRequest) async {
-    var (files, seen): ([String], [Date?]?) = ([], nil)
-    while runningReplicas[request.container] == request {
-      guard await control.networkStack(inNamespaces: [request.netns]) != nil else { break }
+    var (files, seen, failure): ([String], [Date?]?, ServiceError?) = ([], nil, nil)
+    while await runningReplicas[request.container] == request {
       let times: [Date?] = Self.modificationTimes(of: files)
-      if times != seen, let reading = try? await read(request, lockSecondsMax: 5),
-        !reading.isPartial
-      {
-        guard runningReplicas[request.container] == request,
-          (try? await replicas.record(reading.observation, of: request.container)) != nil
-        else { return }
-        (files, seen) = (reading.files, Self.areSettled(times) ? times : nil)
+      do {
+        if times != seen, let new = try await read(request, lockSecondsMax: 5), !new.isPartial {
+          await control.tellReconciler { $0.podman.update(replica: new.facts, for: request) }
+          (files, seen, failure) = (new.files, Self.areSettled(times) ? times : nil, nil)
+        }
+      } catch {
+        if exchange(&failure, with: error) != error { await log(error, of: request.container) }
       }
-      try? await Task.sleep(for: Self.interval)
+      guard await RuntimePause.files(Self.interval).pass() else { return }
     }
-    guard runningReplicas[request.container] == request else { return }
-    await replicas.forget(request.container)
-    if runningReplicas[request.container] == request { await remember(nil, as: request.container) }
-  }
-
-  private func remember(_ request: PodmanLabelsRequest?, as container: String) async {
-    runningReplicas[container] = request
-    // The store retries a failed write and reports it in the status.
-    try? await control.save(record: StoreChange(.podmanReplica, container, request))
   }
 
   private func read(
@@ -277,9 +228,7 @@ extension PodmanWatcher: ContainerSource {
     // Timestamps are coarse, so a change just before the reading may hide one during it.
     let isRecent: Bool = seen.contains { $0.map { $0 > began - 0.1 && $0 <= Date() } == true }
     for _ in 1...Self.listPollCountMax {
-      guard (try? await Task.sleep(for: Self.interval * 2)) != nil, !Task.isCancelled else {
-        return
-      }
+      guard await RuntimePause.files(Self.interval * 2).pass() else { return }
       if isRecent || Self.modificationTimes(of: files) != seen { break }
     }
     listPoller = nil

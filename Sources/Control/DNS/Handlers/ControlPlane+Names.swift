@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HostAPI
+internal import HostAPI
 internal import Config
 package import Components
 internal import DNS
@@ -37,55 +37,6 @@ extension ControlPlane {
   ) async throws(ControlPlaneError) -> [DNSEntryReport] {
     try await changeAndSave { dispatcher, _ throws(ControlPlaneError) in
       try dispatcher.addNames(request, isCommon: isCommon)
-    }
-  }
-
-  /// Registers the names of a starting container without waiting for the disk. The reconciliation
-  /// after the start repeats that, and logs a name that is rejected.
-  package func registerEarly(_ hostnames: [String], of container: String, at address: IPv4Address) {
-    changeUnlessStopping { dispatcher, outbox in
-      for hostname in hostnames {
-        let request = DNSRecordRequest(
-          hostname: hostname, container: container, addresses: [address])
-        _ = try? dispatcher.names?.add(request, isCommon: false, &outbox)
-      }
-    }
-  }
-
-  /// Returns a local replica's name in the cluster; nil without a mesh.
-  package func memberName(of container: String) -> String? {
-    dispatcher.options.mesh.map { MemberNames.name(of: container, on: $0.nickname) }
-  }
-
-  /// Gives its `memberName` to a container that a plugin has attached.
-  package func addMemberName(of container: String, to report: AttachmentReport) {
-    guard let name: String = memberName(of: container) else { return }
-    changeUnlessStopping { dispatcher, outbox in
-      try? dispatcher.names?.give([name], to: report, isReplacing: false, &outbox)
-    }
-  }
-
-  /// Records Docker's settings for the container with this short ID and these namespace paths. Nil
-  /// means that the container is not running.
-  package func record(
-    _ networking: DockerNetworking?, of container: String, inNamespaces paths: [String] = []
-  ) {
-    guard !isStopping else { return }
-    let containers: AttachmentController = dispatcher.containers
-    changeUnlessStopping { dispatcher, _ in
-      let ports = containers.ports(inNamespaces: paths)
-      dispatcher.names?.record(
-        networking, of: container, behind: ports.map(containers.interfaceName(of:)))
-      guard networking?.servers.first?.ipv4 == OverlayDNS.resolverAddress else { return }
-      for port in ports { dispatcher.secondaryInterfaces.addResolverClient(at: port) }
-    }
-  }
-
-  /// Records Docker's configured DNS servers, and whether containers on its bridges query weftd.
-  package func recordDocker(servers: [UnderlayAddress], isAskedOnHost: Bool) {
-    changeUnlessStopping {
-      $0.names?.recordDocker(servers: servers, isAskedOnHost: isAskedOnHost, &$1)
-      $0.secondaryInterfaces.setDockerServers(servers)
     }
   }
 

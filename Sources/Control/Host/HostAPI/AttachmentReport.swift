@@ -36,6 +36,8 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var container: String?
   /// The name in `docker ps`; nil until Docker has described the container.
   package var containerName: String?
+  /// True if the Docker container gets another address at its next start; otherwise nil.
+  package var hasUnstableAddress: Bool?
   /// Whether this is an endpoint of a Docker network with a custom interface name. Not encoded.
   package var isNamedByDocker: Bool = false
   /// The Kubernetes pod, as `namespace/name`.
@@ -91,6 +93,7 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
     case labels
     case ipv6Addresses = "ipv6_addresses"
     case containerName = "container_name"
+    case hasUnstableAddress = "unstable_address"
     case hostInterface = "host_interface"
     case interface, netns, mac, addresses, state, detail, granted, container, isolated, pid
     case vlan, parent, memif, dpdk, pod, gateway

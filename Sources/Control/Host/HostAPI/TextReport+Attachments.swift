@@ -70,6 +70,7 @@ extension AttachmentReport {
 
   fileprivate var portRemarks: [String] {
     var remarks: [String] = []
+    if hasUnstableAddress == true { remarks.append("address:unstable") }
     if let vlan { remarks.append("vlan:\(parent ?? "").\(vlan)") }
     if let memif {
       remarks.append(memif.socket == netns ? "memif" : "memif:\(memif.socket)")

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import IPAMAPI
 internal import APICore
-internal import Inet
 package import Components
 internal import IPAM
+internal import IPAMAPI
+package import Inet
 package import Store
 
 /// Remembers the last user of each address of a runtime's container or a service, so that the user
@@ -12,19 +12,40 @@ package import Store
 package struct AddressHistory: Sendable {
   /// The field names are stored.
   package struct Entry: Codable, Equatable, Sendable {
-    fileprivate(set) var prefix: IPv4Prefix
+    package fileprivate(set) var prefix: IPv4Prefix
     /// The last IPAM owner ID.
     fileprivate(set) var holder: String
-    /// The container name for which the address was allocated. A replacement has the same name.
+    /// The container's name at the allocation or, if later, before its last renaming.
     package fileprivate(set) var name: String?
     /// The name at the container's removal, if that differs from `name`.
     fileprivate var finalName: String?
+    /// The `mark` at the container's removal.
+    fileprivate var finalMark: IPv4Address?
     /// Increases with the time of the last use. The address with the lowest value is reused first.
     fileprivate var sequence: UInt64 = 0
     /// Whether Docker asks for the address because of the proxy's mark, rather than for `--ip`.
-    package fileprivate(set) var isMarked: Bool = false
+    /// Only 0.6.0 reads this.
+    fileprivate var isMarked: Bool = false
     /// Nil until the runtime has described the container, and after its removal.
     package fileprivate(set) var container: ContainerAddress?
+
+    /// The name of the container, or its last one.
+    package var currentName: String? { container?.name ?? finalName ?? name }
+
+    /// The address in the container's mark, which its copies have too.
+    package var mark: IPv4Address? {
+      guard let container else { return finalMark }
+      return container.recognition == .mark ? container.outdatedMark ?? prefix.address : nil
+    }
+
+    package var isOfDockerNetwork: Bool { OwnerKind(holder) == .dockerNetwork }
+
+    fileprivate var keys: [Key] {
+      let optional: [Key?] = [
+        container.map { .container($0.id) }, currentName.map(Key.name), mark.map(Key.mark),
+      ]
+      return optional.compactMap(\.self) + [.holder(holder)]
+    }
 
     /// The address of a container that cannot get it back is the first reserved one to yield.
     var rank: ReuseRank {
@@ -37,8 +58,23 @@ package struct AddressHistory: Sendable {
     fileprivate func belongs(to starting: ContainerStartRequest) -> Bool {
       guard OwnerKind(holder) == OwnerKind(starting.owner) else { return false }
       if let container, starting.container?.hasPrefix(container.id) == true { return true }
-      return starting.name != nil && starting.name == container?.name ?? finalName ?? name
+      // A fixed MAC address shows a replacement.
+      if holder == starting.owner, Owner(holder).isDockerEndpoint,
+        container == nil || name == starting.name
+      {
+        return true
+      }
+      return starting.name != nil && starting.name == currentName
     }
+  }
+
+  /// A property by which entries are found.
+  package enum Key: Hashable, Sendable {
+    /// A short container ID.
+    case container(String)
+    case name(String)
+    case mark(IPv4Address)
+    case holder(String)
   }
 
   /// A name identifies an interface only among the owners of one kind.
@@ -55,7 +91,8 @@ package struct AddressHistory: Sendable {
   /// Of the addresses that no container has any more, and of the announced starts.
   static let countMax: Int = 4096
 
-  private(set) var entries: [IPv4Address: Entry] = [:]
+  package private(set) var entries: [IPv4Address: Entry] = [:]
+  private var index: [Key: Set<IPv4Address>] = [:]
   private var lastSequence: UInt64 = 0
   /// The containers that are about to ask for addresses, by IPAM owner ID.
   private var starting: [String: ContainerStartRequest] = [:]
@@ -70,9 +107,26 @@ package struct AddressHistory: Sendable {
 
   package init(_ stored: StoredState, from path: String) throws(StoreError) {
     let records: [String: Entry] = try stored.records(.addressHistory, from: path)
-    for entry in records.values { entries[entry.prefix.address] = entry }
+    for entry in records.values { set(entry, at: entry.prefix.address) }
     lastSequence = entries.values.map(\.sequence).max() ?? 0
-    changedContainers = entries.compactMapValues(\.container)
+    changed = []
+  }
+
+  package var containers: [ContainerAddress] { entries.values.compactMap(\.container) }
+
+  package func entries(with key: Key) -> [Entry] {
+    index[key]?.sorted().compactMap { entries[$0] } ?? []
+  }
+
+  package func addresses(of id: String) -> [ContainerAddress] {
+    entries(with: .container(id)).compactMap(\.container)
+  }
+
+  /// Prefers the entry of an existing container.
+  package static func latest(of entries: [Entry]) -> Entry? {
+    entries.max {
+      ($0.container == nil ? 0 : 1, $0.sequence) < ($1.container == nil ? 0 : 1, $1.sequence)
+    }
   }
 
   private mutating func set(_ entry: Entry?, at address: IPv4Address) {
@@ -80,6 +134,11 @@ package struct AddressHistory: Sendable {
     if entry?.container != entries[address]?.container {
       changedContainers.updateValue(entry?.container, forKey: address)
     }
+    for key in entries[address]?.keys ?? [] {
+      index[key]?.remove(address)
+      if index[key]?.isEmpty == true { index[key] = nil }
+    }
+    for key in entry?.keys ?? [] { index[key, default: []].insert(address) }
     entries[address] = entry
     changed.insert(address)
   }
@@ -108,13 +167,15 @@ package struct AddressHistory: Sendable {
   func lastAddress(of holder: String, in range: IPv4Prefix) -> IPv4Address? {
     guard isTracked(holder) else { return nil }
     let request: ContainerStartRequest? = starting[holder]
-    return entries.lazy.filter { address, entry in
-      range.contains(address) && entry.prefix.length <= range.length
+    let keys: [Key] = [
+      .holder(holder), .name(request?.name ?? ""),
+      .container(DockerName.short(request?.container ?? "")),
+    ]
+    let own: [Entry] = keys.flatMap(entries(with:)).filter { entry in
+      range.contains(entry.prefix.address) && entry.prefix.length <= range.length
         && (request.map(entry.belongs) ?? (entry.holder == holder))
-    }.max { one, other in
-      (one.value.container == nil ? 0 : 1, one.value.sequence)
-        < (other.value.container == nil ? 0 : 1, other.value.sequence)
-    }?.key
+    }
+    return Self.latest(of: own)?.prefix.address
   }
 
   /// `wasRequested` means that the holder has asked for this very address.
@@ -127,7 +188,10 @@ package struct AddressHistory: Sendable {
       if starting[holder].map(old.belongs) ?? (old.holder == holder || wasRequested && isDockers) {
         entry = old
         (entry.prefix, entry.holder) = (prefix, holder)
-        if starting[holder] != nil, let name = entry.finalName.take() { entry.name = name }
+        if let name = starting[holder]?.name {
+          (entry.name, entry.finalName) = (name, nil)
+          if owner.isDockerEndpoint { entry.container?.name = name }
+        }
       } else {
         evict(prefix.address)
       }
@@ -174,6 +238,8 @@ package struct AddressHistory: Sendable {
     if previous?.id != container.id {
       if previous?.name != container.name { evict(address) }
       (entry.name, entry.finalName) = (container.name, nil)
+    } else if previous?.name != container.name {
+      entry.name = previous?.name
     }
     (entry.prefix, entry.container) = (container.prefix, container)
     entry.isMarked = container.recognition == .mark
@@ -184,7 +250,16 @@ package struct AddressHistory: Sendable {
   }
 
   mutating func endReservations(where hasEnded: (ContainerAddress) -> Bool) {
-    for var entry in entries.values.filter({ $0.container.map(hasEnded) == true }) {
+    end(entries.values.filter { $0.container.map(hasEnded) == true })
+  }
+
+  mutating func endReservations(of id: String, except kept: [IPv4Prefix]) {
+    end(entries(with: .container(id)).filter { !kept.contains($0.container?.prefix ?? $0.prefix) })
+  }
+
+  private mutating func end(_ ended: [Entry]) {
+    for var entry in ended {
+      entry.finalMark = entry.mark
       if entry.container?.name != entry.name { entry.finalName = entry.container?.name }
       (entry.container, entry.isMarked) = (nil, false)
       putLast(entry)

@@ -279,7 +279,7 @@ package final class IPAMController: Component {
     _ outbox: inout EventOutbox
   ) {
     if areAll {
-      book.history.endReservations { $0.id == id && !addresses.map(\.prefix).contains($0.prefix) }
+      book.history.endReservations(of: id, except: addresses.map(\.prefix))
     }
     for address in addresses { book.history.assign(address) }
     settle(at: now, &outbox)
@@ -298,16 +298,7 @@ package final class IPAMController: Component {
     return book.history.takeDisplaced()
   }
 
-  package func historyEntry(at address: IPv4Address) -> AddressHistory.Entry? {
-    book.history.entries[address]
-  }
-
-  /// Returns the address that an announced container would get back if it were not in use.
-  package func addressInUse(awaitedBy holder: String, in range: IPv4Prefix) -> IPv4Address? {
-    book.history.lastAddress(of: holder, in: range).flatMap {
-      book.allocator.holder(of: $0) == nil ? nil : $0
-    }
-  }
+  package var addressHistory: AddressHistory { book.history }
 
   package func isFree(_ address: IPv4Address) -> Bool { book.allocator.isFree(address) }
 
@@ -318,7 +309,7 @@ package final class IPAMController: Component {
   package func holder(of address: IPv4Address) -> String? { book.allocator.holder(of: address) }
 
   package var containerAddresses: [ContainerAddress] {
-    book.history.entries.values.compactMap(\.container)
+    book.history.containers
   }
 
   // MARK: Reports

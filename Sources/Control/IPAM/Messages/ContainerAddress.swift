@@ -13,16 +13,22 @@ package struct ContainerAddress: Codable, Equatable, Sendable {
     case runtime
   }
 
+  /// Stands for a mark without an address.
+  package static let emptyMark = IPv4Address(bits: 0)
+
   /// The short container ID.
   package let id: String
-  package let name: String
+  package var name: String
   /// The address with the prefix length of its network.
   package let prefix: IPv4Prefix
   /// Nil if the container gets another address at its next start.
   package let recognition: Recognition?
-  /// What the mark names instead of `prefix`, or 0.0.0.0 for nothing. Only a stopped container's
-  /// mark can be corrected.
+  /// What the mark names instead of `prefix`, or `emptyMark`. Only a stopped container's mark can
+  /// be corrected.
   package var outdatedMark: IPv4Address?
+  /// True until the container has started with the address. Until then, a new name can give it
+  /// another.
+  package var isProvisional: Bool?
   /// The service that the container is a replica of.
   package var service: String?
   /// The fully qualified DNS names of the last run, in lower case.

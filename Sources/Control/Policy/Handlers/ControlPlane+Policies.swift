@@ -110,15 +110,6 @@ extension ControlPlane {
       try dispatcher.label(request)
     }
   }
-
-  /// Sets the labels of the Docker container with these namespace paths.
-  package func setIdentity(_ namespaces: [String], labels: [String: String]) {
-    changeUnlessStopping { dispatcher, outbox in
-      for port in dispatcher.containers.ports(inNamespaces: namespaces) {
-        outbox.emit(.identitySet(port, ContainerIdentity(labels: labels)))
-      }
-    }
-  }
 }
 
 extension Dispatcher {

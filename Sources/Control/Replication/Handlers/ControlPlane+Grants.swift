@@ -14,9 +14,6 @@ import Replication
 
 // Gives networks to limited hosts.
 extension ControlPlane {
-  /// See `ControlPlaneOptions.macPrefix`.
-  package var macPrefix: UInt32? { dispatcher.options.macPrefix }
-
   /// The networks that a limited host may use now.
   package func networks(grantedTo peer: PeerName) -> [Grant.Network] {
     dispatcher.cluster.replicator.currentView.limitedHosts.first { $0.peer == peer }?.networks ?? []

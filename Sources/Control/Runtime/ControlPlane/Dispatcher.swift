@@ -4,6 +4,7 @@ internal import DNS
 internal import APICore
 internal import Components
 internal import Config
+internal import ContainerComponents
 internal import DNSComponents
 internal import Forwarding
 internal import ForwardingComponents
@@ -67,6 +68,8 @@ final class Dispatcher {
   /// Nil if Weft does not manage the firewall.
   private(set) var firewall: FirewallController?
   let secondaryInterfaces: SecondaryInterfaceFirewall
+  let reconciler: ContainerReconciler
+  let containerHost: ReconcilerHost
   let tables: ForwardingController
   let declarations: DeclarationProgress
   /// Tells which ports the processes of the host use; nil if Weft does not manage the firewall.
@@ -132,6 +135,9 @@ final class Dispatcher {
     }
     secondaryInterfaces = SecondaryInterfaceFirewall(dependencies)
     tables = ForwardingController(model, dependencies)
+    containerHost = ReconcilerHost(dependencies)
+    reconciler = ContainerReconciler(containerHost, saved: saved.containers)
+    containerHost.connect(to: self)
     listComponents()
   }
 
@@ -144,7 +150,7 @@ final class Dispatcher {
       queries, views, addresses, networks, names,
     ]
     for component in cluster.deliveryOrder { order.append(component) }
-    return order + [firewall, secondaryInterfaces, tables]
+    return order + [firewall, secondaryInterfaces, reconciler, tables]
   }
 
   private func listComponents() {
@@ -163,6 +169,7 @@ final class Dispatcher {
     case .effect(.grant(let number, let result)) where declarations.grants[number] != nil:
       declarations.grants[number] = result
       declarations.schedule(from: now)
+    case .effect(.grant(let number, let result)) where reconciler.takeGrant(number, result): break
     case .effect(let effect): effects.append(effect)
     case .peers(let request): peers?.handle(request, at: now, &outbox)
     case .tables(let request): tables.handle(request, at: now, &outbox)
@@ -240,7 +247,9 @@ final class Dispatcher {
       tables.publish()
       peers?.tablesPublished()
     } while outbox.published()
-    guard let ports = secondaryInterfaces.reconcile(containers.all) else { return }
+    guard let ports = secondaryInterfaces.reconcile(containers.all) else {
+      return advanceReconciler()
+    }
     cluster.sources.setReplyPorts(ports, &outbox)
     deliverAll(&outbox)
   }

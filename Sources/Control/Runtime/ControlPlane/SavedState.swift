@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Components
+internal import ContainerComponents
 internal import ServiceComponents
 internal import DNSComponents
 package import HostAPI
@@ -24,6 +25,7 @@ extension ControlPlane {
     /// The peers to dial.
     var targets = StoredPeerTargets(configured: [], wanted: [])
     var networks = SavedNetworks()
+    var containers = SavedContainers()
     var peers = SavedPeers()
     var names = SavedDNSState()
     var portForwards = SavedPortForwards()
@@ -47,6 +49,7 @@ extension ControlPlane {
       addressHistory = try AddressHistory(stored, from: path)
       loans = try stored.records(.loan, from: path)
       networks = try SavedNetworks(stored, from: path)
+      containers = try SavedContainers(stored, from: path)
       targets = stored.targets
       peers = SavedPeers(stored, from: path)
       names = try SavedDNSState(stored, from: path)

@@ -109,7 +109,8 @@ struct DoctorCommand: ParsableCommand {
   /// Adds the daemon's problems and paths to the host checks, in output order.
   private func completing(_ checks: [HostCheckResult], by client: HostClient) -> [HostCheckResult] {
     let told: [String] = checks.map(\.sentence)
-    let found: [HostCheckResult] = checks + ofDaemon(client).filter { !told.contains($0.sentence) }
+    let found: [HostCheckResult] =
+      checks + ofDaemon(client).filter { !told.contains($0.sentence) } + ofContainers(client)
     return HostCheckResult.Check.allCases.flatMap { check in found.filter { $0.check == check } }
   }
 
@@ -159,6 +160,22 @@ struct DoctorCommand: ParsableCommand {
     return [HostCheckResult(.daemon, .ok, "weftd \(status.version) runs")]
       + [status.nat?.finding(hasRelayedPath: hasRelayedPath)].compactMap(\.self)
       + status.problems.map { HostCheckResult(.daemon, .problem, $0) } + missing + paths
+  }
+
+  private func ofContainers(_ client: HostClient) -> [HostCheckResult] {
+    // `ofDaemon` reports a daemon that does not answer.
+    guard client.daemon.isServed(), let all = try? client.call(API.listAttachments) else {
+      return []
+    }
+    let names: [String] = Set(all.filter { $0.hasUnstableAddress == true }.map(\.title)).sorted()
+    guard !names.isEmpty else { return [] }
+    return [
+      HostCheckResult(
+        .daemon, .note,
+        "the address changes at each start of \(names.joined(separator: ", ")), because Docker "
+          + "before 29 does not say which container asks",
+        advice: "recreate each, and its network, through the proxy (eval $(weft env)), or use --ip")
+    ]
   }
 
   private static func finding(of connection: ConnectionReport, overlayMTU: Int) -> HostCheckResult?

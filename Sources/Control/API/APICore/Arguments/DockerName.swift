@@ -8,6 +8,8 @@ package enum DockerName {
   package static let shortLength: Int = Owner.shortIDLength
   package static let linkDirectory: String = Owner.linkDirectory
 
+  package static func short(_ fullID: String) -> String { String(fullID.prefix(shortLength)) }
+
   /// Whether `text` is exactly `length` lowercase hexadecimal digits.
   package static func isIdentifier(_ text: some StringProtocol, length: Int = 64) -> Bool {
     text.utf8.count == length && text.utf8.allSatisfy { 48...57 ~= $0 || 97...102 ~= $0 }

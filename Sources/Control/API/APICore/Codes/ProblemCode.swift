@@ -119,6 +119,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case healthPortTaken = "health_port_taken"
   case kubernetesStale = "kubernetes_stale"
   case addressNotReserved = "address_not_reserved"
+  case restartPending = "restart_pending"
   case containerSetupFailed = "container_setup_failed"
   case dockerSettingsUnreadable = "docker_settings_unreadable"
   case dockerResolverMissing = "docker_resolver_missing"

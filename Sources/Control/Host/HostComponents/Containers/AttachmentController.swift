@@ -600,7 +600,7 @@ extension AttachmentController {
 
   /// Returns the ports of the containers with these namespace paths.
   package func ports(inNamespaces paths: [String]) -> [PortIndex] {
-    all.byPort.compactMap { paths.contains($1.interface.record.namespacePath) ? $0 : nil }
+    paths.flatMap { all.ports(with: .namespacePath($0)) }
   }
 
   /// Throws if any container is attached to the overlay rather than a VLAN.

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
-import ContainerRuntimeAPI
 import DockerClient
-import FoundationEssentials
 import Inet
 
 /// Looks up what the names in a container's labels mean to Docker. Works while containers start.
@@ -16,8 +14,7 @@ struct DockerNetworkFacts {
   }
 
   let engine: DockerClient
-  /// The path of daemon.json.
-  let settings: String
+  let files: DockerFiles
 
   /// The interface that Docker creates for a bridge network, unless an option names another.
   static func bridge(ofNetwork identifier: String) -> String { "br-\(identifier.prefix(12))" }
@@ -36,7 +33,7 @@ struct DockerNetworkFacts {
 
   /// Returns what `host-gateway` stands for: by default, the addresses of the default bridge.
   func hostGateways(timeout: Duration) async throws -> [String] {
-    let configured: [String] = values(of: "host-gateway-ip") + values(of: "host-gateway-ips")
+    let configured: [String] = ["host-gateway-ip", "host-gateway-ips"].flatMap(files.values)
     guard configured.isEmpty else { return configured }
     let bridge: Network? = try await engine.fetch("/networks/bridge", timeout: timeout)
     return (bridge?.IPAM?["Config"].elements ?? []).compactMap { pool in
@@ -46,30 +43,5 @@ struct DockerNetworkFacts {
           IPv4Address(bits: $0.network.bits &+ 1).description
         }
     }
-  }
-
-  /// Reads `extra_hosts` from Docker's files, because a start blocks the container's inspection.
-  /// Returns nil if the file is not found.
-  func extraHosts(ofStarting identifier: String) -> [String]? {
-    let root: String = values(of: "data-root").first ?? "/var/lib/docker"
-    // With userns-remap, Docker uses a subdirectory called UID.GID.
-    let remapped: [String] = ((try? FileManager.default.contentsOfDirectory(atPath: root)) ?? [])
-      .filter { $0.allSatisfy { $0.isNumber || $0 == "." } }
-    for directory in ["."] + remapped {
-      let path: String = "\(root)/\(directory)/containers/\(identifier)/hostconfig.json"
-      guard let file = try? JSONValue(file: path), file != .object([:]) else { continue }
-      return file["ExtraHosts"].elements.compactMap(\.string)
-    }
-    return nil
-  }
-
-  /// Returns the values of an option of dockerd, from its arguments and its configuration file.
-  private func values(of option: String) -> [String] {
-    let directory: String = URL(filePath: engine.socketPath).deletingLastPathComponent().path
-    let arguments = DockerdCommandLine(pidFile: "\(directory)/docker.pid")
-    let path: String = arguments?.values(of: "--config-file").last ?? settings
-    let value: JSONValue = (try? JSONValue(file: path))?[option] ?? .null
-    return (arguments?.values(of: "--\(option)") ?? [])
-      + ([value] + value.elements).compactMap(\.string)
   }
 }
