@@ -47,6 +47,13 @@ import Testing
       ))
   }
 
+  @Test func weftdJudgesACopiedMarkWhichStaysIfItDoesNotAnswer() throws {
+    let copy =
+      #"{"shop":{"IPAMConfig":{"IPv4Address":"10.40.0.9"},"DriverOpts":{"weft.reserved":"db"}}}"#
+    #expect(try marked(copy) { $0.copied } == ("10.40.0.9", "web", 0))
+    #expect(try marked(copy) { _ in throw CancellationError() } == ("10.40.0.9", "db", 0))
+  }
+
   @Test func withoutAnAddressTheContainerIsStillCreated() throws {
     #expect(try marked("{}") { _ in nil } == (nil, nil, 0))
     #expect(try marked("{}") { _ in throw CancellationError() } == (nil, "web", 1))

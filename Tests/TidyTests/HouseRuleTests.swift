@@ -81,6 +81,10 @@ import Testing
     expectTidy(Repository.swift, PresenceRules.oneTable)
   }
 
+  @Test func theAdaptersOfRuntimesNeitherSleepNorHideErrors() {
+    expectTidy(Repository.swift, RuntimeRules.adaptersStayThin)
+  }
+
   @Test func openWorkNamesItsIssue() {
     expectTidy(Repository.ownText, TextRules.openWorkHasANumber)
   }

@@ -29,6 +29,14 @@ import Testing
     #expect(lines(PresenceRules.oneTable, "Sources/Control/A.swift", text) == [2])
   }
 
+  @Test func sleepsDroppedErrorsAndIOOfTheReconcilerAreFound() {
+    let text = "try? a()\n  // Why.\ntry? b()\nusleep(1)\nawait c()\n"
+    let folder = "Sources/Control/ContainerRuntimes"
+    let rule: Rule = RuntimeRules.adaptersStayThin
+    #expect(lines(rule, "\(folder)/Podman/A.swift", text) == [1, 4])
+    #expect(lines(rule, "\(folder)/ContainerComponents/A.swift", text) == [1, 4, 5])
+  }
+
   @Test func largeFilesAreFound() {
     let large = RepositoryFile("Tests/Fixtures/a.pcap", "", length: 262_145)
     #expect(SizeRules.trackedLength(large).count == 1)

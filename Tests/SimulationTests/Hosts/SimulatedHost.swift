@@ -26,6 +26,8 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
   private var pairQueueCount = 1
   /// Containers whose namespaces are here.
   var containers: Set<Int> = []
+  /// The containers whose namespace has the path that a runtime gives it.
+  var runtimePaths: [String: Int] = [:]
   /// Keyed by the host end's interface index.
   private var pairs: [Int32: Pair] = [:]
   private var ownPair: HostVethPair?
@@ -74,8 +76,12 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
     return .linkRemoved(InterfaceIndex(rawValue: index), name: pair.hostEnd.name)
   }
 
+  private func container(at path: String) -> Int? {
+    runtimePaths[path] ?? containers.first { Self.path(of: $0) == path }
+  }
+
   func containerNamespace(at path: String) throws(HostNetworkError) -> UInt64 {
-    guard let container = containers.first(where: { Self.path(of: $0) == path }) else {
+    guard let container = container(at: path) else {
       throw .namespaceMissing(path: path)
     }
     return 4_026_532_000 + UInt64(container)
@@ -92,7 +98,7 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
   ) throws(HostNetworkError) -> any PreparedContainerVeth {
     let path = specification.namespacePath
     let inode = try containerNamespace(at: path)
-    guard let container = containers.first(where: { Self.path(of: $0) == path }),
+    guard let container = container(at: path),
       let mac = specification.mac
     else { throw .namespaceMissing(path: path) }
     pairQueueCount = specification.queueCount

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import APICore
+import Components
+import Config
+import ContainerComponents
+import ContainerRuntimeAPI
+import ControlPlaneTestSupport
+import Foundation
+import IPAM
+import IPAMComponents
+import Inet
+import Mesh
+import TestSupport
+import Testing
+
+@testable import ControlPlane
+
+/// Single situations on one host with the model of Docker 28.
+@Suite struct ReconcilerTests {
+  private let world = HostWorld(seed: testSeed())
+  private let docker: SimulatedDocker
+
+  init() throws {
+    let range = try #require(IPv4Prefix("10.32.0.0/20"))
+    let machine: HostWorld.Machine = world.add { options in
+      options.mesh = Configuration.Mesh(nickname: options.hostName)
+      options.mesh?.name = PeerName(bits: 1)
+      options.allocation = .init(settings: .init(range: range, start: .consensus(peerCount: 1)))
+      options.names = DNSOptions()
+    }
+    world.start(machine)
+    docker = SimulatedDocker(version: 28, on: machine, in: world, subnet: range)
+    docker.adapter.connect()
+  }
+
+  private var dispatcher: Dispatcher? { docker.machine.daemon?.dispatcher }
+  private var problems: [ProblemCode] { dispatcher?.reconciler.problems.map(\.code) ?? [] }
+
+  private func send(_ calls: [DockerCall]) {
+    for call in calls { docker.perform(call, isProxied: true) }
+    world.wait("the adapter") { docker.adapter.isIdle }
+    #expect(world.problem == nil)
+  }
+
+  @discardableResult
+  private func run(_ name: String, policy: String = "always", ip: IPv4Address? = nil) -> Int {
+    let number: Int = docker.createdCount
+    let create = DockerCall.create(name: name, application: name, policy: policy, from: .fresh)
+    docker.perform(create, isProxied: ip == nil)
+    if let ip { docker.containers[number]?.endpoint?.address = ip }
+    send([.start(container: number)])
+    return number
+  }
+
+  private func withoutWeftd(_ calls: [DockerCall]) {
+    world.pass(.milliseconds(10))
+    world.kill(docker.machine, isDark: false)
+    docker.adapter.disconnect()
+    send(calls + [.pause(milliseconds: 10)])
+    world.start(docker.machine)
+    docker.adapter.connect()
+    world.pass(.seconds(12))
+  }
+
+  /// Leaves container 0 down, because container 1 has taken its `--ip`.
+  private func blockRestart() {
+    let address = IPv4Address("10.32.0.9")
+    send([.stop(container: run("db", ip: address))])
+    run("intruder", ip: address)
+    docker.start(0) { _ in }
+    docker.adapter.report(changeOf: 0)
+    world.pass(.seconds(10))
+    #expect(problems == [.restartPending])
+  }
+
+  @Test func aRefusedRestartIsReportedUntilItIsMadeUpFor() {
+    blockRestart()
+    send([.stop(container: 1), .pause(milliseconds: 31_000)])
+    #expect(docker.containers[0]?.run != nil && problems.isEmpty)
+  }
+
+  @Test func aStopThroughTheProxyEndsTheAttemptsForGood() {
+    blockRestart()
+    let id: String = DockerName.short(SimulatedDocker.fullID(0))
+    docker.adapter.tell { $0.prepareStop(of: id) { _ in } }
+    withoutWeftd([.stop(container: 1)])
+    #expect(docker.containers[0]?.run == nil && problems.isEmpty)
+  }
+
+  @Test func aStartThatFailedForAnotherReasonIsLeftAlone() {
+    send([.stop(container: run("db"))])
+    docker.containers[0]?.startError = "Bind for 0.0.0.0:80 failed: port is already allocated"
+    withoutWeftd([])
+    #expect(docker.containers[0]?.run == nil && problems.isEmpty)
+  }
+
+  @Test func aStaticAddressIsHeldUntilItsContainerIsRemoved() throws {
+    let address = try #require(IPv4Address("10.32.0.9"))
+    send([.stop(container: run("db", ip: address))])
+    withoutWeftd([])
+    #expect(dispatcher?.addresses?.holder(of: address) == "\(Owner.stoppedContainers)")
+    withoutWeftd([.remove(container: 0)])
+    #expect(dispatcher?.addresses?.holder(of: address) == nil)
+  }
+
+  @Test func aRenamingWithoutWeftdEndsTheFormerName() {
+    withoutWeftd([.rename(container: run("before"), name: "after")])
+    #expect(docker.machine.lookUp("before").isEmpty && docker.machine.lookUp("after").count == 1)
+  }
+
+  @Test func deploymentsLeaveNothingInTheStore() throws {
+    docker.labels = ["weft.allow": "client"]
+    run("web")
+    var counts: Set<Int> = []
+    for _ in 1...3 {
+      for tool in Updater.allCases {
+        send(tool.calls(replacing: try #require(docker.all.first), by: docker.createdCount))
+      }
+      world.pass(.seconds(10))
+      counts.insert(docker.machine.disk.lines.count)
+    }
+    #expect(counts.count == 1)
+  }
+
+  @Test func theEffectsForOneMoreContainerDoNotGrowWithTheirNumber() {
+    let counts: [Int] = (WorldRun.isSoak ? [100, 1000] : [4, 40]).map { size in
+      while docker.containers.count < size { run("c\(docker.createdCount)") }
+      let (before, began) = (docker.adapter.effectCount, clock())
+      for _ in 1...10 {
+        let number: Int = run("job\(docker.createdCount)")
+        send([.stop(container: number), .remove(container: number)])
+      }
+      let count: Int = docker.adapter.effectCount - before
+      if WorldRun.hasFigures { print("figure: \(size): \(count) effects, \(clock() - began) µs") }
+      return count
+    }
+    #expect(counts[1] <= 2 * counts[0])
+  }
+}
