@@ -8,6 +8,7 @@ import IPAMAPI
 import Inet
 import Mesh
 import Presence
+import ServiceAPI
 import Store
 import TestSupport
 import Testing
@@ -96,6 +97,29 @@ import Testing
       try #require(cluster.hosts[0].reports.isEmpty && cluster.stores[0].records.isEmpty)
     }
     #expect(cluster.hosts[0].claimedSubnets.isEmpty)
+  }
+
+  @Test(arguments: [true, false])
+  func anEphemeralHostsImportEndsWithoutATombstone(isRetired: Bool) throws {
+    let (host, peer) = (try ClusterHost(1), replacements[0])
+    var nas = ImportRecord(
+      ImportRequest(name: "nas", target: "192.0.2.3"), host: peer, nickname: "h", createdAt: 1)
+    nas.isEphemeral = true
+    let record = ReplicatedRecord(
+      kind: .import, name: nas.recordName, version: 1, writer: peer,
+      body: ReplicatedRecord.body(nas))
+    let records = ReplicatedRecords([record])
+    #expect(records.digest { _ in false } == ReplicatedRecords().digest { _ in false })
+    #expect(records.lacked(by: .everybody, withHosts: { _ in false }, turn: 0).isEmpty)
+    host.handle(ReplicatedRecord.payload([record]))
+    host.learn(.ephemeral([peer]))
+    for _ in 0..<2 {
+      host.wait(600)
+      host.pass(.minute)
+    }
+    #expect(host.disk.records.keys.contains { $0.name == record.key })
+    host.learn(isRetired ? .retired([peer]) : .ephemeral([]))
+    #expect(!host.disk.records.keys.contains { $0.name == record.key })
   }
 
   @Test func hostRecordsLastUntilTheRetirement() throws {

@@ -87,12 +87,13 @@ public struct PresenceTable: Equatable, Sendable {
 
   /// For how long a host has been in its state; zero for an unknown host.
   public func age(of host: PeerName, at now: Duration) -> Duration {
-    now - (entries[host]?.changed ?? now)
+    now - (entries[host]?.changed ?? retired[host] ?? now)
   }
 
-  /// When a host was last connected, or else first expected; nil if it is connected or unknown.
+  /// When a host was last connected, first expected or retired; nil if connected or unknown.
   public func missedSince(_ host: PeerName) -> Duration? {
-    state(of: host) == .connected ? nil : entries[host].map { $0.lastContact ?? $0.created }
+    guard state(of: host) != .connected else { return nil }
+    return entries[host].map { $0.lastContact ?? $0.created } ?? retired[host]
   }
 
   /// The time since `missedSince`; zero for a connected or unknown host.

@@ -248,7 +248,6 @@ package final class ClusterStateReplicator: Component {
     if isAwake, change.affects(\.present) || change.affects(\.silent) {
       pendingWork.view.isWanted = true
     }
-    removeImports(of: Set(change.retired), &outbox)
     let hasEnded: Bool =
       change.affects(\.removed)
       || (change.forgotten + change.retired).contains(where: presence.isGone)
@@ -270,7 +269,7 @@ package final class ClusterStateReplicator: Component {
     let (hosts, expired): (Set<PeerName>, Set<PeerName>) = (
       exchange.otherHosts, remoteHosts.expired
     )
-    let gone: Set<PeerName> = remoteHosts.expire(hosts, with: documents.hostRecords, at: now)
+    let gone: Set<PeerName> = remoteHosts.expire(hosts, with: documents, at: now)
     outbox.send(.presence(.expected(hosts.subtracting(gone), by: .records)))
     exchange.sweep(hosts: gone, &outbox)
     if !gone.isEmpty || remoteHosts.expired != expired { renew(&outbox) }

@@ -235,14 +235,18 @@ struct RecordExchange {
     return keys.map { StoreChange(.of(document: $0), $0, ReplicatedRecord?.none) }
   }
 
-  /// The other hosts that have a record, even a withdrawn one.
+  /// The other hosts with a record that ends with them.
   var otherHosts: Set<PeerName> {
-    Set(documents.all.values.filter { $0.kind == .host && $0.writer != name }.map(\.writer))
+    Set(
+      documents.all.values.filter { documents.endsWithWriter($0) && $0.writer != name }.map(
+        \.writer))
   }
 
   /// Drops the records of some hosts, and the expired tombstones.
   mutating func sweep(hosts: Set<PeerName>, _ outbox: inout EventOutbox) {
-    let gone: [String] = hosts.sorted().compactMap { documents.record(of: $0)?.key }
+    let gone: [String] = documents.all.filter {
+      hosts.contains($1.writer) && documents.endsWithWriter($1)
+    }.keys.sorted()
     var changes: [StoreChange] = drop(gone + documents.removals.expired)
     let clock: Int = documents.removals.clock
     if !documents.removals.isEmpty, clock - storedClock >= Self.clockSeconds {

@@ -29,7 +29,7 @@ struct RemoteHosts {
   private static let sessionTimeout: Duration = .seconds(60)
 
   private(set) var presence = PresenceTable()
-  /// The lost hosts whose records are kept only for their services.
+  /// The lost hosts whose records are kept only for their services and imports.
   private(set) var expired: Set<PeerName> = []
   var distances: [PeerName: PeerDistance] = [:]
   /// Until when all hosts are assumed reachable after startup; nil once that time has passed.
@@ -97,14 +97,16 @@ struct RemoteHosts {
 
   /// Updates `expired`, and returns those of `hosts` whose records must go.
   mutating func expire(
-    _ hosts: Set<PeerName>, with records: [PeerName: HostRecord], at now: MeshInstant
+    _ hosts: Set<PeerName>, with records: ReplicatedRecords, at now: MeshInstant
   ) -> Set<PeerName> {
     let lost: Set<PeerName> = hosts.filter {
       !presence.isPresent($0)
         && (presence.isGone($0) || presence.age(of: $0, at: now.time) >= Self.memory)
     }
+    let importers = Set<PeerName>(records.ephemeralImports.map(\.writer))
     expired = lost.filter {
-      presence.holdsAddresses($0) == true && records[$0]?.labels?.services.isEmpty == false
+      presence.holdsAddresses($0) == true
+        && (importers.contains($0) || records.hostRecords[$0]?.labels?.services.isEmpty == false)
     }
     return lost.subtracting(expired)
   }

@@ -195,11 +195,25 @@ struct ReplicatedRecords {
     !superseded.isEmpty || unreadable.contains { all[$0]?.kind == .policy }
   }
 
-  /// Returns the digest of all policies and services and of the selected host records.
+  /// Whether a record lasts only as long as its writer.
+  func endsWithWriter(_ record: ReplicatedRecord) -> Bool {
+    record.kind == .host || record.kind == .import && imports[record.name]?.isEphemeral == true
+  }
+
+  var ephemeralImports: [ReplicatedRecord] {
+    imports.filter { $1.isEphemeral == true }.keys.compactMap {
+      all["\(ReplicatedRecord.Kind.import.rawValue) \($0)"]
+    }
+  }
+
+  /// Returns the digest of the records, without those that end with a host that is not reported.
   func digest(withHosts isReported: (PeerName) -> Bool) -> GossipDigest {
     var digest: GossipDigest = removals.isCrowded ? crowdedDigest : ruleDigest
     for (host, one) in hostRecordHashes where isReported(host) {
       digest.insert(one.hash, into: one.bucket)
+    }
+    for one in ephemeralImports where !isReported(one.writer) {
+      digest.remove(one.hash, from: one.bucket)
     }
     return digest
   }
@@ -214,7 +228,7 @@ struct ReplicatedRecords {
     -> [ReplicatedRecord]
   {
     var lastEmitted: [ReplicatedRecord] = all.values.filter {
-      ($0.kind != .host || isReported($0.writer)) && audience.lacks($0.bucket)
+      (!endsWithWriter($0) || isReported($0.writer)) && audience.lacks($0.bucket)
     }
     var hostRecords: [ReplicatedRecord] = lastEmitted.filter { $0.kind == .host }
     var size: Int = hostRecords.reduce(0) { $0 + $1.size }

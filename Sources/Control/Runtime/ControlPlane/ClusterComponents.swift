@@ -43,7 +43,7 @@ final class ClusterComponents {
     checks = HealthChecker(dependencies)
     imports = ImportController(
       name: options.peerName, nickname: options.mesh?.nickname ?? "",
-      hasFirewall: options.hasFirewall, dependencies)
+      hasFirewall: options.hasFirewall, isEphemeral: options.ephemeral != nil, dependencies)
     portForwards = PortForwardController(options, saved: state.portForwards)
   }
 

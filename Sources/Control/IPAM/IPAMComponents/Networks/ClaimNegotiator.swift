@@ -262,14 +262,14 @@ struct ClaimNegotiator {
     if let host = directory.absentClaimants({ $0.name == wanted.name && overlaps($0) }).first?.host
     {
       return "\(voters.title(host)) is unreachable and may have this network; "
-        + voters.remedy(for: host)
+        + "bring it back, or \(voters.dismissal(of: host))"
     }
     let rivals: Set<PeerName> = pending.filter {
       directory.others[$0]?.claims.contains { $0.created == nil && overlaps($0) } == true
     }
     if let peer: PeerName = rivals.min() {
       return "\(voters.title(peer)) has not finished creating a network with these addresses; try "
-        + "again, or run `weft rmpeer \(peer)` here if that host is gone for good"
+        + "again, or \(voters.dismissal(of: peer))"
     }
     let objectors: Set<PeerName> = voters.reachable.filter {
       claimAttempts[wanted.name]?.objections[$0] != nil

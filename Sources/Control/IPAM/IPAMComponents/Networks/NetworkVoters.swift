@@ -53,11 +53,13 @@ struct NetworkVoters {
     return owners.isSubset(of: hosts) || areMost(of: all)
   }
 
-  /// Says how to stop waiting for an unreachable host.
-  func remedy(for host: PeerName) -> String {
-    presence.ephemeral.contains(host)
-      ? "bring that host back, or wait until it is retired (`weft hosts`)"
-      : "bring that host back, or run `weft rmpeer \(host)` here if the host is gone for good"
+  /// Says how to stop waiting for a host that is gone.
+  func dismissal(of host: PeerName) -> String {
+    guard !presence.ephemeral.contains(host) else {
+      return "wait until \(title(host)) is retired (`weft hosts`)"
+    }
+    let place: String = presence.ephemeral.contains(localPeer) ? "on a permanent host" : "here"
+    return "run `weft rmpeer \(host)` \(place) if \(title(host)) is gone for good"
   }
 
   /// Returns a clause for the end of a message about the absent ones of `hosts`; empty if none is.
@@ -65,8 +67,7 @@ struct NetworkVoters {
     let absent: [PeerName] = hosts.filter(isAbsent).sorted()
     guard let first = absent.first, let list = absent.map(title).abridged else { return "" }
     return absent.count == 1
-      ? "; \(list) is unreachable: \(remedy(for: first))"
-      : "; \(list) are unreachable: bring them back, or run `weft rmpeer` here for each that is "
-        + "gone for good"
+      ? "; \(list) is unreachable: bring it back, or \(dismissal(of: first))"
+      : "; \(list) are unreachable: bring them back, or \(dismissal(of: first)), and so on"
   }
 }

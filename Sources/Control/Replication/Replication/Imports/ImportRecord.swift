@@ -31,6 +31,9 @@ package struct ImportRecord: Codable, Equatable {
   package var addresses: [Address] = []
   /// True if the host's files declare the import.
   package var isDeclared: Bool?
+  /// True if the host is ephemeral. Like a host record, the import is then gossiped only while the
+  /// host is present, and ends without a tombstone, since each host retires others by itself.
+  package var isEphemeral: Bool?
 
   package init(_ request: ImportRequest, host: PeerName, nickname: String, createdAt: Int) {
     (self.request, self.host, self.nickname, self.createdAt) = (request, host, nickname, createdAt)

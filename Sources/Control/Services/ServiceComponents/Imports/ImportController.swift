@@ -27,6 +27,7 @@ package final class ImportController: Component, ClaimSource {
   private let localPeer: PeerName
   private let nickname: String
   private let hasFirewall: Bool
+  private let isEphemeral: Bool
   private var view = ClusterView()
   private var haveClaimsChanged: Bool = false
   private var keeper = ImportAddressKeeper()
@@ -42,8 +43,11 @@ package final class ImportController: Component, ClaimSource {
   /// The last value of `ReplicatorRequest.importStates`.
   private var states: [String: Bool] = [:]
 
-  package init(name: PeerName, nickname: String, hasFirewall: Bool, _ dependencies: Dependencies) {
-    self.dependencies = dependencies
+  package init(
+    name: PeerName, nickname: String, hasFirewall: Bool, isEphemeral: Bool,
+    _ dependencies: Dependencies
+  ) {
+    (self.dependencies, self.isEphemeral) = (dependencies, isEphemeral)
     (localPeer, self.nickname, self.hasFirewall) = (name, nickname, hasFirewall)
   }
 
@@ -221,9 +225,11 @@ extension ImportController {
     }
     // A later import is a standby, whatever this host's clock says.
     let last: Int = records(called: request.name).map(\.createdAt).max() ?? 0
-    return ImportRecord(
+    var record = ImportRecord(
       request, host: localPeer, nickname: nickname,
       createdAt: max(dependencies.wallClock(), min(last, .max - 1) + 1))
+    if isEphemeral { record.isEphemeral = true }
+    return record
   }
 
   /// Returns the import of the host with a nickname or peer name, or of this host for nil.
