@@ -72,11 +72,12 @@ import Testing
   @Test func theFormatsAreStable() throws {
     let json = """
       {"range": {"start": 1, "end": 3}, "version": 4, "state": 0, "isPinned": true,
-       "borrower": "02:00:00:00:00:05", "termSeconds": 6}
+       "borrower": "02:00:00:00:00:05", "keyHash": 7, "termSeconds": 6}
       """
     let loan = try JSONDecoder().decode(Loan.self, from: Data(json.utf8))
     let bytes: [UInt8] = [
-      1, 0, 0, 0, 1, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 4, 0, 1, 2, 0, 0, 0, 0, 5, 0, 0, 0, 6,
+      1, 0, 0, 0, 1, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 4, 0, 1, 2, 0, 0, 0, 0, 5, 0, 0, 0, 7, 0, 0,
+      0, 6,
     ]
     #expect(LoanMessage.update([loan]).bytes == bytes)
   }

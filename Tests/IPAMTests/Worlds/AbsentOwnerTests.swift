@@ -29,6 +29,20 @@ import Testing
     #expect(warnings.isEmpty)
   }
 
+  @Test func loansDoNotPassSilentlyToAHostThatIgnoresThem() throws {
+    var world = World(settings, hosts: 2, seed: testSeed())
+    world.settings.start = .seed([World.name(0), World.name(1)])
+    for host in 0..<2 { try world.start(host) }
+    try world.run(for: .seconds(40))
+    var (allocator, table) = (try #require(world.hosts[0].allocator), LoanTable())
+    #expect(allocator.outdatedHeir == nil)
+    table.merge([Loan(range: AddressRange(settings.range), version: 1, borrower: World.name(2))])
+    allocator.setLoans(LoanView(table, for: allocator.name))
+    #expect(allocator.outdatedHeir != nil && allocator.report(at: world.now).conflicts.count == 1)
+    allocator.loanPeers = [World.name(1)]
+    #expect(allocator.outdatedHeir == nil && allocator.report(at: world.now).conflicts.isEmpty)
+  }
+
   @Test func aSharedNicknameMeansTheAbsentHost() throws {
     var world = World(settings, hosts: 2, seed: testSeed())
     for host in 0..<2 { try world.start(host) }

@@ -211,6 +211,7 @@ extension ControlPlane {
   /// Returns that peer, or nil if there is none, after waiting up to 5 s for the transfer to
   /// propagate. `isForced` detaches all containers first.
   func leaveRing(isForced: Bool) async throws(ControlPlaneError) -> PeerReference? {
+    try dispatcher.addresses?.checkHeir()
     let heir = try change { dispatcher, _ throws(ControlPlaneError) in
       if isForced { try dispatcher.releaseAllAddresses() }
       return try dispatcher.leaveRing()

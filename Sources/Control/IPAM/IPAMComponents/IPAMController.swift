@@ -25,16 +25,20 @@ package final class IPAMController: Component {
   private var interfaces: InterfaceAddressKeeper
   private var services: ServiceAddressKeeper
 
-  /// Restores the saved IPAM state for the peer `name`. An ephemeral host has a `term`.
+  /// Restores the saved IPAM state for the peer `name`.
   package init(
     _ options: AllocationOptions, name: PeerName, nickname: String,
     saved: SavedAllocatorState, subnetRings: [SubnetRingID: [String: PersistedRingRow]],
-    history: AddressHistory, loans: [Loan], term: Duration?,
+    history: AddressHistory, loans: [Loan], ephemeral: EphemeralHost?,
     random: any RandomNumberGenerator & Sendable, _ dependencies: Dependencies
   ) {
     self.dependencies = dependencies
     var (random, settings) = (random, options.settings)
-    settings.loanTerm = term
+    if let ephemeral {
+      var hash = GossipHash()
+      hash.add(bytes: ephemeral.id.utf8)
+      (settings.loanTerm, settings.keyHash) = (ephemeral.term, UInt32(hash.value >> 32))
+    }
     let now: MeshInstant = dependencies.clock()
     let uid = UInt64.random(in: 1 ... .max, using: &random)
     let allocator = AllocatorSet(
@@ -391,6 +395,15 @@ package final class IPAMController: Component {
   /// Whether the holder has the given address or, if nil, any address.
   package func isHeld(_ address: IPv4Address?, by holder: String) -> Bool {
     addresses(of: holder).contains { address == nil || $0.address == address }
+  }
+
+  /// Throws if this host's loans would pass to a host that ignores them.
+  package func checkHeir() throws(ControlPlaneError) {
+    guard let heir: String = book.allocator.all.compactMap(\.outdatedHeir).first else { return }
+    throw .refused(
+      .conflict,
+      "ephemeral hosts use addresses of this host, which \(heir) would give out again; upgrade "
+        + "that host to Weft 0.7.0 or later, or shut the ephemeral hosts down")
   }
 
   /// Throws if any address is held by an owner other than the host or a service.

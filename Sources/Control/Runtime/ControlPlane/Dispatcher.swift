@@ -102,7 +102,7 @@ final class Dispatcher {
       addresses = IPAMController(
         allocation, name: name, nickname: mesh.nickname, saved: saved.addresses,
         subnetRings: saved.subnetRings, history: saved.addressHistory,
-        loans: Array(saved.loans.values), term: options.ephemeral?.term, random: random,
+        loans: Array(saved.loans.values), ephemeral: options.ephemeral, random: random,
         dependencies)
       networks = NetworkController(
         allocation.settings, name: name, nickname: mesh.nickname, saved: saved.networks,

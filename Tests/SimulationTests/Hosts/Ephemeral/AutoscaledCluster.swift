@@ -90,11 +90,11 @@ final class AutoscaledCluster {
     return root.invite(terms, contacts: contacts, random: &world.random)
   }
 
-  func add(_ token: Token? = nil) throws -> Machine {
+  func add(_ token: Token? = nil, named name: PeerName? = nil) throws -> Machine {
     let number: Int = world.machines.count
     let machine: Machine = world.add { options in
       options.mesh = Configuration.Mesh(nickname: "host\(number)")
-      options.config.mesh.name = PeerName(bits: world.random.next() >> 24 | 2 << 40)
+      options.config.mesh.name = name ?? PeerName(bits: world.random.next() >> 24 | 2 << 40)
       options.config.mesh.keysDirectory = "\(directory)/\(number)"
       options.config.ipam.range = .network(range)
       options.allocation = AllocationOptions(options.config, routes: [])

@@ -2,7 +2,10 @@
 
 import Foundation
 import IPAM
+import IPAMComponents
+import Inet
 import Membership
+import TestSupport
 import Testing
 
 @testable import ControlPlane
@@ -34,6 +37,11 @@ import Testing
     for _ in 0..<replacements {
       let machine: HostWorld.Machine = try cluster.add(token)
       try cluster.runContainer(on: machine)
+      try cluster.request(on: machine) {
+        _ = try $0.networks?.claim("web", at: read("10.40.0.0/24"), at: world.now, &$1)
+        $0.networks?.setPodmanSubnet(
+          read("10.40.0.0/24") as IPv4Prefix, of: "web", at: world.now, &$1)
+      }
       world.pass(.seconds(2))
       // The sessions end with a reset, so that dead hosts do not crowd the mesh.
       world.kill(machine, isDark: false)

@@ -13,7 +13,9 @@ import Testing
 @testable import ControlPlane
 
 @Suite struct EphemeralHistoryTests {
-  @Test(arguments: HostWorldRun.seeds(usually: 3, inSoak: 200))
+  private static let seedWithTwins: UInt64 = 1
+
+  @Test(arguments: HostWorldRun.seeds(usually: 2, inSoak: 200, known: [seedWithTwins]))
   func noClientReachesTwoContainersWithOneAddress(run: HostWorldRun) {
     AutoscaledCluster.run(
       "EphemeralHistoryTests", seed: run.seed, range: "10.32.0.0/28",
@@ -22,6 +24,7 @@ import Testing
       let history = try DrawnHistory($0)
       try history.play()
       try history.heal()
+      #expect(run.seed != Self.seedWithTwins || !history.twins.isEmpty)
       print("figure: seed \(run.seed): \(history.figures)")
     }
   }
@@ -34,17 +37,27 @@ private final class DrawnHistory {
   private let cluster: AutoscaledCluster
   private let world: HostWorld
   private let backups: [AutoscaledCluster.Backup]
+  /// Expires during the history, and a removal closes it. Other hosts have tokens of their own.
+  private let sharedToken: Token
+  private var sharers: [Machine] = []
+  /// By host, the removals that it has learned.
+  private var knownRemovals: [Int: Set<PeerName>] = [:]
   private var removed: [Machine] = []
   /// The pairs of containers that have had one address.
-  private var twins: Set<[Int]> = []
+  private(set) var twins: Set<[Int]> = []
   private var lastSession: (count: UInt64, at: MeshInstant)
 
   init(_ cluster: AutoscaledCluster) throws {
     (self.cluster, world) = (cluster, cluster.world)
     lastSession = (0, world.now)
-    try cluster.runContainer(on: cluster.add())
+    sharedToken = cluster.invite(
+      Ticket.Terms(
+        expiry: world.clock.timeOfDay(on: 0) + 90, isReusable: true, term: AutoscaledCluster.term))
+    let first: Machine = try cluster.add(sharedToken)
+    try cluster.runContainer(on: first)
     backups = try cluster.permanent.map(cluster.backUp)
-    let second: Machine = try cluster.add()
+    sharers = [first]
+    let second: Machine = try addHost()
     for _ in 0..<3 { try cluster.runContainer(on: second) }
   }
 
@@ -60,6 +73,12 @@ private final class DrawnHistory {
   private var ephemeral: [Machine] { members.filter { !cluster.isPermanent($0) } }
   private var lenders: [Machine] { cluster.permanent.filter(isMember) }
   private var running: [SimulatedContainer] { world.containers.filter { $0.host != nil } }
+
+  private func addHost() throws -> Machine {
+    guard draw(3) == 0, world.clock.seconds < 80 else { return try cluster.add() }
+    sharers.append(try cluster.add(sharedToken))
+    return sharers[sharers.count - 1]
+  }
 
   func play() throws {
     for _ in 0..<3 {
@@ -88,10 +107,12 @@ private final class DrawnHistory {
       if let old: Machine = any(ephemeral) {
         if draw(3) == 0 { try cluster.depart(old) } else { world.kill(old, isDark: true) }
       }
-      try cluster.startContainer(on: cluster.add())
-    case 2 where ephemeral.count < 3: try cluster.startContainer(on: cluster.add())
+      try cluster.startContainer(on: addHost())
+    case 2 where ephemeral.count < 3: try cluster.startContainer(on: addHost())
     case 3 where lender.daemon != nil: world.kill(lender, isDark: draw(2) == 0)
-    case 4 where canRestore(lender): try cluster.restore(lender, from: backups[lender.number])
+    case 4 where canRestore(lender):
+      knownRemovals[lender.number] = nil
+      try cluster.restore(lender, from: backups[lender.number])
     case 5:
       for one in world.machines { world.clock.skews[one.number] = (draw(7) - 3) * 40_000_000 }
     case 6: try removeOne()
@@ -113,6 +134,7 @@ private final class DrawnHistory {
       return
     }
     removed.append(host)
+    world.log.excused.formUnion(sharers.map(\.number))
     try cluster.remove(host)
   }
 
@@ -147,7 +169,7 @@ private final class DrawnHistory {
       if probedAt.duration(to: world.now) >= min(age / 8, .seconds(1)) {
         probedAt = world.now
         try checkAddresses()
-        try checkPermanentHosts()
+        try checkMembers()
       }
       world.pass(.milliseconds(5))
     }
@@ -182,8 +204,13 @@ private final class DrawnHistory {
     }
   }
 
-  private func checkPermanentHosts() throws {
+  private func checkMembers() throws {
     for machine in members {
+      let known: Set<PeerName> = knownRemovals[machine.number, default: []]
+      knownRemovals[machine.number] = known.union(machine.daemon?.dispatcher.presence.removed ?? [])
+      try cluster.check(
+        known.isDisjoint(with: machine.enrolment?.roster.members.map(\.name) ?? []),
+        "no removed key returns to host \(machine.number)")
       for host in lenders {
         try cluster.check(
           machine.daemon?.dispatcher.presence.isGone(host.name) == false,
@@ -203,8 +230,17 @@ private final class DrawnHistory {
       takeOverRemoved()
       try watch(seconds: 5)
       rounds += 1
+      if rounds == 8 { stopRefusedHosts() }
       try cluster.check(rounds < 60, "the cluster heals: \(defect ?? "")")
     } while defect != nil
+  }
+
+  /// A retired host cannot return with a ticket that has expired or is closed.
+  private func stopRefusedHosts() {
+    let names: [PeerName] = cluster.permanent[0].enrolment?.roster.members.map(\.name) ?? []
+    for host in sharers where isMember(host) && !names.contains(host.name) {
+      world.kill(host, isDark: true)
+    }
   }
 
   private var defect: String? {

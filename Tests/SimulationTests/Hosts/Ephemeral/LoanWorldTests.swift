@@ -151,6 +151,21 @@ import Testing
     }
   }
 
+  @Test func aNewKeyDoesNotInheritTheLoansOfItsName() {
+    run { cluster, lender, _ in
+      let token: Token = cluster.invite()
+      let old: Machine = try cluster.add(token)
+      let service: IPv4Address = try cluster.createService("web", on: old)
+      let used: IPv4Prefix = try cluster.obtain(for: "box", on: old)
+      cluster.world.pass(.seconds(1))
+      cluster.cutOff([old])
+      cluster.world.pass(.seconds(15))
+      #expect(lender.knowsLoan(to: old))
+      #expect(try cluster.obtain(for: "box", on: cluster.add(token, named: old.name)) != used)
+      #expect(lender.allocators?.holder(of: service) == Owner.service("web").description)
+    }
+  }
+
   @Test func aFarewellEndsTheLoansAtOnce() {
     run { cluster, lender, host in
       try cluster.runContainer(on: host)

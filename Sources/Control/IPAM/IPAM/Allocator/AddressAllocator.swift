@@ -33,6 +33,8 @@ public struct AddressAllocator: Sendable {
   }
   var presence = PresenceTable()
   var loans = LoanView()
+  /// The connected peers that are known to keep the loan table, as Weft before 0.7.0 does not.
+  var loanPeers: Set<PeerName> = []
   /// Our ranges that other peers also claim.
   var ownershipConflicts: [PeerName: OwnershipConflict] = [:] {
     didSet { isSpaceCurrent = false }
@@ -104,6 +106,8 @@ public struct AddressAllocator: Sendable {
   var outbox = PendingAllocatorEffects()
   /// For `LoanExchange` to send.
   var loanRequests: [(peer: PeerName, request: LoanRequest)] = []
+  /// The pinned addresses that their network has released, for `takeLoanChanges`.
+  var releasedPins: [AddressRange] = []
   var savedRing: AddressRing
   /// The peer name under which the ring was saved; nil if no ring is saved.
   var savedOwner: PeerName?

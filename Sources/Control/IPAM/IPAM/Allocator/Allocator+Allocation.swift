@@ -172,7 +172,8 @@ extension AddressAllocator {
     var others: [(peer: PeerName, weight: Double)] = []
     for (peer, free) in donors where isHere(peer) && !tried.contains(peer) {
       let weight = Double(free) * Double(random.next() >> 11)
-      others.append((peer, silent.contains(peer) ? -1 / (1 + weight) : weight))
+      let isSilent: Bool = silent.contains(peer) || isBorrower && !loanPeers.contains(peer)
+      others.append((peer, isSilent ? -1 / (1 + weight) : weight))
     }
     others.sort { $0.weight > $1.weight }
     if others.isEmpty, asked.isEmpty {
@@ -223,6 +224,9 @@ extension AddressAllocator {
   }
 
   mutating func drop(_ address: UInt32) {
+    if isBorrower, let old = allocations[address], old.isOfNetwork {
+      releasedPins.append(old.range)
+    }
     allocations.remove(address)
     if usable.contains(address) {
       free.insert(AddressRange(single: address))

@@ -92,6 +92,7 @@ extension AddressAllocator {
     incompatiblePeers[peer] = nil
     unacknowledgedPeers.remove(peer)
     silent.remove(peer)
+    loanPeers.remove(peer)
     for range in asked.keys { asked[range]?.remove(peer) }
     for (address, other) in duplicates where other == peer { duplicates[address] = nil }
     // A neighbour's outdated topology can make a removed peer seem reachable for a moment.
@@ -248,9 +249,13 @@ extension AddressAllocator {
     peers.keys.filter(mayOwn).sorted()
   }
 
+  /// Names a host to upgrade, if this host's loans would have to pass to one that ignores them.
+  public var outdatedHeir: String? { nextSuccessor() == nil ? successors().first.map(title) : nil }
+
   /// Picks the peer that receives our ranges, preferring one that already owns some.
   private func nextSuccessor() -> PeerName? {
-    let (here, owners) = (successors(), ring.owners)
+    let owners: Set<PeerName> = ring.owners
+    let here: [PeerName] = successors().filter { loanPeers.contains($0) || !hasLent(name) }
     return here.first(where: owners.contains) ?? here.first
   }
 

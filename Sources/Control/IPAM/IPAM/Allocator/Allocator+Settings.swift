@@ -32,6 +32,8 @@ extension AddressAllocator {
     /// On an ephemeral host, how long it may be absent before it loses its addresses. Such a host
     /// ignores `start` and `takesOverAfter`.
     public var loanTerm: Duration?
+    /// A hash of an ephemeral host's key.
+    public var keyHash: UInt32 = 0
 
     public init(
       range: IPv4Prefix, defaultSubnet: IPv4Prefix? = nil, start: RingBootstrap,

@@ -51,7 +51,7 @@ public struct AllocatorSet: Sendable {
       now: now)
     allocator.setPresence(main.presence, at: now)
     allocator.setLoans(main.loans)
-    allocator.withheld = main.withheld
+    (allocator.withheld, allocator.loanPeers) = (main.withheld, main.loanPeers)
     if main.hasLeft { allocator.leave(at: now) }
     return Member(ring: ring, allocator: allocator, storedKeys: Set(saved.rows.keys))
   }
@@ -194,7 +194,7 @@ public struct AllocatorSet: Sendable {
 
   /// The host that is to own a ring which this host creates; nil if none is reachable.
   public var founder: PeerName? {
-    main.isBorrower ? main.rangeOwners.filter(main.isHere).min() : main.name
+    main.isBorrower ? main.rangeOwners.intersection(main.loanPeers).min() : main.name
   }
 
   public func isFree(_ address: IPv4Address) -> Bool {

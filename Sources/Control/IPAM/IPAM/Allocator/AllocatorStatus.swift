@@ -105,7 +105,8 @@ extension AddressAllocator {
       shares: shares(at: now),
       activeCount: allocations.activeCount,
       waiting: requests.all.map { waiting($0, now) },
-      conflicts: conflicts(), shortages: [strandedAddresses(at: now)].compactMap(\.self),
+      conflicts: conflicts() + unguardedLoans(at: now),
+      shortages: [strandedAddresses(at: now)].compactMap(\.self),
       loans: Dictionary(grouping: loans.table.running, by: \.borrower).sorted { $0.key < $1.key }
         .map { total($1.ranges, of: $0, at: now) },
       lentCount: loans.lent.intersecting(ring.ranges(of: name)).addressCount)

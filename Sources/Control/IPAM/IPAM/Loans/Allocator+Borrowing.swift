@@ -31,7 +31,7 @@ extension AddressAllocator {
 
   private func request(_ need: LoanRequest.Need, _ ranges: [AddressRange]) -> LoanRequest {
     let seconds = UInt32(clamping: settings.loanTerm?.components.seconds ?? 0)
-    return LoanRequest(need: need, ranges: ranges, termSeconds: seconds)
+    return LoanRequest(need: need, ranges: ranges, termSeconds: seconds, keyHash: settings.keyHash)
   }
 
   mutating func recordAnswer(to request: LoanRequest, from peer: PeerName, isGranted: Bool) {
@@ -49,8 +49,9 @@ extension AddressAllocator {
     guard spareCount < Self.blockSizeMax / 2 else { return }
     prefetchedAt = prefetchedAt.filter { now - $1 < Self.retryInterval }
     let donors: [PeerName: UInt64] = ring.donors(of: AddressRange(subnet), except: name)
+      .filter { loanPeers.contains($0.key) }
     guard !hasLeft, !open.isEmpty, prefetchedAt[subnet] == nil,
-      let lender = donors.filter({ isHere($0.key) }).max(by: { ($0.1, $0.0) < ($1.1, $1.0) })
+      let lender = donors.max(by: { ($0.1, $0.0) < ($1.1, $1.0) })
     else { return }
     prefetchedAt[subnet] = now
     var wanted: LoanRequest = request(.reserve, open)
@@ -79,15 +80,14 @@ extension AddressAllocator {
 
   /// What this host has to change of its own loans: pins, and the return of all if it has left or
   /// has become permanent.
-  var borrowersChanges: [Loan] {
+  mutating func takeLoanChanges() -> [Loan] {
+    defer { releasedPins = [] }
     let own: [AddressRange] = loans.borrowed.intersecting([allocationRange])
     guard isBorrower, !hasLeft else { return loans.table.loans(in: own).map(\.returned) }
-    let gateways: [AddressRange] = held.filter {
-      if case .dockerNetwork = Owner($0.holder) { true } else { false }
-    }.map(\.range).joined()
+    let gateways: [AddressRange] = held.filter(\.isOfNetwork).map(\.range).joined()
     var pins: [Loan] = loans.table.loans(in: gateways.intersecting(own))
     for index in pins.indices { pins[index].isPinned = true }
-    let released: [Loan] = loans.table.loans(in: freeRanges(in: loans.pinned))
+    let released: [Loan] = loans.table.loans(in: freeRanges(in: releasedPins.joined()))
     return pins + released.map { Loan(range: $0.range, version: $0.version, state: .returned) }
   }
 }

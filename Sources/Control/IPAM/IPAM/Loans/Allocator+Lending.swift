@@ -39,11 +39,25 @@ extension AddressAllocator {
     } else if request.need == .exact, request.ranges.contains(where: { doubt(about: $0) != nil }) {
       return nil
     }
-    return ranges.map {
+    return (ranges.subtracting(loans.pinned) + ranges.intersecting(loans.pinned)).map {
       Loan(
-        range: $0, version: loans.table.nextVersion, borrower: peer,
-        termSeconds: request.termSeconds)
+        range: $0, version: loans.table.nextVersion, borrower: peer, keyHash: request.keyHash,
+        termSeconds: request.termSeconds, isPinned: loans.pinned.contains($0.start))
     }
+  }
+
+  func hasLent(_ owner: PeerName) -> Bool {
+    !loans.lent.isEmpty && !loans.lent.intersecting(ring.ranges(of: owner)).isEmpty
+  }
+
+  /// Reports the hosts that have taken a lender's ranges over, and do not answer about loans.
+  func unguardedLoans(at now: Duration) -> [String] {
+    ring.owners.subtracting(loanPeers).sorted()
+      .filter { isHere($0) && presence.age(of: $0, at: now) > Self.timeout && hasLent($0) }
+      .map {
+        "\(title(of: $0)) owns addresses of ephemeral hosts, and may give them out again; "
+          + "upgrade it to Weft 0.7.0 or later"
+      }
   }
 
   func freeRanges(in ranges: [AddressRange]) -> [AddressRange] {
@@ -65,7 +79,8 @@ extension AddressAllocator {
       neverLent.intersecting(used.all),
     ]
     let block: [AddressRange] = Array(safe.joined()).taking(size)
-    return block.isEmpty ? loans.oldest(.takenBack, in: open).taking(size) : block
+    guard block.isEmpty, request.need == .block else { return block }
+    return loans.oldest(.takenBack, in: open).taking(size)
   }
 
   /// An address that went back to an absent lender would be of use to nobody.

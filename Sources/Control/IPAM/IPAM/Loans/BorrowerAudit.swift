@@ -9,7 +9,7 @@ struct BorrowerAudit: Sendable {
 
   /// The peers whose last statement agreed with this host's table.
   private var confirmed: Set<PeerName> = []
-  /// The peers that have lost a loan, and may not know that.
+  /// The peers that may have lost a loan without knowing it.
   private var doubted: Set<PeerName> = []
   private var askedAt: [PeerName: Duration] = [:]
 
@@ -35,7 +35,7 @@ struct BorrowerAudit: Sendable {
     return due
   }
 
-  /// A peer with undisturbed loans is trusted before it answers, so that a restart or an upgrade
+  /// A borrower that is not in doubt is trusted before it answers, so that a restart or an upgrade
   /// of either daemon loses no frames.
   func unconfirmed(_ hosts: PresenceTable, _ view: LoanView) -> Set<PeerName> {
     guard !view.table.loans.isEmpty else { return [] }

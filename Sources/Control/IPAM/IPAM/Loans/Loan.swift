@@ -23,14 +23,16 @@ public struct Loan: Hashable, Sendable, Codable {
   var state: State = .running
   /// Unknown once the loan has ended.
   var borrower: PeerName = .unknown
+  /// Tells the borrower from an earlier machine with its name.
+  var keyHash: UInt32 = 0
   /// For how long the borrower may be absent.
   var termSeconds: UInt32 = 0
   /// Marks a network's gateway or auxiliary address, which stays reserved when the loan ends.
   var isPinned: Bool = false
 
   /// A total order of everything but the range, so that all hosts choose the same of two loans.
-  private var rank: (UInt64, UInt8, Int, PeerName, UInt32) {
-    (version, state.rawValue, isPinned ? 1 : 0, borrower, termSeconds)
+  private var rank: (UInt64, UInt8, Int, PeerName, UInt32, UInt32) {
+    (version, state.rawValue, isPinned ? 1 : 0, borrower, keyHash, termSeconds)
   }
 
   func supersedes(_ other: Loan) -> Bool { rank > other.rank }
@@ -39,7 +41,7 @@ public struct Loan: Hashable, Sendable, Codable {
 
   /// Whether this ends a running loan without its borrower's consent.
   func revokes(_ other: Loan) -> Bool {
-    other.state == .running && borrower != other.borrower
+    other.state == .running && (borrower, keyHash) != (other.borrower, other.keyHash)
       && (state != .returned || version != other.version)
   }
 
@@ -51,6 +53,10 @@ public struct Loan: Hashable, Sendable, Codable {
 
   /// Keeps the version, so that a late return cannot end the next loan of the addresses.
   var returned: Loan { Loan(range: range, version: version, state: .returned, isPinned: isPinned) }
+
+  func takenBack(version: UInt64) -> Loan {
+    Loan(range: range, version: version, state: .takenBack, isPinned: isPinned)
+  }
 
   public var firstAddress: IPv4Address { IPv4Address(bits: range.start) }
 }

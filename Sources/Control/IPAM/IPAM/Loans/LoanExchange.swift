@@ -19,6 +19,8 @@ public struct LoanExchange: Sendable {
   }
 
   private static let waitingCountMax: Int = 1024
+  /// The peers found this soon after a restart may have been exchanging frames all along.
+  private static let startupTime: Duration = .seconds(10)
 
   private var table = LoanTable()
   private var saved: LoanTable
@@ -32,16 +34,20 @@ public struct LoanExchange: Sendable {
   private var reviewedAt: Duration?
   /// When each request of a review was sent, until a retry is due.
   private var askedAt: [PeerName: [LoanRequest: Duration]] = [:]
+  private var probedAt: Duration?
+  private let trustEnd: Duration
   private var effects: [Effect] = []
   /// Whether the table has changed since the last `advance`.
   public private(set) var isChanged: Bool = false
 
   public init(saved loans: [Loan], _ set: inout AllocatorSet) {
+    trustEnd = set.main.now + (loans.isEmpty ? .zero : Self.startupTime)
     table.merge(loans.sorted { $0.range.start < $1.range.start })
     saved = table
     guard !loans.isEmpty else { return }
     publish(to: &set)
     set.withEach { $0.listenFirst() }
+    disown(loans, &set)
   }
 
   /// All entries, in address order.
@@ -62,6 +68,11 @@ public struct LoanExchange: Sendable {
     _ message: LoanMessage, from peer: PeerName, _ set: inout AllocatorSet, at now: Duration
   ) -> [Loan] {
     let news: [Loan] = merge(message.loans, &set)
+    disown(news, &set)
+    // Older hosts pass updates on without reading them.
+    if message != .update(message.loans), set.main.isHere(peer) {
+      set.withEach { _ = $0.loanPeers.insert(peer) }
+    }
     switch message {
     case .update: break
     case .request(let request):
@@ -76,7 +87,7 @@ public struct LoanExchange: Sendable {
       effects.append(.send(.statement(statement(set)), to: peer))
     case .statement(let stated):
       let corrections: [Loan] = table.corrections(to: stated)
-      if corrections.allSatisfy({ $0.borrower == peer }) {
+      if corrections.allSatisfy({ $0.borrower == peer && $0.keyHash == stated.first?.keyHash }) {
         audit.confirm(peer)
       } else {
         audit.doubt(peer)
@@ -88,10 +99,11 @@ public struct LoanExchange: Sendable {
 
   public mutating func handle(_ change: PresenceChange, _ set: AllocatorSet) {
     guard !change.found.isEmpty else { return }
-    reviewedAt = nil
+    (reviewedAt, probedAt) = (nil, nil)
     let stated: [Loan] = statement(set)
     for peer in change.found {
       askedAt[peer] = nil
+      if !change.previous.isPresent(peer), set.main.now >= trustEnd { audit.doubt(peer) }
       if !stated.isEmpty { effects.append(.send(.statement(stated), to: peer)) }
     }
   }
@@ -116,7 +128,7 @@ public struct LoanExchange: Sendable {
     let overdue: [Loan] = table.running.filter {
       hosts.state(of: $0.borrower) == .absent
         && (hosts.isGone($0.borrower)
-          || hosts.absence(of: $0.borrower, at: now) >= .seconds($0.termSeconds))
+          || hosts.age(of: $0.borrower, at: now) >= .seconds($0.termSeconds))
     }
     guard !overdue.isEmpty else { return }
     takeBack(table.loans(in: overdue.ranges.intersecting(set.governedRanges)), &set)
@@ -130,10 +142,15 @@ public struct LoanExchange: Sendable {
   }
 
   private mutating func takeBack(_ loans: [Loan], _ set: inout AllocatorSet) {
-    let ended: [Loan] = loans.map {
-      Loan(range: $0.range, version: table.nextVersion, state: .takenBack, isPinned: $0.isPinned)
-    }
-    write(ended, &set)
+    write(loans.map { $0.takenBack(version: table.nextVersion) }, &set)
+  }
+
+  /// Ends the loans to an earlier machine with this host's name, which may still run somewhere.
+  private mutating func disown(_ loans: [Loan], _ set: inout AllocatorSet) {
+    let (name, keyHash): (PeerName, UInt32) = (set.main.name, set.main.settings.keyHash)
+    let foreign: [Loan] = loans.filter { $0.borrower == name && $0.keyHash != keyHash }
+    write(foreign.map { $0.takenBack(version: $0.version) }, &set)
+    revoked = revoked.subtracting(foreign.ranges)
   }
 
   /// Frees the gateway and auxiliary addresses of a network that has ended.
@@ -170,9 +187,22 @@ public struct LoanExchange: Sendable {
     for peer in audit.takeDue(set.main.presence, set.main.loans, at: now) {
       effects.append(.send(.audit([]), to: peer))
     }
+    probe(set.main, at: now)
     let saves: [Effect] = isChanged ? takeSaves() : []
     (answers, isChanged) = ([], false)
     return saves + exchange(&effects, with: [])
+  }
+
+  /// Finds out which permanent hosts keep the table.
+  private mutating func probe(_ allocator: AddressAllocator, at now: Duration) {
+    guard allocator.isBorrower || !allocator.loans.lent.isEmpty,
+      probedAt.map({ now - $0 >= AddressAllocator.timeout / 3 }) ?? true
+    else { return }
+    probedAt = now
+    for peer in allocator.peers.keys.sorted()
+    where allocator.isHere(peer) && !allocator.loanPeers.contains(peer) {
+      effects.append(.send(.audit([]), to: peer))
+    }
   }
 
   private mutating func answerRequests(_ set: inout AllocatorSet, at now: Duration) {
@@ -194,7 +224,7 @@ public struct LoanExchange: Sendable {
     guard !table.loans.isEmpty || set.main.isBorrower else { return }
     reviewedAt = set.main.hasRing ? now : nil
     write(table.compaction(of: set.governedRanges), &set)
-    write(set.all.flatMap(\.borrowersChanges), &set)
+    write(set.withEach { $0.takeLoanChanges() }.flatMap(\.self), &set)
     let outside: [AddressRange] = set.main.loans.borrowed
       .subtracting(set.all.map(\.allocationRange).joined())
     if !outside.isEmpty {

@@ -18,6 +18,7 @@ public struct LoanRequest: Hashable, Sendable {
   let ranges: [AddressRange]
   /// Zero from a permanent host.
   var termSeconds: UInt32 = 0
+  var keyHash: UInt32 = 0
   /// For `reserve`: how many of the addresses the sender has left.
   var spareCount: UInt8 = 0
 }
@@ -69,7 +70,7 @@ extension Loan {
   public var bytes: [UInt8] {
     let fields: [[UInt8]] = [
       range.start.octets, range.end.octets, version.octets, [state.rawValue, isPinned ? 1 : 0],
-      state == .running ? borrower.octets + termSeconds.octets : [],
+      state == .running ? borrower.octets + [keyHash, termSeconds].flatMap(\.octets) : [],
     ]
     return Array(fields.joined())
   }
@@ -78,7 +79,7 @@ extension Loan {
 extension LoanRequest {
   fileprivate var bytes: [UInt8] {
     let numbers: [UInt32] =
-      [termSeconds, UInt32(ranges.count)] + ranges.flatMap { [$0.start, $0.end] }
+      [keyHash, termSeconds, UInt32(ranges.count)] + ranges.flatMap { [$0.start, $0.end] }
     return [need.rawValue, spareCount] + numbers.flatMap(\.octets)
   }
 }
@@ -111,14 +112,15 @@ private struct LoanReader {
 
   mutating func request() throws(AddressError) -> LoanRequest {
     let need = LoanRequest.Need(rawValue: try number())
-    let (spareCount, term, count): (UInt8, UInt32, UInt32) = try (number(), number(), number())
+    let spareCount: UInt8 = try number()
+    let (key, term, count): (UInt32, UInt32, UInt32) = try (number(), number(), number())
     guard let need, count <= LoanTable.countMax else {
       throw .malformed("a request for a loan has an unknown kind or too many ranges")
     }
     var ranges: [AddressRange] = []
     for _ in 0..<count { ranges.append(try range(after: ranges.last)) }
     return LoanRequest(
-      need: need, ranges: ranges.joined(), termSeconds: term, spareCount: spareCount)
+      need: need, ranges: ranges.joined(), termSeconds: term, keyHash: key, spareCount: spareCount)
   }
 
   mutating func loans() throws(AddressError) -> [Loan] {
@@ -130,7 +132,8 @@ private struct LoanReader {
       else { throw .malformed("a loan has an invalid state or version, or there are too many") }
       (loan.state, loan.isPinned) = (state, try number(UInt8.self) != 0)
       if state == .running {
-        (loan.borrower, loan.termSeconds) = try (PeerName(bits: number(length: 6)), number())
+        loan.borrower = PeerName(bits: try number(length: 6))
+        (loan.keyHash, loan.termSeconds) = try (number(), number())
       }
       loans.append(loan)
     }

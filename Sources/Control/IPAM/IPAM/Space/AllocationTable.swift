@@ -15,6 +15,9 @@ public struct AllocatedAddress: Hashable, Sendable, Codable {
   }
 
   var range: AddressRange { AddressRange(single: prefix.address.bits) }
+
+  /// Whether this is a network's gateway or auxiliary address.
+  var isOfNetwork: Bool { if case .dockerNetwork = Owner(holder) { true } else { false } }
 }
 
 /// This host's allocated addresses, including those outside the allocation range.
