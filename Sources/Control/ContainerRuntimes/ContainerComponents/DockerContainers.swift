@@ -42,6 +42,8 @@ package final class DockerContainers {
   /// The containers that have not been inspected since Docker was connected.
   private var unseen: Set<String> = []
   private var resting: Set<String> = []
+  /// The containers that were removed since the last audit. A removal has several events.
+  private var removed: Set<String> = []
   /// The containers whose endpoints are being replaced.
   private var commanded: Set<String> = []
 
@@ -102,6 +104,7 @@ package final class DockerContainers {
     agenda.set(.audit, after: Self.auditInterval) { [unowned self] in audit() }
     agenda.effects.append(.audit)
     recorder.statics.audit()
+    removed = []
     guard isConnected else { return }
     if unseen.isEmpty { recorder.statics.releaseUnwanted() }
     for id in failures.keys.sorted() + host.takeDisplaced() { inspections.request(id) }
@@ -132,7 +135,7 @@ package final class DockerContainers {
     guard let error else { return handle(.changed(id)) }
     fail(id, error)
     // The container may have started meanwhile, and needs another command then.
-    if case .renewProxyEndpoint(_, disconnectsFirst: false) = command { inspectAtRest(id) }
+    if case .renewProxyEndpoint(_, disconnectsFirst: false) = command { inspections.request(id) }
   }
 
   package func finishAttachment(of id: String, _ result: Result<AttachmentReport, ServiceError>) {
@@ -149,6 +152,7 @@ package final class DockerContainers {
 
   private func send(_ command: RuntimeCommand, to id: String) {
     commanded.insert(id)
+    resting.remove(id)
     agenda.effects.append(.command(command, id: id))
   }
 
@@ -251,10 +255,12 @@ package final class DockerContainers {
     host.setNetworking(nil, of: id, in: [])
     try linked.forget(id)
     // Weave Net's clients allocate addresses under the full container ID.
-    let owners: [Owner] =
-      known[id].map { [.dockerContainer(id: $0.fullID)] }
-      ?? host.owners.filter { $0.dockerID != nil && $0.shortID == id }
-    for owner in owners { host.release(nil, of: owner) }
+    if removed.insert(id).inserted {
+      let owners: [Owner] =
+        known[id].map { [.dockerContainer(id: $0.fullID)] }
+        ?? host.owners.filter { $0.dockerID != nil && $0.shortID == id }
+      for owner in owners { host.release(nil, of: owner) }
+    }
     host.assign([], to: id, areAll: true)
     recorder.statics.set([], of: id)
     names.forget(id)
