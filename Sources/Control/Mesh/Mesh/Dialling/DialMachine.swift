@@ -112,7 +112,7 @@ struct DialMachine: Sendable {
     if isGone, scheduler.retrySoon(target, problem: problem, now: context.now) { return }
     scheduler.ended(
       target, problem: problem, isFinal: ending.refusal.isFinal,
-      hasWorked: hasWorked, now: context.now,
+      hasWorked: hasWorked, isEager: false, now: context.now,
       random: &context.random)
   }
 

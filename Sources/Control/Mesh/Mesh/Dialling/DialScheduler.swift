@@ -298,7 +298,7 @@ struct DialScheduler: Sendable {
   /// connection lasts a minute without working.
   mutating func ended(
     _ address: UnderlaySocketAddress, problem: String, isFinal: Bool, hasWorked: Bool,
-    isEager: Bool = false, now: MeshInstant, random: inout some RandomNumberGenerator
+    isEager: Bool, now: MeshInstant, random: inout some RandomNumberGenerator
   ) {
     guard var candidate = candidates[address] else { return }
     defer { candidates[address] = candidate }
