@@ -56,7 +56,7 @@ groups:
       - alert: WeftTokenExpiresSoon
         expr: >-
           min by (job, id) (weft_invitation_remaining_seconds)
-          < clamp_max(
+          <= clamp_max(
           max by (job, id) (max_over_time(weft_invitation_remaining_seconds[28d])) / 4, 7 * 86400)
         labels: {severity: warning}
         annotations:

@@ -54,6 +54,16 @@ import Testing
     #expect(due(at: 5599) == [] && due(at: 5600) == [.absent])
   }
 
+  @Test mutating func aLimitedHostFollowsTheLastWordOfAPermanentOne() {
+    let names: [PeerName] = hosts.map(\.host.name)
+    var vouched = VouchedHosts()
+    _ = presence.apply(.ephemeral(Set(names[1...])), at: .zero)
+    #expect(vouched.unconfirmed(in: presence) == [])
+    vouched.replace([names[1]], of: names[0], in: presence)
+    apply(PresenceInput.forgotten, 0, at: 1)
+    #expect(vouched.unconfirmed(in: presence) == [names[2]])
+  }
+
   @Test(arguments: [1, 31]) mutating func aFarewellCountsIfTheHostLeavesSoon(delay: Int) {
     schedule.setFarewell(of: hosts[2].host, at: .zero)
     #expect(due(at: 0) == [])

@@ -16,6 +16,8 @@ package enum RosterMessage: Sendable {
   case farewell(PeerName, signature: [UInt8])
   /// Precedes a `summary` since 0.7.0.
   case acceptsEphemeralHosts
+  /// For a limited host: records, and the ephemeral members whose addresses are not in doubt.
+  case vouching(RecordBundle, [PeerName])
 
   package init(bytes: [UInt8]) throws(MembershipError) {
     var reader = ByteReader(bytes)
@@ -24,10 +26,12 @@ package enum RosterMessage: Sendable {
     case 2: self = .poll
     case 3: self = .summary(digest: try reader.bytes(32), requiresKeys: try reader.flag())
     case 4: self = .withGrants(try RecordBundle(&reader), try reader.list(Grant.init))
-    case 5:
-      self = .farewell(
-        PeerName(bits: UInt64(try reader.number(width: 6))), signature: try reader.bytes(64))
+    case 5: self = .farewell(try reader.name(), signature: try reader.bytes(64))
     case 6: self = .acceptsEphemeralHosts
+    case 7:
+      self = .vouching(
+        try RecordBundle(&reader),
+        try reader.list { reader throws(MembershipError) in try reader.name() })
     default: throw .malformed
     }
     try reader.finish()
@@ -41,6 +45,8 @@ package enum RosterMessage: Sendable {
     case .poll: [2]
     case .farewell(let name, let signature): [UInt8](fields: [[5], name.octets, signature])
     case .acceptsEphemeralHosts: [6]
+    case .vouching(let bundle, let names):
+      [UInt8](fields: [[7], bundle.bytes, .init(list: names.map(\.octets))])
     case .summary(let digest, let requiresKeys):
       [UInt8](fields: [[3], digest, [requiresKeys ? 1 : 0]])
     }

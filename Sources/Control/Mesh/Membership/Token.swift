@@ -20,7 +20,7 @@ package struct Contact: Hashable, Sendable {
   }
 
   init(_ reader: inout ByteReader) throws(MembershipError) {
-    name = PeerName(bits: UInt64(try reader.number(width: 6)))
+    name = try reader.name()
     address = try reader.text()
     handshakeKeyHash = try reader.bytes(16)
   }

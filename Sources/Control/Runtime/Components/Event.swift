@@ -110,7 +110,7 @@ package indirect enum Event {
 
   /// This host is about to announce its end, and must stop relying on its borrowed addresses.
   case retiring
-  /// From IPAM: all peers whose blocks are not confirmed. No frames are exchanged with them.
+  /// All peers whose blocks are not confirmed. No frames are exchanged with them.
   case unconfirmedHosts(Set<PeerName>)
 
   // MARK: Limited hosts

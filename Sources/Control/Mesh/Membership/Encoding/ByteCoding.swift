@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Inet
 internal import Sealing
 
 /// Parses big-endian numbers and length-prefixed fields. Every value has exactly one encoding.
@@ -15,6 +16,10 @@ struct ByteReader {
   }
 
   mutating func key() throws(MembershipError) -> PublicKey { try bytes(SigningKey.keyLength) }
+
+  mutating func name() throws(MembershipError) -> PeerName {
+    PeerName(bits: UInt64(try number(width: 6)))
+  }
 
   mutating func keys() throws(MembershipError) -> [PublicKey] {
     try list { reader throws(MembershipError) in try reader.key() }

@@ -26,7 +26,7 @@ package struct HostIdentity: Hashable, Sendable {
   }
 
   init(_ reader: inout ByteReader) throws(MembershipError) {
-    name = PeerName(bits: UInt64(try reader.number(width: 6)))
+    name = try reader.name()
     nickname = try reader.text(lengthMax: String.labelLengthMax)
     handshakeKey = try reader.key()
     signingKey = try reader.key()

@@ -31,7 +31,8 @@ package struct MembershipReport: Codable, Sendable, Equatable {
   package var ephemeral: Int?
   /// This host's term, if it is ephemeral.
   package var termSeconds: UInt64?
-  /// The time until each open reusable invitation expires, by ID; nil if none will.
+  /// The time until each open reusable invitation expires, by ID; nil if none will. An expired
+  /// invitation of ephemeral hosts has 0 until it is withdrawn.
   package var invitationSecondsLeft: [String: UInt64]?
 
   package init(cluster: String, state: State, members: Int, refusal: String?) {

@@ -13,9 +13,12 @@ extension Enrolment {
     if ephemeralCount > 0 { report.ephemeral = ephemeralCount }
     report.termSeconds = host.tenure.map { UInt64($0.seconds) }
     var expiries: [String: UInt64] = [:]
-    for ticket in roster.tickets
-    where ticket.terms.isReusable && roster.state(of: ticket, now: now) == .open {
-      expiries[ticket.id] = ticket.terms.expiry.map { UInt64($0 - now) }
+    for ticket in roster.tickets where ticket.terms.isReusable {
+      // A group cannot grow without its token, so that expiry matters until a withdrawal.
+      guard roster.state(of: ticket, now: ticket.terms.term == nil ? now : 0) == .open else {
+        continue
+      }
+      expiries[ticket.id] = ticket.terms.expiry.map { UInt64(clamping: $0 - now) }
     }
     if !expiries.isEmpty { report.invitationSecondsLeft = expiries }
     if let refusal {

@@ -30,6 +30,9 @@ package final class MembershipController: Component {
   private var gossip: RosterGossip?
   private var presence = PresenceTable()
   private var retirements = RetirementSchedule()
+  private var vouched = VouchedHosts()
+  /// As in `Event.unconfirmedHosts`.
+  private var unconfirmed: Set<PeerName> = []
   /// As last announced to the other components.
   private var limitedHosts: [LimitedHost] = []
   private var dialer = MemberDialer()
@@ -138,9 +141,13 @@ package final class MembershipController: Component {
     case .digestWanted(let channel) where Self.channels.contains(channel):
       let digest: GossipDigest = gossip?.digest(of: channel, living: living) ?? GossipDigest()
       outbox.send(.peers(.digest(channel, digest)))
-    case .viewReceived(.membership, let bytes, let member) where isLimited,
-      .viewReceived(.ephemeralHosts, let bytes, let member) where isLimited:
+    case .viewReceived(.membership, let bytes, let member) where isLimited:
       receiveView(bytes, from: member, &outbox)
+    case .viewReceived(.ephemeralHosts, let bytes, let member) where isLimited:
+      receiveEphemeralView(bytes, from: member, &outbox)
+    case .unconfirmedHosts(let hosts) where !isLimited:
+      unconfirmed = hosts
+      sendEphemeralViews(&outbox)
     case .presence(let change): track(change, at: now, &outbox)
     case .second:
       if storageProblem != nil { save() }
@@ -162,12 +169,14 @@ package final class MembershipController: Component {
 
   private func track(_ change: PresenceChange, at now: MeshInstant, _ outbox: inout EventOutbox) {
     presence = change.table
+    if isLimited { refuseUnvouchedHosts(&outbox) }
+    if isEphemeral, !isRemoved, change.found.contains(where: isPermanent) { refusal = nil }
     let moved: [PeerName] = change.found + change.lost + change.forgotten
     if !moved.isEmpty || change.affects(\.limited) { dial(&outbox) }
     guard moved.contains(where: presence.ephemeral.contains) else { return }
     retireDueHosts(at: now, &outbox)
     outbox.send(.peers(.mesh(.identity(identity))))
-    gossip?.sendEphemeralViews(to: limitedHosts, living: living, &outbox)
+    sendEphemeralViews(&outbox)
   }
 
   private func adopt(_ wanted: Configuration.Mesh, _ outbox: inout EventOutbox) {
@@ -202,7 +211,9 @@ package final class MembershipController: Component {
   private func handle(_ outcome: AuthenticationOutcome, _ outbox: inout EventOutbox) {
     switch outcome {
     case .accepted(let peer):
-      if judge?.limitedNickname(of: peer) == nil { refusal = nil }
+      // Hosts that were retired together still accept each other.
+      let isFellow: Bool = isEphemeral && presence.ephemeral.contains(peer.name)
+      if !isFellow, judge?.limitedNickname(of: peer) == nil { refusal = nil }
       dialer.needsAddresses = true
       outdated.remove(peer.name)
       let named: [HostIdentity] = enrolment?.roster.members(named: peer.name) ?? []
@@ -225,6 +236,10 @@ package final class MembershipController: Component {
     case .refusedBy(let peer, let reason)
     where isEphemeral && reason.code == Refusal.Cause.invalid.rawValue:
       outdated.insert(peer.name)
+    // The member that refuses will hear of this host from the one that accepts it.
+    case .refusedBy(_, let reason)
+    where isEphemeral && reason.code != Refusal.Cause.removed.rawValue && reachesPermanentMember:
+      break
     case .refusedBy(let peer, let reason) where reason.code != Refusal.Cause.cannotAdmit.rawValue:
       // A member that believes itself removed starts no containers.
       if enrolment?.isMember == false || judge?.limitedNickname(of: peer) == nil {
@@ -256,7 +271,7 @@ package final class MembershipController: Component {
         defer { enrolment.merge(grants, now: dependencies.wallClock()) }
         return enrolment.roster.merge(bundle.records)
       }
-    case .farewell(let peer, let signature)?:
+    case .farewell(let peer, let signature)? where peer == message.source:
       guard let host = enrolment?.signer(ofFarewell: signature, named: peer) else { return }
       retirements.setFarewell(of: host, at: dependencies.clock().time)
     case .poll?:
@@ -287,6 +302,27 @@ package final class MembershipController: Component {
     }
   }
 
+  private func receiveEphemeralView(
+    _ bytes: [UInt8], from sender: PeerName, _ outbox: inout EventOutbox
+  ) {
+    guard case .vouching(let bundle, let hosts)? = try? RosterMessage(bytes: bytes) else {
+      return outbox.refuseUnicast(from: sender, problem: "a malformed roster")
+    }
+    update(announcingTo: .nobody, &outbox) { $0.roster.merge(bundle.records) }
+    if isPermanent(sender) { vouched.replace(hosts, of: sender, in: presence) }
+    refuseUnvouchedHosts(&outbox)
+  }
+
+  private func refuseUnvouchedHosts(_ outbox: inout EventOutbox) {
+    let hosts: Set<PeerName> = vouched.unconfirmed(in: presence)
+    if hosts != unconfirmed { outbox.emit(.unconfirmedHosts(hosts)) }
+    unconfirmed = hosts
+  }
+
+  private func sendEphemeralViews(_ outbox: inout EventOutbox) {
+    gossip?.sendEphemeralViews(to: limitedHosts, living: living, unconfirmed: unconfirmed, &outbox)
+  }
+
   private var pollDigest: [UInt8] { gossip?.pollDigest ?? [] }
 
   private func sendRoster(to peer: PeerName, _ outbox: inout EventOutbox) {
@@ -308,7 +344,7 @@ package final class MembershipController: Component {
     guard !limited.isEmpty || !limitedHosts.isEmpty else { return }
     if limited != limitedHosts { outbox.emit(.grants(limited)) }
     limitedHosts = limited
-    gossip?.sendEphemeralViews(to: limited, living: living, &outbox)
+    sendEphemeralViews(&outbox)
     gossip?.sendViews(to: limited, &outbox)
   }
 
@@ -394,9 +430,15 @@ package final class MembershipController: Component {
     return (own + others).filter(enrolment.roster.isMember)
   }
 
+  private func isPermanent(_ peer: PeerName) -> Bool {
+    enrolment?.roster.members(named: peer).contains { $0.kind == .permanent } == true
+  }
+
+  private var reachesPermanentMember: Bool { presence.connected.contains(where: isPermanent) }
+
   /// Whether this host's term may be running, or it waits for the name of its predecessor.
   private var seeksPermanentMember: Bool {
-    isEphemeral && presence.connected.isSubset(of: presence.ephemeral)
+    isEphemeral && !reachesPermanentMember
       && (refusal == nil || refusal?.code == Refusal.Cause.nameTaken.rawValue)
   }
 

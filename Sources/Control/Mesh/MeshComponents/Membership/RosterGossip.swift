@@ -103,15 +103,18 @@ struct RosterGossip {
     outbox.send(.views(.membership, views))
   }
 
-  /// Tells the limited hosts of the ephemeral ones. Only permanent members do, to save traffic.
+  /// Tells the limited hosts of the ephemeral ones. Only permanent members do.
   func sendEphemeralViews(
-    to hosts: [LimitedHost], living: [HostIdentity], _ outbox: inout EventOutbox
+    to hosts: [LimitedHost], living: [HostIdentity], unconfirmed: Set<PeerName>,
+    _ outbox: inout EventOutbox
   ) {
     guard hasEphemeralTags, !hosts.isEmpty, enrolment.host.kind == .permanent else { return }
     let bundle = RecordBundle(
       cluster: lasting.cluster, records: lasting.decisive.records + records(of: living))
     guard bundle.hasEphemeralTags else { return }
-    let view: [UInt8] = RosterMessage.withGrants(bundle, []).bytes
+    let names = Set<PeerName>(enrolment.roster.members.filter(\.isEphemeral).map(\.name))
+    let vouched: [PeerName] = names.subtracting(unconfirmed).sorted()
+    let view: [UInt8] = RosterMessage.vouching(bundle, vouched).bytes
     var views: [PeerName?: [UInt8]] = [:]
     for host in hosts where host.peer != nil { views[host.peer] = view }
     outbox.send(.views(.ephemeralHosts, views))
