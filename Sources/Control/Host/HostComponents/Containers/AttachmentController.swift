@@ -282,7 +282,8 @@ package final class AttachmentController: Component {
     dependencies.logger.info("attached", metadata: attachment.metadata)
     attachment.emit(&outbox)
     // Best effort: the namespace path may be inaccessible, and neighbours can still use ARP.
-    try? announce(attachment.port)
+    try? dependencies.host.announce(attachment.interface)
+    announcements.add(attachment.port)
     // `adopt` may just have added addresses.
     var presence = presence
     presence.addresses = attachment.interface.record.addresses
