@@ -3,6 +3,7 @@
 
     member_peer.py serve PORT...          answers with its hostname, the port and the client
     member_peer.py tcp|udp HOST PORT...   prints the answer of each port, or the error's name
+    member_peer.py call HOST PORT         like udp, but always from the same port
     member_peer.py pool HOST PORT         keeps asking on one connection, without a timeout
     member_peer.py wait HOST PORT         asks once, and then only reads
 """
@@ -39,10 +40,12 @@ def serve_udp(port):
         listener.sendto(answer(port, client), client)
 
 
-def ask_udp(host, port):
+def ask_udp(mode, host, port):
     family, kind, _, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_DGRAM)[0]
     with socket.socket(family, kind) as client:
         client.settimeout(1)
+        if mode == "call":
+            client.bind(("", 5004))
         client.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
         client.sendto(b"?", address)
         print(client.recv(99).decode())
@@ -71,7 +74,7 @@ def main(mode, *arguments):
     host, *ports = arguments
     for port in ports:
         try:
-            ask_udp(host, port) if mode == "udp" else ask_tcp(mode, host, port)
+            (ask_udp if mode in ("udp", "call") else ask_tcp)(mode, host, port)
         except OSError as error:
             print(type(error).__name__)
 

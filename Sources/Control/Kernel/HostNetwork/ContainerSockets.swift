@@ -120,7 +120,8 @@ struct ContainerSockets {
   }
 
   /// Whether a listener may really be a client. The kernel does not tell an unconnected UDP client
-  /// from a server at an ephemeral port, such as WireGuard.
+  /// from a server at an ephemeral port, such as WireGuard. The ports above the ephemeral ones
+  /// count too, since weftd binds some there for lanes and NAT traversal.
   func mayBeClient(port: UInt16, transport: UInt8) -> Bool {
     transport == 17 && port >= ephemeralPortMin
   }

@@ -7,8 +7,9 @@ import Nftables
 // A range of ports has one chain and one rule that jumps there, whatever its length.
 extension ServiceFrontend {
   /// Returns the frontend of a single port, or nil if this frontend does not serve the port.
-  func narrowed(to port: UInt16) -> ServiceFrontend? {
-    guard key.ports.contains(port), !excludedPorts.contains(port) else { return nil }
+  func narrowed(to port: UInt16, evenIfExcluded: Bool = false) -> ServiceFrontend? {
+    guard key.ports.contains(port), evenIfExcluded || !excludedPorts.contains(port)
+    else { return nil }
     guard key.isRange else { return self }
     var single: ServiceFrontend = self
     single.key = Key(key.address, port: port, key.transport)

@@ -112,11 +112,13 @@ struct StaleNATFlowMatcher {
     let isLocal: Bool = local.contains(flow.asked.address)
     let anywhere = SocketAddress(IPv4Address(bits: 0), port: flow.asked.port)
     if isLocal, let single = translations.hostFrontends[anywhere] { return single }
+    // A running call keeps its port when a client on the host draws the same one.
+    let isTranslated: Bool = flow.target != flow.asked
     return translations.ranges.filter {
       $0.key.address.map { $0 == flow.asked.address }
         ?? (isLocal && flow.asked.address != .localhost)
     }
-    .compactMap { $0.narrowed(to: flow.asked.port) }.first
+    .compactMap { $0.narrowed(to: flow.asked.port, evenIfExcluded: isTranslated) }.first
   }
 
   /// Whether a flow forwarded into or out of an overlay subnet should be masqueraded. Nil for other
