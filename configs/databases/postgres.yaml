@@ -19,20 +19,20 @@ services:
       - sh
       - -ec
       - |
-        # Each promotion begins a new timeline. This prints 0 if no member answers.
-        latest_timeline() {
+        # Counts the members beyond a timeline. Each promotion begins a new one.
+        count_beyond() {
           for member in $$(echo $$MEMBERS | tr , ' '); do
-            echo 0
-            psql "host=$$member replication=true connect_timeout=3" -Atc IDENTIFY_SYSTEM \
-              2>/dev/null | cut -d '|' -f 2
-          done | sort -n | tail -n 1
+            timeline=$$(psql "host=$$member replication=true connect_timeout=3" \
+              -Atc IDENTIFY_SYSTEM 2>/dev/null | cut -d '|' -f 2)
+            if [ $${timeline:-0} -gt $$1 ]; then echo; fi
+          done | wc -l
         }
+        # Both others must have moved on: a standby that was promoted by mistake has no follower.
         is_former_primary() {
           [ -e $$PGDATA ] && [ ! -e $$PGDATA/standby.signal ] || return 1
           if psql -tc 'table pg_stat_replication' 2>/dev/null | grep -q quorum; then return 1; fi
-          latest=$$(latest_timeline)
           own=$$(ls $$PGDATA/pg_wal | sed -n 's/[.]history$$//p' | tail -n 1)
-          [ $$latest -gt $$((0x$${own:-1})) ]
+          [ $$(count_beyond $$((0x$${own:-1}))) -ge 2 ]
         }
         if is_former_primary; then
           echo "another member was promoted: becoming a standby; the old data is in $$PGDATA.old"
@@ -42,7 +42,7 @@ services:
         if [ ! -e $$PGDATA ]; then
           rm -rf $$PGDATA.new
           if [ ${HOST:?} = ${FIRST:-host-a} ] && [ ! -e $$PGDATA.old ] &&
-            [ $$(latest_timeline) = 0 ]; then
+            [ $$(count_beyond 0) = 0 ]; then
             printenv PGPASSWORD | initdb --pwfile /dev/stdin --auth-host scram-sha-256 $$PGDATA.new
             echo 'host all,replication all all scram-sha-256' >>$$PGDATA.new/pg_hba.conf
           else
