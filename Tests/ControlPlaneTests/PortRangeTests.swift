@@ -26,10 +26,10 @@ import Testing
   @Test func aProtocolInCapitalsIsAcceptedAndPassedOnInLowerCase() {
     #expect(PortMapping(rawValue: "5000-5010/UDP")?.rawValue == "5000-5010:5000-5010/udp")
     #expect(NetworkLabels.Port("80/Tcp")?.mapping == "80:80/tcp")
-    let labels = LabelService.labels(announcing: [
-      "weft.service": "53/UDP", "weft.publish": "53/UDP",
-    ])
-    #expect(labels.values.count { $0.hasSuffix("53/udp") } == 2)
+    let labels = ["weft.service": "53/UDP", "weft.publish": "LAN:53:53/UDP"]
+    #expect(
+      ContainerDeclaration(name: "dns", labels: labels, image: [:])?.labels
+        == ["weft.service": "53/udp", "weft.publish": "LAN:53:53/udp"])
   }
 
   @Test func aRecordHasOnlyWhatReleasedHostsRead() throws {

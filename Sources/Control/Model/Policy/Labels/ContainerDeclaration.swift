@@ -95,7 +95,17 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
         "the container's name is no DNS name", accepted: "weft.service a name, like web=80")
     }
     labels = given
+    for key in [NetworkLabels.Key.service, .publish].map(\.rawValue) {
+      labels?[key] = given[key].map(Self.lowercasingProtocols)
+    }
     if !parsed.ports.isEmpty, !isOneOff { (service, state) = (names.first, .starting) }
+  }
+
+  /// Hosts before 0.7.0 refuse `/UDP`. The names of interfaces keep their case.
+  private static func lowercasingProtocols(in value: String) -> String {
+    value.split(separator: "/", omittingEmptySubsequences: false).enumerated().map {
+      $0 == 0 ? String($1) : $1.prefix(3).lowercased() + $1.dropFirst(3)
+    }.joined(separator: "/")
   }
 
   /// The keys of `labels` whose origin matters, sorted.

@@ -59,7 +59,7 @@ package struct LabelService: Codable, Equatable {
     )
     var labels: [String: String] = all.filter {
       [service, publish, NetworkLabels.Key.reset.rawValue].contains($0.key)
-    }.mapValues(lowercasingProtocols)
+    }
     guard let parsed = try? NetworkLabels(labels) else { return labels }
     if parsed.ports.contains(where: \.isRange) {
       labels[rangesKey] = labels[service]
@@ -73,13 +73,6 @@ package struct LabelService: Codable, Equatable {
     guard groups[privateKey] != nil else { return labels }
     labels[publish] = nil
     return labels.merging(groups.mapValues { $0.map(\.description).joined(separator: ",") }) { $1 }
-  }
-
-  /// Hosts before 0.7.0 refuse `/UDP`. The names of interfaces keep their case.
-  private static func lowercasingProtocols(in value: String) -> String {
-    value.split(separator: "/", omittingEmptySubsequences: false).enumerated().map {
-      $0 == 0 ? String($1) : $1.prefix(3).lowercased() + $1.dropFirst(3)
-    }.joined(separator: "/")
   }
 
   private static func parse(_ announced: [String: String]) -> NetworkLabels? {
