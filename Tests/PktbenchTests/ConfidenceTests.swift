@@ -48,6 +48,20 @@ import Testing
     #expect(wide.ratio?.pairs == 15 && !wide.isInconclusive)
   }
 
+  @Test(arguments: [(1, 1), (4, 4), (35, 5)])
+  func aVerdictNeedsFivePairs(limit: Int, pairs: Int) throws {
+    let result = try PairedBenchmark(
+      subject: .init(name: "a", against: "b"), schedule: .init(count: 1, limit: limit)
+    )
+    .measure(in: ScenarioRun(), ours: { Sample(value: 2) }, theirs: { Sample(value: 1) })
+    #expect(result.ratio?.pairs == pairs && result.isInconclusive == (pairs < 5))
+  }
+
+  @Test func aPreciseTieIsLevelAndNeedsNoMorePairs() throws {
+    let tie = report([try measure([99, 101])])
+    #expect(ReportPage(tie).html.contains("level in 1 of 1") && !tie.text().contains("--pairs-max"))
+  }
+
   @Test func sidesThatCannotBeToldApartAreInconclusiveInEveryFormat() throws {
     let result = try measure([80, 120, 130])
     let report = report([result])

@@ -31,7 +31,7 @@ extension LiveScenarioTests {
   private var report: BenchmarkReport {
     var fast = BenchmarkResult(name: "encap", size: 64, ours: 2e6, unit: "frames/s", lost: 0)
     (fast.against, fast.theirs) = ("a|<b>", 1e6)
-    fast.ratio = .init(median: 2, min: 1.5, max: 2.5, pairs: 3)
+    fast.ratio = .init(median: 2, min: 1.5, max: 2.5, pairs: 5)
     let void = BenchmarkResult(name: "encap", size: 512, ours: 1, unit: "frames/s", lost: 1)
     let other = BenchmarkResult(name: "decap", size: 64, ours: 1e6, unit: "frames/s", lost: 0)
     return BenchmarkReport(machine: MachineLoadMonitor().report(), measures: [fast, void, other])

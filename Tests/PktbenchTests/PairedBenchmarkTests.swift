@@ -42,7 +42,9 @@ struct PairedBenchmarkTests {
     } theirs: {
       Sample(frames: theirs.next() ?? 0, seconds: 2, cpuSeconds: 2, lost: 7)
     }
-    #expect(measure.ratio == .init(median: 3, min: 2, max: 4, pairs: 3, rounds: [2, 4, 3]))
+    #expect(
+      measure.ratio
+        == .init(median: 3, min: 2, max: 4, pairs: 3, rounds: [2, 4, 3], inconclusive: true))
     #expect(measure.ours == 15 && measure.theirs == 5)
     #expect(measure.perCPUSecond == .init(ours: 7.5, theirs: 5))
     #expect(measure.idleBreaths == 0.25)

@@ -11,7 +11,7 @@ import Testing
 extension LiveScenarioTests {
   private func plan(_ scenario: any Scenario.Type, seconds: Double) throws -> ScenarioPlan {
     var plan = try scenario.description.plan(for: ScenarioRequest())
-    plan.pairs = 1
+    (plan.pairs, plan.pairsMax) = (1, nil)
     plan.seconds = seconds
     return plan
   }
@@ -87,7 +87,7 @@ extension LiveScenarioTests {
     var plan = try EncapScenario.description.plan(for: requested)
     #expect(plan.against == ["vxlan", "kernel-vxlan", "kernel-vxlan-rps"])
     plan.against = ["vxlan", "kernel-vxlan", "spin"]
-    plan.pairs = 1
+    (plan.pairs, plan.pairsMax) = (1, nil)
     plan.seconds = 0.05
     let measures = try measured(EncapScenario.self, plan)
     #expect(measures.map(\.size) == [60, 60, 60, 1500, 1500, 1500])

@@ -4,7 +4,7 @@
 struct ReportPage {
   private let report: BenchmarkReport
 
-  /// Ratios within this factor of 1 count as a tie.
+  /// An interval within this factor of 1 counts as a tie.
   private static let levelFactor: Double = 1.1
 
   init(_ report: BenchmarkReport) { self.report = report }
@@ -54,9 +54,9 @@ struct ReportPage {
   }
 
   private static func verdict(of measure: BenchmarkResult) -> String {
-    guard !measure.isInconclusive else { return "inconclusive" }
-    let ratio: Double = measure.shownRatio?.value ?? 1
-    return ratio >= levelFactor ? "faster" : ratio <= 1 / levelFactor ? "slower" : "level"
+    guard let ratio = measure.shownRatio, !measure.lacksPairs else { return "inconclusive" }
+    if ratio.low > 1 / levelFactor, ratio.high < levelFactor { return "level" }
+    return measure.isInconclusive ? "inconclusive" : ratio.value > 1 ? "faster" : "slower"
   }
 
   private var headline: String {
@@ -84,8 +84,9 @@ struct ReportPage {
       <span>Weft : the other</span><span>busy cores</span></div>
       \(markup: compared.map(row))</div>
       <p class="dim">A bar is the ratio of the two sides' medians, and its line is the confidence \
-      interval from pairs that were measured in turn. A line that includes 1 is inconclusive; \
-      otherwise, within 10 % is called level. Busy cores are those of the \
+      interval from pairs that were measured in turn. A line within 10 % of 1 is called level. \
+      Any other that includes 1 is inconclusive, as is one from fewer than five pairs. \
+      Busy cores are those of the \
       whole machine, with the programs that send and receive; in shared memory each switch has \
       one core. testpmd only hands frames on, and encapsulates nothing.</p>
       """
@@ -93,7 +94,8 @@ struct ReportPage {
 
   private func row(_ measure: BenchmarkResult) -> HTMLFragment {
     guard let ratio = measure.shownRatio else { return "" }
-    let remark: String = measure.isInconclusive ? "inconclusive" : measure.isNoisy ? "noisy" : ""
+    let remark: String =
+      Self.verdict(of: measure) == "inconclusive" ? "inconclusive" : measure.isNoisy ? "noisy" : ""
     let place: (Double) -> Double = PageStyle.place(of:)
     let (even, median): (Double, Double) = (place(1), place(ratio.value))
     let cores: String =

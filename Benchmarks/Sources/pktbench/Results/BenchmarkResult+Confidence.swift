@@ -47,12 +47,18 @@ extension BenchmarkResult {
     }
   }
 
+  /// Whether there are too few pairs for a verdict: equal sides agree in four of them by chance in
+  /// one run of eight.
+  var lacksPairs: Bool { ratio.map { $0.pairs < 5 } ?? false }
+
   /// Whether the measurement does not tell which side is better.
-  var isInconclusive: Bool { shownRatio.map { $0.low <= 1 && $0.high >= 1 } ?? false }
+  var isInconclusive: Bool { shownRatio.map { lacksPairs || $0.low <= 1 && $0.high >= 1 } ?? false }
 
   /// Whether Weft's figure is uncertain by more than 10 %.
   var isNoisy: Bool { rounds.map { !Estimate(ours, rounds: $0).isWithin(0.1) } ?? false }
 
   /// Whether further rounds are needless. Equal sides never come apart, so a narrow tie is settled.
-  var isSettled: Bool { !isNoisy && shownRatio?.isWithin(isInconclusive ? 0.05 : 0.1) != false }
+  var isSettled: Bool {
+    !lacksPairs && !isNoisy && shownRatio?.isWithin(isInconclusive ? 0.05 : 0.1) != false
+  }
 }

@@ -40,8 +40,10 @@ extension BenchmarkReport {
   var notes: [String] {
     var notes: [String] = caveats ?? []
     if measures.contains(where: \.isInconclusive) {
+      let isOpen: Bool = measures.contains { $0.isInconclusive && !$0.isSettled }
       notes.append(
-        "A ratio is inconclusive if its interval includes 1. A higher --pairs-max may narrow it.")
+        "A ratio is inconclusive if its interval includes 1, or if it has fewer than five pairs."
+          + (isOpen ? " A higher --pairs-max may decide it." : ""))
     }
     if measures.contains(where: { ($0.idleBreaths ?? 0) > BenchmarkResult.idleBreathsMax }) {
       notes.append(
