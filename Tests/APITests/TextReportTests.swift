@@ -78,7 +78,7 @@ import Testing
     let text = TextReport.text(status)
     for title in ["Workers", "Ports", "Endpoints", "Drops"] { #expect(!text.contains(title)) }
     #expect(text.contains("Addresses: none\n"))
-    #expect(text.hasSuffix("15552 for bursts and what is sent\n"))
+    #expect(text.hasSuffix("underlay 23 times\n"))
   }
 
   @Test func socketsAreShownWithTheReasonForThem() throws {
