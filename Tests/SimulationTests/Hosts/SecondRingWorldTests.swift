@@ -141,8 +141,9 @@ private struct RingStory {
     world.pass(.seconds(150))
     let dispatchers: [Dispatcher] = hosts.compactMap(\.daemon?.dispatcher)
     let problems = dispatchers.flatMap { $0.statusReport(startedAt: world.now).codedProblems }
-    if WorldRun.hasFigures { print("figure: \(problems.count) problems: \(problems.prefix(3))") }
-    #expect(problems.contains { $0.message.contains("172.22.1.") }, "\(problems)")
+    for address in given[0].intersection(given[1]) {
+      #expect(problems.contains { $0.message.contains(" \(address) is ") }, "\(address)")
+    }
     #expect(dispatchers.allSatisfy { $0.presence.connected.count == world.machines.count - 1 })
   }
 }

@@ -70,7 +70,7 @@ final class NetworkDirectory {
     }
     expiredProposers.subtract(change.found)
     drop(change.retired, &outbox)
-    if isAffected { rebuild(&outbox) }
+    if isAffected || !others.isEmpty && change.affects(\.rangeOwners) { rebuild(&outbox) }
   }
 
   /// Call every second.
