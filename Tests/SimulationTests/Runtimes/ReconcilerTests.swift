@@ -82,9 +82,7 @@ import Testing
 
   @Test func aStopThroughTheProxyEndsTheAttemptsForGood() {
     blockRestart()
-    let id: String = DockerName.short(SimulatedDocker.fullID(0))
-    docker.adapter.tell { $0.prepareStop(of: id) { _ in } }
-    withoutWeftd([.stop(container: 1)])
+    withoutWeftd([.stop(container: 0), .stop(container: 1)])
     #expect(docker.containers[0]?.run == nil && problems.isEmpty)
   }
 
@@ -102,6 +100,56 @@ import Testing
     #expect(dispatcher?.addresses?.holder(of: address) == "\(Owner.stoppedContainers)")
     withoutWeftd([.remove(container: 0)])
     #expect(dispatcher?.addresses?.holder(of: address) == nil)
+  }
+
+  @Test func aReservationYieldsToAStaticAddressBeforeComposeStartsBoth() {
+    send([.create(name: "web", application: "web", policy: "no", from: .fresh)])
+    let address: IPv4Address? = docker.containers[0]?.endpoint?.address
+    docker.perform(
+      .create(name: "db", application: "db", policy: "no", from: .fresh), isProxied: false)
+    docker.containers[1]?.endpoint?.address = address
+    world.pass(.milliseconds(300))
+    for number in 0...1 { docker.start(number) { #expect($0 == nil) } }
+    docker.awaitStarts()
+    #expect(docker.containers[1]?.run?.address == address)
+  }
+
+  @Test func aCopyWithTheMACAddressOfARunningContainerLeavesItsAddressAlone() {
+    let copy = DockerCall.create(name: "copy", application: "copy", policy: "no", from: .copy)
+    for call in [.inspect(container: run("db")), copy] { docker.perform(call, isProxied: false) }
+    docker.start(1) { #expect($0?.contains("MAC address is in use") == true) }
+    docker.awaitStarts()
+    #expect(dispatcher?.addresses?.containerAddresses.map(\.name) == ["db"])
+  }
+
+  /// Creates an endpoint on the proxy's network.
+  private func arrive(_ number: Int, as name: String) throws -> ProxyEndpoint {
+    let options = DockerProxyEndpointOptions(
+      container: SimulatedDocker.fullID(number), addresses: [.defaultSubnet], name: "generated",
+      hosts: DockerHostsFile(path: "", hostname: nil, domain: nil), isMoved: false)
+    let endpoint = try #require(DockerEndpoint("2000000\(number)"))
+    var answer: Result<ProxyEndpoint, ServiceError>?
+    docker.adapter.tell {
+      $0.prepare(.init(endpoint, options, name: name, servers: [])) { answer = $0 }
+    }
+    world.wait("an address") { answer != nil }
+    return try #require(answer).get()
+  }
+
+  @Test func onTheProxysNetworkAReplacementGetsTheAddressOfItsName() throws {
+    let first: ProxyEndpoint = try arrive(0, as: "web")
+    let address: IPv4Address = try #require(first.addresses.first).address
+    let station: Int = world.addStation(
+      at: "/sandbox", address, MACAddress(bits: 2), on: docker.machine)
+    docker.adapter.tell { $0.join(first, in: "/sandbox", labels: .read(nil)) { _ in } }
+    #expect(docker.machine.lookUp("web") == ["\(address)"])
+    world.detach(station, suddenly: true)
+    send([.remove(container: 0)])
+    #expect(try arrive(1, as: "other").addresses != first.addresses)
+    // The replacement starts with a copy of the endpoint, and then gets its own.
+    let copy: ProxyEndpoint = try arrive(0, as: "web")
+    docker.adapter.tell { $0.cancelArrival(at: copy.endpoint) }
+    #expect(try arrive(2, as: "web").addresses == first.addresses)
   }
 
   @Test func aRenamingWithoutWeftdEndsTheFormerName() {

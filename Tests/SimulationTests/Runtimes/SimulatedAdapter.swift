@@ -22,13 +22,22 @@ final class SimulatedAdapter {
     case failureByExitCode
   }
 
-  /// The model's containers have no interfaces that weftd attaches itself.
-  private struct NoLinks: NamespaceLinks {
+  /// The simulation has one thread.
+  private struct Links: NamespaceLinks, @unchecked Sendable {
+    unowned let machine: HostWorld.Machine
+
     func path(_ id: String) -> String { "/run/weft/\(Owner.linkDirectory)/\(id)" }
-    func leads(_ id: String, to namespace: String) -> Bool { false }
-    func exists(_ path: String) -> Bool { false }
-    func make(_ id: String, to namespace: String) {}
-    func remove(_ id: String) {}
+    func exists(_ path: String) -> Bool { machine.network.runtimePaths[path] != nil }
+    func remove(_ id: String) { machine.network.runtimePaths[path(id)] = nil }
+
+    func leads(_ id: String, to namespace: String) -> Bool {
+      let paths: [String: Int] = machine.network.runtimePaths
+      return exists(namespace) && paths[path(id)] == paths[namespace]
+    }
+
+    func make(_ id: String, to namespace: String) {
+      machine.network.runtimePaths[path(id)] = machine.network.runtimePaths[namespace]
+    }
   }
 
   private unowned let docker: SimulatedDocker
@@ -63,7 +72,9 @@ final class SimulatedAdapter {
   func tell(_ body: (DockerContainers) throws -> Void) rethrows {
     guard let dispatcher = docker.machine.daemon?.dispatcher else { return }
     defer { world.settle(docker.machine) }
-    try dispatcher.reconcile { try body($0.docker(driver: "weft", links: NoLinks())) }
+    try dispatcher.reconcile {
+      try body($0.docker(driver: "weft", links: Links(machine: docker.machine)))
+    }
   }
 
   private func soon(_ step: @escaping (SimulatedAdapter) -> Void) {
@@ -140,7 +151,8 @@ final class SimulatedAdapter {
     facts.process = Int32(container.run?.station ?? -1) + 1
     facts.hasProxySettings = container.hasProxySettings
     facts.isNamedInRequests = docker.version >= 29
-    facts.hasRestartPolicy = container.policy != "no"
+    (facts.restartPolicy, facts.exitCode) = (.init(rawValue: container.policy), container.exitCode)
+    facts.wasStoppedAfterFailure = container.wasStoppedAfterFailure
     if defect != .failureByExitCode || [128, 255].contains(container.exitCode) {
       facts.startError = container.startError
     }

@@ -45,6 +45,7 @@ final class SimulatedDocker {
     var isRestarting = false
     var startError = ""
     var exitCode = 0
+    var wasStoppedAfterFailure = false
   }
 
   /// The major version.
@@ -90,7 +91,10 @@ final class SimulatedDocker {
     case .start(let number):
       start(number) { [world] in if let error = $0 { world.fail("no start: \(error)") } }
       awaitStarts()
-    case .stop(let number): end(number)
+    case .stop(let number):
+      let hasFailed: Bool = containers[number]?.startError.isEmpty == false
+      containers[number]?.wasStoppedAfterFailure = isProxied && hasFailed
+      end(number)
     case .remove(let number):
       containers[number] = nil
       adapter.report(changeOf: number)

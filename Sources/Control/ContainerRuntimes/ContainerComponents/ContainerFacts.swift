@@ -15,6 +15,12 @@ package struct ContainerFacts: Sendable {
     case changing
   }
 
+  package enum RestartPolicy: String, Sendable {
+    case always
+    case unlessStopped = "unless-stopped"
+    case onFailure = "on-failure"
+  }
+
   /// The container's place on one of Docker's networks.
   package struct Endpoint: Sendable {
     package let network: String
@@ -77,7 +83,12 @@ package struct ContainerFacts: Sendable {
   /// The number of the signal that `docker stop` sends.
   package var stopSignal: String = "15"
   package var isRemovedOnExit: Bool = false
-  package var hasRestartPolicy: Bool = false
+  package var restartPolicy: RestartPolicy?
+  package var exitCode: Int = 0
+  /// Docker 28 forgets this at any attempt to start the container.
+  package var wasStoppedByUser: Bool = false
+  /// See `IgnoredStops`.
+  package var wasStoppedAfterFailure: Bool = false
   /// Why the last start failed; empty if it succeeded.
   package var startError: String = ""
 

@@ -58,7 +58,7 @@ extension DockerContainers {
   /// Stops new connections to a replica that the user is about to stop, and replies with its
   /// service when the stop may proceed.
   package func prepareStop(of id: String, _ reply: @escaping Reply<[String]>) {
-    recovery.cancel(id)
+    if recovery.isOwed(id) { inspections.request(id) }
     guard let service = replicas.drain(id) else { return reply(.success([])) }
     drains[id, default: []].append(reply)
     guard !agenda.isSet(.drain(id)) else { return }

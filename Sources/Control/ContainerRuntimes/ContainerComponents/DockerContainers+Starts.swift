@@ -49,6 +49,7 @@ extension DockerContainers {
     guard let sandbox = request.netns, let prefix = request.addresses.first?.certain else {
       throw ServiceError(.invalidRequest, "the endpoint has no sandbox or no address")
     }
+    try addresses.checkJoin(of: container.fullID, with: prefix.address)
     var applicant: Applicant?
     if let facts = container.facts, let own = container.endpoint, let pool = own.pool {
       applicant = Applicant(facts, own.wish, in: pool)
@@ -104,8 +105,11 @@ extension DockerContainers {
   /// Nil unless the endpoint is on the proxy's network and has yet to join.
   package func arrival(at endpoint: DockerEndpoint) -> ProxyEndpoint? { linked.arrivals[endpoint] }
 
-  /// Docker may delete an endpoint that never joined.
-  package func cancelArrival(at endpoint: DockerEndpoint) { linked.arrivals[endpoint] = nil }
+  /// Call if an endpoint is deleted before it joins, or turns out to be a copy of another.
+  package func cancelArrival(at endpoint: DockerEndpoint) {
+    guard let arrival = linked.arrivals.removeValue(forKey: endpoint) else { return }
+    if linked.isIdle(arrival.id) { host.release(nil, of: linked.owner(arrival.id)) }
+  }
 
   package func join(
     _ arrival: ProxyEndpoint, in sandbox: String, labels: StartingContainer.Labels,
@@ -113,7 +117,7 @@ extension DockerContainers {
   ) {
     let id: String = arrival.id
     linked.afterAttachment(of: id) { [unowned self] in
-      cancelArrival(at: arrival.endpoint)
+      linked.arrivals[arrival.endpoint] = nil
       inspections.discardRunning(of: id)
       do {
         guard let join = try linked.join(arrival, in: sandbox, declaration(ofLinked: id, labels))

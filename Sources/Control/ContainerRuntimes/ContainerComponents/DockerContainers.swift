@@ -58,8 +58,7 @@ package final class DockerContainers {
     recorder = AddressRecorder(host: host, agenda: agenda, statics: statics)
     names = ContainerNames(host)
     linked = LinkedInterfaces(host, agenda, links, saved: saved.attachments)
-    recovery = RestartRecovery(
-      host, agenda, inspections, driver: driver, cancelled: saved.cancelledRestarts)
+    recovery = RestartRecovery(host, agenda, inspections, driver: driver)
     declarations = StoredRecords(all: saved.declarations, kind: .dockerLabels, host: host)
     audit()
   }
@@ -70,7 +69,7 @@ package final class DockerContainers {
     switch event {
     case .connected(let existing):
       isConnected = true
-      unseen = Set(existing + recovery.recordedContainers).union(known.keys)
+      unseen = Set(existing).union(known.keys)
         .union(linked.records.all.keys).union(declarations.all.keys)
         .union(host.owners.compactMap(\.linkedContainer))
         .union(host.history.containers.filter { $0.database == nil }.map(\.id))
@@ -229,7 +228,11 @@ package final class DockerContainers {
     host.setNetworking(nil, of: id, in: [])
     replicas.forget(id)
     linked.releaseAddresses(of: facts)
-    recorder.record(stopped: facts)
+    // Compose is about to start both containers at once, and the two must not share a wish then.
+    for displaced in recorder.record(stopped: facts) {
+      resting.insert(displaced)
+      inspections.request(displaced)
+    }
     // Docker sends no event when a restart fails, or when a stopped container is connected.
     guard facts.phase == .stopped, resting.contains(id) else { return inspectAtRest(id) }
     guard !recovery.isOwed(id) else { return }

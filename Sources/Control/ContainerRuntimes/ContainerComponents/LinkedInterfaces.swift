@@ -187,12 +187,16 @@ final class LinkedInterfaces {
 
   // MARK: Stopped containers
 
-  /// Leaves a stopped container's addresses to the history, unless they come from `weft attach`.
+  /// Whether the container needs no addresses. Those of `weft attach` stay while it is stopped.
+  func isIdle(_ id: String) -> Bool {
+    records[id] == nil && attaching[id] == nil && attachment(of: id) == nil
+      && !arrivals.values.contains { $0.id == id }
+  }
+
+  /// Leaves a stopped container's addresses to the history.
   func releaseAddresses(of facts: ContainerFacts) {
     let held: [IPv4Prefix] = host.addresses(of: owner(facts.id))
-    guard !held.isEmpty, records[facts.id] == nil, attachment(of: facts.id) == nil,
-      !arrivals.values.contains(where: { $0.id == facts.id })
-    else { return }
+    guard !held.isEmpty, isIdle(facts.id) else { return }
     host.assign(held.map { facts.address($0, recognition: .runtime) }, to: facts.id, areAll: false)
     host.release(nil, of: owner(facts.id))
   }

@@ -21,6 +21,8 @@ final class ReplicaTracker {
   }
 
   private static let pauseMax: Duration = .seconds(2)
+  /// Each search enters a namespace, so the control plane makes few at a time.
+  private static let batch: (countMax: Int, gap: Duration) = (16, .milliseconds(25))
   /// After this time, a replica that has survived a stop gets connections again.
   private static let stopTimeout: Duration = .seconds(600)
 
@@ -46,9 +48,9 @@ final class ReplicaTracker {
     let port = facts.declaration?.parsed?.ports.first { !$0.isRange }
     let hasListened: Bool = port == nil || replicas[id]?.hasListened == true
     replicas[id] = Replica(facts: facts, paths: paths, hasListened: hasListened)
-    if let port, facts.health == nil, !hasListened {
+    if let port, facts.health == nil, !hasListened, searches[id] == nil {
       let awaited = AwaitedPort(paths: paths, number: port.target, transport: port.transport.number)
-      searches[id] = searches[id] ?? Search(port: awaited, due: host.now)
+      searches[id] = Search(port: awaited, due: host.now)
       search([id])
     }
     publish(id)
@@ -93,9 +95,11 @@ final class ReplicaTracker {
       }
     }
     guard let next = searches.values.map(\.due).min() else { return }
-    agenda.set(.listeners, after: host.now.duration(to: max(next, host.now))) { [unowned self] in
+    let delay: Duration = host.now.duration(to: max(next, host.now.advanced(by: Self.batch.gap)))
+    agenda.set(.listeners, after: delay) { [unowned self] in
       // Some replicas never listen. Searches that come a little early share one wake-up.
-      search(searches.filter { $1.due <= host.now.advanced(by: $1.pause / 2) }.keys.sorted())
+      let due = searches.filter { $1.due <= host.now.advanced(by: $1.pause / 2) }
+      search(due.sorted { $0.value.due < $1.value.due }.prefix(Self.batch.countMax).map(\.key))
     }
   }
 

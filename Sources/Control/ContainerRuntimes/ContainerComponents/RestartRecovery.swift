@@ -19,30 +19,20 @@ final class RestartRecovery {
   private var starting: [String: Set<IPv4Address>] = [:]
   /// The containers that wait for the end of another start.
   private var waiting: Set<String> = []
-  /// Docker ignores the stop of a container that is down, so only this record tells of it.
-  private var cancelled: StoredRecords<Bool>
 
   init(
-    _ host: any ContainerHost, _ agenda: Agenda, _ inspections: InspectionQueue, driver: String,
-    cancelled: [String: Bool]
+    _ host: any ContainerHost, _ agenda: Agenda, _ inspections: InspectionQueue, driver: String
   ) {
     (self.host, self.agenda, self.inspections, self.driver) = (host, agenda, inspections, driver)
-    self.cancelled = StoredRecords(all: cancelled, kind: .cancelledRestart, host: host)
   }
 
-  var recordedContainers: [String] { Array(cancelled.all.keys) }
   var isEmpty: Bool { owed.isEmpty }
 
   func isOwed(_ id: String) -> Bool { owed[id] != nil }
 
   func observe(_ facts: ContainerFacts) {
     let id: String = facts.id
-    // Each successful start clears the error, so a container that the user has stopped has none.
-    // Whoever starts a container for the first time sees the error, and decides.
-    guard facts.phase == .stopped, facts.hasRun, facts.hasRestartPolicy, blamesWeft(facts) else {
-      return forget(id)
-    }
-    guard cancelled[id] == nil else { return }
+    guard facts.phase == .stopped, blamesWeft(facts), isMeantToRun(facts) else { return forget(id) }
     owed[id] = (facts, owed[id]?.pause ?? .seconds(1))
     guard starting[id] == nil, !agenda.isSet(.restart(id)) else { return }
     // Docker's requests would not tell two containers with one wish apart.
@@ -51,6 +41,19 @@ final class RestartRecovery {
     else { return _ = waiting.insert(id) }
     starting[id] = wishes
     agenda.effects.append(.command(.start, id: id))
+  }
+
+  /// Tells Docker's restart from a start by hand, whose user has seen the error.
+  private func isMeantToRun(_ facts: ContainerFacts) -> Bool {
+    guard facts.hasRun, !facts.wasStoppedAfterFailure else { return false }
+    return switch facts.restartPolicy {
+    case nil: false
+    // Docker starts even a stopped container at boot.
+    case .always: true
+    case .unlessStopped: !facts.wasStoppedByUser
+    // A failed start turns the exit code 0 of a finished job into 128.
+    case .onFailure: !facts.wasStoppedByUser && facts.exitCode != 128
+    }
   }
 
   /// The exit code tells nothing: after a failed restart it is still the application's.
@@ -86,13 +89,8 @@ final class RestartRecovery {
     for other in exchange(&waiting, with: []).sorted() { inspections.request(other) }
   }
 
-  /// Call when the user stops a container.
-  func cancel(_ id: String) {
-    if owed.removeValue(forKey: id) != nil { cancelled[id] = true }
-  }
-
   func forget(_ id: String) {
-    (owed[id], cancelled[id]) = (nil, nil)
+    owed[id] = nil
     agenda.cancel(.restart(id))
   }
 

@@ -10,7 +10,6 @@ package import Store
 package struct SavedContainers: Sendable {
   var attachments: [String: ManualAttachment] = [:]
   var declarations: [String: ContainerDeclaration] = [:]
-  var cancelledRestarts: [String: Bool] = [:]
   /// By full container ID.
   var podmanReplicas: [String: PodmanLabelsRequest] = [:]
 
@@ -19,7 +18,6 @@ package struct SavedContainers: Sendable {
   package init(_ stored: StoredState, from path: String) throws(StoreError) {
     attachments = try stored.records(.dockerContainer, from: path)
     declarations = try stored.records(.dockerLabels, from: path)
-    cancelledRestarts = try stored.records(.cancelledRestart, from: path)
     podmanReplicas = try stored.records(.podmanReplica, from: path)
   }
 }

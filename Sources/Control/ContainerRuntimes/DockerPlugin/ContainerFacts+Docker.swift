@@ -12,7 +12,7 @@ extension ContainerFacts {
   init(_ container: DockerContainer, domain: String?) {
     self.init(fullID: container.Id, name: container.name, phase: container.phase)
     let networks: [String: DockerContainer.Endpoint] = container.NetworkSettings.Networks ?? [:]
-    hasRun = container.State.StartedAt?.hasPrefix("0001") != true
+    hasRun = container.hasRun
     process = container.State.Pid
     if phase == .running, container.hasNamespace {
       sandbox = container.NetworkSettings.SandboxKey ?? ""
@@ -47,7 +47,8 @@ extension ContainerFacts {
       container.State.Paused == true ? .failing : .init(health: container.State.Health?.Status)
     (bindings, stopSignal) = (container.bindings, container.stopSignal)
     isRemovedOnExit = container.HostConfig.AutoRemove == true
-    hasRestartPolicy = !["", "no"].contains(container.HostConfig.RestartPolicy?.Name ?? "")
+    exitCode = container.State.ExitCode ?? 0
+    restartPolicy = RestartPolicy(rawValue: container.HostConfig.RestartPolicy?.Name ?? "")
     startError = container.State.Error ?? ""
   }
 }

@@ -38,6 +38,11 @@ extension ContainerWatcher {
     guard let arrival = await reconciler.read({ $0.arrival(at: endpoint) }),
       let sandbox = request.SandboxKey
     else { return nil }
+    guard await !isCopy(request, of: arrival.options.container) else {
+      // The container gets its own endpoint after the start.
+      await reconciler.tell { $0.cancelArrival(at: endpoint) }
+      return .init(InterfaceName: nil, StaticRoutes: [], DisableGatewayService: true)
+    }
     let labels: StartingContainer.Labels = await labels(ofStarting: arrival.options.container)
     let join: ProxyJoin = try await reconciler.ask {
       $0.join(arrival, in: sandbox, labels: labels, $1)
@@ -50,6 +55,15 @@ extension ContainerWatcher {
     return .init(
       InterfaceName: .init(SrcName: endpoint.containerEnd, DstPrefix: endpoint.interfacePrefix),
       StaticRoutes: routes.map { .init(Destination: $0) }, DisableGatewayService: true)
+  }
+
+  /// Whether the joining container has the endpoint of another. Tools copy containers that have run.
+  private func isCopy(_ request: DockerPluginRequest.Endpoint, of original: String) async -> Bool {
+    guard isEngineUp, files.container(original)?.hasRun != false else { return false }
+    do { return try await entry(of: request, known: nil)?.Id ?? original != original } catch {
+      log(error, in: "join")
+      return false
+    }
   }
 
   /// Docker 26 and 27 regenerate /etc/hosts just before moving the interface, without an event.

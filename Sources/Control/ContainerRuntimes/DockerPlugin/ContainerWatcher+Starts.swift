@@ -76,7 +76,16 @@ extension ContainerWatcher {
         || entry.NetworkSettings?.Networks?.contains { $1.IPAMConfig?.IPv4Address == wanted }
           == true
     }.map(\.Id)
-    let starting: [String] = await locked(among: asking)
+    var starting: [String] = await locked(among: asking)
+    // The request may be that of a running container which is being connected. A slow answer here
+    // only leads to a refusal at the join.
+    if name == nil, starting.count == 1, let address = request.address,
+      let owner = await reconciler.read({ $0.container(startingWith: address) }),
+      owner != DockerName.short(starting[0]),
+      await !engine.isLocked(starting[0], for: .milliseconds(200))
+    {
+      starting = []
+    }
     let stored: [DockerContainer] = starting.compactMap(files.container)
     return stored.count == starting.count ? stored.map { ContainerFacts($0, domain: nil) } : nil
   }
@@ -87,7 +96,7 @@ extension ContainerWatcher {
     let (answers, continuation) = AsyncStream.makeStream(of: (id: String, isLocked: Bool).self)
     // Not a task group, which would wait for the very start that waits for this function.
     for id in identifiers {
-      Task { [engine] in continuation.yield((id, await engine.isLocked(id))) }
+      Task { [engine] in continuation.yield((id, await engine.isLocked(id, for: .seconds(4)))) }
     }
     var left: [String] = identifiers
     for await answer in answers.prefix(identifiers.count) where !answer.isLocked {
@@ -168,7 +177,7 @@ extension ContainerWatcher {
     found.endpoint?.pool = NetworkPool(subnet: subnet, range: subnet)
   }
 
-  private func entry(
+  func entry(
     of request: DockerPluginRequest.Endpoint, known fullID: String?
   ) async throws -> ListEntry? {
     if let fullID { return try await entry(of: fullID) }

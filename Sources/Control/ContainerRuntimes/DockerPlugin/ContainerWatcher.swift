@@ -18,6 +18,7 @@ package actor ContainerWatcher {
   let engine: DockerClient
   let networks: NetworkDriver
   let logger: Logger
+  private let ignoredStops: IgnoredStops
   var files: DockerFiles
   /// Whether the stream of events is open.
   private(set) var isEngineUp: Bool = false
@@ -41,6 +42,7 @@ package actor ContainerWatcher {
     let links = NamespaceSymlinks(directory: "\(directory)/\(Owner.linkDirectory)")
     reconciler = ReconcilerClient(control: control, driver: name, links: links)
     networks = NetworkDriver(reconciler, networks: saved, logger: logger)
+    ignoredStops = IgnoredStops(in: directory)
     files = DockerFiles(settingsPath: settings, engineSocket: engineSocket)
     engine = DockerClient.forDaemon(socketPath: engineSocket)
   }
@@ -131,7 +133,10 @@ package actor ContainerWatcher {
     let result: Result<ContainerFacts?, ServiceError> = await outcome {
       let container: DockerContainer? = try await engine.container(id)
       listing.details[id] = container.flatMap { $0.State.Pid > 0 ? InspectedDetails($0) : nil }
-      guard let container else { return nil }
+      guard let container else {
+        ignoredStops.remove(id)
+        return nil
+      }
       return try await facts(of: container)
     }
     await reconciler.tell { $0.finishInspection(of: id, result) }
@@ -158,7 +163,13 @@ package actor ContainerWatcher {
     facts.asksResolverFromBridge = container.asksResolver(outside: await networks.internals)
     if facts.sandbox != nil {
       facts.networking.networks = try await describe(endpoints)
-      facts.imageKeys = try await imageKeys(of: container)
+      // These keys only serve a warning.
+      do { facts.imageKeys = try await imageKeys(of: container) } catch { log(error, in: "image") }
+    }
+    if !facts.startError.isEmpty {
+      facts.wasStoppedByUser = files.container(container.Id)?.HasBeenManuallyStopped == true
+      facts.wasStoppedAfterFailure = ignoredStops.contains(
+        facts.id, startedAt: container.State.StartedAt ?? "")
     }
     for (index, endpoint) in facts.endpoints.enumerated() {
       let id: String = endpoints[endpoint.network]?.NetworkID ?? ""

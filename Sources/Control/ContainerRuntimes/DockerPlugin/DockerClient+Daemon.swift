@@ -74,11 +74,11 @@ extension DockerClient {
     try await fetch("/containers/\(FormParameters.encoded(name))/json")
   }
 
-  /// Whether the container cannot be inspected for some seconds, as during its start.
-  func isLocked(_ container: String) async -> Bool {
+  /// Whether the container cannot be inspected for this long, as during its start.
+  func isLocked(_ container: String, for time: Duration) async -> Bool {
     struct Anything: Decodable {}
     do {
-      let _: Anything? = try await fetch("/containers/\(container)/json", timeout: .seconds(4))
+      let _: Anything? = try await fetch("/containers/\(container)/json", timeout: time)
       return false
     } catch {
       return true

@@ -18,6 +18,7 @@ struct DockerContainer: Decodable, Sendable {
     let Restarting: Bool?
     /// The error from the last failed start.
     let Error: String?
+    let ExitCode: Int?
     let Status: String?
     let Paused: Bool?
     let Health: HealthState?
@@ -103,12 +104,16 @@ struct DockerContainer: Decodable, Sendable {
   let Config: Configuration
   let HostConfig: HostConfiguration
   let NetworkSettings: Settings
+  /// Only Docker's files have this.
+  let HasBeenManuallyStopped: Bool?
 
   /// The label that lists extra DNS names, separated by commas or whitespace.
   private static let label: String = "weft.names"
 
   /// The ID as shown by `docker ps`.
   var shortIdentifier: String { String(Id.prefix(DockerName.shortLength)) }
+
+  var hasRun: Bool { State.StartedAt?.hasPrefix("0001") != true }
 
   /// The container name without Docker's leading slash.
   var name: String { String(Name.drop { $0 == "/" }) }
@@ -237,6 +242,7 @@ extension DockerContainer {
     let State: RunState
     let Config: Configuration
     let NetworkSettings: Settings
+    let HasBeenManuallyStopped: Bool?
   }
 
   /// Reads the files in a container's directory, because a start blocks the container's inspection.
@@ -252,6 +258,7 @@ extension DockerContainer {
     else { return nil }
     self.init(
       Id: file.ID, Name: file.Name, Image: nil, HostsPath: nil, Mounts: nil, State: file.State,
-      Config: file.Config, HostConfig: host, NetworkSettings: file.NetworkSettings)
+      Config: file.Config, HostConfig: host, NetworkSettings: file.NetworkSettings,
+      HasBeenManuallyStopped: file.HasBeenManuallyStopped)
   }
 }

@@ -43,8 +43,20 @@ struct ReplicaInterceptor {
   /// if weftd does not answer.
   func drain(before head: HTTPMessageHead) {
     guard let container = Self.container(stoppedBy: head) else { return }
+    if head.route.last == "stop" { noteIgnoredStop(of: container) }
     let client = APIClient(socketPath: settings.daemonSocket, timeout: .seconds(5))
     _ = try? client.call(API.drainDocker, container)
+  }
+
+  private func noteIgnoredStop(of name: String) {
+    // Docker itself reports a container that does not exist.
+    guard let container: JSONValue = try? docker.get("/containers/\(name)/json"),
+      container["State"]["Error"].string?.isEmpty == false, let id = container["Id"].string
+    else { return }
+    let directory: String = URL(filePath: settings.daemonSocket).deletingLastPathComponent().path
+    // Docker's response has no place for a warning, and the status shows the pending restart.
+    try? IgnoredStops(in: directory)
+      .add(DockerName.short(id), startedAt: container["State"]["StartedAt"].string ?? "")
   }
 
   /// Returns the new body of a `connectsNetwork` request; nil to forward it unchanged.

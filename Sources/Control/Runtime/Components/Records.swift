@@ -36,8 +36,6 @@ package enum StoreRecordKind: String, Sendable {
   case podmanNetwork = "podman network"
   /// The `ContainerDeclaration` of a Docker container with Weft's labels, keyed by short ID.
   case dockerLabels = "docker labels"
-  /// `true` for a container that the user stopped after a failed restart, keyed by short ID.
-  case cancelledRestart = "cancelled restart"
   /// The `PodmanLabelsRequest` of a running replica, keyed by container ID.
   case podmanReplica = "podman replica"
   /// One record, with the `SavedDiscovery` of the cluster's Docker socket.

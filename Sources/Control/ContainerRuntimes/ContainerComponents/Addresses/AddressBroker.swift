@@ -24,9 +24,13 @@ package struct EndpointAddressRequest: Sendable {
 
 /// Answers the requests of the proxy and of Docker for addresses on Weft's networks.
 package final class AddressBroker {
-  /// An address between Docker's request and the creation of its endpoint.
+  /// An address between Docker's request and the join of its endpoint.
   private struct Grant {
+    /// The container for which the address was chosen.
     var fullID: String?
+    /// False if the request may have come from a running container, of which no list tells.
+    var isCertain: Bool = false
+    var isAsRequested: Bool = false
     /// The refusal for an endpoint without a mark, if this is not the address that it asked for.
     var conflict: ServiceError?
   }
@@ -80,6 +84,14 @@ package final class AddressBroker {
   }
 
   package func request(_ request: EndpointAddressRequest, _ reply: @escaping Reply<IPv4Address>) {
+    // The allocator would take a second user of a MAC address for the first.
+    let twin: IPv4Address? = host.addresses(of: request.owner).map(\.address).first {
+      request.pool.subnet.contains($0) && host.isAttached($0)
+    }
+    if let twin {
+      let message: String = "the MAC address is in use by the container at \(twin); give another"
+      return reply(.failure(ServiceError(.conflict, message)))
+    }
     guard let wanted = request.address else {
       if let name = request.name { expect(request, request.candidates?.first?.id, called: name) }
       return allocate(for: request, Grant(), timeout: Agenda.orderTimeout, reply)
@@ -110,7 +122,9 @@ package final class AddressBroker {
         }
         reply(result)
       }
-      let grant = Grant(fullID: facts.fullID, conflict: Self.conflict(over: wanted, facts.name))
+      let grant = Grant(
+        fullID: facts.fullID, isCertain: request.name != nil || !facts.hasRun && due == wanted,
+        conflict: Self.conflict(over: wanted, facts.name))
       guard let due else {
         return allocate(for: request, grant, timeout: Agenda.orderTimeout, finish)
       }
@@ -136,6 +150,13 @@ package final class AddressBroker {
       return reply(.failure(Self.ambiguity(of: wanted, among: rivals.map(\.name))))
     }
     let grant = Grant(conflict: Self.conflict(over: wanted, only.name))
+    let known: [String?] = [only.name, host.history.entries[only.prefix.address]?.name]
+    if let name = request.name, only.recognition == .mark,
+      !known.contains(DockerName.permanent(name))
+    {
+      expect(request, nil, called: name)
+      return allocate(for: request, grant, timeout: Agenda.orderTimeout, reply)
+    }
     claim(only.prefix.address, for: request, grant, reply)
   }
 
@@ -174,7 +195,7 @@ package final class AddressBroker {
   ) {
     if case .success(let prefix) = result {
       grants[prefix.address] = grant
-      if prefix.address == request.address { grants[prefix.address]?.conflict = nil }
+      grants[prefix.address]?.isAsRequested = prefix.address == request.address
     }
     reply(result.map(\.address))
   }
@@ -182,9 +203,19 @@ package final class AddressBroker {
   /// Call when Docker creates the endpoint, and so shows whether it has a mark. Throws if an `--ip`
   /// has got another address. Returns the container's full ID if that is certain.
   package func confirm(_ address: IPv4Address, hasMark: Bool) throws(ServiceError) -> String? {
-    let grant: Grant? = grants.removeValue(forKey: address)
-    if !hasMark, let conflict = grant?.conflict { throw conflict }
-    return hasMark ? grant?.fullID : nil
+    guard let grant = grants[address] else { return nil }
+    if !hasMark, !grant.isAsRequested, let conflict = grant.conflict { throw conflict }
+    return hasMark && grant.isCertain ? grant.fullID : nil
+  }
+
+  /// Throws if the address was chosen for another container than the one that joins with it.
+  func checkJoin(of fullID: String?, with address: IPv4Address) throws(ServiceError) {
+    guard let grant = grants.removeValue(forKey: address), !grant.isAsRequested,
+      let meant = grant.fullID, let fullID, meant != fullID
+    else { return }
+    throw ServiceError(
+      .conflict,
+      "the stopped container \(DockerName.short(meant)) asks for the same address; try again")
   }
 
   /// Releases the address of an endpoint. Docker may do so twice, or long after the stop.

@@ -47,8 +47,10 @@ struct AddressRecorder {
     host.assign(own, to: facts.id, areAll: true)
   }
 
-  /// Reserves the addresses that a container will ask for.
-  func record(stopped facts: ContainerFacts) {
+  /// Reserves the addresses that a container will ask for. Returns the containers that lose their
+  /// reservation to its `--ip`.
+  func record(stopped facts: ContainerFacts) -> [String] {
+    var displaced: [String?] = []
     let renamed: [ContainerAddress] = host.history.addresses(of: facts.id).map {
       var address: ContainerAddress = $0
       address.name = DockerName.permanent(facts.name)
@@ -57,7 +59,7 @@ struct AddressRecorder {
     host.assign(renamed, to: facts.id, areAll: false)
     for (_, applicant) in facts.applicants {
       if !applicant.isMarked(in: host.history) {
-        reserve(static: applicant, of: facts)
+        displaced.append(reserve(static: applicant, of: facts))
       } else if let due = applicant.dueAddress(on: host),
         // A container keeps its address until its replacement starts.
         [nil, facts.id].contains(host.history.entries[due]?.container?.id)
@@ -66,17 +68,20 @@ struct AddressRecorder {
       }
     }
     holdStaticAddresses(of: facts)
+    return displaced.compactMap(\.self)
   }
 
   /// Keeps marks off an `--ip` address, and takes it from a marked container that has not run yet.
   /// Compose creates all containers before it starts the first.
-  private func reserve(static applicant: Applicant, of facts: ContainerFacts) {
+  private func reserve(static applicant: Applicant, of facts: ContainerFacts) -> String? {
     guard let address = applicant.wish.address, !host.isAttached(address),
       applicant.pool.subnet.contains(address), !applicant.mayBeCopy(in: host.history),
       host.history.entries[address]?.container.map({ $0.isProvisional == true }) ?? true
-    else { return }
+    else { return nil }
+    let displaced: String? = host.history.entries[address]?.container?.id
     let own = facts.address(applicant.pool.prefix(of: address), recognition: .runtime)
     host.assign([own], to: facts.id, areAll: false)
+    return displaced
   }
 
   private func holdStaticAddresses(of facts: ContainerFacts) {
