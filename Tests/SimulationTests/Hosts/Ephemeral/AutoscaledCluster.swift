@@ -32,7 +32,7 @@ final class AutoscaledCluster {
   }
 
   /// In seconds.
-  static let term: Int = 20
+  static let term: Int = 10
 
   let world: HostWorld
   let range: IPv4Prefix
@@ -68,6 +68,16 @@ final class AutoscaledCluster {
     world = HostWorld(seed: seed)
     root = RootKey(settings: ClusterSettings(), random: &world.random)
     world.witness = { _, _ in }
+    Self.learnAddresses(in: world)
+  }
+
+  /// Records the members' addresses each second, as `ControlPlane` does.
+  private static func learnAddresses(in world: HostWorld) {
+    for host in world.living.compactMap(\.daemon?.dispatcher)
+    where host.members?.needsAddresses == true {
+      if let mesh: MeshReport = host.meshReport() { host.members?.learnAddresses(from: mesh) }
+    }
+    world.after(.seconds(1), learnAddresses)
   }
 
   // MARK: Hosts
@@ -116,6 +126,9 @@ final class AutoscaledCluster {
 
   /// Shuts an ephemeral host down for good.
   func depart(_ machine: Machine) throws {
+    for number in machine.daemon?.callers.keys.sorted() ?? [] {
+      _ = machine.daemon?.dispatcher.cancel(number)
+    }
     world.emit(.retiring, to: machine)
     world.pass(.milliseconds(20))
     try request(on: machine) { $0.members?.sayFarewell(&$1) }
@@ -213,7 +226,9 @@ final class AutoscaledCluster {
     world.containers[number].isIsolated = number % 2 == 0
     try order(wanted, for: SimulatedHost.path(of: number), on: machine) {
       [unowned world, unowned machine, range] address in
-      guard let daemon = machine.daemon else { return }
+      guard let daemon = machine.daemon, daemon.dispatcher.members?.isRemoved != true else {
+        return
+      }
       world.containers[number].address = address
       machine.network.containers.insert(number)
       let prefix = IPv4Prefix(address, clamping: range.length)

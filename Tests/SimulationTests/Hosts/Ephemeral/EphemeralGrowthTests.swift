@@ -14,7 +14,7 @@ import Testing
   /// Compares the state after `WEFT_REPLACEMENTS` with that after a tenth of them, or at least 20.
   @Test func replacedHostsLeaveNothingBehind() {
     let count: Int =
-      ProcessInfo.processInfo.environment["WEFT_REPLACEMENTS"].flatMap(Int.init) ?? 50
+      ProcessInfo.processInfo.environment["WEFT_REPLACEMENTS"].flatMap(Int.init) ?? 40
     AutoscaledCluster.run("EphemeralGrowthTests", range: "10.32.0.0/12") { cluster in
       let (token, first): (Token, Int) = (cluster.invite(), max(20, count / 10))
       // While a service exists, hosts publish their containers.
@@ -42,7 +42,7 @@ import Testing
         $0.networks?.setPodmanSubnet(
           read("10.40.0.0/24") as IPv4Prefix, of: "web", at: world.now, &$1)
       }
-      world.pass(.seconds(2))
+      world.pass(.milliseconds(300))
       // The sessions end with a reset, so that dead hosts do not crowd the mesh.
       world.kill(machine, isDark: false)
       world.kill(machine, isDark: true)

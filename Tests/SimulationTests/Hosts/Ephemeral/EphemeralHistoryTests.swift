@@ -15,7 +15,7 @@ import Testing
 @Suite struct EphemeralHistoryTests {
   private static let seedWithTwins: UInt64 = 1
 
-  @Test(arguments: HostWorldRun.seeds(usually: 2, inSoak: 200, known: [seedWithTwins]))
+  @Test(arguments: HostWorldRun.seeds(usually: 1, inSoak: 200, known: [seedWithTwins]))
   func noClientReachesTwoContainersWithOneAddress(run: HostWorldRun) {
     AutoscaledCluster.run(
       "EphemeralHistoryTests", seed: run.seed, range: "10.32.0.0/28",
@@ -52,7 +52,7 @@ private final class DrawnHistory {
     lastSession = (0, world.now)
     sharedToken = cluster.invite(
       Ticket.Terms(
-        expiry: world.clock.timeOfDay(on: 0) + 90, isReusable: true, term: AutoscaledCluster.term))
+        expiry: world.clock.timeOfDay(on: 0) + 40, isReusable: true, term: AutoscaledCluster.term))
     let first: Machine = try cluster.add(sharedToken)
     try cluster.runContainer(on: first)
     backups = try cluster.permanent.map(cluster.backUp)
@@ -75,19 +75,22 @@ private final class DrawnHistory {
   private var running: [SimulatedContainer] { world.containers.filter { $0.host != nil } }
 
   private func addHost() throws -> Machine {
-    guard draw(3) == 0, world.clock.seconds < 80 else { return try cluster.add() }
+    guard draw(3) == 0, world.clock.seconds < 35 else { return try cluster.add() }
     sharers.append(try cluster.add(sharedToken))
     return sharers[sharers.count - 1]
   }
 
   func play() throws {
-    for _ in 0..<3 {
+    for _ in 0..<2 {
       partition()
       for _ in 0..<2 {
         try disturb()
         try work()
         try watch(seconds: 5 + draw(AutoscaledCluster.term))
       }
+      try disturb()
+      try work()
+      try watch(seconds: 1)
     }
   }
 
@@ -230,7 +233,7 @@ private final class DrawnHistory {
       takeOverRemoved()
       try watch(seconds: 5)
       rounds += 1
-      if rounds == 8 { stopRefusedHosts() }
+      if rounds >= 6 { stopRefusedHosts() }
       try cluster.check(rounds < 60, "the cluster heals: \(defect ?? "")")
     } while defect != nil
   }

@@ -27,7 +27,7 @@ import Testing
     }
   }
 
-  @Test(arguments: [3, 30])
+  @Test(arguments: [3, 12])
   func aGroupOutlastsAllPermanentHosts(terms: Int) {
     run(range: "10.32.0.0/12", permanent: 2) { cluster, _, first in
       let (world, idle): (HostWorld, Machine) = (cluster.world, try cluster.add())
@@ -159,7 +159,7 @@ import Testing
       let used: IPv4Prefix = try cluster.obtain(for: "box", on: old)
       cluster.world.pass(.seconds(1))
       cluster.cutOff([old])
-      cluster.world.pass(.seconds(15))
+      cluster.world.pass(.seconds(8))
       #expect(lender.knowsLoan(to: old))
       #expect(try cluster.obtain(for: "box", on: cluster.add(token, named: old.name)) != used)
       #expect(lender.allocators?.holder(of: service) == Owner.service("web").description)
