@@ -57,6 +57,8 @@ package final class ARPMonitor {
   }
 
   package func send(_ frame: [UInt8]) throws(HostNetworkError) {
+    // A probe for one of the host's own clients. The switch would not return it to this port.
+    if frame.prefix(6) == frame.dropFirst(6).prefix(6) { return TCPProbeSocket.route(frame) }
     let (descriptor, index) = (socket.rawValue, interface.rawValue)
     try shimCall("sendto", subject: "a frame from \(mac)") {
       unsafe clinux_send_packet(descriptor, index, frame, frame.count)

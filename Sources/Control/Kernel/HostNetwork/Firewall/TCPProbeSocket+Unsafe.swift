@@ -23,6 +23,16 @@ struct TCPProbeSocket: ~Copyable {
     descriptor = FileDescriptor(owning: number)
   }
 
+  /// Routes the packet in a frame of `BareTCPSegment` through the host's own stack.
+  static func route(_ frame: [UInt8]) {
+    let isIPv6: Bool = frame.count == BareTCPSegment.lengthMax
+    // The destination address precedes the TCP header in both families.
+    guard let client = UnderlayAddress(bytes: frame.dropLast(20).suffix(isIPv6 ? 16 : 4)),
+      let socket = TCPProbeSocket(isIPv6: isIPv6)
+    else { return }
+    socket.send(frame[...], to: client)
+  }
+
   /// Best effort, like the delivery of any packet.
   func probe(_ client: UnderlaySocketAddress, from server: UnderlaySocketAddress) {
     var frame = [UInt8](repeating: 0, count: BareTCPSegment.lengthMax)
@@ -30,13 +40,17 @@ struct TCPProbeSocket: ~Copyable {
     let length: Int = BareTCPSegment(
       probeFrom: (.zero, server.address, server.port), to: (.zero, client.address, client.port)
     ).write(into: &bytes)
-    let packet = Array(frame[EthernetHeader.length..<length])
+    send(frame[..<length], to: client.address)
+  }
+
+  private func send(_ frame: ArraySlice<UInt8>, to client: UnderlayAddress) {
+    let packet = Array(frame.dropFirst(EthernetHeader.length))
     var address = sockaddr_in6()
-    address.sin6_family = sa_family_t(client.address.isIPv6 ? AF_INET6 : AF_INET)
+    address.sin6_family = sa_family_t(client.isIPv6 ? AF_INET6 : AF_INET)
     // `sin_addr` has the offset of `sin6_flowinfo`.
-    address.sin6_flowinfo = client.address.ipv4?.bits.bigEndian ?? 0
+    address.sin6_flowinfo = client.ipv4?.bits.bigEndian ?? 0
     unsafe withUnsafeMutableBytes(of: &address.sin6_addr) {
-      unsafe $0.copyBytes(from: client.address.mapped.bytes)
+      unsafe $0.copyBytes(from: client.mapped.bytes)
     }
     let number: Int32 = descriptor.rawValue
     unsafe withUnsafeBytes(of: address) { name in

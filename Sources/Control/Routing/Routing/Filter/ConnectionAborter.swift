@@ -60,7 +60,8 @@ struct ConnectionAborter {
   }
 
   /// Returns the frames of the next round. They enter the switch at the port with the MAC address
-  /// `sender`, and are translated like a replica's.
+  /// `sender`, and are translated like a replica's. Those for the clients behind that port itself
+  /// are addressed to `sender`, and already translated.
   mutating func probes(
     in table: ConntrackTable, from sender: MACAddress, to clients: [IPv4Address: MACAddress],
     prefix: ContainerIPv6Prefix?
@@ -68,8 +69,7 @@ struct ConnectionAborter {
     var frames: [[UInt8]] = []
     var probed: [(key: ConnectionKey, probeCount: Int)] = []
     while frames.count < Self.probesPerRound, let (key, count) = pending.popLast() {
-      guard count < Self.probesPerConnection, let client = clients[key.local.address],
-        let entry = table.find(key, .egress),
+      guard count < Self.probesPerConnection, let entry = table.find(key, .egress),
         entry.marks & (Mark.aborted | Mark.reset) == Mark.aborted
       else { continue }
       func end(_ socket: SocketAddress, _ mac: MACAddress) -> BareTCPSegment.End {
@@ -78,10 +78,12 @@ struct ConnectionAborter {
           mac, ipv6.map { UnderlayAddress($0) } ?? UnderlayAddress(socket.address), socket.port
         )
       }
+      let client: MACAddress? = clients[key.local.address]
+      let ends: ConnectionKey = client == nil ? key : entry.translation
       var frame = [UInt8](repeating: 0, count: BareTCPSegment.lengthMax)
       var bytes: MutableSpan<UInt8> = frame.mutableSpan
       let length: Int = BareTCPSegment(
-        probeFrom: end(entry.translation.remote, sender), to: end(entry.translation.local, client)
+        probeFrom: end(ends.remote, sender), to: end(ends.local, client ?? sender)
       ).write(into: &bytes)
       frames.append(Array(frame[..<length]))
       probed.append((key, count + 1))
