@@ -97,6 +97,7 @@ package struct Daemon: Sendable {
     if let shortage { throw DaemonError(.unavailable, shortage) }
     try predecessor?.checkRoom(for: configuration)
     let claim = DaemonLockHolder(after: predecessor, at: configuration.api.socket)
+    claim.watchdogPeriod = watchdogPeriod
     if predecessor == nil { try claim.take(canOverlap: false) }
     defer { withExtendedLifetime(claim) {} }
     let hostProblems = HostProblemMonitor(logger: logger, clock: { .now }) {
@@ -419,6 +420,7 @@ private final class DaemonLockHolder {
   private var isHeld: Bool = false
   /// The old daemon, if it keeps forwarding during the handover.
   var retired: (any DrainingDaemon)?
+  var watchdogPeriod: Int?
 
   init(after predecessor: PreviousDaemon?, at socket: String) {
     self.predecessor = predecessor
@@ -435,6 +437,7 @@ private final class DaemonLockHolder {
   func take(canOverlap: Bool) throws(DaemonError) {
     if isHeld { return }
     retired = try predecessor?.relieve(at: socket, canOverlap: canOverlap)
+    if predecessor != nil, let watchdogPeriod { Watchdog.armForTakeover(period: watchdogPeriod) }
     let found: DaemonLock?
     do { found = try DaemonLock() } catch { throw DaemonError(.unavailable, "\(error)") }
     guard let taken = consume found else {

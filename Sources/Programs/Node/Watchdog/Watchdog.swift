@@ -16,6 +16,9 @@ final class Watchdog: Sendable {
   private static let variable: String = "WEFT_WATCHDOG_SECONDS"
   private static let acceptedSeconds: ClosedRange<Int> = 6...3600
   private static let checksPerPeriod: Int = 5
+  private static let missesBeforeLog: Int = 4
+  /// systemd's default timeout for a start.
+  private static let takeoverMicroseconds: Int = 90_000_000
 
   private let microseconds: Int
   private let control: ControlPlane
@@ -46,6 +49,11 @@ final class Watchdog: Sendable {
     return seconds * 1_000_000
   }
 
+  /// Limits the rest of a successor's start, for which an active unit has no timeout.
+  static func armForTakeover(period: Int) {
+    SystemdNotifier.notify("WATCHDOG_USEC=\(max(period, takeoverMicroseconds))")
+  }
+
   /// Runs until the task is cancelled, on a thread that waits behind no other work.
   func run() async {
     let end = DispatchSemaphore(value: 0)
@@ -65,12 +73,12 @@ final class Watchdog: Sendable {
       Task { taskCount.wrappingAdd(1, ordering: .relaxed) }
       missedCount = stuck.isEmpty ? 0 : missedCount + 1
       if stuck.isEmpty { SystemdNotifier.notify("WATCHDOG_USEC=\(microseconds)\nWATCHDOG=1") }
-      if missedCount == Self.checksPerPeriod / 2 {
+      if missedCount == Self.missesBeforeLog {
         logger.error(
           "stuck: systemd restarts weftd if this lasts",
           metadata: ["parts": "\(stuck.joined(separator: ", "))"])
       }
-    } while end.wait(timeout: .now() + interval) == .timedOut
+    } while end.wait(timeout: .now() + (missedCount == 0 ? interval : .seconds(1))) == .timedOut
     SystemdNotifier.notify("WATCHDOG_USEC=0")
   }
 
