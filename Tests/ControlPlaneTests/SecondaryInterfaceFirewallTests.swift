@@ -80,6 +80,7 @@ import Testing
 
     func resolverFile(at path: String) -> [UInt8]? { files[path].map { Array($0.utf8) } }
     func install(_ new: DNSFallback?) { table = new }
+    func sendHeartbeat() {}
     func isIntact() -> Bool { table != nil }
   }
 
@@ -203,7 +204,7 @@ import Testing
     }
     host.fallback.files["/run/systemd/resolve/resolv.conf"] = "nameserver 192.0.2.2"
     #expect(upstream("169.254.87.53 2001:db8::1 192.0.2.1") == .routed(read("192.0.2.1")))
-    #expect(upstream("127.0.0.53") == .routed(read("192.0.2.2")))
+    #expect(upstream("127.0.0.53") == .lastResort(read("192.0.2.2")))
     #expect(upstream("127.0.0.1") == .loopback(read("127.0.0.1"), host: read("172.17.0.1")))
     #expect(upstream("2001:db8::1") == nil)
     host.part.setDockerServers([read("169.254.87.53"), read("192.0.2.3")])

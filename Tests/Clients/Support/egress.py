@@ -63,7 +63,8 @@ def serve_dns(address, log_path):
                 for owner, kind, data in records(name)
                 if kind in (CNAME, query[end + 2])
             ]
-            header = query[:2] + struct.pack("!5H", 0x8180, 1, len(answers), 0, 0)
+            flags = 0x8183 if name == "absent.test" else 0x8180
+            header = query[:2] + struct.pack("!5H", flags, 1, len(answers), 0, 0)
             server.sendto(header + query[12 : end + 5] + b"".join(answers), client)
 
 

@@ -107,7 +107,7 @@ struct ContainerCreateInterceptor {
     }
     request.markOwnLabels(nonce: .random(in: .min ... .max))
     if let domain = try domain(), settings.setsResolver {
-      request.put(resolver: OverlayDNS.resolverAddress)
+      request.put(resolver: OverlayDNS.resolverAddress, hasFallback: settings.hasDNSFallback)
       request.withholdServiceAliases(where: ReplicaInterceptor(settings).withholds)
       request.rewriteEndpoints(ReplicaInterceptor(settings).removingServiceLinks)
       let resolvConf: Data = FileManager.default.contents(atPath: "/etc/resolv.conf") ?? Data()

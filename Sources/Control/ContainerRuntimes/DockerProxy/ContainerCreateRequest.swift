@@ -96,10 +96,10 @@ struct ContainerCreateRequest {
   }
 
   /// Makes `resolver` the container's first DNS server, followed by its own or by the fallback.
-  mutating func put(resolver: IPv4Address) {
+  mutating func put(resolver: IPv4Address, hasFallback: Bool = true) {
     let ours: [JSONValue] = [resolver, OverlayDNS.fallbackAddress].map { .text("\($0)") }
     let own: [JSONValue] = host[anyCase: "Dns"].elements.filter { !ours.contains($0) }
-    host[anyCase: "Dns"] = .list(own.isEmpty ? ours : [ours[0]] + own)
+    host[anyCase: "Dns"] = .list(own.isEmpty && hasFallback ? ours : [ours[0]] + own)
   }
 
   mutating func put(label: String) {

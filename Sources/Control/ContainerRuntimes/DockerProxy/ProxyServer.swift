@@ -118,6 +118,8 @@ package struct ProxySettings: Sendable {
   package var attachesAll: Bool = true
   /// Whether to set containers' DNS server and hostname.
   package var setsResolver: Bool = true
+  /// Whether weftd maintains the host's table for containers' second DNS server.
+  package var hasDNSFallback: Bool = true
   /// Whether descriptions of containers show the overlay address.
   package var rewritesInspect: Bool = false
 

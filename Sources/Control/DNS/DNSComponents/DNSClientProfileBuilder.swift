@@ -239,6 +239,9 @@ struct DNSClientProfileBuilder {
       [docker?.servers ?? []] + choices.map { $0.servers.map { UnderlayAddress($0) } }
       + [container.contains(where: \.isDockerEndpoint) ? dockerServers : []]
     client.servers = lists.map(foreign).first { !$0.isEmpty } ?? []
+    client.needsFinalDenial =
+      container.contains(where: \.isDockerEndpoint) && !client.hasOwnServer
+      && lists.dropLast().allSatisfy { foreign($0).isEmpty }
     // The host may be unable to reach a server on the overlay. Refusing makes the container query
     // it directly.
     let unreachable: [IPv4Address] = client.servers.compactMap(\.ipv4).filter { server in

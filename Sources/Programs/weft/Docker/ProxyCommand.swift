@@ -90,6 +90,7 @@ extension GeneratedConfigFile {
     settings.driver = dockerDriver
     settings.attachesAll = texts(of: "docker.attach_all") != ["false"]
     settings.setsResolver = texts(of: "docker.set_resolver") != ["false"]
+    settings.hasDNSFallback = texts(of: "firewall.enabled") != ["false"]
     settings.rewritesInspect = texts(of: "docker.rewrite_inspect") == ["true"]
     return settings
   }

@@ -19,6 +19,9 @@ public struct DNSClientProfile: Hashable, Sendable {
   public var isForwarded: Bool = true
   /// Whether the client has a server on its own loopback, which Docker asks once Weft has refused.
   public var hasOwnServer: Bool = false
+  /// Whether a relayed NXDOMAIN is marked as authoritative. Otherwise Docker before 25 also asks
+  /// the fallback, and drops the response if the fallback is closed.
+  public var needsFinalDenial: Bool = false
   /// The client's upstream servers; empty means the host's.
   public var servers: [UpstreamServerAddress] = []
   /// A subnet of the client with one of its `servers`, in which the host has no address.

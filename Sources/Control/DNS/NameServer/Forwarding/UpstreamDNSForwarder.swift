@@ -212,6 +212,10 @@ final class UpstreamDNSForwarder {
   }
 
   private func send(_ bytes: [UInt8], _ code: ResponseCode, to asker: PendingQuery) {
+    var bytes: [UInt8] = bytes
+    if code == .nameError, tables.table.clients[asker.source].needsFinalDenial {
+      bytes[2] |= UInt8(DNSFlags.authoritative.rawValue >> 8)
+    }
     counters.count(asker.query.question.type, code, over: asker.client.transport)
     switch asker.client {
     case .connection(let connection): connection.value.deliver(bytes)

@@ -19,14 +19,21 @@ package struct DNSFallback: Equatable, Sendable {
 
   package enum Upstream: Equatable, Sendable {
     case routed(IPv4Address)
+    /// A server behind the host's own resolver. Docker also falls back after a SERVFAIL, which may
+    /// be that resolver's verdict, so this server is used only while weftd sends no heartbeats.
+    case lastResort(IPv4Address)
     /// A server in 127.0.0.0/8. Queries are routed to `host`, which is another local address.
     case loopback(IPv4Address, host: IPv4Address)
   }
 
   static let table = NFTTable(.ip, "weft_dns")
   private static let clientSet = NFTSet("clients", key: [.inputInterface, .source])
-  /// 127.0.87.55, the client that a loopback server sees.
-  private static let loopbackClient: NFTValue = .address(IPv4Address(bits: 0x7F00_5737))
+  private static let heartbeatSet = NFTSet("heartbeat", key: [.destinationPort], kind: .dynamic)
+  /// Less than the 4 s for which Docker waits for Weft's resolver.
+  private static let heartbeatSeconds: Int = 3
+  /// 127.0.87.55, the client that a loopback server sees, and the destination of heartbeats.
+  static let loopbackAddress = IPv4Address(bits: 0x7F00_5737)
+  private static let loopbackClient: NFTValue = .address(loopbackAddress)
 
   private let address: IPv4Address
   private let domain: String
@@ -46,18 +53,35 @@ package struct DNSFallback: Equatable, Sendable {
   }
 
   var commands: [NFTCommand] {
-    [.addTable, .addSet(Self.clientSet)] + Self.add(clients) + NFTCommand.add(chains)
+    [.addTable, .addSet(Self.clientSet), .addSet(Self.heartbeatSet)] + Self.add(clients)
+      + NFTCommand.add(chains)
   }
 
   var chains: [NFTChain] {
     let query = NFTRule(.match(.destination, .address(address)))
-    let refusal = NFTChain("refuse", .filter(.forward, priority: -10), rules: [query.then(.reject)])
+    // NAT sees only the first packet, and a connection may be older than its client's policy.
+    let revoked: NFTRule = query.then(
+      .wasDNATed, .lookup([.inputInterface, .source], in: Self.clientSet.name, negated: true))
+    let refusals: [NFTChain] = [
+      NFTChain("refuse", .filter(.forward, priority: -10), rules: [query.then(.reject)]),
+      NFTChain("revoke", .filter(.prerouting, priority: -120), rules: [revoked.then(.drop)]),
+    ]
     switch upstream {
-    case nil: return [refusal]
-    case .routed(let server): return [refusal] + translate(query, to: server)
+    case nil: return refusals
+    case .routed(let server): return refusals + translate(query, to: server)
+    case .lastResort(let server): return refusals + translate(query, to: server) + [Self.heartbeats]
     case .loopback(let server, let host):
-      return [refusal] + translate(query, to: host) + deliver(to: server, from: host)
+      return refusals + translate(query, to: host) + deliver(to: server, from: host)
     }
+  }
+
+  /// Unlike a transaction, a packet leaves the ruleset's generation alone, and so causes no audits.
+  private static var heartbeats: NFTChain {
+    let rule = NFTRule(
+      .match(.destination, loopbackClient), .match(.transport, .udp),
+      .match(.destinationPort, .port(53)),
+      .updateTuple(set: heartbeatSet.name, [.destinationPort], seconds: heartbeatSeconds), .drop)
+    return NFTChain("heartbeats", .filter(.output, priority: -310), rules: [rule])
   }
 
   private static func add(_ clients: Set<Client>) -> [NFTCommand] {
@@ -68,7 +92,8 @@ package struct DNSFallback: Equatable, Sendable {
     func allowed(_ transport: NFTValue) -> NFTRule {
       query.then(
         .match(.transport, transport), .match(.destinationPort, .port(53)),
-        .lookup([.inputInterface, .source], in: Self.clientSet.name))
+        .lookup([.inputInterface, .source], in: Self.clientSet.name),
+        .lookup([.destinationPort], in: Self.heartbeatSet.name, negated: true))
     }
     let rules: [NFTRule] =
       [allowed(.udp).then(.jump("internal_names"))]
@@ -120,6 +145,8 @@ package protocol DNSFallbackHost: AnyObject {
   func resolverFile(at path: String) -> [UInt8]?
   /// Makes the table equal to `fallback`; nil removes the table.
   func install(_ fallback: DNSFallback?) throws(HostNetworkError)
+  /// Keeps a `lastResort` closed for a few seconds.
+  func sendHeartbeat()
   /// Returns false if rules were added or removed since `install`.
   func isIntact() throws(HostNetworkError) -> Bool
 }

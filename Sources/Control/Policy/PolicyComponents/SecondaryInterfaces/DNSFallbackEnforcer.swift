@@ -50,6 +50,7 @@ struct DNSFallbackEnforcer {
   /// Follows the host's servers, and repairs the table. Call once per second.
   mutating func tick() {
     seconds += 1
+    sendHeartbeat()
     guard seconds.isMultiple(of: Self.auditSeconds), var new: DNSFallback = wanted else { return }
     idleAudits? += 1
     guard idleAudits ?? 0 <= Self.idleAuditsMax else { return enforce(nil) }
@@ -90,11 +91,13 @@ struct DNSFallbackEnforcer {
       !OverlayDNS.resolverAddresses.contains(server) && !options.config.addresses.contains(server)
         && !options.zone.ranges.contains { $0.contains(server) }
     }
-    var server: IPv4Address? =
+    let server: IPv4Address? =
       dockerServers.compactMap(\.ipv4).first { $0.isUnicast && isForeign($0) }
       ?? servers(in: options.config.resolverFile).first(where: isForeign)
-    if server == Self.resolvedStub {
-      server = servers(in: Self.resolvedFile).first(where: isForeign) ?? server
+    if server == Self.resolvedStub,
+      let next = servers(in: Self.resolvedFile).first(where: { $0.isUnicast && isForeign($0) })
+    {
+      return .lastResort(next)
     }
     guard let server, UnderlayAddress(server).isLoopback else { return server.map { .routed($0) } }
     guard let own = try? dependencies.host.addresses(of: nil) else { return fallback.upstream }
@@ -124,6 +127,7 @@ struct DNSFallbackEnforcer {
     do {
       try connect().install(wanted)
       failureCount = 0
+      sendHeartbeat()
     } catch {
       // A host without Docker's containers needs no nftables.
       guard var closed: DNSFallback = wanted else { return }
@@ -136,6 +140,10 @@ struct DNSFallbackEnforcer {
         "containers will resolve no external names while weftd is down",
         metadata: ["problem": "\(error)"])
     }
+  }
+
+  private func sendHeartbeat() {
+    if case .lastResort = wanted?.upstream, failureCount == 0 { connection?.sendHeartbeat() }
   }
 
   private mutating func connect() throws(HostNetworkError) -> any DNSFallbackHost {
