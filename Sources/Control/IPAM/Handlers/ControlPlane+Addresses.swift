@@ -225,6 +225,7 @@ extension ControlPlane {
 
   /// Takes over the address ranges of a permanently removed peer, given its name or nickname.
   package func takeOver(_ peer: String) throws(ControlPlaneError) -> RangeTakeoverReport {
+    let peer: String = dispatcher.members?.absentEphemeralHost(called: peer)?.description ?? peer
     // Waiting requests are served at once, and must not get what clients still resolve to.
     try change { $1.send(.addressesVacated($0.names?.retainedAddresses ?? [])) }
     let (name, count) = try change { dispatcher, outbox throws(ControlPlaneError) in

@@ -118,8 +118,9 @@ extension Dispatcher {
     if !limited.isEmpty { summary.membership?.limited = limited }
     if peers?.isDuplicate(at: dependencies.clock()) == true { summary.membership?.duplicate = true }
     // Disconnected hosts are known as members or, without keys, as owners of addresses.
+    let hosts: [HostReport]? = try? members?.hosts(in: mesh)
     let known: [PeerReference] =
-      (try? members?.hosts(in: mesh))?.filter {
+      hosts?.filter {
         options.isLimited ? $0.state == .member : $0.isAdmitted
       }
       .map { PeerReference(name: $0.name, nickname: $0.nickname) }
@@ -132,8 +133,12 @@ extension Dispatcher {
       isRefused
       ? "the cluster refuses this host" : MeshPathStatus.adviceForSilentHost(port: summary.port)
     for peer in known where listed.insert(peer.name).inserted {
+      let retirement: String? = hosts?.first { $0.name == peer.name }?.retiresInSeconds.map {
+        "the host is ephemeral, and retires in \(TextReport.duration($0)) unless it returns"
+      }
       summary.paths?.append(
-        PeerPathReport(peer: peer, path: PathReport(kind: .unreachable, advice: advice)))
+        PeerPathReport(
+          peer: peer, path: PathReport(kind: .unreachable, advice: retirement ?? advice)))
     }
     return summary
   }

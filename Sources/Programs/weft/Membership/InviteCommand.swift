@@ -361,7 +361,10 @@ struct InviteCommand: ParsableCommand {
       print("Withdrew invitation \(invitation.id).")
       if !invitation.hosts.isEmpty {
         let names: String = TextTable.printable(invitation.hosts.joined(separator: ", "))
-        print("Hosts that have already joined are not affected: \(names).")
+        let effect: String =
+          invitation.termSeconds == nil
+          ? "are not affected" : "stay, but cannot return once retired"
+        print("Hosts that have already joined \(effect): \(names).")
       }
       try root.daemon.reportDelivery(otherwise: "they accept the token")
     }

@@ -95,6 +95,9 @@ struct JoinCommand: CommandWithShortHelp {
     }
     if host.hasCertificate, !force, !isCopy, try isMember(host, of: token.cluster) {
       print("This host is already a member of cluster \(token.cluster).")
+      if token.isEphemeral == true {
+        print("It keeps its first invitation; to change that, run 'weft retire' and add --force.")
+      }
       return warnOfIgnoredFlags(options, on: host)
     }
     let peers: [PeerTarget] = words.compactMap { PeerTarget($0) }

@@ -50,6 +50,13 @@ struct RemoveCommand: ParsableCommand {
       throw LaunchFailure(
         "\(holder.nickname) made the root key and could invite itself again: add --replace-root")
     }
+    let ephemeral: [HostReport] = removed.filter { $0.termSeconds != nil && $0.isAdmitted }
+    if !ephemeral.isEmpty {
+      StandardError.write(
+        "Removing \(ephemeral.nicknames) closes the token of the whole group. An ephemeral host "
+          + "that has merely died retires by itself, and 'weft rmpeer' frees its addresses at once."
+      )
+    }
     let wasOpen: [String] = try openInvitations()
     try change.apply(removing: removed, among: hosts, replacesRoot: replaceRoot)
     print("Removed \(removed.nicknames).")

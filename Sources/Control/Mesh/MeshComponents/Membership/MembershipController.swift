@@ -572,6 +572,14 @@ package final class MembershipController: Component {
     return (hosts.isEmpty || hosts == [host] ? nicknames[host.name] : nil) ?? host.nickname
   }
 
+  /// Returns the only absent member with a nickname, if it is ephemeral. No ring has such names.
+  package func absentEphemeralHost(called text: String) -> PeerName? {
+    let hosts: [HostIdentity] = (enrolment?.roster.members ?? []).filter {
+      $0.name != name && !presence.isPresent($0.name) && nickname(of: $0) == text
+    }
+    return hosts.count == 1 && hosts[0].isEphemeral ? hosts[0].name : nil
+  }
+
   package func hosts(in mesh: MeshReport) throws(ControlPlaneError) -> [HostReport] {
     let now: Duration = dependencies.clock().time
     return try enrolled().hostReports(in: mesh, called: nickname).map { host in
