@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 extension TextReport {
-  /// `weft status ipam`: the hosts' shares, followed by problems and pending requests. Without a
+  /// `weft status ipam`: the hosts' shares, then loans, problems and pending requests. Without a
   /// header the shares are in Weave Net's format.
   package static func text(_ allocation: AllocationReport, hasHeader: Bool = false) -> String {
     var table = TextTable(columns: [
@@ -17,20 +17,16 @@ extension TextReport {
           ? "this host, \(allocation.activeCount) in use" : share.isReachable ? "" : "unreachable",
       ])
     }
-    for loan in allocation.loans ?? [] where loan.owner.name != allocation.shares.first?.owner.name
-    {
-      table.append([
-        loan.owner.title, "\(loan.owner.name)", "\(loan.count)", "",
-        loan.isReachable ? "borrowed" : "borrowed, unreachable",
-      ])
+    let loans: [(String, String)] = (allocation.loans ?? []).map {
+      ("Lent", "\($0.count) to \($0.owner.title)\($0.isReachable ? "" : ", which is absent")")
     }
     let status: [(String, String)] =
       allocation.phase == .ready ? [] : [("Status", WeaveCompatibleRenderer.phase(allocation))]
     let rows: [(String, String)] =
-      status + allocation.problems.map { ("Problem", $0) }
-      + allocation.waiting.map { ("Waiting", text($0)) }
+      allocation.problems.map { ("Problem", $0) } + allocation.waiting.map { ("Waiting", text($0)) }
     return paragraphs(
-      hasHeader ? table.text() : WeaveCompatibleRenderer.shares(allocation), lines(labelled(rows)))
+      hasHeader ? table.text() : WeaveCompatibleRenderer.shares(allocation),
+      lines(labelled(status + loans + rows)))
   }
 
   private static func text(_ waiting: AllocationReport.PendingRequest) -> String {

@@ -13,9 +13,20 @@ import Testing
 @testable import ControlPlane
 
 @Suite struct EphemeralHistoryTests {
-  private static let seedWithTwins: UInt64 = 1
+  /// Not every drawn history gives out an address twice.
+  @Test func theChecksSeeAnAddressThatIsUsedTwice() {
+    AutoscaledCluster.run("EphemeralHistoryTests", range: "10.32.0.0/28") { cluster in
+      let (history, host) = try (DrawnHistory(cluster), cluster.add())
+      let first: Int = try cluster.runContainer(on: host)
+      cluster.cutOff([host])
+      try cluster.waitForEndOfLoans(to: host, at: cluster.permanent[0])
+      try cluster.runContainer(on: cluster.permanent[0], at: cluster.address(of: first))
+      try history.heal()
+      #expect(history.twins.count == 1)
+    }
+  }
 
-  @Test(arguments: HostWorldRun.seeds(usually: 1, inSoak: 200, known: [seedWithTwins]))
+  @Test(arguments: HostWorldRun.seeds(usually: 2, inSoak: 200))
   func noClientReachesTwoContainersWithOneAddress(run: HostWorldRun) {
     AutoscaledCluster.run(
       "EphemeralHistoryTests", seed: run.seed, range: "10.32.0.0/28",
@@ -24,7 +35,6 @@ import Testing
       let history = try DrawnHistory($0)
       try history.play()
       try history.heal()
-      #expect(run.seed != Self.seedWithTwins || !history.twins.isEmpty)
       print("figure: seed \(run.seed): \(history.figures)")
     }
   }

@@ -169,7 +169,8 @@ import Testing
   @Test func aFarewellEndsTheLoansAtOnce() {
     run { cluster, lender, host in
       try cluster.runContainer(on: host)
-      #expect(lender.daemon?.dispatcher.allocationReport()?.loans?.map(\.count) == [7])
+      let report: AllocationReport = try #require(lender.daemon?.dispatcher.allocationReport())
+      #expect(TextReport.text(report).contains("Lent: 7 to host1"))
       #expect(lender.daemon?.dispatcher.addresses?.recentPeers == [], "it has no vote")
       try cluster.depart(host)
       #expect(!lender.knowsLoan(to: host))
