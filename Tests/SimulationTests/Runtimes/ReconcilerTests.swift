@@ -122,6 +122,19 @@ import Testing
     #expect(dispatcher?.addresses?.containerAddresses.map(\.name) == ["db"])
   }
 
+  @Test(arguments: [true, false])
+  func aCopyOfAContainerThatTheProxyOnlyConnectedGetsItsOwnAddress(isProxied: Bool) {
+    docker.perform(
+      .create(name: "db", application: "db", policy: "no", from: .fresh), isProxied: false)
+    send([.connect(container: 0, from: .fresh), .start(container: 0)])
+    let address: IPv4Address? = docker.containers[0]?.run?.address
+    send([.inspect(container: 0), .stop(container: 0)])
+    docker.perform(
+      .create(name: "copy", application: "copy", policy: "no", from: .form), isProxied: isProxied)
+    send([.start(container: 1), .start(container: 0)])
+    #expect(docker.containers[0]?.run?.address == address)
+  }
+
   /// Creates an endpoint on the proxy's network.
   private func arrive(_ number: Int, as name: String) throws -> ProxyEndpoint {
     let options = DockerProxyEndpointOptions(

@@ -52,6 +52,8 @@ package struct ContainerFacts: Sendable {
   package var endpoints: [Endpoint] = []
   /// Whether the container has the proxy's DNS settings, which every copy of it has too.
   package var hasProxySettings: Bool = false
+  /// The image's name, without its registry and version.
+  package var image: String = ""
   /// Whether Docker (since 29) names the container when it asks for an address.
   package var isNamedInRequests: Bool = false
 

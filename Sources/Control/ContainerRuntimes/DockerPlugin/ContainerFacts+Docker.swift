@@ -30,6 +30,8 @@ extension ContainerFacts {
       endpoints.append(endpoint)
     }
     hasProxySettings = container.servers.first == UnderlayAddress(OverlayDNS.resolverAddress)
+    let reference: Substring = container.Config.Image?.split(separator: "/").last ?? ""
+    image = String(reference.prefix { $0 != ":" && $0 != "@" })
     (linkAddresses, proxyEndpoint) = (container.linkAddresses, container.proxyEndpoint)
     hostsFile = DockerHostsFile(
       path: container.HostsPath ?? "", hostname: container.Config.Hostname,

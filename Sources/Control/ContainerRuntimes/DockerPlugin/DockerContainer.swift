@@ -30,6 +30,7 @@ struct DockerContainer: Decodable, Sendable {
   struct Configuration: Decodable {
     let Hostname: String?
     let Domainname: String?
+    let Image: String?
     let Env: [String]?
     let Labels: [String: String]?
     /// The value of `--mac-address`.

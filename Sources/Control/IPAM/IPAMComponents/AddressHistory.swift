@@ -19,8 +19,9 @@ package struct AddressHistory: Sendable {
     package fileprivate(set) var name: String?
     /// The name at the container's removal, if that differs from `name`.
     fileprivate var finalName: String?
-    /// The `mark` at the container's removal.
+    /// The `mark` and the `image` at the container's removal.
     fileprivate var finalMark: IPv4Address?
+    fileprivate var finalImage: String?
     /// Increases with the time of the last use. The address with the lowest value is reused first.
     fileprivate var sequence: UInt64 = 0
     /// Whether Docker asks for the address because of the proxy's mark, rather than for `--ip`.
@@ -37,6 +38,8 @@ package struct AddressHistory: Sendable {
       guard let container else { return finalMark }
       return container.recognition == .mark ? container.outdatedMark ?? prefix.address : nil
     }
+
+    package var image: String? { container == nil ? finalImage : container?.image }
 
     package var isOfDockerNetwork: Bool { OwnerKind(holder) == .dockerNetwork }
 
@@ -259,7 +262,7 @@ package struct AddressHistory: Sendable {
 
   private mutating func end(_ ended: [Entry]) {
     for var entry in ended {
-      entry.finalMark = entry.mark
+      (entry.finalMark, entry.finalImage) = (entry.mark, entry.image)
       if entry.container?.name != entry.name { entry.finalName = entry.container?.name }
       (entry.container, entry.isMarked) = (nil, false)
       putLast(entry)

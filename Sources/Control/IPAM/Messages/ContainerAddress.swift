@@ -29,6 +29,8 @@ package struct ContainerAddress: Codable, Equatable, Sendable {
   /// True until the container has started with the address. Until then, a new name can give it
   /// another.
   package var isProvisional: Bool?
+  /// The name of the image, if nothing else tells a partial copy of the mark from an `--ip`.
+  package var image: String?
   /// The service that the container is a replica of.
   package var service: String?
   /// The fully qualified DNS names of the last run, in lower case.

@@ -62,7 +62,10 @@ package final class AddressBroker {
       wish: AddressWish(address: request.copied), pool: pool)
     inspectPredecessor(of: applicant) { [unowned self] in
       if let due = applicant.dueEntry(in: host.history)?.prefix.address {
-        if request.copied != nil || host.owner(of: due) != nil { return reply(.success(due)) }
+        let isOwn: Bool = applicant.ownEntry(in: host.history) != nil
+        if isOwn || request.copied != nil || host.owner(of: due) != nil {
+          return reply(.success(due))
+        }
       } else if let copied = request.copied, applicant.mayAwaitName(in: host.history) {
         return reply(.success(copied))
       }

@@ -164,6 +164,7 @@ extension ContainerFacts {
 
   fileprivate func address(_ prefix: IPv4Prefix, markedWith wish: AddressWish) -> ContainerAddress {
     var marked: ContainerAddress = address(prefix, recognition: .mark)
+    if !hasProxySettings || wish.isFixed { marked.image = image }
     if wish.address != prefix.address {
       marked.outdatedMark = wish.address ?? ContainerAddress.emptyMark
     }

@@ -14,6 +14,7 @@ struct Applicant {
   let wish: AddressWish
   let pool: NetworkPool
   var hasProxySettings: Bool = true
+  var image: String = ""
 
   func ownEntry(in history: AddressHistory) -> AddressHistory.Entry? {
     entries(with: .container(id), in: history).first
@@ -21,7 +22,12 @@ struct Applicant {
 
   /// Whether the wish may be a mark of which a tool has copied only the address.
   func mayBeCopy(in history: AddressHistory) -> Bool {
-    hasProxySettings && !wish.isFixed && !originals(in: history).isEmpty
+    originals(in: history).contains { original in
+      if hasProxySettings, !wish.isFixed { return true }
+      let isOwnOrUsed: Bool =
+        original.container.map { $0.id == id || $0.isProvisional != true } ?? true
+      return isOwnOrUsed && original.image == image
+    }
   }
 
   /// Whether Weft has chosen the address of the wish, and so may give another.
@@ -78,7 +84,7 @@ extension Applicant {
   init(_ facts: ContainerFacts, _ wish: AddressWish, in pool: NetworkPool) {
     self.init(
       id: facts.id, name: DockerName.permanent(facts.name), wish: wish, pool: pool,
-      hasProxySettings: facts.hasProxySettings)
+      hasProxySettings: facts.hasProxySettings, image: facts.image)
   }
 
   /// Adds to `dueEntry` a free address that the history has lost, as with the store.
