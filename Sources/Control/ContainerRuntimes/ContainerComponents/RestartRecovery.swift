@@ -8,6 +8,7 @@ internal import Logging
 /// Makes up for restarts that failed because of Weft. Docker tries each restart once.
 final class RestartRecovery {
   private static let startingCountMax: Int = 8
+  private static let pauseMin: Duration = .seconds(1)
   private static let pauseMax: Duration = .seconds(30)
 
   private let host: any ContainerHost
@@ -33,7 +34,7 @@ final class RestartRecovery {
   func observe(_ facts: ContainerFacts) {
     let id: String = facts.id
     guard facts.phase == .stopped, blamesWeft(facts), isMeantToRun(facts) else { return forget(id) }
-    owed[id] = (facts, owed[id]?.pause ?? .seconds(1))
+    owed[id] = (facts, owed[id]?.pause ?? Self.pauseMin)
     guard starting[id] == nil, !agenda.isSet(.restart(id)) else { return }
     // Docker's requests would not tell two containers with one wish apart.
     let wishes = Set(facts.endpoints.compactMap(\.wish.address))
@@ -96,7 +97,11 @@ final class RestartRecovery {
 
   var problems: [Problem] {
     let all: [ContainerFacts] = owed.values.map(\.facts).sorted { $0.name < $1.name }
-    guard let first = all.first, let list = all.map(\.name).abridged else { return [] }
+    guard let list = all.map(\.name).abridged else { return [] }
+    // Until an attempt has failed, Docker's error is out of date.
+    guard let first = all.first(where: { owed[$0.id]?.pause != Self.pauseMin }) else {
+      return [Problem(.restartPending, "Docker could not restart \(list); weftd is doing that now")]
+    }
     return [
       Problem(
         .restartPending,
