@@ -29,7 +29,8 @@ enum RuntimeRules {
     {
       return "use a timer of the reconciler, or RuntimePause"
     }
-    if line.contains("try?"), !previous.contains(where: { $0.contains(" // ") }) {
+    let dropsError: Bool = line.split { !$0.isLetter && $0 != "?" }.contains("try?")
+    if dropsError, !previous.contains(where: { $0.contains(" // ") }) {
       return "handle the error, or say in a comment above why it does not matter"
     }
     guard file.module == reconciler, outsideWorld.contains(where: { line.contains($0) }) else {
