@@ -57,7 +57,7 @@ extension ContainerWatcher {
       StaticRoutes: routes.map { .init(Destination: $0) }, DisableGatewayService: true)
   }
 
-  /// Whether the joining container has the endpoint of another. Tools copy containers that have run.
+  /// Whether the joining container has another's endpoint. Tools copy containers that have run.
   private func isCopy(_ request: DockerPluginRequest.Endpoint, of original: String) async -> Bool {
     guard isEngineUp, files.container(original)?.hasRun != false else { return false }
     do { return try await entry(of: request, known: nil)?.Id ?? original != original } catch {

@@ -16,7 +16,7 @@ struct EndpointMarker {
   /// Whether Weft allocates the addresses of a network.
   var isAllocating: (String) -> Bool = { _ in true }
 
-  /// Leaves the user's own addresses alone, and lets weftd judge a mark that was copied from another
+  /// Leaves the user's own addresses alone, and lets weftd judge a mark copied from another
   /// container. With `isOfCopy`, an address may be what a tool has kept of a mark.
   func mark(
     _ endpoint: JSONValue, _ request: AddressReservationRequest, isOfCopy: Bool,
