@@ -363,7 +363,7 @@ struct InviteCommand: ParsableCommand {
         let names: String = TextTable.printable(invitation.hosts.joined(separator: ", "))
         let effect: String =
           invitation.termSeconds == nil
-          ? "are not affected" : "stay, but cannot return once retired"
+          ? "are not affected" : "stay until all hosts have retired them"
         print("Hosts that have already joined \(effect): \(names).")
       }
       try root.daemon.reportDelivery(otherwise: "they accept the token")
