@@ -72,6 +72,21 @@ import Testing
     }
   }
 
+  @Test(arguments: [false, true])
+  func aWaitingRequestDoesNotTakeARunningContainersAddress(isEphemeral: Bool) {
+    run(range: "10.32.0.0/29", permanent: 2) { cluster, lender, host in
+      let other: Machine = isEphemeral ? try cluster.add() : cluster.permanent[1]
+      let boxes: [Int] = try (0..<3).map { _ in try cluster.runContainer(on: host) }
+      try cluster.runContainer(on: other)
+      cluster.cutOff([lender])
+      let late: Int = try cluster.startContainer(on: other)
+      cluster.world.pass(.seconds(2 * AutoscaledCluster.term))
+      cluster.cutOff([])
+      try cluster.wait(60, "all containers stay") { boxes.allSatisfy { cluster.connects(0, $0) } }
+      #expect(cluster.world.containers[late].host == nil)
+    }
+  }
+
   @Test func weft0GivesUpALostAddressUntilItReturns() {
     run { cluster, lender, host in
       let own: IPv4Prefix = try cluster.obtain(for: Owner.host.description, on: host)

@@ -89,6 +89,8 @@ public struct AddressAllocator: Sendable {
   var deferredRequests: [(peer: PeerName, range: AddressRange)] = []
   /// After a lost ring was replaced, only specific addresses are given out until this time.
   var claimsOnlyDeadline: Duration?
+  /// Until when addresses that were taken back wait for their borrowers.
+  var regainDeadline: Duration = .zero
   /// When a majority of peers, including this host, was last reachable.
   var majoritySeen: Duration
   /// Whether allocation is suspended because the majority was unreachable for `takesOverAfter`.

@@ -28,6 +28,7 @@ extension AddressAllocator {
     let open: [AddressRange] = openRanges(of: subnet)
     let address: UInt32
     if let local = availableAddress(in: open, of: subnet, preferring: request.preferred) {
+      guard !awaitsBorrower(of: [AddressRange(single: local)]) else { return .wait(.borrowers) }
       address = local
     } else {
       let reason: AllocationWaitReason = seekSpace(inAnyOf: open)

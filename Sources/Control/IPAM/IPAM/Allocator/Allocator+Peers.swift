@@ -64,7 +64,11 @@ extension AddressAllocator {
     advance(to: now)
     checkMajority()
     let former: PresenceTable = exchange(&presence, with: table)
-    for peer in table.connected.subtracting(former.connected).sorted() { recordArrival(of: peer) }
+    for peer in table.connected.subtracting(former.connected).sorted() {
+      let isBack: Bool = former.wasConnected(peer) || former.isRetired(peer) || peers[peer] != nil
+      if isBack, !former.isPresent(peer) { regainDeadline = now + Self.claimTime }
+      recordArrival(of: peer)
+    }
     for peer in former.connected.subtracting(table.connected).sorted() { recordLoss(of: peer) }
     for peer in revoked.subtracting(former.removed).sorted() {
       ownershipConflicts[peer] = nil

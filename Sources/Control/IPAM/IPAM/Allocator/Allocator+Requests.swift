@@ -41,6 +41,8 @@ public enum AllocationWaitReason: Hashable, Sendable, Codable {
   case unreachable([PeerName])
   /// All other addresses are lent to these unreachable ephemeral hosts.
   case lent([PeerName])
+  /// The free addresses were taken back from hosts that may be returning.
+  case borrowers
   /// All addresses are in use.
   case space
   /// This peer belongs to a larger group with an incompatible ring.

@@ -28,7 +28,9 @@ extension AddressAllocator {
       restartWaitDeadline == nil && !isCutOff && !hasLeft && !isBorrower
       && (claimsOnlyDeadline == nil || wanted.count == 1)
       && ring.entries.count < IPAMMessageLimits.entryCount
-    if mayGive, isHere(peer) || takeovers[peer] == nil, let range = donation(in: wanted, to: peer) {
+    if mayGive, isHere(peer) || takeovers[peer] == nil, let range = donation(in: wanted, to: peer),
+      wanted.count == 1 || !awaitsBorrower(of: [range])
+    {
       grant(range, to: peer)
     } else {
       outbox.add(.refusal(peer, wanted))

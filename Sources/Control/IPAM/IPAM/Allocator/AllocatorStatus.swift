@@ -179,6 +179,7 @@ extension AddressAllocator {
     case .unreachable(let peers):
       "all free addresses are owned by unreachable hosts: \(list(peers)); if one is permanently "
         + "gone, run 'weft remove' or 'weft rmpeer' for it"
+    case .borrowers: "waiting for returning hosts to claim their addresses"
     case .lent(let peers):
       "all other addresses are lent to \(peers.count) unreachable hosts, such as "
         + "\(list(peers.prefix(3))); wait for the end of their term, or run 'weft rmpeer' for them"

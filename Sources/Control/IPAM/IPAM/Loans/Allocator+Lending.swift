@@ -32,6 +32,7 @@ extension AddressAllocator {
     }
     let mayLend: Bool = request.termSeconds > 0 && !hasLeft
     let ranges: [AddressRange] = mayLend ? block(of: offered, for: request) : []
+    if request.need == .block, awaitsBorrower(of: ranges) { return nil }
     if ranges.isEmpty, request.need == .block {
       guard request.ranges.allSatisfy({ doubt(about: $0) == nil }) else { return nil }
       hasRefused = true
@@ -44,6 +45,12 @@ extension AddressAllocator {
         range: $0, version: loans.table.nextVersion, borrower: peer, keyHash: request.keyHash,
         termSeconds: request.termSeconds, isPinned: loans.pinned.contains($0.start))
     }
+  }
+
+  /// When a partition ends, requests that have waited must not get the addresses of containers that
+  /// are about to ask for them again.
+  func awaitsBorrower(of ranges: [AddressRange]) -> Bool {
+    now < regainDeadline && !loans.takenBack.intersecting(ranges).isEmpty
   }
 
   func hasLent(_ owner: PeerName) -> Bool {

@@ -171,7 +171,7 @@ public struct LoanExchange: Sendable {
     for (request, peer, isGranted) in answers {
       set.with(request) { $0.recordAnswer(to: request, from: peer, isGranted: isGranted) }
     }
-    if isChanged || !answers.isEmpty {
+    if isChanged || !answers.isEmpty || !waiting.isEmpty {
       set.withEach {
         $0.advance(to: now)
         $0.settle()
