@@ -376,8 +376,8 @@ let upperLayers: [Target] = [
     "Components",
     [
       "APICore", "Claims", "Config", "DNS", "Forwarding", "ForwardingAPI", "HealthChecks",
-      "HostAPI", "HostNetwork", "IPAM", "Inet", "KubernetesAPI", "Membership", "Mesh", "MeshAPI",
-      "Policy", "Presence", "Routing", "Sealing", "Store", "Watching", logging,
+      "HostAPI", "HostNetwork", "IPAM", "IPAMAPI", "Inet", "KubernetesAPI", "Membership", "Mesh",
+      "MeshAPI", "Policy", "Presence", "Routing", "Sealing", "Store", "Watching", logging,
     ]),
   module(
     "Replication",
@@ -434,7 +434,7 @@ let upperLayers: [Target] = [
     "ContainerComponents",
     [
       "APICore", "Components", "ContainerRuntimeAPI", "DNSAPI", "HostAPI", "HostNetwork", "IPAMAPI",
-      "IPAMComponents", "Inet", "Mesh", "Policy", "Store", logging,
+      "Inet", "Mesh", "Policy", "Store", logging,
     ]),
   module(
     "ControlPlane",

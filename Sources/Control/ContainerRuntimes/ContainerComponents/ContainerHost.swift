@@ -6,7 +6,6 @@ package import DNSAPI
 package import HostAPI
 package import HostNetwork
 package import IPAMAPI
-package import IPAMComponents
 package import Inet
 package import Logging
 package import Mesh

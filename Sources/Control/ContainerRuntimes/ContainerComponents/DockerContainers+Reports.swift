@@ -4,7 +4,6 @@ internal import APICore
 internal import Components
 internal import DNSAPI
 package import HostAPI
-internal import IPAMComponents
 internal import Inet
 internal import Policy
 

@@ -5,7 +5,6 @@ package import Components
 package import ContainerRuntimeAPI
 package import DNSAPI
 package import HostAPI
-internal import IPAMComponents
 package import Inet
 package import Policy
 

@@ -4,7 +4,6 @@ package import APICore
 internal import Components
 internal import ContainerRuntimeAPI
 package import HostAPI
-internal import IPAMComponents
 package import Inet
 internal import Logging
 internal import Policy

@@ -4,7 +4,6 @@ package import APICore
 internal import Components
 package import ContainerRuntimeAPI
 internal import HostAPI
-internal import IPAMComponents
 internal import Inet
 internal import Logging
 internal import Policy

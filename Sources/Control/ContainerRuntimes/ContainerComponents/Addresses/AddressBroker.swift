@@ -4,7 +4,6 @@ package import APICore
 internal import Components
 package import ContainerRuntimeAPI
 internal import IPAMAPI
-internal import IPAMComponents
 package import Inet
 
 /// Docker's request for the address of a new endpoint.

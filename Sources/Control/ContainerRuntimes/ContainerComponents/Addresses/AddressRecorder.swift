@@ -3,7 +3,6 @@
 internal import APICore
 internal import Components
 internal import IPAMAPI
-internal import IPAMComponents
 internal import Inet
 internal import Logging
 internal import Policy

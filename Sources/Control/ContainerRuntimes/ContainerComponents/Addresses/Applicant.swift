@@ -2,7 +2,6 @@
 
 internal import APICore
 internal import Components
-internal import IPAMComponents
 internal import Inet
 
 /// One endpoint of a Docker container, and the rules for which address is its own

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import APICore
-package import Components
-internal import IPAM
-internal import IPAMAPI
+package import IPAM
+package import IPAMAPI
 package import Inet
 package import Store
 
@@ -14,7 +13,7 @@ package struct AddressHistory: Sendable {
   package struct Entry: Codable, Equatable, Sendable {
     package fileprivate(set) var prefix: IPv4Prefix
     /// The last IPAM owner ID.
-    fileprivate(set) var holder: String
+    package fileprivate(set) var holder: String
     /// The container's name at the allocation or, if later, before its last renaming.
     package fileprivate(set) var name: String?
     /// The name at the container's removal, if that differs from `name`.
@@ -51,7 +50,7 @@ package struct AddressHistory: Sendable {
     }
 
     /// The address of a container that cannot get it back is the first reserved one to yield.
-    var rank: ReuseRank {
+    package var rank: ReuseRank {
       let yieldsLast: Bool = container?.recognition != nil
       return ReuseRank(
         isReserved: container != nil, sequence: sequence | (yieldsLast ? 1 << 63 : 0))
@@ -92,7 +91,7 @@ package struct AddressHistory: Sendable {
   }
 
   /// Of the addresses that no container has any more, and of the announced starts.
-  static let countMax: Int = 4096
+  package static let countMax: Int = 4096
 
   package private(set) var entries: [IPv4Address: Entry] = [:]
   private var index: [Key: Set<IPv4Address>] = [:]
@@ -155,19 +154,19 @@ package struct AddressHistory: Sendable {
 
   // MARK: Allocations
 
-  mutating func expect(_ request: ContainerStartRequest) {
+  package mutating func expect(_ request: ContainerStartRequest) {
     guard starting.count < Self.countMax else { return }
     starting[request.owner] = request
     expiring.remove(request.owner)
   }
 
   /// False for `weft attach --netns` and Weave Net's API, whose addresses are reused at once.
-  func isTracked(_ holder: String) -> Bool {
+  package func isTracked(_ holder: String) -> Bool {
     starting[holder] != nil || Owner(holder).hasStableAddress
   }
 
   /// Returns the address in `range` of the same owner or container, or of the one that it replaces.
-  func lastAddress(of holder: String, in range: IPv4Prefix) -> IPv4Address? {
+  package func lastAddress(of holder: String, in range: IPv4Prefix) -> IPv4Address? {
     guard isTracked(holder) else { return nil }
     let request: ContainerStartRequest? = starting[holder]
     let keys: [Key] = [
@@ -182,7 +181,9 @@ package struct AddressHistory: Sendable {
   }
 
   /// `wasRequested` means that the holder has asked for this very address.
-  mutating func recordAllocation(_ prefix: IPv4Prefix, to holder: String, wasRequested: Bool) {
+  package mutating func recordAllocation(
+    _ prefix: IPv4Prefix, to holder: String, wasRequested: Bool
+  ) {
     let owner = Owner(holder)
     var entry = Entry(prefix: prefix, holder: holder, name: starting[holder]?.name)
     if let old = entries[prefix.address] {
@@ -203,18 +204,18 @@ package struct AddressHistory: Sendable {
     if entries[prefix.address] != nil || isTracked(holder) { putLast(entry) }
   }
 
-  mutating func recordRelease(of address: IPv4Address) {
+  package mutating func recordRelease(of address: IPv4Address) {
     if let entry = entries[address] { putLast(entry) }
   }
 
   /// Records an address of a lost host's container, whose range this host may inherit.
-  mutating func recordRemoteUse(of address: IPv4Address) {
+  package mutating func recordRemoteUse(of address: IPv4Address) {
     guard entries[address] == nil else { return }
     putLast(Entry(prefix: IPv4Prefix(address, clamping: 32), holder: ""))
   }
 
   /// Forgets the previous user of an address that has gone to another owner or host.
-  mutating func evict(_ address: IPv4Address) {
+  package mutating func evict(_ address: IPv4Address) {
     if let container = entries[address]?.container, container.recognition == .mark {
       displaced.insert(container.id)
     }
@@ -222,7 +223,7 @@ package struct AddressHistory: Sendable {
   }
 
   /// Call once a minute.
-  mutating func trim(isAllocated: (IPv4Address) -> Bool) {
+  package mutating func trim(isAllocated: (IPv4Address) -> Bool) {
     for holder in expiring { starting[holder] = nil }
     expiring = Set(starting.keys)
     guard entries.count > Self.countMax else { return }
@@ -234,7 +235,7 @@ package struct AddressHistory: Sendable {
   // MARK: Containers
 
   /// Records the container of an address. Without `hostnames`, those of its last run stay.
-  mutating func assign(_ container: ContainerAddress) {
+  package mutating func assign(_ container: ContainerAddress) {
     let address: IPv4Address = container.prefix.address
     var entry: Entry = entries[address] ?? Entry(prefix: container.prefix, holder: "")
     let previous: ContainerAddress? = entry.container
@@ -252,11 +253,11 @@ package struct AddressHistory: Sendable {
     set(entry, at: address)
   }
 
-  mutating func endReservations(where hasEnded: (ContainerAddress) -> Bool) {
+  package mutating func endReservations(where hasEnded: (ContainerAddress) -> Bool) {
     end(entries.values.filter { $0.container.map(hasEnded) == true })
   }
 
-  mutating func endReservations(of id: String, except kept: [IPv4Prefix]) {
+  package mutating func endReservations(of id: String, except kept: [IPv4Prefix]) {
     end(entries(with: .container(id)).filter { !kept.contains($0.container?.prefix ?? $0.prefix) })
   }
 
@@ -272,13 +273,13 @@ package struct AddressHistory: Sendable {
   // MARK: Changes
 
   /// Returns the addresses whose entries must be stored, sorted.
-  mutating func takeChanged() -> [IPv4Address] {
+  package mutating func takeChanged() -> [IPv4Address] {
     changed.isEmpty ? [] : exchange(&changed, with: []).sorted()
   }
 
-  mutating func takeChangedContainers() -> [IPv4Address: ContainerAddress?]? {
+  package mutating func takeChangedContainers() -> [IPv4Address: ContainerAddress?]? {
     changedContainers.isEmpty ? nil : exchange(&changedContainers, with: [:])
   }
 
-  mutating func takeDisplaced() -> [String] { exchange(&displaced, with: []).sorted() }
+  package mutating func takeDisplaced() -> [String] { exchange(&displaced, with: []).sorted() }
 }
