@@ -16,9 +16,6 @@ struct CongestionStage: ~Copyable {
   private var controllers = [16 of QueueController](repeating: QueueController())
   /// One bit for each queue whose wait is above the target.
   private var slowQueues: UInt16 = 0
-  /// For the two bulk punt queues, with one bit in `sharedQueues` for each active controller.
-  private var shares = [2 of ShareController](repeating: ShareController())
-  private var sharedQueues: UInt16 = 0
   private var heavyFlows = HeavyFlows()
   /// The bulk punt queue that the current batch came from, if any.
   var input: Int?
@@ -26,7 +23,7 @@ struct CongestionStage: ~Copyable {
 
   /// Whether `process` has anything to do.
   @inline(__always)
-  var isActive: Bool { slowQueues | sharedQueues != 0 }
+  var isActive: Bool { slowQueues != 0 }
 
   /// Whether frames wait too long for the worker itself.
   var hasSlowInput: Bool { slowQueues &>> SendBacklogs.count != 0 }
@@ -36,14 +33,10 @@ struct CongestionStage: ~Copyable {
   mutating func record(_ sample: QueueSample, of queue: Int, at now: UInt64) -> QueueController {
     controllers[queue].record(sample, at: now)
     slowQueues &= ~(1 &<< queue)
-    sharedQueues &= ~(1 &<< queue)
-    if controllers[queue].isAboveTarget { slowQueues |= 1 &<< queue }
-    if queue >= SendBacklogs.count {
-      let isCongested: Bool = controllers[queue].congestedIntervals > 0
-      shares[queue & 1].record(sample, isCongested: isCongested, at: now)
-      if shares[queue & 1].isActive { sharedQueues |= 1 &<< queue }
+    if controllers[queue].isAboveTarget {
+      slowQueues |= 1 &<< queue
+      heavyFlows.age(at: now)
     }
-    if isActive { heavyFlows.age(at: now) }
     return controllers[queue]
   }
 
@@ -120,8 +113,6 @@ struct CongestionStage: ~Copyable {
     var action: Action = .pass
     if let input, isHeavy(packet, in: input),
       controllers[input].takeSignal(frameCount: packet.frameCount)
-        || heavyFlows.isDominated(input)
-          && shares[input & 1].takeSignal(frameCount: packet.frameCount)
     {
       action = .signal
     }
@@ -133,7 +124,7 @@ struct CongestionStage: ~Copyable {
   }
 
   private mutating func isHeavy(_ packet: QueuedPacket, in queue: Int) -> Bool {
-    (slowQueues | sharedQueues) & 1 &<< queue != 0 && heavyFlows.add(packet, to: queue)
+    slowQueues & 1 &<< queue != 0 && heavyFlows.add(packet, to: queue)
   }
 
   private mutating func queue(

@@ -13,9 +13,6 @@ struct HeavyFlows: ~Copyable {
 
   /// Indexed by queue.
   private var largestSenders = [16 of Volume](repeating: 0)
-  private var leaders = [16 of UInt16](repeating: 0)
-  /// The largest recent volume of a sender other than the leader, aged like `flows`.
-  private var runnersUp = [16 of Volume](repeating: 0)
   private var senders = [512 of Volume](repeating: 0)
   /// Indexed like `senders`, and aged like `flows`.
   private var allFlows = [512 of Volume](repeating: 0)
@@ -30,10 +27,7 @@ struct HeavyFlows: ~Copyable {
     guard shift > 0 else { return }
     let senderShift = Volume(min(now >> 28 &- epoch >> 2, 31))
     epoch = now >> 26
-    for index in 0..<16 {
-      largestSenders[index] &>>= senderShift
-      runnersUp[index] &>>= shift
-    }
+    for index in 0..<16 { largestSenders[index] &>>= senderShift }
     for index in 0..<512 {
       senders[index] &>>= senderShift
       allFlows[index] &>>= shift
@@ -54,25 +48,9 @@ struct HeavyFlows: ~Copyable {
     largestFlows[sender] = max(largestFlows[sender], min(flows[flow], allFlows[sender]))
     let largest: Volume = max(largestSenders[queue], senders[sender])
     largestSenders[queue] = largest
-    if leaders[queue] != sender {
-      if senders[sender] == largest {
-        runnersUp[queue] = allFlows[Int(leaders[queue] & 511)]
-        leaders[queue] = UInt16(truncatingIfNeeded: sender)
-      } else {
-        runnersUp[queue] = max(runnersUp[queue], allFlows[sender])
-      }
-    }
     let isStillSending: Bool = allFlows[sender] >= max(Self.volumeMin, senders[sender] / 16)
     return isStillSending && senders[sender] >= largest &- largest / 16
       && flows[flow] >= largestFlows[sender] / 2
-  }
-
-  /// Whether the largest sender has several streams, and gets clearly more than another sender
-  /// that also has a substantial part of the traffic.
-  func isDominated(_ queue: Int) -> Bool {
-    let leader = Int(leaders[queue] & 511)
-    let (first, second): (Volume, Volume) = (allFlows[leader], runnersUp[queue])
-    return second > first / 64 && second < first &- first / 8 && largestFlows[leader] < first / 2
   }
 }
 

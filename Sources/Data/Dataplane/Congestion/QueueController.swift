@@ -19,7 +19,7 @@ struct QueueController: BitwiseCopyable {
   /// Two GSO packets, which TCP Small Queues also allows each of the host's own connections.
   static var lengthMin: UInt64 { 128 << 10 }
   /// A longer time between two samples is a stall of the worker, for which no sender is to blame.
-  static var stepMax: UInt64 { 20_000_000 }
+  private static var stepMax: UInt64 { 20_000_000 }
   /// Limits the loss of a flow that cannot shorten the queue, because other traffic fills it.
   private static var framesPerSignalMin: Int { 16 }
 
