@@ -52,7 +52,7 @@ if [ "$1" = 1 ]; then
 elif [ -d /run/systemd/system ] && systemctl --quiet is-active weft.service; then
   /usr/share/weft/upgrade /usr || :
 elif [ -S /run/weft/weft.sock ]; then
-  echo "weft: the old weftd goes on, as it is no service: 'weft stop && weft launch' restarts it"
+  echo "weft: the old weftd goes on, as it is no service: 'weft stop && weft start' restarts it"
 fi
 
 # Configuration, password and data stay, as rpm knows no purge.

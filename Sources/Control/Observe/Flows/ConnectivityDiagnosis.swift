@@ -201,7 +201,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
       guard needsDaemon else { return add(.note, "host", "weftd on \(host) is restarting") }
       return add(
         .problem, "host",
-        "no weftd runs on \(host), which new connections under a policy need; run `weft launch` "
+        "no weftd runs on \(host), which new connections under a policy need; run `weft start` "
           + "there")
     }
     let pending: ConnectionReport? = connections.first { $0.state == .pending }
@@ -217,7 +217,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     add(
       .problem, "host",
       "there is no connection with \(host)\(problem.map { " (\($0))" } ?? ""); check that weftd is "
-        + "running there (`weft launch`) and that no firewall blocks the mesh's ports, usually "
+        + "running there (`weft start`) and that no firewall blocks the mesh's ports, usually "
         + "6783 and 6784")
   }
 
@@ -231,7 +231,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
       !own.contains(where: { $0.state == .established })
     else { return record(host: host, reachedBy: own) }
     add(
-      .problem, "host", "no weftd runs on \(host), the host of \(address); run `weft launch` there")
+      .problem, "host", "no weftd runs on \(host), the host of \(address); run `weft start` there")
   }
 
   /// Adds a note that neither endpoint is local.

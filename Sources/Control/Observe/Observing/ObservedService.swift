@@ -53,7 +53,7 @@ extension ObservedService {
           throw ServiceError(
             .notFound,
             "the web UI is disabled; add a [ui] section to weftd's configuration, usually "
-              + "/etc/weft/weft.toml, and run `weft stop` and `weft launch`")
+              + "/etc/weft/weft.toml, and run `weft stop` and `weft start`")
         }
         return ["url": access.url]
       },

@@ -48,11 +48,11 @@ enum DockerProxyShellCommands {
       if file.proxySettings == nil {
         advice =
           "\(file.hasDocker ? "remove proxy = false from" : "add the line [docker] to")"
-          + " \(GeneratedConfigFile.path), and run 'weft stop && weft launch'"
+          + " \(GeneratedConfigFile.path), and run 'weft stop && weft start'"
       } else if geteuid() == 0, (try? DockerProxyLauncher.start()) != nil {
         return true
       } else {
-        advice = "run 'weft launch' as root"
+        advice = "run 'weft start' as root"
       }
     } else {
       advice = "run \(InstalledHost(file: file).startCommand) first"

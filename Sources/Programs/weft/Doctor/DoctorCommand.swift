@@ -134,7 +134,7 @@ struct DoctorCommand: ParsableCommand {
       host.hasLostConfiguration
       ? HostCheckResult(
         .configuration, .problem, "this host has lost its configuration",
-        advice: "restore \(GeneratedConfigFile.path), or run: weft stop; weft launch")
+        advice: "restore \(GeneratedConfigFile.path), or run: weft stop; weft start")
       : HostCheckResult(.configuration, .ok, "the defaults for this host")
     return found.map { $0.check == .configuration && $0.level == .ok ? summary : $0 }
   }

@@ -37,8 +37,8 @@ struct InstalledHost {
     (isMember || forgottenPasswordFile != nil) && file?.usesKeys != true
   }
 
-  /// The quoted command that starts Weft. On a new host, `weft launch` would open the mesh.
-  var startCommand: String { canLaunch ? "'weft launch'" : "'weft init' or 'weft join'" }
+  /// The quoted command that starts Weft. A new host has to be set up first.
+  var startCommand: String { canLaunch ? "'weft start'" : "'weft init' or 'weft join'" }
 
   /// Whether the host has been set up, so that a launch without flags resumes its earlier mesh.
   var canLaunch: Bool {

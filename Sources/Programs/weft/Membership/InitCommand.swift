@@ -75,7 +75,7 @@ struct InitCommand: CommandWithShortHelp {
     let host = try HostSetup()
     guard !host.hasCertificate || force else {
       throw LaunchFailure(
-        "this host already belongs to a cluster: 'weft launch' starts Weft, 'weft invite' adds a "
+        "this host already belongs to a cluster: 'weft start' starts Weft, 'weft invite' adds a "
           + "host, and 'weft init --force' creates a new cluster")
     }
     let file: GeneratedConfigFile = try host.configuration(

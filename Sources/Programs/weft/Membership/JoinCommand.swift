@@ -201,7 +201,7 @@ struct JoinCommand: CommandWithShortHelp {
   private func isMember(_ host: HostSetup, of cluster: String) throws -> Bool {
     guard let current = host.status?.mesh?.membership else {
       throw LaunchFailure(
-        "this host already has a certificate: start Weft with 'weft launch', add --force to join "
+        "this host already has a certificate: start Weft with 'weft start', add --force to join "
           + "again after a removal, or add --copy on the clone of a member")
     }
     guard current.cluster == cluster || current.state == .joining else {

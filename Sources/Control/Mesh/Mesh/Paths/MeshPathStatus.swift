@@ -24,6 +24,6 @@ public struct MeshPathStatus: Sendable, Equatable {
 
   /// The advice for a host that does not answer, which is more often down than filtered.
   public static func adviceForSilentHost(port: UInt16) -> String {
-    "weftd does not answer: run 'weft launch' there or, if weftd is running, open TCP \(port)"
+    "weftd does not answer: run 'weft start' there or, if weftd is running, open TCP \(port)"
   }
 }
