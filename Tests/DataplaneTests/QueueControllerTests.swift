@@ -54,9 +54,20 @@ struct QueueControllerTests {
   @Test func sendersThatIgnoreSignalsAreLimitedByTime() {
     var queue = Queue()
     _ = queue.run(150) { _ in 60 }
-    #expect(!queue.controller.isOverloaded && queue.controller.limit(capacity: 1 << 24) == 1 << 24)
+    #expect(!queue.controller.isOverloaded && queue.controller.limit(capacity: 1 << 24) == nil)
     _ = queue.run(20_000) { _ in 60 }
     #expect(queue.controller.isOverloaded && queue.controller.limit(capacity: 1 << 24) == 3_000_000)
+    _ = queue.run(1000) { _ in 15 }
+    #expect(queue.controller.limit(capacity: 1 << 24) == 3_000_000)
+    _ = queue.run(1000) { $0 == 0 ? 1 : 15 }
+    #expect(queue.controller.limit(capacity: 1 << 24) == nil)
+  }
+
+  @Test func sendersThatRespondToSignalsAreNotLimited() {
+    var queue = Queue()
+    _ = queue.run(5000) { $0 % 500 < 400 ? 40 : 12 }
+    #expect(queue.controller.congestedIntervals > 40)
+    #expect(queue.controller.limit(capacity: 1 << 24) == nil)
   }
 
   /// Reno flows in one FIFO that forwards 100 segments per millisecond.

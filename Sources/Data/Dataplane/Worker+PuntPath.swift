@@ -48,11 +48,10 @@ extension Worker {
     }
     let controller: QueueController =
       congestion.record(sample, of: CongestionStage.queue(for: queue), at: now)
-    guard controller.congestedIntervals > 0 else { return true }
-    // The limit expires, so that a stalled worker's queue has its whole capacity.
-    path.backlogs(queue)?.setLimit(
-      controller.limit(capacity: PuntBacklogs.bulkCapacity << 10) >> 10,
-      until: now &+ 4 &* QueueController.target)
+    if let limit: UInt64 = controller.limit(capacity: PuntBacklogs.bulkCapacity << 10) {
+      // The limit expires, so that a stalled worker's queue has its whole capacity.
+      path.backlogs(queue)?.setLimit(limit >> 10, until: now &+ 4 &* QueueController.target)
+    }
     return true
   }
 

@@ -22,10 +22,15 @@ struct QueueController: BitwiseCopyable {
   private static var stepMax: UInt64 { 20_000_000 }
   /// Limits the loss of a flow that cannot shorten the queue, because other traffic fills it.
   private static var framesPerSignalMin: Int { 16 }
+  /// TCP shortens a queue within fewer intervals of several hundred signals per second.
+  private static var ignoredIntervalsMax: Int { 5 }
 
   private(set) var isAboveTarget: Bool = false
   /// The consecutive intervals for which the queue has been congested.
   private(set) var congestedIntervals: UInt64 = 0
+  /// The consecutive intervals whose wait stayed above four times the target. Stays at the maximum
+  /// until the congestion ends, because `limit` then keeps the wait lower.
+  private var ignoredIntervals: Int = 0
   private var current = QueueSample()
   private var sampledAt: UInt64 = 0
   /// The elapsed part of the current interval, its first length and its shortest wait.
@@ -40,7 +45,7 @@ struct QueueController: BitwiseCopyable {
   mutating func record(_ sample: QueueSample, at now: UInt64) {
     defer { (current, sampledAt) = (sample, now) }
     guard sample.wait > Self.target, sample.length > Self.lengthMin else {
-      (isAboveTarget, congestedIntervals) = (false, 0)
+      (isAboveTarget, congestedIntervals, ignoredIntervals) = (false, 0, 0)
       return
     }
     if isAboveTarget {
@@ -52,6 +57,9 @@ struct QueueController: BitwiseCopyable {
       // What a burst or a stall has left behind drains by itself.
       if congestedIntervals > 0 || sample.length > firstLength &- firstLength / 32 {
         (congestedIntervals, standingWait) = (congestedIntervals &+ 1, shortestWait)
+        if ignoredIntervals < Self.ignoredIntervalsMax {
+          ignoredIntervals = shortestWait > 4 &* Self.target ? ignoredIntervals &+ 1 : 0
+        }
       }
     }
     (isAboveTarget, elapsed, firstLength, shortestWait) = (true, 0, sample.length, sample.wait)
@@ -81,9 +89,13 @@ struct QueueController: BitwiseCopyable {
     return true
   }
 
-  /// The bytes that all senders together may queue: `capacity` at first, and then less in each
-  /// congested interval, down to what drains in six times the target. One sender gets half of that.
-  func limit(capacity: UInt64) -> UInt64 {
+  /// The bytes that all senders together may queue: less in each congested interval, down to what
+  /// drains in six times the target. One sender gets half of that.
+  ///
+  /// Nil while the senders respond to signals. The limit drops whole GSO packets of light flows
+  /// too, and a single stream takes many seconds to regain its share after such a loss.
+  func limit(capacity: UInt64) -> UInt64? {
+    guard ignoredIntervals == Self.ignoredIntervalsMax else { return nil }
     let timely: UInt64 = current.length &* 6 &* Self.target / max(current.wait, 1)
     return min(max(timely, capacity >> (congestedIntervals / 2), 4 &* Self.lengthMin), capacity)
   }
