@@ -55,7 +55,7 @@ import Testing
     let request = LoanRequest(need: .reserve, ranges: table.loans.ranges, termSeconds: 600)
     let messages: [LoanMessage] = [
       .update(table.loans), .request(request), .answer(request, table.loans), .audit([]),
-      .statement(table.loans),
+      .statement(table.loans), .usage(table.loans.ranges, wantsReply: true),
     ]
     for message in messages {
       #expect(try LoanMessage(bytes: message.bytes) == message)

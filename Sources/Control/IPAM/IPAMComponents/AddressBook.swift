@@ -11,12 +11,15 @@ internal import Store
 final class AddressBook {
   var allocator: AllocatorSet
   var history: AddressHistory
+  /// Is not stored.
+  var usage: UsageAudit
   var pendingWrites = AllocatorWriteBarrier()
   /// The claims that have not been answered, by request ID.
   var claims: [UInt64: (address: IPv4Address, holder: String)] = [:]
 
   init(_ allocator: AllocatorSet, history: AddressHistory) {
     (self.allocator, self.history) = (allocator, history)
+    usage = UsageAudit(name: allocator.main.name)
     // An earlier version may have allocated addresses without a history.
     for held in allocator.held where history.entries[held.prefix.address]?.holder != held.holder {
       self.history.recordAllocation(held.prefix, to: held.holder, wasRequested: true)
@@ -28,6 +31,11 @@ final class AddressBook {
   func setRings(_ rings: [SubnetRingID], at now: MeshInstant) -> [AllocatedAddress] {
     defer { rankAddresses() }
     return allocator.setRings(rings, at: now.time)
+  }
+
+  /// Whether a container that starts with this address would be closed.
+  func isLost(_ address: IPv4Address) -> Bool {
+    allocator.isLost(address) || usage.isUsedByPeer(address)
   }
 
   private func rankAddresses() {

@@ -104,6 +104,7 @@ package final class IPAMController: Component {
     }
     loans.advance(at: now, &outbox)
     interfaces.announceLost(&outbox)
+    loans.finishAudits(at: now, &outbox)
     book.collect()
     for effect in book.pendingWrites.takeDeferredEffects() {
       switch effect {
@@ -294,7 +295,7 @@ package final class IPAMController: Component {
   package func takeDisplaced(at now: MeshInstant, _ outbox: inout EventOutbox) -> [String] {
     for address in containerAddresses.map(\.prefix.address)
     where book.allocator.belongsToPeer(address) && !loans.exchange.mayRegain(address)
-      && (holder(of: address) == nil || book.allocator.isLost(address))
+      && (holder(of: address) == nil || book.isLost(address))
     {
       book.history.evict(address)
     }
@@ -322,6 +323,9 @@ package final class IPAMController: Component {
 
   /// Whether the allocation range has been divided among the hosts.
   package var hasRing: Bool { book.allocator.main.hasRing }
+
+  /// Whether an ephemeral host has ever borrowed an address in this cluster.
+  package var hasLent: Bool { !loans.exchange.loans.isEmpty }
 
   /// The subnets outside the allocation range in which the hosts allocate addresses.
   package var outsideSubnets: [IPv4Prefix] { book.allocator.rings.map(\.subnet) }

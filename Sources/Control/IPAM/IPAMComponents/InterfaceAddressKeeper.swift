@@ -97,7 +97,7 @@ struct InterfaceAddressKeeper {
   ) {
     // A container that starts again must not get back an address that it has lost.
     for address in book.allocator.addresses(of: holder).map(\.address)
-    where book.allocator.isLost(address) && leases.isGone(holder, from: address) {
+    where book.isLost(address) && leases.isGone(holder, from: address) {
       release(address, of: holder, at: now)
     }
     open(id, for: holder, at: now)
@@ -149,10 +149,14 @@ struct InterfaceAddressKeeper {
   /// Has the interfaces closed whose addresses another host may use, and the others reopened.
   mutating func announceLost(_ outbox: inout EventOutbox) {
     var found: [IPv4Address: String] = [:]
-    if book.allocator.main.isBorrower || !book.allocator.borrowers.isEmpty {
+    if book.usage.isActive {
       let host = AddressLeases.Lease(holder: AddressOwnerReport.host, addresses: hostAddresses)
-      for lease in leases.present.values.filter({ $0.holder != host.holder }) + [host] {
-        for prefix in lease.addresses where book.allocator.isLost(prefix.address) {
+      let containers = leases.present.values.filter { $0.holder != host.holder }
+      let duplicates: Set<IPv4Address> = book.usage.admit(
+        containers.flatMap(\.addresses).map(\.address), book.allocator)
+      for lease in containers + [host] {
+        for prefix in lease.addresses
+        where book.allocator.isLost(prefix.address) || duplicates.contains(prefix.address) {
           found[prefix.address] = lease.holder
         }
       }
@@ -165,8 +169,8 @@ struct InterfaceAddressKeeper {
     let users: [String] = lost.sorted { $0.key < $1.key }
       .map { "\($0) (\(ContainerNamespace.label($1)))" }
     let text: String? = users.abridged.map {
-      "traffic of \($0) is dropped, because another host may use the address since this host or "
-        + "its lender was away; restart the container to give it a new address"
+      "traffic of \($0) is dropped, because another host may use the address since one of the "
+        + "hosts was away; restart the container to give it a new address"
     }
     return Problem.present([.addressLost: text])
   }

@@ -7,7 +7,7 @@ internal import Mesh
 internal import Presence
 internal import Store
 
-/// Connects `LoanExchange` to gossip, the store and the other components.
+/// Connects `LoanExchange` and `UsageAudit` to gossip, the store and the other components.
 struct LoanKeeper {
   static let channel = GossipChannel("weft-loans")
 
@@ -37,6 +37,7 @@ struct LoanKeeper {
       outbox.send(.peers(.digest(Self.channel, digest)))
     case .presence(let change):
       exchange.handle(change, book.allocator)
+      book.usage.handle(change, isResuming: now.time < exchange.trustEnd, at: now.time)
       if !change.retired.isEmpty { exchange.expire(&book.allocator, at: now.time) }
     case .second: exchange.expire(&book.allocator, at: now.time)
     case .retiring: leave()
@@ -49,7 +50,8 @@ struct LoanKeeper {
     _ gossip: GossipMessage, at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(AddressError) {
     let news: [Loan]? = try LoanMessage(bytes: gossip.payload).map {
-      exchange.handle($0, from: gossip.source, &book.allocator, at: now.time)
+      book.usage.handle($0, from: gossip.source, book.allocator, at: now.time)
+      return exchange.handle($0, from: gossip.source, &book.allocator, at: now.time)
     }
     switch gossip.way {
     case .gossip: send(news ?? [], to: gossip.onward, &outbox)
@@ -88,7 +90,19 @@ struct LoanKeeper {
       borrowers = book.allocator.borrowers
       outbox.send(.presence(.borrowers(borrowers)))
     }
+    if book.allocator.main.isBorrower || !exchange.loans.isEmpty {
+      book.usage.activate(book.allocator, at: now.time)
+    }
+  }
+
+  /// Call after the lost addresses have been announced.
+  mutating func finishAudits(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    for (message, peer) in book.usage.takeMessages(at: now.time) {
+      let audience: GossipRecipients = peer.map { .peer($0) } ?? .everybody
+      outbox.sendOncePublished(.peers(.sendGossip(Self.channel, message.bytes, to: audience)))
+    }
     let current: Set<PeerName> = exchange.unconfirmedHosts(book.allocator)
+      .union(book.usage.unconfirmedHosts)
     if current != unconfirmed { outbox.emit(.unconfirmedHosts(current)) }
     unconfirmed = current
   }

@@ -26,6 +26,29 @@ import Testing
     }
   }
 
+  @Test(arguments: [false, true])
+  func aRestoredHostReusesAnAddressThatItHadDonated(isClientCutOff: Bool) {
+    AutoscaledCluster.run("EphemeralHistoryTests", permanent: 2) { cluster in
+      let (history, client) = try (DrawnHistory(cluster), cluster.add())
+      let (donor, world) = (cluster.permanent[0], cluster.world)
+      let box: Int = try cluster.runContainer(on: client)
+      let backup: AutoscaledCluster.Backup = try cluster.backUp(donor)
+      let next = IPv4Address(bits: world.containers[0].address.bits + 1)
+      let address: AddressArgument = .address(IPv4Prefix(next, clamping: 24))
+      let older: Int = try cluster.runContainer(on: cluster.permanent[1], at: address)
+      cluster.cutOff([donor])
+      try cluster.restore(donor, from: backup)
+      let newer: Int = try cluster.runContainer(on: donor, at: address)
+      cluster.cutOff(isClientCutOff ? [donor, client] : [donor])
+      world.pass(.seconds(8))
+      try history.heal()
+      #expect(history.twins == [[older, newer]])
+      let (closed, open) = donor.reports(.addressLost) ? (newer, older) : (older, newer)
+      world.detach(open)
+      try cluster.wait(20, "the other container opens") { cluster.connects(box, closed) }
+    }
+  }
+
   @Test(arguments: HostWorldRun.seeds(usually: 2, inSoak: 200))
   func noClientReachesTwoContainersWithOneAddress(run: HostWorldRun) {
     AutoscaledCluster.run(
@@ -137,11 +160,18 @@ private final class DrawnHistory {
     }
   }
 
-  /// The first host may have the only copy of a removal.
-  private func canRestore(_ lender: Machine) -> Bool { lender.number != 0 || removed.isEmpty }
+  /// A restore must not destroy the last lasting copy of a removal.
+  private func canRestore(_ lender: Machine) -> Bool {
+    removed.isEmpty || lenders.contains { $0 !== lender && knowsAllRemovals($0) }
+  }
+
+  private func knowsAllRemovals(_ host: Machine) -> Bool {
+    knownRemovals[host.number, default: []].isSuperset(of: removed.map(\.name))
+  }
 
   private func removeOne() throws {
-    guard let roster: Roster = cluster.permanent[0].enrolment?.roster else { return }
+    let first: Machine = cluster.permanent[0]
+    guard knowsAllRemovals(first), let roster: Roster = first.enrolment?.roster else { return }
     let names: [PeerName] = roster.members.map(\.name)
     guard let host = any(world.machines.dropFirst().filter { names.contains($0.name) }) else {
       return
@@ -188,17 +218,13 @@ private final class DrawnHistory {
     }
   }
 
-  /// The containers with one address of which at least one is on an ephemeral host.
-  ///
-  /// Between permanent hosts, a restore or a removal behind a partition can give out an address
-  /// twice without any loan. The ring reports that, and closes neither container.
+  /// The containers with one address.
   private var pairs: [[Int]] {
     let all: [SimulatedContainer] = running
     var pairs: [[Int]] = []
     for one in all {
       for other in all where other.address == one.address && other.number > one.number {
-        let host: Int = max(one.host ?? 0, other.host ?? 0)
-        if !cluster.isPermanent(world.machines[host]) { pairs.append([one.number, other.number]) }
+        pairs.append([one.number, other.number])
       }
     }
     return pairs

@@ -35,7 +35,8 @@ public struct LoanExchange: Sendable {
   /// When each request of a review was sent, until a retry is due.
   private var askedAt: [PeerName: [LoanRequest: Duration]] = [:]
   private var probedAt: Duration?
-  private let trustEnd: Duration
+  /// The end of `startupTime`.
+  public let trustEnd: Duration
   private var effects: [Effect] = []
   /// Whether the table has changed since the last `advance`.
   public private(set) var isChanged: Bool = false
@@ -74,7 +75,7 @@ public struct LoanExchange: Sendable {
       set.withEach { _ = $0.loanPeers.insert(peer) }
     }
     switch message {
-    case .update: break
+    case .update, .usage: break
     case .request(let request):
       waiting.removeAll { $0.peer == peer && $0.request == request }
       if waiting.count < Self.waitingCountMax { waiting.append((request, peer, now)) }

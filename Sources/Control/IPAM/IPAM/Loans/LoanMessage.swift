@@ -32,11 +32,13 @@ public enum LoanMessage: Hashable, Sendable {
   case audit([Loan])
   /// The entries by which the sender uses its addresses.
   case statement([Loan])
+  /// The addresses of a permanent host's open containers; none from an ephemeral host.
+  case usage([AddressRange], wantsReply: Bool)
 
   var loans: [Loan] {
     switch self {
     case .update(let loans), .answer(_, let loans), .audit(let loans), .statement(let loans): loans
-    case .request: []
+    case .request, .usage: []
     }
   }
 
@@ -48,6 +50,7 @@ public enum LoanMessage: Hashable, Sendable {
       case .answer(let request, _): [3] + request.bytes
       case .audit: [4]
       case .statement: [5]
+      case .usage(let ranges, let wantsReply): [6, wantsReply ? 1 : 0] + ranges.bytes
       }
     return head + loans.flatMap(\.bytes)
   }
@@ -61,6 +64,9 @@ public enum LoanMessage: Hashable, Sendable {
     case 3: self = .answer(try reader.request(), try reader.loans())
     case 4: self = .audit(try reader.loans())
     case 5: self = .statement(try reader.loans())
+    case 6:
+      let wantsReply: Bool = try reader.number(UInt8.self) != 0
+      self = .usage(try reader.ranges(), wantsReply: wantsReply)
     default: return nil
     }
   }
@@ -78,9 +84,15 @@ extension Loan {
 
 extension LoanRequest {
   fileprivate var bytes: [UInt8] {
-    let numbers: [UInt32] =
-      [keyHash, termSeconds, UInt32(ranges.count)] + ranges.flatMap { [$0.start, $0.end] }
-    return [need.rawValue, spareCount] + numbers.flatMap(\.octets)
+    let numbers: [UInt8] = [keyHash, termSeconds].flatMap(\.octets)
+    return [need.rawValue, spareCount] + numbers + ranges.bytes
+  }
+}
+
+extension [AddressRange] {
+  fileprivate var bytes: [UInt8] {
+    let bounds: [UInt32] = flatMap { [$0.start, $0.end] }
+    return UInt32(count).octets + bounds.flatMap(\.octets)
   }
 }
 
@@ -113,14 +125,20 @@ private struct LoanReader {
   mutating func request() throws(AddressError) -> LoanRequest {
     let need = LoanRequest.Need(rawValue: try number())
     let spareCount: UInt8 = try number()
-    let (key, term, count): (UInt32, UInt32, UInt32) = try (number(), number(), number())
-    guard let need, count <= LoanTable.countMax else {
-      throw .malformed("a request for a loan has an unknown kind or too many ranges")
+    let (key, term): (UInt32, UInt32) = try (number(), number())
+    guard let need else { throw .malformed("a request for a loan has an unknown kind") }
+    return LoanRequest(
+      need: need, ranges: try ranges(), termSeconds: term, keyHash: key, spareCount: spareCount)
+  }
+
+  mutating func ranges() throws(AddressError) -> [AddressRange] {
+    let count: UInt32 = try number()
+    guard count <= LoanTable.countMax else {
+      throw .malformed("a message about loans has too many ranges")
     }
     var ranges: [AddressRange] = []
     for _ in 0..<count { ranges.append(try range(after: ranges.last)) }
-    return LoanRequest(
-      need: need, ranges: ranges.joined(), termSeconds: term, keyHash: key, spareCount: spareCount)
+    return ranges.joined()
   }
 
   mutating func loans() throws(AddressError) -> [Loan] {
