@@ -72,6 +72,8 @@ final class DeclarationProgress {
   var strayServices: [String: Int] = [:]
   /// The recorded services that this daemon has seen in some host's files.
   var seenServices: Set<String> = []
+  /// The value of `seconds` at which each placeholder of a service ends.
+  var placeholderEnds: [String: Int] = [:]
   /// As they were before the last pass.
   var surroundings: Surroundings?
   var deadline: MeshInstant?

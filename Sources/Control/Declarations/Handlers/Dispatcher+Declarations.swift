@@ -50,6 +50,7 @@ extension Dispatcher {
       guard hasDeclarations else { return }
       let isSettled: Bool =
         wasInformed && declarations.obstacles.isEmpty && declarations.strayServices.isEmpty
+        && !declarations.placeholderEnds.values.contains(declarations.seconds)
       if !isSettled || declarations.surroundings != surroundings { applyDeclarations() }
     case .due:
       if let deadline = declarations.deadline, deadline <= dependencies.clock() {

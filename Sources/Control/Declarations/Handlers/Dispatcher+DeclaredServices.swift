@@ -9,6 +9,7 @@ internal import IPAMAPI
 internal import IPAMComponents
 internal import Inet
 internal import Mesh
+internal import Presence
 internal import Replication
 internal import ServiceAPI
 
@@ -20,6 +21,8 @@ extension Dispatcher {
   private static let patienceSeconds: Int = 3
   /// The same for a service whose hosts this daemon has never heard of, as they may be restarting.
   private static let absenceSeconds: Int = 600
+  /// How long the address of a service waits for its autoscaling group to grow from zero.
+  private static let placeholderSeconds: Int = 30 * 86_400
 
   func provide(
     _ declared: DeclaredService, _ batch: inout DeclarationBatch
@@ -155,32 +158,72 @@ extension Dispatcher {
   }
 
   /// Removes the services of files that no host declares any more. Any member does that, as the
-  /// last host to declare one may be gone.
+  /// last host to declare one may be gone. Where hosts come and go, a placeholder stays.
   func removeUndeclaredServices(_ batch: inout DeclarationBatch) {
     let files: ClusterFiles = cluster.replicator.currentView.files
     let declared: Set<String> = Set(files.hosts.keys.flatMap(\.services.keys))
     declarations.seenServices = declarations.seenServices.union(declared).intersection(
       files.recordedServices)
-    var ended: [String: String] = [:]
+    var bodies: [String: String] = [:]
+    let ends: [String: Int] = exchange(&declarations.placeholderEnds, with: [:])
     for name in files.recordedServices.subtracting(declared) where !options.isLimited {
       let subject = DeclarationSubject("service", name)
       let wasOwn: Bool = declarations.applied[subject] != nil
+      var body: String = ""
+      if !wasOwn, let known = cluster.replicator.currentView.services[name] {
+        if known == known.placeholder {
+          let end: Int = ends[name] ?? declarations.seconds + Self.placeholderSeconds
+          declarations.placeholderEnds[name] = end
+          declarations.seenServices.insert(name)
+          if declarations.seconds < end, !files.giveToService(known.prefix?.address) { continue }
+        } else if addresses?.hasLent == true {
+          body = ReplicatedRecord.body(known.placeholder.forRecordOfFiles)
+        }
+      }
       let delay: Int =
         wasOwn
         ? 0 : declarations.seenServices.contains(name) ? Self.patienceSeconds : Self.absenceSeconds
       if secondsAstray(name, &batch) >= delay, knowsCluster, files.isComplete {
-        (ended[name], batch.strayServices[name]) = ("", nil)
+        (bodies[name], batch.strayServices[name]) = (body, nil)
       } else if wasOwn {
         batch.errors[subject] = .pending("the files of the other hosts")
       }
     }
-    // Cannot fail: a tombstone needs no room, and may exceed the highest version.
-    if !ended.isEmpty { try? write(.service, ended, yields: true) }
+    if !bodies.isEmpty, (try? write(.service, bodies, yields: true)) == nil {
+      // Cannot fail: a tombstone needs no room, and may exceed the highest version.
+      try? write(.service, bodies.mapValues { _ in "" }, yields: true)
+    }
     for subject in declarations.applied.keys
     where subject.kind == "service" && declarations.bySubject[subject] == nil {
-      if ended[subject.name] != nil || !files.recordedServices.contains(subject.name) {
+      // A service that a permanent host has left to a group does not end when the group is empty.
+      let isLeftToGroup: Bool =
+        !presence.ephemeral.contains(options.peerName)
+        && files.hosts.contains {
+          $0.services[subject.name] != nil && !presence.ephemeral.isDisjoint(with: $1)
+        }
+      if bodies[subject.name] != nil || !files.recordedServices.contains(subject.name)
+        || isLeftToGroup
+      {
         forget(subject, &batch)
       }
+    }
+  }
+}
+
+extension BalancedService {
+  /// Keeps the name and the address, but selects no container and publishes no port.
+  fileprivate var placeholder: BalancedService {
+    var idle = BalancedService(name: name)
+    (idle.address, idle.ports) = (address, ports)
+    idle.replicas = ["weft.placeholder=true@0"].compactMap(ReplicaSelector.init)
+    return idle
+  }
+}
+
+extension ClusterFiles {
+  fileprivate func giveToService(_ address: IPv4Address?) -> Bool {
+    hosts.keys.flatMap(\.services.values).contains {
+      if case .given(.address(let prefix)) = $0.address { prefix.address == address } else { false }
     }
   }
 }
