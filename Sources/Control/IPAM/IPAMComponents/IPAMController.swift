@@ -103,7 +103,7 @@ package final class IPAMController: Component {
       interfaces.claimAgain(at: now) { !book.allocator.belongsToPeer($0) }
     }
     loans.advance(at: now, &outbox)
-    interfaces.announceLost(&outbox)
+    interfaces.announceLost(isResuming: now.time < loans.exchange.trustEnd, &outbox)
     loans.finishAudits(at: now, &outbox)
     book.collect()
     for effect in book.pendingWrites.takeDeferredEffects() {

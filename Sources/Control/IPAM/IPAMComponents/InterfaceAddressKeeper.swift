@@ -147,13 +147,13 @@ struct InterfaceAddressKeeper {
   // MARK: Lost addresses
 
   /// Has the interfaces closed whose addresses another host may use, and the others reopened.
-  mutating func announceLost(_ outbox: inout EventOutbox) {
+  mutating func announceLost(isResuming: Bool, _ outbox: inout EventOutbox) {
     var found: [IPv4Address: String] = [:]
     if book.usage.isActive {
       let host = AddressLeases.Lease(holder: AddressOwnerReport.host, addresses: hostAddresses)
       let containers = leases.present.values.filter { $0.holder != host.holder }
       let duplicates: Set<IPv4Address> = book.usage.admit(
-        containers.flatMap(\.addresses).map(\.address), book.allocator)
+        containers.flatMap(\.addresses).map(\.address), book.allocator, isResuming: isResuming)
       for lease in containers + [host] {
         for prefix in lease.addresses
         where book.allocator.isLost(prefix.address) || duplicates.contains(prefix.address) {

@@ -71,12 +71,12 @@ public struct UsageAudit: Sendable {
     for peer in change.found {
       let wasTrusted: Bool = awaited[peer]?.isTrusted ?? change.previous.isPresent(peer)
       (awaited[peer], askedAt[peer]) = ((now + Self.timeout, isResuming || wasTrusted), nil)
+      // The peer's own question may have come before this host could answer it.
+      if !hosts.ephemeral.contains(name) { askers.insert(peer) }
     }
     func counts(_ peer: PeerName) -> Bool {
       hosts.isPresent(peer) && !hosts.ephemeral.contains(peer)
     }
-    // The peer's own question may have come before this host could answer it.
-    if !hosts.ephemeral.contains(name) { askers.formUnion(change.found) }
     awaited = awaited.filter { counts($0.key) }
     lists = lists.filter { $0.key == name || counts($0.key) }
   }
@@ -92,14 +92,21 @@ public struct UsageAudit: Sendable {
   }
 
   /// Takes the addresses of the local containers, and returns those that must be closed.
-  public mutating func admit(_ addresses: [IPv4Address], _ set: AllocatorSet) -> Set<IPv4Address> {
+  ///
+  /// With `isResuming`, lists may be missing, and the ring shows which containers were closed.
+  public mutating func admit(
+    _ addresses: [IPv4Address], _ set: AllocatorSet, isResuming: Bool
+  ) -> Set<IPv4Address> {
     guard isActive, !set.main.isBorrower else { return [] }
     let rings: [AddressRange] = set.all.map(\.allocationRange).joined()
     let held: [IPv4Address] = addresses.filter {
       rings.contains($0.bits) && set.holder(of: $0) != nil && !set.isLost($0)
     }
     let kept: [AddressRange] = lists[name, default: []].subtracting(losses[name] ?? [])
-    let closed = Set<IPv4Address>(held.filter { isUsedByPeer($0) && !kept.contains($0.bits) })
+    let closed = Set<IPv4Address>(
+      held.filter {
+        !kept.contains($0.bits) && (isUsedByPeer($0) || isResuming && set.belongsToPeer($0))
+      })
     let open: [AddressRange] = held.filter { !closed.contains($0) }
       .map { AddressRange(single: $0.bits) }.joined()
     lists[name] = open.isEmpty ? nil : open
