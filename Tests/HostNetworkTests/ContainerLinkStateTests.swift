@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HostNetwork
 import Inet
 import TestSupport
 import Testing
+
+@testable import HostNetwork
 
 extension KernelTests {
   @Suite struct ContainerLinkStateTests {
@@ -88,6 +89,20 @@ extension KernelTests {
         #expect(try !host.run(wasMoved))
         try container.ip("link set ethwe netns \(other.name)")
         #expect(try host.run(wasMoved))
+      }
+    }
+
+    @Test func fileLeftByAnEndedContainerIsNoError() throws {
+      try withAttachment { host, _, _, attached in
+        let record = AttachmentRecord(
+          containerInterface: "ethwe", mac: attached.record.mac, addresses: [],
+          namespaceInode: attached.record.namespaceInode, namespacePath: "/dev/null")
+        let wasMoved: Bool? = try host.run { () throws(HostNetworkError) in
+          var netlink = try NetlinkSocket()
+          guard let link = try netlink.link(at: attached.hostEndIndex) else { return nil }
+          return try netlink.wasMoved(ContainerInterface(hostEnd: link, record: record))
+        }
+        #expect(wasMoved == false)
       }
     }
 

@@ -84,7 +84,8 @@ extension NetlinkSocket {
     let namespace: NetworkNamespace
     do {
       namespace = try NetworkNamespace(path: interface.record.namespacePath)
-    } catch .namespaceMissing {
+    } catch .namespaceMissing, .notANetworkNamespace {
+      // Docker unmounts a namespace at once, and deletes its file later.
       return false
     }
     guard namespace.identity.inode == interface.record.namespaceInode else { return false }
