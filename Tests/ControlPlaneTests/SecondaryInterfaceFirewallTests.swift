@@ -280,6 +280,25 @@ import Testing
     #expect(isolated.firewall.isEmpty)
   }
 
+  @Test func anUnfilteredContainerIsLeftAloneUntilItNeedsATable() throws {
+    var rules = IsolationRules()
+    rules.ports[PortIndex(2)] = .init(mac: MACAddress(bits: 2), addresses: [read("10.40.0.2/24")])
+    host.pass(.isolation(rules))
+    let first = try host.attach(2)
+    first.bridges = [InterfaceIndex(rawValue: 5)]
+    host.pass(.containersChanged([.overflow]))
+    try host.attach(3)
+    #expect(first.transactions == 1 && host.part.multihomedContainers.count == 2)
+    host.part.setInterceptedNames([PortIndex(2): ["db"]])
+    host.pass(.second)
+    #expect(first.firewall.dns != nil && first.firewall.exemptInterfaces.count == 2)
+    host.part.setInterceptedNames([:])
+    for _ in 0..<3 { host.pass(.second) }
+    #expect(first.firewall.isEmpty)
+    try host.attach(4, subnet: 1)
+    #expect(!first.accepts(from: "172.17.0.4"))
+  }
+
   @Test func aLabelOpensOneBridgeBetweenItsContainerAndTheOthers() throws {
     var rules = IsolationRules()
     for number in 2...4 {

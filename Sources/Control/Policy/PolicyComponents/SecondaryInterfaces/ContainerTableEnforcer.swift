@@ -24,6 +24,8 @@ struct ContainerTableEnforcer {
   private let dependencies: Dependencies
   /// By netnsid.
   private var tables: [Int32: Table] = [:]
+  /// The namespaces that are known to have no table.
+  private(set) var idsWithoutTable: Set<Int32> = []
   /// Connections that add resolved addresses, by netnsid. Each keeps its namespace alive, and so
   /// closes after an idle second unless Docker will report the container's exit.
   private var resolving: [Int32: (netfilter: any ContainerNetfilter, isIdle: Bool)] = [:]
@@ -38,9 +40,9 @@ struct ContainerTableEnforcer {
   func hasPolicy(_ id: Int32) -> Bool { tables[id]?.installed?.hasPolicy == true }
 
   /// The ports whose containers have working `ReplyRoutes`, with their secondary addresses.
-  func replyPorts(in inventory: NamespaceInventory) -> [PortIndex: [IPv4Address]] {
+  func replyPorts(in namespaces: [Int32: AttachedNamespace]) -> [PortIndex: [IPv4Address]] {
     var all: [PortIndex: [IPv4Address]] = [:]
-    for (id, namespace) in inventory.namespaces {
+    for (id, namespace) in namespaces {
       guard let routed = tables[id]?.installed?.replies?.interfaces else { continue }
       for (port, interface) in zip(namespace.ports, namespace.interfaces)
       where interface.peer.map({ routed.contains($0.index) }) == true {
@@ -67,6 +69,7 @@ struct ContainerTableEnforcer {
   /// Returns whether the namespace may still have a table.
   mutating func forget(_ id: Int32) -> Bool {
     resolving[id] = nil
+    idsWithoutTable.remove(id)
     return tables.removeValue(forKey: id)?.installed?.isEmpty != true
   }
 
@@ -133,6 +136,8 @@ struct ContainerTableEnforcer {
       }
       if table.error == nil { table.isFailing = false }
       tables[id] = table
+      let isAbsent: Bool = table.error == nil && table.installed?.isEmpty == true
+      if isAbsent { idsWithoutTable.insert(id) } else { idsWithoutTable.remove(id) }
     }
     dueRetries = []
   }
@@ -154,6 +159,7 @@ struct ContainerTableEnforcer {
     } catch {
       resolving[id] = nil
       tables[id]?.installed = nil
+      idsWithoutTable.remove(id)
       return tables[id]?.error == nil
     }
   }

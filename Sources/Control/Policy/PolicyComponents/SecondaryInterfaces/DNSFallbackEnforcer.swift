@@ -69,7 +69,7 @@ struct DNSFallbackEnforcer {
     among containers: [AttachedNamespace], filters: [PortIndex: PortFilter]
   ) -> Set<DNSFallback.Client> {
     var (open, closed): (Set<DNSFallback.Client>, Set<DNSFallback.Client>) = ([], [])
-    for container in containers {
+    for container in containers where !container.hostEnds.isEmpty {
       // A container whose labels are not known yet has egress rules too.
       let isRestricted: Bool = container.ports.compactMap { filters[$0] }
         .contains { !$0.egress.isEmpty || $0.externalNames != .all }

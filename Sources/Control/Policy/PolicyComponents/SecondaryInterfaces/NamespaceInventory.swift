@@ -23,6 +23,7 @@ struct AttachedNamespace {
 
   var weftInterfaces: [InterfaceIndex] { interfaces.compactMap(\.peer?.index) + vlanInterfaces }
   var overlayAddresses: [IPv4Address] { interfaces.flatMap(\.record.addresses).map(\.address) }
+  var firstSubnet: IPv4Prefix? { interfaces.flatMap(\.record.addresses).first?.subnet }
   /// Attachments may name the namespace by different paths.
   var references: [NamespaceReference] {
     interfaces.map { .init(path: $0.record.namespacePath, inode: $0.record.namespaceInode) }
@@ -40,6 +41,8 @@ struct NamespaceInventory {
   private let host: any HostNetworking
   /// By netnsid.
   private(set) var namespaces: [Int32: AttachedNamespace] = [:]
+  /// The netnsids by `firstSubnet`.
+  private(set) var bySubnet: [IPv4Prefix?: Set<Int32>] = [:]
   /// The interfaces from which `namespaces` was built.
   private var grouped: [Int32: [PortIndex: ContainerInterface]] = [:]
   private var dueScans: Set<Int32> = []
@@ -76,6 +79,10 @@ struct NamespaceInventory {
       .filter { $1.record.isVeth && !$1.record.isAwaited }
       .keys.sorted { $0.number < $1.number }.compactMap { attachments[$0] }
     let overlay: [ContainerAttachment] = veths.filter { $0.vlan == nil }
+    if let old = namespaces[id] {
+      bySubnet[old.firstSubnet]?.remove(id)
+      if bySubnet[old.firstSubnet]?.isEmpty == true { bySubnet[old.firstSubnet] = nil }
+    }
     guard !overlay.isEmpty else { return namespaces.removeValue(forKey: id) }
     var new = AttachedNamespace(ports: overlay.map(\.port), interfaces: overlay.map(\.interface))
     new.vlanInterfaces = veths.filter { $0.vlan != nil }.compactMap(\.interface.peer?.index)
@@ -83,6 +90,7 @@ struct NamespaceInventory {
     new.isMultihomed = namespaces[id]?.isMultihomed == true || new.isOfDocker
     new.hasDriverEndpoint = overlay.contains(where: \.isDockerEndpoint)
     dueScans.insert(id)
+    bySubnet[new.firstSubnet, default: []].insert(id)
     return namespaces.updateValue(new, forKey: id)
   }
 

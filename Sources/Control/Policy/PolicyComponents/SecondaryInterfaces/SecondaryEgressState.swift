@@ -24,6 +24,10 @@ struct SecondaryEgressState {
   /// The seconds for which each port still expects responses after its DNS redirect has ended.
   private var draining: [PortIndex: Int] = [:]
 
+  var hasRedirects: Bool {
+    !interceptedNames.isEmpty || !portsWithDNSRedirect.isEmpty || !draining.isEmpty
+  }
+
   mutating func setResolved(_ new: ResolvedAddresses, at port: PortIndex) {
     let list: AddressSets = new.enumerated().map {
       ($1.key, ResolvedAddressSet(name: "resolved_\(port.number)_\($0)", $1.value))

@@ -32,6 +32,7 @@ package final class SecondaryInterfaceFirewall: Component {
   private var hostEnds: HostEndEnforcer
   private var replies: ReplyRouter
   private var fallback: DNSFallbackEnforcer
+  /// Incomplete unless `wasFiltering`.
   private var containers: [HostEndFirewall.Container] = []
   private var egress = SecondaryEgressState()
   private var refusals = RefusalCollector()
@@ -43,6 +44,10 @@ package final class SecondaryInterfaceFirewall: Component {
   private var replyPorts: [PortIndex: [IPv4Address]] = [:]
   private var filters: [PortIndex: PortFilter] = [:]
   private var isolation = IsolationRules()
+  /// The first subnet of each isolated port.
+  private var isolatedSubnets: Set<IPv4Prefix?> = []
+  /// The value of `isFiltering` at the last compilation.
+  private var wasFiltering: Bool = false
   private var hostAddresses: [UnderlayAddress] = []
   /// Whether the stored policies have been evaluated. Until then, the old daemon's tables stay.
   private var isConfigured: Bool = false
@@ -79,7 +84,9 @@ package final class SecondaryInterfaceFirewall: Component {
     case .filters(let new):
       egress.track(new)
       (filters, needsCompiling) = (new, true)
-    case .isolation(let new): (isolation, needsCompiling) = (new, true)
+    case .isolation(let new):
+      (isolation, needsCompiling) = (new, true)
+      isolatedSubnets = new.ports.values.reduce(into: []) { $0.insert($1.addresses.first?.subnet) }
     case .resolvedAddressesReplaced(let port, let new):
       egress.setResolved(new, at: port)
       needsCompiling = true
@@ -132,7 +139,7 @@ package final class SecondaryInterfaceFirewall: Component {
 
   package func nameBridges(_ names: [String: String]) {
     if bridgeNames.count > Self.bridgeNameCountMax {
-      let used: Set<String> = Set(containers.flatMap(\.hostEnds).compactMap(\.bridge))
+      let used: Set<String> = Set(multihomedContainers.flatMap(\.hostEnds).compactMap(\.bridge))
       bridgeNames = bridgeNames.filter { used.contains($0.key) }
     }
     bridgeNames.merge(names) { $1 }
@@ -223,9 +230,32 @@ package final class SecondaryInterfaceFirewall: Component {
     }
   }
 
+  /// Whether a policy or isolation may make one container's rules depend on the others.
+  private var isFiltering: Bool {
+    !filters.isEmpty
+      || !isolatedSubnets.isEmpty && isolatedSubnets.union(inventory.bySubnet.keys).count > 1
+  }
+
+  /// On a host that filters nothing, leaves out the namespaces that neither have nor need a table.
+  private func namespacesToCompile() -> [Int32: AttachedNamespace] {
+    guard !isFiltering, !wasFiltering else { return inventory.multihomed }
+    func needsTable(_ id: Int32) -> Bool {
+      if replies.hasForwardedPorts, replies.states[id]?.routes != nil { return true }
+      guard egress.hasRedirects, let ports = inventory.namespaces[id]?.ports else { return false }
+      return egress.redirect(for: ports, from: nil) != nil
+    }
+    var due: [Int32: AttachedNamespace] = [:]
+    for id in inventory.namespaces.keys where !tables.idsWithoutTable.contains(id) || needsTable(id)
+    {
+      if let namespace = inventory.namespaces[id], namespace.isMultihomed { due[id] = namespace }
+    }
+    return due
+  }
+
   private func installAll() {
     fallback.update(inventory, filters: filters)
-    let multihomed: [Int32: AttachedNamespace] = inventory.multihomed
+    let multihomed: [Int32: AttachedNamespace] = namespacesToCompile()
+    wasFiltering = isFiltering
     guard !multihomed.isEmpty || starting.hasNamespaces else {
       (containers, replyPorts) = ([], [:])
       return hostEnds.enforce(HostEndFirewall())
@@ -253,7 +283,7 @@ package final class SecondaryInterfaceFirewall: Component {
       guard refusals.isWatched else { return }
       collectRefusals(of: id) { () throws(HostNetworkError) in try netfilter.refusals() }
     }
-    replyPorts = tables.replyPorts(in: inventory)
+    replyPorts = tables.replyPorts(in: multihomed)
     starting.install { port, address in
       var firewall: ContainerFirewall = compiler.firewall(for: [port], trustsHost: false)
       firewall.dns = egress.redirect(for: [port], from: address)
@@ -298,7 +328,16 @@ package final class SecondaryInterfaceFirewall: Component {
   // MARK: Reports
 
   /// The containers that have a secondary interface, as of the last `reconcile`.
-  package var multihomedContainers: [HostEndFirewall.Container] { containers }
+  package var multihomedContainers: [HostEndFirewall.Container] {
+    guard !wasFiltering else { return containers }
+    var compiler = ContainerFirewallCompiler(
+      peers: [], hostAddresses: hostAddresses, filters: [:], isolation: isolation)
+    var host = HostEndFirewall()
+    for (_, namespace) in inventory.multihomed.sorted(by: { $0.key < $1.key }) {
+      _ = compile(namespace, with: &compiler, into: &host)
+    }
+    return host.containers
+  }
 
   package var problems: [Problem] {
     let found: [Problem] = tables.problems(in: inventory) + replies.problems(in: inventory)
