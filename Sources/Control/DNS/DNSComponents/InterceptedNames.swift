@@ -25,6 +25,14 @@ struct InterceptedNames {
     let networking: DockerNetworking
     /// The host ends of the container's Weft interfaces.
     let interfaces: [String]
+
+    var group: Group { Group(networks: networking.networks, server: networking.servers.first) }
+  }
+
+  /// The settings that many containers share.
+  private struct Group: Hashable {
+    let networks: [DockerNetworking.Network]
+    let server: UnderlayAddress?
   }
 
   /// What determines a container's intercepted names. Replicas share one.
@@ -40,6 +48,7 @@ struct InterceptedNames {
 
   /// Keyed by short container ID.
   private var containers: [String: Container] = [:]
+  private var groups: [Group: Set<String>] = [:]
   /// The containers with more than `countMax` names.
   private var overflowing: [String] = []
   private var isStale: Bool = false
@@ -76,13 +85,22 @@ struct InterceptedNames {
   mutating func record(_ networking: DockerNetworking, of container: String, behind ends: [String])
   {
     let new = Container(networking: networking, interfaces: ends)
-    if containers.updateValue(new, forKey: container) != new { isStale = true }
+    if containers[container] != new { set(new, as: container) }
+  }
+
+  private mutating func set(_ new: Container?, as id: String) {
+    if let old: Group = containers[id]?.group {
+      groups[old]?.remove(id)
+      if groups[old]?.isEmpty == true { groups[old] = nil }
+    }
+    if let new { groups[new.group, default: []].insert(id) }
+    (containers[id], isStale) = (new, true)
   }
 
   /// Forgets a stopped container, unless an interface shows that it is starting again.
   mutating func forget(_ container: String, isAttached: (String) -> Bool) {
     guard containers[container]?.interfaces.contains(where: isAttached) == false else { return }
-    (containers[container], isStale) = (nil, true)
+    set(nil, as: container)
   }
 
   /// Call once a second.
@@ -104,13 +122,12 @@ struct InterceptedNames {
     (isStale, serial, overflowing, stoppedNames) = (false, registry.table.serial, [], [:])
     var resultOfClient: [Client: Interception] = [:]
     var results: [String: Interception] = [:]
-    for (id, container) in containers where !container.interfaces.isEmpty {
-      let servers: [UnderlayAddress] = container.networking.servers
+    for id in groups.filter({ mayIntercept($0.key, in: registry) }).values.joined() {
+      guard let container = containers[id], !container.interfaces.isEmpty else { continue }
       let client = Client(
         intendedOrder: container.networking.intendedOrder,
         actualOrder: container.networking.actualOrder,
-        hasResolver: servers.isEmpty
-          ? isResolverDefault : servers[0].ipv4 == OverlayDNS.resolverAddress,
+        hasResolver: hasResolver(container.group),
         pins: container.interfaces.compactMap { current[$0]?.pins }.first ?? [:])
       var result: Interception = resultOfClient[client] ?? interception(for: client, in: registry)
       resultOfClient[client] = result
@@ -134,13 +151,22 @@ struct InterceptedNames {
     return results
   }
 
+  private func hasResolver(_ group: Group) -> Bool {
+    group.server.map { $0.ipv4 == OverlayDNS.resolverAddress } ?? isResolverDefault
+  }
+
+  /// With Weft's resolver and one network, Docker gets only the names of services wrong.
+  private func mayIntercept(_ group: Group, in registry: NameRegistry) -> Bool {
+    guard hasResolver(group), group.networks.count == 1 else { return true }
+    return group.networks[0].subnet.map(registry.serviceNames)?.isEmpty == false
+  }
+
   /// Lists the names that Docker gets wrong first, and then those that it does not know.
   private mutating func interception(for client: Client, in registry: NameRegistry) -> Interception
   {
     let order: [DockerNetworking.Network] = client.intendedOrder
     let services: [Set<String>] = order.map { $0.subnet.map(registry.serviceNames) ?? [] }
     let isSimple: Bool = client.hasResolver && order.count == 1
-    if isSimple, services[0].isEmpty { return Interception() }
     let local: [String: Set<String>] = localNames(in: order)
     let known: [Set<String>] = zip(order, services).map { network, services in
       guard let subnet: IPv4Prefix = network.subnet, !isSimple else { return services }

@@ -14,6 +14,8 @@ struct NamedContainers {
 
   /// Keyed by host interface name.
   private var present: [String: NamedContainer] = [:]
+  /// The keys of `present`, by the label of the container's ID.
+  private var interfacesByLabel: [String: Set<String>] = [:]
 
   /// Returns the ID for a container's records: its namespace path, plus the interface name if that
   /// is not the default. The ID survives an interface rename.
@@ -32,37 +34,45 @@ struct NamedContainers {
   }
 
   func isPresent(_ container: String) -> Bool {
-    present.values.contains { $0.container == container }
+    all(labelled: ContainerNamespace.label(container)).contains { $0.container == container }
+  }
+
+  private func all(labelled label: String) -> [NamedContainer] {
+    interfacesByLabel[label]?.compactMap { present[$0] } ?? []
   }
 
   /// Resolves a user-supplied ID or network namespace name to a container ID.
   func container(called text: String) -> String {
-    let containers = present.values.map(\.container).sorted()
-    func first(labelled label: String) -> String? {
-      containers.first { ContainerNamespace.label($0) == label }
-    }
+    guard !isPresent(text) else { return text }
+    func first(labelled label: String) -> String? { all(labelled: label).map(\.container).min() }
     let label = ContainerNamespace.label(text)
     // A container with only a memif port can be named without the interface.
-    return containers.first { $0 == text } ?? first(labelled: label)
+    return first(labelled: label)
       ?? first(labelled: "\(label) \(MemifName.defaultInterface)") ?? text
   }
 
   func addresses(of container: String) -> [IPv4Address] {
-    present.values.filter { $0.container == container }.flatMap(\.addresses)
-      .sorted { $0.bits < $1.bits }
+    all(labelled: ContainerNamespace.label(container)).filter { $0.container == container }
+      .flatMap(\.addresses).sorted { $0.bits < $1.bits }
   }
 
   /// Records a container's current addresses and returns those that it has lost.
   mutating func record(
     _ container: String, _ addresses: [IPv4Address], behind interface: String
   ) -> [IPv4Address] {
-    let before = present.updateValue(
-      NamedContainer(container: container, addresses: addresses), forKey: interface)
+    let before: NamedContainer? = present[interface]
+    _ = recordEnd(behind: interface)
+    present[interface] = NamedContainer(container: container, addresses: addresses)
+    interfacesByLabel[ContainerNamespace.label(container), default: []].insert(interface)
     return (before?.addresses ?? []).filter { !addresses.contains($0) }
   }
 
   /// Removes a container and returns its ID, if it was known.
   mutating func recordEnd(behind interface: String) -> String? {
-    present.removeValue(forKey: interface)?.container
+    guard let container = present.removeValue(forKey: interface)?.container else { return nil }
+    let label: String = ContainerNamespace.label(container)
+    interfacesByLabel[label]?.remove(interface)
+    if interfacesByLabel[label]?.isEmpty == true { interfacesByLabel[label] = nil }
+    return container
   }
 }
