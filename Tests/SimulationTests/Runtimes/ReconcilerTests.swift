@@ -135,6 +135,29 @@ import Testing
     #expect(docker.containers[0]?.run?.address == address)
   }
 
+  @Test func onlyAFirstStartIsSoughtAmongTheNewContainersAlone() throws {
+    send([.create(name: "db", application: "db", policy: "no", from: .fresh)])
+    let address: IPv4Address = try #require(docker.containers[0]?.endpoint?.address)
+    var answers: [Bool] = []
+    for call in [DockerCall.inspect(container: 0), .start(container: 0), .stop(container: 0)] {
+      docker.perform(call, isProxied: true)
+      docker.adapter.tell { answers.append($0.isWantedOnlyByNewContainers(address)) }
+    }
+    #expect(answers == [true, false, false])
+  }
+
+  /// Earlier versions of Portainer fill the form with the original's MAC address.
+  @Test(arguments: [true, false])
+  func anEditThatKeepsTheMACAddressKeepsTheAddress(isProxied: Bool) throws {
+    run("db")
+    let original: SimulatedDocker.Container = try #require(docker.all.first)
+    for call in Updater.portainerForm.calls(replacing: original, by: 1) {
+      docker.perform(call, isProxied: isProxied)
+      docker.containers[1]?.endpoint?.fixedMAC = original.run?.mac
+    }
+    #expect(docker.containers[1]?.run?.address == original.run?.address)
+  }
+
   /// Creates an endpoint on the proxy's network.
   private func arrive(_ number: Int, as name: String) throws -> ProxyEndpoint {
     let options = DockerProxyEndpointOptions(

@@ -32,6 +32,8 @@ package final class DockerContainers {
   package private(set) var isConnected: Bool = false
   /// The result of each container's last inspection.
   private(set) var known: [String: ContainerFacts] = [:]
+  /// The known containers that have run, by the addresses that they ask for.
+  private var applicants: [IPv4Address: Set<String>] = [:]
   /// The last error of each container that is to be reconciled again.
   private(set) var failures: [String: String] = [:]
   /// The declarations with labels, for starts during which Docker does not answer.
@@ -160,7 +162,8 @@ package final class DockerContainers {
     let id: String = facts.id
     if let renewal = try linked.renewal(of: facts) {
       // Docker may accept the command without effect, which must not cause a busy loop.
-      let isRepeated: Bool = known.updateValue(facts, forKey: id)?.phase == facts.phase
+      let isRepeated: Bool = known[id]?.phase == facts.phase
+      setFacts(facts, of: id)
       return isRepeated && !resting.contains(id) ? inspectAtRest(id) : send(renewal, to: id)
     }
     if let original = known[id]?.proxyEndpoint?.container, original != facts.fullID {
@@ -180,8 +183,30 @@ package final class DockerContainers {
     }
   }
 
+  private func setFacts(_ facts: ContainerFacts?, of id: String) {
+    for address in known[id]?.endpoints.compactMap(\.wish.address) ?? [] {
+      applicants[address]?.remove(id)
+      if applicants[address]?.isEmpty == true { applicants[address] = nil }
+    }
+    known[id] = facts
+    guard let facts, facts.hasRun else { return }
+    for address in facts.endpoints.compactMap(\.wish.address) {
+      applicants[address, default: []].insert(id)
+    }
+  }
+
+  /// Whether the search for the sender of a request can leave out the containers that have run.
+  package func isWantedOnlyByNewContainers(_ address: IPv4Address) -> Bool {
+    guard isConnected, unseen.isEmpty, applicants[address] == nil,
+      let entry = host.history.entries[address]
+    else { return false }
+    // The history knows of a start before the inspection does.
+    return ([entry] + host.history.entries(with: .mark(address))).compactMap(\.container)
+      .allSatisfy { $0.isProvisional == true }
+  }
+
   func remember(_ facts: ContainerFacts) {
-    known[facts.id] = facts
+    setFacts(facts, of: facts.id)
     remember(facts.declaration, of: facts.id)
     let isOnOverlay: Bool = facts.proxyEndpoint != nil && !linked.isDetached(facts.id)
     names.setAsksThroughHost(facts.asksResolverFromBridge && !isOnOverlay, facts.id)
@@ -270,6 +295,7 @@ package final class DockerContainers {
     recovery.forget(id)
     resting.remove(id)
     for timer in [Agenda.Timer.inspection(id), .unlisted(id)] { agenda.cancel(timer) }
-    (known[id], failures[id], declarations[id]) = (nil, nil, nil)
+    setFacts(nil, of: id)
+    (failures[id], declarations[id]) = (nil, nil)
   }
 }

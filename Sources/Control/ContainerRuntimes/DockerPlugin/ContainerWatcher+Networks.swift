@@ -51,12 +51,13 @@ extension ContainerWatcher {
   }
 
   func describe(
-    _ endpoints: [String: DockerContainer.Endpoint]
+    _ endpoints: [String: DockerContainer.Endpoint], joining networkID: String = ""
   ) async throws -> [DockerNetworking.Network] {
     var described: [DockerNetworking.Network] = []
     for (name, endpoint) in endpoints.sorted(by: { $0.key < $1.key })
     where name != DockerProxyEndpointOptions.network {
-      let id: String = endpoint.NetworkID ?? ""
+      var id: String = endpoint.NetworkID ?? ""
+      if id.isEmpty, networkDescriptions[networkID]?.Name == name { id = networkID }
       // A starting Docker answers only after its containers have started.
       let assumed = await NetworkDescription(Id: id, Internal: networks.internals[id])
       let isAnswering: Bool = isEngineUp || id.isEmpty
@@ -90,8 +91,8 @@ extension ContainerWatcher {
   /// Before a container's first start, `id` may be empty.
   func description(of name: String, id: String) async throws -> NetworkDescription? {
     if let cached: NetworkDescription = networkDescriptions[id] { return cached }
-    let path: String = "/networks/\(FormParameters.encoded(id.isEmpty ? name : id))"
-    guard let found: NetworkDescription = try await engine.fetch(path) else { return nil }
+    guard let found: NetworkDescription = try await engine.fetch(network: id.isEmpty ? name : id)
+    else { return nil }
     if networkDescriptions.count >= Self.cachedNetworkCountMax { networkDescriptions = [:] }
     networkDescriptions[found.Id] = found
     return found

@@ -62,20 +62,22 @@ extension ContainerWatcher {
     let name: String? = request.name.flatMap { DockerName.isName($0) ? $0 : nil }
     guard name != nil || request.address != nil else { return nil }
     if !isEngineUp { await readSettings() }
-    let idle: [IdleEntry]
+    var asking: [String] = []
     do {
-      idle = try await list(
-        name.map(Self.filter) ?? #""status":["created","exited","restarting"]"#)
+      if name == nil, let address = request.address,
+        await reconciler.read({ $0.isWantedOnlyByNewContainers(address) })
+      {
+        asking = try await containers(#""status":["created"]"#, askingFor: address)
+      }
+      if asking.isEmpty {
+        asking = try await containers(
+          name.map(Self.filter) ?? #""status":["created","exited","restarting"]"#,
+          askingFor: request.address)
+      }
     } catch {
       if isEngineUp { log(error, in: "address request") }
       return nil
     }
-    let wanted: String? = request.address?.description
-    let asking: [String] = idle.filter { entry in
-      wanted == nil
-        || entry.NetworkSettings?.Networks?.contains { $1.IPAMConfig?.IPv4Address == wanted }
-          == true
-    }.map(\.Id)
     var starting: [String] = await locked(among: asking)
     // The request may be that of a running container which is being connected. A slow answer here
     // only leads to a refusal at the join.
@@ -88,6 +90,16 @@ extension ContainerWatcher {
     }
     let stored: [DockerContainer] = starting.compactMap(files.container)
     return stored.count == starting.count ? stored.map { ContainerFacts($0, domain: nil) } : nil
+  }
+
+  private func containers(
+    _ filters: String, askingFor address: IPv4Address?
+  ) async throws -> [String] {
+    let listed: [IdleEntry] = try await list(filters)
+    guard let wanted: String = address?.description else { return listed.map(\.Id) }
+    return listed.filter { entry in
+      entry.NetworkSettings?.Networks?.contains { $1.IPAMConfig?.IPv4Address == wanted } == true
+    }.map(\.Id)
   }
 
   /// Rules out the containers that can be inspected, until one is left.
@@ -152,7 +164,8 @@ extension ContainerWatcher {
     let stored: DockerContainer? = files.container(fullID)
     let all = endpoints ?? stored?.NetworkSettings.Networks ?? [:]
     do {
-      found.networking = .init(networks: try await describe(all), servers: created?.servers ?? [])
+      found.networking = .init(
+        networks: try await describe(all, joining: networkID), servers: created?.servers ?? [])
     } catch {
       log(error, in: "networks")
     }

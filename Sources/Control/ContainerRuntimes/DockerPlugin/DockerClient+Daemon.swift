@@ -203,9 +203,21 @@ extension DockerClient {
   func fetch<Value: Decodable & Sendable>(
     _ path: String, timeout: Duration = .seconds(10)
   ) async throws -> Value? {
+    try await fetch(timeout: timeout) { (docker) throws(DockerError) in try docker.get(path) }
+  }
+
+  func fetch<Value: Decodable & Sendable>(network name: String) async throws -> Value? {
+    try await fetch(timeout: .seconds(10)) { (docker) throws(DockerError) in
+      try docker.settings(ofNetwork: name)
+    }
+  }
+
+  private func fetch<Value: Sendable>(
+    timeout: Duration, _ request: @escaping @Sendable (DockerClient) throws(DockerError) -> Value?
+  ) async throws -> Value? {
     do {
       return try await onThread { () throws(DockerError) -> Value? in
-        try with(timeout: timeout).get(path)
+        try request(with(timeout: timeout))
       }
     } catch {
       throw ServiceError(

@@ -100,9 +100,7 @@ extension DockerClient {
     var subnets: [IPv4Prefix] { IPAM?.subnets ?? [] }
   }
 
-  func network(_ name: String) throws(DockerError) -> Network? {
-    try get("/networks/\(FormParameters.encoded(name))")
-  }
+  func network(_ name: String) throws(DockerError) -> Network? { try settings(ofNetwork: name) }
 }
 
 extension JSONValue {
