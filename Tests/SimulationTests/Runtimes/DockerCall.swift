@@ -29,7 +29,7 @@ enum DockerCall: Codable {
 
 /// The tools that replace a container by one with the same name.
 enum Updater: CaseIterable {
-  /// `Service.recreate_container` of Compose 1, and Compose 2 in its first year.
+  /// `recreate_container` and `connect_container_to_networks` in compose/service.py of Compose 1.
   case compose1
   /// `recreateContainer` in docker/compose.
   case compose2
@@ -39,11 +39,12 @@ enum Updater: CaseIterable {
   case oldWatchtower
   /// `CreateTargetContainer` in nicholas-fedor/watchtower.
   case watchtower
-  /// `ContainerService.Recreate` in portainer/portainer.
+  /// `ContainerService.Recreate` in api/docker/container.go of portainer/portainer.
   case portainer
   /// The same, when the new container is taken back.
   case portainerRollback
-  /// Portainer's form "Duplicate/Edit", with the name left as it is.
+  /// Portainer's form "Duplicate/Edit", with the name left as it is: useCreateMutation.tsx and
+  /// NetworkTab/toRequest.ts in app/react/docker/containers/CreateView.
   case portainerForm
 
   /// `new` is the number of the next container.
@@ -79,7 +80,7 @@ enum Updater: CaseIterable {
     case .portainerRollback:
       return [
         inspect, stop, setAside, .disconnect(container: old), create(name, .copy),
-        .remove(container: new), .rename(container: old, name: name),
+        .stop(container: new), .remove(container: new), .rename(container: old, name: name),
         .connect(container: old, from: .copy), .start(container: old),
       ]
     case .portainerForm: return [inspect, stop, setAside, create(name, .form), start, remove]

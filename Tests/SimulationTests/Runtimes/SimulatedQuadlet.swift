@@ -13,7 +13,7 @@ import TestSupport
 @testable import ControlPlane
 
 /// A unit of Quadlet, which runs `podman run --name systemd-UNIT --replace --rm` at each start and
-/// `podman rm -f` at each stop.
+/// `podman rm -v -f -i` at each stop (pkg/systemd/quadlet/quadlet.go in containers/podman).
 struct SimulatedQuadlet {
   static let name = "systemd-unit"
   private static let database = "/var/lib/containers/storage/db.sql"
