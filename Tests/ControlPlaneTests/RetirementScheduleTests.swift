@@ -31,7 +31,8 @@ import Testing
   }
 
   private mutating func apply(_ input: ([PeerName]) -> PresenceInput, _ index: Int, at time: Int) {
-    _ = presence.apply(input([hosts[index].host.name]), at: .seconds(time))
+    let change = presence.apply(input([hosts[index].host.name]), at: .seconds(time))
+    if let change { schedule.track(change, at: .seconds(time)) }
   }
 
   private func due(at time: Int) -> [RetirementCause] {
@@ -52,6 +53,22 @@ import Testing
     #expect(due(at: 5000) == [])
     apply(PresenceInput.found, 0, at: 5000)
     #expect(due(at: 5599) == [] && due(at: 5600) == [.absent])
+  }
+
+  @Test(arguments: [false, true])
+  mutating func onlyAReturnOfTheHostRestartsItsTerm(returns: Bool) {
+    schedule.track(hosts[1], at: .zero)
+    apply(PresenceInput.forgotten, 2, at: 0)
+    for time in [200, 500] {
+      apply(PresenceInput.forgotten, 0, at: time)
+      apply(PresenceInput.found, 0, at: time + 100)
+    }
+    if returns {
+      apply(PresenceInput.found, 2, at: 700)
+      apply(PresenceInput.forgotten, 2, at: 700)
+    }
+    let end: Int = returns ? 1300 : 800
+    #expect(due(at: end - 1) == [] && due(at: end) == [.absent])
   }
 
   @Test mutating func aLimitedHostFollowsTheLastWordOfAPermanentOne() {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import TestSupport
 import Testing
 
 @testable import Membership
@@ -46,6 +47,31 @@ import Testing
     #expect(cluster.meet(0, 1) == nil)
     retire(1)
     #expect(cluster.meet(0, 1) == cause)
+  }
+
+  @Test(arguments: [false, true], [false, true])
+  mutating func aHostReturnsWithTheNextToken(isRetired: Bool, hasNewRoot: Bool) throws {
+    if hasNewRoot { cluster.replaceRoot(at: 0) } else { cluster.withdraw(token) }
+    if isRetired { retire(1) }
+    let next: Token = cluster.invite(Ticket.Terms(isReusable: true, term: 600))
+    cluster.hosts[1] = try #require(cluster.hosts[1].renewed(with: next, now: cluster.now))
+    try cluster.restart(1)
+    #expect(cluster.meet(0, 1) == nil)
+    #expect(cluster.members(at: 0) == [0, 1] && cluster.members(at: 1) == [0, 1])
+  }
+
+  @Test mutating func onlyAnotherOpenEphemeralTokenRenewsAHostThatIsNotRemoved() throws {
+    var other = try TestCluster(seed: testSeed() &+ 1)
+    let terms = Ticket.Terms(isReusable: true, term: 600)
+    let expired: Token = cluster.invite(Ticket.Terms(expiry: 1, term: 600))
+    for unfit in [token, expired, cluster.invite(), other.invite(terms)] {
+      #expect(cluster.hosts[1].renewed(with: unfit, now: cluster.now) == nil)
+    }
+    cluster.remove(1)
+    let next: Token = cluster.invite(terms)
+    #expect(cluster.hosts[0].renewed(with: next, now: cluster.now) == nil)
+    cluster.hosts[1] = try #require(cluster.hosts[1].renewed(with: next, now: cluster.now))
+    #expect(cluster.meet(0, 1) == .removed)
   }
 
   @Test mutating func aRemovalIsNeverForgotten() throws {
@@ -101,13 +127,16 @@ import Testing
     #expect(cluster.members(at: index) == [0, 1] && cluster.hosts[index].hasJoined)
   }
 
-  @Test mutating func aFarewellCountsOnlyForItsEphemeralSigner() throws {
+  @Test mutating func aFarewellCountsOnlyForOneRunOfItsEphemeralSigner() throws {
     try cluster.join(token)
     for host in cluster.hosts {
       var signers: [HostIdentity] = []
-      if case .farewell(_, let signature) = try RosterMessage(bytes: host.farewell.bytes) {
+      if case .farewell(_, let signature) = try RosterMessage(bytes: host.farewell(uid: .max).bytes)
+      {
+        #expect(
+          cluster.hosts[0].signer(ofFarewell: signature, named: host.host.name, uid: 1) == nil)
         signers = cluster.hosts.compactMap {
-          cluster.hosts[0].signer(ofFarewell: signature, named: $0.host.name)
+          cluster.hosts[0].signer(ofFarewell: signature, named: $0.host.name, uid: .max)
         }
       }
       #expect(signers == (host.host.isEphemeral ? [host.host] : []))

@@ -55,20 +55,63 @@ extension Enrolment {
     return min(max(now, (former.max() ?? 0) + 1), 1 << 56 - 1)
   }
 
+  // MARK: Returning
+
+  package func hasOpenTicket(_ peer: HostIdentity, now: Int) -> Bool {
+    roster.tickets(of: peer).contains { roster.state(of: $0, for: peer, now: now) == .open }
+  }
+
+  /// Returns this ephemeral host as an applicant with another open token of its cluster, or nil.
+  /// The keys stay, so that a removal still applies.
+  package func renewed(with token: Token, now: Int) -> Enrolment? {
+    guard host.isEphemeral, token.ticket.kind == .ephemeral, !isFrom(token),
+      token.roster.cluster == roster.cluster, !roster.removed.contains(host)
+    else { return nil }
+    var next = Enrolment(token: token, name: host.name, nickname: host.nickname, keys: keys)
+    next.roster = roster
+    next.roster.forget([host])
+    next.roster.merge(token.roster.bundle.records)
+    next.contacts += contacts.filter { !token.contacts.contains($0) }
+    next.grants = grants
+    return next.hasOpenTicket(next.host, now: now) ? next : nil
+  }
+
+  /// Returns the records to admit if an ephemeral member applies with another open ticket.
+  func renewal(of member: HostIdentity, in credential: [UInt8], now: Int) -> [SignedRecord]? {
+    guard member.isEphemeral, host.kind == .permanent,
+      let records: [SignedRecord] = try? RecordBundle(bytes: credential).records,
+      let certificate: SignedRecord = records.first(where: { $0.subject != nil }),
+      let peer: HostIdentity = certificate.subject, peer.isEphemeral, peer.tenure != member.tenure,
+      peer.name == member.name, peer.handshakeKey == member.handshakeKey
+    else { return nil }
+    var trial: Enrolment = self
+    trial.roster.merge(records)
+    guard trial.isMember, trial.roster.contains(certificate), trial.hasOpenTicket(peer, now: now)
+    else { return nil }
+    return trial.roster.withTicket(certificate)
+  }
+
   // MARK: Leaving
 
-  package var farewell: RosterMessage {
-    .farewell(host.name, signature: keys.signing.signature(of: farewellText(of: host)))
+  /// `uid` identifies this run of the daemon in the mesh, so the farewell is void in a later one.
+  package func farewell(uid: UInt64) -> RosterMessage {
+    .farewell(host.name, signature: keys.signing.signature(of: farewellText(of: host, uid: uid)))
   }
 
   /// Returns the ephemeral member that has signed a farewell.
-  package func signer(ofFarewell signature: [UInt8], named name: PeerName) -> HostIdentity? {
+  package func signer(
+    ofFarewell signature: [UInt8], named name: PeerName, uid: UInt64
+  ) -> HostIdentity? {
     roster.members(named: name).first {
-      $0.isEphemeral && SigningKey.isValid(signature, of: farewellText(of: $0), by: $0.signingKey)
+      $0.isEphemeral
+        && SigningKey.isValid(signature, of: farewellText(of: $0, uid: uid), by: $0.signingKey)
     }
   }
 
-  private func farewellText(of host: HostIdentity) -> [UInt8] {
-    [UInt8](fields: [Array("weft membership 1 farewell\0".utf8), roster.cluster, host.bytes])
+  private func farewellText(of host: HostIdentity, uid: UInt64) -> [UInt8] {
+    [UInt8](fields: [
+      Array("weft membership 1 farewell\0".utf8), roster.cluster, host.bytes,
+      .init(number: Int(truncatingIfNeeded: uid), width: 8),
+    ])
   }
 }

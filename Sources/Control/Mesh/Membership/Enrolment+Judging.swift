@@ -46,6 +46,9 @@ extension Enrolment {
     func isPeer(_ host: HostIdentity) -> Bool { host.name == name && host.handshakeKey == key }
     if let peer = roster.members(named: name).first(where: isPeer) {
       if !roster.ownsName(peer) { try Self.checkName(of: peer, in: roster) }
+      if !isReview, let records = renewal(of: peer, in: credential, now: now) {
+        return .newcomer(records)
+      }
       return .member([])
     }
     if let removed = roster.removed.first(where: isPeer) {

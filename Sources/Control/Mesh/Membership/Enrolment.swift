@@ -74,6 +74,7 @@ package struct Enrolment: Sendable {
 
   /// Whether the host has created the cluster, or a member has ever accepted the host.
   package var hasJoined: Bool {
+    if isMember, roster.memberCount > 1 { return true }
     let hosts: Set<HostIdentity> = roster.hosts
     guard hosts.contains(host) else { return false }
     // Of retired hosts, only their ticket remains.

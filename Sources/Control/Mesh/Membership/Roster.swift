@@ -34,6 +34,7 @@ package struct Roster: Sendable {
   private var membersByName: [PeerName: [HostIdentity]] = [:]
   /// The members that may not use their peer name, because another member has a better claim.
   var outranked: Set<HostIdentity> = []
+  let verifier = SignatureVerifier()
 
   /// The records under the current root, with indices.
   private struct RecordSet {
@@ -91,7 +92,7 @@ package struct Roster: Sendable {
         let isValid: Bool = isAuthorised(record)
         let isFork: Bool = isFork(record) && !formerRemovals.contains { $0 === record }
         // Honest hosts send no forgery, so stop before the sender wastes more processor time.
-        if isValid || isFork && !hasSeenFork, !record.hasValidSignature {
+        if isValid || isFork && !hasSeenFork, !verifier.accepts(record) {
           if !added.isEmpty { findMembers() }
           return added
         }
@@ -302,6 +303,8 @@ package struct Roster: Sendable {
   package var removedLate: Set<HostIdentity> { Set(current.lateRemovals.keys) }
   /// The members, the removed hosts, and the hosts whose certificates a removal has voided.
   package var hosts: Set<HostIdentity> { current.removed.union(current.issuers.keys) }
+
+  var memberCount: Int { proofs.count }
 
   package func isMember(_ host: HostIdentity) -> Bool { proofs[host] != nil }
 

@@ -18,6 +18,10 @@ package enum RosterMessage: Sendable {
   case acceptsEphemeralHosts
   /// For a limited host: records, and the ephemeral members whose addresses are not in doubt.
   case vouching(RecordBundle, [PeerName])
+  /// Asks a permanent member whether these ephemeral hosts may stay.
+  case inquiry([HostIdentity])
+  /// The answer. A barred host is not listed, and its ticket has ended.
+  case ruling(cleared: [HostIdentity], barred: [HostIdentity])
 
   package init(bytes: [UInt8]) throws(MembershipError) {
     var reader = ByteReader(bytes)
@@ -32,6 +36,8 @@ package enum RosterMessage: Sendable {
       self = .vouching(
         try RecordBundle(&reader),
         try reader.list { reader throws(MembershipError) in try reader.name() })
+    case 8: self = .inquiry(try reader.ephemeralHosts())
+    case 9: self = try .ruling(cleared: reader.ephemeralHosts(), barred: reader.ephemeralHosts())
     default: throw .malformed
     }
     try reader.finish()
@@ -47,8 +53,17 @@ package enum RosterMessage: Sendable {
     case .acceptsEphemeralHosts: [6]
     case .vouching(let bundle, let names):
       [UInt8](fields: [[7], bundle.bytes, .init(list: names.map(\.octets))])
+    case .inquiry(let hosts): [8] + [UInt8](list: hosts.map(\.bytes))
+    case .ruling(let cleared, let barred):
+      [UInt8](fields: [[9], .init(list: cleared.map(\.bytes)), .init(list: barred.map(\.bytes))])
     case .summary(let digest, let requiresKeys):
       [UInt8](fields: [[3], digest, [requiresKeys ? 1 : 0]])
     }
+  }
+}
+
+extension ByteReader {
+  fileprivate mutating func ephemeralHosts() throws(MembershipError) -> [HostIdentity] {
+    try list { reader throws(MembershipError) in try HostIdentity(&reader, kind: .ephemeral) }
   }
 }

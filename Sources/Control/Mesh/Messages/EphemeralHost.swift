@@ -4,7 +4,7 @@ package import Membership
 
 /// A member that is retired once it has been unreachable for its term.
 package struct EphemeralHost: Equatable, Sendable {
-  /// The fingerprint of its keys. A machine that is imaged anew keeps its peer name, but not this.
+  /// The fingerprint of its key. A machine that is imaged anew keeps its peer name, but not this.
   package let id: String
   package let term: Duration
 
@@ -13,7 +13,7 @@ package struct EphemeralHost: Equatable, Sendable {
   /// Returns nil for any other host.
   package init?(_ host: HostIdentity) {
     guard let tenure: Tenure = host.tenure else { return nil }
-    self.init(id: host.id, term: .seconds(tenure.seconds))
+    self.init(id: fingerprint(of: host.handshakeKey), term: .seconds(tenure.seconds))
   }
 }
 

@@ -123,7 +123,8 @@ package final class MeshSchema: SectionSchema {
     help: """
       The file with a token from `weft invite`, with which this host joins a cluster. The token \
       supplies peers, and defaults for the settings that all hosts share. Once the host has \
-      joined, the file is ignored and may be deleted.
+      joined, the file may be deleted. Only an ephemeral host uses it again, when the cluster \
+      refuses its former token.
       """)
 
   package let acceptsOpenPeers: Setting<Bool> = Setting(

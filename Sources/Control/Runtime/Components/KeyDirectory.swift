@@ -96,9 +96,26 @@ package struct KeyDirectory: Sendable {
     if ephemeral == nil { ephemeralFile.remove() }
   }
 
+  /// Suffices if only the contacts have changed.
+  package func saveContacts(of enrolment: Enrolment) throws(MembershipError) {
+    try write(enrolment.file, to: enrolmentFile)
+  }
+
+  /// Suffices if only ephemeral hosts have come or gone.
+  package func saveEphemeralHosts(of enrolment: Enrolment) throws(MembershipError) {
+    guard let file: [UInt8] = enrolment.ephemeralFile else { return ephemeralFile.remove() }
+    try write(file, to: ephemeralFile)
+  }
+
+  /// Reads `mesh.token_file`, if that is set and exists.
+  package func readToken() throws(MembershipError) -> Token? {
+    guard let configuredToken else { return nil }
+    return try parse(configuredToken, Token.init(text:))
+  }
+
   /// Returns a status message if `mesh.token_file` has a token of another cluster.
   package func tokenProblem(for enrolment: Enrolment) -> String? {
-    guard let configuredToken, let token = try? parse(configuredToken, Token.init(text:)),
+    guard let configuredToken, let token = try? readToken(),
       token.roster.cluster != enrolment.roster.cluster
     else { return nil }
     return "the token in \(configuredToken.path) is for cluster "

@@ -197,7 +197,10 @@ final class Dispatcher {
     case .names(let request): names?.handle(request, &outbox)
     case .failClosed(let request): cluster.failClosed.handle(request, &outbox)
     case .replicator(let request):
-      if case .peerUIDs(let uids) = request { networks?.setPeerUIDs(uids) }
+      if case .peerUIDs(let uids) = request {
+        networks?.setPeerUIDs(uids)
+        members?.setPeerUIDs(uids)
+      }
       cluster.replicator.handle(request, at: now, &outbox)
     case .clusterViewChanged:
       cluster.applyView(at: now, &outbox)

@@ -46,6 +46,11 @@ package struct HostIdentity: Hashable, Sendable {
     return [UInt8](fields: [name.octets, .init(text: nickname), handshakeKey, signingKey, terms])
   }
 
+  package func hash(into hasher: inout Hasher) {
+    hasher.combine(name)
+    hasher.combine(handshakeKey.prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) })
+  }
+
   package var isLimited: Bool { grant != nil }
   package var isEphemeral: Bool { tenure != nil }
   package var kind: HostKind { isLimited ? .limited : isEphemeral ? .ephemeral : .permanent }

@@ -131,7 +131,7 @@ package final class SignedRecord: Sendable {
   var mayBeLate: Bool { if case .succession = statement { true } else { removed != nil } }
 
   /// Whether the record ends with the retirement of an ephemeral host.
-  var isForgettable: Bool {
+  package var isForgettable: Bool {
     if case .ephemeralAdmission = statement { true } else { subject?.isEphemeral == true }
   }
 

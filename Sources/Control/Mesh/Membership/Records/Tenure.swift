@@ -5,7 +5,7 @@ package struct Tenure: Hashable, Sendable {
   /// The host's term: how long it may be unreachable before it is retired.
   package let seconds: Int
   /// The ticket with which the host joined, and which must be open for the host to return.
-  let ticket: PublicKey
+  package let ticket: PublicKey
 
   var bytes: [UInt8] { [UInt8](number: seconds, width: 4) + ticket }
 }

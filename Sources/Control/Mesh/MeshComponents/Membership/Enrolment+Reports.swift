@@ -56,6 +56,8 @@ extension Enrolment {
       return [Problem(.hostRemoved, "this host was removed from the cluster: to return, \(remedy)")]
     }
     if let refusal {
+      let remedy: String =
+        remedy + (hasJoined && host.isEphemeral ? ", or put one into mesh.token_file" : "")
       let needsToken: Bool = Refusal.remedy(for: Refusal.Cause(rawValue: refusal.code)) != nil
       return [
         Problem(

@@ -62,6 +62,7 @@ struct MemberDialer {
           (former.first { $0.address == address.address } ?? former.first)?.port ?? mesh.port
       }
       let contact = Contact(host, address: "\(address)")
+      if known.first == contact { continue }
       let index: Int = contacts.firstIndex(where: known.contains) ?? contacts.count
       contacts.removeAll(where: known.contains)
       let kept: [Contact] = [contact] + known.filter { $0.address != contact.address }

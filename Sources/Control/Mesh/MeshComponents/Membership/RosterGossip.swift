@@ -17,8 +17,7 @@ struct RosterGossip {
   /// The SHA-256 digest of the decisive records and the grants, as polls compare it.
   let pollDigest: [UInt8]
   let hasLimitedHosts: Bool
-  private let hasEphemeralTags: Bool
-  private let enrolment: Enrolment
+  private var enrolment: Enrolment
   private let lasting: RecordBundle
   private var digests: [GossipChannel: GossipDigest] = [:]
 
@@ -26,7 +25,7 @@ struct RosterGossip {
     let bundle: RecordBundle = enrolment.roster.bundle
     self.enrolment = enrolment
     lasting = bundle.lasting
-    (hasLimitedHosts, hasEphemeralTags) = (bundle.hasLimitedHosts, bundle.hasEphemeralTags)
+    hasLimitedHosts = bundle.hasLimitedHosts
     pollDigest = enrolment.digest(with: lasting.decisive)
     digests[Self.channel] = Self.spread(lasting.readable(upTo: .permanent).digest)
     if hasLimitedHosts {
@@ -34,6 +33,11 @@ struct RosterGossip {
         enrolment.digest(with: lasting.readable(upTo: .limited)))
     }
     if lasting.hasEphemeralTags { digests[Self.ephemeralChannel] = Self.spread(lasting.digest) }
+  }
+
+  /// Takes a version that differs only in its ephemeral hosts, which no stored digest covers.
+  mutating func updateEphemeralHosts(from enrolment: Enrolment) {
+    self.enrolment = enrolment
   }
 
   // MARK: Digests
@@ -48,7 +52,8 @@ struct RosterGossip {
   }
 
   private static func item(for host: HostIdentity) -> (hash: UInt64, bucket: UInt8) {
-    let hash: UInt64 = host.handshakeKey.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+    func bits(_ key: [UInt8]) -> UInt64 { key.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
+    let hash: UInt64 = bits(host.handshakeKey) &+ bits(host.tenure?.ticket ?? [])
     return (hash ^ host.name.bits, max(lastingBuckets.upperBound, UInt8(truncatingIfNeeded: hash)))
   }
 
@@ -105,12 +110,12 @@ struct RosterGossip {
 
   /// Tells the limited hosts of the ephemeral ones. Only permanent members do.
   func sendEphemeralViews(
-    to hosts: [LimitedHost], living: [HostIdentity], unconfirmed: Set<PeerName>,
+    to hosts: [LimitedHost], living: @autoclosure () -> [HostIdentity], unconfirmed: Set<PeerName>,
     _ outbox: inout EventOutbox
   ) {
-    guard hasEphemeralTags, !hosts.isEmpty, enrolment.host.kind == .permanent else { return }
+    guard !hosts.isEmpty, enrolment.host.kind == .permanent else { return }
     let bundle = RecordBundle(
-      cluster: lasting.cluster, records: lasting.decisive.records + records(of: living))
+      cluster: lasting.cluster, records: lasting.decisive.records + records(of: living()))
     guard bundle.hasEphemeralTags else { return }
     let names = Set<PeerName>(enrolment.roster.members.filter(\.isEphemeral).map(\.name))
     let vouched: [PeerName] = names.subtracting(unconfirmed).sorted()
@@ -120,7 +125,13 @@ struct RosterGossip {
     outbox.send(.views(.ephemeralHosts, views))
   }
 
-  private func records(of hosts: [HostIdentity]) -> [SignedRecord] {
+  func records(of hosts: [HostIdentity]) -> [SignedRecord] {
     Set(hosts).sorted { $0.name < $1.name }.flatMap(enrolment.roster.forgettableRecords)
+  }
+}
+
+extension EventOutbox {
+  mutating func send(_ message: RosterMessage, to recipients: GossipRecipients) {
+    send(.peers(.sendGossip(RosterGossip.channel, message.bytes, to: recipients)))
   }
 }

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Components
 internal import Inet
 internal import Membership
 internal import Mesh
+internal import MeshAPI
 
 /// Answers the mesh's questions about peers from one version of the roster.
 struct RosterJudge: PeerJudge {
@@ -18,6 +20,16 @@ struct RosterJudge: PeerJudge {
   var absent: Set<PeerName> = []
   /// Returns Unix time in seconds.
   let wallClock: @Sendable () -> Int
+
+  func identity(acceptsOpenPeers: Bool) -> MeshIdentity {
+    var identity = MeshIdentity(
+      key: enrolment.keys.handshake,
+      credential: enrolment.credential(lengthMax: MeshIdentity.credentialLengthMax), judge: self)
+    identity.acceptsOpenPeers = acceptsOpenPeers
+    identity.isLimited = enrolment.host.isLimited
+    identity.eagerTargets = Set(enrolment.unpinnedPeers.map(\.description))
+    return identity
+  }
 
   func refusal(of peer: PeerCredential, on occasion: JudgingOccasion) -> PeerRefusal? {
     do throws(Refusal) {
