@@ -74,7 +74,7 @@ if [ "$1" = 0 ]; then
     { [ ! -d /run/systemd/system ] || [ -S /run/weft/weft.sock ]; }; then
     /usr/bin/weft stop >/dev/null || :
   fi
-  if [ -d /run/systemd/system ]; then systemctl stop weft-standby.service || :; fi
+  if [ -d /run/systemd/system ]; then systemctl stop weft-standby weft-retire || :; fi
   # weft0, the firewall rules, and the fast path of a weftd that was killed.
   if [ "$(stat -Lc %%d:%%i /proc/1/root 2>&1)" = "$(stat -Lc %%d:%%i /)" ]; then
     /usr/sbin/weftd --uninstall /etc/weft/weft.toml >/dev/null || :
