@@ -19,7 +19,7 @@ import Testing
 @Suite struct SecondaryInterfaceFirewallTests {
   private struct Engine: IdleEngine {}
 
-  private final class Container: ContainerNetfilter {
+  final class Container: ContainerNetfilter {
     var addresses: [UnderlayAddress]?
     var bridges: [InterfaceIndex] = []
     var firewall = ContainerFirewall()
@@ -49,7 +49,7 @@ import Testing
     }
   }
 
-  private final class HostTables: HostEndNetfilter {
+  final class HostTables: HostEndNetfilter {
     var firewall = HostEndFirewall()
     var error: HostNetworkError?
     var attemptCount = 0
@@ -72,7 +72,7 @@ import Testing
     func blockBridgePorts(except running: Set<String>?) { unblockedPorts = running }
   }
 
-  private final class Fallback: DNSFallbackHost {
+  final class Fallback: DNSFallbackHost {
     var files = ["/etc/resolv.conf": "nameserver 192.0.2.53"]
     var table: DNSFallback?
 
@@ -84,14 +84,15 @@ import Testing
     func isIntact() -> Bool { table != nil }
   }
 
-  private final class Machine: IdleHost, @unchecked Sendable {
+  final class Machine: IdleHost, @unchecked Sendable {
     let tables = HostTables()
     let fallback = Fallback()
-    let containers = (0..<8).map { _ in Container() }
+    var containers = (0..<8).map { _ in Container() }
+    var ownAddress: IPv4Prefix = read("172.17.0.1/16")
     var attachments = AttachmentTable()
     lazy var part = SecondaryInterfaceFirewall(Dependencies(engine: Engine(), host: self))
 
-    func addresses(of index: InterfaceIndex?) -> [IPv4Prefix] { [read("172.17.0.1/16")] }
+    func addresses(of index: InterfaceIndex?) -> [IPv4Prefix] { [ownAddress] }
 
     func secondaryLinks(
       inNamespace id: Int32, excluding weft: [InterfaceIndex]
@@ -130,7 +131,7 @@ import Testing
     @discardableResult
     func attach(
       _ number: UInt8, subnet: Int = 0, isBridged: Bool = true, isDocker: Bool = false,
-      isAwaited: Bool = false
+      isAwaited: Bool = false, port: PortIndex? = nil
     ) throws -> Container {
       let link = try Link.hostEnd(of: 9, in: Int32(number))
       let record = AttachmentRecord(
@@ -140,7 +141,7 @@ import Testing
         namespacePath: (isDocker ? "/run/weft/containers/00000000000" : "/run/netns/c")
           + "\(number)")
       let attachment = HostComponents.ContainerAttachment(
-        ContainerInterface(hostEnd: link, record: record), at: PortIndex(UInt16(number)))
+        ContainerInterface(hostEnd: link, record: record), at: port ?? PortIndex(UInt16(number)))
       let container = containers[Int(number)]
       if isBridged { container.addresses = [read("172.17.0.\(number)"), read("fe80::\(number)")] }
       attachments[attachment.port] = attachment

@@ -24,8 +24,6 @@ struct ContainerTableEnforcer {
   private let dependencies: Dependencies
   /// By netnsid.
   private var tables: [Int32: Table] = [:]
-  /// The namespaces that are known to have no table.
-  private(set) var idsWithoutTable: Set<Int32> = []
   /// Connections that add resolved addresses, by netnsid. Each keeps its namespace alive, and so
   /// closes after an idle second unless Docker will report the container's exit.
   private var resolving: [Int32: (netfilter: any ContainerNetfilter, isIdle: Bool)] = [:]
@@ -36,14 +34,20 @@ struct ContainerTableEnforcer {
   init(_ dependencies: Dependencies) { self.dependencies = dependencies }
 
   var idsWithPolicy: [Int32] { tables.keys.filter(hasPolicy) }
+  /// The namespaces whose table was modified by others, or could not be installed.
+  var idsToRepair: [Int32] {
+    tables.compactMap { $1.installed == nil || $1.error != nil ? $0 : nil }
+  }
 
   func hasPolicy(_ id: Int32) -> Bool { tables[id]?.installed?.hasPolicy == true }
 
   /// The ports whose containers have working `ReplyRoutes`, with their secondary addresses.
-  func replyPorts(in namespaces: [Int32: AttachedNamespace]) -> [PortIndex: [IPv4Address]] {
+  func replyPorts(in inventory: NamespaceInventory) -> [PortIndex: [IPv4Address]] {
     var all: [PortIndex: [IPv4Address]] = [:]
-    for (id, namespace) in namespaces {
-      guard let routed = tables[id]?.installed?.replies?.interfaces else { continue }
+    for (id, table) in tables {
+      guard let routed = table.installed?.replies?.interfaces,
+        let namespace = inventory.namespaces[id]
+      else { continue }
       for (port, interface) in zip(namespace.ports, namespace.interfaces)
       where interface.peer.map({ routed.contains($0.index) }) == true {
         all[port] = namespace.secondaryAddresses.compactMap(\.ipv4)
@@ -69,7 +73,6 @@ struct ContainerTableEnforcer {
   /// Returns whether the namespace may still have a table.
   mutating func forget(_ id: Int32) -> Bool {
     resolving[id] = nil
-    idsWithoutTable.remove(id)
     return tables.removeValue(forKey: id)?.installed?.isEmpty != true
   }
 
@@ -109,6 +112,8 @@ struct ContainerTableEnforcer {
       guard firewall != table.installed || table.error != nil,
         let references = inventory.namespaces[id]?.references
       else { continue }
+      // An absent table has no interfaces to exempt.
+      if firewall.isEmpty, table.installed?.isEmpty == true, table.error == nil { continue }
       if connections.count == Self.openConnectionCountMax { connections = [] }
       do throws(HostNetworkError) {
         let netfilter: any ContainerNetfilter = try connect(to: references)
@@ -136,8 +141,6 @@ struct ContainerTableEnforcer {
       }
       if table.error == nil { table.isFailing = false }
       tables[id] = table
-      let isAbsent: Bool = table.error == nil && table.installed?.isEmpty == true
-      if isAbsent { idsWithoutTable.insert(id) } else { idsWithoutTable.remove(id) }
     }
     dueRetries = []
   }
@@ -159,7 +162,6 @@ struct ContainerTableEnforcer {
     } catch {
       resolving[id] = nil
       tables[id]?.installed = nil
-      idsWithoutTable.remove(id)
       return tables[id]?.error == nil
     }
   }

@@ -23,7 +23,6 @@ struct AttachedNamespace {
 
   var weftInterfaces: [InterfaceIndex] { interfaces.compactMap(\.peer?.index) + vlanInterfaces }
   var overlayAddresses: [IPv4Address] { interfaces.flatMap(\.record.addresses).map(\.address) }
-  var firstSubnet: IPv4Prefix? { interfaces.flatMap(\.record.addresses).first?.subnet }
   /// Attachments may name the namespace by different paths.
   var references: [NamespaceReference] {
     interfaces.map { .init(path: $0.record.namespacePath, inode: $0.record.namespaceInode) }
@@ -41,8 +40,8 @@ struct NamespaceInventory {
   private let host: any HostNetworking
   /// By netnsid.
   private(set) var namespaces: [Int32: AttachedNamespace] = [:]
-  /// The netnsids by `firstSubnet`.
-  private(set) var bySubnet: [IPv4Prefix?: Set<Int32>] = [:]
+  private(set) var idsByPort: [PortIndex: Int32] = [:]
+  private var changedIDs: Set<Int32> = []
   /// The interfaces from which `namespaces` was built.
   private var grouped: [Int32: [PortIndex: ContainerInterface]] = [:]
   private var dueScans: Set<Int32> = []
@@ -62,7 +61,13 @@ struct NamespaceInventory {
     namespaces.first { $0.value.interfaces.first?.record.namespaceInode == inode }?.key
   }
 
-  mutating func markMultihomed(_ id: Int32) { namespaces[id]?.isMultihomed = true }
+  mutating func markMultihomed(_ id: Int32) {
+    namespaces[id]?.isMultihomed = true
+    changedIDs.insert(id)
+  }
+
+  /// Returns the namespaces that have appeared, changed or gone since the last call.
+  mutating func takeChanges() -> Set<Int32> { exchange(&changedIDs, with: []) }
 
   /// Rebuilds the namespaces whose attachments have changed, and returns their earlier state.
   mutating func group(_ attachments: AttachmentTable) -> [(id: Int32, before: AttachedNamespace?)] {
@@ -79,10 +84,9 @@ struct NamespaceInventory {
       .filter { $1.record.isVeth && !$1.record.isAwaited }
       .keys.sorted { $0.number < $1.number }.compactMap { attachments[$0] }
     let overlay: [ContainerAttachment] = veths.filter { $0.vlan == nil }
-    if let old = namespaces[id] {
-      bySubnet[old.firstSubnet]?.remove(id)
-      if bySubnet[old.firstSubnet]?.isEmpty == true { bySubnet[old.firstSubnet] = nil }
-    }
+    changedIDs.insert(id)
+    for port in namespaces[id]?.ports ?? [] where idsByPort[port] == id { idsByPort[port] = nil }
+    for attachment in overlay { idsByPort[attachment.port] = id }
     guard !overlay.isEmpty else { return namespaces.removeValue(forKey: id) }
     var new = AttachedNamespace(ports: overlay.map(\.port), interfaces: overlay.map(\.interface))
     new.vlanInterfaces = veths.filter { $0.vlan != nil }.compactMap(\.interface.peer?.index)
@@ -90,7 +94,6 @@ struct NamespaceInventory {
     new.isMultihomed = namespaces[id]?.isMultihomed == true || new.isOfDocker
     new.hasDriverEndpoint = overlay.contains(where: \.isDockerEndpoint)
     dueScans.insert(id)
-    bySubnet[new.firstSubnet, default: []].insert(id)
     return namespaces.updateValue(new, forKey: id)
   }
 
@@ -153,8 +156,8 @@ struct NamespaceInventory {
     if namespace.isMultihomed, isUnchanged { return false }
     namespaces[id]?.internalBridges = bridges
     namespaces[id]?.hostEnds = found.hostEnds
-    namespaces[id]?.isMultihomed = true
     namespaces[id]?.secondaryAddresses = addresses
+    markMultihomed(id)
     return true
   }
 }

@@ -22,6 +22,10 @@ struct PortBindingTracker {
     namespace.ports.compactMap { states[$0] }
   }
 
+  func changedPorts(since old: PortBindingTracker) -> [PortIndex] {
+    states.keys(differingFrom: old.states)
+  }
+
   /// Returns whether the bindings have changed.
   mutating func set(_ new: [RuntimePortBinding], at port: PortIndex) -> Bool {
     states.updateValue(.known(new), forKey: port) != .known(new)

@@ -18,7 +18,6 @@ struct ReplyRouter {
 
   init(_ host: any HostNetworking) { self.host = host }
 
-  var hasForwardedPorts: Bool { !forwardedPorts.isEmpty }
   var isFailing: Bool { states.values.contains { $0.lastingError != nil } }
 
   /// Returns whether the value has changed.

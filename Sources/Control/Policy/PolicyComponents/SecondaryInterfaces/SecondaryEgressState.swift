@@ -8,13 +8,16 @@ internal import Routing
 
 /// The parts of container firewalls that egress by name adds: address sets and DNS redirects.
 struct SecondaryEgressState {
-  typealias AddressSets = [(ports: [FilterRule.Ports]?, set: ResolvedAddressSet)]
+  struct Allowed: Equatable {
+    let ports: [FilterRule.Ports]?
+    let addresses: ResolvedAddressSet
+  }
 
   /// How long responses to redirected queries are expected after a redirect has ended.
   private static let drainSeconds: Int = 3
 
   /// The addresses that each container may reach by DNS name, grouped by allowed transport ports.
-  private(set) var sets: [PortIndex: AddressSets] = [:]
+  private(set) var sets: [PortIndex: [Allowed]] = [:]
   var resolverPort: UInt16 = 53
   /// The ports of containers that were created with Weft's resolver as `--dns`.
   var resolverClients: Set<PortIndex> = []
@@ -24,13 +27,22 @@ struct SecondaryEgressState {
   /// The seconds for which each port still expects responses after its DNS redirect has ended.
   private var draining: [PortIndex: Int] = [:]
 
-  var hasRedirects: Bool {
-    !interceptedNames.isEmpty || !portsWithDNSRedirect.isEmpty || !draining.isEmpty
+  /// Returns the ports whose sets or redirect may differ.
+  func changedPorts(since old: SecondaryEgressState) -> [PortIndex] {
+    var ports: [PortIndex] = sets.keys(differingFrom: old.sets)
+    ports += interceptedNames.keys(differingFrom: old.interceptedNames)
+    ports += draining.keys(differingFrom: old.draining)
+    ports += portsWithDNSRedirect.symmetricDifference(old.portsWithDNSRedirect)
+    ports += portsWithDNSRedirect.filter {
+      resolverClients.contains($0) != old.resolverClients.contains($0)
+    }
+    return ports
   }
 
   mutating func setResolved(_ new: ResolvedAddresses, at port: PortIndex) {
-    let list: AddressSets = new.enumerated().map {
-      ($1.key, ResolvedAddressSet(name: "resolved_\(port.number)_\($0)", $1.value))
+    let list: [Allowed] = new.enumerated().map {
+      let set = ResolvedAddressSet(name: "resolved_\(port.number)_\($0)", $1.value)
+      return Allowed(ports: $1.key, addresses: set)
     }
     sets[port] = list.isEmpty ? nil : list
   }

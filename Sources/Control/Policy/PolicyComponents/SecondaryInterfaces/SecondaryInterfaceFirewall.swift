@@ -27,28 +27,18 @@ package final class SecondaryInterfaceFirewall: Component {
   private var inventory: NamespaceInventory
   private var starting: StartingContainers
   private var startingPorts = StartingPortGuard()
-  private var bindings = PortBindingTracker()
   private var tables: ContainerTableEnforcer
   private var hostEnds: HostEndEnforcer
   private var replies: ReplyRouter
   private var fallback: DNSFallbackEnforcer
-  /// Incomplete unless `wasFiltering`.
-  private var containers: [HostEndFirewall.Container] = []
-  private var egress = SecondaryEgressState()
+  private var inputs = FirewallInputs()
+  private var compiled = CompiledFirewalls()
   private var refusals = RefusalCollector()
-  /// The bridges that `weft.bridges` opens for the container at each overlay port.
-  private var openBridges: [PortIndex: Set<String>] = [:]
   /// The names of the runtimes' networks, by bridge interface.
   private var bridgeNames: [String: String] = [:]
   /// The ports whose containers have working `ReplyRoutes`, with their secondary addresses.
   private var replyPorts: [PortIndex: [IPv4Address]] = [:]
-  private var filters: [PortIndex: PortFilter] = [:]
-  private var isolation = IsolationRules()
-  /// The first subnet of each isolated port.
-  private var isolatedSubnets: Set<IPv4Prefix?> = []
-  /// The value of `isFiltering` at the last compilation.
-  private var wasFiltering: Bool = false
-  private var hostAddresses: [UnderlayAddress] = []
+  private var needsHostAddresses: Bool = false
   /// Whether the stored policies have been evaluated. Until then, the old daemon's tables stay.
   private var isConfigured: Bool = false
   /// Whether attachments have changed, so that `inventory` must be rebuilt.
@@ -73,26 +63,26 @@ package final class SecondaryInterfaceFirewall: Component {
     inventory.observe(event)
     switch event {
     case .configured(let options):
-      if !isConfigured, let port = options.names?.config.port { egress.resolverPort = port }
+      if !isConfigured, let port = options.names?.config.port { inputs.egress.resolverPort = port }
       if !isConfigured, options.hasFirewall { fallback.options = options.names }
       (isConfigured, needsGrouping) = (true, true)
     case .attached, .detached: needsGrouping = true
     case .attachedContainer(let port, nil):
       replies.forget(port)
-      egress.forget(port)
+      inputs.egress.forget(port)
       needsGrouping = true
     case .filters(let new):
-      egress.track(new)
-      (filters, needsCompiling) = (new, true)
-    case .isolation(let new):
-      (isolation, needsCompiling) = (new, true)
-      isolatedSubnets = new.ports.values.reduce(into: []) { $0.insert($1.addresses.first?.subnet) }
+      inputs.egress.track(new)
+      (inputs.filters, needsCompiling) = (new, true)
+    case .isolation(let new): (inputs.isolation, needsCompiling) = (new, true)
     case .resolvedAddressesReplaced(let port, let new):
-      egress.setResolved(new, at: port)
+      inputs.egress.setResolved(new, at: port)
       needsCompiling = true
     case .resolvedAddressesAdded(let port, let new): addResolved(new, at: port)
     case .hostChanged(let events):
-      if events.contains(where: \.changesAddresses) { needsCompiling = true }
+      if events.contains(where: \.changesAddresses) {
+        (needsHostAddresses, needsCompiling) = (true, true)
+      }
     case .second: tick()
     default: break
     }
@@ -102,8 +92,8 @@ package final class SecondaryInterfaceFirewall: Component {
     replies.tick()
     if audits.isDue || replies.isFailing { inventory.scheduleAudit() }
     if tables.audit(inventory, isQuiet: !audits.isDue) { needsCompiling = true }
-    if egress.age() { needsCompiling = true }
-    if bindings.age() { needsCompiling = true }
+    if inputs.egress.age() { needsCompiling = true }
+    if inputs.bindings.age() { needsCompiling = true }
     hostEnds.audit()
     fallback.tick()
     startingPorts.tick()
@@ -115,13 +105,13 @@ package final class SecondaryInterfaceFirewall: Component {
 
   /// Records the ports that Docker publishes for the container at an overlay port.
   package func setBindings(_ new: [RuntimePortBinding], at port: PortIndex) {
-    if bindings.set(new, at: port) { needsCompiling = true }
+    if inputs.bindings.set(new, at: port) { needsCompiling = true }
   }
 
   package func apply(_ view: ClusterView) {
     let new: [PortIndex: Set<String>] = view.ports.compactMapValues { $0.declaration?.openBridges }
       .filter { !$1.isEmpty }
-    if new != openBridges { (openBridges, needsCompiling) = (new, true) }
+    if new != inputs.openBridges { (inputs.openBridges, needsCompiling) = (new, true) }
     guard replies.setKeepsSource(view.own.gateway != nil) else { return }
     inventory.scheduleScans(where: \.isMultihomed)
   }
@@ -147,7 +137,8 @@ package final class SecondaryInterfaceFirewall: Component {
 
   /// Records that Docker forwards the DNS queries of a container to Weft's resolver.
   package func addResolverClient(at port: PortIndex) {
-    guard egress.resolverClients.insert(port).inserted, let filter = filters[port] else { return }
+    guard inputs.egress.resolverClients.insert(port).inserted, let filter = inputs.filters[port]
+    else { return }
     if filter.externalNames != .all { needsCompiling = true }
   }
 
@@ -155,15 +146,16 @@ package final class SecondaryInterfaceFirewall: Component {
 
   /// Sets the names whose queries bypass Docker's DNS server in each container.
   package func setInterceptedNames(_ names: [PortIndex: [String]]) {
-    guard names != egress.interceptedNames else { return }
-    egress.setInterceptedNames(names)
+    guard names != inputs.egress.interceptedNames else { return }
+    inputs.egress.setInterceptedNames(names)
     needsCompiling = true
   }
 
   /// Allows further addresses immediately or, after an error, at the next `reconcile`.
   private func addResolved(_ new: ResolvedAddresses, at port: PortIndex) {
-    for (ports, set) in egress.sets[port] ?? [] {
-      guard let addresses = new[ports] else { continue }
+    for allowed in inputs.egress.sets[port] ?? [] {
+      guard let addresses = new[allowed.ports] else { continue }
+      let set: ResolvedAddressSet = allowed.addresses
       set.insert(addresses)
       guard let (id, namespace) = inventory.multihomed(at: port) else { continue }
       hostEnds.add(addresses, to: set)
@@ -185,12 +177,13 @@ package final class SecondaryInterfaceFirewall: Component {
     if needsGrouping { group(attachments) }
     if !hasReconciled { removeOrphans(among: hostEnds.inheritedNamespaces()) }
     hasReconciled = true
+    var rerouted: [Int32] = []
     for id in inventory.takeDueScans() {
       if inventory.scan(id) { needsCompiling = true }
-      if let found = inventory.namespaces[id], replies.route(id, found) { needsCompiling = true }
+      if let found = inventory.namespaces[id], replies.route(id, found) { rerouted.append(id) }
     }
-    if needsCompiling { installAll() }
-    let unprotected: [PortIndex] = starting.awaitedPorts.filter { filters[$0] != nil }
+    if needsCompiling || !rerouted.isEmpty { installChanges(rerouted: rerouted) }
+    let unprotected: [PortIndex] = starting.awaitedPorts.filter { inputs.filters[$0] != nil }
     startingPorts.update(unprotected) { try? hostEnds.connect() }
     (needsGrouping, needsCompiling) = (false, false)
     return replyPorts == earlierReplyPorts ? nil : replyPorts
@@ -216,7 +209,7 @@ package final class SecondaryInterfaceFirewall: Component {
       refusals.forget(id)
       if let before, before.isMultihomed, mayHaveTable { tables.uninstall(from: before.references) }
     }
-    bindings.update(attachments, in: inventory, isInherited: !hasReconciled)
+    inputs.bindings.update(attachments, in: inventory, isInherited: !hasReconciled)
     removeOrphans(among: starting.update(attachments, beside: inventory))
     needsCompiling = true
   }
@@ -230,113 +223,47 @@ package final class SecondaryInterfaceFirewall: Component {
     }
   }
 
-  /// Whether a policy or isolation may make one container's rules depend on the others.
-  private var isFiltering: Bool {
-    !filters.isEmpty
-      || !isolatedSubnets.isEmpty && isolatedSubnets.union(inventory.bySubnet.keys).count > 1
-  }
-
-  /// On a host that filters nothing, leaves out the namespaces that neither have nor need a table.
-  private func namespacesToCompile() -> [Int32: AttachedNamespace] {
-    guard !isFiltering, !wasFiltering else { return inventory.multihomed }
-    func needsTable(_ id: Int32) -> Bool {
-      if replies.hasForwardedPorts, replies.states[id]?.routes != nil { return true }
-      guard egress.hasRedirects, let ports = inventory.namespaces[id]?.ports else { return false }
-      return egress.redirect(for: ports, from: nil) != nil
-    }
-    var due: [Int32: AttachedNamespace] = [:]
-    for id in inventory.namespaces.keys where !tables.idsWithoutTable.contains(id) || needsTable(id)
-    {
-      if let namespace = inventory.namespaces[id], namespace.isMultihomed { due[id] = namespace }
-    }
-    return due
-  }
-
-  private func installAll() {
-    fallback.update(inventory, filters: filters)
-    let multihomed: [Int32: AttachedNamespace] = namespacesToCompile()
-    wasFiltering = isFiltering
-    guard !multihomed.isEmpty || starting.hasNamespaces else {
-      (containers, replyPorts) = ([], [:])
-      return hostEnds.enforce(HostEndFirewall())
-    }
-    if let prefixes = try? dependencies.host.underlayAddresses(of: nil) {
-      hostAddresses = prefixes.map(\.address)
-    }
-    var compiler = ContainerFirewallCompiler(
-      peers: multihomed.values.map(peer), hostAddresses: hostAddresses, filters: filters,
-      isolation: isolation)
-    compiler.resolved = egress.sets
-    var firewalls: [Int32: ContainerFirewall] = [:]
-    var host = HostEndFirewall()
-    host.hostAddresses = hostAddresses
-    for (id, namespace) in multihomed.sorted(by: { $0.key < $1.key }) {
-      var firewall: ContainerFirewall = compile(namespace, with: &compiler, into: &host)
-      firewall.exemptInterfaces = namespace.weftInterfaces + namespace.internalBridges
-      firewall.dns = egress.redirect(for: namespace.ports, from: namespace.overlayAddresses.first)
-      firewall.replies = replies.states[id]?.routes
-      firewalls[id] = firewall
-    }
-    containers = host.containers
-    hostEnds.enforce(host)
+  private func installChanges(rerouted: [Int32]) {
+    fallback.update(inventory, filters: inputs.filters)
+    var changed: Set<Int32> = inventory.takeChanges()
+    changed.formUnion(compiled.outdated(by: inputs, in: inventory))
+    changed.formUnion(rerouted + tables.idsToRepair)
+    readHostAddresses(for: changed)
+    let firewalls: [Int32: ContainerFirewall] = compiled.update(
+      changed, in: inventory, inputs: inputs, replies: replies)
+    hostEnds.enforce(compiled.host)
     tables.install(firewalls, in: inventory, replies: &replies) { id, netfilter in
       guard refusals.isWatched else { return }
       collectRefusals(of: id) { () throws(HostNetworkError) in try netfilter.refusals() }
     }
-    replyPorts = tables.replyPorts(in: multihomed)
-    starting.install { port, address in
-      var firewall: ContainerFirewall = compiler.firewall(for: [port], trustsHost: false)
-      firewall.dns = egress.redirect(for: [port], from: address)
-      return firewall
-    }
+    replyPorts = tables.replyPorts(in: inventory)
+    starting.install { compiled.startingTable(at: $0, address: $1) }
   }
 
-  /// Adds a container to the host's tables, and returns the rules that apply at both ends.
-  private func compile(
-    _ namespace: AttachedNamespace, with compiler: inout ContainerFirewallCompiler,
-    into host: inout HostEndFirewall
-  ) -> ContainerFirewall {
-    var container = HostEndFirewall.Container()
-    var trustsHost: Bool = true
-    for state in bindings.states(of: namespace) {
-      switch state {
-      case .known(let known): container.bindings = known
-      case .awaited(_, isInherited: true): host.keepsPublishedPorts = true
-      // The host may be relaying for a client that no rule has checked yet.
-      case .awaited: trustsHost = false
-      }
-    }
-    container.hostEnds = namespace.hostEnds
-    container.overlayAddresses = namespace.overlayAddresses.map { UnderlayAddress($0) }
-    container.secondaryAddresses = namespace.secondaryAddresses.filter {
-      !hostAddresses.contains($0)
-    }
-    container.firewall = compiler.firewall(for: namespace.ports, trustsHost: trustsHost)
-    compiler.openBridges(of: peer(namespace), in: &container.firewall)
-    host.containers.append(container)
-    if !container.firewall.isEmpty { host.filteredNamespaces += namespace.references }
-    return container.firewall
-  }
-
-  private func peer(_ namespace: AttachedNamespace) -> ContainerFirewallCompiler.Peer {
-    ContainerFirewallCompiler.Peer(
-      overlay: namespace.overlayAddresses, secondary: namespace.secondaryAddresses,
-      hostEnds: namespace.hostEnds,
-      openBridges: Set(namespace.ports.flatMap { openBridges[$0] ?? [] }))
+  /// Asks the kernel only if a table or a report may depend on the answer.
+  private func readHostAddresses(for changed: Set<Int32>) {
+    guard
+      compiled.hasRestrictions || starting.hasNamespaces
+        || needsHostAddresses && !compiled.containers.isEmpty
+        || changed.contains(where: { inventory.namespaces[$0]?.isMultihomed == true }),
+      let prefixes = try? dependencies.host.underlayAddresses(of: nil)
+    else { return }
+    (inputs.hostAddresses, needsHostAddresses) = (prefixes.map(\.address), false)
   }
 
   // MARK: Reports
 
   /// The containers that have a secondary interface, as of the last `reconcile`.
-  package var multihomedContainers: [HostEndFirewall.Container] {
-    guard !wasFiltering else { return containers }
-    var compiler = ContainerFirewallCompiler(
-      peers: [], hostAddresses: hostAddresses, filters: [:], isolation: isolation)
-    var host = HostEndFirewall()
-    for (_, namespace) in inventory.multihomed.sorted(by: { $0.key < $1.key }) {
-      _ = compile(namespace, with: &compiler, into: &host)
-    }
-    return host.containers
+  package var multihomedContainers: [HostEndFirewall.Container] { compiled.containers }
+
+  var compilationCount: Int { compiled.compilationCount }
+
+  /// Compiles every firewall without earlier results, for tests to compare with what is installed.
+  func fullCompilation() -> (all: CompiledFirewalls, tables: [Int32: ContainerFirewall]) {
+    var all = CompiledFirewalls()
+    let tables: [Int32: ContainerFirewall] = all.update(
+      Set(inventory.namespaces.keys), in: inventory, inputs: inputs, replies: replies)
+    return (all, tables)
   }
 
   package var problems: [Problem] {
@@ -359,7 +286,7 @@ package final class SecondaryInterfaceFirewall: Component {
   /// The ports with restricted or intercepted names whose namespace Docker has yet to create.
   package var portsAwaitingRedirect: [PortIndex] {
     starting.awaitedPorts.filter {
-      filters[$0]?.externalNames ?? .all != .all || egress.interceptedNames[$0] != nil
+      inputs.filters[$0]?.externalNames ?? .all != .all || inputs.egress.interceptedNames[$0] != nil
     }
   }
 
@@ -384,7 +311,7 @@ package final class SecondaryInterfaceFirewall: Component {
   private func collectRefusals(
     of id: Int32?, _ read: () throws(HostNetworkError) -> [RefusedPacket: Duration]
   ) {
-    do { refusals.add(try read(), of: id, among: containers) } catch {
+    do { refusals.add(try read(), of: id, among: compiled.containers) } catch {
       // Normal while a container exits. The audit repairs a missing table.
       dependencies.logger.debug("cannot read refused packets", metadata: ["problem": "\(error)"])
     }
@@ -394,7 +321,7 @@ package final class SecondaryInterfaceFirewall: Component {
   package var isolatedAttempts: Set<BridgeIsolation> {
     do {
       return BridgeIsolation.all(
-        of: try hostEnds.isolatedPorts(), among: containers, names: bridgeNames)
+        of: try hostEnds.isolatedPorts(), among: compiled.containers, names: bridgeNames)
     } catch {
       dependencies.logger.debug("cannot read isolated ports", metadata: ["problem": "\(error)"])
       return []
