@@ -74,6 +74,16 @@ import Testing
     #expect(cluster.meet(0, 1) == .removed)
   }
 
+  @Test mutating func aRemovalAppliesToAHostThatHasChangedItsTokenMeanwhile() throws {
+    let removal = cluster.root.remove([cluster.hosts[1].host], from: cluster.hosts[0].roster)
+    let next: Token = cluster.invite(Ticket.Terms(isReusable: true, term: 600))
+    cluster.hosts[1] = try #require(cluster.hosts[1].renewed(with: next, now: cluster.now))
+    #expect(cluster.meet(0, 1) == nil)
+    cluster.hosts[0].roster.merge(removal.records)
+    #expect(cluster.members(at: 0) == [0])
+    #expect(cluster.meet(0, 1) == .removed)
+  }
+
   @Test mutating func aRemovalIsNeverForgotten() throws {
     cluster.remove(1)
     retire(1)

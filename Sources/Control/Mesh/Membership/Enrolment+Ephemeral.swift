@@ -65,7 +65,7 @@ extension Enrolment {
   /// The keys stay, so that a removal still applies.
   package func renewed(with token: Token, now: Int) -> Enrolment? {
     guard host.isEphemeral, token.ticket.kind == .ephemeral, !isFrom(token),
-      token.roster.cluster == roster.cluster, !roster.removed.contains(host)
+      token.roster.cluster == roster.cluster, !roster.isRemoved(host)
     else { return nil }
     var next = Enrolment(token: token, name: host.name, nickname: host.nickname, keys: keys)
     next.roster = roster

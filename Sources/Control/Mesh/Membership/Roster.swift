@@ -203,7 +203,7 @@ package struct Roster: Sendable {
     (proofs, membersByName) = ([:], [:])
     while let proof = queue.popFirst() {
       guard let host = proof.certificate.subject, proofs[host] == nil,
-        !current.removed.contains(host), !void.contains(proof.certificate.signer)
+        !isRemoved(host), !void.contains(proof.certificate.signer)
       else { continue }
       proofs[host] = proof
       membersByName[host.name, default: []].append(host)
@@ -307,6 +307,13 @@ package struct Roster: Sendable {
   var memberCount: Int { proofs.count }
 
   package func isMember(_ host: HostIdentity) -> Bool { proofs[host] != nil }
+
+  /// The removal of an ephemeral host applies under each of its tickets.
+  package func isRemoved(_ host: HostIdentity) -> Bool {
+    guard host.isEphemeral else { return current.removed.contains(host) }
+    return current.removedNames.contains(host.name)
+      && current.removed.contains { $0.name == host.name && $0.handshakeKey == host.handshakeKey }
+  }
 
   func ownsName(_ host: HostIdentity) -> Bool { isMember(host) && !outranked.contains(host) }
 

@@ -20,14 +20,18 @@ import Testing
   ) {
     AutoscaledCluster.run("EndedTokenTests", permanent: permanent) { cluster in
       let member: Machine = permanent > 1 ? cluster.permanent[1] : try cluster.add()
-      let terms = Ticket.Terms(
-        expiry: cluster.world.clock.timeOfDay(on: 0) + 5, isReusable: true,
-        term: AutoscaledCluster.term)
-      let host: Machine = try cluster.add(cluster.invite(terms))
-      cluster.world.pass(.seconds(6))
+      let host: Machine = try addExpiringHost(to: cluster)
       try cluster.check(lists(member, host), "the host has joined")
       try body(cluster, host, member)
     }
+  }
+
+  private func addExpiringHost(to cluster: AutoscaledCluster) throws -> Machine {
+    let terms = Ticket.Terms(
+      expiry: cluster.world.clock.timeOfDay(on: 0) + 5, isReusable: true,
+      term: AutoscaledCluster.term)
+    defer { cluster.world.pass(.seconds(6)) }
+    return try cluster.add(cluster.invite(terms))
   }
 
   private func lists(_ member: Machine, _ host: Machine) -> Bool {
@@ -56,6 +60,20 @@ import Testing
       let newcomer: Machine = try cluster.add()
       try cluster.wait(5, "all list the host") {
         (members + [newcomer]).allSatisfy { lists($0, host) }
+      }
+    }
+  }
+
+  @Test func aMemberThatMissedAJoinDoesNotBarTheHost() {
+    AutoscaledCluster.run("EndedTokenTests", permanent: 2) { cluster in
+      let (first, second) = (cluster.permanent[0], cluster.permanent[1])
+      cluster.world.kill(second, isDark: false)
+      let host: Machine = try addExpiringHost(to: cluster)
+      cluster.world.kill(first, isDark: false)
+      try cluster.permanent.forEach(cluster.start)
+      try cluster.wait(120, "the member learns of the host") {
+        try cluster.check(lists(first, host), "the host stays")
+        return lists(second, host)
       }
     }
   }

@@ -29,7 +29,7 @@ extension Enrolment {
   }
 
   func state(refusal: PeerRefusal?) -> MembershipReport.State {
-    if roster.removed.contains(host) || refusal?.code == Refusal.Cause.removed.rawValue {
+    if roster.isRemoved(host) || refusal?.code == Refusal.Cause.removed.rawValue {
       return .removed
     }
     return isMember && (hasJoined || refusal == nil) ? .member : .joining
@@ -81,7 +81,7 @@ extension Enrolment {
     var reports: [HostReport] = roster.hosts.map { one in
       let admitted: HostReport.State = one.isLimited ? .limited : .member
       let state: HostReport.State =
-        roster.isMember(one) ? admitted : roster.removed.contains(one) ? .removed : .void
+        roster.isMember(one) ? admitted : roster.isRemoved(one) ? .removed : .void
       var report = HostReport(id: one.id, name: one.name, nickname: nickname(one), state: state)
       (report.isLocal, report.holdsRoot) = (one == host, one == holder)
       report.termSeconds = one.tenure.map { UInt64($0.seconds) }

@@ -15,6 +15,8 @@ struct ReturnInquiry {
   private static let answerTimeout: Duration = .seconds(30)
   /// How long other members have to clear a host that one has barred.
   private static let objectionTimeout: Duration = .seconds(1)
+  /// Exceeds `answerTimeout`, for which a member may withhold a running host's records.
+  private static let learningSeconds: Int = 60
 
   private struct Doubt {
     var barred: Duration?
@@ -23,6 +25,10 @@ struct ReturnInquiry {
   private var doubts: [HostIdentity: Doubt] = [:]
   /// On a permanent host, the others at its start. Later ones may know only what it has told them.
   private var witnesses: Set<PeerName>?
+  /// The ticks since the start.
+  private var seconds: Int = 0
+  /// The hosts that this host has retired within `learningSeconds` of its start.
+  private var retiredEarly: Set<PeerName> = []
 
   /// Doubts all stored hosts. A limited host passes no records on, and needs no doubts.
   init(_ enrolment: Enrolment?) {
@@ -41,6 +47,7 @@ struct ReturnInquiry {
 
   /// An ephemeral host may count a term more slowly than the permanent ones, or not at all.
   mutating func track(_ change: PresenceChange, _ enrolment: Enrolment) {
+    if seconds < Self.learningSeconds { retiredEarly.formUnion(change.retired) }
     guard enrolment.host.isEphemeral else { return }
     doubt(change.forgotten.flatMap(enrolment.roster.members(named:)).filter(\.isEphemeral))
     if change.lost.contains(where: enrolment.isPermanent),
@@ -59,6 +66,7 @@ struct ReturnInquiry {
     _ enrolment: Enrolment, in presence: PresenceTable, at now: Duration,
     _ outbox: inout EventOutbox
   ) -> Bool {
+    seconds += 1
     let count: Int = doubts.count
     doubts = doubts.filter { host, doubt in
       let isOverdue: Bool =
@@ -74,14 +82,20 @@ struct ReturnInquiry {
     return doubts.count < count
   }
 
-  /// Leaves out the hosts with an ended ticket that this host doubts too.
+  /// Whether an unlisted host may have joined while this one was down, and still be in its term.
+  private func mayHaveMissed(_ host: HostIdentity) -> Bool {
+    seconds < max(host.tenure?.seconds ?? 0, Self.learningSeconds)
+      && !retiredEarly.contains(host.name)
+  }
+
+  /// Leaves out the hosts with an ended ticket that this host doubts too, or may have missed.
   func ruling(on hosts: [HostIdentity], _ enrolment: Enrolment, unixTime: Int) -> RosterMessage {
     var (cleared, barred): ([HostIdentity], [HostIdentity]) = ([], [])
     for host in hosts {
       let isListed: Bool = enrolment.roster.isMember(host)
       if isListed && !isInDoubt(host) || enrolment.hasOpenTicket(host, now: unixTime) {
         cleared.append(host)
-      } else if !isListed {
+      } else if !isListed, !mayHaveMissed(host) {
         barred.append(host)
       }
     }
