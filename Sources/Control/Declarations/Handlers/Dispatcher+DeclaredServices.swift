@@ -21,8 +21,6 @@ extension Dispatcher {
   private static let patienceSeconds: Int = 3
   /// The same for a service whose hosts this daemon has never heard of, as they may be restarting.
   private static let absenceSeconds: Int = 600
-  /// How long the address of a service waits for its autoscaling group to grow from zero.
-  private static let placeholderSeconds: Int = 30 * 86_400
 
   func provide(
     _ declared: DeclaredService, _ batch: inout DeclarationBatch
@@ -165,17 +163,22 @@ extension Dispatcher {
     declarations.seenServices = declarations.seenServices.union(declared).intersection(
       files.recordedServices)
     var bodies: [String: String] = [:]
-    let ends: [String: Int] = exchange(&declarations.placeholderEnds, with: [:])
-    for name in files.recordedServices.subtracting(declared) where !options.isLimited {
+    let undeclared: Set<String> =
+      options.isLimited ? [] : files.recordedServices.subtracting(declared)
+    let placeholders: Set<String> = undeclared.filter {
+      cluster.replicator.currentView.services[$0].map { $0 == $0.placeholder } ?? false
+    }
+    // An ephemeral host is too young to know which placeholders are the oldest.
+    let kept: Set<String> = declarations.keepPlaceholders(
+      placeholders, evicts: !presence.ephemeral.contains(options.peerName))
+    for name in undeclared {
       let subject = DeclarationSubject("service", name)
       let wasOwn: Bool = declarations.applied[subject] != nil
       var body: String = ""
       if !wasOwn, let known = cluster.replicator.currentView.services[name] {
-        if known == known.placeholder {
-          let end: Int = ends[name] ?? declarations.seconds + Self.placeholderSeconds
-          declarations.placeholderEnds[name] = end
+        if placeholders.contains(name) {
           declarations.seenServices.insert(name)
-          if declarations.seconds < end, !files.giveToService(known.prefix?.address) { continue }
+          if kept.contains(name), !files.giveToService(known.prefix?.address) { continue }
         } else if addresses?.hasLent == true {
           body = ReplicatedRecord.body(known.placeholder.forRecordOfFiles)
         }
@@ -207,6 +210,22 @@ extension Dispatcher {
         forget(subject, &batch)
       }
     }
+  }
+}
+
+extension DeclarationProgress {
+  /// How long the address of a service waits for its autoscaling group to grow from zero.
+  private static let placeholderSeconds: Int = 30 * 86_400
+  /// Bounds the placeholders where no daemon runs for `placeholderSeconds`.
+  private static let placeholderCountMax: Int = 256
+
+  /// Takes all placeholders, and returns those that have neither expired nor been evicted.
+  func keepPlaceholders(_ names: Set<String>, evicts: Bool) -> Set<String> {
+    let ends: [String: Int] = exchange(&placeholderEnds, with: [:])
+    for name in names { placeholderEnds[name] = ends[name] ?? seconds + Self.placeholderSeconds }
+    let oldestFirst: [String] = placeholderEnds.filter { seconds < $1 }
+      .sorted { ($0.value, $0.key) < ($1.value, $1.key) }.map(\.key)
+    return Set(oldestFirst.suffix(evicts ? Self.placeholderCountMax : names.count))
   }
 }
 

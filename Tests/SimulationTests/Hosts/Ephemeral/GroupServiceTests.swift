@@ -49,6 +49,14 @@ import Testing
     }
   }
 
+  @Test func theOldestOfTooManyPlaceholdersEnds() {
+    let progress = DeclarationProgress(saved: [])
+    #expect(progress.keepPlaceholders(["old"], evicts: true) == ["old"])
+    progress.seconds += 1
+    let newer = Set((0..<256).map { "new\($0)" })
+    #expect(progress.keepPlaceholders(newer.union(["old"]), evicts: true) == newer)
+  }
+
   @Test func aPlaceholderYieldsToAFileThatWantsItsAddress() {
     run { cluster, lender, address in
       let new = try cluster.declare("shop", on: cluster.add(), "address = \"\(address)\"")
