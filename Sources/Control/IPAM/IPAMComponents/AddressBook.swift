@@ -11,15 +11,16 @@ internal import Store
 final class AddressBook {
   var allocator: AllocatorSet
   var history: AddressHistory
-  /// Is not stored.
   var usage: UsageAudit
+  /// `usage.closed` as it was last stored.
+  private var savedClosed: Set<IPv4Address>
   var pendingWrites = AllocatorWriteBarrier()
   /// The claims that have not been answered, by request ID.
   var claims: [UInt64: (address: IPv4Address, holder: String)] = [:]
 
-  init(_ allocator: AllocatorSet, history: AddressHistory) {
-    (self.allocator, self.history) = (allocator, history)
-    usage = UsageAudit(name: allocator.main.name)
+  init(_ allocator: AllocatorSet, history: AddressHistory, closed: Set<IPv4Address>) {
+    (self.allocator, self.history, savedClosed) = (allocator, history, closed)
+    usage = UsageAudit(name: allocator.main.name, closed: closed)
     // An earlier version may have allocated addresses without a history.
     for held in allocator.held where history.entries[held.prefix.address]?.holder != held.holder {
       self.history.recordAllocation(held.prefix, to: held.holder, wasRequested: true)
@@ -46,6 +47,11 @@ final class AddressBook {
   func collect() {
     let effects: [AllocatorSet.Effect] = allocator.takeEffects()
     updateHistory(for: effects)
+    for address in savedClosed.symmetricDifference(usage.closed).sorted() {
+      let record: IPv4Address? = usage.closed.contains(address) ? address : nil
+      pendingWrites.add(StoreChange(.closedAddress, "\(address)", record))
+    }
+    savedClosed = usage.closed
     for (ring, effect) in effects {
       switch effect {
       case .save(let change): pendingWrites.add(StoreChange(change, of: ring))

@@ -29,7 +29,7 @@ package final class IPAMController: Component {
   package init(
     _ options: AllocationOptions, name: PeerName, nickname: String,
     saved: SavedAllocatorState, subnetRings: [SubnetRingID: [String: PersistedRingRow]],
-    history: AddressHistory, loans: [Loan], ephemeral: EphemeralHost?,
+    history: AddressHistory, loans: [Loan], closed: Set<IPv4Address>, ephemeral: EphemeralHost?,
     random: any RandomNumberGenerator & Sendable, _ dependencies: Dependencies
   ) {
     self.dependencies = dependencies
@@ -44,7 +44,7 @@ package final class IPAMController: Component {
     let allocator = AllocatorSet(
       settings, name: name, uid: uid, nickname: nickname, saved: saved, subnetRings: subnetRings,
       random: random, now: now.time)
-    book = AddressBook(allocator, history: history)
+    book = AddressBook(allocator, history: history, closed: closed)
     orders = AddressOrders(book, logger: dependencies.logger)
     gossip = RingGossip(book: book, wallClock: dependencies.wallClock)
     ranges = RangeKeeper(book, isAlone: options.isAlone)

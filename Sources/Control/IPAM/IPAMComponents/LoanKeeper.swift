@@ -37,7 +37,8 @@ struct LoanKeeper {
       outbox.send(.peers(.digest(Self.channel, digest)))
     case .presence(let change):
       exchange.handle(change, book.allocator)
-      book.usage.handle(change, isResuming: now.time < exchange.trustEnd, at: now.time)
+      book.usage.handle(
+        change, book.allocator, isResuming: now.time < exchange.trustEnd, at: now.time)
       if !change.retired.isEmpty { exchange.expire(&book.allocator, at: now.time) }
     case .second: exchange.expire(&book.allocator, at: now.time)
     case .retiring: leave()
@@ -97,7 +98,7 @@ struct LoanKeeper {
 
   /// Call after the lost addresses have been announced.
   mutating func finishAudits(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    for (message, peer) in book.usage.takeMessages(at: now.time) {
+    for (message, peer) in book.usage.takeMessages(book.allocator, at: now.time) {
       let audience: GossipRecipients = peer.map { .peer($0) } ?? .everybody
       outbox.sendOncePublished(.peers(.sendGossip(Self.channel, message.bytes, to: audience)))
     }

@@ -32,6 +32,8 @@ package enum StoreRecordKind: String, Sendable {
   case addressHistory = "address history"
   /// A `Loan`, keyed by its first address.
   case loan
+  /// An address that is closed because another permanent host uses it, keyed by itself.
+  case closedAddress = "closed address"
   /// The subnet of a named network, keyed by its name in podman.
   case podmanNetwork = "podman network"
   /// The `ContainerDeclaration` of a Docker container with Weft's labels, keyed by short ID.

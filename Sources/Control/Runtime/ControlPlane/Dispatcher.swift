@@ -102,8 +102,8 @@ final class Dispatcher {
       addresses = IPAMController(
         allocation, name: name, nickname: mesh.nickname, saved: saved.addresses,
         subnetRings: saved.subnetRings, history: saved.addressHistory,
-        loans: Array(saved.loans.values), ephemeral: options.ephemeral, random: random,
-        dependencies)
+        loans: Array(saved.loans.values), closed: Set(saved.closedAddresses.values),
+        ephemeral: options.ephemeral, random: random, dependencies)
       networks = NetworkController(
         allocation.settings, name: name, nickname: mesh.nickname, saved: saved.networks,
         logger: dependencies.logger, at: dependencies.clock(), wallClock: dependencies.wallClock,

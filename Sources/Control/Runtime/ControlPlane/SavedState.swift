@@ -22,6 +22,7 @@ extension ControlPlane {
     var subnetRings: [SubnetRingID: [String: PersistedRingRow]] = [:]
     var addressHistory = AddressHistory()
     var loans: [String: Loan] = [:]
+    var closedAddresses: [String: IPv4Address] = [:]
     /// The peers to dial.
     var targets = StoredPeerTargets(configured: [], wanted: [])
     var networks = SavedNetworks()
@@ -48,6 +49,7 @@ extension ControlPlane {
       subnetRings = try stored.subnetRings(from: path)
       addressHistory = try AddressHistory(stored, from: path)
       loans = try stored.records(.loan, from: path)
+      closedAddresses = try stored.records(.closedAddress, from: path)
       networks = try SavedNetworks(stored, from: path)
       containers = try SavedContainers(stored, from: path)
       targets = stored.targets

@@ -44,6 +44,12 @@ import Testing
       try history.heal()
       #expect(history.twins == [[older, newer]])
       let (closed, open) = donor.reports(.addressLost) ? (newer, older) : (older, newer)
+      for machine in cluster.permanent {
+        world.kill(machine, isDark: false)
+        try cluster.start(machine)
+        world.pass(.seconds(12))
+        try cluster.check(donor.reports(.addressLost) == (closed == newer), "the loser is the same")
+      }
       world.detach(open)
       try cluster.wait(20, "the other container opens") { cluster.connects(box, closed) }
     }

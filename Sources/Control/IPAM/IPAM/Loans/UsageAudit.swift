@@ -11,6 +11,8 @@ public struct UsageAudit: Sendable {
   private static let retryInterval: Duration = .milliseconds(500)
   /// Makes up for lost broadcasts.
   private static let repeatInterval: Duration = .seconds(60)
+  /// How long the list of a connected peer lasts without an answer, as after a downgrade.
+  private static let listLifetime: Duration = repeatInterval * 3
 
   private let name: PeerName
   /// False until the cluster is known to have had ephemeral hosts.
@@ -23,15 +25,29 @@ public struct UsageAudit: Sendable {
   private var remote: [AddressRange] = []
   /// The addresses in more than one list.
   private var contested: [AddressRange] = []
-  /// For each host, the addresses that a host with a lower name lists too.
+  /// For each host, the addresses that a host of a better rank lists too.
   private var losses: [PeerName: [AddressRange]] = [:]
   /// The peers that have sent no list since they were found.
   private var awaited: [PeerName: (until: Duration, isTrusted: Bool)] = [:]
   private var askedAt: [PeerName: Duration] = [:]
+  /// When each peer was first asked since its last list.
+  private var unansweredSince: [PeerName: Duration] = [:]
+  /// The peers whose answer is late. Their lists may be outdated, and rank last.
+  private var overdue: Set<PeerName> = [] {
+    didSet { if overdue != oldValue { compareLists() } }
+  }
+  /// True for a peer that has sent a list; false for one that has only let a wait run out.
+  private var takesPart: [PeerName: Bool] = [:]
+  /// The local addresses that are closed because a peer uses them. The caller stores these.
+  public private(set) var closed: Set<IPv4Address>
+  /// The addresses that the previous run had closed, while the peers' lists may be missing.
+  private var inherited: Set<IPv4Address>
   private var askers: Set<PeerName> = []
   private var announced: (list: [AddressRange], at: Duration) = ([], .zero)
 
-  public init(name: PeerName) { self.name = name }
+  public init(name: PeerName, closed: Set<IPv4Address>) {
+    (self.name, self.closed, inherited) = (name, closed, closed)
+  }
 
   /// The peers with which no frames may be exchanged.
   public var unconfirmedHosts: Set<PeerName> {
@@ -46,7 +62,8 @@ public struct UsageAudit: Sendable {
     let all: [AddressRange] = lists.flatMap(\.value)
     guard all.joined().addressCount < all.addressCount else { return }
     var taken: [AddressRange] = []
-    for (host, list) in lists.sorted(by: { $0.key < $1.key }) {
+    func rank(_ host: PeerName) -> (Int, PeerName) { (overdue.contains(host) ? 1 : 0, host) }
+    for (host, list) in lists.sorted(by: { rank($0.key) < rank($1.key) }) {
       let shared: [AddressRange] = list.intersecting(taken)
       if !shared.isEmpty { losses[host] = shared }
       taken = (taken + list).joined()
@@ -65,12 +82,17 @@ public struct UsageAudit: Sendable {
   }
 
   /// With `isResuming`, the peers that are found may have been exchanging frames all along.
-  public mutating func handle(_ change: PresenceChange, isResuming: Bool, at now: Duration) {
+  public mutating func handle(
+    _ change: PresenceChange, _ set: AllocatorSet, isResuming: Bool, at now: Duration
+  ) {
     guard isActive else { return }
     let hosts: PresenceTable = change.table
+    // A host without addresses, such as a newcomer, has no container to protect.
+    let trustsAll: Bool = isResuming || !change.found.isEmpty && set.held.isEmpty
     for peer in change.found {
       let wasTrusted: Bool = awaited[peer]?.isTrusted ?? change.previous.isPresent(peer)
-      (awaited[peer], askedAt[peer]) = ((now + Self.timeout, isResuming || wasTrusted), nil)
+      awaited[peer] = (now + Self.timeout, trustsAll || wasTrusted || takesPart[peer] == false)
+      (askedAt[peer], unansweredSince[peer]) = (nil, nil)
       // The peer's own question may have come before this host could answer it.
       if !hosts.ephemeral.contains(name) { askers.insert(peer) }
     }
@@ -78,6 +100,8 @@ public struct UsageAudit: Sendable {
       hosts.isPresent(peer) && !hosts.ephemeral.contains(peer)
     }
     awaited = awaited.filter { counts($0.key) }
+    unansweredSince = unansweredSince.filter { counts($0.key) }
+    takesPart = takesPart.filter { hosts.wasConnected($0.key) }
     lists = lists.filter { $0.key == name || counts($0.key) }
   }
 
@@ -86,14 +110,15 @@ public struct UsageAudit: Sendable {
   ) {
     guard case .usage(let list, let wantsReply) = message, set.main.isHere(peer) else { return }
     activate(set, at: now)
-    awaited[peer] = nil
+    (awaited[peer], unansweredSince[peer], takesPart[peer]) = (nil, nil, true)
     lists[peer] = list.isEmpty || set.main.presence.ephemeral.contains(peer) ? nil : list
+    overdue.remove(peer)
     if wantsReply { askers.insert(peer) }
   }
 
   /// Takes the addresses of the local containers, and returns those that must be closed.
   ///
-  /// With `isResuming`, lists may be missing, and the ring shows which containers were closed.
+  /// With `isResuming`, lists may be missing, so what the previous run had closed stays closed.
   public mutating func admit(
     _ addresses: [IPv4Address], _ set: AllocatorSet, isResuming: Bool
   ) -> Set<IPv4Address> {
@@ -103,10 +128,8 @@ public struct UsageAudit: Sendable {
       rings.contains($0.bits) && set.holder(of: $0) != nil && !set.isLost($0)
     }
     let kept: [AddressRange] = lists[name, default: []].subtracting(losses[name] ?? [])
-    let closed = Set<IPv4Address>(
-      held.filter {
-        !kept.contains($0.bits) && (isUsedByPeer($0) || isResuming && set.belongsToPeer($0))
-      })
+    if !isResuming { inherited = [] }
+    closed = inherited.union(held.filter { !kept.contains($0.bits) && isUsedByPeer($0) })
     let open: [AddressRange] = held.filter { !closed.contains($0) }
       .map { AddressRange(single: $0.bits) }.joined()
     lists[name] = open.isEmpty ? nil : open
@@ -116,18 +139,28 @@ public struct UsageAudit: Sendable {
   // MARK: Output
 
   /// Returns what to send once the containers are closed; a nil peer stands for all.
-  public mutating func takeMessages(at now: Duration) -> [(LoanMessage, to: PeerName?)] {
+  public mutating func takeMessages(
+    _ set: AllocatorSet, at now: Duration
+  ) -> [(LoanMessage, to: PeerName?)] {
     guard isActive else { return [] }
     for (peer, wait) in awaited where wait.until <= now {
-      (awaited[peer], lists[peer]) = (nil, nil)
+      awaited[peer] = nil
+      if takesPart[peer] == nil, set.main.isHere(peer) { takesPart[peer] = false }
     }
+    for (peer, since) in unansweredSince
+    where now - since >= Self.listLifetime && set.main.isHere(peer) {
+      (lists[peer], unansweredSince[peer]) = (nil, nil)
+    }
+    overdue = Set(unansweredSince.filter { now - $1 >= Self.timeout }.keys)
     askedAt = askedAt.filter { now - $1 < Self.retryInterval }
-    // Either list of a conflict may be outdated.
+    // Either list of a conflict may be outdated, and so may one that keeps an address closed.
+    let disputed: [AddressRange] = (contested + closed.map { AddressRange(single: $0.bits) })
+      .joined()
     let rivals: [PeerName] =
-      contested.isEmpty ? [] : lists.filter { !$1.intersecting(contested).isEmpty }.map(\.key)
+      disputed.isEmpty ? [] : lists.filter { !$1.intersecting(disputed).isEmpty }.map(\.key)
     let due: Set<PeerName> = Set(awaited.keys).union(rivals)
       .filter { $0 != name && askedAt[$0] == nil }
-    for peer in due { askedAt[peer] = now }
+    for peer in due { (askedAt[peer], unansweredSince[peer]) = (now, unansweredSince[peer] ?? now) }
     let own: [AddressRange] = lists[name] ?? []
     var messages: [(LoanMessage, to: PeerName?)] = due.union(exchange(&askers, with: [])).sorted()
       .map { (.usage(own, wantsReply: due.contains($0)), $0) }
