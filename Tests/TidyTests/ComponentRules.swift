@@ -62,6 +62,7 @@ enum ComponentRules {
   /// Reports the components of a file that `wiring`, the text of `ControlPlane`, leaves out of the
   /// delivery order, the cluster view or the status. The compiler checks the delivery of requests.
   static func unwired(_ file: RepositoryFile, in wiring: String) -> [Finding] {
+    guard !parts(in: file).isEmpty else { return [] }
     let order = wiring.components(separatedBy: "var deliveryOrder").dropFirst()
       .flatMap { $0.components(separatedBy: "\n  }")[0].split { !$0.isLetter } }
     let calls = [
