@@ -84,13 +84,13 @@ package final class IsolationController: Component {
   private var rules: IsolationRules {
     var rules = IsolationRules()
     rules.prefix = prefix
+    let (isOn, isDefault): (Bool, Bool) = (options.scope != .off, options.scope == .all)
     rules.ports = containersByPort.compactMapValues { container in
-      let isIsolated: Bool =
-        options.scope != .off && container.isIsolated ?? (options.scope == .all)
+      let isIsolated: Bool = isOn && container.isIsolated ?? isDefault
       return isIsolated || container.identity.addresses.contains { lost.contains($0.address) }
         ? permitted(container) : nil
     }
-    guard options.scope != .off else { return rules }
+    guard isOn else { return rules }
     // Needed even without isolated ports: the host must not route between remote containers.
     rules.subnets = subnets(
       rules.ports.isEmpty ? [] : containersByPort.values.flatMap(\.identity.addresses))

@@ -24,6 +24,9 @@ struct ContainerTableEnforcer {
   private let dependencies: Dependencies
   /// By netnsid.
   private var tables: [Int32: Table] = [:]
+  /// The namespaces whose table was modified by others, or could not be installed.
+  private(set) var idsToRepair: Set<Int32> = []
+  private var idsWithReplies: Set<Int32> = []
   /// Connections that add resolved addresses, by netnsid. Each keeps its namespace alive, and so
   /// closes after an idle second unless Docker will report the container's exit.
   private var resolving: [Int32: (netfilter: any ContainerNetfilter, isIdle: Bool)] = [:]
@@ -34,18 +37,14 @@ struct ContainerTableEnforcer {
   init(_ dependencies: Dependencies) { self.dependencies = dependencies }
 
   var idsWithPolicy: [Int32] { tables.keys.filter(hasPolicy) }
-  /// The namespaces whose table was modified by others, or could not be installed.
-  var idsToRepair: [Int32] {
-    tables.compactMap { $1.installed == nil || $1.error != nil ? $0 : nil }
-  }
 
   func hasPolicy(_ id: Int32) -> Bool { tables[id]?.installed?.hasPolicy == true }
 
   /// The ports whose containers have working `ReplyRoutes`, with their secondary addresses.
   func replyPorts(in inventory: NamespaceInventory) -> [PortIndex: [IPv4Address]] {
     var all: [PortIndex: [IPv4Address]] = [:]
-    for (id, table) in tables {
-      guard let routed = table.installed?.replies?.interfaces,
+    for id in idsWithReplies {
+      guard let routed = tables[id]?.installed?.replies?.interfaces,
         let namespace = inventory.namespaces[id]
       else { continue }
       for (port, interface) in zip(namespace.ports, namespace.interfaces)
@@ -73,7 +72,17 @@ struct ContainerTableEnforcer {
   /// Returns whether the namespace may still have a table.
   mutating func forget(_ id: Int32) -> Bool {
     resolving[id] = nil
+    defer { reindex(id) }
     return tables.removeValue(forKey: id)?.installed?.isEmpty != true
+  }
+
+  /// Call after a table's rules or error have changed.
+  private mutating func reindex(_ id: Int32) {
+    idsToRepair.remove(id)
+    idsWithReplies.remove(id)
+    guard let table: Table = tables[id] else { return }
+    if table.installed == nil || table.error != nil { idsToRepair.insert(id) }
+    if table.installed?.replies != nil { idsWithReplies.insert(id) }
   }
 
   /// Call once per second. Returns whether a table was modified by others, or is due for a retry.
@@ -84,7 +93,7 @@ struct ContainerTableEnforcer {
       !$1.isIdle || inventory.namespaces[$0]?.hasDriverEndpoint == true
     }
     .mapValues { ($0.netfilter, true) }
-    dueRetries = Set(tables.filter { $1.error != nil }.keys)
+    dueRetries = idsToRepair.filter { tables[$0]?.error != nil }
     if pendingAudits.isEmpty { pendingAudits = Array(tables.keys) }
     let isThorough: Bool = !isQuiet || tables.values.contains { $0.installed?.hasPolicy == true }
     var isModified: Bool = false
@@ -95,6 +104,7 @@ struct ContainerTableEnforcer {
         generation != tables[id]?.generation
       else { continue }
       tables[id]?.installed = nil
+      reindex(id)
       isModified = true
     }
     return isModified || !dueRetries.isEmpty
@@ -141,6 +151,7 @@ struct ContainerTableEnforcer {
       }
       if table.error == nil { table.isFailing = false }
       tables[id] = table
+      reindex(id)
     }
     dueRetries = []
   }
@@ -162,6 +173,7 @@ struct ContainerTableEnforcer {
     } catch {
       resolving[id] = nil
       tables[id]?.installed = nil
+      reindex(id)
       return tables[id]?.error == nil
     }
   }

@@ -27,6 +27,10 @@ struct DNSFallbackEnforcer {
   var dockerServers: [UnderlayAddress] = []
   private var connection: (any DNSFallbackHost)?
   private var wanted: DNSFallback?
+  /// The netnsids of Docker's containers.
+  private var containers: Set<Int32> = []
+  /// Those of `containers` that have a host end, and so may be clients.
+  private var bridged: [Int32: AttachedNamespace] = [:]
   /// Nil while the host has containers of Docker.
   private var idleAudits: Int?
   private var seconds: Int = 0
@@ -36,13 +40,22 @@ struct DNSFallbackEnforcer {
 
   init(_ dependencies: Dependencies) { self.dependencies = dependencies }
 
-  mutating func update(_ inventory: NamespaceInventory, filters: [PortIndex: PortFilter]) {
-    let containers: [AttachedNamespace] = inventory.namespaces.values.filter(\.isOfDocker)
+  /// `changed` are the namespaces that have appeared, changed or gone since the last call.
+  mutating func update(
+    _ changed: Set<Int32>, in inventory: NamespaceInventory, filters: [PortIndex: PortFilter]
+  ) {
+    for id in changed {
+      containers.remove(id)
+      bridged[id] = nil
+      guard let namespace = inventory.namespaces[id], namespace.isOfDocker else { continue }
+      containers.insert(id)
+      if !namespace.hostEnds.isEmpty { bridged[id] = namespace }
+    }
     idleAudits = containers.isEmpty ? idleAudits ?? 0 : nil
     guard let options, wanted != nil || !containers.isEmpty else { return enforce(nil) }
     var new: DNSFallback =
       wanted ?? DNSFallback(at: OverlayDNS.fallbackAddress, domain: "\(options.zone.domain)")
-    new.clients = Self.clients(among: containers, filters: filters)
+    new.clients = Self.clients(among: bridged.values, filters: filters)
     if new.upstream == nil { new.upstream = upstream(of: new) }
     enforce(new)
   }
@@ -66,10 +79,10 @@ struct DNSFallbackEnforcer {
   }
 
   private static func clients(
-    among containers: [AttachedNamespace], filters: [PortIndex: PortFilter]
+    among containers: some Sequence<AttachedNamespace>, filters: [PortIndex: PortFilter]
   ) -> Set<DNSFallback.Client> {
     var (open, closed): (Set<DNSFallback.Client>, Set<DNSFallback.Client>) = ([], [])
-    for container in containers where !container.hostEnds.isEmpty {
+    for container in containers {
       // A container whose labels are not known yet has egress rules too.
       let isRestricted: Bool = container.ports.compactMap { filters[$0] }
         .contains { !$0.egress.isEmpty || $0.externalNames != .all }
@@ -100,6 +113,7 @@ struct DNSFallbackEnforcer {
       return .lastResort(next)
     }
     guard let server, UnderlayAddress(server).isLoopback else { return server.map { .routed($0) } }
+    if fallback.clients.isEmpty, fallback.upstream == nil { return nil }
     guard let own = try? dependencies.host.addresses(of: nil) else { return fallback.upstream }
     if case .loopback(server, let host) = fallback.upstream, own.map(\.address).contains(host) {
       return fallback.upstream

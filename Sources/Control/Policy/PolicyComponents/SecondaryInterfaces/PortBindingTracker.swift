@@ -33,10 +33,11 @@ struct PortBindingTracker {
 
   /// Forgets detached containers, and begins to wait for the bindings of new ones.
   mutating func update(
-    _ attachments: AttachmentTable, in inventory: NamespaceInventory, isInherited: Bool
+    _ attachments: AttachmentTable, rebuilt: [AttachedNamespace], isInherited: Bool
   ) {
-    states = states.filter { attachments[$0.key] != nil }
-    for namespace in inventory.namespaces.values where namespace.isOfDocker {
+    let detached: [PortIndex] = states.keys.filter { attachments.byPort.index(forKey: $0) == nil }
+    for port in detached { states[port] = nil }
+    for namespace in rebuilt where namespace.isOfDocker {
       guard namespace.ports.allSatisfy({ states[$0] == nil }) else { continue }
       for port in namespace.ports where attachments[port]?.report.isDockerEndpoint == true {
         states[port] = .awaited(seconds: 0, isInherited: isInherited)

@@ -199,7 +199,8 @@ package final class SecondaryInterfaceFirewall: Component {
   }
 
   private func group(_ attachments: AttachmentTable) {
-    for (id, before) in inventory.group(attachments) {
+    let changes: [(id: Int32, before: AttachedNamespace?)] = inventory.group(attachments)
+    for (id, before) in changes {
       let mayHaveTable: Bool = tables.forget(id)
       guard inventory.namespaces[id] == nil else {
         replies.reset(id, isInherited: !hasReconciled)
@@ -209,7 +210,8 @@ package final class SecondaryInterfaceFirewall: Component {
       refusals.forget(id)
       if let before, before.isMultihomed, mayHaveTable { tables.uninstall(from: before.references) }
     }
-    inputs.bindings.update(attachments, in: inventory, isInherited: !hasReconciled)
+    let rebuilt: [AttachedNamespace] = changes.compactMap { inventory.namespaces[$0.id] }
+    inputs.bindings.update(attachments, rebuilt: rebuilt, isInherited: !hasReconciled)
     removeOrphans(among: starting.update(attachments, beside: inventory))
     needsCompiling = true
   }
@@ -224,10 +226,10 @@ package final class SecondaryInterfaceFirewall: Component {
   }
 
   private func installChanges(rerouted: [Int32]) {
-    fallback.update(inventory, filters: inputs.filters)
     var changed: Set<Int32> = inventory.takeChanges()
+    fallback.update(changed, in: inventory, filters: inputs.filters)
     changed.formUnion(compiled.outdated(by: inputs, in: inventory))
-    changed.formUnion(rerouted + tables.idsToRepair)
+    changed.formUnion(tables.idsToRepair.union(rerouted))
     readHostAddresses(for: changed)
     let firewalls: [Int32: ContainerFirewall] = compiled.update(
       changed, in: inventory, inputs: inputs, replies: replies)
