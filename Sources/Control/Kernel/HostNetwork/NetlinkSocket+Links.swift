@@ -43,7 +43,28 @@ extension NetlinkSocket {
   package mutating func links(namespace: Int32? = nil) throws(HostNetworkError) -> [Link] {
     var message = NetlinkRequestBuilder(type: RTM_GETLINK, header: ifinfomsg())
     if let namespace { message.append(IFLA_TARGET_NETNSID, UInt32(bitPattern: namespace)) }
-    return try dump(message, call: "RTM_GETLINK") { (reply) throws(HostNetworkError) in
+    return try links(matching: message)
+  }
+
+  /// Returns the bridges and their ports. The kernel skips all other interfaces.
+  mutating func bridgesAndPorts() throws(HostNetworkError) -> [Link] {
+    var byKind = NetlinkRequestBuilder(type: RTM_GETLINK, header: ifinfomsg())
+    byKind.nest(IFLA_LINKINFO) { $0.append(IFLA_INFO_KIND, text: "bridge") }
+    var found: [Link] = []
+    // The kernel ignores the kind while its module is not loaded.
+    for bridge in try links(matching: byKind) where bridge.kind == "bridge" {
+      var byMaster = NetlinkRequestBuilder(type: RTM_GETLINK, header: ifinfomsg())
+      byMaster.append(IFLA_MASTER, UInt32(bitPattern: bridge.index.rawValue))
+      found.append(bridge)
+      found += try links(matching: byMaster).filter { $0.masterIndex == bridge.index }
+    }
+    return found
+  }
+
+  private mutating func links(
+    matching message: NetlinkRequestBuilder
+  ) throws(HostNetworkError) -> [Link] {
+    try dump(message, call: "RTM_GETLINK") { (reply) throws(HostNetworkError) in
       Int(reply.type) == RTM_NEWLINK ? try Link(reply) : nil
     }
   }

@@ -17,14 +17,14 @@ struct HostRuleReconciler {
   mutating func enforce(_ rules: HostRules, forwarding forwarded: [NFTFamily]?) -> String? {
     do throws(HostNetworkError) {
       var netlink = try NetlinkSocket()
-      let links: [Link] = try netlink.links()
-      let bridges = HostBridges(links, underlay: rules.underlay)
+      let bridges = HostBridges(try netlink.bridgesAndPorts(), underlay: rules.underlay)
       // A runtime that found forwarding enabled relies on it.
       for one in IPForwarding.both
       where forwarded?.contains(one.family) == false && bridges.ofGuests.isEmpty {
         if one.isEnabledByWeft { try one.disable() }
       }
       let due = IPForwarding.both.filter { forwarded?.contains($0.family) == true && $0.isOff }
+      let links: [Link] = due.isEmpty ? [] : try netlink.links()
       let restricted: [NFTFamily] = IPForwarding.both.filter { one in
         one.isEnabledByWeft || due.contains { $0.family == one.family } && !one.isPartlyOn(links)
       }.map(\.family)
