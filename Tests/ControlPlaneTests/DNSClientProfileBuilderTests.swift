@@ -13,7 +13,12 @@ import Testing
 @testable import DNSComponents
 
 @Suite struct DNSClientProfileBuilderTests {
-  private struct Machine: IdleHost {}
+  private struct Machine: IdleHost {
+    /// Only Docker's endpoints ask. The second address can be another container's overlay address.
+    func addresses(inNamespace number: Int32) -> [IPv4Address] {
+      [read("172.17.0.\(1 + number / 2)"), read("10.32.0.\(number)")]
+    }
+  }
 
   private var clients = DNSClientProfileBuilder(
     DNSOptions(), defaultSubnet: nil, saved: [:], host: Machine())
@@ -38,6 +43,8 @@ import Testing
   @Test mutating func onlyTheProfilesOfNewContainersAreBuilt() {
     for number in Int32(1)...50 {
       attach(number, in: number)
+      let options = ResolverOptions(servers: [read("192.0.2.53")])
+      clients.choose(options, for: report(number).mac, &outbox)
       #expect(clients.takeClients()?.containers.count == Int(number))
     }
     clients.handle(.detached(report(7), isWanted: true), &outbox)
@@ -60,5 +67,36 @@ import Testing
     #expect(firstProfile()?.isForwarded == false)
     clients.handle(.detached(report(2), isWanted: true), &outbox)
     #expect(firstProfile()?.isForwarded == true)
+  }
+
+  @Test(arguments: testSeeds(5)) func updatesEqualAFreshComputation(seed: UInt64) {
+    var (random, outbox) = (SeededGenerator(seed: seed), EventOutbox())
+    func draw(_ count: Int32) -> Int32 { Int32.random(in: 1...count, using: &random) }
+    // The second builder is only ever copied, so each copy builds all profiles.
+    var builders = [clients, clients]
+    var result: DNSClientProfiles?
+    for _ in 0..<150 {
+      var one = report(draw(6))
+      if draw(2) == 1 { (one.netns, one.interface) = ("/run/docker/netns/0123456789ab", "ethwe0") }
+      let (kind, number, name) = (draw(8), draw(4), one.hostInterface)
+      let subnet: IPv4Prefix = read("172.17.0.\(number)/32")
+      for index in builders.indices {
+        switch kind {
+        case 1...3:
+          if kind > 1 { builders[index].setNamespace(number, behind: name) }
+          builders[index].handle(.attached(one), &outbox)
+        case 4: builders[index].handle(.detached(one, isWanted: true), &outbox)
+        case 5:
+          builders[index].choose(ResolverOptions(servers: [subnet.address]), for: one.mac, &outbox)
+        case 6: builders[index].setPins([name: ["db": subnet]])
+        case 7: builders[index].handle(.outsideSubnets([subnet]), &outbox)
+        default: builders[index].dockerServers = [UnderlayAddress(subnet.address)]
+        }
+      }
+      var fresh = builders[1]
+      let expected = fresh.takeClients()
+      result = builders[0].takeClients() ?? result
+      #expect(result == expected)
+    }
   }
 }

@@ -128,4 +128,50 @@ import Testing
     let names = try intercepted(on: [own], local: [], addresses: ["10.40.0.2"], hasResolver: false)
     #expect(names == ["db", "db.blog"])
   }
+
+  @Test(arguments: testSeeds(5)) func updatesEqualAFreshComputation(seed: UInt64) throws {
+    var random = SeededGenerator(seed: seed)
+    func draw(_ count: Int) -> Int { Int.random(in: 0..<count, using: &random) }
+    var registry = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: seed))
+    var (names, outbox) = (InterceptedNames(), EventOutbox())
+    var running: [String: DockerNetworking] = [:]
+    var result: [String: Interception] = [:]
+    for _ in 0..<150 {
+      let (id, name, network) = ("c\(draw(5))", "n\(draw(4))", [own, shared][draw(2)])
+      let address: IPv4Address = read("10.4\(draw(2)).0.\(1 + draw(4))")
+      switch draw(7) {
+      case 0, 1: try registry.add("\(name).weave.local", address, for: id)
+      case 2: registry.remove(container: id, wallClock: 1)
+      case 3:
+        registry.setOverride(
+          name, in: try #require(network.subnet), to: draw(3) == 0 ? address : nil, replicas: [])
+      case 4:
+        running[id] = nil
+        names.forget(id) { _ in false }
+      default:
+        let new = DockerNetworking(networks: [network], servers: [], names: [network.name: [name]])
+        running[id] = new
+        names.record(new, of: id, behind: [id])
+      }
+      var fresh = InterceptedNames()
+      for (id, networking) in running { fresh.record(networking, of: id, behind: [id]) }
+      let expected = fresh.take(from: registry, &outbox) ?? [:]
+      result = names.take(from: registry, &outbox) ?? result
+      #expect(result == expected)
+    }
+  }
+
+  @Test func onlyTheNamesOfANewContainerAreExamined() throws {
+    var registry = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: testSeed()))
+    var (names, outbox) = (InterceptedNames(), EventOutbox())
+    for number in 1...100 {
+      let id = "c\(number)"
+      try registry.add("\(id).weave.local", read("10.40.0.\(number)"), for: id)
+      names.record(
+        DockerNetworking(networks: [own], servers: [], names: [own.name: [id]]), of: id,
+        behind: [id])
+      #expect(names.take(from: registry, &outbox) == [:])
+    }
+    #expect(names.stepCount <= 300)
+  }
 }

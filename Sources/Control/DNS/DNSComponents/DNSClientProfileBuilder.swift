@@ -22,12 +22,14 @@ struct DNSClientProfileBuilder {
     var pins: [String: IPv4Prefix] = [:]
   }
 
-  /// A container's profile, with the inputs that are specific to the container.
-  private struct CachedProfile {
-    let interfaces: [Interface]
-    /// Whether the container also has addresses on a Docker bridge.
-    let isBridged: Bool
-    let profile: DNSClientProfile
+  /// An interface counts as a container of its own until its netns is known.
+  private enum Container: Hashable {
+    case namespace(Int32)
+    case interface(String)
+
+    init(_ name: String, in namespace: Int32?) {
+      self = namespace.map(Container.namespace) ?? .interface(name)
+    }
   }
 
   /// The maximum number of Docker bridge addresses tracked per container.
@@ -38,26 +40,38 @@ struct DNSClientProfileBuilder {
   private let defaultSubnet: IPv4Prefix?
   /// Keyed by host-side veth name.
   private var interfaces: [String: Interface] = [:]
+  private var interfacesOfContainer: [Container: Set<String>] = [:]
+  private var interfacesOfMAC: [String: Set<String>] = [:]
+  private var interfacesOfAddress: [IPv4Address: Set<String>] = [:]
+  /// The overlay addresses of all local containers.
+  private(set) var addresses: Set<IPv4Address> = []
   /// The persisted options requested by runtimes, keyed by MAC address.
   private var chosen: [String: ResolverOptions]
   /// Docker containers' addresses, keyed by netns ID. Queries to host addresses that are not routed
   /// over the overlay arrive from their bridge addresses.
   private var bridgeAddresses: [Int32: [IPv4Address]] = [:]
+  private var namespacesOfBridgeAddress: [IPv4Address: Set<Int32>] = [:]
+  /// The namespaces that have lost their last interface since the last detachment.
+  private var vacated: Set<Int32> = []
   /// `Interception.pins` by host-side veth name, also of the interfaces that are not restored yet.
   private var pins: [String: [String: IPv4Prefix]] = [:]
   /// Whether the profiles must be rebuilt.
   private var hasChanged: Bool = true
-  /// Keyed by netns ID.
-  private var profiles: [Int32: CachedProfile] = [:]
+  private var profiles: [Container: DNSClientProfile] = [:]
+  private var clients = DNSClientProfiles()
+  private var staleContainers: Set<Container> = []
+  private var staleAddresses: Set<IPv4Address> = []
   private var claimedSubnets: [IPv4Prefix] = [] { didSet { hasChanged = true } }
   private var collidingSubnets: [IPv4Prefix] = [] { didSet { hasChanged = true } }
   /// How often a profile has been built, as a measure of cost.
   private(set) var stepCount: Int = 0
 
   /// The host's own addresses on the overlay.
-  var exposed: [IPv4Prefix] = [] { didSet { (hasChanged, profiles) = (true, [:]) } }
+  var exposed: [IPv4Prefix] = [] { didSet { if exposed != oldValue { invalidate() } } }
   /// The DNS servers in Docker's global configuration.
-  var dockerServers: [UnderlayAddress] = [] { didSet { (hasChanged, profiles) = (true, [:]) } }
+  var dockerServers: [UnderlayAddress] = [] {
+    didSet { if dockerServers != oldValue { invalidate() } }
+  }
 
   init(
     _ options: DNSOptions, defaultSubnet: IPv4Prefix?,
@@ -78,15 +92,14 @@ struct DNSClientProfileBuilder {
       interface.pins = pins[report.hostInterface] ?? [:]
       // Drop any entry under the host-side veth's previous name.
       removeInterfaces(matching: report)
-      interfaces[report.hostInterface] = interface
+      update(report.hostInterface) { $0 = interface }
       if interface.isDockerEndpoint, let number = interface.namespace { reconcile(into: number) }
       hasChanged = true
     case .detached(let report, _):
-      interfaces[report.hostInterface] = nil
+      update(report.hostInterface) { $0 = nil }
       removeInterfaces(matching: report)
-      let inUse = Set(interfaces.values.compactMap(\.namespace))
-      bridgeAddresses = bridgeAddresses.filter { inUse.contains($0.key) }
-      profiles = profiles.filter { inUse.contains($0.key) }
+      for number in vacated { setBridgeAddresses(nil, in: number) }
+      vacated = []
       choose(ResolverOptions(), for: report.mac, &outbox)
       hasChanged = true
     case .containersChanged(let events):
@@ -98,25 +111,79 @@ struct DNSClientProfileBuilder {
     case .outsideSubnets(let subnets): claimedSubnets = subnets
     case .routeCollisions(let routes): collidingSubnets = Array(routes.keys)
     case .configured:
-      let present = Set(interfaces.values.compactMap { $0.mac?.description })
-      for key in chosen.keys where !present.contains(key) { store(nil, as: key, &outbox) }
+      for key in chosen.keys where interfacesOfMAC[key] == nil { store(nil, as: key, &outbox) }
     default: break
     }
   }
 
   private mutating func removeInterfaces(matching report: AttachmentReport) {
-    let stale = interfaces.filter { $1.mac == report.mac && $1.addresses == report.addresses }
-    for name in stale.keys { interfaces[name] = nil }
+    for name in interfacesOfMAC["\(report.mac)"] ?? []
+    where interfaces[name]?.addresses == report.addresses {
+      update(name) { $0 = nil }
+    }
+  }
+
+  /// Every change of `interfaces` goes through here, which keeps the indexes current.
+  private mutating func update(_ name: String, _ change: (inout Interface?) -> Void) {
+    let old: Interface? = interfaces[name]
+    change(&interfaces[name])
+    let new: Interface? = interfaces[name]
+    guard new != old else { return }
+    if let old { index(old, as: name, exists: false) }
+    if let new { index(new, as: name, exists: true) }
+    for address in ((old?.addresses ?? []) + (new?.addresses ?? [])).map(\.address) {
+      staleAddresses.insert(address)
+      if interfacesOfAddress[address] == nil {
+        addresses.remove(address)
+      } else if !addresses.contains(address) {
+        addresses.insert(address)
+      }
+    }
+  }
+
+  private mutating func index(_ interface: Interface, as name: String, exists: Bool) {
+    let container = Container(name, in: interface.namespace)
+    staleContainers.insert(container)
+    interfacesOfContainer.set(name, under: container, exists: exists)
+    if let mac = interface.mac { interfacesOfMAC.set(name, under: "\(mac)", exists: exists) }
+    for prefix in interface.addresses {
+      interfacesOfAddress.set(name, under: prefix.address, exists: exists)
+    }
+    guard let number: Int32 = interface.namespace else { return }
+    vacated.remove(number)
+    if interfacesOfContainer[container] == nil { vacated.insert(number) }
+  }
+
+  private func container(behind name: String) -> Container {
+    Container(name, in: interfaces[name]?.namespace)
+  }
+
+  private mutating func invalidate() {
+    staleContainers.formUnion(interfacesOfContainer.keys)
+    hasChanged = true
   }
 
   mutating func setNamespace(_ number: Int32, behind hostInterface: String) {
-    interfaces[hostInterface, default: Interface()].namespace = number
+    var interface: Interface = interfaces[hostInterface] ?? Interface()
+    interface.namespace = number
+    update(hostInterface) { $0 = interface }
   }
 
   private mutating func reconcile(into namespace: Int32) {
     let all: [IPv4Address] = (try? host.addresses(inNamespace: namespace)) ?? []
     let found = Array(all.filter(\.isReachableFromContainers).prefix(Self.bridgeAddressCountMax))
-    if bridgeAddresses.updateValue(found, forKey: namespace) != found { hasChanged = true }
+    setBridgeAddresses(found, in: namespace)
+  }
+
+  private mutating func setBridgeAddresses(_ new: [IPv4Address]?, in namespace: Int32) {
+    guard bridgeAddresses[namespace] != new else { return }
+    for address in (bridgeAddresses[namespace] ?? []) + (new ?? []) {
+      namespacesOfBridgeAddress.set(
+        namespace, under: address, exists: new?.contains(address) == true)
+      staleAddresses.insert(address)
+    }
+    staleContainers.insert(.namespace(namespace))
+    (bridgeAddresses[namespace], hasChanged) = (new, true)
   }
 
   /// Sets and persists the resolver options that the runtime requested for an interface.
@@ -128,7 +195,7 @@ struct DNSClientProfileBuilder {
   /// Records Docker's settings for the container behind a host interface.
   mutating func record(_ networking: DockerNetworking, behind name: String) {
     if interfaces[name]?.docker != networking { hasChanged = true }
-    interfaces[name]?.docker = networking
+    update(name) { $0?.docker = networking }
   }
 
   /// Returns whether the pins have changed.
@@ -136,7 +203,9 @@ struct DNSClientProfileBuilder {
   mutating func setPins(_ all: [String: [String: IPv4Prefix]]) -> Bool {
     let new: [String: [String: IPv4Prefix]] = all.filter { !$1.isEmpty }
     guard new != pins else { return false }
-    for name in Set(new.keys).union(pins.keys) { interfaces[name]?.pins = new[name] ?? [:] }
+    for name in Set(new.keys).union(pins.keys) {
+      update(name) { $0?.pins = new[name] ?? [:] }
+    }
     (pins, hasChanged) = (new, true)
     return true
   }
@@ -148,61 +217,59 @@ struct DNSClientProfileBuilder {
   ) {
     guard chosen[key] != options else { return }
     chosen[key] = options
-    (hasChanged, profiles) = (true, [:])
+    for name in interfacesOfMAC[key] ?? [] { staleContainers.insert(container(behind: name)) }
+    hasChanged = true
     outbox.save([StoreChange(.resolver, key, options)])
   }
 
   /// The subnets of containers outside the allocation range, unless the host routes them elsewhere.
   var outsideSubnets: [IPv4Prefix] { claimedSubnets.filter { !collidingSubnets.contains($0) } }
 
-  /// The overlay addresses of all local containers.
-  var addresses: Set<IPv4Address> {
-    Set(interfaces.values.lazy.flatMap(\.addresses).map(\.address))
-  }
-
   /// Returns the client profiles, or nil if they are unchanged since the last call.
   mutating func takeClients() -> DNSClientProfiles? {
     guard hasChanged else { return nil }
-    hasChanged = false
-    var clients = DNSClientProfiles()
     let own = Set(options.config.addresses).union([OverlayDNS.resolverAddress])
-    clients.overlay =
+    let overlay: [IPv4Prefix] =
       options.zone.ranges + outsideSubnets + exposed + own.map { IPv4Prefix($0, clamping: 32) }
       + [IPv4Prefix(IPv4Address(bits: 0x7F00_0000), clamping: 8)]
+    if overlay != clients.overlay { invalidate() }
+    clients.overlay = overlay
     clients.others = DNSClientProfile()
     clients.others.servers = foreign(dockerServers)
-    clients.containers.reserveCapacity(interfaces.count)
-    let overlay: Set<IPv4Address> = bridgeAddresses.isEmpty ? [] : addresses
-    let groups = Dictionary(grouping: interfaces.values, by: \.namespace)
-    for (namespace, group) in groups {
-      let bridged: [IPv4Address] = (namespace.flatMap { bridgeAddresses[$0] } ?? []).filter {
-        address in
-        !overlay.contains(address) && !clients.overlay.contains { $0.contains(address) }
-      }
-      for container in namespace == nil ? group.map({ [$0] }) : [group] {
-        let client: DNSClientProfile = profile(of: container, isBridged: !bridged.isEmpty)
-        for interface in container {
-          for prefix in interface.addresses { clients.containers[prefix.address] = client }
-        }
-        for address in bridged { clients.containers[address] = client }
-      }
+    // An address is a bridge address only while no container has it on the overlay.
+    for number in staleAddresses.flatMap({ namespacesOfBridgeAddress[$0] ?? [] }) {
+      staleContainers.insert(.namespace(number))
     }
+    for container in staleContainers { rebuild(container) }
+    for address in staleAddresses {
+      let new: DNSClientProfile? = profile(at: address)
+      // The first write copies the dictionary, which the server shares.
+      if clients.containers[address] != new { clients.containers[address] = new }
+    }
+    (hasChanged, staleContainers, staleAddresses) = (false, [], [])
     return clients
   }
 
-  private mutating func profile(of container: [Interface], isBridged: Bool) -> DNSClientProfile {
-    let namespace: Int32? = container.first?.namespace
-    if let namespace, let cached = profiles[namespace], cached.isBridged == isBridged,
-      cached.interfaces == container
-    {
-      return cached.profile
-    }
+  private mutating func rebuild(_ container: Container) {
+    let names: [String] = interfacesOfContainer[container]?.sorted() ?? []
+    let members: [Interface] = names.compactMap { interfaces[$0] }
+    var others: [IPv4Address] = []
+    if case .namespace(let number) = container { others = bridgeAddresses[number] ?? [] }
+    staleAddresses.formUnion(others + members.flatMap(\.addresses).map(\.address))
+    guard !members.isEmpty else { return profiles[container] = nil }
     stepCount += 1
-    let new: DNSClientProfile = client(of: container, isBridged: isBridged)
-    if let namespace {
-      profiles[namespace] = CachedProfile(interfaces: container, isBridged: isBridged, profile: new)
-    }
-    return new
+    profiles[container] = client(of: members, isBridged: !others.allSatisfy(isOnOverlay))
+  }
+
+  private func isOnOverlay(_ address: IPv4Address) -> Bool {
+    addresses.contains(address) || clients.overlay.contains { $0.contains(address) }
+  }
+
+  private func profile(at address: IPv4Address) -> DNSClientProfile? {
+    if let name = interfacesOfAddress[address]?.min() { return profiles[container(behind: name)] }
+    guard !isOnOverlay(address) else { return nil }
+    let numbers: [Int32] = namespacesOfBridgeAddress[address]?.sorted() ?? []
+    return numbers.compactMap { profiles[.namespace($0)] }.first
   }
 
   private func client(of container: [Interface], isBridged: Bool) -> DNSClientProfile {
@@ -260,5 +327,14 @@ struct DNSClientProfileBuilder {
       return server.isReachableFromContainers && !OverlayDNS.resolverAddresses.contains(server)
         && !options.config.addresses.contains(server) && !exposed.contains { $0.address == server }
     }.map { UpstreamServerAddress(bits: $0.mapped.number) }
+  }
+}
+
+extension Dictionary {
+  /// Adds a member to the set of a key, or removes it. No empty set stays.
+  fileprivate mutating func set<Member>(_ member: Member, under key: Key, exists: Bool)
+  where Value == Set<Member> {
+    if exists { self[key, default: []].insert(member) } else { self[key]?.remove(member) }
+    if self[key]?.isEmpty == true { self[key] = nil }
   }
 }

@@ -43,12 +43,28 @@ struct InterceptedNames {
     let pins: [String: IPv4Prefix]
   }
 
+  private struct Overlay: Hashable {
+    let name: String
+    let subnet: IPv4Prefix
+  }
+
   /// The limit for one container, which has a firewall rule for each name.
   static let countMax: Int = 512
 
   /// Keyed by short container ID.
   private var containers: [String: Container] = [:]
   private var groups: [Group: Set<String>] = [:]
+  /// By network, the names that Docker resolves, and how many containers have each.
+  private var localNames: [String: Set<String>] = [:]
+  private var localCounts: [String: [String: Int]] = [:]
+  /// The names that have entered or left `localNames` since the last `take`.
+  private var changedLocalNames: Set<String> = []
+  /// The container names that are remote or shared. No others matter to a client with one network.
+  private var candidates: [Overlay: Set<String>] = [:]
+  /// The registry's `journalPosition` at the last `take`.
+  private var journalPosition: Int = 0
+  /// How many names and containers have been examined, as a measure of cost.
+  private(set) var stepCount: Int = 0
   /// The containers with more than `countMax` names.
   private var overflowing: [String] = []
   private var isStale: Bool = false
@@ -94,7 +110,24 @@ struct InterceptedNames {
       if groups[old]?.isEmpty == true { groups[old] = nil }
     }
     if let new { groups[new.group, default: []].insert(id) }
+    countNames(of: new, by: 1)
+    countNames(of: containers[id], by: -1)
     (containers[id], isStale) = (new, true)
+  }
+
+  private mutating func countNames(of container: Container?, by change: Int) {
+    for (network, names) in container?.networking.names ?? [:] {
+      for name in names {
+        let count: Int = (localCounts[network]?[name] ?? 0) + change
+        localCounts[network, default: [:]][name] = count > 0 ? count : nil
+        guard count == 0 || count == change else { continue }
+        localNames[network, default: []].formSymmetricDifference([name])
+        changedLocalNames.insert(name)
+      }
+      if localNames[network]?.isEmpty == true {
+        (localNames[network], localCounts[network]) = (nil, nil)
+      }
+    }
   }
 
   /// Forgets a stopped container, unless an interface shows that it is starting again.
@@ -122,19 +155,27 @@ struct InterceptedNames {
     (isStale, serial, overflowing, stoppedNames) = (false, registry.table.serial, [], [:])
     var resultOfClient: [Client: Interception] = [:]
     var results: [String: Interception] = [:]
-    for id in groups.filter({ mayIntercept($0.key, in: registry) }).values.joined() {
-      guard let container = containers[id], !container.interfaces.isEmpty else { continue }
-      let client = Client(
-        intendedOrder: container.networking.intendedOrder,
-        actualOrder: container.networking.actualOrder,
-        hasResolver: hasResolver(container.group),
-        pins: container.interfaces.compactMap { current[$0]?.pins }.first ?? [:])
-      var result: Interception = resultOfClient[client] ?? interception(for: client, in: registry)
-      resultOfClient[client] = result
-      if result.names.count > Self.countMax { overflowing.append(id) }
-      result.names = Array(result.names.prefix(Self.countMax))
-      for interface in container.interfaces where result != Interception() {
-        results[interface] = result
+    updateCandidates(from: registry)
+    let hasPins: Bool = current.values.contains { !$0.pins.isEmpty }
+    for (group, ids) in groups where mayIntercept(group, in: registry) {
+      for id in ids {
+        guard let container = containers[id], !container.interfaces.isEmpty else { continue }
+        let client = Client(
+          intendedOrder: container.networking.intendedOrder,
+          actualOrder: container.networking.actualOrder,
+          hasResolver: hasResolver(container.group),
+          pins: container.interfaces.compactMap { current[$0]?.pins }.first ?? [:])
+        var result: Interception =
+          resultOfClient[client] ?? interception(for: client, in: registry)
+        resultOfClient[client] = result
+        stepCount += 1
+        // The containers of a group differ only in their pins.
+        if !hasPins, result == Interception() { break }
+        if result.names.count > Self.countMax { overflowing.append(id) }
+        result.names = Array(result.names.prefix(Self.countMax))
+        for interface in container.interfaces where result != Interception() {
+          results[interface] = result
+        }
       }
     }
     results.merge(inherited) { new, old in
@@ -149,6 +190,31 @@ struct InterceptedNames {
     }
     current = results
     return results
+  }
+
+  private mutating func updateCandidates(from registry: NameRegistry) {
+    let previous: [Overlay: Set<String>] = candidates
+    let changed: Set<String>? =
+      previous.isEmpty
+      ? nil : registry.names(changedSince: journalPosition)?.union(changedLocalNames)
+    (candidates, changedLocalNames, journalPosition) = ([:], [], registry.journalPosition)
+    for group in groups.keys where group.networks.count == 1 && !hasResolver(group) {
+      let network: DockerNetworking.Network = group.networks[0]
+      guard let subnet: IPv4Prefix = network.subnet else { continue }
+      let overlay = Overlay(name: network.name, subnet: subnet)
+      guard candidates[overlay] == nil else { continue }
+      var (kept, examined): (Set<String>, Set<String>) = ([], [])
+      if let changed, let old: Set<String> = previous[overlay] {
+        kept = old.subtracting(changed)
+        examined = changed.filter { registry.isContainerName($0, in: subnet) }
+      } else {
+        examined = registry.containerNames(in: subnet)
+      }
+      stepCount += examined.count
+      let own: Set<String> = localNames[network.name] ?? []
+      candidates[overlay] = kept.union(
+        examined.filter { !own.contains($0) || isShared($0, in: network, registry) })
+    }
   }
 
   private func hasResolver(_ group: Group) -> Bool {
@@ -167,14 +233,19 @@ struct InterceptedNames {
     let order: [DockerNetworking.Network] = client.intendedOrder
     let services: [Set<String>] = order.map { $0.subnet.map(registry.serviceNames) ?? [] }
     let isSimple: Bool = client.hasResolver && order.count == 1
-    let local: [String: Set<String>] = localNames(in: order)
+    let local: [String: Set<String>] = order.reduce(into: [:]) {
+      $0[$1.name] = localNames[$1.name]
+    }
     let known: [Set<String>] = zip(order, services).map { network, services in
       guard let subnet: IPv4Prefix = network.subnet, !isSimple else { return services }
-      let names: Set<String> = registry.containerNames(in: subnet)
+      let few: Set<String>? =
+        order.count == 1 ? candidates[Overlay(name: network.name, subnet: subnet)] : nil
+      var names: Set<String> = few ?? registry.containerNames(in: subnet)
       // The whole range contains other networks, whose names must not hide those that Docker knows.
-      let isEnclosing: Bool = registry.table.zone.ranges.contains(where: subnet.covers)
-      return services.union(isEnclosing ? names.subtracting(local.values.joined()) : names)
-        .union(client.pins.filter { $1 == subnet }.keys)
+      if registry.table.zone.ranges.contains(where: subnet.covers) {
+        names = names.filter { name in !local.values.contains { $0.contains(name) } }
+      }
+      return services.union(names).union(client.pins.filter { $1 == subnet }.keys)
     }
     var (wrong, unknown, pins): ([String], [String], [String: IPv4Prefix]) = ([], [], [:])
     var shadowed = Set(order.flatMap(\.links.keys)).subtracting(services.joined())
@@ -199,6 +270,7 @@ struct InterceptedNames {
         names.formUnion(stopped.intersection(later))
         names.formUnion(registry.ownStoppedNames(in: subnet).filter(hasRemoteNamesake))
       }
+      stepCount += names.count
       for name in names {
         let needsWeft: Bool = services[index].contains(name) || !own.contains(name)
         if needsWeft, own.contains(name) { wrong.append("\(name).\(network.name)") }
@@ -217,7 +289,7 @@ struct InterceptedNames {
           unknown.append(name)
         }
       }
-      shadowed.formUnion(names.union(own))
+      if index + 1 < order.count { shadowed.formUnion(names.union(own)) }
       if !client.hasResolver {
         let replicated: Set<String> = services[index].union(
           names.filter { isShared($0, in: network, registry) })
@@ -237,15 +309,5 @@ struct InterceptedNames {
       let full = DomainName("\(name).\(registry.table.zone.domain)")
     else { return false }
     return registry.table.members(of: full).count(where: subnet.contains) > 1
-  }
-
-  /// Returns the names that Docker resolves in each of the networks.
-  private func localNames(in networks: [DockerNetworking.Network]) -> [String: Set<String>] {
-    var names: [String: Set<String>] = [:]
-    for network in networks {
-      names[network.name] = Set(
-        containers.values.flatMap { $0.networking.names[network.name] ?? [] })
-    }
-    return names
   }
 }

@@ -60,6 +60,7 @@ struct ResolverAddressBinder {
 
   /// Replaces the set of containers served on the overlay.
   mutating func serve(_ clients: Set<IPv4Address>) {
+    guard clients != self.clients || needsRetry else { return }
     self.clients = clients
     track()
   }

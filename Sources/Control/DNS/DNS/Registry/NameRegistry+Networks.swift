@@ -132,6 +132,17 @@ extension NameRegistry {
     return relative((Array(given) + ids.map(\.key) + absent).filter { overrides[$0] == nil })
   }
 
+  /// Whether `containerNames` includes a name.
+  public func isContainerName(_ text: String, in subnet: IPv4Prefix) -> Bool {
+    let hostname: String = text + ".\(table.zone.domain)".lowerCasedName
+    guard overrides[hostname] == nil else { return false }
+    return entriesOfName[hostname, default: []].contains {
+      $0.isLive && subnet.contains($0.address)
+    }
+      || addressesOfDockerID[hostname, default: [:]].keys.contains(where: subnet.contains)
+      || retainedAddresses[hostname, default: []].contains(where: subnet.contains)
+  }
+
   /// Whether a container of another host has a name, relative to the zone, in one of the subnets.
   public func isOnOtherHost(_ text: String, in subnets: [IPv4Prefix]) -> Bool {
     let hostname: String = "\(text).\(table.zone.domain)".lowerCasedName

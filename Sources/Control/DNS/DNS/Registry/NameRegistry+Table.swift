@@ -87,8 +87,24 @@ extension NameRegistry {
     return value
   }
 
+  /// Returns the names, without the zone, that may have changed since an earlier `journalPosition`,
+  /// or nil if the journal no longer reaches back that far.
+  public func names(changedSince position: Int) -> Set<String>? {
+    guard 0...journal.count ~= journalPosition - position else { return nil }
+    return relative(Array(journal.suffix(journalPosition - position)) + Array(changedNames))
+  }
+
+  private static let journalCountMax: Int = 512
+
+  private mutating func appendToJournal(_ hostname: String) {
+    if journal.count == Self.journalCountMax { journal.removeFirst(Self.journalCountMax / 2) }
+    journal.append(hostname)
+    journalPosition += 1
+  }
+
   private mutating func refreshNames() {
     for key in changedNames {
+      appendToJournal(key)
       guard !key.hasPrefix(Self.stoppedPrefix) else {
         table.advanceSerial()
         continue

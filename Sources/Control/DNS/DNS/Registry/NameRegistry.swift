@@ -79,6 +79,10 @@ public struct NameRegistry: Sendable {
   /// The names whose changes have not been applied to `table` yet.
   var changedNames: Set<String> = []
   var changedAddresses: Set<IPv4Address> = []
+  /// The latest names whose changes have been applied to `table`, oldest first.
+  var journal: [String] = []
+  /// The number of names ever appended to `journal`.
+  public internal(set) var journalPosition: Int = 0
 
   /// An index of one host's entries, so that computing its digest needs no full scan.
   struct HostEntries: Sendable {
