@@ -27,15 +27,16 @@ struct SecondaryEgressState {
   /// The seconds for which each port still expects responses after its DNS redirect has ended.
   private var draining: [PortIndex: Int] = [:]
 
+  var hasRedirects: Bool { !portsWithDNSRedirect.isEmpty }
+
   /// Returns the ports whose sets or redirect may differ.
   func changedPorts(since old: SecondaryEgressState) -> [PortIndex] {
     var ports: [PortIndex] = sets.keys(differingFrom: old.sets)
     ports += interceptedNames.keys(differingFrom: old.interceptedNames)
     ports += draining.keys(differingFrom: old.draining)
     ports += portsWithDNSRedirect.symmetricDifference(old.portsWithDNSRedirect)
-    ports += portsWithDNSRedirect.filter {
-      resolverClients.contains($0) != old.resolverClients.contains($0)
-    }
+    // A redirect also depends on the other ports of its container.
+    if hasRedirects { ports += resolverClients.symmetricDifference(old.resolverClients) }
     return ports
   }
 

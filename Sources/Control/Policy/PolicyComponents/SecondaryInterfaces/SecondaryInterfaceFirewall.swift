@@ -137,9 +137,8 @@ package final class SecondaryInterfaceFirewall: Component {
 
   /// Records that Docker forwards the DNS queries of a container to Weft's resolver.
   package func addResolverClient(at port: PortIndex) {
-    guard inputs.egress.resolverClients.insert(port).inserted, let filter = inputs.filters[port]
-    else { return }
-    if filter.externalNames != .all { needsCompiling = true }
+    guard inputs.egress.resolverClients.insert(port).inserted else { return }
+    if inputs.egress.hasRedirects { needsCompiling = true }
   }
 
   package func setDockerServers(_ servers: [UnderlayAddress]) { fallback.dockerServers = servers }
