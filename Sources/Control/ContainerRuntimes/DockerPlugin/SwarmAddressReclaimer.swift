@@ -19,9 +19,7 @@ struct SwarmAddressReclaimer {
   /// Releases the addresses of removed networks.
   mutating func reconcile(_ control: ControlPlane, _ engine: DockerClient) async throws {
     var held: [IPv4Prefix: [Owner]] = [:]
-    // Parsing an owner is slow, and most are containers.
-    for report in await control.holderReports() where report.holder.hasPrefix("swarm ") {
-      let owner: Owner = report.owner
+    for owner in await control.holderReports().map(\.owner) {
       if case .swarm(let subnet, _) = owner { held[subnet, default: []].append(owner) }
     }
     // Docker refuses unless this host is a manager of a healthy swarm, and only that one can know.
