@@ -37,7 +37,7 @@ bench: build ## measure this machine: .build/bench.html and docs/reference/perfo
 
 bench-clients: ## hold restarts, NAT paths, queries, the proxy and more to their speed targets
 	@.ci/run install:soak
-	@.ci/test --again speed-hosts speed-containers speed-paths
+	@.ci/test --again speed-hosts speed-containers crowd speed-paths
 
 soak: ## all other tests, which a release requires; SHARDS="kubernetes weave" runs only those
 	@if command -v python3 >/dev/null; then .ci/test --list $(SHARDS) >/dev/null; fi
