@@ -169,10 +169,15 @@ extension RealHosts {
         let (one, far) = (bed.containersOfA[0], bed.containersOfB[0])
         let port = try #require(try bed.a.attachments().first).host_interface
         try Self.waitUntilCarried(one, far, by: bed.a)
+        let devices = ["weft-gate", "weft-vx4789", "weft-near"]
         for damage in ["eth0", port].map({ "tc qdisc del dev \($0) clsact" })
-          + ["weft-gate", "weft-vx4789", "weft-near"].map({ "ip link del \($0)" })
+          + devices.map({ "ip link del \($0)" })
         {
           try bed.a.namespace.run(damage)
+          // A ping does not need every device, and so may be carried in the middle of a repair.
+          try eventually("all devices exist after \(damage)", within: .seconds(30)) {
+            try Set(bed.a.namespace.allInterfaces()).isSuperset(of: devices)
+          }
           // Force an ARP request, which exercises the punt path too.
           try one.namespace.ip("neigh flush all")
           try Self.waitUntilCarried(one, far, by: bed.a, after: damage)
