@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import Logging
 import NIOCore
+import TestSupport
 import Testing
 
 @testable import APIServer
@@ -35,6 +37,26 @@ import Testing
     let response = try #require(await responses(to: "HEAD /status HTTP/1.1\r\n\r\n").first)
     #expect(response.hasPrefix("405") && response.hasSuffix("\r\n\r\n"))
     #expect(response.contains("Allow: GET") && response.contains("Date: "))
+  }
+
+  @Test func aPluginsConnectionServesOneCall() async throws {
+    try await TemporaryDirectory.with { directory in
+      let (running, announce) = AsyncStream<Void>.makeStream()
+      let server = ControlServer(
+        socketPath: "\(directory)/plugin.sock", logger: .silent, onRunning: { announce.finish() },
+        answering: { $1 })
+      let task = Task {
+        defer { announce.finish() }
+        try await server.run()
+      }
+      for await _ in running {}
+      let call = Array("POST /Plugin.Activate HTTP/1.1\r\nContent-Length: 2\r\n\r\n{}".utf8)
+      let bytes = await RawConnection.exchange(call + call, path: "\(directory)/plugin.sock")
+      task.cancel()
+      try await task.value
+      let all = String(decoding: bytes ?? [], as: UTF8.self).split(separator: "HTTP/1.1 ")
+      #expect(all.map { $0.contains("Connection: close") && $0.hasSuffix("{}") } == [true])
+    }
   }
 
   @Test func theShutdownDeadlineAbortsAStalledRequest() async throws {

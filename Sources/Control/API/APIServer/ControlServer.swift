@@ -83,8 +83,9 @@ package struct ControlServer: Sendable {
     answering answer: @escaping @Sendable (_ path: String, _ body: Data) async -> Data
   ) {
     self.init(socketPath: socketPath, logger: logger, onRunning: onRunning) { request in
-      // A body can be long, because Docker lists each published port.
-      RequestHandler(bodyLengthMax: 16 << 20) { body in
+      // A body can be long, because Docker lists each published port. No connection is reused: if
+      // the idle timeout closes one just as a call is sent, Docker retries without the body.
+      RequestHandler(headers: ["Connection": "close"], bodyLengthMax: 16 << 20) { body in
         guard let body else { return APIResponse(status: 413, contentType: "application/json") }
         return APIResponse(contentType: "application/json", body: await answer(request.path, body))
       }

@@ -179,12 +179,13 @@ final class HTTPConnection: ChannelDuplexHandler {
     restartIdleTimer()
     let keepsAlive: Bool =
       request?.isKeepAlive == true && !isDraining && !server.limiter.shouldDisableKeepAlive
+      && headers.first(name: "Connection") != "close"
     var head = HTTPResponseHead(version: .http1_1, status: .init(statusCode: response.status))
     if let type = response.contentType { head.headers.add(name: "Content-Type", value: type) }
     head.headers.add(name: "Content-Length", value: "\(response.body.count)")
     head.headers.add(contentsOf: headers)
     head.headers.add(name: "Date", value: HTTPDate.cachedText(of: Date()))
-    if !keepsAlive { head.headers.add(name: "Connection", value: "close") }
+    if !keepsAlive { head.headers.replaceOrAdd(name: "Connection", value: "close") }
     channel.write(OutboundIn.head(head), promise: nil)
     if request?.method != .HEAD, !response.body.isEmpty {
       channel.write(OutboundIn.body(.byteBuffer(ByteBuffer(bytes: response.body))), promise: nil)
