@@ -35,8 +35,16 @@ import Testing
 
     func learn(_ input: PresenceInput) {
       guard let change = table.apply(input, at: .zero) else { return }
+      handle(.presence(change))
+    }
+
+    func wait(seconds: Int) {
+      for _ in 0..<seconds { handle(.second) }
+    }
+
+    private func handle(_ event: Event) {
       var outbox = EventOutbox()
-      keeper.handle(.presence(change), &registry, &outbox)
+      keeper.handle(event, &registry, &outbox)
       while let message = outbox.next() {
         guard case .effect(.save(let changes, _)) = message else { continue }
         for case .record(let key, let json) in changes { disk.records[key] = json }
@@ -46,11 +54,15 @@ import Testing
     /// Lets a peer with one container come and go.
     func meet(_ peer: PeerName) throws {
       learn(.found([peer]))
+      try hear(peer, at: IPv4Address(bits: 0x0A20_0000 + UInt32(peer.bits)))
+      learn(.forgotten([peer]))
+    }
+
+    func hear(_ peer: PeerName, at address: IPv4Address) throws {
       let record = GossipedDNSRecord(
         hostname: "blog.weave.local.", container: String(repeating: "a", count: 64), origin: peer,
-        address: IPv4Address(bits: 0x0A20_0000 + UInt32(peer.bits)))
+        address: address)
       try registry.replaceNames(of: peer, by: [record], rules: registry.ownNames(in: []).rules)
-      learn(.forgotten([peer]))
     }
 
     /// The retained addresses and the stored records.
@@ -68,6 +80,21 @@ import Testing
     #expect(first.counts == [1, 1] && rebooted.counts == [1, 1])
     rebooted.learn(.removed([home]))
     #expect(rebooted.counts == [0, 0])
+  }
+
+  @Test(arguments: [true, false])
+  func namesOutlastAReturnThatBringsNoRecords(hasRecordsInTheEnd: Bool) throws {
+    let (peer, host) = (PeerName(bits: 2), try NameHost(isLimited: false))
+    host.learn(.rangeOwners([host.registry.name, peer]))
+    try host.meet(peer)
+    host.learn(.found([peer]))
+    host.wait(seconds: 90)
+    host.learn(.forgotten([peer]))
+    #expect(host.counts == [1, 1])
+    host.learn(.found([peer]))
+    if hasRecordsInTheEnd { try host.hear(peer, at: read("10.32.0.99")) }
+    host.wait(seconds: hasRecordsInTheEnd ? 5 : 120)
+    #expect(host.counts == [0, hasRecordsInTheEnd ? 1 : 0])
   }
 
   @Test func namesLastUntilTheRetirement() throws {

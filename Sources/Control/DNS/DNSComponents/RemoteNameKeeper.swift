@@ -14,9 +14,13 @@ struct RemoteNameKeeper {
     /// The registry's revision at the last check.
     var revision: UInt64?
     var secondsToCheck: Int = 0
-    /// The retained names stay until the host's own records must have arrived.
-    var secondsRetained: Int = 5
+    /// How long the retained names stay. A host may fail again before it has sent its records, so
+    /// silence means that it has none only after the mesh would have noticed such a failure.
+    var secondsRetained: Int = 120
   }
+
+  /// The time in which the rest of a host's records follow the first.
+  private static let syncSeconds: Int = 5
 
   /// For each present host.
   private var schedules: [PeerName: CheckSchedule] = [:]
@@ -68,6 +72,9 @@ struct RemoteNameKeeper {
 
   private mutating func tick(_ registry: inout NameRegistry, _ outbox: inout EventOutbox) {
     for (peer, var host) in schedules {
+      if registry.revision(of: peer) != 0 {
+        host.secondsRetained = min(host.secondsRetained, Self.syncSeconds)
+      }
       if host.secondsRetained == 1, !registry.retain([], of: peer).isEmpty { host.revision = nil }
       host.secondsRetained = max(0, host.secondsRetained - 1)
       host.secondsToCheck = max(0, host.secondsToCheck - 1)
