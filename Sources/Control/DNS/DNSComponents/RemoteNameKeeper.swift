@@ -14,12 +14,12 @@ struct RemoteNameKeeper {
     /// The registry's revision at the last check.
     var revision: UInt64?
     var secondsToCheck: Int = 0
-    /// How long the retained names stay. A host may fail again before it has sent its records, so
-    /// silence means that it has none only after the mesh would have noticed such a failure.
+    /// Seconds until the names retained during the host's outage are dropped. Starts above the
+    /// mesh's failure timeouts, because the host may fail again before it sends its DNS records.
     var secondsRetained: Int = 120
   }
 
-  /// The time in which the rest of a host's records follow the first.
+  /// How long to wait for a reconnected host's remaining DNS records once the first has arrived.
   private static let syncSeconds: Int = 5
 
   /// For each present host.
