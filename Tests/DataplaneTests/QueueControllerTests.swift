@@ -65,7 +65,7 @@ struct QueueControllerTests {
 
   @Test func sendersThatRespondToSignalsAreNotLimited() {
     var queue = Queue()
-    _ = queue.run(5000) { $0 % 500 < 400 ? 40 : 12 }
+    _ = queue.run(5000) { $0 % 2000 < 1500 ? 40 : 22 }
     #expect(queue.controller.congestedIntervals > 40)
     #expect(queue.controller.limit(capacity: 1 << 24) == nil)
   }
@@ -89,9 +89,11 @@ struct QueueControllerTests {
         credits[flow] -= Double(count)
         let packet = QueuedPacket(
           sender: flow == 0 ? 4 : 5, flow: UInt16(flow), length: count * 1400, frameCount: count)
-        if count > 0, heavy.add(packet, to: 0), controller.takeSignal(frameCount: count),
-          time - reducedAt[flow] > UInt64(queued / 100)
+        if count > 0, heavy.add(packet, to: 0), !heavy.awaitsResponse(to: packet, in: 0),
+          controller.takeSignal(frameCount: count)
         {
+          heavy.recordSignal(to: packet, in: 0)
+          guard time - reducedAt[flow] > UInt64(queued / 100) else { continue }
           (windows[flow], reducedAt[flow]) = (windows[flow] * 0.7, time)
         }
       }
@@ -100,6 +102,26 @@ struct QueueControllerTests {
       meanWait += queued / 100 / 10_000
     }
     #expect(0.35...0.6 ~= share && meanWait < 20, "\(share) at \(meanWait) ms")
+  }
+
+  /// The larger sender has `packets` of ten in each millisecond.
+  @Test(arguments: [(1, 6, 2), (32, 6, 1000), (1, 9, 1000)])
+  func onlyALargeFlowWithACompetitorGetsTimeToRespond(flows: Int, packets: Int, signals: Int) {
+    var heavy = HeavyFlows()
+    var count = 0
+    for step in 0..<20_000 {
+      heavy.age(at: UInt64(step) * 100_000)
+      let packet = QueuedPacket(
+        sender: step % 10 < packets ? 4 : 5, flow: UInt16(step / 10 % flows), length: 60_000,
+        frameCount: 44)
+      _ = heavy.add(packet, to: 0)
+      guard step >= 10_000, step % 10 == 0, !heavy.awaitsResponse(to: packet, in: 0) else {
+        continue
+      }
+      heavy.recordSignal(to: packet, in: 0)
+      count += 1
+    }
+    #expect(count == signals)
   }
 
   @Test func slicesAreShortOnlyUntilASecondAfterTheBacklog() {

@@ -111,16 +111,22 @@ struct CongestionStage: ~Copyable {
     _ snapshot: ForwardingSnapshot
   ) -> Action {
     var action: Action = .pass
-    if let input, isHeavy(packet, in: input),
-      controllers[input].takeSignal(frameCount: packet.frameCount)
-    {
+    if let input, isHeavy(packet, in: input), takeSignal(for: packet, in: input) {
       action = .signal
     }
     guard slowQueues & (1 &<< SendBacklogs.count &- 1) != 0,
       let output = queue(towards: receiver, &io, snapshot), isHeavy(packet, in: output)
     else { return action }
     if controllers[output].isOverloaded { return .drop }
-    return controllers[output].takeSignal(frameCount: packet.frameCount) ? .signal : action
+    return takeSignal(for: packet, in: output) ? .signal : action
+  }
+
+  private mutating func takeSignal(for packet: QueuedPacket, in queue: Int) -> Bool {
+    guard !heavyFlows.awaitsResponse(to: packet, in: queue),
+      controllers[queue].takeSignal(frameCount: packet.frameCount)
+    else { return false }
+    heavyFlows.recordSignal(to: packet, in: queue)
+    return true
   }
 
   private mutating func isHeavy(_ packet: QueuedPacket, in queue: Int) -> Bool {

@@ -22,14 +22,14 @@ struct QueueController: BitwiseCopyable {
   private static var stepMax: UInt64 { 20_000_000 }
   /// Limits the loss of a flow that cannot shorten the queue, because other traffic fills it.
   private static var framesPerSignalMin: Int { 16 }
-  /// TCP shortens a queue within fewer intervals of several hundred signals per second.
-  private static var ignoredIntervalsMax: Int { 5 }
+  /// Dozens of TCP flows that start together can need more than five intervals to shorten a queue.
+  private static var ignoredIntervalsMax: Int { 20 }
 
   private(set) var isAboveTarget: Bool = false
   /// The consecutive intervals for which the queue has been congested.
   private(set) var congestedIntervals: UInt64 = 0
-  /// The consecutive intervals whose wait stayed above four times the target. Stays at the maximum
-  /// until the congestion ends, because `limit` then keeps the wait lower.
+  /// The consecutive intervals with signals at their highest rate. Stays at the maximum until the
+  /// congestion ends, because `limit` then keeps the wait lower.
   private var ignoredIntervals: Int = 0
   private var current = QueueSample()
   private var sampledAt: UInt64 = 0
@@ -58,7 +58,7 @@ struct QueueController: BitwiseCopyable {
       if congestedIntervals > 0 || sample.length > firstLength &- firstLength / 32 {
         (congestedIntervals, standingWait) = (congestedIntervals &+ 1, shortestWait)
         if ignoredIntervals < Self.ignoredIntervalsMax {
-          ignoredIntervals = shortestWait > 4 &* Self.target ? ignoredIntervals &+ 1 : 0
+          ignoredIntervals = shortestWait > 5 &* Self.target ? ignoredIntervals &+ 1 : 0
         }
       }
     }
@@ -89,14 +89,14 @@ struct QueueController: BitwiseCopyable {
     return true
   }
 
-  /// The bytes that all senders together may queue: less in each congested interval, down to what
-  /// drains in six times the target. One sender gets half of that.
+  /// The bytes that all senders together may queue, which drain in six times the target. One sender
+  /// gets half of that.
   ///
   /// Nil while the senders respond to signals. The limit drops whole GSO packets of light flows
   /// too, and a single stream takes many seconds to regain its share after such a loss.
   func limit(capacity: UInt64) -> UInt64? {
     guard ignoredIntervals == Self.ignoredIntervalsMax else { return nil }
     let timely: UInt64 = current.length &* 6 &* Self.target / max(current.wait, 1)
-    return min(max(timely, capacity >> (congestedIntervals / 2), 4 &* Self.lengthMin), capacity)
+    return min(max(timely, 4 &* Self.lengthMin), capacity)
   }
 }
