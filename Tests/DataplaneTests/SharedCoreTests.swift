@@ -91,9 +91,9 @@ struct WakeupModeratorTests {
     #expect([withoutArrivals, soon, later] == [0, 100_000, 0])
   }
 
-  @Test mutating func theDelayHasALimit() {
-    let slow = delay(port: 0, count: 32, cost: 1 << 20)
-    #expect(slow == WakeupModerator.delayNanosecondsMax)
+  @Test mutating func theDelayGrowsWithTheCostOfAPacketUpToALimit() {
+    let delays = [2000, 8000, 15_000, 1 << 20].map { delay(port: 0, count: 32, cost: $0) }
+    #expect(delays == [40_000, 120_000, 150_000, WakeupModerator.delayNanosecondsMax])
   }
 }
 

@@ -39,13 +39,15 @@ struct WakeupModerator {
   private var hasArrivals: Bool = false
 
   /// The packets of a burst that starts the delays.
-  static var burstCount: Int { 16 }
+  static var burstCount: Int { 12 }
   /// The longest pause within a burst: about 0.2 ms.
   static var gapTicksMax: UInt64 { 1 << 19 }
   /// How long the delays last after a burst: about 6 ms.
   static var holdTicks: UInt64 { 1 << 24 }
-  /// Measured: 200 µs slows short HTTP connections, and 80 µs slows Redis with 50 clients.
-  static var delayNanosecondsMax: UInt64 { 120_000 }
+  /// The delay, if it lasts as long as 25 to 50 packets take to forward. A fast CPU has shorter
+  /// delays, and costly packets, such as those that open connections, have longer ones.
+  private static var preferredNanoseconds: UInt64 { 120_000 }
+  static var delayNanosecondsMax: UInt64 { 200_000 }
 
   /// Records an iteration and the timestamp counter at its start and end.
   mutating func record(_ arrivals: Arrivals, from started: UInt64, to ended: UInt64) {
@@ -60,9 +62,10 @@ struct WakeupModerator {
     burstTicks &+= ended &- started
     (arrivalTicks, hasArrivals) = (ended, true)
     guard burst.count >= Self.burstCount else { return }
-    // As long as about 50 packets take to forward, so that a faster CPU has shorter delays.
     let ticksPerPacket: UInt64 = burstTicks / UInt64(burst.count)
-    delayNanoseconds = min(ticksPerPacket &* 20, Self.delayNanosecondsMax)
+    delayNanoseconds = min(
+      max(Self.preferredNanoseconds, ticksPerPacket &* 10),
+      min(ticksPerPacket &* 20, Self.delayNanosecondsMax))
     (burst.count, burstTicks, expiryTicks) = (0, 0, ended &+ Self.holdTicks)
   }
 
