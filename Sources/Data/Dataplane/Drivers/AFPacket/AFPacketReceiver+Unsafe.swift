@@ -75,12 +75,13 @@ struct AFPacketReceiver: ~Copyable {
   mutating func refill() -> Bool {
     recordConsumedAsSent()
     guard isEmpty, isReadDue() else { return false }
-    let wanted: Int = wantedCount
+    let isSingle: Bool = holdsOneRequest
+    let wanted: Int = isSingle ? 1 : wantedCount
     let count = unsafe clinux_receive_segments(
       descriptor, buffers, Self.stride, messages, UInt32(truncatingIfNeeded: wanted))
     (message, sentCount, messageCount) = (0, 0, min(max(Int(count), 0), wanted))
     for index in 0..<messageCount { progress?.recordRead(unsafe messages[index].mark) }
-    mayHaveMore = messageCount == wanted
+    mayHaveMore = messageCount == wanted && !isSingle
     if let end: UInt64 = barrier, !mayHaveMore || progress?.backlogs.drawn ?? 0 > end {
       barrier = nil
     }
@@ -99,6 +100,12 @@ struct AFPacketReceiver: ~Copyable {
     defer { emptyReads &+= 1 }
     guard let progress else { return emptyReads <= Self.emptyReadsMax || emptyReads & 3 == 0 }
     return mayHaveMore || progress.backlogs.length > 0 || emptyReads & 255 == 0
+  }
+
+  /// Whether the positions show one short frame, which need not wait while the kernel looks for a
+  /// second. Epoll reports what the positions miss, but a barrier needs proof of an empty socket.
+  private var holdsOneRequest: Bool {
+    isSparse && !mayHaveMore && barrier == nil && progress?.backlogs.length == 1
   }
 
   /// Each offered buffer costs time, even if it stays empty.
