@@ -210,9 +210,10 @@ __attribute__((noinline)) int book(__u32 pair, __u32 flow, __u32 cost, int is_ud
   __u32 index = (sender * 0x9e3779b1 >> 20) + flow % SENDER_BUCKET_COUNT;
   volatile struct bucket* bucket = &queues->buckets[index % BUCKET_COUNT];
   __u64 position;
+  // The worker takes a sparse backlog of 1 for one frame, and the kernel may segment a GSO packet.
   if (cost <= SPARSE_COST_MAX && is_sent(&queues->bulk, bucket->last >> 16) &&
       now >= bucket->hold_end &&
-      (position = enqueue(&queues->sparse, SPARSE_CAPACITY, sender, cost, now)))
+      (position = enqueue(&queues->sparse, SPARSE_CAPACITY, sender, cost + !!is_udp_gso, now)))
     return position << POSITION_SHIFT;
   if (!(position = enqueue(&queues->bulk, BULK_CAPACITY, sender, cost, now)))
     return -1;

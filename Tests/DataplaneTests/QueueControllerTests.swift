@@ -89,7 +89,8 @@ struct QueueControllerTests {
         credits[flow] -= Double(count)
         let packet = QueuedPacket(
           sender: flow == 0 ? 4 : 5, flow: UInt16(flow), length: count * 1400, frameCount: count)
-        if count > 0, heavy.add(packet, to: 0), !heavy.awaitsResponse(to: packet, in: 0),
+        if count > 0, heavy.add(packet, to: 0),
+          controller.isUrgent || !heavy.awaitsResponse(to: packet, in: 0),
           controller.takeSignal(frameCount: count)
         {
           heavy.recordSignal(to: packet, in: 0)

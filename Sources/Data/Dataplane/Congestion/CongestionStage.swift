@@ -122,7 +122,7 @@ struct CongestionStage: ~Copyable {
   }
 
   private mutating func takeSignal(for packet: QueuedPacket, in queue: Int) -> Bool {
-    guard !heavyFlows.awaitsResponse(to: packet, in: queue),
+    guard controllers[queue].isUrgent || !heavyFlows.awaitsResponse(to: packet, in: queue),
       controllers[queue].takeSignal(frameCount: packet.frameCount)
     else { return false }
     heavyFlows.recordSignal(to: packet, in: queue)

@@ -58,12 +58,15 @@ struct QueueController: BitwiseCopyable {
       if congestedIntervals > 0 || sample.length > firstLength &- firstLength / 32 {
         (congestedIntervals, standingWait) = (congestedIntervals &+ 1, shortestWait)
         if ignoredIntervals < Self.ignoredIntervalsMax {
-          ignoredIntervals = shortestWait > 5 &* Self.target ? ignoredIntervals &+ 1 : 0
+          ignoredIntervals = isUrgent ? ignoredIntervals &+ 1 : 0
         }
       }
     }
     (isAboveTarget, elapsed, firstLength, shortestWait) = (true, 0, sample.length, sample.wait)
   }
+
+  /// Whether signals come at their highest rate, so that only hard limits remain.
+  var isUrgent: Bool { standingWait > 5 &* Self.target }
 
   /// Whether the senders ignore signals, or have filled half of a socket's send buffer.
   var isOverloaded: Bool {
