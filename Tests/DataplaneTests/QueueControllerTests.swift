@@ -16,7 +16,8 @@ struct QueueControllerTests {
     ) -> Int {
       (0..<duration).count { step in
         milliseconds += 1
-        let sample = QueueSample(wait: wait(step) * 1_000_000, length: wait(step) * rate)
+        let sample = QueueSample(
+          wait: wait(step) * 1_000_000, length: wait(step) * rate, bytesPerMillisecond: rate)
         controller.record(sample, at: milliseconds * 1_000_000)
         return controller.takeSignal(frameCount: 44)
       }
@@ -61,6 +62,24 @@ struct QueueControllerTests {
     #expect(queue.controller.limit(capacity: 1 << 24) == 3_000_000)
     _ = queue.run(1000) { $0 == 0 ? 1 : 15 }
     #expect(queue.controller.limit(capacity: 1 << 24) == nil)
+  }
+
+  /// As in a punt queue, a frame's wait is known only once that frame is read.
+  @Test func aFloodsQueueStaysShortOnceItIsLimited() {
+    var controller = QueueController()
+    var sample = QueueSample(bytesPerMillisecond: 200_000)
+    var sampled: (arrival: UInt64, wait: UInt64) = (0, 0)
+    var waits: Set<UInt64> = []
+    for time in UInt64(0)..<10_000 {
+      let share = (controller.limit(capacity: 1 << 24) ?? 1 << 24) / 2
+      sample.length = max(sample.length, share + 200_000) - 200_000
+      if time >= sampled.arrival + sampled.wait {
+        (sample.wait, sampled) = (sampled.wait * 1_000_000, (time, sample.length / 200_000))
+      }
+      controller.record(sample, at: time * 1_000_000)
+      if time > 3000 { waits.insert(sampled.wait) }
+    }
+    #expect(waits == [15])
   }
 
   @Test func sendersThatRespondToSignalsAreNotLimited() {

@@ -6,6 +6,9 @@ struct QueueSample: BitwiseCopyable, Equatable {
   var wait: UInt64 = 0
   /// The backlog in bytes.
   var length: UInt64 = 0
+  /// The measured drain rate of a punt queue. `length` divided by `wait` is too low while a queue
+  /// shrinks, because the wait is that of an earlier frame.
+  var bytesPerMillisecond: UInt64 = 0
 }
 
 /// Decides when the senders of one queue must slow down. Times are in nanoseconds.
@@ -99,7 +102,7 @@ struct QueueController: BitwiseCopyable {
   /// too, and a single stream takes many seconds to regain its share after such a loss.
   func limit(capacity: UInt64) -> UInt64? {
     guard ignoredIntervals == Self.ignoredIntervalsMax else { return nil }
-    let timely: UInt64 = current.length &* 6 &* Self.target / max(current.wait, 1)
+    let timely: UInt64 = current.bytesPerMillisecond &* (6 &* Self.target / 1_000_000)
     return min(max(timely, 4 &* Self.lengthMin), capacity)
   }
 }

@@ -76,12 +76,14 @@ struct AFPacketReceiver: ~Copyable {
     recordConsumedAsSent()
     guard isEmpty, isReadDue() else { return false }
     let isSingle: Bool = holdsOneRequest
+    let nextPosition: UInt64 = (progress?.backlogs.drawn ?? 0) &+ 1
     let wanted: Int = isSingle ? 1 : wantedCount
     let count = unsafe clinux_receive_segments(
       descriptor, buffers, Self.stride, messages, UInt32(truncatingIfNeeded: wanted))
     (message, sentCount, messageCount) = (0, 0, min(max(Int(count), 0), wanted))
     for index in 0..<messageCount { progress?.recordRead(unsafe messages[index].mark) }
-    mayHaveMore = messageCount == wanted && !isSingle
+    // Another CPU's segments may have reached the socket before the expected frame.
+    mayHaveMore = messageCount == wanted && !(isSingle && progress?.backlogs.drawn == nextPosition)
     if let end: UInt64 = barrier, !mayHaveMore || progress?.backlogs.drawn ?? 0 > end {
       barrier = nil
     }
@@ -144,7 +146,7 @@ struct AFPacketReceiver: ~Copyable {
 
   var isEmpty: Bool { message == messageCount }
 
-  /// Whether the last read has emptied the socket, and its messages are consumed.
+  /// Whether the last read has left no known frame in the socket, and its messages are consumed.
   var isDrained: Bool { isEmpty && !mayHaveMore }
 
   /// The ingress port of the next buffered frame, if any.

@@ -11,6 +11,9 @@ struct PuntProgress: BitwiseCopyable {
   /// The packets read since the last sampled frame, and that frame's wait in nanoseconds.
   private var packetCount: UInt64 = 0
   private var wait: UInt64 = 0
+  /// The time and the position at which the current measurement of the drain rate began.
+  private var rateStart: (time: UInt64, position: UInt64) = (0, 0)
+  private var bytesPerMillisecond: UInt64 = 0
 
   init(_ backlogs: PuntBacklogs) { self.backlogs = backlogs }
 
@@ -33,6 +36,12 @@ struct PuntProgress: BitwiseCopyable {
       counters.add(wait: new, packetCount: packetCount, in: kind)
       (wait, packetCount) = (new, 0)
     }
-    return QueueSample(wait: wait, length: backlogs.length << 10)
+    let elapsed: UInt64 = now &- rateStart.time
+    if elapsed >= QueueController.interval {
+      bytesPerMillisecond = (backlogs.drawn &- rateStart.position) << 10 / (elapsed / 1_000_000)
+      rateStart = (now, backlogs.drawn)
+    }
+    return QueueSample(
+      wait: wait, length: backlogs.length << 10, bytesPerMillisecond: bytesPerMillisecond)
   }
 }
