@@ -44,8 +44,8 @@ struct WakeupModerator {
   static var gapTicksMax: UInt64 { 1 << 19 }
   /// How long the delays last after a burst: about 6 ms.
   static var holdTicks: UInt64 { 1 << 24 }
-  /// The delay, if it lasts as long as 25 to 50 packets take to forward. A fast CPU has shorter
-  /// delays, and costly packets, such as those that open connections, have longer ones.
+  /// The delay before it is clamped to the forwarding time of about 25 to 50 packets. The clamp
+  /// shortens the delay on a fast CPU, and lengthens it for costly packets such as TCP handshakes.
   private static var preferredNanoseconds: UInt64 { 120_000 }
   static var delayNanosecondsMax: UInt64 { 200_000 }
 

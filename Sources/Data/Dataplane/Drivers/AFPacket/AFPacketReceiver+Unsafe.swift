@@ -104,8 +104,9 @@ struct AFPacketReceiver: ~Copyable {
     return mayHaveMore || progress.backlogs.length > 0 || emptyReads & 255 == 0
   }
 
-  /// Whether the positions show one short frame, which need not wait while the kernel looks for a
-  /// second. Epoll reports what the positions miss, but a barrier needs proof of an empty socket.
+  /// Whether the tc program has queued exactly one sparse frame. Reading only that frame saves the
+  /// kernel's search for a second one, and epoll reports any frame that the program did not count.
+  /// A barrier needs a full read, because only a full read shows that the socket is empty.
   private var holdsOneRequest: Bool {
     isSparse && !mayHaveMore && barrier == nil && progress?.backlogs.length == 1
   }
