@@ -34,7 +34,6 @@ bench: build ## measure this machine: .build/bench.html and docs/reference/perfo
 	@.build/release/pktbench report .build/bench.json --svg docs/reference/performance.svg \
 		--markdown docs/reference/performance.md README.md
 	@.build/release/pktbench report .build/bench.json --plot wait --svg docs/reference/wait.svg
-	@sed -i -E '/.{101}/ s/">/"\n  >/' docs/reference/wait.svg
 
 bench-clients: ## hold restarts, NAT paths, queries, the proxy and more to their speed targets
 	@.ci/run install:soak

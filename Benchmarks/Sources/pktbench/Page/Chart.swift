@@ -21,7 +21,8 @@ extension Chart {
       \(markup: PageStyle.curves)
       svg { font: 12px system-ui, sans-serif }</style>
       <rect x="-12" y="-36" width="444" height="\(height)" rx="8" style="fill: var(--card)"/>
-      <text y="-14" style="fill: var(--ink); font-weight: 600">\(title)</text>
+      <text y="-14"
+      style="fill: var(--ink); font-weight: 600">\(title)</text>
       \(markup: content)
       </svg>
 
