@@ -186,7 +186,7 @@ exchange_checked() {
   for host in $hosts; do note_refused "$host"; done
   transfer c1 c2 c1.weave.local "$1"
   transfer c2 c1 c2.weave.local "$1"
-  inside c1 ping -q -c 100 -A -w 60 -s 1372 "$(cat /run/b.address)" >/tmp/pings
+  inside c1 busybox ping -q -c 100 -A -w 60 -s 1372 "$(cat /run/b.address)" >/tmp/pings
   grep -q '100 packets transmitted, 100 packets received' /tmp/pings || fail "$(cat /tmp/pings)"
   for host in $hosts; do
     await 30 is_nic_well "$host" $(($1 * 1024)) "$2" && continue
