@@ -9,6 +9,9 @@ struct MarkInheritance {
   ]
   /// No routing daemon has the protocol numbers from here to 231.
   private static let originBase: UInt8 = 224
+  /// Means "on", as 1 does, but shows that Weft wrote last. runc applies `--sysctl` after the
+  /// network is attached, so a container's own value can arrive after Weft's.
+  private static let ownValue: String = "2"
 
   /// The low bits say which settings the container had turned on itself. This is kept as the
   /// protocol of Weft's rules, and so lasts as long as the namespace.
@@ -26,10 +29,25 @@ struct MarkInheritance {
 
   static func isOn() throws(HostNetworkError) -> Bool { try accepting.value() != "0" }
 
-  /// Changes the settings that are not the container's.
-  func set(isOn: Bool) throws(HostNetworkError) {
-    for (index, setting) in Self.settings.enumerated() where (origin >> index) & 1 == 0 {
-      try setting.set(isOn ? "1" : "0")
+  /// The settings that the container had not turned on.
+  private var managed: [Sysctl] {
+    Self.settings.indices.filter { (origin >> $0) & 1 == 0 }.map { Self.settings[$0] }
+  }
+
+  func turnOn() throws(HostNetworkError) {
+    do {
+      for setting in managed { try setting.set(Self.ownValue) }
+    } catch {
+      // The kernel documents only 0 and 1, so a later version may refuse other values.
+      for setting in managed { try setting.set("1") }
     }
+  }
+
+  /// Turns off the settings that the container has not written since `turnOn`.
+  func restore() throws(HostNetworkError) {
+    var unchanged: [Sysctl] = []
+    for setting in managed where try setting.value() == Self.ownValue { unchanged.append(setting) }
+    // Weft 0.6.0 wrote 1, as does the fallback of `turnOn`.
+    for setting in unchanged.isEmpty ? managed : unchanged { try setting.set("0") }
   }
 }

@@ -121,7 +121,7 @@ extension NetlinkSocket {
   ) throws(HostNetworkError) {
     for family in ReplyFamily.both { try removeFallbackRule(family) }
     guard let origin: UInt8 = rules.requestRules.first?.origin else { return }
-    try MarkInheritance(origin: origin).set(isOn: false)
+    try MarkInheritance(origin: origin).restore()
     try remove(rules.requestRules)
   }
 
@@ -142,7 +142,7 @@ extension NetlinkSocket {
       $0.append(RuleAttribute.inputName, name: link.name)
       $0.append(RuleAttribute.origin, settings.origin)
     }
-    if inheritance == nil { try settings.set(isOn: true) }
+    if inheritance == nil { try settings.turnOn() }
     inheritance = settings
     try addRule(family, priority: rules.replyPriority, table: mark) {
       $0.append(RuleAttribute.mark, mark)
