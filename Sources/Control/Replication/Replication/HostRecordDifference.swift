@@ -63,17 +63,19 @@ extension HostRecordDifference {
   }
 
   /// Compares the bodies in pieces that end at commas. Copying starts at a piece that occurs only
-  /// once in the previous body, such as a MAC address, and continues while the bodies agree.
+  /// once in the changed part of the previous body, such as a MAC address, and continues while the
+  /// bodies agree.
   ///
   /// Returns nil if the edits would copy more than a receiver accepts.
   init?(from previous: ReplicatedRecord, to record: ReplicatedRecord) {
     let (old, new): ([UInt8], [UInt8]) = (Array(previous.body.utf8), Array(record.body.utf8))
+    let (head, tail): (Int, Int) = Self.commonEnds(of: old, and: new)
     var starts: [ArraySlice<UInt8>: Int?] = [:]
-    for piece in Self.pieces(of: old) {
+    for piece in Self.pieces(of: old[head..<old.count - tail]) {
       starts.updateValue(starts[piece] == nil ? piece.startIndex : nil, forKey: piece)
     }
-    var (edits, last): ([Edit], Edit) = ([], Edit())
-    for piece in Self.pieces(of: new) {
+    var (edits, last): ([Edit], Edit) = ([], Edit(count: head))
+    for piece in Self.pieces(of: new[head..<new.count - tail]) {
       if last.count > 0, old[(last.start + last.count)...].starts(with: piece) {
         last.count += piece.count
         continue
@@ -89,13 +91,31 @@ extension HostRecordDifference {
       }
     }
     edits.append(last)
+    if tail > 0 { edits.append(Edit(start: old.count - tail, count: tail)) }
     guard edits.reduce(0, { $0 + $1.count }) <= Self.copiesMax * old.count else { return nil }
     self.init(writer: record.writer, version: record.version, base: previous.hash, edits: edits)
   }
 
+  /// Returns the bytes in the whole pieces that both bodies start with and end with. The two parts
+  /// do not overlap. Skipping them saves hashing every container of a large host for one change.
+  private static func commonEnds(of old: [UInt8], and new: [UInt8]) -> (head: Int, tail: Int) {
+    let limit: Int = min(old.count, new.count)
+    var (head, tail): (Int, Int) = (0, 0)
+    for index in 0..<limit {
+      guard old[index] == new[index] else { break }
+      if old[index] == UInt8(ascii: ",") { head = index + 1 }
+    }
+    for length in 0..<limit - head {
+      let byte: UInt8 = old[old.count - 1 - length]
+      guard byte == new[new.count - 1 - length] else { break }
+      if byte == UInt8(ascii: ",") { tail = length }
+    }
+    return (head, tail)
+  }
+
   /// Splits a body after each comma, which is never inside a UTF-8 sequence.
-  private static func pieces(of body: [UInt8]) -> [ArraySlice<UInt8>] {
+  private static func pieces(of body: ArraySlice<UInt8>) -> [ArraySlice<UInt8>] {
     body.split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false)
-      .map { body[$0.startIndex..<min($0.endIndex + 1, body.count)] }
+      .map { body[$0.startIndex..<min($0.endIndex + 1, body.endIndex)] }
   }
 }
