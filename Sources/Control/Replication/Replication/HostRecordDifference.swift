@@ -96,7 +96,7 @@ extension HostRecordDifference {
     self.init(writer: record.writer, version: record.version, base: previous.hash, edits: edits)
   }
 
-  /// Returns the bytes in the whole pieces that both bodies start with and end with. The two parts
+  /// Returns the lengths in bytes of the common prefix and suffix, each cut after a comma. The two
   /// do not overlap. Skipping them saves hashing every container of a large host for one change.
   private static func commonEnds(of old: [UInt8], and new: [UInt8]) -> (head: Int, tail: Int) {
     let limit: Int = min(old.count, new.count)

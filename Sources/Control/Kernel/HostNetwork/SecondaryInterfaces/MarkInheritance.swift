@@ -43,7 +43,7 @@ struct MarkInheritance {
     }
   }
 
-  /// Turns off the settings that the container has not written since `turnOn`.
+  /// Turns off the managed sysctls that still have Weft's value, or all of them if none has.
   func restore() throws(HostNetworkError) {
     var unchanged: [Sysctl] = []
     for setting in managed where try setting.value() == Self.ownValue { unchanged.append(setting) }
