@@ -129,6 +129,17 @@ import Testing
     #expect(names == ["db", "db.blog"])
   }
 
+  @Test func remoteNamesBypassADockerThatForwardsNothingFromInternalNetworks() throws {
+    var inner = own
+    inner.isInternal = true
+    #expect(try intercepted(on: [inner], local: [], addresses: ["10.40.0.2"]) == [])
+    inner.blocksForwarding = true
+    #expect(try intercepted(on: [inner], local: [], addresses: ["10.40.0.2"]) == ["db", "db.blog"])
+    #expect(try intercepted(on: [inner], local: [inner], addresses: ["10.40.0.2"]) == [])
+    // A second network that is not internal makes Docker forward again.
+    #expect(try intercepted(on: [inner, shared], local: [], addresses: ["10.40.0.2"]) == [])
+  }
+
   @Test(arguments: testSeeds(5)) func updatesEqualAFreshComputation(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     func draw(_ count: Int) -> Int { Int.random(in: 0..<count, using: &random) }

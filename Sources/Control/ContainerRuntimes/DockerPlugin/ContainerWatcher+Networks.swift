@@ -69,6 +69,10 @@ extension ContainerWatcher {
         name, subnet: await networks.subnet(of: found.Id)?.subnet)
       network.priority = endpoint.GwPriority ?? 0
       (network.isInternal, network.hasIPv6) = (found.Internal == true, found.EnableIPv6 == true)
+      if network.isInternal {
+        // Intercepting names is right with every version, so an unknown version counts as old.
+        network.blocksForwarding = isEngineUp ? try await !hasVersion([26, 1, 3]) : true
+      }
       for link in endpoint.Links ?? [] {
         let parts: [Substring] = link.lowercased().split(separator: ":")
         if parts.count == 2 { network.links[String(parts[1])] = String(parts[0]) }

@@ -188,7 +188,10 @@ package actor ContainerWatcher {
   func hasVersion(_ wanted: [Int]) async throws -> Bool {
     if engineVersion == nil {
       let reply: JSONValue? = try await engine.fetch("/version")
-      engineVersion = reply?["Version"].string?.split(separator: ".").compactMap { Int($0) }
+      // Debian appends to the last number, as in 26.1.5+dfsg1.
+      engineVersion = reply?["Version"].string?.split(separator: ".").compactMap {
+        Int($0.prefix(while: \.isNumber))
+      }
     }
     return engineVersion?.lexicographicallyPrecedes(wanted) == false
   }

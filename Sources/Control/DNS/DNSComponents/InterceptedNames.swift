@@ -18,8 +18,9 @@ struct Interception: Codable, Equatable {
 ///
 /// Docker knows only local containers. It therefore answers from the wrong network if the right one
 /// has the name only on another host, and answers a service's name with a replica. It also forwards
-/// unknown names to Weft only if the container has Weft's resolver. All other names stay with
-/// Docker, and so resolve while weftd is down (docs/internals/decisions/053-intercepted-names.md).
+/// unknown names to Weft only if the container has Weft's resolver, and in older versions not from
+/// internal networks. All other names stay with Docker, and so resolve while weftd is down
+/// (docs/internals/decisions/053-intercepted-names.md).
 struct InterceptedNames {
   private struct Container: Equatable {
     let networking: DockerNetworking
@@ -33,6 +34,8 @@ struct InterceptedNames {
   private struct Group: Hashable {
     let networks: [DockerNetworking.Network]
     let server: UnderlayAddress?
+
+    var blocksForwarding: Bool { !networks.isEmpty && networks.allSatisfy(\.blocksForwarding) }
   }
 
   /// What determines a container's intercepted names. Replicas share one.
@@ -89,12 +92,16 @@ struct InterceptedNames {
 
   var problems: [Problem] {
     guard let first: String = overflowing.min() else { return [] }
+    let advice: String =
+      containers[first]?.group.blocksForwarding == true
+      ? "upgrade Docker to 26.1.3 or newer, which forwards DNS queries from internal networks"
+      : "create the container after `eval $(weft env)`, or give it fewer networks"
     return [
       Problem(
         .tooManyNames,
         "the networks of the container \(first) have more than \(Self.countMax) names that Docker "
           + "cannot resolve, counting NAME.NETWORK, so some fail or lead to another network; "
-          + "create the container after `eval $(weft env)`, or give it fewer networks")
+          + advice)
     ]
   }
 
@@ -217,8 +224,10 @@ struct InterceptedNames {
     }
   }
 
+  /// Whether Docker forwards the queries for unknown names to Weft's resolver.
   private func hasResolver(_ group: Group) -> Bool {
-    group.server.map { $0.ipv4 == OverlayDNS.resolverAddress } ?? isResolverDefault
+    guard !group.blocksForwarding else { return false }
+    return group.server.map { $0.ipv4 == OverlayDNS.resolverAddress } ?? isResolverDefault
   }
 
   /// With Weft's resolver and one network, Docker gets only the names of services wrong.
