@@ -69,8 +69,10 @@ class Machine:
         return json.loads(text) if text else None
 
     def remove_containers_and_networks(self) -> None:
-        in_parallel(lambda one: self.docker("DELETE", f"/containers/{one['Id']}?force=1"),
-                    self.docker("GET", "/containers/json?all=1"))
+        # One at a time: older Dockers can miscount a network's endpoints, and then refuse to remove
+        # the network (moby/moby#42119).
+        for container in self.docker("GET", "/containers/json?all=1"):
+            self.docker("DELETE", f"/containers/{container['Id']}?force=1")
         for network in self.docker("GET", "/networks"):
             if network["Name"] not in ("bridge", "host", "none", LOCAL_BRIDGE, "docker_gwbridge"):
                 self.docker("DELETE", f"/networks/{network['Id']}")
