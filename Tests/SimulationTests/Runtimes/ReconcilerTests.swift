@@ -122,6 +122,22 @@ import Testing
     #expect(dispatcher?.addresses?.containerAddresses.map(\.name) == ["db"])
   }
 
+  /// During the pause, weftd corrects the mark of the original, of the replacement, or of both.
+  @Test(arguments: [[Updater.portainer], [.portainerForm], [.portainer, .portainerForm]], 2...5)
+  func aReplacementKeepsTheAddressWhenMarksAreCorrected(tools: [Updater], pauseAt: Int) throws {
+    // A duplicate has its own address, but asks for that of the original.
+    let duplicate = DockerCall.create(name: "db", application: "db", policy: "no", from: .form)
+    send([.inspect(container: run("web")), duplicate, .start(container: 1)])
+    let address = try #require(docker.containers[1]?.run?.address)
+    #expect(docker.containers[1]?.endpoint?.address != address)
+    for tool in tools {
+      var calls = tool.calls(replacing: try #require(docker.all.last), by: docker.createdCount)
+      if tool == tools.last { calls.insert(.pause(milliseconds: 3000), at: pauseAt) }
+      send(calls)
+      #expect(docker.all.last?.run?.address == address)
+    }
+  }
+
   @Test(arguments: [true, false])
   func aCopyOfAContainerThatTheProxyOnlyConnectedGetsItsOwnAddress(isProxied: Bool) {
     docker.perform(

@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct ToolHistoryTests {
   private static let environment: [String: String] = ProcessInfo.processInfo.environment
-  private static let knownSeeds: [UInt64] = [1, 2, 3]
+  private static let knownSeeds: [UInt64] = [1, 2, 3, 382_456_797, 382_456_804]
 
   private func play(_ seed: UInt64, defect: SimulatedAdapter.Defect? = nil) throws -> ToolHistory {
     let version: Int? = Int(Self.environment["WEFT_DOCKER_VERSION"] ?? "")

@@ -21,6 +21,8 @@ package struct AddressHistory: Sendable {
     /// The `mark` and the `image` at the container's removal.
     fileprivate var finalMark: IPv4Address?
     fileprivate var finalImage: String?
+    /// The container's `mark` before weftd corrected it. A tool may still have a copy of that mark.
+    fileprivate var formerMark: IPv4Address?
     /// Increases with the time of the last use. The address with the lowest value is reused first.
     fileprivate var sequence: UInt64 = 0
     /// Whether Docker asks for the address because of the proxy's mark, rather than for `--ip`.
@@ -45,6 +47,7 @@ package struct AddressHistory: Sendable {
     fileprivate var keys: [Key] {
       let optional: [Key?] = [
         container.map { .container($0.id) }, currentName.map(Key.name), mark.map(Key.mark),
+        formerMark.map(Key.formerMark),
       ]
       return optional.compactMap(\.self) + [.holder(holder)]
     }
@@ -76,6 +79,7 @@ package struct AddressHistory: Sendable {
     case container(String)
     case name(String)
     case mark(IPv4Address)
+    case formerMark(IPv4Address)
     case holder(String)
   }
 
@@ -241,9 +245,10 @@ package struct AddressHistory: Sendable {
     let previous: ContainerAddress? = entry.container
     if previous?.id != container.id {
       if previous?.name != container.name { evict(address) }
-      (entry.name, entry.finalName) = (container.name, nil)
-    } else if previous?.name != container.name {
-      entry.name = previous?.name
+      (entry.name, entry.finalName, entry.formerMark) = (container.name, nil, nil)
+    } else {
+      if previous?.name != container.name { entry.name = previous?.name }
+      if let old = previous?.outdatedMark, old != container.outdatedMark { entry.formerMark = old }
     }
     (entry.prefix, entry.container) = (container.prefix, container)
     entry.isMarked = container.recognition == .mark

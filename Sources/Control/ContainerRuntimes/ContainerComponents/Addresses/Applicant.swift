@@ -46,7 +46,8 @@ struct Applicant {
     if let own, own.container?.isProvisional != true || own.name == name { return own }
     // Some tools rename a container, and then copy it under the former name.
     let replaced: [AddressHistory.Entry] =
-      originals(in: history).filter { $0.name == name } + entries(with: .name(name), in: history)
+      (originals(in: history) + markedEntries(in: history)).filter { $0.name == name }
+      + entries(with: .name(name), in: history)
     if let entry = AddressHistory.latest(of: replaced.filter { $0.container?.id != id }) ?? own {
       return entry
     }
@@ -63,19 +64,33 @@ struct Applicant {
   }
 
   /// The entries of the containers, present or removed, whose mark has the address of the wish.
+  /// A mark from before a correction counts only for the container that the applicant replaces.
   private func originals(in history: AddressHistory) -> [AddressHistory.Entry] {
-    wish.address.map { entries(with: .mark($0), in: history) } ?? []
+    guard let address: IPv4Address = wish.address else { return [] }
+    return entries(with: .mark(address), in: history)
+      + entries(with: .formerMark(address), in: history).filter { $0.name == name }
+  }
+
+  /// The entry of the address in the applicant's mark, if a marked container has that address.
+  /// A copy's mark may be corrected while its original keeps the outdated one.
+  private func markedEntries(in history: AddressHistory) -> [AddressHistory.Entry] {
+    guard wish.mark != nil, let entry = wish.address.flatMap({ history.entries[$0] }),
+      entry.container?.recognition == .mark, isInPool(entry)
+    else { return [] }
+    return [entry]
   }
 
   private func entries(
     with key: AddressHistory.Key, in history: AddressHistory
   ) -> [AddressHistory.Entry] {
-    history.entries(with: key).filter {
-      $0.isOfDockerNetwork && pool.subnet.contains($0.prefix.address)
-        && $0.prefix.length <= pool.range.length
-        // The network may have been created again with another range.
-        && ($0.container != nil || pool.range.contains($0.prefix.address))
-    }
+    history.entries(with: key).filter(isInPool)
+  }
+
+  private func isInPool(_ entry: AddressHistory.Entry) -> Bool {
+    entry.isOfDockerNetwork && pool.subnet.contains(entry.prefix.address)
+      && entry.prefix.length <= pool.range.length
+      // The network may have been created again with another range.
+      && (entry.container != nil || pool.range.contains(entry.prefix.address))
   }
 }
 
