@@ -138,6 +138,15 @@ import Testing
     }
   }
 
+  @Test func aLaterDuplicateLeavesTheAddressOfAnArchivedOneAlone() throws {
+    let duplicate = DockerCall.create(name: "db", application: "db", policy: "no", from: .form)
+    send([.inspect(container: run("web")), duplicate, .start(container: 1)])
+    let address = try #require(docker.containers[1]?.run?.address)
+    send([.stop(container: 1), .pause(milliseconds: 130_000)])
+    send([.rename(container: 1, name: "archive"), duplicate, .start(container: 2)])
+    #expect(try #require(docker.containers[2]?.run?.address) != address)
+  }
+
   @Test(arguments: [true, false])
   func aCopyOfAContainerThatTheProxyOnlyConnectedGetsItsOwnAddress(isProxied: Bool) {
     docker.perform(

@@ -21,7 +21,8 @@ package struct AddressHistory: Sendable {
     /// The `mark` and the `image` at the container's removal.
     fileprivate var finalMark: IPv4Address?
     fileprivate var finalImage: String?
-    /// The container's `mark` before weftd corrected it. A tool may still have a copy of that mark.
+    /// The container's `mark` before weftd corrected it, which a tool that is replacing the
+    /// container may have copied. Expires after one to two minutes.
     fileprivate var formerMark: IPv4Address?
     /// Increases with the time of the last use. The address with the lowest value is reused first.
     fileprivate var sequence: UInt64 = 0
@@ -104,6 +105,8 @@ package struct AddressHistory: Sendable {
   private var starting: [String: ContainerStartRequest] = [:]
   /// The keys of `starting` that the next `trim` removes.
   private var expiring: Set<String> = []
+  /// The addresses whose `formerMark` the next `trim` removes.
+  private var expiringMarks: [IPv4Address] = []
   private var changed: Set<IPv4Address> = []
   private var changedContainers: [IPv4Address: ContainerAddress?] = [:]
   /// The containers whose mark names an address that is no longer theirs.
@@ -230,6 +233,11 @@ package struct AddressHistory: Sendable {
   package mutating func trim(isAllocated: (IPv4Address) -> Bool) {
     for holder in expiring { starting[holder] = nil }
     expiring = Set(starting.keys)
+    for var entry in expiringMarks.compactMap({ entries[$0] }) {
+      entry.formerMark = nil
+      set(entry, at: entry.prefix.address)
+    }
+    expiringMarks = entries.compactMap { $1.formerMark == nil ? nil : $0 }
     guard entries.count > Self.countMax else { return }
     let ended: [Entry] = entries.filter { $1.container == nil && !isAllocated($0) }.values
       .sorted { $0.sequence < $1.sequence }

@@ -71,8 +71,8 @@ struct Applicant {
       + entries(with: .formerMark(address), in: history).filter { $0.name == name }
   }
 
-  /// The entry of the address in the applicant's mark, if a marked container has that address.
-  /// A copy's mark may be corrected while its original keeps the outdated one.
+  /// The entry at the address that the applicant's mark names. It finds the original if only the
+  /// copy's mark was corrected.
   private func markedEntries(in history: AddressHistory) -> [AddressHistory.Entry] {
     guard wish.mark != nil, let entry = wish.address.flatMap({ history.entries[$0] }),
       entry.container?.recognition == .mark, isInPool(entry)
