@@ -69,10 +69,7 @@ extension ContainerWatcher {
         name, subnet: await networks.subnet(of: found.Id)?.subnet)
       network.priority = endpoint.GwPriority ?? 0
       (network.isInternal, network.hasIPv6) = (found.Internal == true, found.EnableIPv6 == true)
-      if network.isInternal {
-        // Intercepting names is right with every version, so an unknown version counts as old.
-        network.blocksForwarding = isEngineUp ? try await !hasVersion([26, 1, 3]) : true
-      }
+      if network.isInternal { network.blocksForwarding = await !forwardsFromInternalNetworks() }
       for link in endpoint.Links ?? [] {
         let parts: [Substring] = link.lowercased().split(separator: ":")
         if parts.count == 2 { network.links[String(parts[1])] = String(parts[0]) }
@@ -80,6 +77,15 @@ extension ContainerWatcher {
       described.append(network)
     }
     return described
+  }
+
+  /// Intercepting names is right with every Docker, so an unknown version counts as an old one.
+  private func forwardsFromInternalNetworks() async -> Bool {
+    guard isEngineUp else { return false }
+    do { return try await hasVersion([26, 1, 3]) } catch {
+      log(error, in: "version")
+      return false
+    }
   }
 
   /// Covers the networks in which containers have run, so that the status never waits for Docker.

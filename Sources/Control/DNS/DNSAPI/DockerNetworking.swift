@@ -11,9 +11,8 @@ package struct DockerNetworking: Equatable, Sendable {
     /// The endpoint's `gw-priority`.
     package var priority: Int = 0
     package var isInternal: Bool = false
-    /// Whether Docker's DNS server may drop the queries that it cannot answer itself, if the
-    /// container has only such networks. Docker's fix for CVE-2024-29018 does so on internal
-    /// networks until version 26.1.3, and distributions have backported that fix.
+    /// True for an internal network before Docker 26.1.3. With its fix for CVE-2024-29018, that
+    /// Docker forwards no DNS queries of a container whose networks are all internal.
     package var blocksForwarding: Bool = false
     package var hasIPv6: Bool = false
     /// The container's `--link` targets by alias, in lower case.
