@@ -670,7 +670,7 @@ let upperTests: [Target] = [
       "APICore", "ContainerRuntimeAPI", "DNSAPI", "Discovery", "DockerProxy", "IPAMAPI", "Inet",
       "Queries",
     ]),
-  tests("APIClientTests", ["APIClient", "APICore", "HTTP", "MeshAPI"]),
+  tests("APIClientTests", ["APIClient", "APICore", "DockerClient", "HTTP", "MeshAPI"]),
   tests(
     "APITests",
     [

@@ -2,6 +2,7 @@
 
 package import APICore
 import FoundationEssentials
+import Glibc
 import HTTP
 
 // The one client for the Docker Engine API, for the daemon, the proxy and the command line.
@@ -64,7 +65,10 @@ package struct DockerClient: Sendable {
         method, path, body == nil ? [] : [("Content-Type", "application/json")],
         body: try body.map { Array(try JSONCoding.compact($0)) })
     } catch {
-      throw DockerError(502, "Docker does not answer \(method) \(path) at \(socketPath): \(error)")
+      let failure = error as? HTTPExchange.Failure
+      throw DockerError(
+        502, "Docker does not answer \(method) \(path) at \(socketPath): \(error)",
+        hasNoListener: failure == .system(ENOENT) || failure == .system(ECONNREFUSED))
     }
     guard answer.status >= 300, answer.status != 304 else { return answer.body }
     let said: JSONValue? = try? JSONCoding.decode(JSONValue.self, from: Data(answer.body))

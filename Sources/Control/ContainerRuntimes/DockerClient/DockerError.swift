@@ -6,9 +6,12 @@ package struct DockerError: Error {
   package let status: Int
   /// Docker clients show this message verbatim.
   package let message: String
+  /// Whether the socket is missing, or no process listens on it.
+  package let hasNoListener: Bool
 
-  package init(_ status: Int, _ message: String) {
+  package init(_ status: Int, _ message: String, hasNoListener: Bool = false) {
     self.status = status
     self.message = message
+    self.hasNoListener = hasNoListener
   }
 }

@@ -222,8 +222,9 @@ extension DockerClient {
     } catch {
       throw ServiceError(
         .unavailable,
-        "Docker does not answer as expected on \(socketPath); start it, or set docker.engine "
-          + "(\(error.message))")
+        error.hasNoListener
+          ? "nothing listens on \(socketPath); start Docker, or set docker.engine"
+          : "a request to Docker has failed: \(error.message)")
     }
   }
 }
