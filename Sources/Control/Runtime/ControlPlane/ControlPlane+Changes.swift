@@ -14,7 +14,7 @@ extension ControlPlane {
   ) throws(ControlPlaneError) -> Value {
     if isStopping { throw .stopping }
     defer { settle() }
-    return try dispatch(body)
+    return try dispatcher.dispatch(body)
   }
 
   /// For results and notifications, which have no client to refuse.
@@ -29,7 +29,7 @@ extension ControlPlane {
     if isStopping { throw .stopping }
     let value: Value
     var changes: [StoreChange] = []
-    do throws(ControlPlaneError) { value = try dispatch(body) } catch {
+    do throws(ControlPlaneError) { value = try dispatcher.dispatch(body) } catch {
       settle()
       throw error
     }
@@ -39,10 +39,13 @@ extension ControlPlane {
     try await waitUntilSaved(including: changes)
     return value
   }
+}
 
-  private func dispatch<Value>(
+extension Dispatcher {
+  /// Outside of the actor, where Swift 6.2 would report a data race on `body`.
+  fileprivate func dispatch<Value>(
     _ body: (Dispatcher, inout EventOutbox) throws(ControlPlaneError) -> Value
   ) throws(ControlPlaneError) -> Value {
-    try dispatcher.run { outbox throws(ControlPlaneError) in try body(dispatcher, &outbox) }
+    try run { outbox throws(ControlPlaneError) in try body(self, &outbox) }
   }
 }
