@@ -6,7 +6,8 @@ package struct DockerError: Error {
   package let status: Int
   /// Docker clients show this message verbatim.
   package let message: String
-  /// Whether the socket is missing, or no process listens on it.
+  /// Whether connecting to Docker's Unix socket failed with `ENOENT` or `ECONNREFUSED`. After a
+  /// timeout or an HTTP error Docker may be running, so a message must not advise starting Docker.
   package let hasNoListener: Bool
 
   package init(_ status: Int, _ message: String, hasNoListener: Bool = false) {

@@ -42,7 +42,10 @@ extension ControlPlane {
 }
 
 extension Dispatcher {
-  /// Outside of the actor, where Swift 6.2 would report a data race on `body`.
+  /// Like `run`, but also passes the dispatcher to `body`.
+  ///
+  /// As a method of `ControlPlane`, this function does not compile with Swift 6.2, which the arm64
+  /// build uses: that compiler wrongly reports a data race on `body`.
   fileprivate func dispatch<Value>(
     _ body: (Dispatcher, inout EventOutbox) throws(ControlPlaneError) -> Value
   ) throws(ControlPlaneError) -> Value {
