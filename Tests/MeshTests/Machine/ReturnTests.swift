@@ -72,6 +72,59 @@ import Testing
     #expect(10..<18 ~= network.notes(2, "connection added").count)
   }
 
+  /// Returns a bench that has redialled host 2 once, after host 2 closed a working connection.
+  private func benchAwaitingARestart() throws -> MachineBench {
+    var bench = MachineBench()
+    bench.give(.connect([MachineNetwork.target(2)], isReplacing: false))
+    let first = try #require(bench.dials.first)
+    bench.answer(2, first)
+    bench.beat(on: first.link)
+    try bench.say(.overlayControl, [0, 1], on: first.link)
+    bench.wait(.seconds(5))
+    bench.give(.closed(first.link, reason: "reset"))
+    bench.wait(.milliseconds(10))
+    try #require(bench.dials.count == 2)
+    return bench
+  }
+
+  @Test func lostSYNToARestartingPeerCostsAFractionOfASecond() throws {
+    var bench = try benchAwaitingARestart()
+    bench.give(.dialFailed(bench.dials[1].link, reason: "refused"))
+    bench.wait(.milliseconds(125))
+    try #require(bench.dials.count == 4)
+    #expect(bench.closed.contains(bench.dials[2].link))
+    bench.answer(2, bench.dials[3])
+    bench.wait(.seconds(1))
+    #expect(bench.dials.count == 4 && !bench.closed.contains(bench.dials[3].link))
+  }
+
+  @Test func silentPeerIsSoonLeftToTheTimeoutOfTheTransport() throws {
+    var bench = try benchAwaitingARestart()
+    bench.give(.dialFailed(bench.dials[1].link, reason: "refused"))
+    bench.wait(.seconds(9))
+    // After 100, 200, 400 and 800 ms.
+    #expect(bench.dials.dropFirst(2).count { bench.closed.contains($0.link) } == 4)
+    #expect(bench.dials.count == 7)
+  }
+
+  @Test func distantPeerHasTimeToAnswerAFastRetry() throws {
+    var bench = try benchAwaitingARestart()
+    bench.wait(.milliseconds(300))
+    bench.give(.dialFailed(bench.dials[1].link, reason: "refused"))
+    bench.wait(.milliseconds(550))
+    #expect(bench.dials.count == 3 && !bench.closed.contains(bench.dials[2].link))
+  }
+
+  @Test func slowHandshakeWithARestartedPeerIsNotAbandoned() throws {
+    var bench = try benchAwaitingARestart()
+    bench.give(.dialFailed(bench.dials[1].link, reason: "refused"))
+    bench.wait(.milliseconds(10))
+    let dial = bench.dials[2]
+    bench.give(.dialed(dial.link, remote: dial.address, local: MachineNetwork.address(1)))
+    bench.wait(.seconds(2))
+    #expect(bench.dials.count == 3 && !bench.closed.contains(dial.link))
+  }
+
   @Test func lostPeerThatStillHasTheOldConnectionIsDialledAgain() throws {
     var bench = MachineBench()
     _ = bench.join(2)

@@ -2,12 +2,14 @@
 
 import Inet
 
-/// Decides which addresses to dial and when. Its only outputs are `MeshEffect.dial` and log lines.
+/// Decides which addresses to dial and when. It only dials, abandons dials and logs.
 struct DialMachine: Sendable {
   private(set) var scheduler: DialScheduler
   /// Whether `dialDueCandidates` needs to run.
   private(set) var isPlanNeeded: Bool = false
   /// The time of the next connection attempt, if scheduled.
+  private var nextDialAt: MeshInstant?
+  /// When the next attempt begins or times out, whichever is first.
   private(set) var deadline: MeshInstant?
   private var discoveryPacer = DiscoveryPacer()
   /// The cached result of `discover()`; nil if stale.
@@ -122,6 +124,10 @@ struct DialMachine: Sendable {
   mutating func dialDueCandidates(
     answering: [UnderlaySocketAddress], _ mesh: MeshView, _ context: inout MeshContext
   ) {
+    for session in scheduler.takeOverdue(now: mesh.now) where mesh.connections[session] == nil {
+      context.effects.append(.close(session))
+      dialFailed(session, reason: "timed out: nothing answers at that address", mesh, &context)
+    }
     isPlanNeeded = false
     if discoveredAddresses == nil, mesh.options.hasDiscovery {
       discoveredAddresses = discover(mesh)
@@ -138,12 +144,13 @@ struct DialMachine: Sendable {
       discoveryPacer.recordDial()
       context.effects.append(.dial(session, address))
     }
-    deadline = scheduler.nextDeadline(limits(mesh, context))
+    nextDialAt = scheduler.nextDeadline(limits(mesh, context))
+    deadline = nextDialAt.earlier(scheduler.connectDeadline)
   }
 
   /// Whether discovered addresses are waiting for the pacer's next round.
   func hasDiscoveryBacklog(_ context: MeshContext) -> Bool {
-    context.isPaced && deadline != nil && deadline == discoveryPacer.resumesAt
+    context.isPaced && nextDialAt != nil && nextDialAt == discoveryPacer.resumesAt
   }
 
   /// Excludes unanswered TCP connects, which are common behind NAT, and sessions that are stuck.

@@ -51,6 +51,8 @@ struct DialScheduler: Sendable {
     var isUserMade: Bool
     /// Enables fast redialling after the peer closes an established connection, as on a restart.
     var fastConvergence = FastConvergenceWindow()
+    /// When to abandon the TCP connect of a fast retry; nil leaves the timeout to the transport.
+    var connectDeadline: MeshInstant?
 
     /// Whether a dial at `time` bypasses the pacer: the address is configured, or its peer may be
     /// restarting.
@@ -63,6 +65,8 @@ struct DialScheduler: Sendable {
   static let discoveredCountMax = 1024
   /// The maximum number of concurrent connection attempts.
   static let dialingCountMax = 64
+  /// The timeouts of fast retries. After the upper bound the kernel repeats a SYN (RFC 6298).
+  private static let connectTimeouts: Range<Duration> = .milliseconds(100)..<Duration.seconds(1)
 
   /// The port for configured peer addresses that specify none.
   private let port: UInt16
@@ -180,6 +184,23 @@ struct DialScheduler: Sendable {
     return next
   }
 
+  /// Returns when to call `takeOverdue`.
+  var connectDeadline: MeshInstant? {
+    candidates.values.lazy.compactMap {
+      if case .dialing = $0.phase { $0.connectDeadline } else { nil }
+    }.min()
+  }
+
+  /// Returns each attempt once when its connect deadline has passed, even if TCP has connected.
+  mutating func takeOverdue(now: MeshInstant) -> [SessionIdentifier] {
+    var overdue: [SessionIdentifier] = []
+    for (address, candidate) in candidates where candidate.connectDeadline.isDue(now) {
+      candidates[address]?.connectDeadline = nil
+      if case .dialing(let session) = candidate.phase { overdue.append(session) }
+    }
+    return overdue.sorted { $0.number < $1.number }
+  }
+
   var dialingCount: Int {
     candidates.values.count {
       if case .dialing = $0.phase { true } else { false }
@@ -275,15 +296,23 @@ struct DialScheduler: Sendable {
   }
 
   /// Schedules a fast retry if the peer may be restarting, and returns whether it did.
+  ///
+  /// A starting peer loses packets while it reconfigures its interface. To avoid the kernel's wait
+  /// after a lost SYN, the retry times out after twice the duration of the failed attempt.
   mutating func retrySoon(
     _ address: UnderlaySocketAddress, problem: String, now: MeshInstant
   ) -> Bool {
-    guard let pause = candidates[address]?.fastConvergence.pause(parts: 16, now: now) else {
-      return false
-    }
-    candidates[address]?.problem = problem
-    candidates[address]?.interval = Backoff.first
-    candidates[address]?.phase = .waiting(until: now.advanced(by: pause))
+    guard var candidate = candidates[address],
+      let pause = candidate.fastConvergence.pause(parts: 16, now: now)
+    else { return false }
+    let timeout: Duration = max(
+      Self.connectTimeouts.lowerBound, candidate.scheduledAt.duration(to: now) * 2)
+    candidate.problem = problem
+    candidate.interval = Backoff.first
+    candidate.phase = .waiting(until: now.advanced(by: pause))
+    candidate.connectDeadline =
+      Self.connectTimeouts.contains(timeout) ? now.advanced(by: pause + timeout) : nil
+    candidates[address] = candidate
     return true
   }
 
@@ -303,6 +332,7 @@ struct DialScheduler: Sendable {
     guard var candidate = candidates[address] else { return }
     defer { candidates[address] = candidate }
     candidate.problem = problem
+    candidate.connectDeadline = nil
     let age = candidate.scheduledAt.duration(to: now)
     if isFinal {
       candidate.phase = .waiting(until: nil)
