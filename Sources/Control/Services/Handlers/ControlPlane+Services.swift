@@ -18,6 +18,8 @@ package import ServiceAPI
 internal import ServiceComponents
 
 extension ControlPlane {
+  private static let hostAddressTimeout: Duration = .seconds(10)
+
   package func balancedServices() -> [BalancedServiceReport] {
     let view: ClusterView = dispatcher.cluster.replicator.currentView
     return dispatcher.cluster.balancer.reports.map { report in
@@ -54,9 +56,19 @@ extension ControlPlane {
         try dispatcher.replace(service, mayDiffer: !isNew)
       }
     }
+    await waitForHostAddress(toPublish: try balancedService(service.name).service)
     try await waitForFirewall()
     try await waitUntilSaved()
     return try balancedService(service.name)
+  }
+
+  /// Published ports refuse connections until the host has an address in the service's subnet.
+  /// A timeout is no error: the service exists, and the status reports the missing address.
+  private func waitForHostAddress(toPublish service: BalancedService) async {
+    guard !service.publish.isEmpty, let subnet: IPv4Prefix = service.prefix?.subnet else { return }
+    try? await wait(for: "the host's address in \(subnet)", timeout: Self.hostAddressTimeout) {
+      !$0.hostAddresses.isAllocating(in: subnet)
+    }
   }
 
   private func create(_ service: BalancedService) async throws(ControlPlaneError) {

@@ -66,6 +66,11 @@ package final class HostAddressController: Component {
   /// Whether a service, export or import may depend on an address.
   package var hasClaims: Bool { !claims.isEmpty }
 
+  /// Whether the first attempt to take an address for a claim is still pending.
+  package func isAllocating(in subnet: IPv4Prefix) -> Bool {
+    allocations[subnet].map { $0.lastError == nil } ?? false
+  }
+
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
     case .attachedContainer(let port, let container):
