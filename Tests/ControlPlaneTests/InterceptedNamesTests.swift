@@ -140,6 +140,24 @@ import Testing
     #expect(try intercepted(on: [inner, shared], local: [], addresses: ["10.40.0.2"]) == [])
   }
 
+  @Test func reverseLookupsOfOtherHostsBypassADockerThatForwardsNothing() throws {
+    var registry = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: testSeed()))
+    var peer = NameRegistry(name: PeerName(bits: 2), random: SeededGenerator(seed: testSeed()))
+    try registry.add("db.weave.local", try #require(IPv4Address("10.40.0.2")), for: "own")
+    try peer.add("db.weave.local", try #require(IPv4Address("10.40.0.9")), for: "remote")
+    try peer.add("db.weave.local", try #require(IPv4Address("10.41.0.9")), for: "foreign")
+    registry.acceptEntries(of: [peer.name])
+    for one in peer.takeGossipPayloads(wallClock: 1) {
+      _ = try registry.handle(one.payload, on: one.channel, by: .broadcast, wallClock: 1)
+    }
+    var (names, outbox, inner) = (InterceptedNames(), EventOutbox(), own)
+    inner.blocksForwarding = true
+    names.record(
+      DockerNetworking(networks: [inner], servers: resolver), of: "web", behind: ["veth"])
+    let taken = try #require(names.take(from: registry, &outbox)?["veth"])
+    #expect(taken.names.filter { $0.hasSuffix("arpa") } == ["9.0.40.10.in-addr.arpa"])
+  }
+
   @Test(arguments: testSeeds(5)) func updatesEqualAFreshComputation(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     func draw(_ count: Int) -> Int { Int.random(in: 0..<count, using: &random) }

@@ -307,8 +307,21 @@ struct InterceptedNames {
         unknown += network.links.filter { names.contains($1) && !own.contains($1) }.keys
       }
     }
-    return Interception(
-      names: wrong.sorted() + unknown.sorted { ($0.count, $0) < ($1.count, $1) }, pins: pins)
+    var names: [String] = wrong.sorted() + unknown.sorted { ($0.count, $0) < ($1.count, $1) }
+    if order.allSatisfy(\.blocksForwarding), names.count < Self.countMax {
+      names += reverseNames(of: known, in: order, registry).prefix(Self.countMax - names.count)
+    }
+    return Interception(names: names, pins: pins)
+  }
+
+  /// Returns the `in-addr.arpa` names of other hosts' containers. `names` parallels `networks`.
+  private func reverseNames(
+    of names: [Set<String>], in networks: [DockerNetworking.Network], _ registry: NameRegistry
+  ) -> [String] {
+    let addresses: [IPv4Address] = zip(names, networks).flatMap { names, network in
+      names.flatMap(registry.addressesOnOtherHosts).filter { network.subnet?.contains($0) == true }
+    }
+    return Set(addresses).sorted().map { String(DomainName(reverse: $0).description.dropLast()) }
   }
 
   private func isShared(

@@ -145,11 +145,15 @@ extension NameRegistry {
 
   /// Whether a container of another host has a name, relative to the zone, in one of the subnets.
   public func isOnOtherHost(_ text: String, in subnets: [IPv4Prefix]) -> Bool {
+    let addresses: Set<IPv4Address> = addressesOnOtherHosts(of: text)
+    return subnets.contains { addresses.contains(where: $0.contains) }
+  }
+
+  /// Returns the addresses of other hosts' containers that have a name, relative to the zone.
+  public func addressesOnOtherHosts(of text: String) -> Set<IPv4Address> {
     let hostname: String = "\(text).\(table.zone.domain)".lowerCasedName
     let live = entriesOfName[hostname, default: []].filter { $0.isLive && $0.origin != name }
-    let addresses: Set<IPv4Address> = retainedAddresses[hostname, default: []].union(
-      live.map(\.address))
-    return subnets.contains { addresses.contains(where: $0.contains) }
+    return retainedAddresses[hostname, default: []].union(live.map(\.address))
   }
 
   func relative(_ hostnames: [String]) -> Set<String> {

@@ -96,8 +96,9 @@ package struct DNSRedirect: Equatable, Sendable {
     let labels: [Substring.UTF8View] = name.split(separator: ".").map(\.utf8)
     guard name.utf8.count < 200, labels.allSatisfy({ $0.count < 64 }) else { return [] }
     let wire: [UInt8] = labels.flatMap { [UInt8($0.count)] + $0 } + [0]
-    // A dotted name may also exist in the public DNS, so only its A and AAAA queries match.
-    let types: [[UInt8]] = labels.count > 1 ? [[0, 1], [0, 28]] : [[]]
+    // A dotted name may also exist in the public DNS, so only its A and AAAA queries match, or PTR.
+    let types: [[UInt8]] =
+      name.hasSuffix(".in-addr.arpa") ? [[0, 12]] : labels.count > 1 ? [[0, 1], [0, 28]] : [[]]
     // The question follows the headers of UDP and DNS (RFC 1035, section 4.1).
     return types.map { .transportText(wire + $0, offset: 8 + 12) }
   }
