@@ -58,4 +58,16 @@ import Testing
     attach(5, "10.32.0.5/12")
     #expect(host.replicas == [5] && host.parts.balancer.problems(hasFirewall: true).isEmpty)
   }
+
+  @Test func containersOfASeparateSubnetAreReportedUnlessTheyServeAnotherService() throws {
+    #expect(host.parts.balancer.problems(hasFirewall: true).isEmpty)
+    attach(3, "10.64.0.3/24")
+    let problems = host.parts.balancer.problems(hasFirewall: true).map(\.message)
+    #expect(host.parts.balancer.reports[0].replicas.isEmpty)
+    #expect(problems.count == 1 && problems[0].hasSuffix("web with --address net:10.64.0.0/24"))
+    try host.write(
+      .service, "www",
+      #"{"name":"www","address":"10.64.0.9/24","ports":["80"],"replicas":["app=web"]}"#)
+    #expect(host.parts.balancer.problems(hasFirewall: true).isEmpty)
+  }
 }

@@ -162,18 +162,10 @@ extension LoadBalancerController {
   /// See `ServiceFrontendPlan.stepCount`.
   var stepCount: Int { plan.stepCount }
 
-  /// Reports the services whose address is in none of their replicas' subnets.
   private var subnetProblem: String? {
-    let misplaced: [String] = catalog.reports.compactMap { name, report in
-      guard let address = report.service.prefix?.address,
-        let subnet = report.replicas.first.flatMap({ catalog.subnet(of: $0.address) }),
-        report.replicas.allSatisfy({ catalog.subnet(of: $0.address)?.contains(address) == false })
-      else { return nil }
-      return "\(name) with --address net:\(subnet)"
-    }
-    return misplaced.sorted().abridged.map {
-      "services are outside the subnet of their replicas, whose containers need a gateway to reach "
-        + "them; remove them and create \($0)"
+    catalog.misplacedServices.map { "\($0) with --address net:\($1)" }.sorted().abridged.map {
+      "services are outside the subnet of the containers that they select; if those containers "
+        + "should be the replicas, remove the services and create \($0)"
     }
   }
 

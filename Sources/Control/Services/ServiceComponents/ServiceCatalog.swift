@@ -65,9 +65,24 @@ struct ServiceCatalog {
   /// Returns the subnets of the containers that a service selects, whatever its address.
   mutating func replicaSubnets(of service: BalancedService) -> [IPv4Prefix] {
     _ = indexContainers()
-    let addresses: [IPv4Address] = service.selectors.flatMap { containers(matching: $0.mark) }
-    return Set(addresses.compactMap { subnet(of: $0) })
+    return Set(containers(selectedBy: service).compactMap { subnet(of: $0) })
       .sorted { ($0.address, $0.length) < ($1.address, $1.length) }
+  }
+
+  /// The services that select only containers of other subnets, each with one of those subnets.
+  var misplacedServices: [String: IPv4Prefix] {
+    lazy var serving = Set(reports.values.flatMap(\.replicas).map(\.address))
+    return reports.compactMapValues { report in
+      var selected: [IPv4Address] = report.replicas.map(\.address)
+      if selected.isEmpty {
+        // Another service's replicas probably belong to another project with the same labels.
+        selected = containers(selectedBy: report.service).filter { !serving.contains($0) }
+      }
+      guard let address: IPv4Address = report.service.prefix?.address,
+        selected.allSatisfy({ subnet(of: $0)?.contains(address) == false })
+      else { return nil }
+      return selected.min().flatMap(subnet(of:))
+    }
   }
 
   // MARK: Indices
@@ -136,6 +151,10 @@ struct ServiceCatalog {
       replicas: weights.sorted { $0.key < $1.key }.map {
         .init($0.key, weight: $0.value, state: state(of: $0.key, in: service))
       })
+  }
+
+  private func containers(selectedBy service: BalancedService) -> [IPv4Address] {
+    service.selectors.flatMap { containers(matching: $0.mark) }
   }
 
   private func containers(matching mark: ReplicaSelector.Criterion) -> [IPv4Address] {
