@@ -314,7 +314,8 @@ struct InterceptedNames {
     return Interception(names: names, pins: pins)
   }
 
-  /// Returns the `in-addr.arpa` names of other hosts' containers. `names` parallels `networks`.
+  /// Returns the names that PTR queries use for the named containers on other hosts, such as
+  /// `9.0.40.10.in-addr.arpa`. `names[i]` has the container names of `networks[i]`.
   private func reverseNames(
     of names: [Set<String>], in networks: [DockerNetworking.Network], _ registry: NameRegistry
   ) -> [String] {

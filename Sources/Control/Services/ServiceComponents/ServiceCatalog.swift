@@ -69,7 +69,8 @@ struct ServiceCatalog {
       .sorted { ($0.address, $0.length) < ($1.address, $1.length) }
   }
 
-  /// The services that select only containers of other subnets, each with one of those subnets.
+  /// The services whose virtual IP is outside the subnets of all containers that they select.
+  /// Maps each service's name to the subnet of one such container, which the status suggests.
   var misplacedServices: [String: IPv4Prefix] {
     lazy var serving = Set(reports.values.flatMap(\.replicas).map(\.address))
     return reports.compactMapValues { report in

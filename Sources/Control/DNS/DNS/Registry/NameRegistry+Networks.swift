@@ -149,7 +149,8 @@ extension NameRegistry {
     return subnets.contains { addresses.contains(where: $0.contains) }
   }
 
-  /// Returns the addresses of other hosts' containers that have a name, relative to the zone.
+  /// Returns the addresses that a name has on other hosts, including unreachable hosts.
+  /// `text` is the name without the domain: `db` for `db.weave.local`.
   public func addressesOnOtherHosts(of text: String) -> Set<IPv4Address> {
     let hostname: String = "\(text).\(table.zone.domain)".lowerCasedName
     let live = entriesOfName[hostname, default: []].filter { $0.isLive && $0.origin != name }

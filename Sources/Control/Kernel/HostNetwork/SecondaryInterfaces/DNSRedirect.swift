@@ -96,7 +96,8 @@ package struct DNSRedirect: Equatable, Sendable {
     let labels: [Substring.UTF8View] = name.split(separator: ".").map(\.utf8)
     guard name.utf8.count < 200, labels.allSatisfy({ $0.count < 64 }) else { return [] }
     let wire: [UInt8] = labels.flatMap { [UInt8($0.count)] + $0 } + [0]
-    // A dotted name may also exist in the public DNS, so only its A and AAAA queries match, or PTR.
+    // A dotted name may also exist in the public DNS, so only its A (1) and AAAA (28) queries
+    // match. The name of a reverse lookup matches only PTR (12) queries.
     let types: [[UInt8]] =
       name.hasSuffix(".in-addr.arpa") ? [[0, 12]] : labels.count > 1 ? [[0, 1], [0, 28]] : [[]]
     // The question follows the headers of UDP and DNS (RFC 1035, section 4.1).
