@@ -667,8 +667,8 @@ let upperTests: [Target] = [
   tests(
     "DockerProxyTests",
     [
-      "APICore", "ContainerRuntimeAPI", "DNSAPI", "Discovery", "DockerProxy", "IPAMAPI", "Inet",
-      "Queries",
+      "APICore", "ContainerRuntimeAPI", "DNSAPI", "Discovery", "DockerClient", "DockerProxy",
+      "IPAMAPI", "Inet", "Queries",
     ]),
   tests("APIClientTests", ["APIClient", "APICore", "DockerClient", "HTTP", "MeshAPI"]),
   tests(

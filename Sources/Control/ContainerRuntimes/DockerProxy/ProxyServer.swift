@@ -87,11 +87,23 @@ package struct ProxyServer {
         "the proxy has reached its limit of \(Self.sessionCountMax) connections; close some first")
     }
     do { return try client.connectAsPeer(to: settings.engineSocket) } catch {
-      let isDenied: Bool = error.code == EACCES || error.code == EPERM
-      throw DockerError(
-        isDenied ? 403 : 503,
-        "cannot connect to Docker at \(settings.engineSocket): \(error); "
-          + (isDenied ? "use sudo -E, or join the group of that socket" : "start Docker"))
+      throw Self.connectionError(code: error.code, path: settings.engineSocket)
+    }
+  }
+
+  /// Returns the response for an errno of connecting to Docker's socket.
+  static func connectionError(code: Int32, path: String) -> DockerError {
+    let problem: String = "cannot connect to Docker at \(path): \(Errno(code))"
+    switch code {
+    case EACCES, EPERM:
+      return DockerError(403, problem + "; use sudo -E, or join the group of that socket")
+    case ENOENT, ECONNREFUSED:
+      return DockerError(503, problem + "; start Docker")
+    case EAGAIN:
+      // A non-blocking Unix socket reports this if the listener's backlog is full (connect(2)).
+      return DockerError(503, problem + "; too many connections are waiting, so retry later")
+    default:
+      return DockerError(503, problem)
     }
   }
 
