@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Dispatch
 import Forwarding
 import Glibc
 import Inet
@@ -145,6 +146,12 @@ private final class DescriptorLimit {
 
   /// Fills gaps in the descriptor table so that the limits are exact.
   init() throws {
+    // Shortly after the process starts, a thread of Dispatch opens a timerfd. Once a timer has
+    // fired, that descriptor exists and cannot be mistaken for a leak.
+    let fired = DispatchSemaphore(value: 0)
+    DispatchQueue.global().asyncAfter(deadline: .now() + .milliseconds(1)) { fired.signal() }
+    fired.wait()
+
     let open = try DescriptorLimit.openNumbers()
     let highest = open.max() ?? 2
     while true {
