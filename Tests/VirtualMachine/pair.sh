@@ -42,20 +42,32 @@ send_patiently() {
   return 69
 }
 
+# A receiver that hears nothing waits until its machine is stopped, and its log would be lost. If a
+# longer wait ends without this report, the guest itself has hung.
+report_long_wait() {
+  sleep 120
+  echo "-- pktbench still runs after 120 s; its log and the NICs' counters:"
+  tail -n 20 /run/pktbench.log
+  cat /proc/net/dev
+}
+
 # SENDER'S-WAY NIC RECEIVER WAY NIC OPTION...
 try_between() {
-  local way=$1 nic=$2 receiver=$3 address=198.18.1.$((trial_number = trial_number + 1))
+  local way=$1 nic=$2 receiver=$3 address=198.18.1.$((trial_number = trial_number + 1)) reporter
   title="send by $1 on $2, $3 by $4 on $5"
   [ "$igb_queue_count" = 1 ] || title="$title with $igb_queue_count queues"
   is_wanted || return 0
   if [ "$WEFT_END" = receiver ]; then way=$4 nic=$5; fi
   shift 5
   take_nic "$way" "$nic"
+  report_long_wait &
+  reporter=$!
   if [ "$WEFT_END" = receiver ]; then
     pktbench "$receiver" "$port" --address "$address" --once --json /run/run.json
   else
     send_patiently "$port" --to "$address" --count $frame_count --json /run/run.json "$@"
   fi >/run/pktbench.log 2>&1 || fail "pktbench has ended with $?"
+  kill "$reporter" 2>/dev/null || true
   grep -v 'a second$' /run/pktbench.log
   jq -e --argjson count $frame_count --argjson queues "$igb_queue_count" '.runs[0]
     | .forth.sent == $count and .void == null and ([.forth, .back // empty]
