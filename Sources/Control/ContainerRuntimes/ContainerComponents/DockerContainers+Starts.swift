@@ -71,6 +71,7 @@ extension DockerContainers {
     }
     guard let networking = container.networking else { return }
     host.setNetworking(networking, of: id, in: [sandbox, linked.path(id)])
+    inspectUnlessNotified(id)
   }
 
   private func declaration(ofJoining container: StartingContainer) -> ContainerDeclaration? {

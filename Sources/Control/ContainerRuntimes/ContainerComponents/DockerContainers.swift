@@ -269,6 +269,15 @@ package final class DockerContainers {
     }
   }
 
+  /// Docker may send no event if a start fails after the join, which has recorded the container's
+  /// names. The container's next event cancels this inspection.
+  func inspectUnlessNotified(_ id: String) {
+    guard !agenda.isSet(.inspection(id)) else { return }
+    agenda.set(.inspection(id), after: Self.restTime) { [unowned self] in
+      if isConnected { inspections.request(id) }
+    }
+  }
+
   private func inspectAtRest(_ id: String) {
     agenda.set(.inspection(id), after: Self.restTime) { [unowned self] in
       guard isConnected else { return }
