@@ -128,9 +128,10 @@ final class RoutedTunnelHost: Sendable {
     exec cat
     """
 
+  /// wireguard-go creates the interface before the control socket that `wg` needs.
   private static let wireGuardGo = """
     {
-      until ip link show wg0 > /dev/null 2>&1; do kill -0 $$; sleep 0.05; done
+      until "$wg" show wg0 > /dev/null 2>&1; do kill -0 $$; sleep 0.05; done
       configure
     } &
     WG_PROCESS_FOREGROUND=1 exec "$program" -f wg0
