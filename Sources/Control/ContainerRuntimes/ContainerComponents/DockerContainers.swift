@@ -269,8 +269,10 @@ package final class DockerContainers {
     }
   }
 
-  /// Docker may send no event if a start fails after the join, which has recorded the container's
-  /// names. The container's next event cancels this inspection.
+  /// Inspects a starting container after `restTime`, unless Docker sends an event for it first.
+  ///
+  /// Weft records a container's DNS names when the container joins a network. If the start then
+  /// fails, Docker may send no event, and the names would hide a namesake on another host.
   func inspectUnlessNotified(_ id: String) {
     guard !agenda.isSet(.inspection(id)) else { return }
     agenda.set(.inspection(id), after: Self.restTime) { [unowned self] in
