@@ -69,9 +69,29 @@ extension DockerContainers {
         host.record(prefix.address, for: applicant, of: facts, isUsed: true)
       }
     }
-    guard let networking = container.networking else { return }
+    guard var networking = container.networking else { return }
+    networking.names = localNames(of: container, in: sandbox)
     host.setNetworking(networking, of: id, in: [sandbox, linked.path(id)])
     inspectUnlessNotified(id)
+  }
+
+  /// Returns the names that Docker resolves in the networks that the container has joined so far.
+  ///
+  /// If only Weft knew these names until the first inspection, they would be intercepted, and each
+  /// start would rewrite the firewall of every neighbour.
+  private func localNames(
+    of container: StartingContainer, in sandbox: String
+  ) -> [String: Set<String>] {
+    guard let facts: ContainerFacts = container.facts else { return [:] }
+    guard facts.process == 0 else { return facts.networking.names }
+    let attached: [IPv4Address] = host.attachments(in: [sandbox]).flatMap(\.addresses)
+      .map(\.address)
+    let joined: [DockerNetworking.Network] = (container.networking?.networks ?? []).filter {
+      $0.subnet.map { attached.contains(where: $0.contains) } == true
+    }
+    return facts.networking.names.filter { network, _ in
+      network == container.endpoint?.network || joined.contains { $0.name == network }
+    }
   }
 
   private func declaration(ofJoining container: StartingContainer) -> ContainerDeclaration? {

@@ -272,11 +272,12 @@ package final class DockerContainers {
   /// Inspects a starting container after `restTime`, unless Docker sends an event for it first.
   ///
   /// Weft records a container's DNS names when the container joins a network. If the start then
-  /// fails, Docker may send no event, and the names would hide a namesake on another host.
+  /// fails without an event, or the container is removed while Docker is not connected, the names
+  /// would hide a namesake on another host.
   func inspectUnlessNotified(_ id: String) {
     guard !agenda.isSet(.inspection(id)) else { return }
     agenda.set(.inspection(id), after: Self.restTime) { [unowned self] in
-      if isConnected { inspections.request(id) }
+      if isConnected { inspections.request(id) } else { inspectUnlessNotified(id) }
     }
   }
 

@@ -184,12 +184,6 @@ extension ContainerWatcher {
         stored.NetworkSettings.Networks?[$0.network]?.NetworkID == networkID
           || $0.network == networkDescriptions[networkID]?.Name
       } ?? (facts.endpoints.count == 1 && stored.State.Pid == 0 ? facts.endpoints.first : nil)
-    // Docker resolves these names from now on. If only Weft knew them until the first inspection,
-    // they would be intercepted, and each start would rewrite the firewall of every neighbour.
-    let joined: String? = found.endpoint?.network
-    found.networking?.names = facts.networking.names.filter {
-      $0.key == joined || stored.State.Pid > 0
-    }
     guard await networks.isAllocatedHere(networkID),
       let subnet = await networks.subnet(of: networkID)?.subnet
     else { return }
