@@ -216,10 +216,18 @@ package final class DNSController: Component, ClaimSource {
 
   /// Returns the network from which a local container gets a short name, if that is one network.
   package func subnet(answering text: String, for client: IPv4Address) -> IPv4Prefix? {
-    guard !text.contains("."), let name = DomainName("\(text).\(options.zone.domain)") else {
-      return nil
-    }
+    guard let name: DomainName = qualified(short: text) else { return nil }
     return server.clients.containers[client]?.subnet(answering: name, in: local.registry.table)
+  }
+
+  /// Returns the network that keeps a short name from resolving for a local container.
+  package func network(withholding text: String, from client: IPv4Address) -> String? {
+    guard let name: DomainName = qualified(short: text) else { return nil }
+    return server.clients.containers[client]?.network(withholding: name, in: local.registry.table)
+  }
+
+  private func qualified(short text: String) -> DomainName? {
+    text.contains(".") ? nil : DomainName("\(text).\(options.zone.domain)")
   }
 
   /// Records Docker's configured DNS servers, and whether containers on its bridges query weftd.

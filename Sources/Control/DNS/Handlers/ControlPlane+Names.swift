@@ -65,6 +65,11 @@ extension ControlPlane {
     dispatcher.names?.subnet(answering: name, for: client)
   }
 
+  /// See `DNSController.network(withholding:from:)`.
+  package func network(withholding name: String, from client: IPv4Address) -> String? {
+    dispatcher.names?.network(withholding: name, from: client)
+  }
+
   /// Returns the DNS status without records, or nil if DNS is disabled.
   package func namesOverview() -> DNSStatusReport? { dispatcher.names?.report }
 

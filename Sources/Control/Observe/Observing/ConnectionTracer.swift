@@ -77,6 +77,7 @@ struct ConnectionTracer {
       }
     }
     for var pair in service == nil ? await answered(select(pairs), for: to) : select(pairs) {
+      if !isExtraHost { await checkPin(of: to, for: pair.from) }
       if let domain: String = pair.toDomain, !checkDomain(domain, of: pair) { continue }
       let isIPv6: Bool = pair.toIPv6 != nil
       let typed: UnderlayAddress? = service == nil ? secondaryAddress(called: to, in: pair) : nil
@@ -153,6 +154,17 @@ struct ConnectionTracer {
       if subnet?.contains(pair.to.address) != false { kept.append(pair) }
     }
     return kept.isEmpty ? pairs : kept
+  }
+
+  /// Reports a name that stays with an earlier network of the client, which no longer has it.
+  private mutating func checkPin(of name: String, for client: IPv4Address) async {
+    guard let network = await control.network(withholding: name, from: client) else { return }
+    let title: String = end(client, at: nil).title
+    diagnosis.add(
+      .problem, "name",
+      "\(name) does not resolve for \(title), because the name stays with the network \(network), "
+        + "where no container of that name runs now; start one there, use \(name).NETWORK for "
+        + "another network, or restart \(title) after removing the stopped container")
   }
 
   private mutating func inspect(

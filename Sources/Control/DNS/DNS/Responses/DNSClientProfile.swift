@@ -43,6 +43,15 @@ public struct DNSClientProfile: Hashable, Sendable {
     return pins[name] ?? searchOrder.map(\.subnet).first { addresses.contains(where: $0.contains) }
   }
 
+  /// Returns the Docker network to which a name is pinned, if that network lacks the name now.
+  public func network(withholding name: DomainName, in table: NameTable) -> String? {
+    guard let subnet: IPv4Prefix = pins[name] else { return nil }
+    let addresses: [IPv4Address] = table.addresses(of: name, withRetained: true) ?? []
+    guard !addresses.contains(where: subnet.contains) else { return nil }
+    let network: DomainName? = searchOrder.first { $0.subnet == subnet }?.name
+    return network.map { String($0.description.dropLast()) } ?? "\(subnet)"
+  }
+
   func isInNetwork(of address: UInt32, length: UInt8) -> Bool {
     networks.contains { $0.length == length && $0.contains(IPv4Address(bits: address)) }
   }
