@@ -65,6 +65,11 @@ struct ConnectionTracer {
       record(local.conflicts(ofService: name), port: port)
       service = report
     }
+    // Before the tests, which throw if no other network has the name either.
+    for client in await resolve(client: from).compactMap({ IPv4Address($0) })
+    where !labels.isExtraHost(to, of: client) {
+      await checkPin(of: to, for: client)
+    }
     var pairs: [PolicyTestResult] = []
     var servers: [String] = [to]
     if service == nil, !isExtraHost {
@@ -77,7 +82,6 @@ struct ConnectionTracer {
       }
     }
     for var pair in service == nil ? await answered(select(pairs), for: to) : select(pairs) {
-      if !isExtraHost { await checkPin(of: to, for: pair.from) }
       if let domain: String = pair.toDomain, !checkDomain(domain, of: pair) { continue }
       let isIPv6: Bool = pair.toIPv6 != nil
       let typed: UnderlayAddress? = service == nil ? secondaryAddress(called: to, in: pair) : nil
