@@ -2,16 +2,11 @@
 
 import APICore
 import Components
-import Config
 import ContainerComponents
 import ContainerRuntimeAPI
-import ControlPlaneTestSupport
 import DNSAPI
 import HostAPI
-import IPAM
-import IPAMComponents
 import Inet
-import Mesh
 import TestSupport
 import Testing
 
@@ -26,15 +21,7 @@ import Testing
   private let back = DockerNetworking.Network("back", subnet: IPv4Prefix("10.32.2.0/24"))
 
   init() throws {
-    let range = try #require(IPv4Prefix("10.32.0.0/20"))
-    let machine = world.add { options in
-      options.mesh = Configuration.Mesh(nickname: options.hostName)
-      options.mesh?.name = PeerName(bits: 1)
-      options.allocation = .init(settings: .init(range: range, start: .consensus(peerCount: 1)))
-      options.names = DNSOptions()
-    }
-    world.start(machine)
-    docker = SimulatedDocker(version: 28, on: machine, in: world, subnet: range)
+    docker = try SimulatedDocker(onSingleHostIn: world)
     // Without Weft's resolver, the neighbour intercepts every name that Docker does not know.
     try join(0, "neighbour", to: front, of: [front])
   }

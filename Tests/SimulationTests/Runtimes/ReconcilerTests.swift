@@ -22,15 +22,7 @@ import Testing
   private let docker: SimulatedDocker
 
   init() throws {
-    let range = try #require(IPv4Prefix("10.32.0.0/20"))
-    let machine: HostWorld.Machine = world.add { options in
-      options.mesh = Configuration.Mesh(nickname: options.hostName)
-      options.mesh?.name = PeerName(bits: 1)
-      options.allocation = .init(settings: .init(range: range, start: .consensus(peerCount: 1)))
-      options.names = DNSOptions()
-    }
-    world.start(machine)
-    docker = SimulatedDocker(version: 28, on: machine, in: world, subnet: range)
+    docker = try SimulatedDocker(onSingleHostIn: world)
     docker.adapter.connect()
   }
 
