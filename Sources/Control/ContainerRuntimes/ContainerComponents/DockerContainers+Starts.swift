@@ -77,8 +77,9 @@ extension DockerContainers {
 
   /// Returns the names that Docker resolves in the networks that the container has joined so far.
   ///
-  /// If only Weft knew these names until the first inspection, they would be intercepted, and each
-  /// start would rewrite the firewall of every neighbour.
+  /// Neighbours have an nftables rule for each name that Docker's DNS server cannot resolve
+  /// (`InterceptedNames`). Without this list, each start would add such rules to every neighbour,
+  /// and remove them again once the container has been inspected.
   private func localNames(
     of container: StartingContainer, in sandbox: String
   ) -> [String: Set<String>] {

@@ -220,7 +220,8 @@ package final class DNSController: Component, ClaimSource {
     return server.clients.containers[client]?.subnet(answering: name, in: local.registry.table)
   }
 
-  /// Returns the network that keeps a short name from resolving for a local container.
+  /// Looks up a name without dots for the local container at `client`. See
+  /// `DNSClientProfile.network(withholding:in:)`.
   package func network(withholding text: String, from client: IPv4Address) -> String? {
     guard let name: DomainName = qualified(short: text) else { return nil }
     return server.clients.containers[client]?.network(withholding: name, in: local.registry.table)

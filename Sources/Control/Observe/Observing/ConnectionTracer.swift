@@ -160,7 +160,8 @@ struct ConnectionTracer {
     return kept.isEmpty ? pairs : kept
   }
 
-  /// Reports a name that stays with an earlier network of the client, which no longer has it.
+  /// Reports a name that does not resolve because its container has stopped, and the client's other
+  /// networks may not answer instead (docs/how-to/containers.md, "Names on a network").
   private mutating func checkPin(of name: String, for client: IPv4Address) async {
     guard let network = await control.network(withholding: name, from: client) else { return }
     let title: String = end(client, at: nil).title

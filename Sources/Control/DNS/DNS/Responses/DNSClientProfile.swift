@@ -43,7 +43,8 @@ public struct DNSClientProfile: Hashable, Sendable {
     return pins[name] ?? searchOrder.map(\.subnet).first { addresses.contains(where: $0.contains) }
   }
 
-  /// Returns the Docker network to which a name is pinned, if that network lacks the name now.
+  /// Returns the only Docker network that may answer `name` (see `pins`), if that network has no
+  /// address for the name now. The client's queries for the name then get NXDOMAIN.
   public func network(withholding name: DomainName, in table: NameTable) -> String? {
     guard let subnet: IPv4Prefix = pins[name] else { return nil }
     let addresses: [IPv4Address] = table.addresses(of: name, withRetained: true) ?? []
