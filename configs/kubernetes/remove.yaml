@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Takes Weft off all nodes, whose pods lose their network; see docs/how-to/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 2609522729
+# 'make manifests' renders this from charts/weft. Checksum of both: 2065424083
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
@@ -94,7 +94,7 @@ spec:
       tolerations: [{"operator":"Exists"}]
       initContainers:
         - name: remove
-          image: weft:0.7.0
+          image: weft:0.8.0
           imagePullPolicy: Never
           command: [weft-kube, remove]
           envFrom:
@@ -119,7 +119,7 @@ spec:
       containers:
         # The pod is ready when its node is clean.
         - name: rest
-          image: weft:0.7.0
+          image: weft:0.8.0
           imagePullPolicy: Never
           command: [weft-kube, rest]
           securityContext:

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Weft as the network of a cluster's pods; see docs/how-to/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 650850834
+# 'make manifests' renders this from charts/weft. Checksum of both: 3193705
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
@@ -97,7 +97,7 @@ spec:
       tolerations: [{"operator":"Exists"}]
       initContainers:
         - name: prepare
-          image: weft:0.7.0
+          image: weft:0.8.0
           imagePullPolicy: Never
           command: [weft-kube, prepare]
           envFrom:
@@ -124,7 +124,7 @@ spec:
       containers:
         # The Service weft-metrics names its port: here that would keep a second pod off the node.
         - name: weftd
-          image: weft:0.7.0
+          image: weft:0.8.0
           imagePullPolicy: Never
           command: [weftd, --config, /etc/weft/weft.toml, --rolling]
           env:
@@ -154,7 +154,7 @@ spec:
             - {name: namespaces, mountPath: /run/netns, mountPropagation: HostToContainer}
             - {name: probes, mountPath: /run/probes}
         - name: weft-kube
-          image: weft:0.7.0
+          image: weft:0.8.0
           imagePullPolicy: Never
           command: [weft-kube, follow]
           envFrom:

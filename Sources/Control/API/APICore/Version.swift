@@ -3,7 +3,7 @@
 /// Weft's release version.
 package enum Version {
   /// `major.minor.patch`.
-  package static let text = "0.7.0"
+  package static let text = "0.8.0"
 
   /// Marks a program whose control plane is not optimised. Packaging and benchmarks look for it.
   package static let quickBuildSuffix: String = " (quick build)"
