@@ -21,5 +21,5 @@ run_swift() (
     GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=16777216
     export GLIBC_TUNABLES="$GLIBC_TUNABLES:glibc.malloc.tcache_count=4096"
   fi
-  exec swift "$@"
+  exec ${swift_launcher:+"$swift_launcher"} swift "$@"
 )

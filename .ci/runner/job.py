@@ -1,20 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """The process that runs one line of the list, or one step that lines need."""
 
-import contextlib
 import functools
 import os
 import re
-import signal
 import subprocess
 import time
 from pathlib import Path
 
-from . import outcome
+from . import outcome, watchdog
 from .catalogue import GATE, Entry, ListError
 
-# Seconds that a job has to remove its namespaces before it is killed.
-GRACE: int = 20
 # Where the steps leave what they provide. The caller's own variables take precedence.
 PROVIDED: dict[str, dict[str, str]] = {
     "tools": {
@@ -63,19 +59,21 @@ def built_tests(sanitizer: str | None) -> list[str]:
 
 
 class Job:
-    """Has its own process group, so that a signal reaches all its processes and no others."""
+    """Runs under .ci/confine, which passes signals on and ends only after all of the job has."""
 
-    def __init__(self, entry: Entry, logs: Path) -> None:
+    def __init__(self, entry: Entry, logs: Path, time_scale: float) -> None:
         self.entry: Entry = entry
         self.logs: Path = logs / re.sub(r"\W+", "-", f"{entry.line} {entry.name}")[:60]
         self.logs.mkdir(parents=True)
         self.started: float = time.monotonic()
-        self.kill_time: float | None = None
+        # Why the job was stopped, and where it stood then.
+        self.stop_report: list[str] = []
         with open(self.logs / "output", "ab") as output:
             self.process = subprocess.Popen(
-                ["env", "--default-signal=INT", *self.command()], env=self.environment(),
+                [".ci/confine", "env", *self.command()], env=self.environment(),
                 process_group=0, stdin=subprocess.DEVNULL, stdout=output, stderr=output,
             )
+        self.watchdog = watchdog.Watchdog(entry, self.process.pid, self.logs / "output", time_scale)
 
     def command(self) -> list[str]:
         entry: Entry = self.entry
@@ -110,20 +108,19 @@ class Job:
     def output(self) -> str:
         return (self.logs / "output").read_text(errors="replace")
 
-    def send(self, number: int) -> None:
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(self.process.pid, number)
+    def stop(self, number: int, reason: str) -> None:
+        if not self.stop_report:
+            self.stop_report = [reason, *watchdog.describe(self.process.pid, self.output)]
+            self.process.send_signal(number)
 
-    def stop(self, number: int) -> None:
-        if self.kill_time is None:
-            self.kill_time = time.monotonic() + GRACE
-            self.send(number)
+    def hang(self) -> str | None:
+        """Says why the job counts as hung, if it does. The list has no costs for steps."""
+        if self.entry.tier == "step" or not (verdict := self.watchdog.verdict(self.seconds)):
+            return None
+        return f"stopped after {self.seconds} s: {verdict}; its cost is {self.entry.seconds} s"
 
     def has_ended(self) -> bool:
-        has_exited: bool = self.process.poll() is not None
-        if self.kill_time is not None and (has_exited or time.monotonic() > self.kill_time):
-            self.send(signal.SIGKILL)
-        return has_exited
+        return self.process.poll() is not None
 
     def judge(self) -> outcome.Outcome:
         entry, status = self.entry, self.process.returncode
@@ -133,6 +130,6 @@ class Job:
         else:
             result = outcome.of_program(self.output, status, needs_verdict=entry.script.exists())
         result.fail_skips_except(entry.declared_skips + entry.absent_peers)
-        if self.kill_time is not None:
-            result.fail(f"stopped after {self.seconds} s; its usual time is {entry.seconds} s")
+        if self.stop_report:
+            result.fail(self.stop_report[0])
         return result

@@ -12,6 +12,7 @@ from . import catalogue, records
 from .catalogue import Entry
 from .job import Job, built_tests
 from .outcome import Outcome
+from .watchdog import unfinished_swift_tests
 
 FAILURE = re.compile(r"^(✘ .* recorded an issue|.*: (FAIL|error): ).*(\n.*){0,24}", re.M)
 
@@ -36,15 +37,16 @@ def may_join(entry: Entry, running: list[Entry], lanes: int) -> bool:
     return not tests or sum(2 if t.load == "busy" else 1 for t in (entry, *tests)) <= lanes
 
 
-def hangs(job: Job) -> bool:
-    """The list has no times for builds, or for the counts of WEFT_SOAK."""
-    has_cost: bool = job.entry.tier != "step" and not os.environ.get("WEFT_SOAK")
-    return has_cost and job.seconds > 900 + 5 * job.entry.seconds
+def excerpt(output: str, outcome: Outcome) -> list[str]:
+    found: list[str] = [match[0] for match in FAILURE.finditer(output)]
+    lines: list[str] = "\n".join(found or output.splitlines()[-40:]).splitlines()
+    return [line[:300] for line in lines[:60] + outcome.errors[:10]]
 
 
 class Queue:
-    def __init__(self, entries: list[Entry], lanes: int) -> None:
+    def __init__(self, entries: list[Entry], lanes: int, time_scale: float) -> None:
         self.lanes: int = lanes
+        self.time_scale: float = time_scale
         self.steps: list[Entry] = [
             step_entry(step, entries) for step in catalogue.STEPS
             if any(step in entry.steps for entry in entries)
@@ -68,8 +70,8 @@ class Queue:
                 for job in list(self.running):
                     if job.has_ended():
                         self.finish(job)
-                    elif hangs(job):
-                        job.stop(signal.SIGTERM)
+                    elif reason := job.hang():
+                        job.stop(signal.SIGTERM, reason)
         finally:
             self.stop_jobs()
         for entry in self.waiting:
@@ -81,7 +83,7 @@ class Queue:
             running: list[Entry] = [job.entry for job in self.running]
             if may_join(entry, running, self.lanes) and entry.steps <= self.prepared:
                 self.waiting.remove(entry)
-                self.running.append(Job(entry, self.logs))
+                self.running.append(Job(entry, self.logs, self.time_scale))
                 if entry in self.steps:
                     print(f"starting the step {entry.name}; see {self.running[-1].logs}/output")
         return bool(self.running)
@@ -93,9 +95,7 @@ class Queue:
         self.outcomes[entry] = outcome
         print(f"[{len(self.outcomes):3}/{self.size}] {word:7} {job.seconds:4} s  {entry.name}")
         if outcome.failed:
-            found: list[str] = [match[0] for match in FAILURE.finditer(job.output)]
-            lines: list[str] = "\n".join(found or job.output.splitlines()[-40:]).splitlines()
-            lines = [line[:300] for line in lines[:60] + outcome.errors[:10]]
+            lines: list[str] = job.stop_report or excerpt(job.output, outcome)
             print(*lines, sep="\n")
             self.failures += [f"== FAILED: {entry.name}; its logs are in {job.logs}", *lines]
         else:
@@ -113,15 +113,17 @@ class Queue:
 
     def stop_jobs(self) -> None:
         for job in self.running:
-            job.stop(self.interrupt or signal.SIGTERM)
-        while not all([job.has_ended() for job in self.running]):
-            time.sleep(0.1)
+            job.stop(self.interrupt or signal.SIGTERM, f"interrupted after {job.seconds} s")
+        for job in self.running:
+            job.process.wait()
         for job in self.running:
             # Any other signal may come from a time limit, and the job may hang.
             if self.interrupt == signal.SIGINT:
+                tests: list[str] = unfinished_swift_tests(job.output)
+                print(f"== unfinished: {job.entry.name}", *tests[:10], sep="\n   ")
                 shutil.rmtree(job.logs)
             else:
                 print(f"== unfinished: {job.entry.name}; its logs are in {job.logs}")
-                print(*job.output.splitlines()[-40:], sep="\n")
+                print(*job.stop_report, sep="\n")
         if self.logs.exists() and not any(self.logs.iterdir()):
             self.logs.rmdir()
