@@ -46,13 +46,14 @@ import Testing
             1     2  spin      running   100.0 %        7             0      0 of 16384  own
 
       Ports
-        INDEX  INTERFACE  KIND      QUEUES  RECEIVED    BYTES  SENT    BYTES  KERNEL DROPS  MODE
+        INDEX  INTERFACE  KIND      QUEUES  RECEIVED    BYTES  SENT    BYTES  KERNEL DROPS  \
+      DRIVER  MODE
             0  eth0       underlay       2      1000  1.5 KiB  2000  5.0 GiB            28  \
-      generic, copy (the driver knows no XDP)
+      AF_XDP  generic, copy (the driver knows no XDP)
            12  weft0      host           1         3    180 B     4    240 B             0  \
-      native, zero-copy
-                                                                                            FAULTS \
-      ON PURPOSE: loss 10 %, duplication 0.5 %, seed 7
+      AF_XDP  native, zero-copy
+                                                                                                   \
+       FAULTS ON PURPOSE: loss 10 %, duplication 0.5 %, seed 7
 
       Endpoints
         ADDRESS       VNI  PORT  STATE       NEXT HOP           INTERFACE  SOURCE     REASON

@@ -14,6 +14,25 @@ package enum PortIOMode: String, Codable, Sendable {
   case memif
   /// A DPDK poll mode driver.
   case dpdk
+
+  package var driver: PortDriverKind {
+    switch self {
+    case .native, .generic: .afXDP
+    case .sockets: .udp
+    case .segments: .afPacket
+    case .memif: .memif
+    case .dpdk: .dpdk
+    }
+  }
+}
+
+/// The driver through which workers serve a port.
+package enum PortDriverKind: String, Codable, Sendable {
+  case afXDP = "af_xdp"
+  case afPacket = "af_packet"
+  case udp
+  case memif
+  case dpdk
 }
 
 /// One port of the switch.
@@ -33,6 +52,8 @@ package struct PortReport: Codable, Sendable, Equatable {
   /// The interface that the port's sockets are bound to.
   package var interface: String
   package var kind: Kind
+  /// Nil from versions before 0.8.
+  package private(set) var driver: PortDriverKind?
   package var mode: PortIOMode
   /// Why `mode` was selected: the self-test's result, or why the test was skipped.
   package var reason: String
@@ -59,6 +80,7 @@ package struct PortReport: Codable, Sendable, Equatable {
     self.index = index
     self.interface = interface
     self.kind = kind
+    self.driver = mode.driver
     self.mode = mode
     self.reason = reason
     self.zeroCopy = zeroCopy
@@ -72,7 +94,7 @@ package struct PortReport: Codable, Sendable, Equatable {
   }
 
   private enum CodingKeys: String, CodingKey {
-    case index, interface, kind, mode, reason, queues, faults, pod
+    case index, interface, kind, driver, mode, reason, queues, faults, pod
     case zeroCopy = "zero_copy"
     case receivedFrames = "received_frames"
     case receivedBytes = "received_bytes"

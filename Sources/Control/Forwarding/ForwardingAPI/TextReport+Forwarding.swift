@@ -74,14 +74,14 @@ extension TextReport {
     var table = TextTable(columns: [
       ("INDEX", .right), ("INTERFACE", .left), ("KIND", .left), ("QUEUES", .right),
       ("RECEIVED", .right), ("BYTES", .right), ("SENT", .right), ("BYTES", .right),
-      ("KERNEL DROPS", .right), ("MODE", .left),
+      ("KERNEL DROPS", .right), ("DRIVER", .left), ("MODE", .left),
     ])
     for port in ports {
       let because = port.reason.isEmpty ? "" : " (\(port.reason))"
       table.append([
         "\(port.index)", names.naming(port.interface), port.kind.rawValue, "\(port.queues)",
         "\(port.receivedFrames)", bytes(port.receivedBytes), "\(port.sentFrames)",
-        bytes(port.sentBytes), "\(port.kernelDrops.total)",
+        bytes(port.sentBytes), "\(port.kernelDrops.total)", title(of: port.mode.driver),
         "\(port.mode.rawValue), \(port.zeroCopy ? "zero-copy" : "copy")\(because)",
       ])
       if let faults = port.faults {

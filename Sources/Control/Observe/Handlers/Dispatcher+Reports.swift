@@ -66,6 +66,9 @@ extension Dispatcher {
     report.add(problems + loads.problems(scaling))
     report.add(vlans.problems + (dependencies.engine.kernelTable?.problems ?? []))
     report.add(tables.problems { place(at: $0) })
+    report.datapath = DatapathReport(
+      options.config, hasTCPrograms: dependencies.engine.kernelTable != nil,
+      underlay: underlayReport, workers: report.workers)
     report.fastPath = dependencies.engine.kernelTable?.report
     if let subnets = firewall?.gatewaySubnets, !subnets.isEmpty { report.gateways = subnets }
     report.frames.received += report.fastPath?.carried ?? 0

@@ -16,6 +16,8 @@ package struct StatusReport: Codable, Sendable, Equatable, ProblemReporting {
   /// Current errors with suggested fixes.
   package var problems: [String]
   package var problemDetails: [Problem]?
+  /// Nil from versions before 0.8.
+  package var datapath: DatapathReport?
   package var underlay: UnderlayReport
   /// The container MTU in bytes: by default the underlay MTU minus encapsulation overhead.
   package var overlayMTU: UInt32
@@ -84,7 +86,7 @@ package struct StatusReport: Codable, Sendable, Equatable, ProblemReporting {
   }
 
   private enum CodingKeys: String, CodingKey {
-    case version, problems, underlay, workers, ports, endpoints, macs, budget, mesh, nat
+    case version, problems, underlay, workers, ports, endpoints, macs, budget, mesh, nat, datapath
     case allocation, names, losses, frames, drops, tables, filter, cluster, docker, gateways
     case workerCeiling = "worker_ceiling"
     case workerMoves = "worker_moves"

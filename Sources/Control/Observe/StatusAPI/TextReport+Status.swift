@@ -31,7 +31,7 @@ extension TextReport {
       rows += [("Traffic", encryption(of: mesh))] + membership(mesh)
     }
     rows.append(("Containers", "\(containers) on this host, MTU \(status.overlayMTU)"))
-    rows += workerCount(status)
+    rows += forwarding(status)
     rows += (allocation(status.allocation, besides: status.problems) + names(status.names))
       .filter { !$0.0.isEmpty }
     rows += cluster(status.cluster)
@@ -59,10 +59,14 @@ extension TextReport {
     return rows
   }
 
+  private static func forwarding(_ status: StatusReport) -> [(String, String)] {
+    datapath(status.datapath, ports: status.ports) + workerCount(status)
+  }
+
   private static func workerCount(_ status: StatusReport) -> [(String, String)] {
     guard let ceiling: UInt32 = status.workerCeiling else { return [] }
     let active: Int = status.workers.count { $0.isActive != false }
-    return [("Workers", "\(active) active, at most \(ceiling)")]
+    return [("Workers", "\(active) active, at most \(ceiling); \(placement(of: status.workers))")]
   }
 
   private static func gateways(_ status: StatusReport) -> [(String, String)] {
@@ -79,7 +83,7 @@ extension TextReport {
   private static func overview(_ status: StatusReport) -> [String] {
     let isEncrypted: Bool = status.mesh?.encrypted == true && status.mesh?.trustedSubnets == nil
     let parts =
-      daemon(status) + workerCount(status) + underlay(status) + mesh(status.mesh)
+      daemon(status) + forwarding(status) + underlay(status) + mesh(status.mesh)
       + allocation(status.allocation, besides: status.problems) + names(status.names)
       + fastPath(status.fastPath, isEncrypted: isEncrypted)
       + cluster(status.cluster) + filter(status.filter) + totals(status)
@@ -154,7 +158,7 @@ extension TextReport {
 
   /// The budget limits only AF_XDP ports.
   private static func budget(of status: StatusReport) -> [(String, String)] {
-    guard status.ports.contains(where: { [.native, .generic].contains($0.mode) }) else { return [] }
+    guard status.ports.contains(where: { $0.mode.driver == .afXDP }) else { return [] }
     let (kernel, frames) = (status.budget.kernel, status.budget.frames)
     return [
       (
