@@ -115,9 +115,16 @@ private func verdict(
     let set = StandardSuite(pairs: 5, seconds: 0.5)
     #expect(try set.plans(without: []).contains { $0.against.contains("ovs-dpdk") })
     let bare = try set.plans(without: ["vpp", "ovs-dpdk", "testpmd", "wireguard-go", "nebula"])
-    #expect(bare.flatMap(\.against).allSatisfy { $0.hasPrefix("kernel") })
+    // "vxlan" is Weft itself.
+    #expect(bare.flatMap(\.against).allSatisfy { $0.hasPrefix("kernel") || $0 == "vxlan" })
     #expect(try StandardSuite(pairs: 1, seconds: 0.001, isFull: true).plans(without: []).count > 20)
     #expect(set.secondsLeft(at: 3, after: 600) > set.secondsLeft(at: 3, after: 60))
+  }
+
+  @Test func theStandardSetHasEncryptedAFXDPWithSmallAndLargeFrames() throws {
+    let plans = try StandardSuite(pairs: 5, seconds: 0.5).plans(without: [])
+    let plan = try #require(plans.first { $0.isEncrypted && $0.sizes == [64, 1400] })
+    #expect(plan.sharedMemory == nil && plan.against == ["kernel-vxlan-rps", "vxlan"])
   }
 
   @Test func foldersOfRunsThatWereKilledGoAndOthersStay() throws {

@@ -60,6 +60,11 @@ struct StandardSuite {
       title: "AF_XDP into VXLAN", scenario: EncapScenario.self,
       requested: .init(sizes: [64], against: ["kernel-vxlan-rps"]), samples: 3),
     Step(
+      title: "AF_XDP into VXLAN, encrypted", scenario: EncapScenario.self,
+      requested: .init(
+        sizes: [64, 1400], isEncrypted: true, against: ["kernel-vxlan-rps", "vxlan"]),
+      samples: 12),
+    Step(
       title: "one worker's stages, by stations", scenario: PipelineScenario.self,
       requested: .init(sizes: [64], entries: [16, 1024, 65_536], against: []), samples: 20,
       brevity: 0.3),
