@@ -24,7 +24,7 @@ test: ## the unit tests, and the main job on real hosts; the last line counts th
 check: ## all that CI runs: make demo, make test, linters, and a real test of every feature
 	@.ci/run
 
-demo: ## two hosts with two containers each, on this machine
+demo: ## two encrypted hosts on AF_XDP with two containers each, on this machine
 	@.ci/run install:demo demo
 
 bench: build ## measure this machine: .build/bench.html and docs/reference/performance.md
