@@ -220,6 +220,22 @@ import Testing
     try fast.validate(against: MachineFacts(cores: [0, 1, 2, 3], interfaces: ["eth0"]))
   }
 
+  @Test func theAFXDPHostPollsOnAPinnedCoreAndJoinsWithAToken() throws {
+    let host = try Configuration.load(path: repository.appending(path: "configs/af-xdp.toml").path)
+    #expect(host.datapath == .engine && host.underlay.mode == .xdp)
+    #expect(host.workers.cores == [1] && host.workers.idle == .spin)
+    #expect(host.mesh.tokenFile == "/etc/weft/token")
+  }
+
+  @Test func theReadmeShowsTheAFXDPFileWithoutItsHeader() throws {
+    func text(_ path: String) throws -> String {
+      try String(contentsOf: repository.appending(path: path), encoding: .utf8)
+    }
+    let settings = try text("configs/af-xdp.toml").split(separator: "\n\n", maxSplits: 1)[1]
+    let block = "```toml\n# /etc/weft/weft.toml on host-c\n\(settings)```\n"
+    #expect(try text("README.md").contains(block))
+  }
+
   @Test(arguments: ["performance", "dpdk"])
   func aFastHostLeavesOrdinaryContainersTheirOffloads(_ name: String) throws {
     let fast = try Configuration.load(path: repository.appending(path: "configs/\(name).toml").path)
