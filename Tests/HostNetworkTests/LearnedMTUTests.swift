@@ -8,8 +8,10 @@ import Testing
 extension KernelTests {
   /// Checks that route lookups use configured MTUs and ignore those learned from ICMP.
   @Suite struct LearnedMTUTests {
-    /// An address behind a router's link with MTU 1000.
+    /// An address behind a router's narrow link.
     private let far = "10.88.0.2"
+    /// Some kernels learn no path MTU below 1280.
+    private let narrowMTU = 1290
 
     @Test func whatAnICMPMessageSaysIsNotBelieved() throws {
       try withLearnedMTU { _, ask in
@@ -39,9 +41,9 @@ extension KernelTests {
     ) throws {
       try withHosts { host, router in
         try withNamespaces(1) { others in
-          try router.ip("link add name q0 mtu 1000 type veth peer name f0 netns \(others[0].name)")
+          try router.ip("link add name q0 type veth peer name f0 netns \(others[0].name)")
           try router.ip("addr add 10.88.0.1/24 dev q0")
-          try router.ip("link set dev q0 up")
+          try router.ip("link set dev q0 mtu \(narrowMTU) up")
           try others[0].ip("addr add \(far)/24 dev f0")
           try others[0].ip("link set dev f0 up")
           try others[0].ip("route add default via 10.88.0.1")
@@ -66,9 +68,9 @@ extension KernelTests {
       let learned = try eventually {
         _ = try? host.execute("ping -n -c 1 -W 1 -M do -s 1300 \(far)")
         let route = try host.ip("route get \(far)")
-        return route.contains("mtu 1000") && route.contains("expires") ? route : nil
+        return route.contains("mtu \(narrowMTU)") && route.contains("expires") ? route : nil
       }
-      try #require(learned != nil, "the kernel takes what the router says")
+      try #require(learned != nil, "the kernel has not learned the MTU from the router")
     }
   }
 }
