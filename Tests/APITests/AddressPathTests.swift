@@ -8,6 +8,7 @@ import Foundation
 import HostAPI
 import IPAMAPI
 import Inet
+import TestSupport
 import Testing
 
 @testable import APIServer
@@ -240,9 +241,8 @@ import Testing
       await #expect(throws: HTTPExchange.Failure.timedOut) {
         try await blocking { try exchange.send(method, path, body: body.map { Array($0.utf8) }) }
       }
-      for _ in 0..<6000 where await service.waitsGivenUp == 0 {
-        try await Task.sleep(for: .milliseconds(10))
-      }
+      var deadline = PollingDeadline()
+      while await service.waitsGivenUp == 0, try await deadline.suspend() {}
       #expect(await service.waits == 1)
       #expect(await service.waitsGivenUp == 1)
     }
@@ -253,7 +253,9 @@ import Testing
     let service = Self.service(delay: .seconds(60))
     try await serve(service) { server async throws in
       async let answer = sendQuery("POST /ip/c1", server)
-      while await service.waits == 0 { try await Task.sleep(for: .milliseconds(5)) }
+      var deadline = PollingDeadline()
+      while await service.waits == 0, try await deadline.suspend() {}
+      #expect(await service.waits == 1)
       await server.stop()
       #expect(try await answer == "503 weftd is stopping\n")
     }

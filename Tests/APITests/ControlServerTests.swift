@@ -9,6 +9,7 @@ import Inet
 import Logging
 import StatusAPI
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import APIServer
@@ -190,7 +191,8 @@ import Testing
       async let report = server.sendQuery {
         try $0.call(API.attach, AttachRequest(pid: 1, addresses: [.address(Samples.prefix)]))
       }
-      while await service.requests.isEmpty { try await Task.sleep(for: .milliseconds(5)) }
+      var deadline = PollingDeadline()
+      while await service.requests.isEmpty, try await deadline.suspend() {}
       await server.stop()
       #expect(try await report.netns == "pid 1")
     }

@@ -5,6 +5,7 @@ import APICore
 import Foundation
 import Inet
 import StatusAPI
+import TestSupport
 import Testing
 
 @testable import APIServer
@@ -139,10 +140,10 @@ import Testing
   }
 
   private static func eventually(_ isTrue: () async -> Bool) async throws {
-    for _ in 0..<6000 {
+    var deadline = PollingDeadline()
+    repeat {
       if await isTrue() { return }
-      try await Task.sleep(for: .milliseconds(10))
-    }
+    } while try await deadline.suspend()
     Issue.record("not within a minute")
   }
 }

@@ -429,8 +429,8 @@ restore_power() {
 
 # A control group can go only a moment after its last process.
 remove_groups() {
-  local folders
-  for _ in {1..300}; do
+  local folders end=$((SECONDS + 30))
+  while ((SECONDS < end)); do
     mapfile -t folders < <(
       find /sys/fs/cgroup -maxdepth 2 -type d '(' -name "$group" -o -name "$group-*" ')'
     )

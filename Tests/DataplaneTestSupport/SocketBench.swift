@@ -89,10 +89,11 @@ package final class SocketBench {
   /// Polls until `count` frames have arrived, for up to ten seconds.
   package func receive(count: Int) -> [[UInt8]] {
     var frames: [[UInt8]] = []
-    for _ in 0..<10_000 where frames.count < count {
+    var deadline = PollingDeadline(after: .seconds(10), interval: .milliseconds(1))
+    while frames.count < count {
       let more = receive()
       frames += more
-      if more.isEmpty { usleep(1000) }
+      if more.isEmpty, !deadline.pause() { break }
     }
     return frames
   }

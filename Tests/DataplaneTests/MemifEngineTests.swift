@@ -195,11 +195,7 @@ private final class Bench {
 
   /// Polls a condition for about a minute.
   func eventually(_ holds: () -> Bool) -> Bool {
-    for _ in 0..<300_000 {
-      if holds() { return true }
-      usleep(200)
-    }
-    return false
+    becomesTrue(every: .microseconds(200), holds)
   }
 
   func expectPassing(

@@ -26,10 +26,8 @@ extension KernelTests {
           }
           // The kernel sends the notification from a work queue.
           var events: Set<ContainerNetlinkEvent> = []
-          for _ in 0..<500 where events.isEmpty {
-            usleep(10_000)
-            events = try monitor.drain()
-          }
+          var deadline = PollingDeadline(after: .seconds(10), interval: .milliseconds(10))
+          while events.isEmpty, deadline.pause() { events = try monitor.drain() }
           return events
         }
         #expect(events.contains { if case .rerouted = $0 { true } else { false } })

@@ -3,6 +3,7 @@
 import Foundation
 import HostNetwork
 import Inet
+import TestSupport
 import Testing
 
 extension KernelTests {
@@ -24,9 +25,9 @@ extension KernelTests {
           try netlink.addRoute(far, through: link.index, gateway: gateway)
           try netlink.removeRoute(far, through: link.index, gateway: gateway)
           // The first request may be lost, as the interface has just come up.
-          for _ in 0..<1000
-          where try netlink.resolveNeighbour(target, on: link.index)?.usableMAC == nil {
-            usleep(10_000)
+          var deadline = PollingDeadline(after: .seconds(30), interval: .milliseconds(10))
+          while try netlink.resolveNeighbour(target, on: link.index)?.usableMAC == nil {
+            guard deadline.pause() else { break }
           }
           try netlink.removeManagedNeighbour(target, on: link.index)
           let pair = try netlink.createVethPair(VethOptions(name: "new", peerName: "wen"))

@@ -3,6 +3,7 @@
 import Foundation
 import HostNetwork
 import Inet
+import TestSupport
 import Testing
 
 extension KernelTests {
@@ -106,15 +107,15 @@ extension KernelTests {
         let states = try host.run { () throws(HostNetworkError) in
           var netlink = try NetlinkSocket()
           var states: [NextHopState] = []
-          for _ in 0..<500 {
+          var deadline = PollingDeadline(after: .seconds(30), interval: .milliseconds(10))
+          repeat {
             let state = try netlink.resolveNextHop(for: behind)
             if case .resolved = state {
               states.append(state)
               states.append(try netlink.resolveNextHop(for: direct))
               break
             }
-            usleep(10_000)
-          }
+          } while deadline.pause()
           return states
         }
         for (state, mtu) in zip(states, [1400, 1500]) {

@@ -4,6 +4,7 @@ import Foundation
 import HostNetwork
 import Inet
 import Laboratory
+import TestSupport
 import Testing
 
 /// Parent suite of the tests that need root and namespaces. Serialised because some tests count the
@@ -108,10 +109,10 @@ func shell(_ command: String) throws -> String { try Command.shell(command) }
 
 /// Polls every 10 ms until `look` returns a value. Returns nil after about 30 seconds.
 func eventually<Value>(_ look: () throws -> Value?) throws -> Value? {
-  for _ in 0..<3000 {
+  var deadline = PollingDeadline(after: .seconds(30), interval: .milliseconds(10))
+  repeat {
     if let value = try look() { return value }
-    usleep(10_000)
-  }
+  } while deadline.pause()
   return nil
 }
 

@@ -6,6 +6,7 @@ import Inet
 import Laboratory
 import NameServer
 import Synchronization
+import TestSupport
 import Testing
 
 @Suite struct ListeningTests {
@@ -59,7 +60,7 @@ import Testing
       let outcome = Result { try ListeningTests.answersWhileAddressComesAndGoes() }
       result.withLock { $0 = outcome }
     }
-    for _ in 0..<60_000 where result.withLock({ $0 == nil }) { usleep(5000) }
+    _ = becomesTrue(within: .seconds(150)) { result.withLock { $0 != nil } }
     let answers = try #require(result.withLock { $0 }, "no result in time").get()
     #expect(answers == [false, true, false, true])
   }

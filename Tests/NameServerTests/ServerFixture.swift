@@ -104,10 +104,7 @@ final class ServerFixture: Sendable {
   }
 
   func wait(_ what: String, until condition: () -> Bool) throws {
-    for _ in 0..<12_000 {
-      if condition() { return }
-      usleep(5000)
-    }
+    if becomesTrue(condition) { return }
     throw TestFailure("waited a minute in vain: \(what); notes: \(notes)")
   }
 

@@ -5,6 +5,7 @@
 // - `testSeed`, `SeededGenerator`: reproducible random numbers.
 // - `FrameBuilder`: valid frames, built independently of the production code.
 // - `EthernetWriter`, `IPv4Writer`, `UDPWriter`: modify individual header fields.
+// - `becomesTrue`, `PollingDeadline`: waits that are bounded by time.
 
 /// The directory of the test bundle, which also holds the programs of the same build.
 public let buildDirectory: String = {

@@ -62,11 +62,7 @@ final class TransportFixture: Sendable {
 
 /// Polls a condition for about a minute.
 func eventually(_ holds: () throws -> Bool) rethrows -> Bool {
-  for _ in 0..<12_000 {
-    if try holds() { return true }
-    usleep(5000)
-  }
-  return false
+  try becomesTrue(holds)
 }
 
 /// A thread-safe log of a transport's events.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import TestSupport
 
 /// A packet capture of an interface, analysed by tshark with checksum verification.
 final class Capture {
@@ -24,9 +25,10 @@ final class Capture {
   /// Stops capturing after half a second without traffic.
   func stop() {
     var length = -1
-    for _ in 0..<60 where length != lengthNow {
+    var deadline = PollingDeadline(after: .seconds(30), interval: .milliseconds(500))
+    while length != lengthNow {
       length = lengthNow
-      Thread.sleep(forTimeInterval: 0.5)
+      guard deadline.pause() else { break }
     }
     recorder.stop(with: SIGINT)
   }

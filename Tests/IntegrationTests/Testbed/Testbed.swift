@@ -2,6 +2,7 @@
 
 import Foundation
 import Laboratory
+import TestSupport
 import Testing
 
 /// Two hosts joined by a veth pair and configured as each other's VTEP.
@@ -117,11 +118,11 @@ final class Testbed {
     _ host: TestHost, sourceLocation: SourceLocation = #_sourceLocation
   ) throws {
     var imbalance: String?
-    for _ in 0..<200 {
+    var deadline = PollingDeadline(interval: .milliseconds(100))
+    repeat {
       imbalance = try host.status().imbalance
       if imbalance == nil { return }
-      Thread.sleep(forTimeInterval: 0.1)
-    }
+    } while deadline.pause()
     Issue.record(
       "accounts of host \(host.place.name): \(imbalance ?? "")", sourceLocation: sourceLocation)
   }

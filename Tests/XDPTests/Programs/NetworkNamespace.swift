@@ -3,6 +3,7 @@
 import Foundation
 import Glibc
 import Laboratory
+import TestSupport
 import Testing
 
 let isRoot = geteuid() == 0
@@ -101,13 +102,9 @@ func interfaceIndex(_ name: String) throws -> UInt32 {
   return index
 }
 
-/// Polls a condition for about 20 s.
+/// Polls a condition for about 30 s.
 func eventually(_ isSo: () throws -> Bool) rethrows -> Bool {
-  for _ in 0..<4000 {
-    if try isSo() { return true }
-    usleep(5000)
-  }
-  return try isSo()
+  try becomesTrue(within: .seconds(30), isSo)
 }
 
 private func write(_ text: String, to path: String) throws {

@@ -275,7 +275,8 @@ private final class Sender: Sendable {
 
   func stop() {
     isStopped.store(true, ordering: .relaxed)
-    while !hasStopped.load(ordering: .acquiring) { usleep(1000) }
+    let hasEnded = eventually { hasStopped.load(ordering: .acquiring) }
+    #expect(hasEnded, "the sender does not stop")
   }
 }
 

@@ -85,7 +85,8 @@ final class StolenHost {
 
   @discardableResult
   func session(with member: PeerName) throws -> SessionIdentifier {
-    for _ in 0..<1200 where mesh.sessions.sessionOfPeer[member] == nil { run(milliseconds: 100) }
+    var deadline = PollingDeadline(after: .seconds(120), interval: .zero)
+    while mesh.sessions.sessionOfPeer[member] == nil, deadline.pause() { run(milliseconds: 100) }
     return try #require(mesh.sessions.sessionOfPeer[member], "no session with \(member)")
   }
 
