@@ -160,7 +160,25 @@ query_everything() {
     request POST /cluster/services '{"name":"wide","ports":["7000-7009"],"reset":"failing"}'
     request DELETE /cluster/services/wide
   fi
+  if has_command check; then declare_and_reload; fi
   kill "$pinger"
+}
+
+declare_and_reload() {
+  mkdir /run/1.d
+  echo 'service = [{ name = "listed", port = "none" }]' >/run/1.d/listed.toml
+  run_weft check --json /run/1.toml
+  echo 'service = [{ name = "listed", port = 80, replica = "app=web" }]' >/run/1.d/listed.toml
+  run_weft reload --dry-run --json
+  request GET /reload
+  run_weft reload --json
+  request GET /reload/progress
+  eventually prints '"weight"' api GET /cluster/services/listed
+  request GET /cluster/services/listed
+  run_weft wait
+  rm -r /run/1.d
+  request POST /reload
+  eventually prints 'status 404' request GET /cluster/services/listed
 }
 
 remove_everything() {
