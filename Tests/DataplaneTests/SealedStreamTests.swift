@@ -177,6 +177,30 @@ struct SealedStreamTests {
     #expect(pass(joined: joined, bench)[port(1)]?.map { $0[47] } == [0x10, 0x10, 0x18])
   }
 
+  /// Neither the decryption nor the driver may join them, as they do with TCP.
+  @Test func aContainerGetsEachUDPDatagramAsAFrame() throws {
+    let bench = try receiver()
+    let container = try SocketPairPort(port: port(1), kind: .station)
+    defer { withExtendedLifetime(container) {} }
+    try bench.bridge.stop(port(1))
+    bench.bridge.channels.ports.fill(
+      port(1).number, with: container.queue(of: bench.bridge.channels))
+    bench.bridge.command(WorkerCommand(.startQueue, slot: port(1).number))
+    var builder = FrameBuilder(sourceMAC: stationMAC(1), destinationMAC: stationMAC(2))
+    builder.dontFragment = true
+    let datagrams = try ranges().prefix(10).map { range in
+      let length = octets(UInt16(8 + range.count))
+      var frame = builder.ipv4(
+        protocolNumber: 17, payload: [0, 1, 0, 67] + length + [0, 0] + data[range])
+      let pseudo = Array(frame[26..<34]) + [0, 17] + length
+      frame.replaceSubrange(40..<42, with: octets(~internetChecksum(pseudo)))
+      return try bench.datagram([unfinished(frame)], from: 2)
+    }
+    _ = pass(joined: datagrams, bench)
+    let payloads = container.takeSent().map { $0.dropFirst(SocketPairPort.headerLength + 42) }
+    #expect(payloads == ranges().prefix(10).map { data[$0] })
+  }
+
   @Test func damagedAndOtherDatagramsBetweenLeaveTheRestInOrder() throws {
     let bench = try receiver()
     var joined = try datagrams(bench)

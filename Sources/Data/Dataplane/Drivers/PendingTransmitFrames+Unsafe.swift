@@ -55,11 +55,11 @@ struct PendingTransmitFrames: ~Copyable {
   ///
   /// `isChecked` verifies checksums first, so that coalescing cannot hide corruption.
   func run(
-    from start: Int, supportsUDPGSO: Bool, isChecked: Bool, _ memory: borrowing FrameMemory
+    from start: Int, joinsUDP: Bool, isChecked: Bool, _ memory: borrowing FrameMemory
   ) -> CoalescedSegments? {
     let first = memory.bytes(of: self[start])
     guard start &+ 1 < count, !self[start].isChained, var run = CoalescedSegments(first),
-      supportsUDPGSO || !run.layout.isUDP
+      joinsUDP || !run.layout.isUDP
     else { return nil }
     for place in (start &+ 1)..<count {
       let next = memory.bytes(of: self[place])

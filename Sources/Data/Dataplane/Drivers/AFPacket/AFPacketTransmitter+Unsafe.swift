@@ -206,10 +206,10 @@ struct AFPacketTransmitter: ~Copyable {
     _ queue: borrowing PendingTransmitFrames, from start: Int, _ exit: Egress,
     _ memory: borrowing FrameMemory
   ) -> CoalescedSegments? {
+    // A veth does not segment, so a container's packet socket would see joined UDP as one datagram.
+    let joinsUDP: Bool = exit.isUnderlay && exit.supportsUDPGSO
     // Outer headers were generated locally and need no verification.
-    guard
-      let run = queue.run(
-        from: start, supportsUDPGSO: exit.supportsUDPGSO, isChecked: !exit.isUnderlay, memory)
+    guard let run = queue.run(from: start, joinsUDP: joinsUDP, isChecked: !exit.isUnderlay, memory)
     else { return nil }
     return !exit.isUnderlay || isLongEnoughForUnderlay(count: run.count, size: run.size) ? run : nil
   }

@@ -226,7 +226,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     while place < waiting.count {
       let frame: Frame = waiting[place]
       if takesGSO,
-        let run = waiting.run(from: place, supportsUDPGSO: false, isChecked: true, memory)
+        let run = waiting.run(from: place, joinsUDP: false, isChecked: true, memory)
       {
         sendFrames(&memory)
         send(run, from: place, &memory)
