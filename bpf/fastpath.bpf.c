@@ -239,6 +239,16 @@ __attribute__((noinline)) int strip_anyway(struct __sk_buff* buffer, __u32 is_ip
   return !!bpf_skb_store_bytes(buffer, 0, inner, ETH_HLEN, 0);
 }
 
+/// Gives a marked outer header the ECN field that the inner one is to get. Returns 0 on success.
+///
+/// The decap device propagates ECN itself, but would apply a false mark, or drop the packet for it.
+/// Global so that it is verified once.
+__attribute__((noinline)) int set_outer_ecn(struct __sk_buff* buffer, __u32 old, __u32 inner) {
+  struct segments outer = {.traffic_class = old,
+                           .is_ipv6 = buffer->protocol == bpf_htons(ETH_P_IPV6)};
+  return old & ECT_1 && set_class(buffer, 0, &outer, (old & ~ECN_MASK) | (inner & ECN_MASK));
+}
+
 /// The time until which a TCP stream may have segments queued in the decap device, indexed by the
 /// low bits of the outer source port.
 MAP(queue_ends, BPF_MAP_TYPE_ARRAY, 0, 1024, __u32, __u64);
@@ -256,9 +266,8 @@ static __always_inline __u32 outer_flow(const struct outer* outer, __u32 underla
 /// Tries to decapsulate a packet and deliver it to a container, with the checks of `DecapStage`.
 static __always_inline int decapsulate(struct __sk_buff* buffer, const struct outer* outer,
                                        struct segments* frames, __u32 underlay, __u64 now) {
-  int class = class_behind(outer->ip.tos, frames->traffic_class);
   struct cprograms_source* source = source_of(buffer, outer);
-  if (class < 0 || !source || !is_at(frames, source->location))
+  if (!source || !is_at(frames, source->location))
     return NOT_CARRIED;
   __u32 start = outer_length(buffer);
   struct flow flow = flow_of(buffer, start, frames);
@@ -268,6 +277,7 @@ static __always_inline int decapsulate(struct __sk_buff* buffer, const struct ou
     return NOT_CARRIED;
   if (has_punted(underlay, now) && would_overtake(outer_flow(outer, underlay), now))
     return FOLLOWS;
+  __u8 class = class_behind(source->ignores_marks ? NOT_ECT : outer->ip.tos, frames->traffic_class);
   int is_stream = frames->protocol == IPPROTO_TCP;
   int waits = is_stream && !buffer->gso_size && now < *queue_end;
   enum stripping result = waits ? UNCHANGED : strip(buffer, start, frames->is_ipv6);
@@ -276,10 +286,11 @@ static __always_inline int decapsulate(struct __sk_buff* buffer, const struct ou
   if (result == UNCHANGED && is_gone(buffer, source->decap_device))
     result = strip_anyway(buffer, frames->is_ipv6) ? SPOILED : STRIPPED;
   if (result == UNCHANGED) {
+    if (set_outer_ecn(buffer, outer->ip.tos, class))
+      return miss(buffer, underlay);
     struct cprograms_counts* of_underlay = find(&counts, underlay);
     if (of_underlay)
       of_underlay->queued += frames->count;
-    // The decap device propagates ECN itself.
     return bpf_redirect_peer(source->decap_device, 0);
   }
   if (result == SPOILED || set_class(buffer, 0, frames, class))

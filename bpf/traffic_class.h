@@ -8,10 +8,10 @@
 /// The values of the ECN field (RFC 3168, section 5).
 enum { NOT_ECT, ECT_1, ECT_0, CE, ECN_MASK = 3 };
 
-/// Returns the traffic class after decapsulation, or -1 to drop (RFC 6040, section 4.2).
-static __always_inline int class_behind(__u8 outer, __u8 inner) {
+/// Returns the traffic class after decapsulation, as `TrafficClass.behind` does.
+static __always_inline __u8 class_behind(__u8 outer, __u8 inner) {
   if ((outer & ECN_MASK) == CE)
-    return inner & ECN_MASK ? inner | CE : -1;
+    return inner & ECN_MASK ? inner | CE : inner;
   return (outer & ECN_MASK) == ECT_1 && (inner & ECN_MASK) == ECT_0 ? inner ^ ECN_MASK : inner;
 }
 

@@ -17,7 +17,7 @@ import Wire
     let local = try #require(UnderlaySocketAddress("192.0.2.1:6783"))
     let remote = try #require(UnderlaySocketAddress("192.0.2.2:6783"))
     let route = SocketRoute(interface: "eth0", sourceAddress: local.address, mtu: 1500)
-    let builder = NeighbourPathBuilder(
+    var builder = NeighbourPathBuilder(
       underlayPaths: [remote.address: .kernel(route, because: "")], keySlots: [:], sleevePort: 6783,
       hasTCUnderlay: true, copiesDSCP: dscp, workerCount: 1)
     let link = MeshForwardingState.Neighbour.Link(
@@ -31,6 +31,13 @@ import Wire
     let overUDP = try #require(builder.path(to: neighbour, by: .sleeve))
     #expect(overUDP.copiedClass == TrafficClass.CopiedBits(ecn: ecn, dscp: dscp))
     #expect(overUDP.sleeve?.lanes.marking == .sourcePort)
+    neighbour.needsECNSurvey = true
+    builder.ecnFindings.falselyMarked = [neighbour.name]
+    let unchecked = try #require(builder.path(to: neighbour, by: .sleeve))
+    #expect(unchecked.copiedClass == TrafficClass.CopiedBits(ecn: false, dscp: dscp))
+    #expect(unchecked.ignoresMarks && !overUDP.ignoresMarks)
+    builder.ecnFindings.passing = [neighbour.name]
+    #expect(builder.path(to: neighbour, by: .sleeve)?.copiedClass == overUDP.copiedClass)
     neighbour.sleeve?.bridge = UnderlaySocketAddress("127.0.0.1:4000")
     let overTCP = try #require(builder.path(to: neighbour, by: .sleeve))
     #expect(overTCP.copiedClass == .nothing)

@@ -36,7 +36,7 @@ struct DropReasonTests {
     case .descriptorInvalid, .linkDown: throw MemorySwitchError.missing
     case .handOverRingFull: try unwanted()
     case .faultInjected: try lost()
-    case .congestionWithoutECN: (try ECNTests.provoked(), 1)
+    case .congestionWithoutECN: (try RelayedStreamTests().provoked(), 1)
     case .queueTooLong: (try CongestionTests.provoked(), 1)
     case .floodLimited: try FloodLimiterTests.provoked()
     case .notGranted: (try GrantTests.provoked(), 3)

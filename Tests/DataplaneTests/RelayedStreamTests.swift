@@ -115,6 +115,34 @@ struct RelayedStreamTests {
     try bench.check()
   }
 
+  /// Returns a switch that has dropped one Not-ECT frame whose envelope the relay has marked.
+  func provoked() throws -> MemorySwitch {
+    var marked = try envelope(segments()[0])
+    marked[7] |= 0xC0
+    _ = try delivered([marked])
+    return bench.bridge
+  }
+
+  @Test(arguments: [1, 5]) func aFalseMarkCostsNoFrameThatIsNotECNCapable(count: Int) throws {
+    let records = try envelopes().prefix(count).map { sleeveRecord(from: 3, to: 0, $0) }
+    let sent = try pass(records, outerClass: 3)[port(1)] ?? []
+    #expect(sent.map { $0[15] } == Array(repeating: 0, count: count))
+    try bench.check()
+  }
+
+  @Test(arguments: [1, 5]) func marksFromAFaultyNetworkAreIgnored(count: Int) throws {
+    let records = try capableEnvelopes().prefix(count).map { sleeveRecord(from: 2, to: 1, $0) }
+    var path = try bench.bridge.path(to: 2, bench.security, bench.mesh)
+    path.ignoresMarks = true
+    bench.bridge.model.setPeer(
+      try #require(bench.mesh.peers[2]), shortID: ShortID(MemorySwitch.peerShortID(2)), path: path,
+      broadcast: [])
+    bench.bridge.publish()
+    let sent = try pass(records, outerClass: 3)[MemorySwitch.underlay] ?? []
+    #expect(sent.map { $0[15] } == Array(repeating: 2, count: count))
+    try bench.check()
+  }
+
   @Test(arguments: [true, false], [2, 3] as [UInt8])
   func relayPassesAMarkOnOrDropsIfTheNextHopWouldLoseIt(hasECN: Bool, outer: UInt8) throws {
     var path = try bench.bridge.path(to: 1, bench.security, bench.mesh)

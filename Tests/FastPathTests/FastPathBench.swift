@@ -11,6 +11,7 @@ import Logging
 import Mesh
 import Routing
 import Synchronization
+import TestSupport
 import Testing
 import Wire
 
@@ -190,12 +191,15 @@ final class FastPathBench {
       usedDecapDevice = true
       if isQueueLosing { return .dropped }
       // Emulate the kernel's VXLAN device, which a test run does not reach.
-      let isOverIPv6: Bool = frame[12] == 0x86
-      let outerClass: UInt8 = isOverIPv6 ? frame[14] << 4 | frame[15] >> 4 : frame[15]
-      var inner = Array(frame.dropFirst(isOverIPv6 ? 70 : 50))
-      if let old = TrafficClass(inner.span), let new = old.behind(outerClass) {
+      let queued = run.frame
+      let isOverIPv6: Bool = queued[12] == 0x86
+      let outerClass: UInt8 = isOverIPv6 ? queued[14] << 4 | queued[15] >> 4 : queued[15]
+      if !isOverIPv6, internetChecksum(Array(queued[14..<34])) != 0 { return .dropped }
+      var inner = Array(queued.dropFirst(isOverIPv6 ? 70 : 50))
+      if let old = TrafficClass(inner.span) {
+        if outerClass & 3 == 3, old.bits & 3 == 0 { return .dropped }
         var bytes = inner.mutableSpan
-        old.replace(with: new, in: &bytes)
+        old.replace(with: old.behind(outerClass), in: &bytes)
       }
       run = try ProgramRun(programs.descriptor(of: .decapsulated), inner, at: link.own.index)
     }

@@ -66,14 +66,15 @@ enum Site {
     ControlPlaneOptions(Configuration(), hostName: "h")
   }
 
-  /// The second endpoint has a smaller path MTU.
+  /// The second endpoint has a smaller path MTU, and false ECN marks.
   static var endpoints: [StaticVTEPRoute] { endpoints(isOverIPv6: false) }
 
   static func endpoints(isOverIPv6: Bool) -> [StaticVTEPRoute] {
     [(0, 1514), (1, 1200)].map { number, length in
-      let path = path(
+      var path = path(
         to: underlay(endpointAddress(number), isOverIPv6), by: hopMAC(number), port: 4789,
         length: length)
+      path.ignoresMarks = number == 1
       return StaticVTEPRoute(
         name: .init(address: path.destination, network: path.network), path: path)
     }

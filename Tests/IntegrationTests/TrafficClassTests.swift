@@ -56,6 +56,20 @@ extension RealHosts {
       }
     }
 
+    /// The stream's GSO packets take the decap device, which would drop them for the mark.
+    @Test(.timeLimit(.minutes(5))) func aMarkOnEveryPacketCostsNoTraffic() throws {
+      try Testbed.runWithKernel { _, kernel, pair in
+        try kernel.namespace.run([
+          "nft",
+          "table ip t { chain o { type filter hook postrouting priority 0;"
+            + " udp dport 4789 ip ecn set ce; }; }",
+        ])
+        try pair.0.pingEventually(pair.1)
+        let sums = try pair.1.transfer(1_000_000, to: pair.0, port: 5001)
+        #expect(sums.sent == sums.received)
+      }
+    }
+
     @Test(.timeLimit(.minutes(5))) func peersCopyDSCPFromTheStart() throws {
       try MeshBed.run { bed in
         let (a, b) = (try bed.addHost(1), try bed.addHost(2, peers: [1]))

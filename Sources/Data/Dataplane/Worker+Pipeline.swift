@@ -69,7 +69,9 @@ extension Worker {
     if isFromUnderlay {
       DecapStage.process(&batch, memory: io.memory, snapshot: snapshot)
       if batch.encryptedCount > 0 { decrypt.process(&batch, &io, snapshot: snapshot) }
-      if batch.markedRows != 0 { DecapStage.passMarks(&batch, memory: &io.memory) }
+      if batch.markedRows != 0 {
+        DecapStage.passMarks(&batch, memory: &io.memory, snapshot: snapshot)
+      }
       if !snapshot.endToEndRules.isEmpty {
         EndToEndStage.markIndirectRows(of: &batch, snapshot: snapshot)
         if batch.indirectRows != 0 { output.endToEnd.decrypt(&batch, &io, snapshot: snapshot) }
@@ -251,7 +253,9 @@ extension Worker {
   @inline(never)
   private mutating func forwardUnpacked(_ slot: UInt16, snapshot: ForwardingSnapshot) {
     guard batch.count > 0 else { return }
-    if batch.markedRows != 0 { DecapStage.passMarks(&batch, memory: &io.memory) }
+    if batch.markedRows != 0 {
+      DecapStage.passMarks(&batch, memory: &io.memory, snapshot: snapshot)
+    }
     if snapshot.hasLimitedHosts {
       GrantStage.requireEnvelopes(&batch, memory: io.memory, snapshot: snapshot)
     }

@@ -86,7 +86,7 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
   case descriptorInvalid
   /// The egress port has no client, guest or carrier.
   case linkDown
-  /// The outer packet has a CE mark but the inner one is not ECN-capable (RFC 6040, section 4.2).
+  /// A relay has marked an envelope with CE, but the frame inside is not ECN-capable.
   case congestionWithoutECN
   /// The worker is overloaded, and the sender floods more than its share.
   case floodLimited

@@ -38,7 +38,7 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
   public var fragmentPort = PortIndex(0)
   /// The peer's short ID, or `PeerEntry.nobody`.
   public var shortID: UInt16 = PeerEntry.nobody
-  /// Bit 0 is `mayFragment`, bit 1 `isReceiving`, and bit 2 `isTrusted`.
+  /// Bit 0 is `mayFragment`, bit 1 `isReceiving`, bit 2 `isTrusted`, and bit 3 `ignoresMarks`.
   @usableFromInline var flags: UInt8 = 0
   public var endToEnd = EndToEndRules(rawValue: 0)
   /// The index of a link's receive key or of a peer's end-to-end receive key, or `noKey`.
@@ -89,6 +89,14 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
   public var isTrusted: Bool {
     get { flags & 4 != 0 }
     set { flags = newValue ? flags | 4 : flags & ~4 }
+  }
+
+  /// Whether the outer ECN marks of frames from this endpoint are discarded, because the network
+  /// from the next hop sets false marks.
+  @inlinable
+  public var ignoresMarks: Bool {
+    get { flags & 8 != 0 }
+    set { flags = newValue ? flags | 8 : flags & ~8 }
   }
 
   /// The outer destination address.

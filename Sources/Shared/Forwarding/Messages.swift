@@ -53,11 +53,13 @@ public struct ControlFrame: BitwiseCopyable, Sendable, Equatable {
   public let announcedLength: UInt16
   public let kind: Kind
   public let overlay: Overlay
-  private let reserved: UInt16
+  /// Whether a sleeve frame's outer header has the congestion mark CE.
+  public let isMarked: Bool
+  private let reserved: UInt8
 
   public init(
     name: PeerName, overlay: Overlay, kind: Kind, source: UnderlaySocketAddress, frameLength: Int,
-    announcedLength: UInt16 = 0, connectionUID: UInt64 = 0
+    announcedLength: UInt16 = 0, connectionUID: UInt64 = 0, isMarked: Bool = false
   ) {
     self.name = name.bits
     self.connectionUID = connectionUID
@@ -67,6 +69,7 @@ public struct ControlFrame: BitwiseCopyable, Sendable, Equatable {
     self.announcedLength = announcedLength
     self.kind = kind
     self.overlay = overlay
+    self.isMarked = isMarked
     reserved = 0
   }
 }
@@ -90,6 +93,8 @@ public struct ControlFrameRequest: BitwiseCopyable, Sendable, Equatable {
   private let laneNumber: UInt8
   /// The path to probe in place of the sleeve link's own; nil for the link's path.
   public var path: ProbePath?
+  /// The ECN field of a sleeve frame's outer header.
+  public var ecn: UInt8 = 0
 
   /// The lane whose source port the frame is sent from; nil for the mesh port.
   public var probedLane: Lane? {

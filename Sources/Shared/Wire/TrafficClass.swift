@@ -35,12 +35,13 @@ public struct TrafficClass: BitwiseCopyable, Sendable {
     bits = UInt8(truncatingIfNeeded: isIPv6 ? first >> 4 : first)
   }
 
-  /// Returns the inner traffic class after decapsulation, or nil to drop a CE-marked packet that is
-  /// not ECN-capable (RFC 6040, section 4.2).
-  public func behind(_ outer: UInt8) -> UInt8? {
+  /// Returns the inner traffic class after decapsulation (RFC 6040, section 4.2).
+  ///
+  /// The RFC drops a packet that is not ECN-capable if its outer header has CE. Only a faulty
+  /// device sets that mark, and may set it on every packet, so the mark is ignored instead.
+  public func behind(_ outer: UInt8) -> UInt8 {
     switch (outer & 3, bits & 3) {
-    case (3, 0): nil
-    case (3, _): bits | 3
+    case (3, 1...3): bits | 3
     case (1, 2): bits ^ 3
     default: bits
     }

@@ -47,8 +47,11 @@ struct MachineNetwork {
   var deafHosts: Set<UInt8> = []
   var blockedOverlays: Set<OverlayKind> = []
   var dropsProbe: (OverlayProbe) -> Bool = { _ in false }
-  /// The probes and echoes of surveys that each host has sent.
+  /// Whether a datagram from this host arrives with CE, whatever it was sent with.
+  var marksProbe: (UInt8, OverlayProbe) -> Bool = { _, _ in false }
+  /// The probes and echoes of surveys that each host has sent, about ports and GSO, and about ECN.
   var surveyCounts: [UInt8: Int] = [:]
+  var ecnSurveyCounts: [UInt8: Int] = [:]
   /// If set, carries the sleeve datagrams, and VXLAN is lost.
   var internet: SimulatedInternet?
   /// The outside address of each accepted session's dialler.
@@ -368,12 +371,24 @@ struct MachineNetwork {
       return unopenedCount += 1
     }
     lines.receivedCounts[[number, other], default: 0] += 1
-    emit(other, .special(probe.heard(from: Self.name(number), at: source)), after: delay)
+    emit(other, .special(arrival(of: probe, from: number, at: source)), after: delay)
+  }
+
+  private func arrival(
+    of probe: OverlayProbe, from number: UInt8, at source: UnderlaySocketAddress
+  ) -> OverlayControlFrame {
+    var frame = probe.heard(from: Self.name(number), at: source)
+    frame.isMarked = probe.ecn == 3 || marksProbe(number, probe)
+    return frame
   }
 
   private mutating func send(_ probe: OverlayProbe, from number: UInt8) {
-    if probe.connectionUID.flatMap(SurveyProbe.init(bits:)) != nil {
-      surveyCounts[number, default: 0] += 1
+    if let survey = probe.connectionUID.flatMap(SurveyProbe.init(bits:)) {
+      if survey.ecn == nil {
+        surveyCounts[number, default: 0] += 1
+      } else {
+        ecnSurveyCounts[number, default: 0] += 1
+      }
     }
     guard internet == nil else { return sendOverInternet(probe, from: number) }
     let neighbours = hosts[number]?.machine.forwarding.neighbours
@@ -405,7 +420,7 @@ struct MachineNetwork {
       }
     }
     let source = Self.address(number, port: hosts[number]?.options.port ?? 0)
-    emit(other, .special(probe.heard(from: Self.name(number), at: source)), after: Self.latency)
+    emit(other, .special(arrival(of: probe, from: number, at: source)), after: Self.latency)
   }
 
   private mutating func tellOtherEnd(of link: SessionIdentifier, at number: UInt8) {

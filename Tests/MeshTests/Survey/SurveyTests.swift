@@ -138,7 +138,7 @@ extension MachineNetwork {
   @Test func probesWithUnknownPortsAreRejected() {
     let probe = SurveyProbe(subject: 3, suspect: 64, replyPort: 9, isEcho: true)
     #expect(SurveyProbe(bits: probe.bits(token: .max)) == probe)
-    for bad in [SurveyProbe(subject: 67), SurveyProbe(subject: 0, replyPort: 65)] {
+    for bad in [SurveyProbe(subject: 71), SurveyProbe(subject: 0, replyPort: 65)] {
       #expect(SurveyProbe(bits: bad.bits(token: 0)) == nil)
     }
     #expect(SurveyProbe(bits: PathProbe(kind: .framesLost).bits) == nil)

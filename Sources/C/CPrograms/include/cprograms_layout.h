@@ -185,6 +185,8 @@ struct cprograms_source {
   __u32 location;
   /// The ifindex to redirect to for decapsulation by the kernel.
   __u32 decap_device;
+  /// 1 if the network from this source sets false ECN marks.
+  __u32 ignores_marks;
 };
 
 /// A key of `uplink_sources` (`UplinkSource`). An IPv4 `remote` is in its IPv4-mapped form.

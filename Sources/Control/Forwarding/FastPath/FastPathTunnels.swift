@@ -189,9 +189,12 @@ struct FastPathTunnels {
         programs.paths[location.bits] = entry
       }
       let device: Int32? = isRetired ? 0 : decapDevice?.hostEnd.rawValue
-      setSource(
-        device.map { cprograms_source(location: location.bits, decap_device: UInt32($0)) }, of: path
-      )
+      let source: cprograms_source? = device.map {
+        cprograms_source(
+          location: location.bits, decap_device: UInt32($0),
+          ignores_marks: outbound.ignoresMarks ? 1 : 0)
+      }
+      setSource(source, of: path)
     }
   }
 

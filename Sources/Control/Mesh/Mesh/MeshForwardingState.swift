@@ -74,6 +74,8 @@ public struct MeshForwardingState: Sendable, Equatable {
     public var dropsECN: Bool
     /// Whether the peer passes the outer ECN marks of sleeve datagrams on to their frames.
     public var propagatesSleeveECN: Bool = false
+    /// Whether ECN is copied outwards only after a survey has shown that the network passes it.
+    public var needsECNSurvey: Bool = false
     /// Whether the peer accepts encrypted sleeve records with a partial checksum.
     public var finishesChecksums: Bool
     /// Whether both ends keep forwarding on this path while a daemon is down.

@@ -195,6 +195,7 @@ extension ForwardingModel {
     var record = EndpointRecord.unresolved(port: endpoint.underlayPort)
     if let path = endpoint.reached, let network = network(of: endpoint, path) {
       record = path.record(port: endpoint.underlayPort, network: network)
+      record.ignoresMarks = path.ignoresMarks
     }
     if let link = endpoint.link {
       record.overlay = link

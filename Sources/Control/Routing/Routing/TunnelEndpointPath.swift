@@ -29,6 +29,8 @@ public struct TunnelEndpointPath: Sendable, Equatable {
   public var sleeve: Sleeve?
   /// The inner traffic class bits copied to the outer header.
   public var copiedClass: TrafficClass.CopiedBits = .ecn
+  /// Whether the outer ECN marks of arriving packets are false, and must not reach the frames.
+  public var ignoresMarks: Bool = false
   /// Whether the peer's kernel forwards without a daemon, with this host as its gateway.
   public var isUnattended: Bool = false
   /// The outer packet's TTL; IPv4 only.

@@ -196,7 +196,7 @@ struct EndToEndStage: ~Copyable {
     } else {
       let marks: UInt8 = EnvelopeLabel(header: memory.bytes(of: batch.frames[row])).trafficClass
       batch.frames[row] = batch.frames[row].dropping(overhead)
-      if marks & ecnMask == ecnMask, !memory.passMark(marks, to: batch.frames[row]) {
+      if marks & ecnMask == ecnMask, !memory.markCongestion(in: batch.frames[row]) {
         batch.verdicts[row] = .drop(.congestionWithoutECN)
       }
     }

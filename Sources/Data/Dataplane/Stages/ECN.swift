@@ -26,22 +26,23 @@ extension FrameMemory {
 
   /// Sets CE in a frame or envelope. Returns false if it is not ECN-capable.
   mutating func markCongestion(in frame: Frame) -> Bool {
-    trafficClass(of: frame) & ecnMask != 0 && passMark(ecnMask, to: frame)
+    guard trafficClass(of: frame) & ecnMask != 0 else { return false }
+    passMark(ecnMask, to: frame)
+    return true
   }
 
-  /// Applies an outer ECN field to a frame or envelope. Returns false if it must be dropped.
+  /// Applies an outer ECN field to a frame or envelope that is ECN-capable.
   @inline(never)
-  mutating func passMark(_ outer: UInt8, to frame: Frame) -> Bool {
+  mutating func passMark(_ outer: UInt8, to frame: Frame) {
     if let inner = TrafficClass(bytes(of: frame)) {
-      guard let new: UInt8 = inner.behind(outer) else { return false }
       var head = mutableBytes(at: frame.address, length: Int(frame.headLength))
-      inner.replace(with: new, in: &head)
-    } else if var label = envelopeLabel(of: frame), outer & ecnMask == ecnMask {
-      guard label.trafficClass & ecnMask != 0 else { return false }
+      inner.replace(with: inner.behind(outer), in: &head)
+    } else if var label = envelopeLabel(of: frame), outer & ecnMask == ecnMask,
+      label.trafficClass & ecnMask != 0
+    {
       label.trafficClass |= ecnMask
       write(label, into: frame)
     }
-    return true
   }
 
   /// A quick test for whether a frame may have ECN or DSCP bits to copy to the outer header.
@@ -92,15 +93,17 @@ extension DecapStage {
 
   /// Applies the saved ECN marks to the inner frames. Runs after decryption.
   @inline(never)
-  static func passMarks(_ batch: inout Batch, memory: inout FrameMemory) {
+  static func passMarks(
+    _ batch: inout Batch, memory: inout FrameMemory, snapshot: ForwardingSnapshot
+  ) {
     for row in batch.rows where batch.markedRows &>> UInt64(truncatingIfNeeded: row) & 1 != 0 {
-      let (frame, verdict): (Frame, Verdict) = (batch.frames[row], batch.verdicts[row])
+      let verdict: Verdict = batch.verdicts[row]
       if verdict == .unpack {
         batch.markedDatagrams |= 1 &<< UInt64(truncatingIfNeeded: row)
       } else if verdict == .undecided || verdict.relayed != nil,
-        !memory.passMark(batch.outerClasses[row], to: frame)
+        snapshot.record(of: Location(bits: batch.origins[row]))?.ignoresMarks != true
       {
-        batch.verdicts[row] = .drop(.congestionWithoutECN)
+        memory.passMark(batch.outerClasses[row], to: batch.frames[row])
       }
     }
     batch.markedRows = 0

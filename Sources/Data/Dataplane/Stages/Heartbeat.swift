@@ -79,6 +79,7 @@ struct HeartbeatStage: ~Copyable {
       let others = SleeveAvoidance(lanePorts: ~(1 &<< UInt64(lane.number)), meshPort: true)
       hop.template = VXLANTemplate(hop.template, avoiding: others)
     }
+    hop.trafficClass = order.ecn & ecnMask
     guard frame.length <= hop.frameLengthMax else { return io.drop(frame, .tooLongForPort) }
     output.sendAlone(
       frame, to: PeerName(bits: record.name), by: hop, from: .own(snapshot), &io, snapshot: snapshot

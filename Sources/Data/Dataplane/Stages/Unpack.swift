@@ -203,7 +203,8 @@ struct SleeveUnpackStage: ~Copyable {
     heartbeats.report(
       ControlFrame(
         name: sender, overlay: .sleeve, kind: kind, source: datagram.sender,
-        frameLength: Int(record.fields.frameLength), connectionUID: uid), &io)
+        frameLength: Int(record.fields.frameLength), connectionUID: uid,
+        isMarked: datagram.outerClass & ecnMask == ecnMask), &io)
   }
 
   /// Parses the control frame at `start`.

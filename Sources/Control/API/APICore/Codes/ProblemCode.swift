@@ -44,6 +44,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case peerPathBlocked = "peer_path_blocked"
   case sourcePortsAvoided = "source_ports_avoided"
   case offloadAvoided = "offload_avoided"
+  case ecnAvoided = "ecn_avoided"
   case peerDaemonStopped = "peer_daemon_stopped"
   case peerOutdated = "peer_outdated"
   case routeLoop = "route_loop"

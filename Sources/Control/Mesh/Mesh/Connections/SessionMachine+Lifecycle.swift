@@ -77,7 +77,10 @@ extension SessionMachine {
       features.extensions += [HandshakeFeatureFlag.segments, HandshakeFeatureFlag.checksums]
     }
     if let count = context.options.workerCount {
-      features.extensions += ["\(HandshakeFeatureFlag.lanes)\(count)", HandshakeFeatureFlag.survey]
+      features.extensions += [
+        "\(HandshakeFeatureFlag.lanes)\(count)", HandshakeFeatureFlag.survey,
+        HandshakeFeatureFlag.ecnSurvey,
+      ]
     }
     if context.options.hasFrameStreams { features.extensions.append(HandshakeFeatureFlag.stream) }
     if context.options.outlivesDaemon { features.extensions.append(HandshakeFeatureFlag.restart) }

@@ -80,6 +80,9 @@ extension SessionMachine {
     neighbour.trustedAddress = connection.trustedAddress
     neighbour.propagatesSleeveECN = words.contains(HandshakeFeatureFlag.sleeveECN)
     neighbour.isSurveyedUnencrypted = !overlay.isEncrypted && peering.features.answersSurveys
+    neighbour.needsECNSurvey =
+      peering.features.answersECNSurveys && overlay.sleeveLink?.isWorking == true
+      && (peering.isMeasured || !overlay.isEncrypted)
     neighbour.isDistant = peering.isDistant
     neighbour.outlivesDaemon =
       context.options.outlivesDaemon && words.contains(HandshakeFeatureFlag.restart)

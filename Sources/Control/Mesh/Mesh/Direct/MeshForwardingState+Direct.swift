@@ -93,6 +93,7 @@ extension MeshForwardingState.DirectLink {
       finishesChecksums: path != nil && offer.finishesChecksums)
     neighbour.isDistant = true
     neighbour.propagatesSleeveECN = path != nil && offer.propagatesSleeveECN
+    neighbour.needsECNSurvey = path != nil && offer.answersECNSurveys
     (traversalPort, self.searchTarget) = (table.prober.searched?.route.localPort, searchTarget)
   }
 }

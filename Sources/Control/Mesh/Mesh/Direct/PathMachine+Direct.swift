@@ -134,6 +134,7 @@ extension PathMachine {
       offer.finishesChecksums = mesh.options.hasSegments
       offer.propagatesSleeveECN = true
       offer.answersSurveys = mesh.options.workerCount != nil
+      offer.answersECNSurveys = offer.answersSurveys
       let message: RelayedMessage? = peer.sessions.note(offer.bytes)
       context.send([message?.payload].compactMap(\.self), on: .paths, to: name)
     }

@@ -57,6 +57,7 @@ struct PathOffer: Sendable, Equatable {
   var hasTraffic: Bool = false
   var propagatesSleeveECN: Bool = false
   var answersSurveys: Bool = false
+  var answersECNSurveys: Bool = false
   var workerCount: UInt8 = 0
   /// In a port search, the searcher's first local port, or the one the listener heard from; else 0.
   var port: UInt16 = 0
@@ -66,6 +67,7 @@ struct PathOffer: Sendable, Equatable {
     if !candidates.canSearch { flags |= 8 }
     if propagatesSleeveECN { flags |= 16 }
     if answersSurveys { flags |= 32 }
+    if answersECNSurveys { flags |= 64 }
     var bytes: [UInt8] = round.bigEndianBytes + port.bigEndianBytes
     bytes += [completedSteps, role.rawValue, flags, workerCount, candidates.mapping.rawValue]
     bytes += [UInt8(candidates.local.count), UInt8(candidates.reflected.count)]
@@ -96,8 +98,8 @@ extension PathOffer {
       candidates: candidates, round: UInt32(bigEndianBytes: bytes[0..<4]), completedSteps: bytes[6],
       role: role, hasPath: bytes[8] & 1 != 0, finishesChecksums: bytes[8] & 2 != 0,
       hasTraffic: bytes[8] & 4 != 0, propagatesSleeveECN: bytes[8] & 16 != 0,
-      answersSurveys: bytes[8] & 32 != 0, workerCount: bytes[9],
-      port: UInt16(bigEndianBytes: bytes[4..<6]))
+      answersSurveys: bytes[8] & 32 != 0, answersECNSurveys: bytes[8] & 64 != 0,
+      workerCount: bytes[9], port: UInt16(bigEndianBytes: bytes[4..<6]))
   }
 }
 

@@ -103,10 +103,14 @@ extension MeshStateMachine {
     surveys.segmentationProblem(title: { paths.title(of: $0, view) }, interface: interface)
   }
 
+  /// Says to and from which peers the network mistreats ECN bits.
+  public var ecnProblems: [String] { surveys.ecnProblems { paths.title(of: $0, view) } }
+
   // MARK: Single facts
 
   /// What surveys have found, for the data plane. May change with any input.
   public var findings: [PeerName: LinkFindings] { surveys.findings }
+  public var ecnFindings: ECNFindings { surveys.ecnFindings }
   public var hasIdentity: Bool { context.options.hasIdentity }
   /// Whether every session is encrypted, and so are frames outside trusted subnets.
   public var requiresEncryption: Bool { context.options.requiresEncryption }

@@ -69,6 +69,7 @@ public struct HandshakeFeatures: Sendable, Equatable {
   }
 
   var answersSurveys: Bool { extensions.contains(HandshakeFeatureFlag.survey) }
+  var answersECNSurveys: Bool { extensions.contains(HandshakeFeatureFlag.ecnSurvey) }
 
   public var map: HandshakeFeatureMap {
     var entries: [HandshakeFeatureKey: String] = [
@@ -126,6 +127,8 @@ enum HandshakeFeatureFlag {
   static let ecn: String = "ecn"
   /// The sender does the same for every frame of a sleeve datagram.
   static let sleeveECN: String = "sleeve-ecn"
+  /// The sender echoes the probes of an `ECNSurvey`.
+  static let ecnSurvey: String = "ecn-survey"
   /// The sender accepts encrypted sleeve records with a partial checksum.
   static let checksums: String = "checksums"
   /// The sender keeps forwarding while its daemon is down, and keeps paths to neighbours that do

@@ -30,6 +30,8 @@ public struct OverlayControlFrame: Sendable, Equatable {
   /// The inner frame size in bytes, including the Ethernet header.
   public var frameLength: Int
   public var content: Content
+  /// Whether the outer header has the congestion mark CE; sleeve only.
+  public var isMarked: Bool = false
 
   public init(
     overlay: OverlayKind, peer: PeerName, source: UnderlaySocketAddress, frameLength: Int,
@@ -60,6 +62,8 @@ public struct OverlayProbe: Sendable, Equatable {
   public var route: PathRoute?
   /// A low IPv4 TTL, which opens NATs without reaching the peer; nil for the default.
   public var timeToLive: UInt8?
+  /// The ECN field of the outer header; sleeve only.
+  public var ecn: UInt8 = 0
 
   public init(
     overlay: OverlayKind, peer: PeerName, frameLength: Int, connectionUID: UInt64? = nil,

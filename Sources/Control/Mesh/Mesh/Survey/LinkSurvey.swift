@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+public import Inet
 public import Wire
 
 /// What surveys have found out about the UDP route on which frames reach a peer.
@@ -7,6 +8,16 @@ public struct LinkFindings: Sendable, Equatable {
   /// Whether lanes may leave from their own source ports.
   public var arePortsOpen: Bool = false
   public var avoidance = SleeveAvoidance()
+}
+
+/// What surveys have found out about the treatment of ECN bits.
+public struct ECNFindings: Sendable, Equatable {
+  /// The peers to which datagrams with ECN bits are known to pass.
+  public var passing: Set<PeerName> = []
+  /// The peers whose datagrams arrive with false congestion marks.
+  public var falselyMarked: Set<PeerName> = []
+
+  public init() {}
 }
 
 /// The surveys of one route, and the traffic that pays for them.
@@ -17,6 +28,7 @@ struct LinkSurvey: Sendable {
   let target: SurveyTarget
   private(set) var ports: PortSurvey
   private(set) var segmentation = SegmentationSurvey()
+  private(set) var ecn = ECNSurvey()
   private var portsEnd: MeshInstant?
   private var framesEnd: MeshInstant?
   private var bulkEnd: MeshInstant?
@@ -34,7 +46,9 @@ struct LinkSurvey: Sendable {
     )
   }
 
-  var deadline: MeshInstant? { ports.deadline.earlier(segmentation.deadline).earlier(portsEnd) }
+  var deadline: MeshInstant? {
+    ports.deadline.earlier(segmentation.deadline).earlier(ecn.deadline).earlier(portsEnd)
+  }
 
   /// Call once a second for an encrypted link.
   mutating func takeRound(
@@ -54,7 +68,13 @@ struct LinkSurvey: Sendable {
     ports.takeRound(budget: budget)
   }
 
+  /// Call for each second in which frames were sent.
+  mutating func takeECNRound(isLoaded: Bool, now: MeshInstant) -> [SurveyProbe] {
+    target.answersECNSurveys ? ecn.takeRound(isLoaded: isLoaded, now: now) : []
+  }
+
   mutating func receive(_ echo: SurveyProbe, now: MeshInstant) {
+    if let field: UInt8 = echo.ecn { return ecn.receiveEcho(of: field, now: now) }
     guard echo.subject <= SurveyProbe.meshPort else { return segmentation.receive(echo, now: now) }
     if !target.isEncrypted { portsEnd = now.advanced(by: target.portLifetime) }
     if portsEnd != nil { ports.receive(echo, now: now) }
@@ -67,5 +87,6 @@ struct LinkSurvey: Sendable {
     }
     return (ports.deadline.isDue(now) ? ports.takeTrials(budget: budget) : [])
       + (segmentation.deadline.isDue(now) ? segmentation.takeTrial() : [])
+      + (ecn.deadline.isDue(now) ? ecn.takeTrial() : [])
   }
 }

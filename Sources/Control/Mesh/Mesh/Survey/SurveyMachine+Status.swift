@@ -33,9 +33,33 @@ extension SurveyMachine {
       """
   }
 
-  private static func others(_ names: [PeerName]) -> String {
+  func ecnProblems(title: (PeerName) -> String) -> [String] {
+    var problems: [String] = []
+    let senders: [PeerName] = falseMarks.peers.sorted()
+    if let name: PeerName = senders.first {
+      problems.append(
+        """
+        the network sets the ECN mark CE on datagrams from \(title(name)) that are not \
+        ECN-capable\(Self.others(senders, "from")); the marks are ignored, so traffic flows \
+        without ECN: look for a router or firewall on the way that rewrites the TOS byte
+        """)
+    }
+    let receivers: [PeerName] = links.filter { $1.ecn.state == .fails }.keys.sorted()
+    if let name: PeerName = receivers.first {
+      problems.append(
+        """
+        only probes with ECN bits get no answer from \(title(name))\
+        \(Self.others(receivers, "from")); traffic flows without ECN: unless that host reports \
+        false marks, look for a firewall on the way that drops packets with ECN bits
+        """)
+    }
+    return problems
+  }
+
+  private static func others(_ names: [PeerName], _ preposition: String = "to") -> String {
     guard names.count > 1 else { return "" }
-    return ", and likewise to \(names.count - 1) more \(names.count == 2 ? "peer" : "peers")"
+    let noun: String = names.count == 2 ? "peer" : "peers"
+    return ", and likewise \(preposition) \(names.count - 1) more \(noun)"
   }
 
   /// Logs the beginning and the end of each fault.

@@ -4,11 +4,14 @@ import Inet
 import Wire
 
 /// Finds the faults that heartbeats and pings do not meet: source ports that lead to a bad path,
-/// and broken UDP GSO (docs/internals/wire.md). Sends nothing without traffic.
+/// broken UDP GSO, and mistreated ECN bits (docs/internals/wire.md). Sends nothing without traffic.
 struct SurveyMachine: Sendable {
   private(set) var links: [PeerName: LinkSurvey] = [:]
   /// Omits the links about which nothing is known.
   private(set) var findings: [PeerName: LinkFindings] = [:]
+  /// The peers to which datagrams with ECN bits are known to pass.
+  private var peersWithECN: Set<PeerName> = []
+  private(set) var falseMarks = FalseMarkDetector()
   private var deadlines: [PeerName: MeshInstant] = [:]
   private var responders: [PeerName: SurveyResponder] = [:]
   private var underlay = UnderlayActivity()
@@ -16,6 +19,13 @@ struct SurveyMachine: Sendable {
   private var turn: Int = 0
 
   var deadline: MeshInstant? { deadlines.values.min() }
+
+  var ecnFindings: ECNFindings {
+    var found = ECNFindings()
+    found.passing = peersWithECN
+    found.falselyMarked = falseMarks.peers
+    return found
+  }
 
   /// The probes that one link may send at once, so that heartbeats keep room.
   private var budget: Int { min(128, max(8, 512 / max(1, deadlines.count))) }
@@ -26,7 +36,7 @@ struct SurveyMachine: Sendable {
   mutating func recordTraffic(_ paths: PathMachine, _ mesh: MeshView, _ context: inout MeshContext)
   {
     forgetOutdated(paths, mesh)
-    let active = paths.tables.filter { links[$0] != nil || $1.activity.sendsLoad }
+    let active = paths.tables.filter { links[$0] != nil || $1.activity.hasFrames }
     for (name, table) in active.sorted(by: { $0.key < $1.key }) {
       let isUsed: Bool = table.choice.route != nil
       // The session's route may have failed only for the mesh port.
@@ -36,10 +46,12 @@ struct SurveyMachine: Sendable {
       let activity: PathActivity = table.activity
       let workerCount: Int? = mesh.peering(with: name)?.features.workerCount
       update(name, target, &context) { link, budget in
-        link.takeRound(
+        let probes: [SurveyProbe] = link.takeRound(
           hasFrames: activity.hasFrames,
           wantsPorts: activity.wantsPorts(remoteWorkerCount: workerCount),
           isBulk: isUsed && activity.isLongBulk, budget: budget, now: mesh.now)
+        guard isUsed, activity.hasFrames else { return probes }
+        return probes + link.takeECNRound(isLoaded: activity.sendsLoad, now: mesh.now)
       }
     }
   }
@@ -53,7 +65,9 @@ struct SurveyMachine: Sendable {
       turn += 1
       let name: PeerName = names[turn % names.count]
       guard let target: SurveyTarget = paths.surveyTarget(of: name, mesh) else { continue }
-      update(name, target, &context) { $0.takeUnencryptedRound(budget: $1) }
+      update(name, target, &context) { link, budget in
+        link.takeUnencryptedRound(budget: budget) + link.takeECNRound(isLoaded: true, now: mesh.now)
+      }
     }
   }
 
@@ -61,10 +75,13 @@ struct SurveyMachine: Sendable {
   mutating func forgetOutdated(_ paths: PathMachine, _ mesh: MeshView) {
     for (name, link) in links where paths.surveyTarget(of: name, mesh) != link.target {
       (links[name], findings[name], deadlines[name]) = (nil, nil, nil)
+      peersWithECN.remove(name)
     }
-    for name in responders.keys where mesh.sessionOfPeer[name] == nil && paths.tables[name] == nil {
-      responders[name] = nil
+    func isGone(_ name: PeerName) -> Bool {
+      mesh.sessionOfPeer[name] == nil && paths.tables[name] == nil
     }
+    for name in responders.keys where isGone(name) { responders[name] = nil }
+    for name in falseMarks.peers where isGone(name) { falseMarks.forget(name) }
   }
 
   mutating func advance(_ context: inout MeshContext) {
@@ -84,6 +101,9 @@ struct SurveyMachine: Sendable {
     let found: LinkFindings = link.findings
     Self.log(found.avoidance, after: findings[name]?.avoidance, of: name, &context)
     (links[name], deadlines[name]) = (link, link.deadline)
+    if peersWithECN.contains(name) != (link.ecn.state == .passes) {
+      peersWithECN.formSymmetricDifference([name])
+    }
     if found != findings[name] ?? LinkFindings() {
       findings[name] = found == LinkFindings() ? nil : found
     }
@@ -111,6 +131,7 @@ struct SurveyMachine: Sendable {
     underlay.received.probeCount &+= 1
     guard frame.overlay == .sleeve else { return frame }
     let name: PeerName = frame.peer
+    falseMarks.record(frame, now: mesh.now)
     switch frame.content {
     case .lengthTest
     where (SegmentationPadding.batchedLength...SegmentationPadding.singleLength)
@@ -154,6 +175,8 @@ struct SurveyMachine: Sendable {
         return []
       }
     }
+    // This host ignores the peer's marks, so the peer must not invite any.
+    if probe.ecn ?? 0 != 0, falseMarks.peers.contains(name) { return }
     // A busy host probes all of its unencrypted neighbours, and an idle one stays silent.
     guard responders[name, default: .init()].receive(probe, from: frame.source, now: now),
       target.isEncrypted || underlay.isActive

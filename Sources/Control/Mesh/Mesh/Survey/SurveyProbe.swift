@@ -8,6 +8,8 @@ struct SurveyProbe: Sendable, Equatable {
   static let batch: UInt8 = 65
   /// The subject of a probe that follows as much padding in single datagrams.
   static let singles: UInt8 = 66
+  /// The subjects of probes whose outer headers have Not-ECT, ECT(1), ECT(0) and CE.
+  static let ecnSubjects: ClosedRange<UInt8> = 67...70
   /// Continues `PathProbe.Kind`. The next number is that of an echo.
   private static let kind: UInt64 = 7
 
@@ -18,6 +20,11 @@ struct SurveyProbe: Sendable, Equatable {
   var replyPort: UInt8 = meshPort
   var isEcho: Bool = false
 
+  /// The ECN field under test; nil unless the probe belongs to an `ECNSurvey`.
+  var ecn: UInt8? {
+    Self.ecnSubjects.contains(subject) ? subject - Self.ecnSubjects.lowerBound : nil
+  }
+
   /// The low 24 bits of `token` keep strangers from forging probes on an unencrypted link.
   func bits(token: UInt64) -> UInt64 {
     let ports: UInt64 = UInt64(subject) << 16 | UInt64(suspect ?? .max) << 8 | UInt64(replyPort)
@@ -26,11 +33,13 @@ struct SurveyProbe: Sendable, Equatable {
 }
 
 extension SurveyProbe {
+  init(ecn: UInt8) { self.init(subject: Self.ecnSubjects.lowerBound + ecn) }
+
   init?(bits: UInt64) {
     func byte(_ shift: UInt64) -> UInt8 { UInt8(truncatingIfNeeded: bits >> shift) }
-    guard bits >> 48 &- Self.kind <= 1, byte(40) <= Self.singles, byte(24) <= Self.meshPort else {
-      return nil
-    }
+    guard bits >> 48 &- Self.kind <= 1, byte(40) <= Self.ecnSubjects.upperBound,
+      byte(24) <= Self.meshPort
+    else { return nil }
     self.init(
       subject: byte(40), suspect: byte(32) <= Self.meshPort ? byte(32) : nil, replyPort: byte(24),
       isEcho: bits >> 48 != Self.kind)

@@ -39,6 +39,7 @@ struct SurveyResponder: Sendable {
     case SurveyProbe.singles:
       defer { (batchedCount, singleCount) = (0, 0) }
       guard singleCount == SegmentationPadding.count else { return false }
+    case SurveyProbe.ecnSubjects: break
     // A NAT may have given a lane's former mapping to the mesh port.
     case SurveyProbe.meshPort: laneSources = laneSources.filter { $1 != source }
     default: (laneSources[probe.subject], probedAt) = (source, now)

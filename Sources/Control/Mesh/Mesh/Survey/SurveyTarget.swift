@@ -10,6 +10,7 @@ struct SurveyTarget: Sendable, Equatable {
   var route: PathRoute?
   /// The connection UID if the link is unencrypted.
   var token: UInt64?
+  var answersECNSurveys: Bool
 
   var isEncrypted: Bool { token == nil }
   /// How long the findings about ports outlast the traffic. Encrypted frames can do without those
@@ -24,7 +25,8 @@ struct SurveyTarget: Sendable, Equatable {
     let port: UInt8 = probe.isEcho ? probe.replyPort : probe.subject
     (last.route, last.testsMeshPort) = (route, !probe.isEcho && port == SurveyProbe.meshPort)
     if port < SurveyProbe.meshPort, route == nil { last.lane = port }
-    guard port > SurveyProbe.meshPort else { return [last] }
+    if !probe.isEcho { last.ecn = probe.ecn ?? 0 }
+    guard port == SurveyProbe.batch || port == SurveyProbe.singles else { return [last] }
     let length: Int =
       port == SurveyProbe.batch
       ? SegmentationPadding.batchedLength : SegmentationPadding.singleLength
@@ -40,21 +42,24 @@ extension MeshView {
     guard let peering = peering(with: name), peering.features.answersSurveys,
       let remote: UnderlaySocketAddress = peering.overlay.sleeveRemote
     else { return nil }
-    return SurveyTarget(remote: remote, token: peering.overlay.isEncrypted ? nil : peering.uid)
+    return SurveyTarget(
+      remote: remote, token: peering.overlay.isEncrypted ? nil : peering.uid,
+      answersECNSurveys: peering.features.answersECNSurveys)
   }
 }
 
 extension PathMachine {
   /// Returns the UDP route that frames take or would take; nil unless the peer answers surveys.
   func surveyTarget(of name: PeerName, _ mesh: MeshView) -> SurveyTarget? {
-    let answers: Bool? =
-      mesh.peering(with: name)?.features.answersSurveys
-      ?? direct.peers[name]?.finder.remote.answersSurveys
-    guard answers == true else { return nil }
+    let features: HandshakeFeatures? = mesh.peering(with: name)?.features
+    let offer: PathOffer? = direct.peers[name]?.finder.remote
+    guard features?.answersSurveys ?? offer?.answersSurveys ?? false else { return nil }
     let path: UDPPath? = tables[name]?.directPath
     if path == nil, let target: SurveyTarget = mesh.sessionSurveyTarget(of: name) { return target }
     return (path ?? tables[name]?.prober.path).map {
-      SurveyTarget(remote: $0.route.remote, route: $0.route)
+      SurveyTarget(
+        remote: $0.route.remote, route: $0.route,
+        answersECNSurveys: features?.answersECNSurveys ?? offer?.answersECNSurveys ?? false)
     }
   }
 }

@@ -362,8 +362,9 @@ package final class MeshController: Component {
     if machine.silentPeers != tracker.silentPeers {
       tracker.reportPaths(machine, options: options, &outbox)
     }
-    if machine.findings != writer.findings {
+    if machine.findings != writer.findings || machine.ecnFindings != writer.ecnFindings {
       writer.findings = machine.findings
+      writer.ecnFindings = machine.ecnFindings
       emitMeshState(&outbox)
     }
     // The probes' links must be in the published snapshot.
@@ -467,6 +468,7 @@ package final class MeshController: Component {
   package func problems(at now: MeshInstant) -> [Problem] {
     machine.problems(now: now).coded(.meshInconsistent)
       + machine.reachabilityProblems(now: now).coded(.peerPathBlocked)
+      + machine.ecnProblems.coded(.ecnAvoided)
       + Problem.present([
         .peerDaemonStopped: tracker.restarting.problem, .routeLoop: writer.routes.loopProblem,
         .sourcePortsAvoided: machine.portProblem,

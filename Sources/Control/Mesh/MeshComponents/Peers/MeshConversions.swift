@@ -23,6 +23,7 @@ extension OverlayControlFrame {
       overlay: OverlayKind(frame.overlay), peer: PeerName(bits: frame.name),
       source: UnderlaySocketAddress(frame.sourceAddress, port: frame.sourcePort),
       frameLength: Int(frame.frameLength), content: content)
+    isMarked = frame.isMarked
   }
 }
 

@@ -22,6 +22,7 @@ struct MeshTableWriter {
   var copiesDSCP: Bool
   var facts: UnderlayProperties
   var findings: [PeerName: LinkFindings] = [:]
+  var ecnFindings = ECNFindings()
   /// Whether a batch of inputs is being handled, which defers emitting the mesh state.
   var isInBatch: Bool = false
   private(set) var isMeshStateDeferred: Bool = false
@@ -115,7 +116,7 @@ struct MeshTableWriter {
       hasTCUnderlay: dependencies.engine.kernelTable?.hasTCUnderlay == true, copiesDSCP: copiesDSCP,
       workerCount: dependencies.engine.scalingStatus.isElastic
         ? 1 : dependencies.engine.workerCount, underlayInterface: facts.interface,
-      listenAddress: options.bindAddress, findings: findings)
+      listenAddress: options.bindAddress, findings: findings, ecnFindings: ecnFindings)
   }
 
   /// Additional VXLAN receive ports, each one above the mesh port of a dialled peer.
@@ -148,6 +149,7 @@ struct MeshTableWriter {
       var order = ControlFrameRequest(
         name: $0.peer, overlay: Overlay($0.overlay), frameLength: $0.frameLength,
         connectionUID: $0.connectionUID, isFragmentable: $0.isFragmentable, lane: $0.lane)
+      order.ecn = $0.ecn
       guard let route: PathRoute = $0.route else { return order }
       guard !routes.overlayRouted.contains(route.remote.address) else { return nil }
       order.path = paths.probePath(of: $0, in: machine.forwarding)

@@ -24,6 +24,7 @@ struct NeighbourPathBuilder {
   /// The local address of the mesh's sockets (`mesh.listen`).
   var listenAddress: UnderlayAddress = .any
   var findings: [PeerName: LinkFindings] = [:]
+  var ecnFindings = ECNFindings()
 
   /// Returns the path to a neighbour over an overlay, or nil if it is unusable. `isForProbes`
   /// selects the length limit for control frames.
@@ -45,9 +46,10 @@ struct NeighbourPathBuilder {
     // Never fall back to plaintext because a key is missing.
     guard !neighbour.isEncrypted || sealing != nil else { return nil }
     path?.sealing = sealing
-    let copiesECN: Bool = overlay == .sleeve ? neighbour.propagatesSleeveECN : !neighbour.dropsECN
+    let copiesECN: Bool = copiesECN(to: neighbour, by: overlay)
     path?.copiedClass =
       bridge == nil ? TrafficClass.CopiedBits(ecn: copiesECN, dscp: copiesDSCP) : .nothing
+    path?.ignoresMarks = ecnFindings.falselyMarked.contains(neighbour.name)
     guard overlay == .sleeve else {
       // ESP cannot be sent through UDP sockets.
       if sealing != nil, case .kernel? = way { return nil }
@@ -74,6 +76,13 @@ struct NeighbourPathBuilder {
       path?.hasChecksum = neighbour.isDistant || hop.neighbour != remote.address
     }
     return path
+  }
+
+  private func copiesECN(
+    to neighbour: MeshForwardingState.Neighbour, by overlay: OverlayKind
+  ) -> Bool {
+    if neighbour.needsECNSurvey, !ecnFindings.passing.contains(neighbour.name) { return false }
+    return overlay == .sleeve ? neighbour.propagatesSleeveECN : !neighbour.dropsECN
   }
 
   private static func loopback(to bridge: UnderlaySocketAddress) -> UnderlayPath {
