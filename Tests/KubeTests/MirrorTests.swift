@@ -231,7 +231,7 @@ private func pod(
     #expect(daemon.requests.count { $0.hasPrefix("all") } == 1 && daemon.requests.count > 100)
   }
 
-  @Test func listOfPluginsComesOnlyAfterThePolicies() throws {
+  @Test func listOfPluginsComesOnlyAfterThePoliciesAndAnAddress() throws {
     let (stage, files) = (Stage(), FileManager.default)
     let directory = files.temporaryDirectory.path + "/weft-\(UUID())"
     try files.createDirectory(atPath: directory, withIntermediateDirectories: true)
@@ -245,12 +245,12 @@ private func pod(
     var sender = ClusterStateSender { stage.now }
     var mirror = try stage.mirror()
     let daemon = Daemon()
-    for isHeard in [false, true] {
+    for (isHeard, hasAddress) in [(false, true), (true, false), (true, true)] {
       daemon.failure = isHeard ? nil : .notRunning(path: "")
       stage.now += .seconds(1)
       sender.runIfDue(to: &mirror, daemon: [1], daemon)
-      installation.runIfDue(to: sender, at: stage.now)
-      #expect(files.fileExists(atPath: directory + "/10-weft.conflist") == isHeard)
+      installation.runIfDue(to: sender, hasAddress: hasAddress, at: stage.now)
+      #expect(files.fileExists(atPath: directory + "/10-weft.conflist") == (isHeard && hasAddress))
     }
   }
 

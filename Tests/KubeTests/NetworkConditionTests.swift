@@ -38,7 +38,10 @@ import Testing
     var condition = NodeNetworkCondition(of: cluster, seenFrom: "a")
     func verdict(_ said: Bool?, isUp: Bool, at second: Int) -> NodeNetworkCondition.Verdict? {
       let node = ClusterNode(name: "a", isNetworkUnavailable: said)
-      return condition.own(among: ["a": node], isUp: isUp, at: start + .seconds(second))
+      let change = condition.own(
+        among: ["a": node], isUp: isUp, isSelected: true, at: start + .seconds(second))
+      guard case .set(let verdict) = change else { return nil }
+      return verdict
     }
     #expect(verdict(nil, isUp: true, at: 0) == .up)
     #expect(verdict(false, isUp: false, at: 1) == nil)

@@ -29,9 +29,38 @@ struct CNIInstaller {
     for problem in problems { Log.warning(problem) }
   }
 
-  /// Installs the conflist once weftd has the policies, so that no pod starts unprotected.
-  mutating func runIfDue(to sender: ClusterStateSender, at now: ContinuousClock.Instant) {
-    guard !isConflistInstalled, sender.hasDelivered, now >= next ?? now else { return }
+  /// Whether this or an earlier pod has installed the conflist.
+  var hasConflist: Bool { Files.exists("\(conflistDirectory)/\(Self.listName)") }
+
+  /// Whether the container runtime gives new pods to Weft. Multus passes them to the next conflist.
+  var isSelected: Bool {
+    guard hasConflist else { return false }
+    for name in conflists.prefix(while: { $0 != Self.listName }) {
+      // Runtimes skip a file that they cannot read.
+      guard let bytes = try? SystemCalls.read("\(conflistDirectory)/\(name)") else { continue }
+      let strings: [Substring] = String(decoding: bytes, as: UTF8.self).split(separator: "\"")
+      if strings.contains(where: { $0 == "weft-cni" || $0.hasSuffix(Self.listName) }) {
+        return true
+      }
+      if !strings.contains(where: { $0.hasPrefix("multus") }) { return false }
+    }
+    return true
+  }
+
+  /// The host's CNI configurations, in the order in which runtimes prefer them.
+  var conflists: [String] {
+    Files.entries(of: conflistDirectory).sorted().filter { name in
+      [".conf", ".conflist", ".json"].contains { name.hasSuffix($0) }
+    }
+  }
+
+  /// Installs the conflist once weftd has the policies, so that no pod starts unprotected. The
+  /// first conflist may displace a working plugin, and so also waits for the node's address.
+  mutating func runIfDue(
+    to sender: ClusterStateSender, hasAddress: Bool, at now: ContinuousClock.Instant
+  ) {
+    guard !isConflistInstalled, sender.hasDelivered, hasAddress || hasConflist, now >= next ?? now
+    else { return }
     do {
       try copy(list, to: "\(conflistDirectory)/\(Self.listName)", mode: 0o644)
       isConflistInstalled = true
@@ -57,9 +86,7 @@ struct CNIInstaller {
     let plugins =
       (try? JSONDecoder().decode(ConfigList.self, from: SystemCalls.read(list)))?.plugins ?? []
     let missing = plugins.map(\.type).filter { !Files.exists("\(programDirectory)/\($0)") }
-    let earlier = Files.entries(of: conflistDirectory).filter { name in
-      name < Self.listName && [".conf", ".conflist", ".json"].contains { name.hasSuffix($0) }
-    }
+    let earlier: [String] = conflists.filter { $0 < Self.listName }
     return missing.map { "the host has no plugin \($0): install the CNI reference plugins" }
       + earlier.map {
         "container runtimes will use \($0) instead of \(Self.listName): remove it from the host"

@@ -12,6 +12,8 @@ struct ClusterNode: Equatable {
   var canRunWeft: Bool = true
   /// The `NetworkUnavailable` condition; nil if absent, unknown or cleared by another CNI plugin.
   var isNetworkUnavailable: Bool?
+  /// Nil unless Weft has set the `NetworkUnavailable` condition.
+  var verdict: NodeNetworkCondition.Verdict?
   /// The node information that is sent to the node's own weftd.
   var facts = KubernetesState.Node()
 }
@@ -73,8 +75,9 @@ extension ClusterNode: WatchableResource {
       labels["kubernetes.io/os"] == "linux"
       && ["amd64", "arm64"].contains(labels["kubernetes.io/arch"] ?? "")
     let condition = object.status?.conditions?.first { $0.type == "NetworkUnavailable" }
+    verdict = condition?.reason.flatMap(NodeNetworkCondition.Verdict.init)
     // A condition cleared by another network plugin says nothing about Weft.
-    let isOurs: Bool = condition?.reason == NodeNetworkCondition.Verdict.up.rawValue
+    let isOurs: Bool = verdict == .up
     isNetworkUnavailable =
       condition?.status == "True" ? true : condition?.status == "False" && isOurs ? false : nil
   }

@@ -47,23 +47,40 @@ enum Command {
   }
 
   private static func prepare(_ settings: Settings) throws(KubeError) {
-    try writeConfiguration(settings, isRemoving: false)
-    try CNIInstaller(settings).installProgram()
+    let own: ClusterNode = try writeConfiguration(settings, isRemoving: false)
+    let installation = CNIInstaller(settings)
+    if NodeNetworkCondition.isMistaken(own, isSelected: installation.isSelected) {
+      let server = try KubernetesClient(settings)
+      persisting { () throws(KubeError) in try server.withdrawCondition(of: own.name) }
+    }
+    // The kubelet shows the message of a failed init container, and keeps trying.
+    if let obstacle: KubeError = weaveNet(beside: installation) { throw obstacle }
+    try installation.installProgram()
   }
 
   private static func remove(_ settings: Settings) throws(KubeError) {
-    let (server, name) = (try KubernetesClient(settings), try settings.nodeName())
+    let server = try KubernetesClient(settings)
     let removal = NodeUninstaller(settings)
     try removal.check()
-    try writeConfiguration(settings, isRemoving: true)
-    try removal.run()
-    // Delete the condition: it blocks scheduling, and the next network plugin may not clear it.
-    persisting { () throws(KubeError) in try server.set(nil, of: name) }
+    let own: ClusterNode = try writeConfiguration(settings, isRemoving: true)
+    let isBesideWeaveNet: Bool = weaveNet(beside: CNIInstaller(settings)) != nil
+    try removal.run(startsDaemon: !isBesideWeaveNet)
+    // Delete Weft's condition: it blocks scheduling, and the next network plugin may not clear it.
+    persisting { () throws(KubeError) in
+      guard try server.nodes(named: own.name)[own.name]?.verdict != nil else { return }
+      try server.withdrawCondition(of: own.name)
+    }
     Log.info("Weft is removed from this node")
   }
 
-  /// Completes weftd's configuration from the cluster state and writes it.
-  private static func writeConfiguration(_ settings: Settings, isRemoving: Bool) throws(KubeError) {
+  private static func weaveNet(beside installation: CNIInstaller) -> KubeError? {
+    WeaveNetCheck.obstacle(installation, hasBridge: SystemCalls.hasInterface(WeaveNetCheck.bridge))
+  }
+
+  /// Completes weftd's configuration from the cluster state and writes it. Returns this node.
+  private static func writeConfiguration(
+    _ settings: Settings, isRemoving: Bool
+  ) throws(KubeError) -> ClusterNode {
     var file = try DaemonConfigFile(settings, keepsContainers: !isRemoving)
     let (server, name) = (try KubernetesClient(settings), try settings.nodeName())
     // Validate here so that a bad setting fails the init container, where users look for the error.
@@ -94,6 +111,7 @@ enum Command {
     Log.info(
       "wrote \(settings.daemonFile): peer \(cluster.peer(of: name).name), \(nodes.count) nodes,"
         + (usesKeys || hasPassword ? " encrypted" : " not encrypted"))
+    return own
   }
 
   private static func track(_ settings: Settings) throws(KubeError) {
@@ -103,10 +121,10 @@ enum Command {
     if let readyFile { try SystemCalls.remove(readyFile) }
     let cluster = persisting { () throws(KubeError) in try server.cluster() }
     let client = APIClient(socketPath: settings.socket)
-    var (reconciler, sender) = (
-      NodeReconciler(options, cluster, server, client), ClusterStateSender { .now }
-    )
-    var (installation, turn) = (CNIInstaller(settings), NodeLeaderLock(socket: settings.socket))
+    var installation = CNIInstaller(settings)
+    var reconciler = NodeReconciler(options, cluster, server, client, installation)
+    var sender = ClusterStateSender { .now }
+    var turn = NodeLeaderLock(socket: settings.socket)
     SystemCalls.delayEndOnSignals()
     while !SystemCalls.isEnding {
       let mayHaveMore: Bool = mirror.advance(at: .now)
@@ -116,7 +134,7 @@ enum Command {
         to: &mirror, daemon: daemon.map(AnyHashable.init), client)
       // Encoding the full state takes many times the cache's memory.
       if sender.hasDelivered, !hadDelivered { SystemCalls.trimMemory() }
-      installation.runIfDue(to: sender, at: .now)
+      installation.runIfDue(to: sender, hasAddress: reconciler.isExposed, at: .now)
       if hasTurn, let nodes = mirror.nodes { reconciler.runIfDue(to: nodes, at: .now) }
       if let path = readyFile, hasTurn ? sender.hasDelivered : mirror.isListed {
         try SystemCalls.replace(path, with: Data(), mode: 0o644)
@@ -128,7 +146,7 @@ enum Command {
       CurlTransfer.wait(
         for: mirror.transfers, atMost: min(usual, sender.pause(for: mirror) ?? usual))
     }
-    guard turn.leave() else { return }
+    guard turn.leave(), reconciler.hasServed else { return }
     try server.set(.stopped, of: options.node)
     Log.info("NetworkUnavailable is set to True because this pod is terminating")
   }

@@ -89,6 +89,12 @@ struct KubernetesClient {
         patch: #"{"status":{"conditions":[\#(condition)]}}"#))
   }
 
+  /// Deletes the `NetworkUnavailable` condition of a node that Weft does not serve.
+  func withdrawCondition(of node: String) throws(KubeError) {
+    try set(nil, of: node)
+    Log.info("NetworkUnavailable is removed, because Weft does not serve this node")
+  }
+
   /// Whether the node has a ready Weft pod.
   func hasReadyPod(on node: String, in namespace: String) throws(KubeError) -> Bool {
     struct Pod: Decodable {

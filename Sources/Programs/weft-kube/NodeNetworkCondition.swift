@@ -5,7 +5,8 @@ import IPAMAPI
 /// Decides the `NetworkUnavailable` node condition, which keeps new pods off a node.
 ///
 /// Each node sets its own. If a node's Weft pod is gone, the first three reachable peers by name
-/// set it, after staggered delays.
+/// set it, after staggered delays. On a node that Weft has never served, pods may get their network
+/// from another plugin, so the condition is left alone.
 struct NodeNetworkCondition {
   /// The raw value is the condition's `reason`.
   enum Verdict: String {
@@ -27,6 +28,12 @@ struct NodeNetworkCondition {
     }
   }
 
+  enum Change: Equatable {
+    case set(Verdict)
+    /// Deletes the condition that version 0.7.0 has set on a node that it never served.
+    case withdraw
+  }
+
   /// How long weftd may be down, to allow for restarts.
   static let timeout: Duration = .seconds(15)
   private static let speakerCount: Int = 3
@@ -36,6 +43,8 @@ struct NodeNetworkCondition {
   private let node: String
   /// When weftd was last up, or first checked. Not the first failure, which a hang delays.
   private var lastUp: ContinuousClock.Instant?
+  /// Whether Weft has been the network of this node's new pods.
+  private(set) var hasServed: Bool = false
   /// When each node that is marked available became unreachable.
   private var missing: [String: ContinuousClock.Instant] = [:]
 
@@ -43,15 +52,28 @@ struct NodeNetworkCondition {
     (self.cluster, self.node) = (cluster, node)
   }
 
-  /// Returns the condition to set on this node; nil if no update is needed.
+  /// Whether a node's condition shows that Weft has served the node. Only `up` precedes `gone`.
+  static func showsService(_ node: ClusterNode) -> Bool {
+    node.verdict == .up || node.verdict == .gone
+  }
+
+  /// Whether Weft keeps pods off a node that it does not serve. See `CNIInstaller.isSelected`.
+  static func isMistaken(_ node: ClusterNode, isSelected: Bool) -> Bool {
+    node.verdict != nil && !showsService(node) && !isSelected
+  }
+
+  /// Returns the change to this node's condition; nil if no update is needed.
   mutating func own(
-    among nodes: [String: ClusterNode], isUp: Bool, at now: ContinuousClock.Instant
-  ) -> Verdict? {
+    among nodes: [String: ClusterNode], isUp: Bool, isSelected: Bool,
+    at now: ContinuousClock.Instant
+  ) -> Change? {
     let since: ContinuousClock.Instant = isUp ? now : lastUp ?? now
     lastUp = since
     guard let own = nodes[node] else { return nil }
-    guard !isUp else { return own.isNetworkUnavailable == false ? nil : .up }
-    return now - since >= Self.timeout && own.isNetworkUnavailable != true ? .down : nil
+    hasServed = hasServed || isSelected || Self.showsService(own)
+    guard hasServed else { return Self.isMistaken(own, isSelected: isSelected) ? .withdraw : nil }
+    guard !isUp else { return own.isNetworkUnavailable == false ? nil : .set(.up) }
+    return now - since >= Self.timeout && own.isNetworkUnavailable != true ? .set(.down) : nil
   }
 
   /// Returns the unreachable nodes to mark `gone` unless their pod is ready, and restarts their

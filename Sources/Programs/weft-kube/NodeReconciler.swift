@@ -33,6 +33,7 @@ struct NodeReconciler {
   private let cluster: NodePeerMapping
   private let server: KubernetesClient
   private let daemon: APIClient
+  private let installation: CNIInstaller
   private var departures: DeletedNodeTracker
   private var condition: NodeNetworkCondition
   /// The end of the API server's `Retry-After` period.
@@ -42,25 +43,31 @@ struct NodeReconciler {
   /// The API socket at the last round, which a restart replaces; nil if weftd did not respond.
   private var socket: FileStatus?
   /// Whether the running weftd has given this node an overlay address.
-  private var isExposed: Bool = false
+  private(set) var isExposed: Bool = false
   /// The last round's errors, kept to avoid logging them repeatedly.
   private var problems: Set<String> = []
 
   init(
     _ options: Options, _ cluster: NodePeerMapping, _ server: KubernetesClient,
-    _ client: APIClient
+    _ client: APIClient, _ installation: CNIInstaller
   ) {
     self.options = options
     self.cluster = cluster
     self.server = server
     daemon = client
+    self.installation = installation
     departures = DeletedNodeTracker(of: cluster, seenFrom: options.node, grace: options.grace)
     condition = NodeNetworkCondition(of: cluster, seenFrom: options.node)
   }
 
+  /// Whether Weft has been the network of this node's new pods.
+  var hasServed: Bool { condition.hasServed || installation.isSelected }
+
   /// Runs a reconciliation round if one is due.
   mutating func runIfDue(to nodes: [String: ClusterNode], at now: ContinuousClock.Instant) {
-    let pause = nodes == self.nodes && isExposed ? Self.period : .seconds(1)
+    // The conflist follows the node's address, and the condition must follow the conflist soon.
+    let isSettled: Bool = nodes == self.nodes && isExposed && condition.hasServed == hasServed
+    let pause: Duration = isSettled ? Self.period : .seconds(1)
     if let lastRound, now - lastRound < pause { return }
     self.nodes = nodes
     var (found, quiet): (Set<String>, ContinuousClock.Instant?) = ([], quietUntil)
@@ -140,9 +147,14 @@ struct NodeReconciler {
   }
 
   private mutating func announce(at now: ContinuousClock.Instant) throws {
-    guard let verdict = condition.own(among: nodes, isUp: isExposed, at: now) else { return }
-    try server.set(verdict, of: options.node)
-    Log.info("NetworkUnavailable is set to \(verdict == .up ? "False" : "True")")
+    let isSelected: Bool = installation.isSelected
+    switch condition.own(among: nodes, isUp: isExposed, isSelected: isSelected, at: now) {
+    case nil: break
+    case .withdraw: try server.withdrawCondition(of: options.node)
+    case .set(let verdict):
+      try server.set(verdict, of: options.node)
+      Log.info("NetworkUnavailable is set to \(verdict == .up ? "False" : "True")")
+    }
   }
 
   private mutating func updateOtherNodeConditions(

@@ -26,15 +26,11 @@ struct NodeUninstaller {
     }
   }
 
-  /// Requires a configuration with `on_stop = "remove"`. Idempotent.
-  func run() throws(KubeError) {
+  /// Requires a configuration with `on_stop = "remove"`. Idempotent. Without `startsDaemon`, only
+  /// files are removed, which suffices on a node where weftd could never start.
+  func run(startsDaemon: Bool) throws(KubeError) {
     try CNIInstaller(settings).remove()
-    let process = try SystemCalls.start(["weftd", "--config", settings.daemonFile])
-    let hasStarted: Bool = wait(seconds: 60) { _ in true }
-    if hasStarted { leave() }
-    guard SystemCalls.end(process), hasStarted else {
-      throw KubeError("weftd failed to remove its interfaces and rules: see its output above")
-    }
+    if startsDaemon { try removeKernelState() }
     let socketFolder: String = URL(filePath: settings.socket).deletingLastPathComponent().path
     // Both directories are mount points, so only empty them.
     let own: [String] = [settings.storeDirectory, socketFolder].filter { $0.hasSuffix("/weft") }
@@ -42,6 +38,15 @@ struct NodeUninstaller {
       for name in (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? [] {
         try SystemCalls.remove("\(directory)/\(name)")
       }
+    }
+  }
+
+  private func removeKernelState() throws(KubeError) {
+    let process = try SystemCalls.start(["weftd", "--config", settings.daemonFile])
+    let hasStarted: Bool = wait(seconds: 60) { _ in true }
+    if hasStarted { leave() }
+    guard SystemCalls.end(process), hasStarted else {
+      throw KubeError("weftd failed to remove its interfaces and rules: see its output above")
     }
   }
 

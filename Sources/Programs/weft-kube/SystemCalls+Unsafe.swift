@@ -98,6 +98,8 @@ enum SystemCalls {
     }
   }
 
+  static func hasInterface(_ name: String) -> Bool { unsafe if_nametoindex(name) != 0 }
+
   /// Returns the name of the non-loopback interface with this address, if any.
   static func interface(with address: UnderlayAddress) -> String? {
     var first: UnsafeMutablePointer<ifaddrs>?

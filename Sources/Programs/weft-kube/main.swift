@@ -7,10 +7,11 @@
 // requests, and a `ResourceWatcher` caches one resource type. `NodePeerMapping` maps each
 // `ClusterNode` to a mesh peer.
 //
-// Before weftd starts, `DaemonConfigFile` and `CNIInstaller` prepare the host. `NodeReconciler`
-// then maintains weftd's peers, reclaims addresses (`DeletedNodeTracker`) and updates node
-// conditions (`NodeNetworkCondition`). `ClusterStateSender` sends `ClusterCache` changes to weftd
-// while holding the `NodeLeaderLock`. `NodeUninstaller` removes Weft.
+// Before weftd starts, `DaemonConfigFile` and `CNIInstaller` prepare the host, unless
+// `WeaveNetCheck` objects. `NodeReconciler` then maintains weftd's peers, reclaims addresses
+// (`DeletedNodeTracker`) and updates node conditions (`NodeNetworkCondition`). `ClusterStateSender`
+// sends `ClusterCache` changes to weftd while holding the `NodeLeaderLock`. `NodeUninstaller`
+// removes Weft.
 
 import Glibc
 
