@@ -54,6 +54,31 @@ import Testing
       ? "none" : answer.addresses.sorted().map(\.description).joined(separator: " ")
   }
 
+  @Test func theClusterNamesAreThoseThatALocalClientResolves() throws {
+    let registry: NameRegistry = try registry()
+    let subnet = try #require(IPv4Prefix("10.40.0.0/24"))
+    var client = DNSClientProfile(networks: [subnet])
+    client.searchOrder = [
+      SearchedNetwork("shop", subnet: subnet, links: ["redis": "cache"], zone: registry.table.zone)
+    ]
+    func names(searching domains: String...) -> [String] {
+      registry.clusterNames(for: [client], searchLists: [domains]).names.map { "\($0)" }.sorted()
+    }
+    #expect(
+      names(searching: "corp.example") == [
+        "api.v2.", "api.v2.shop.", "cache.", "cache.shop.", "front.", "gate.", "printer.", "proxy.",
+        "proxy.shop.", "redis.",
+      ])
+    #expect(names(searching: "weave.local").contains("db."))
+  }
+
+  @Test func oneContainerCannotDisplaceTheSearchDomainsOfOthers() throws {
+    let lists = [["z.example", "."], ["Z.example."], (0..<100).map { "\($0).example" }]
+    let domains = try registry().clusterNames(for: [], searchLists: lists).searchDomains
+    #expect(domains.count == ClusterNames.searchDomainCountMax)
+    #expect(domains.contains(try #require(DomainName("z.example"))))
+  }
+
   @Test func aLimitedHostsNameResolvesOnlyInFullAndHidesNoOther() throws {
     var registry: NameRegistry = try registry()
     let own: [IPv4Address] = [address("10.40.0.224")]

@@ -37,6 +37,29 @@ import Testing
   }
 
   @Test(arguments: [
+    ("", "timeout:1 attempts:1", ["timeout:5", "attempts:1"], false),
+    (#""rotate timeout:4""#, "ndots:2", ["rotate", "timeout:5"], true),
+    (#""ndots:2""#, "timeout:1", ["ndots:2"], false), ("", "timeout:5 timeout:x", [], false),
+  ])
+  func aResolverTimeoutOutlastsDockersWaitForWeft(
+    given: String, inherited: String, expected: [String], warns: Bool
+  ) throws {
+    var one = try request(#"{"HostConfig":{"DnsOptions":[\#(given)]}}"#)
+    one.put(resolver: OverlayDNS.resolverAddress)
+    let defaults = ResolverConfiguration(text: "# options timeout:2\noptions \(inherited)").options
+    let warning = one.raiseResolverTimeout(defaultOptions: defaults)
+    #expect(one.body["HostConfig"]["DnsOptions"].elements.compactMap(\.string) == expected)
+    #expect((warning != nil) == warns)
+  }
+
+  @Test func aResolverTimeoutStaysWithoutASecondServer() throws {
+    var one = try request("{}")
+    one.put(resolver: OverlayDNS.resolverAddress, hasFallback: false)
+    _ = one.raiseResolverTimeout(defaultOptions: ["timeout:1"])
+    #expect(one.body["HostConfig"]["DnsOptions"] == .null)
+  }
+
+  @Test(arguments: [
     (#"{"Hostname":"own"}"#, "db"), (#"{"HostConfig":{"UTSMode":"host"}}"#, "db"), ("{}", ""),
     ("{}", String(repeating: "a", count: 64)),
   ])

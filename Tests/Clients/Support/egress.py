@@ -46,26 +46,43 @@ def records(name):
         return []
 
 
+def respond(query, log):
+    labels, end = [], 12
+    while query[end]:
+        labels.append(query[end + 1 : end + 1 + query[end]].decode().lower())
+        end += 1 + query[end]
+    name = ".".join(labels)
+    print(name, file=log)
+    answers = [
+        wire(owner) + struct.pack("!HHIH", kind, 1, 1, len(data)) + data
+        for owner, kind, data in records(name)
+        if kind in (CNAME, query[end + 2])
+    ]
+    flags = 0x8183 if name == "absent.test" else 0x8180
+    header = query[:2] + struct.pack("!5H", flags, 1, len(answers), 0, 0)
+    return header + query[12 : end + 5] + b"".join(answers)
+
+
 def serve_dns(address, log_path):
     server = socket.socket(type=socket.SOCK_DGRAM)
     server.bind((address, 53))
     with open(log_path, "a", buffering=1) as log:
         while True:
             query, client = server.recvfrom(1500)
-            labels, end = [], 12
-            while query[end]:
-                labels.append(query[end + 1 : end + 1 + query[end]].decode().lower())
-                end += 1 + query[end]
-            name = ".".join(labels)
-            print(name, file=log)
-            answers = [
-                wire(owner) + struct.pack("!HHIH", kind, 1, 1, len(data)) + data
-                for owner, kind, data in records(name)
-                if kind in (CNAME, query[end + 2])
-            ]
-            flags = 0x8183 if name == "absent.test" else 0x8180
-            header = query[:2] + struct.pack("!5H", flags, 1, len(answers), 0, 0)
-            server.sendto(header + query[12 : end + 5] + b"".join(answers), client)
+            server.sendto(respond(query, log), client)
+
+
+def serve_dns_over_tcp(address, log_path):
+    def serve(connection):
+        with connection, connection.makefile("rb") as stream:
+            while length := stream.read(2):
+                response = respond(stream.read(int.from_bytes(length, "big")), log)
+                connection.sendall(struct.pack("!H", len(response)) + response)
+
+    server = socket.create_server((address, 53))
+    with open(log_path, "a", buffering=1) as log:
+        while True:
+            threading.Thread(target=serve, args=server.accept()[:1]).start()
 
 
 def serve_echo(*ports):

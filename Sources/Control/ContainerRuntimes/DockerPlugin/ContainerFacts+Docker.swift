@@ -38,6 +38,7 @@ extension ContainerFacts {
       domain: container.Config.Domainname)
     (hostnames, hasMemberName) = (container.names(on: nil, in: domain), container.isReplica)
     (networking.servers, networking.names) = (container.servers, container.localNames)
+    networking.searchDomains = container.searchDomains
 
     labels = container.Config.Labels ?? [:]
     compose = ComposeService(

@@ -100,6 +100,7 @@ struct DockerContainer: Decodable, Sendable {
   var Created: String?
   let Image: String?
   let HostsPath: String?
+  var ResolvConfPath: String?
   let Mounts: [Mount]?
   let State: RunState
   let Config: Configuration
@@ -170,6 +171,12 @@ struct DockerContainer: Decodable, Sendable {
 
   /// The DNS servers from `--dns`.
   var servers: [UnderlayAddress] { (HostConfig.Dns ?? []).compactMap { UnderlayAddress($0) } }
+
+  /// The search list of a running container, which Docker has taken from one of several sources.
+  var searchDomains: [String] {
+    guard hasNamespace, let path: String = ResolvConfPath else { return [] }
+    return ResolverConfiguration(path: path).searchDomains
+  }
 
   /// By network name, the lower-case names that Docker's DNS server resolves to this container.
   var localNames: [String: Set<String>] {

@@ -110,9 +110,10 @@ struct ContainerCreateInterceptor {
       request.put(resolver: OverlayDNS.resolverAddress, hasFallback: settings.hasDNSFallback)
       request.withholdServiceAliases(where: ReplicaInterceptor(settings).withholds)
       request.rewriteEndpoints(ReplicaInterceptor(settings).removingServiceLinks)
-      let resolvConf: Data = FileManager.default.contents(atPath: "/etc/resolv.conf") ?? Data()
+      let options: [String] = settings.defaultResolverOptions
+      let timeoutWarning: String? = request.raiseResolverTimeout(defaultOptions: options)
       warnings += [
-        request.ndotsWarning(hostResolvConf: String(decoding: resolvConf, as: UTF8.self)),
+        timeoutWarning, request.ndotsWarning(defaultOptions: options),
         request.statefulService.flatMap { secondVolumeWarning(for: $0, in: networks) },
       ].compactMap(\.self)
       if isJoining {

@@ -15,6 +15,9 @@ struct ContainerCreateRequest {
   /// Whether the client has copied the settings of a container that the proxy created.
   private let isCopy: Bool
 
+  /// The default of glibc, musl and Go. Docker asks its second server after 4 s.
+  private static let resolverTimeoutSeconds: Int = 5
+
   /// Whether `head` is a container creation request.
   static func isOne(_ head: HTTPMessageHead) -> Bool {
     head.method == "POST" && head.route == ["containers", "create"]
@@ -102,6 +105,31 @@ struct ContainerCreateRequest {
     host[anyCase: "Dns"] = .list(own.isEmpty && hasFallback ? ours : [ours[0]] + own)
   }
 
+  /// Raises a resolver timeout that would end a lookup before Docker asks the second DNS server.
+  /// Returns a warning if the request itself has that timeout. Call after `put(resolver:)`.
+  mutating func raiseResolverTimeout(defaultOptions: [String]) -> String? {
+    func isShort(_ option: String) -> Bool {
+      guard option.hasPrefix("timeout:") else { return false }
+      return Int(option.trimmingPrefix("timeout:")).map { $0 < Self.resolverTimeoutSeconds } == true
+    }
+    let given: [String] = resolverOptions
+    let options: [String] = given.isEmpty ? defaultOptions : given
+    guard host[anyCase: "Dns"].elements.count > 1, let short = options.last(where: isShort) else {
+      return nil
+    }
+    let raised: String = "timeout:\(Self.resolverTimeoutSeconds)"
+    host[anyCase: "DnsOptions"] = .list(options.map { .text(isShort($0) ? raised : $0) })
+    guard !given.isEmpty else { return nil }
+    return "the DNS option \(short) is raised to \(raised), so that external names also resolve "
+      + "while weftd is down"
+  }
+
+  /// The values of `--dns-option`, each of which may have several words.
+  private var resolverOptions: [String] {
+    host[anyCase: "DnsOptions"].elements.compactMap(\.string)
+      .flatMap { $0.split(whereSeparator: \.isWhitespace) }.map(String.init)
+  }
+
   mutating func put(label: String) {
     switch body[anyCase: "Labels"] {
     case .null, .object: body[anyCase: "Labels"][label] = .text("true")
@@ -159,12 +187,9 @@ struct ContainerCreateRequest {
   }
 
   /// Returns a warning if Docker answers unknown short names itself instead of asking Weft.
-  func ndotsWarning(hostResolvConf: String) -> String? {
-    let given: [String] = host[anyCase: "DnsOptions"].elements.compactMap(\.string)
-    let inherited: [String] = hostResolvConf.split(separator: "\n")
-      .filter { $0.hasPrefix("options") }.flatMap { $0.split(whereSeparator: \.isWhitespace) }
-      .map(String.init)
-    guard (given.isEmpty ? inherited : given).contains(where: { $0.hasPrefix("ndots:") }),
+  func ndotsWarning(defaultOptions: [String]) -> String? {
+    let given: [String] = resolverOptions
+    guard (given.isEmpty ? defaultOptions : given).contains(where: { $0.hasPrefix("ndots:") }),
       host[anyCase: "DnsSearch"].elements.isEmpty
     else { return nil }
     return "with the DNS option ndots, Docker does not ask Weft for short names; add --dns-search "

@@ -122,6 +122,8 @@ package struct ProxyServer {
 package struct ProxySettings: Sendable {
   /// The path of the Docker Engine API socket.
   package var engineSocket: String
+  /// The path of Docker's daemon.json.
+  package var engineSettings: String = "/etc/docker/daemon.json"
   /// The path of weftd's API socket.
   package var daemonSocket: String
   /// The name of Weft's network driver in Docker.

@@ -31,6 +31,8 @@ package struct DockerNetworking: Equatable, Sendable {
   package var servers: [UnderlayAddress]
   /// By network name, the lower-case names that Docker's DNS server resolves to this container.
   package var names: [String: Set<String>]
+  /// The search list in the container's resolv.conf.
+  package var searchDomains: [String] = []
 
   package init(
     networks: [Network], servers: [UnderlayAddress], names: [String: Set<String>] = [:]

@@ -28,6 +28,7 @@ package final class DNSController: Component, ClaimSource {
   private var interceptedNames: InterceptedNames
   private var remoteNames: RemoteNameKeeper
   private var limitedNames = LimitedHostNames()
+  private var clusterNamesSchedule = ClusterNamesSchedule()
 
   /// Restores the saved records for the peer `name`.
   ///
@@ -73,7 +74,10 @@ package final class DNSController: Component, ClaimSource {
 
   package func end() { server.end() }
 
-  private func publish() { server.publish(table) }
+  private func publish() {
+    server.publish(table)
+    clusterNamesSchedule.isStale = true
+  }
 
   /// Gossips, persists and publishes pending local changes.
   private func settle(_ outbox: inout EventOutbox) {
@@ -98,6 +102,7 @@ package final class DNSController: Component, ClaimSource {
     local.handle(event, overlayAddresses: server.overlayAddresses)
     switch event {
     case .second:
+      clusterNamesSchedule.tick()
       if local.registry.table.hasAnsweredMembers { outbox.send(.replicator(.revisionsWanted)) }
       interceptedNames.tick(
         isRegistryComplete: isComplete, isAttached: server.resolverClients.hasInterface)
@@ -212,6 +217,15 @@ package final class DNSController: Component, ClaimSource {
     }
     if server.resolverClients.setPins(taken.mapValues(\.pins)) { publish() }
     return taken.mapValues(\.names)
+  }
+
+  /// Returns the names that only Weft may answer for Docker's containers; nil if no update is due.
+  package func takeClusterNames(isFinal: Bool) -> ClusterNames? {
+    guard clusterNamesSchedule.take(nameCount: table.count, isFinal: isFinal) else { return nil }
+    let searchLists: [[String]] = interceptedNames.searchLists
+    guard !searchLists.isEmpty else { return ClusterNames() }
+    return local.registry.clusterNames(
+      for: server.clients.containers.values, searchLists: searchLists)
   }
 
   /// Returns the network from which a local container gets a short name, if that is one network.

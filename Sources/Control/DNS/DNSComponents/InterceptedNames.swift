@@ -90,6 +90,9 @@ struct InterceptedNames {
   /// Whether Docker's default servers begin with Weft's resolver.
   var isResolverDefault: Bool = false { didSet { isStale = true } }
 
+  /// The search domains of each of Docker's containers.
+  var searchLists: [[String]] { containers.values.map(\.networking.searchDomains) }
+
   var problems: [Problem] {
     guard let first: String = overflowing.min() else { return [] }
     let advice: String =

@@ -87,6 +87,12 @@ extension Dispatcher {
     secondaryInterfaces.setInterceptedNames(Dictionary(pairs) { $1 })
   }
 
+  /// Passes the cluster's names to the DNS fallback. `isFinal` means that the daemon is stopping.
+  func updateClusterNames(isFinal: Bool = false) {
+    guard let new = names?.takeClusterNames(isFinal: isFinal) else { return }
+    secondaryInterfaces.setClusterNames(new)
+  }
+
   func requireNames() throws(ControlPlaneError) -> DNSController {
     guard let names else { throw .noNames }
     return names

@@ -177,6 +177,12 @@ extension NFTBatch {
     case .tcpHandshakeFlags:
       load(.transport, offset: 13, length: length, into: register)
       mask([0x12], in: register)
+    case .tcpDataOffset:
+      load(.transport, offset: 12, length: length, into: register)
+      mask([0xf0], in: register)
+    case .transportText(let offset, _):
+      load(.transport, offset: UInt32(offset), length: length, into: register)
+      mask([UInt8](repeating: 0xDF, count: length), in: register)
     case .arpTarget: load(.network, offset: 24, length: length, into: register)
     case .etherType: load("meta", key: 1, into: register)
     case .sourceType: emit("fib", [1: register, 2: 3, 3: 1])

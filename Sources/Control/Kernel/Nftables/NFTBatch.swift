@@ -243,6 +243,8 @@ package struct NFTBatch {
     case .sourcePort, .destinationPort, .originalPort: NFTDataType(id: 13, length: 2)
     case .icmpType: NFTDataType(id: isIPv6() ? 29 : 14, length: 1)
     case .tcpHandshakeFlags: NFTDataType(id: 15, length: 1)
+    case .tcpDataOffset: NFTDataType(id: 4, length: 1)
+    case .transportText(_, let length): NFTDataType(id: 4, length: length)
     case .arpTarget: NFTDataType(id: 7, length: 4)
     case .etherType: NFTDataType(id: 10, length: 2)
     case .sourceType, .destinationType: NFTDataType(id: 38, length: 4, order: .host)
@@ -267,6 +269,7 @@ package struct NFTBatch {
     case .number(let number):
       low = UInt128(type.order == .host ? number.bigEndian : number)
       if field == .dscp { low <<= isIPv6() ? 6 : 2 }
+      if field == .tcpDataOffset { low <<= 4 }
     case .versioned(let ipv4, let ipv6): low = UInt128(isIPv6() ? ipv6 : ipv4)
     case .ports(let ports):
       (low, span, length) = (UInt128(ports.lowerBound), UInt128(ports.count - 1), 2)
@@ -275,6 +278,9 @@ package struct NFTBatch {
       for (index, byte) in stem.enumerated() { low |= UInt128(byte) << (120 - 8 * index) }
       span = name.hasSuffix("*") ? UInt128.max >> (8 * stem.count) : 0
       length = max(16, stem.count + 1)
+    case .text(let bytes):
+      low = bytes.reduce(0) { $0 << 8 | UInt128($1 & 0xDF) }
+      length = bytes.count
     case .address(let address): (low, length) = (UInt128(address.bits), 4)
     case .prefix(let prefix):
       (low, span, length) = (UInt128(prefix.network.bits), UInt128(~prefix.mask), 4)

@@ -108,6 +108,10 @@ package enum NFTField: Hashable, Sendable {
   case sourcePort, destinationPort, icmpType
   /// The SYN and ACK bits of the TCP flags.
   case tcpHandshakeFlags
+  /// The length of the TCP header in words of 4 bytes (`tcp doff`).
+  case tcpDataOffset
+  /// Up to 16 bytes at an offset from the transport header, for comparison with a `.text`.
+  case transportText(offset: Int, length: Int)
   /// The IPv4 address that an ARP packet asks for. Match `etherType` before it.
   case arpTarget
   /// `meta protocol`.
@@ -139,6 +143,8 @@ package enum NFTValue: Hashable, Sendable {
   case ports(ClosedRange<UInt16>)
   /// An interface name. Outside of sets, a trailing `*` matches any suffix.
   case name(String)
+  /// Bytes that are compared without their bit 0x20, and so without the case of ASCII letters.
+  case text([UInt8])
   case address(IPv4Address)
   case prefix(IPv4Prefix)
   case range(ClosedRange<IPv4Address>)

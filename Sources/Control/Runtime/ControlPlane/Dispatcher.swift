@@ -250,6 +250,7 @@ final class Dispatcher {
       tables.publish()
       peers?.tablesPublished()
     } while outbox.published()
+    updateClusterNames()
     guard let ports = secondaryInterfaces.reconcile(containers.all) else {
       return advanceReconciler()
     }
@@ -426,6 +427,7 @@ final class Dispatcher {
   /// Shuts down in reverse order. A failed step is logged and does not prevent the others.
   func stop(keepsAttachments: Bool, keepsHostPair: Bool) {
     peers?.sendGoodbye()
+    if keepsAttachments { updateClusterNames(isFinal: true) }
     names?.end()
     leaveMesh()
     var left: [(what: String, problem: String)] = []

@@ -87,6 +87,7 @@ extension GeneratedConfigFile {
     var settings = ProxySettings(
       engineSocket: texts(of: "docker.engine").first ?? Self.defaultEngineSocket,
       daemonSocket: socketPath)
+    settings.engineSettings = texts(of: "docker.settings").first ?? settings.engineSettings
     settings.driver = dockerDriver
     settings.attachesAll = texts(of: "docker.attach_all") != ["false"]
     settings.setsResolver = texts(of: "docker.set_resolver") != ["false"]

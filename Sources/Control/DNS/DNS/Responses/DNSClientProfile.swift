@@ -10,7 +10,7 @@ public struct DNSClientProfile: Hashable, Sendable {
   /// The networks of a Docker container. The first one that has a name answers for that name.
   public var searchOrder: [SearchedNetwork] = []
   /// The names that only one network answers, even while that network lacks the name.
-  private(set) var pins: [DomainName: IPv4Prefix] = [:]
+  var pins: [DomainName: IPv4Prefix] = [:]
   /// Whether the client can also resolve short names of other networks.
   public var seesAllNetworks: Bool
   /// The element of `networks` that contains other networks, such as the whole allocation range.

@@ -5,6 +5,8 @@ internal import Nftables
 
 /// The host's table that leads Docker's queries for a second DNS server to an upstream server, and
 /// refuses them unless their sender is listed (docs/internals/decisions/069-without-weftd.md).
+/// Its `DNSQuestionFilter` keeps the cluster's names from that server and, while weftd sends no
+/// heartbeats, from all other servers.
 package struct DNSFallback: Equatable, Sendable {
   package struct Client: Hashable, Sendable {
     let bridge: String
@@ -36,20 +38,27 @@ package struct DNSFallback: Equatable, Sendable {
   private static let loopbackClient: NFTValue = .address(loopbackAddress)
 
   private let address: IPv4Address
-  private let domain: String
+  /// The addresses at which weftd itself may answer on Docker's bridges.
+  private let resolvers: [IPv4Address]
   package var upstream: Upstream?
   package var clients: Set<Client> = []
+  package var filter: DNSQuestionFilter
 
-  package init(at address: IPv4Address, domain: String) {
-    (self.address, self.domain) = (address, domain)
+  package init(at address: IPv4Address, resolvers: Set<IPv4Address>, filter: DNSQuestionFilter) {
+    self.address = address
+    self.resolvers = resolvers.union([address]).sorted()
+    self.filter = filter
   }
 
-  /// Returns the commands that turn `old` into this table; nil unless only the clients differ.
+  /// Returns the commands that turn `old` into this table; nil unless only the clients and the
+  /// filter differ.
   func changes(since old: DNSFallback) -> [NFTCommand]? {
-    guard (address, domain, upstream) == (old.address, old.domain, old.upstream) else { return nil }
+    guard (address, resolvers, upstream) == (old.address, old.resolvers, old.upstream) else {
+      return nil
+    }
     let gone: [NFTElement] = old.clients.subtracting(clients).map(\.element)
     return (gone.isEmpty ? [] : [.deleteElements(Self.clientSet, gone)])
-      + Self.add(clients.subtracting(old.clients))
+      + Self.add(clients.subtracting(old.clients)) + filter.changes(since: old.filter)
   }
 
   var commands: [NFTCommand] {
@@ -62,16 +71,43 @@ package struct DNSFallback: Equatable, Sendable {
     // NAT sees only the first packet, and a connection may be older than its client's policy.
     let revoked: NFTRule = query.then(
       .wasDNATed, .lookup([.inputInterface, .source], in: Self.clientSet.name, negated: true))
-    let refusals: [NFTChain] = [
-      NFTChain("refuse", .filter(.forward, priority: -10), rules: [query.then(.reject)]),
-      NFTChain("revoke", .filter(.prerouting, priority: -120), rules: [revoked.then(.drop)]),
-    ]
+    let common: [NFTChain] =
+      filter.chains + [
+        NFTChain("refuse", .filter(.forward, priority: -10), rules: [query.then(.reject)]),
+        NFTChain("questions", .filter(.prerouting, priority: -115), rules: filterRules),
+        NFTChain("revoke", .filter(.prerouting, priority: -120), rules: [revoked.then(.drop)]),
+        Self.heartbeats,
+      ]
     switch upstream {
-    case nil: return refusals
-    case .routed(let server): return refusals + translate(query, to: server)
-    case .lastResort(let server): return refusals + translate(query, to: server) + [Self.heartbeats]
+    case nil: return common
+    case .routed(let server): return common + [translate(query, to: server)]
+    case .lastResort(let server): return common + [translate(query, to: server, if: Self.isSilent)]
     case .loopback(let server, let host):
-      return refusals + translate(query, to: host) + deliver(to: server, from: host)
+      return common + [translate(query, to: host)] + deliver(to: server, from: host)
+    }
+  }
+
+  /// Matches a query while weftd sends no heartbeats.
+  private static let isSilent: NFTStatement = .lookup(
+    [.destinationPort], in: heartbeatSet.name, negated: true)
+
+  private static let clientQueries: [NFTRule] = [NFTValue.udp, .tcp].map {
+    NFTRule(
+      .match(.transport, $0), .match(.destinationPort, .port(53)),
+      .lookup([.inputInterface, .source], in: clientSet.name))
+  }
+
+  /// These precede NAT, because br_netfilter would send a TCP reset without reversing it.
+  private var filterRules: [NFTRule] {
+    Self.clientQueries.flatMap { (query: NFTRule) -> [NFTRule] in
+      let toFallback: NFTRule = query.then(.match(.destination, .address(address)))
+      let toOthers: NFTRule = query.then(
+        Self.isSilent, .matchAny(.destination, resolvers.map { .address($0) }, negated: true))
+      return [
+        toFallback.then(.jump(DNSQuestionFilter.singleLabelChain)),
+        toFallback.then(.jump(DNSQuestionFilter.clusterChain)),
+        toOthers.then(.jump(DNSQuestionFilter.clusterChain)),
+      ]
     }
   }
 
@@ -88,36 +124,13 @@ package struct DNSFallback: Equatable, Sendable {
     clients.isEmpty ? [] : [.addElements(clientSet, clients.map(\.element))]
   }
 
-  private func translate(_ query: NFTRule, to server: IPv4Address) -> [NFTChain] {
-    func allowed(_ transport: NFTValue) -> NFTRule {
-      query.then(
-        .match(.transport, transport), .match(.destinationPort, .port(53)),
-        .lookup([.inputInterface, .source], in: Self.clientSet.name),
-        .lookup([.destinationPort], in: Self.heartbeatSet.name, negated: true))
+  private func translate(
+    _ query: NFTRule, to server: IPv4Address, if condition: NFTStatement? = nil
+  ) -> NFTChain {
+    let rules: [NFTRule] = Self.clientQueries.map {
+      query.then(all: $0).then(condition, .dnat(.value(.address(server))))
     }
-    let rules: [NFTRule] =
-      [allowed(.udp).then(.jump("internal_names"))]
-      + [NFTValue.udp, .tcp].map { allowed($0).then(.dnat(.value(.address(server)))) }
-    return [
-      NFTChain("translate", .nat(.prerouting, priority: -110), rules: rules),
-      NFTChain("internal_names", rules: internalNames.map { $0.then(.accept) }),
-    ]
-  }
-
-  /// Matches names without a dot and those in `domain`. An upstream server would deny that they
-  /// exist, and clients would cache that.
-  private var internalNames: [NFTRule] {
-    let suffix: [UInt8] =
-      domain.split(separator: ".").flatMap { [UInt8(clamping: $0.utf8.count)] + $0.utf8 } + [0]
-    // The question follows the headers of UDP and DNS. Older kernels read offsets up to 255.
-    let start: Int = 8 + 12
-    return (1...63).flatMap { (length: Int) -> [NFTRule] in
-      let end: Int = start + 1 + length
-      return [
-        NFTRule(.transportText([UInt8(length)], offset: start), .transportText([0], offset: end)),
-        NFTRule(.transportText(Array(suffix.prefix(128)), offset: end)),
-      ]
-    }
+    return NFTChain("translate", .nat(.prerouting, priority: -110), rules: rules)
   }
 
   /// The kernel routes no loopback address from or to a bridge. The server's address is therefore
@@ -145,7 +158,7 @@ package protocol DNSFallbackHost: AnyObject {
   func resolverFile(at path: String) -> [UInt8]?
   /// Makes the table equal to `fallback`; nil removes the table.
   func install(_ fallback: DNSFallback?) throws(HostNetworkError)
-  /// Keeps a `lastResort` closed for a few seconds.
+  /// Tells the table that weftd is running, for a few seconds.
   func sendHeartbeat()
   /// Returns false if rules were added or removed since `install`.
   func isIntact() throws(HostNetworkError) -> Bool

@@ -22,8 +22,8 @@ final class KernelDNSFallback: DNSFallbackHost {
     if changes.flatMap({ try? socket.commit($0, to: DNSFallback.table) }) == nil {
       let removal: [NFTCommand] = try count(of: .table) > 0 ? [.deleteTable] : []
       try socket.commit(removal + (fallback?.commands ?? []), to: DNSFallback.table)
-      ruleCount = fallback?.chains.reduce(0) { $0 + $1.rules.count } ?? 0
     }
+    ruleCount = fallback?.chains.reduce(0) { $0 + $1.rules.count } ?? 0
     installed = fallback
   }
 

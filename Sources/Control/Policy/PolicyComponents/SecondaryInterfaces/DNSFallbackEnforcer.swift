@@ -27,6 +27,7 @@ struct DNSFallbackEnforcer {
   var dockerServers: [UnderlayAddress] = []
   private var connection: (any DNSFallbackHost)?
   private var wanted: DNSFallback?
+  private var names = ClusterNames()
   /// The netnsids of Docker's containers.
   private var containers: Set<Int32> = []
   /// Those of `containers` that have a host end, and so may be clients.
@@ -54,10 +55,22 @@ struct DNSFallbackEnforcer {
     idleAudits = containers.isEmpty ? idleAudits ?? 0 : nil
     guard let options, wanted != nil || !containers.isEmpty else { return enforce(nil) }
     var new: DNSFallback =
-      wanted ?? DNSFallback(at: OverlayDNS.fallbackAddress, domain: "\(options.zone.domain)")
+      wanted
+      ?? DNSFallback(
+        at: OverlayDNS.fallbackAddress,
+        resolvers: Set(options.config.addresses + [OverlayDNS.resolverAddress]),
+        filter: Self.filter(for: names, in: options.zone))
     new.clients = Self.clients(among: bridged.values, filters: filters)
     if new.upstream == nil { new.upstream = upstream(of: new) }
     enforce(new)
+  }
+
+  mutating func setNames(_ new: ClusterNames) {
+    guard new != names else { return }
+    names = new
+    guard let options, var table: DNSFallback = wanted else { return }
+    table.filter = Self.filter(for: new, in: options.zone)
+    enforce(table)
   }
 
   /// Follows the host's servers, and repairs the table. Call once per second.
@@ -76,6 +89,13 @@ struct DNSFallbackEnforcer {
 
   mutating func stop(keepsAttachments: Bool) {
     if !keepsAttachments || idleAudits != nil { enforce(nil) }
+  }
+
+  private static func filter(for cluster: ClusterNames, in zone: DNSZone) -> DNSQuestionFilter {
+    func labels(of name: DomainName) -> DNSQuestionFilter.Labels { name.wire.dropLast() }
+    return DNSQuestionFilter(
+      domain: labels(of: zone.domain), names: Set(cluster.names.map(labels)),
+      searchDomains: Set(cluster.searchDomains.map(labels)))
   }
 
   private static func clients(
@@ -144,8 +164,9 @@ struct DNSFallbackEnforcer {
       sendHeartbeat()
     } catch {
       // A host without Docker's containers needs no nftables.
-      guard var closed: DNSFallback = wanted else { return }
+      guard let options, var closed: DNSFallback = wanted else { return }
       closed.upstream = nil
+      closed.filter = Self.filter(for: ClusterNames(), in: options.zone)
       // An outdated table must not stay open. The first error is the one to report.
       try? connection?.install(closed)
       failureCount += 1
@@ -157,7 +178,7 @@ struct DNSFallbackEnforcer {
   }
 
   private func sendHeartbeat() {
-    if case .lastResort = wanted?.upstream, failureCount == 0 { connection?.sendHeartbeat() }
+    if wanted != nil { connection?.sendHeartbeat() }
   }
 
   private mutating func connect() throws(HostNetworkError) -> any DNSFallbackHost {

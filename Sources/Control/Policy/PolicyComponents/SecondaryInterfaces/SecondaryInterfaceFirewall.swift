@@ -3,6 +3,7 @@
 package import APICore
 package import Components
 internal import Config
+package import DNS
 package import Forwarding
 package import HostComponents
 package import HostNetwork
@@ -142,6 +143,8 @@ package final class SecondaryInterfaceFirewall: Component {
   }
 
   package func setDockerServers(_ servers: [UnderlayAddress]) { fallback.dockerServers = servers }
+
+  package func setClusterNames(_ names: ClusterNames) { fallback.setNames(names) }
 
   /// Sets the names whose queries bypass Docker's DNS server in each container.
   package func setInterceptedNames(_ names: [PortIndex: [String]]) {
