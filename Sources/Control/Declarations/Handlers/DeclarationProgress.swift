@@ -15,6 +15,9 @@ struct AppliedDeclaration: Codable, Equatable {
   let content: Declaration.Content
   /// The address of a service or of the host; until that is allocated, the host's subnet.
   var address: AddressArgument?
+  /// True while the declaration gives way to other hosts' files, which may be newer, or only
+  /// stands in for them. A change to the declaration clears the mark.
+  var yields: Bool?
 }
 
 /// How far the declarations of this host's files have been applied.
@@ -100,6 +103,22 @@ final class DeclarationProgress {
     (confirmed, lookups, lastOrdered) = ([], [:], [:])
   }
 
+  /// Whether a declaration is new on this host, or is unchanged since it gave way to another.
+  func yields(_ one: Declaration) -> Bool {
+    applied[one.subject].map { $0.yields == true && $0.content == one.content } ?? true
+  }
+
+  /// The topics of the names whose addresses differ from those that the files had before.
+  var changedNames: Set<String> {
+    let known: [Declaration.Content] = applied.filter { $0.key.kind == "name" }.map(\.value.content)
+    let ended: [Declaration.Content] = known.filter { bySubject[DeclarationSubject($0)] == nil }
+    let added: [Declaration.Content] = wanted.filter {
+      $0.subject.kind == "name" && applied[$0.subject] == nil
+    }.map(\.content)
+    guard !ended.isEmpty || !added.isEmpty else { return [] }
+    return Set((ended + added).compactMap(\.topic)).intersection(known.compactMap(\.topic))
+  }
+
   /// Returns the change for the store, or nil if there is none.
   func record(_ entry: AppliedDeclaration?, for subject: DeclarationSubject) -> StoreChange? {
     guard applied[subject] != entry else { return nil }
@@ -117,12 +136,26 @@ final class DeclarationProgress {
 /// The changes of one pass over the declarations. They are made together, since each change costs
 /// in proportion to all that exists.
 struct DeclarationBatch {
+  struct ServiceWrite {
+    let declared: DeclaredService
+    let prefix: IPv4Prefix
+    /// Whether the service lacks a record or moves, so that its address needs an ARP probe.
+    let needsProbe: Bool
+    /// Whether this host's files have changed the service.
+    let isChange: Bool
+    /// See `AppliedDeclaration.yields`.
+    let yields: Bool
+  }
+
   var saves: [StoreChange] = []
   var names: [(name: String, address: IPv4Address)] = []
   var endedNames: [(name: String, address: IPv4Address)] = []
   var forwards: [String: PortForwardRequest?] = [:]
-  /// The services to write. Those that lack a record, or move, need an ARP probe first.
-  var services: [(declared: DeclaredService, prefix: IPv4Prefix, needsProbe: Bool)] = []
+  var services: [ServiceWrite] = []
+  /// `DeclarationProgress.changedNames` before the pass.
+  var changedNames: Set<String> = []
+  /// The names and imports that apply only while the hosts that declare them otherwise are away.
+  var standIns: Set<DeclarationSubject> = []
   var errors: [DeclarationSubject: ControlPlaneError] = [:]
   /// The declarations that still wait for their orders.
   var ordering: Set<DeclarationSubject> = []

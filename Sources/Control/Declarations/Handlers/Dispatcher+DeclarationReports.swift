@@ -81,8 +81,8 @@ extension Dispatcher {
       let variants = files.variants(ofService: name)
       guard variants.contains(where: { $0.service != variants[0].service }) else { return nil }
       return
-        "the files of \(list(variants.map(\.host))) differ in the service \(name), and the latest "
-        + "change applies; give those hosts the same files"
+        "the files of \(list(variants.map(\.host))) differ in the service \(name), and only one "
+        + "definition applies; give those hosts the same files"
     }
     return messages.prefix(8).coded(.serviceConflict)
   }

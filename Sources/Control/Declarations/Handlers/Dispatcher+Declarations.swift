@@ -95,6 +95,7 @@ extension Dispatcher {
     guard !declarations.isEnded, hasDeclarations else { return }
     declarations.surroundings = surroundings
     var batch = DeclarationBatch()
+    batch.changedNames = declarations.changedNames
     withdrawEnded(&batch)
     batch.claimedNetworks = networks?.declaredSubnets ?? [:]
     let first: ArraySlice<Declaration> = declarations.wanted.prefix { $0.subject.kind == "network" }
@@ -111,6 +112,7 @@ extension Dispatcher {
     endOrders(except: batch.ordering)
     removeUndeclaredServices(&batch)
     saveProgress(&batch)
+    announceYielding()
     declarations.strayServices = batch.strayServices
     recordObstacles(batch.errors)
     if addresses?.hasRing == false, batch.errors.values.contains(where: \.awaitsAddress) {
@@ -128,16 +130,25 @@ extension Dispatcher {
   {
     switch one.content {
     case .network(let request):
-      record(one.content, &batch)
-      if batch.claimedNetworks[request.name] == nil { try claim(request, &batch) }
+      let yields: Bool = declarations.yields(one)
+      defer {
+        let isClaimed: Bool = batch.claimedNetworks[request.name] != nil
+        record(one.content, yields: yields && !isClaimed, &batch)
+      }
+      guard batch.claimedNetworks[request.name] == nil else { return }
+      if yields { try checkUnopposed(request) }
+      try claim(request, &batch)
     case .expose(let exposed): try expose(exposed, &batch)
     case .name(let name, let address):
-      guard !declarations.confirmed.contains(one.subject) else { return }
       _ = try requireNames()
+      try checkUnopposed(one, &batch)
       record(one.content, &batch)
+      guard !declarations.confirmed.contains(one.subject) else { return }
       batch.names.append((name, address))
-    case .service(let service): try provide(service, &batch)
-    case .forward, .import: try forward(one, &batch)
+    case .service(let service): try provide(service, of: one, &batch)
+    case .forward, .import:
+      try checkUnopposed(one, &batch)
+      try forward(one, &batch)
     case .policy: break
     }
   }
@@ -160,9 +171,7 @@ extension Dispatcher {
     }
     // Cannot fail: a tombstone needs no room.
     for record in undeclaredImports { try? write(.import, [record.recordName: ""]) }
-    if !batch.endedNames.isEmpty {
-      _ = run { names?.setExternal(batch.endedNames, exist: false, &$0) }
-    }
+    commitEndedNames(&batch)
     commitForwards(&batch)
     saveProgress(&batch)
   }
@@ -197,7 +206,14 @@ extension Dispatcher {
     throw .pending("the hosts to agree on its subnet" + (awaited.map { ": \($0)" } ?? ""))
   }
 
+  private func commitEndedNames(_ batch: inout DeclarationBatch) {
+    guard !batch.endedNames.isEmpty else { return }
+    _ = run { names?.setExternal(batch.endedNames, exist: false, &$0) }
+    batch.endedNames = []
+  }
+
   private func commitNames(_ batch: inout DeclarationBatch) {
+    commitEndedNames(&batch)
     guard let names, !batch.names.isEmpty else { return }
     let errors: [ControlPlaneError?] = run { names.setExternal(batch.names, exist: true, &$0) }
     for ((name, address), error) in zip(batch.names, errors) {
@@ -209,13 +225,13 @@ extension Dispatcher {
   // MARK: Progress
 
   func record(
-    _ content: Declaration.Content, at address: AddressArgument? = nil,
+    _ content: Declaration.Content, at address: AddressArgument? = nil, yields: Bool = false,
     _ batch: inout DeclarationBatch
   ) {
-    let entry = AppliedDeclaration(content: content, address: address)
-    if let change = declarations.record(entry, for: DeclarationSubject(content)) {
-      batch.saves.append(change)
-    }
+    let subject = DeclarationSubject(content)
+    var entry = AppliedDeclaration(content: content, address: address)
+    if yields || batch.standIns.contains(subject) { entry.yields = true }
+    if let change = declarations.record(entry, for: subject) { batch.saves.append(change) }
   }
 
   func forget(_ subject: DeclarationSubject, _ batch: inout DeclarationBatch) {

@@ -34,7 +34,11 @@ extension Dispatcher {
       return .subnet(subnet)
     case .given(let argument): return argument
     case .network(let name):
-      let isOwn: Bool = declarations.bySubject[DeclarationSubject("network", name)] != nil
+      // While its declaration yields, the host uses the network as the others have it.
+      let isOwn: Bool =
+        declarations.bySubject[DeclarationSubject("network", name)].map {
+          !declarations.yields($0) || !isOpposed($0.content)
+        } ?? false
       guard
         let subnet = isOwn ? batch.claimedNetworks[name] : networks?.network(named: name)?.subnet
       else {

@@ -14,8 +14,8 @@ internal import Replication
 internal import ServiceAPI
 
 // `[[service]]`. All hosts that declare a service share one record, like that of `weft service
-// create`. A host writes it when its own declaration changes, so the newest definition wins, and
-// hosts with different files do not overrule each other for ever.
+// create`. A host overwrites another's definition when its own declaration changes, so the newest
+// definition wins, and hosts with different files do not overrule each other for ever.
 extension Dispatcher {
   /// How long a host leaves a record to the others, whose announcements may be under way.
   private static let patienceSeconds: Int = 3
@@ -23,46 +23,90 @@ extension Dispatcher {
   private static let absenceSeconds: Int = 600
 
   func provide(
-    _ declared: DeclaredService, _ batch: inout DeclarationBatch
+    _ declared: DeclaredService, of one: Declaration, _ batch: inout DeclarationBatch
   ) throws(ControlPlaneError) {
-    let (name, content): (String, Declaration.Content) = (declared.name, .service(declared))
     let view: ClusterView = cluster.replicator.currentView
-    let known: BalancedService? = view.services[name]
-    let isChanged: Bool = declarations.applied[DeclarationSubject(content)]?.content != content
-    if let known, view.files.recordedServices.contains(name) {
-      let isOverruled: Bool =
-        !isChanged
-        && view.files.variants(ofService: name).contains {
-          $0.service != declared && matches(known, $0.service, batch) != false
-        }
-      if isOverruled || matches(known, declared, batch) == true {
-        return record(content, at: known.address, &batch)
+    let known: BalancedService? = view.services[declared.name]
+    let last: AppliedDeclaration? = declarations.applied[one.subject]
+    let isChange: Bool = last != nil && last?.content != one.content
+    var yields: Bool = declarations.yields(one)
+    // Whether the record has the definition of other files.
+    var isTaken: Bool = false
+    if let known, view.files.recordedServices.contains(declared.name) {
+      if matches(known, declared, batch) == true {
+        return record(one.content, at: known.address, yields: yields && standsIn(declared), &batch)
       }
+      isTaken = known != known.placeholder
+      if isTaken, !isChange {
+        let holders: [PeerName] = view.files.hosts {
+          $0.services[declared.name].map { $0 != declared && matches(known, $0, batch) != false }
+            == true
+        }.filter(view.files.reachable.contains)
+        let firm: PeerName? = holders.first { !view.files.yields($0, on: one.content) }
+        if let winner: PeerName = firm ?? (yields ? holders.first : nil) {
+          record(one.content, at: known.address, yields: true, &batch)
+          throw overruled(one, by: winner)
+        }
+        // The host whose definition this one replaces may only be away.
+        if holders.isEmpty { yields = true }
+      } else if !isEphemeral {
+        yields = false
+      }
+    } else {
+      yields = false
     }
     guard !options.isLimited else {
       throw .refused(.forbidden, "a limited host defines no service; declare it on a full member")
     }
     try requireCluster()
-    let wanted: AddressArgument = try argument(for: declared.address, batch)
-    let isFirst: Bool = view.files.variants(ofService: name).first?.host == options.peerName
-    let turns: Int = known == nil ? (isFirst ? 0 : 1) : isChanged ? 0 : isFirst ? 1 : 2
-    guard secondsAstray(name, &batch) >= turns * Self.patienceSeconds else {
-      throw .pending("the other hosts that declare it")
+    if known == nil, isEphemeral, cluster.replicator.wasDeleted(service: declared.name) {
+      record(one.content, yields: true, &batch)
+      throw .refused(
+        .conflict,
+        "it was deleted, and an ephemeral host does not bring it back; delete it from this host's "
+          + "files, or declare it on a permanent host")
     }
+    let wanted: AddressArgument = try argument(for: declared.address, batch)
+    let isFirst: Bool =
+      view.files.variants(ofService: declared.name).first?.host == options.peerName
+    let isUrgent: Bool = isChange || last == nil && !isTaken
+    let turns: Int = known == nil ? (isFirst ? 0 : 1) : isUrgent ? 0 : isFirst ? 1 : 2
+    guard secondsAstray(declared.name, &batch) >= turns * Self.patienceSeconds,
+      !isTaken || isChange || view.files.isComplete
+    else { throw .pending("the other hosts that declare it") }
     // A range leaves out the ports that are in use.
     for one in declared.definition.publish
     where one.scope == nil && !one.isRange && known?.publish.contains(one) != true {
       try checkUnbound(one.ports, isUDP: one.isUDP)
     }
-    if let prefix: IPv4Prefix = known?.prefix, wanted.isMet(by: prefix) {
-      return batch.services.append((declared, prefix, false))
+    let settled: IPv4Prefix? = known.flatMap { settledAddress(of: $0, wanted, in: view) }
+    let prefix: IPv4Prefix
+    if let settled { prefix = settled } else { prefix = try address(for: declared, wanted, &batch) }
+    batch.services.append(
+      .init(
+        declared: declared, prefix: prefix, needsProbe: settled == nil, isChange: isChange,
+        yields: yields))
+  }
+
+  /// Whether a yielding declaration that is in effect must still give way to a host that returns.
+  private func standsIn(_ declared: DeclaredService) -> Bool {
+    let files: ClusterFiles = cluster.replicator.currentView.files
+    func firmHosts(agreeing: Bool) -> [PeerName] {
+      files.hosts { $0.services[declared.name].map { $0 == declared } == agreeing }
+        .filter { $0 != options.peerName && !files.yields($0, on: .service(declared)) }
     }
+    if firmHosts(agreeing: true).contains(where: files.reachable.contains) { return false }
+    // An ephemeral host is too young to know every host that is away.
+    return isEphemeral || !knowsCluster || !firmHosts(agreeing: false).isEmpty
+  }
+
+  /// Returns the address of a recorded service if that needs neither the allocator nor a probe.
+  private func settledAddress(
+    of known: BalancedService, _ wanted: AddressArgument, in view: ClusterView
+  ) -> IPv4Prefix? {
+    if let prefix: IPv4Prefix = known.prefix, wanted.isMet(by: prefix) { return prefix }
     // Two services that exchange their addresses would wait for each other.
-    if let prefix: IPv4Prefix = wanted.certain, known != nil, isVacating(prefix.address, in: view) {
-      return batch.services.append((declared, prefix, false))
-    }
-    let prefix: IPv4Prefix = try address(for: declared, wanted, &batch)
-    batch.services.append((declared, prefix, true))
+    return wanted.certain.flatMap { isVacating($0.address, in: view) ? $0 : nil }
   }
 
   /// Returns nil if the definitions agree, but the declared network is unknown.
@@ -102,11 +146,11 @@ extension Dispatcher {
         let granted: IPv4Prefix = try obtain(
           .address(prefix), for: subject, holder: holder, needsConsent: true, &batch)
         // If the probe fails, the next attempt takes another address.
-        record(last.content, &batch)
+        record(last.content, yields: last.yields == true, &batch)
         return granted
       } catch {
         if case .pending = error { throw error }
-        record(last.content, &batch)
+        record(last.content, yields: last.yields == true, &batch)
       }
     }
     return try obtain(wanted, for: subject, holder: holder, &batch)
@@ -121,20 +165,22 @@ extension Dispatcher {
   func commitServices(_ batch: inout DeclarationBatch) {
     dropServicesInUse(&batch)
     let known: ShardedDictionary<String, BalancedService> = cluster.replicator.currentView.services
-    for (declared, prefix, _) in batch.services {
-      record(.service(declared), at: .address(prefix), &batch)
+    var bodies: [Bool: [String: String]] = [:]
+    for one in batch.services {
+      let name: String = one.declared.name
+      record(.service(one.declared), at: .address(one.prefix), yields: one.yields, &batch)
+      // A new record yields to one that this host has not heard of, whose address clients know.
+      // Only a change to the files may replace a change that this host has not heard of.
+      let yields: Bool = known[name] == nil || !one.isChange
+      let service: BalancedService = one.declared.service(at: one.prefix)
+      bodies[yields, default: [:]][name] = ReplicatedRecord.body(service.forRecordOfFiles)
+      batch.strayServices[name] = nil
     }
     saveProgress(&batch)
-    for isNew in [false, true] {
-      var bodies: [String: String] = [:]
-      for (declared, prefix, _) in batch.services where (known[declared.name] == nil) == isNew {
-        bodies[declared.name] = ReplicatedRecord.body(declared.service(at: prefix).forRecordOfFiles)
-        batch.strayServices[declared.name] = nil
-      }
-      guard !bodies.isEmpty else { continue }
-      // A new record yields to one that this host has not heard of, whose address clients know.
-      do { try write(.service, bodies, yields: isNew) } catch {
-        for name in bodies.keys { batch.errors[DeclarationSubject("service", name)] = error }
+    for yields in [false, true] {
+      guard let some: [String: String] = bodies[yields] else { continue }
+      do { try write(.service, some, yields: yields) } catch {
+        for name in some.keys { batch.errors[DeclarationSubject("service", name)] = error }
       }
     }
   }
@@ -147,9 +193,9 @@ extension Dispatcher {
         guard case .addressTaken(let claim, _) = error,
           let index = batch.services.firstIndex(where: { $0.prefix.address == claim.address })
         else { return }
-        let (declared, prefix, _) = batch.services.remove(at: index)
-        let subject = DeclarationSubject(.service(declared))
-        setAside(prefix, of: subject, after: error)
+        let dropped: DeclarationBatch.ServiceWrite = batch.services.remove(at: index)
+        let subject = DeclarationSubject(.service(dropped.declared))
+        setAside(dropped.prefix, of: subject, after: error)
         batch.errors[subject] = error
       }
     }
@@ -169,8 +215,7 @@ extension Dispatcher {
       cluster.replicator.currentView.services[$0].map { $0 == $0.placeholder } ?? false
     }
     // An ephemeral host is too young to know which placeholders are the oldest.
-    let kept: Set<String> = declarations.keepPlaceholders(
-      placeholders, evicts: !presence.ephemeral.contains(options.peerName))
+    let kept: Set<String> = declarations.keepPlaceholders(placeholders, evicts: !isEphemeral)
     for name in undeclared {
       let subject = DeclarationSubject("service", name)
       let wasOwn: Bool = declarations.applied[subject] != nil
@@ -192,7 +237,10 @@ extension Dispatcher {
         batch.errors[subject] = .pending("the files of the other hosts")
       }
     }
-    if !bodies.isEmpty, (try? write(.service, bodies, yields: true)) == nil {
+    let expired: Set<String> = Set(bodies.keys).filter {
+      declarations.applied[DeclarationSubject("service", $0)] == nil
+    }
+    if !bodies.isEmpty, (try? write(.service, bodies, yields: true, expired: expired)) == nil {
       // Cannot fail: a tombstone needs no room, and may exceed the highest version.
       try? write(.service, bodies.mapValues { _ in "" }, yields: true)
     }
@@ -200,7 +248,7 @@ extension Dispatcher {
     where subject.kind == "service" && declarations.bySubject[subject] == nil {
       // A service that a permanent host has left to a group does not end when the group is empty.
       let isLeftToGroup: Bool =
-        !presence.ephemeral.contains(options.peerName)
+        !isEphemeral
         && files.hosts.contains {
           $0.services[subject.name] != nil && !presence.ephemeral.isDisjoint(with: $1)
         }

@@ -27,6 +27,11 @@ package struct Declaration: Sendable {
   /// The line as numbered through all files.
   let line: Int
   let hosts: [HostPattern]
+
+  package func applies(toHost nickname: String) -> Bool {
+    let lower: String = nickname.lowercased()
+    return hosts.contains { $0.matches(lower) }
+  }
 }
 
 /// Identifies a declaration on one host, or what a command has made in its place.
@@ -104,8 +109,7 @@ extension Configuration {
   /// Returns the declarations whose `hosts` match the nickname, which defaults to `hostName`.
   package func declarations(on hostName: String) -> [Declaration] {
     let nickname: String = self.mesh.nickname.isEmpty ? hostName : self.mesh.nickname
-    let lower: String = nickname.lowercased()
-    return declarations.filter { $0.hosts.contains { $0.matches(lower) } }
+    return declarations.filter { $0.applies(toHost: nickname) }
   }
 
   /// Returns what `file` changes for a host, sorted by kind and name.

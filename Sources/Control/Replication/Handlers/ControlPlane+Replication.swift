@@ -46,10 +46,11 @@ extension ControlPlane {
 extension Dispatcher {
   /// Writes replicated records (see `ClusterStateReplicator.write`).
   func write(
-    _ kind: ReplicatedRecord.Kind, _ bodies: [String: String], yields: Bool = false
+    _ kind: ReplicatedRecord.Kind, _ bodies: [String: String], yields: Bool = false,
+    expired: Set<String> = []
   ) throws(ControlPlaneError) {
     try run { outbox throws(ControlPlaneError) in
-      try cluster.replicator.write(kind, bodies, yields: yields, &outbox)
+      try cluster.replicator.write(kind, bodies, yields: yields, expired: expired, &outbox)
     }
   }
 }

@@ -395,14 +395,23 @@ package final class ClusterStateReplicator: Component {
 
   /// Atomically writes record bodies, keyed by name. An empty body deletes the record.
   ///
-  /// With `yields`, the records lose to all changes that this host has not heard of.
+  /// With `yields`, the records lose to all changes that this host has not heard of. The services
+  /// that are `expired` end without counting as deleted.
   package func write(
     _ kind: ReplicatedRecord.Kind, _ bodies: [String: String], yields: Bool = false,
-    _ outbox: inout EventOutbox
+    expired: Set<String> = [], _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
     let records: [ReplicatedRecord] = try exchange.write(
-      kind, bodies, yields: yields, isLimited: grants.isLimited, &outbox)
+      kind, bodies, yields: yields, expired: expired, isLimited: grants.isLimited, &outbox)
     exchange.sendGossip(records, to: .everybody, &outbox)
+    renew(&outbox)
+  }
+
+  /// See `HostRecord.yielding`.
+  package var yieldingTopics: [String] { base.own.yielding ?? [] }
+
+  package func announce(yieldingTopics topics: [String], _ outbox: inout EventOutbox) {
+    base.own.yielding = topics.isEmpty ? nil : topics
     renew(&outbox)
   }
 
@@ -429,6 +438,11 @@ package final class ClusterStateReplicator: Component {
   package func isOfPolicies(_ key: RecordKey) -> Bool {
     key.isOfPolicies
       && (kubernetes.objects != nil || key.kind != StoreRecordKind.kubernetes.rawValue)
+  }
+
+  /// Whether a service was deleted from files or by a command, and has not merely expired.
+  package func wasDeleted(service name: String) -> Bool {
+    documents.all["\(ReplicatedRecord.Kind.service.rawValue) \(name)"]?.isDeletion == true
   }
 
   /// Whether some hosts may not know that their containers are wanted.

@@ -35,8 +35,10 @@ package struct HostRecord: Codable, Equatable {
   var differenceReader: UInt64?
   /// 1 in Weft 0.6.0, and 2 since 0.7.0, which skips unknown fields; see `PeerRevisions`.
   var revision: Int?
-  /// Nil unless the host's files declare a policy, a service or an import for networks.
+  /// Nil unless the host's files declare a policy, a service, an import or a name.
   var files: FilesAnnouncement?
+  /// The topics, sorted, on which those files give way to other hosts'. Nil if there are none.
+  var yielding: [String]?
   /// What still counts of a host that has long been absent: its services keep their addresses.
   var withOnlyServices: HostRecord {
     var rest = HostRecord()

@@ -165,13 +165,17 @@ struct RecordExchange {
   /// `hostRecord` is the decoded body of this host's record.
   mutating func write(
     _ kind: ReplicatedRecord.Kind, _ bodies: [String: String], as hostRecord: HostRecord? = nil,
-    yields: Bool = false, isLimited: Bool = false, _ outbox: inout EventOutbox
+    yields: Bool = false, expired: Set<String> = [], isLimited: Bool = false,
+    _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> [ReplicatedRecord] {
     var drafts: [ReplicatedRecord] = bodies.sorted { $0.key < $1.key }
       .map { documents.draft(kind, $0, $1, by: name, wallClock: dependencies.wallClock()) }
     for index in drafts.indices where yields {
       drafts[index].version = documents.yieldingVersion(
         of: drafts[index].key, wallClock: dependencies.wallClock())
+    }
+    for index in drafts.indices where kind == .service && drafts[index].isRemoval {
+      drafts[index].mark(asExpiry: expired.contains(drafts[index].name))
     }
     try check(drafts, of: kind, isLimited: isLimited)
     // Apply shrinking records first, so that every step fits the size limit.

@@ -29,6 +29,9 @@ package struct ReplicatedRecord: Codable, Equatable {
   static let versionMax: Int = 1 << 52
   /// A pseudo-record whose version field holds the age of the tombstones that follow it.
   private static let ageKind: String = "age"
+  /// The last three digits of the version of a service's tombstone if nobody has deleted the
+  /// service. A tombstone has no body, and older hosts relay no further field.
+  private static let expiryDigits: Int = 999
 
   let kind: Kind
   let name: String
@@ -44,6 +47,8 @@ package struct ReplicatedRecord: Codable, Equatable {
 
   /// Whether the record is a tombstone.
   var isRemoval: Bool { body.isEmpty }
+  /// Whether the record is the tombstone of a service that has not merely expired.
+  var isDeletion: Bool { isRemoval && version % 1000 != Self.expiryDigits }
   /// Whether the version is in the valid range.
   var hasPossibleVersion: Bool { 0...Self.versionMax + (isRemoval ? 1 : 0) ~= version }
   var key: String { "\(kind.rawValue) \(name)" }
@@ -66,6 +71,15 @@ package struct ReplicatedRecord: Codable, Equatable {
     var hash = GossipHash()
     hash.add(bytes: key.utf8)
     return hash
+  }
+
+  /// Raises the version of a service's tombstone as little as `isDeletion` needs.
+  mutating func mark(asExpiry isExpiry: Bool) {
+    if isExpiry {
+      version += Self.expiryDigits - version % 1000
+    } else if !isDeletion {
+      version += 1
+    }
   }
 
   /// Last-writer-wins ordering, with a tie-break that all hosts agree on.

@@ -12,7 +12,7 @@ import Testing
 @testable import ControlPlane
 @testable import Replication
 
-/// Services that only the files of ephemeral hosts declare.
+/// Services that the files of ephemeral hosts declare.
 @Suite struct GroupServiceTests {
   /// `body` gets the permanent host and the address of `web`, whose only host has vanished.
   private func run(_ body: (AutoscaledCluster, HostWorld.Machine, IPv4Prefix) throws -> Void) {
@@ -46,8 +46,50 @@ import Testing
       try cluster.wait(20, "the address is free") {
         lender.web == nil && lender.allocators?.isFree(address.address) == true
       }
+      // Nobody has deleted the service, so the group may create it again.
+      _ = try cluster.declare("web", on: cluster.add())
     }
   }
+
+  @Test func onlyAPermanentHostBringsADeletedServiceBack() {
+    AutoscaledCluster.run("GroupServiceTests") { cluster in
+      let lender: HostWorld.Machine = cluster.permanent[0]
+      _ = try cluster.declare("web", on: lender)
+      try cluster.reload(lender, with: "")
+      let host: HostWorld.Machine = try cluster.add()
+      try cluster.reload(host, with: Self.web(port: 80))
+      try cluster.wait(20, "the host says why") { host.obstacle.contains("it was deleted") }
+      cluster.world.kill(host, isDark: false)
+      try cluster.start(host)
+      cluster.world.pass(.seconds(15))
+      #expect(lender.web == nil && host.web == nil)
+      try cluster.reload(lender, with: Self.web(port: 8080))
+      try cluster.wait(20, "the host yields") { host.obstacle.contains("definition of host0") }
+      #expect(host.web?.ports.first?.port == 8080)
+    }
+  }
+
+  @Test func aPermanentHostTakesItsServiceBackFromMachinesThatStoodIn() {
+    AutoscaledCluster.run("GroupServiceTests", permanent: 2) { cluster in
+      let (owner, observer) = (cluster.permanent[0], cluster.permanent[1])
+      try cluster.reload(owner, with: Self.web(port: 8080))
+      try cluster.wait(20, "web is served") { observer.web != nil }
+      let first: HostWorld.Machine = try cluster.add()
+      try cluster.reload(first, with: Self.web(port: 80))
+      try cluster.wait(20, "the machine yields") { first.obstacle.contains("definition of host0") }
+      cluster.world.kill(owner, isDark: true)
+      try cluster.wait(120, "the machine stands in") { observer.web?.ports.first?.port == 80 }
+      try cluster.reload(cluster.add(), with: Self.web(port: 80))
+      cluster.world.pass(.seconds(10))
+      try cluster.depart(first)
+      try cluster.start(owner)
+      try cluster.wait(40, "the newer port returns") { observer.web?.ports.first?.port == 8080 }
+      cluster.world.pass(.seconds(10))
+      #expect(observer.web?.ports.first?.port == 8080 && owner.obstacle.isEmpty)
+    }
+  }
+
+  private static func web(port: Int) -> String { "[[service]]\nname = 'web'\nport = \(port)" }
 
   @Test func theOldestOfTooManyPlaceholdersEnds() {
     let progress = DeclarationProgress(saved: [])
@@ -67,6 +109,7 @@ import Testing
 
 extension HostWorld.Machine {
   fileprivate var web: BalancedService? { daemon?.dispatcher.services["web"] }
+  fileprivate var obstacle: String { daemon?.dispatcher.unappliedDeclarations.first ?? "" }
 }
 
 extension AutoscaledCluster {

@@ -29,22 +29,33 @@ struct FileCluster {
   /// Starts a host for each folder, which has the texts of its files by name.
   init(seed: UInt64, folders: [[String: String]]) throws {
     world = HostWorld(seed: seed)
-    let range: IPv4Prefix = try #require(IPv4Prefix("10.32.0.0/12"))
-    for (number, folder) in folders.enumerated() {
-      let machine: Machine = world.add { options in
-        var mesh = Configuration.Mesh(nickname: options.hostName)
-        mesh.name = PeerName(bits: 0x0200_0000_0001 + UInt64(number))
-        mesh.setPeers(folders.indices.filter { $0 != number }.map { "\(HostWorld.address($0))" })
-        (options.mesh, options.names, options.hasFirewall) = (mesh, DNSOptions(), true)
-        options.allocation = AllocationOptions(
-          settings: .init(range: range, start: .consensus(peerCount: folders.count)))
-      }
-      try deliver(folder, to: machine)
-    }
+    for folder in folders { try add(folder, among: folders.count) }
     for machine in world.machines {
       world.start(machine)
       world.pass(world.milliseconds(below: 500))
     }
+    settle()
+  }
+
+  @discardableResult
+  private func add(_ folder: [String: String], among count: Int) throws -> Machine {
+    let range: IPv4Prefix = try #require(IPv4Prefix("10.32.0.0/12"))
+    let number: Int = world.machines.count
+    let machine: Machine = world.add { options in
+      var mesh = Configuration.Mesh(nickname: options.hostName)
+      mesh.name = PeerName(bits: 0x0200_0000_0001 + UInt64(number))
+      mesh.setPeers((0..<count).filter { $0 != number }.map { "\(HostWorld.address($0))" })
+      (options.mesh, options.names, options.hasFirewall) = (mesh, DNSOptions(), true)
+      options.allocation = AllocationOptions(
+        settings: .init(range: range, start: .consensus(peerCount: count)))
+    }
+    try deliver(folder, to: machine)
+    return machine
+  }
+
+  /// Starts further hosts at the same moment.
+  func join(_ folders: [String: String]...) throws {
+    for folder in folders { world.start(try add(folder, among: world.machines.count + 1)) }
     settle()
   }
 
@@ -74,13 +85,14 @@ struct FileCluster {
     settle()
   }
 
-  /// Runs until no host has had anything left to do for some seconds.
+  /// Runs until no host has had anything left to do for some seconds, except for yielding.
   func settle() {
     var (quietSeconds, open): (Int, [String]) = (0, [])
     for _ in 0..<120 where quietSeconds < 4 {
       world.pass(.seconds(1))
-      open = world.living.compactMap(\.daemon?.dispatcher.declarations).flatMap {
-        $0.obstacles.map { "\($0): \($1.error)" } + $0.strayServices.keys
+      open = world.living.compactMap(\.daemon?.dispatcher.declarations).flatMap { progress in
+        progress.obstacles.filter { $1.error.isWait || progress.applied[$0]?.yields != true }
+          .map { "\($0): \($1.error)" } + progress.strayServices.keys
       }
       quietSeconds = open.isEmpty ? quietSeconds + 1 : 0
     }

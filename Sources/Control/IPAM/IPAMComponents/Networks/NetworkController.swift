@@ -227,6 +227,11 @@ package final class NetworkController: Component {
     directory.table.network(named: name).map { ($0.report.subnet, $0.created) }
   }
 
+  /// Returns the other hosts, present or away, that claim the network which further hosts join.
+  package func otherHosts(ofNetwork name: String) -> [PeerName] {
+    directory.table.network(named: name)?.users.hosts.filter { $0 != directory.own.host } ?? []
+  }
+
   /// The subnets that any host has claimed, known as soon as the store is read.
   package var claimedSubnets: [IPv4Prefix] { directory.claimedSubnets }
 

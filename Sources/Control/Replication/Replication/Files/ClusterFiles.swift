@@ -16,6 +16,19 @@ package struct ClusterFiles: Equatable {
   package internal(set) var isComplete: Bool = true
   /// The services whose records come from files, whether or not a host still declares them.
   package internal(set) var recordedServices: Set<String> = []
+  /// Each host's `HostRecord.yielding`.
+  var yielding: [PeerName: Set<String>] = [:]
+
+  /// Whether a host's declaration on a topic gives way to those of other hosts.
+  package func yields(_ host: PeerName, on content: Declaration.Content) -> Bool {
+    guard let topics: Set<String> = yielding[host] else { return false }
+    return content.topic.map(topics.contains) == true
+  }
+
+  /// Returns the hosts, present or away, whose files pass a test, with the lowest one first.
+  package func hosts(where isIncluded: (HostFiles) -> Bool) -> [PeerName] {
+    hosts.filter { isIncluded($0.key) }.values.joined().sorted()
+  }
 
   package func files(of host: PeerName) -> HostFiles {
     hosts.first { $1.contains(host) }?.key ?? .empty

@@ -65,6 +65,7 @@ struct FileExchange {
     for host in hosts.sorted(by: { $0.peer < $1.peer }) {
       if host.isReachable { files.reachable.insert(host.peer) }
       guard let digest: UInt64 = host.hostRecord.files?.digest else { continue }
+      files.yielding[host.peer] = host.hostRecord.yielding.map(Set.init)
       if let theirs: HostFiles = known[digest] {
         files.hosts[theirs, default: []].append(host.peer)
       } else if host.isReachable {
