@@ -1,9 +1,12 @@
 #cloud-config
 # SPDX-License-Identifier: Apache-2.0
 #
-# User data for a machine that joins at its first boot. Replace TOKEN, and RELEASE_URL or its line
-# if the image has Weft. See docs/guide/13-fleet.md.
+# User data for a machine that joins at its first boot, with the weft.d that the repository has
+# then. Replace TOKEN, ARCHIVE_URL, and RELEASE_URL or its line if the image has Weft.
+# See docs/guide/13-fleet.md.
 write_files:
+  - path: /etc/weft/weft.d/not-fetched.toml
+    content: This invalid file keeps Weft from starting until /etc/weft/fetch-files has succeeded.
   - path: /etc/weft/token
     permissions: "0600"
     content: TOKEN
@@ -18,30 +21,37 @@ write_files:
       [firewall]
       keep_source = true
       [docker]
-  - path: /etc/weft/weft.d/db-policy.yaml
+  # Options of curl. In a file, they appear in no process list and no log.
+  - path: /etc/weft/repository.curlrc
+    permissions: "0600"
     content: |
-      apiVersion: networking.k8s.io/v1
-      kind: NetworkPolicy
-      metadata: {name: db}
-      spec:
-        podSelector: {matchLabels: {app: db}}
-        ingress:
-          - from:
-              - podSelector: {matchLabels: {app: web}}
-            ports: [{port: 5432}]
-  - path: /etc/weft/weft.d/db.toml
+      # A .tar.gz of the repository, as https://api.github.com/repos/OWNER/NAME/tarball/main.
+      url = "ARCHIVE_URL"
+      # For a private repository:
+      # header = "Authorization: Bearer READ_ONLY_KEY"
+  - path: /etc/weft/fetch-files
+    permissions: "0700"
     content: |
-      [[service]]
-      name = "db"
-      port = "5432"
-      replica = "app=db"
-  - path: /etc/weft/weft.d/web.toml
-    content: |
-      [[service]]
-      name = "web"
-      port = "80:80"
-      replica = "app=web"
+      #!/bin/sh
+      set -eu
+      folder=weft.d # its path in the repository
+      work=$(mktemp -d)
+      trap 'rm -rf "$work"' EXIT
+      cd "$work"
+      curl --config /etc/weft/repository.curlrc --proto =https -fsSL -o archive \
+        --max-time 60 --retry 8 --retry-connrefused
+      mkdir repository files
+      tar -xzf archive -C repository --strip-components=1
+      cp -RL "repository/$folder/." files/weft.d
+      cp /etc/weft/weft.toml files
+      weft check files
+      find /etc/weft/weft.d -mindepth 1 ! -name not-fetched.toml -delete
+      cp -R --no-preserve=mode files/weft.d /etc/weft
+      sync -f /etc/weft
+      rm -f /etc/weft/weft.d/not-fetched.toml
 runcmd:
+  - set -e
   - curl -fsSL RELEASE_URL/install.sh | sh
+  - /etc/weft/fetch-files
   - systemctl enable --now weft
   - weft wait --timeout 300

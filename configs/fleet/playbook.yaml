@@ -49,6 +49,13 @@
       ansible.builtin.command: weft reload --json
       register: reload
       changed_when: reload.rc != 0 or (reload.stdout | from_json).changed
+      failed_when: reload.rc not in [0, 1]
+      throttle: 1
+
+    # A declaration that is new on a host yields until the other hosts have applied the same files.
+    - name: Apply them again where that has failed
+      ansible.builtin.command: weft reload
+      when: reload.rc | default(0) != 0
       throttle: 1
 
     - name: Wait until containers can start
