@@ -41,7 +41,7 @@ for prefix in /usr/local /usr; do
   [ "$1" != 1 ] || exit 1
 done
 
-# A first installation starts nothing: without a password anybody could join.
+# A first installation starts nothing, as the host has no keys or password.
 %post
 if [ -d /run/systemd/system ]; then systemctl --system daemon-reload || :; fi
 if [ "$1" = 1 ]; then

@@ -9,7 +9,8 @@ internal import MeshAPI
 internal import Posix
 internal import Store
 
-/// Maintains the `ClosedMeshRecord`, and keeps a host that has one from starting an open mesh.
+/// Maintains the `ClosedMeshRecord`, and keeps a host that has one, or that is not set up, from
+/// starting an open mesh.
 ///
 /// Only a starting daemon can judge this: `weftd --check` does not see a password in the daemon's
 /// environment.
@@ -24,15 +25,12 @@ struct ClosedMeshGuard: Sendable {
   }
 
   func check(_ configuration: Configuration) throws(DaemonError) {
-    guard configuration.hasMesh, !configuration.mesh.isEncrypted,
-      !configuration.mesh.acceptsOpenPeers
-    else { return }
+    guard configuration.isOpenByDefault else { return }
     let isDefault: Bool = configurationPath == LaunchFiles.configuration
+    let text: String? = Files.text(configurationPath, limit: Configuration.fileLengthMax)
     let record: ClosedMeshRecord? =
-      isDefault
-      ? LaunchFiles.closedMesh(beside: Files.text(configurationPath, limit: 256))
-      : ClosedMeshRecord.read(file.path)
-    guard let record else { return }
+      isDefault ? LaunchFiles.closedMesh(beside: text) : ClosedMeshRecord.read(file.path)
+    guard let record else { return try PackagedFile.check(configuration, text: text) }
     let keys: String? = record.keysDirectory.map { "the keys in \($0) (mesh.keys_directory)" }
     let password: String? = record.passwordFile.map { "the password in \($0) (mesh.password_file)" }
     let lost: String = keys ?? password ?? "a password (WEFT_PASSWORD)"

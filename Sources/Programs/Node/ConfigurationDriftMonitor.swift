@@ -48,9 +48,13 @@ actor ConfigurationDriftMonitor {
     last = nil
   }
 
-  /// Validation reads the host's state and keys, so it is skipped while the files are unchanged.
   func current() -> [Problem] {
     let stamps: Stamps = currentStamps()
+    return differences(at: stamps) + PackagedFile.problems(of: running, text: stamps.mainText)
+  }
+
+  /// Validation reads the host's state and keys, so it is skipped while the files are unchanged.
+  private func differences(at stamps: Stamps) -> [Problem] {
     let awaitsRoutes: Bool = running.underlay.isAutomatic && running.underlay.interface == nil
     if let last, last.stamps == stamps,
       last.problems.isEmpty && !awaitsRoutes || clock() < last.time + Self.recheckInterval

@@ -58,8 +58,7 @@ package struct ConfigurationLoader: Sendable {
   /// Refuses an open mesh beside a member's keys, as after the file was lost or reinstalled.
   private func checkNotOpened(_ configuration: Configuration) throws(DaemonError) {
     let keys: String = URL(filePath: path).deletingLastPathComponent().path + "/keys"
-    guard configuration.hasMesh, !configuration.mesh.isEncrypted,
-      !configuration.mesh.acceptsOpenPeers,
+    guard configuration.isOpenByDefault,
       FileManager.default.fileExists(atPath: "\(keys)/\(KeyFiles.membership)")
     else { return }
     throw DaemonError(

@@ -41,6 +41,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
 
   // Mesh and membership.
   case meshInconsistent = "mesh_inconsistent"
+  case meshOpen = "mesh_open"
   case peerPathBlocked = "peer_path_blocked"
   case sourcePortsAvoided = "source_ports_avoided"
   case offloadAvoided = "offload_avoided"

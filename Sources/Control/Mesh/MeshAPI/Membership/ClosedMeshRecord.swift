@@ -33,7 +33,7 @@ package enum LaunchFiles {
   package static let password: String = "/etc/weft/launch.password"
   package static let heading: String = "# Written by 'weft launch'."
   /// From `packaging/weft.toml`.
-  private static let packageHeading: String = "# The configuration of weftd;"
+  package static let packageHeading: String = "# The configuration of weftd;"
 
   /// Returns how the host was closed, given the text of a configuration that does not say.
   ///
