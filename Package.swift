@@ -332,14 +332,15 @@ let upperLayers: [Target] = [
   module(
     "HostNetwork",
     [
-      "APICore", "CFanotify", "CLinux", "CMnl", "Forwarding", "Inet", "Nftables", "Posix", "Wire",
+      "APICore", "CFanotify", "CLinux", "CMnl", "Forwarding", "Inet", "Nftables", "Posix",
+      "Waiting", "Wire",
     ]),
   module(
     "Transport",
     ["CLinux", "Inet", "Mesh", "Posix", "Telemetry", "Wire", nioCore, nioPosix, logging]),
   module("HealthChecks", ["APICore", "HTTPServer", "Inet", nioCore, nioPosix, nioHTTP1, logging]),
   module(
-    "NameServer", ["CLinux", "DNS", "DNSAPI", "Inet", "Posix", nioCore, nioPosix],
+    "NameServer", ["CLinux", "DNS", "DNSAPI", "Inet", "Posix", "Waiting", nioCore, nioPosix],
     settings: busyInTests),
   module("HTTP", ["Posix"]),
   module("HTTPServer", ["APICore", nioCore, nioPosix, nioHTTP1, logging] + indirect),

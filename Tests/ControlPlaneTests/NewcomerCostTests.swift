@@ -49,6 +49,7 @@ import Testing
         switch message {
         case .peers(.mesh(.identity)): counts.identities += 1
         case .peers(.sendGossip): counts.messages += 1
+        case .effect(.writeKeyFiles(let write)): members.finish(write.run(), &outbox)
         case .presence(let input):
           guard let change = presence.apply(input, at: clock.now.time) else { break }
           members.handle(.presence(change), at: clock.now, &outbox)

@@ -81,6 +81,10 @@ import Testing
     expectTidy(Repository.swift, PresenceRules.oneTable)
   }
 
+  @Test func theControlPlaneWaitsForNoDisk() {
+    expectTidy(Repository.swift, DiskRules.noThreadWaitsForADisk)
+  }
+
   @Test func theAdaptersOfRuntimesNeitherSleepNorHideErrors() {
     expectTidy(Repository.swift, RuntimeRules.adaptersStayThin)
   }

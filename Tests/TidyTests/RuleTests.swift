@@ -29,6 +29,13 @@ import Testing
     #expect(lines(PresenceRules.oneTable, "Sources/Control/A.swift", text) == [2])
   }
 
+  @Test func fileAccessOnTheControlPlanesQueueIsFound() {
+    let text = "try Files.replace(a)\nawait onThread {\n  Files.exists(a)\n}\nPrivateFile(a)\n"
+    let rule: Rule = DiskRules.noThreadWaitsForADisk
+    #expect(lines(rule, "Sources/Control/Mesh/MeshComponents/A.swift", text) == [1, 5])
+    #expect(lines(rule, "Sources/Control/Runtime/Store/A.swift", text) == [])
+  }
+
   @Test func sleepsDroppedErrorsAndIOOfTheReconcilerAreFound() {
     let text = "try? a()\n  // Why.\ntry? b()\nusleep(1)\nawait c()\n"
     let folder = "Sources/Control/ContainerRuntimes"

@@ -223,12 +223,12 @@ package struct Daemon: Sendable {
       read: { [file] (running) throws(DaemonError) in
         try file.read(whileServing: running.udpPorts, running: running)
       },
-      apply: {
-        closedMesh.record($0, logger: logger)
-        await service.control.reload(controlOptions($0))
-        await service.recorder.configure($0.flows)
-        await service.discovery.configure(networks: $0.discovery.networks)
-        if $0.api.peerAccess == .off { await service.discovery.publisher.dismissWatchers() }
+      apply: { wanted in
+        await onThread { closedMesh.record(wanted, logger: logger) }
+        await service.control.reload(controlOptions(wanted))
+        await service.recorder.configure(wanted.flows)
+        await service.discovery.configure(networks: wanted.discovery.networks)
+        if wanted.api.peerAccess == .off { await service.discovery.publisher.dismissWatchers() }
       }, drift: service.drift)
   }
 

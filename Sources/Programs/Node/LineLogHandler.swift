@@ -31,11 +31,15 @@ package struct LineLogHandler: LogHandler {
   }
 
   package func log(event: LogEvent) {
-    let all = metadata.merging(event.metadata ?? [:]) { $1 }
+    write(Self.line(event.level, event.message, metadata.merging(event.metadata ?? [:]) { $1 }))
+  }
+
+  static func line(
+    _ level: Logger.Level, _ message: Logger.Message, _ all: Logger.Metadata
+  ) -> String {
     let fields = all.sorted { $0.key < $1.key }
-      .map { " \($0.key)=\(LineLogHandler.quoted("\($0.value)"))" }.joined()
-    let time = Date.now.formatted(.iso8601)
-    write("\(time) \(event.level) \(LineLogHandler.plain("\(event.message)"))\(fields)\n")
+      .map { " \($0.key)=\(quoted("\($0.value)"))" }.joined()
+    return "\(Date.now.formatted(.iso8601)) \(level) \(plain("\(message)"))\(fields)\n"
   }
 
   /// Quotes a value if necessary to keep the line parseable.

@@ -181,8 +181,9 @@ struct Weftd: ParsableCommand {
       throw DaemonError(.permission, problem)
     }
     let threshold = LogThreshold(configuration.logLevel)
+    let log = LogQueue { SystemdNotifier.log($0) }
     let logger = Logger(label: "weftd") { _ in
-      LineLogHandler(threshold: threshold) { SystemdNotifier.log($0) }
+      LineLogHandler(threshold: threshold) { log.append($0) }
     }
     let daemon = Daemon(
       configuration: configuration, file: file, machine: machine, logger: logger,
@@ -192,7 +193,11 @@ struct Weftd: ParsableCommand {
       try rolling
       ? PreviousDaemon.serving(at: configuration.api.socket)
       : replace.map { try PreviousDaemon(process: $0) }
-    guard try wait(for: daemon, replacing: predecessor) == .needed else { return }
+    let ending: Result<Daemon.ExitReason, any Error> = Result {
+      try wait(for: daemon, replacing: predecessor)
+    }
+    log.flush(seconds: 2)
+    guard try ending.get() == .needed else { return }
     throw DaemonError(.failed, "cannot restart: \(machine.restartProcess()); start weftd manually")
   }
 

@@ -5,6 +5,7 @@ import IPAM
 import IPAMComponents
 import Inet
 import Mesh
+import MeshComponents
 import TestSupport
 
 @testable import Components
@@ -48,6 +49,12 @@ extension HostWorld {
       save([], areLasting: true, on: machine, of: daemon) { [unowned self] _ in
         send(.peers(.sendGossip(channel, payload, to: .peer(peer))), to: machine)
       }
+    case .writeKeyFiles(let write):
+      let outcome: KeyFileWrite.Outcome = write.run()
+      afterKeyFileAccess(on: machine, of: daemon) { $0.finish(outcome, &$1) }
+    case .readKeyFiles(let read):
+      let outcome: KeyFileRead.Outcome = read.run()
+      afterKeyFileAccess(on: machine, of: daemon) { $0.finish(outcome, &$1) }
     case .save(let changes, let isAwaited):
       save(changes, areLasting: !isAwaited, on: machine, of: daemon) { [unowned self] problem in
         guard isAwaited else { return }
@@ -69,6 +76,19 @@ extension HostWorld {
       }
       attach(container, with: grant.address, isAllocated: true, to: machine, of: daemon)
     case .grant(let number, .failure(let error)): fail("request \(number) has no address: \(error)")
+    }
+  }
+
+  static let keyFileDelay: Duration = .milliseconds(3)
+
+  private func afterKeyFileAccess(
+    on machine: Machine, of daemon: Daemon,
+    _ finish: @escaping (MembershipController, inout EventOutbox) -> Void
+  ) {
+    after(Self.keyFileDelay) { world in
+      guard machine.daemon === daemon, let members = daemon.dispatcher.members else { return }
+      daemon.dispatcher.run { finish(members, &$0) }
+      world.settle(machine)
     }
   }
 }

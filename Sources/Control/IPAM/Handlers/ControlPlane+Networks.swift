@@ -89,17 +89,32 @@ extension ControlPlane {
   /// host's addresses from released networks.
   func cleanUpNetworks() {
     guard !isStopping, let networks = dispatcher.networks else { return }
-    let now: MeshInstant = dependencies.clock()
-    for name in networks.podmanNetworks {
-      if FileManager.default.fileExists(atPath: "\(NetworkRequest.podmanDirectory)/\(name).json") {
-        unstoredPodmanNetworks[name] = nil
-      } else if unstoredPodmanNetworks[name] ?? now <= now {
-        unstoredPodmanNetworks[name] = nil
-        changeUnlessStopping { $0.networks?.setPodmanSubnet(nil, of: name, at: now, &$1) }
-      }
+    if !isCheckingPodmanNetworks, !networks.podmanNetworks.isEmpty {
+      isCheckingPodmanNetworks = true
+      Task { await checkPodmanNetworks() }
     }
     guard networks.hasReleasedNetworks else { return }
     changeUnlessStopping { $0.networks?.announceEndedNetworks(&$1) }
+  }
+
+  private func checkPodmanNetworks() async {
+    defer { isCheckingPodmanNetworks = false }
+    let start: MeshInstant = dependencies.clock()
+    let names: [String] = dispatcher.networks.map { Array($0.podmanNetworks) } ?? []
+    let folder: String = NetworkRequest.podmanDirectory
+    let stored: [String] = await onThread {
+      names.filter { FileManager.default.fileExists(atPath: "\(folder)/\($0).json") }
+    }
+    for name in names {
+      if stored.contains(name) {
+        unstoredPodmanNetworks[name] = nil
+      } else if unstoredPodmanNetworks[name] ?? start <= start {
+        unstoredPodmanNetworks[name] = nil
+        changeUnlessStopping {
+          $0.networks?.setPodmanSubnet(nil, of: name, at: dependencies.clock(), &$1)
+        }
+      }
+    }
   }
 }
 

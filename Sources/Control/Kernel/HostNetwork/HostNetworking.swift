@@ -477,7 +477,7 @@ package final class KernelHost: HostNetworking {
     at name: String, in namespace: String?
   ) throws(HostNetworkError) -> MemifSocket {
     guard let namespace, MemifSocket.isAbstract(name) else {
-      return try MemifSocket(listeningAt: name)
+      return try MemifSocket.listening(at: name)
     }
     return try NetworkNamespace(path: namespace).run { () throws(HostNetworkError) in
       try MemifSocket(listeningAt: name)
@@ -486,7 +486,7 @@ package final class KernelHost: HostNetworking {
 
   package func hasSocketFile(at path: String) -> Bool { MemifSocket.hasFile(at: path) }
 
-  package func removeSocketFile(at path: String) { try? MemifSocket.removeStaleFile(at: path) }
+  package func removeSocketFile(at path: String) { MemifSocket.removeFile(at: path) }
 
   package func makeTap(_ options: Tap.Options) throws(HostNetworkError) -> Tap { try Tap(options) }
 }

@@ -3,6 +3,7 @@
 internal import CLinux
 internal import Glibc
 internal import Posix
+internal import Waiting
 
 /// The listening control socket (`AF_UNIX`, `SOCK_SEQPACKET`) of a memif port.
 ///
@@ -15,6 +16,8 @@ package final class MemifSocket: Sendable {
   private static let fileMode: mode_t = 0o660
   /// The listen backlog. Only one client is served at a time.
   private static let backlog: Int32 = 8
+  /// The control plane's queue calls in here, and a socket file may be on any disk.
+  private static let disk = BoundedCaller(milliseconds: 1000)
 
   private let name: String
   private let socket: FileDescriptor
@@ -52,15 +55,28 @@ package final class MemifSocket: Sendable {
     self.socket = socket
   }
 
+  /// Like `init`, but fails if the disk of the socket file stalls.
+  static func listening(at name: String) throws(HostNetworkError) -> MemifSocket {
+    if isAbstract(name) { return try MemifSocket(listeningAt: name) }
+    let result: Result<MemifSocket, HostNetworkError>? = disk.call {
+      Result { () throws(HostNetworkError) in try MemifSocket(listeningAt: name) }
+    }
+    guard let result else { throw .system("bind", Errno(ETIMEDOUT), subject: name) }
+    return try result.get()
+  }
+
+  /// Removes a socket file without a listener. What a stalled disk leaves, `init` replaces.
+  static func removeFile(at path: String) { _ = disk.call { try? removeStaleFile(at: path) } }
+
   /// Removes the socket file, if any, after a failed attach.
   package func withdraw() {
-    if !Self.isAbstract(name) { _ = unsafe unlink(name) }
+    if !Self.isAbstract(name) { _ = Self.disk.call { [name] in Files.remove(name) } }
   }
 
   package static func isAbstract(_ name: String) -> Bool { name.utf8.first == UInt8(ascii: "@") }
 
-  /// Whether anything exists at a path, including a dangling symlink.
-  static func hasFile(at path: String) -> Bool { type(at: path) != nil }
+  /// Whether anything exists at a path, including a dangling symlink; true while the disk stalls.
+  static func hasFile(at path: String) -> Bool { disk.call { type(at: path) != nil } ?? true }
 
   /// Removes a socket file without a listener. Throws if anything else is at the path.
   static func removeStaleFile(at path: String) throws(HostNetworkError) {
@@ -91,7 +107,7 @@ package final class MemifSocket: Sendable {
     var directory: String = ""
     for part in path.split(separator: "/").dropLast() {
       directory += "/\(part)"
-      guard !hasFile(at: directory) else { continue }
+      guard type(at: directory) == nil else { continue }
       _ = try systemCall("mkdir", subject: directory) { unsafe mkdir(directory, 0o755) }
       // The systemd unit's umask would lock out non-root clients.
       var status = stat()

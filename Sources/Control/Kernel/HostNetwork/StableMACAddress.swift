@@ -15,7 +15,7 @@ package enum StableMACAddress {
   static func find(among links: [Link], for name: String) -> MACAddress? {
     let cards = cards(among: links, without: name)
     guard !cards.isEmpty else { return nil }
-    return draw(from: cards, names: [SystemInfo.hostName, machineID(), name])
+    return draw(from: cards, names: [SystemInfo.hostName, machineID, name])
   }
 
   /// Hashes NIC addresses, in any order, and names into a locally administered address.
@@ -44,6 +44,6 @@ package enum StableMACAddress {
     return (hardware.isEmpty ? [first].compactMap(\.self) : hardware).compactMap(\.mac)
   }
 
-  /// Returns the contents of machine-id(5), or an empty string.
-  private static func machineID() -> String { Files.text("/etc/machine-id", limit: 64) ?? "" }
+  /// The contents of machine-id(5), or an empty string.
+  private static let machineID: String = Files.text("/etc/machine-id", limit: 64) ?? ""
 }

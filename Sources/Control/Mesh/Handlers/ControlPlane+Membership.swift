@@ -24,7 +24,7 @@ extension ControlPlane {
       $0.members?.isPollComplete != false
     }
     guard !isStopping, let mesh = dispatcher.meshReport() else { throw .stopping }
-    members.learnAddresses(from: mesh)
+    try change { $0.members?.learnAddresses(from: mesh, &$1) }
     dispatcher.learnNicknames(from: mesh)
     let authored: [PeerName: [String]] = dispatcher.cluster.replicator.recordsByWriter
     let limited: [LimitedHostReport] = dispatcher.cluster.replicator.limitedHostReports
@@ -45,8 +45,28 @@ extension ControlPlane {
     RosterReport(records: try membership().records(), settings: dispatcher.options.clusterSettings)
   }
 
-  package func publish(records: [UInt8]) throws(ControlPlaneError) {
+  package func publish(records: [UInt8]) async throws(ControlPlaneError) {
+    // The records are checked against a roster that has those of earlier requests.
+    try await wait(for: "an earlier change to be saved", timeout: Self.keyFileTimeout) {
+      $0.members?.isSaving != true
+    }
     try change { _, outbox throws(ControlPlaneError) in try membership().publish(records, &outbox) }
+    try await waitUntilRosterIsSaved()
+  }
+
+  /// Longer than the time after which `MembershipController` reports a stalled write.
+  static let keyFileTimeout: Duration = .seconds(20)
+
+  /// Like `waitUntilSaved`, for the key files.
+  func waitUntilRosterIsSaved() async throws(ControlPlaneError) {
+    do throws(ControlPlaneError) {
+      try await wait(for: "the membership to be saved", timeout: Self.keyFileTimeout) {
+        $0.members?.isSaving != true
+      }
+    } catch {
+      throw .notSaved(error.description)
+    }
+    try dispatcher.members?.checkIsSaved()
   }
 
   /// Retires this ephemeral host. The mesh stays closed until weftd restarts.
@@ -79,16 +99,18 @@ extension ControlPlane {
   }
 
   /// Stops maintaining the membership after a reset, and returns the files to set aside.
-  package func releaseKeyFiles() -> [String] {
+  package func releaseKeyFiles() async -> [String] {
     dispatcher.members = nil
-    return KeyDirectory(dispatcher.options.mesh)?.paths ?? []
+    await keyFiles.drain()
+    let directory = KeyDirectory(dispatcher.options.mesh)
+    return await onThread { directory?.paths ?? [] }
   }
 
   func learnMemberAddresses() {
-    guard !isStopping, let members = dispatcher.members, members.needsAddresses,
+    guard !isStopping, dispatcher.members?.needsAddresses == true,
       let mesh = dispatcher.meshReport()
     else { return }
-    members.learnAddresses(from: mesh)
+    changeUnlessStopping { $0.members?.learnAddresses(from: mesh, &$1) }
   }
 
   /// Obtains shares of the default subnet and of the space for named networks, so that hosts can

@@ -37,6 +37,7 @@ extension ControlPlane {
     try change { dispatcher, outbox throws(ControlPlaneError) in
       try dispatcher.limit(request, &outbox)
     }
+    try await waitUntilRosterIsSaved()
     let reports: [LimitedHostReport] = dispatcher.cluster.replicator.limitedHostReports
     guard let report = reports.first(where: { $0.nickname == request.host }) else {
       throw .refused(.notFound, "the invitation of \(request.host) is not open; create another")
@@ -86,8 +87,8 @@ extension Dispatcher {
       granted.append(
         Grant.Network(name: name, subnet: subnet, block: block, created: max(0, created)))
     }
-    if let records: Data = request.invitation { try members?.publish(Array(records), &outbox) }
-    try members?.grant(granted, to: request.host, &outbox)
+    try members?.grant(
+      granted, to: request.host, invitation: request.invitation.map { Array($0) }, &outbox)
   }
 
   /// Keeps the host's block if possible. Otherwise takes the highest free one, as members allocate

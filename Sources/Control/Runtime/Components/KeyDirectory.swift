@@ -8,6 +8,8 @@ internal import Store
 
 /// The files in `mesh.keys_directory`. They are outside the store, so that membership and removals
 /// survive the loss of the store.
+///
+/// The methods that access files block. Components use `KeyFileWrite` and `KeyFileRead` instead.
 package struct KeyDirectory: Sendable {
   private let hostKeyFile: PrivateFile
   private let enrolmentFile: PrivateFile
@@ -65,7 +67,7 @@ package struct KeyDirectory: Sendable {
   }
 
   /// Loads the enrolment, or creates keys and a certificate from the token.
-  package func open(
+  func open(
     name: PeerName, nickname: String, random: inout some RandomNumberGenerator
   ) throws(MembershipError) -> Enrolment {
     let enrolment: Enrolment
@@ -85,7 +87,7 @@ package struct KeyDirectory: Sendable {
     return enrolment
   }
 
-  package func save(_ enrolment: Enrolment) throws(MembershipError) {
+  func save(_ enrolment: Enrolment) throws(MembershipError) {
     // The first file has all records, so a crash between the writes loses none.
     let limited: [UInt8]? = enrolment.limitedFile
     let ephemeral: [UInt8]? = enrolment.ephemeralFile
@@ -97,26 +99,25 @@ package struct KeyDirectory: Sendable {
   }
 
   /// Suffices if only the contacts have changed.
-  package func saveContacts(of enrolment: Enrolment) throws(MembershipError) {
+  func saveContacts(of enrolment: Enrolment) throws(MembershipError) {
     try write(enrolment.file, to: enrolmentFile)
   }
 
   /// Suffices if only ephemeral hosts have come or gone.
-  package func saveEphemeralHosts(of enrolment: Enrolment) throws(MembershipError) {
+  func saveEphemeralHosts(of enrolment: Enrolment) throws(MembershipError) {
     guard let file: [UInt8] = enrolment.ephemeralFile else { return ephemeralFile.remove() }
     try write(file, to: ephemeralFile)
   }
 
   /// Reads `mesh.token_file`, if that is set and exists.
-  package func readToken() throws(MembershipError) -> Token? {
+  func readToken() throws(MembershipError) -> Token? {
     guard let configuredToken else { return nil }
     return try parse(configuredToken, Token.init(text:))
   }
 
-  /// Returns a status message if `mesh.token_file` has a token of another cluster.
-  package func tokenProblem(for enrolment: Enrolment) -> String? {
-    guard let configuredToken, let token = try? readToken(),
-      token.roster.cluster != enrolment.roster.cluster
+  /// Returns a status message if the token from `mesh.token_file` is of another cluster.
+  package func problem(of token: Token?, for enrolment: Enrolment) -> String? {
+    guard let configuredToken, let token, token.roster.cluster != enrolment.roster.cluster
     else { return nil }
     return "the token in \(configuredToken.path) is for cluster "
       + "\(fingerprint(of: token.roster.cluster)), but this host is still in cluster "

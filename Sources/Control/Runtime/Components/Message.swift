@@ -78,6 +78,10 @@ package indirect enum Effect {
   case save([StoreChange], isAwaited: Bool)
   /// Sends a gossip unicast once the store has written all earlier changes, or has failed to.
   case sendOnceSaved(GossipChannel, [UInt8], to: PeerName)
+  /// The outcome goes to `MembershipController.finish`.
+  case writeKeyFiles(KeyFileWrite)
+  /// Follows the earlier writes. The outcome goes to `MembershipController.finish`.
+  case readKeyFiles(KeyFileRead)
   /// Completes the address allocation request with this ID.
   case grant(UInt64, Result<AddressGrant, ControlPlaneError>)
   /// Installs firewall rules. The result arrives as `Event.enforced`.

@@ -11,6 +11,9 @@ package import Store
 
 /// The store writer and its error state.
 struct StoreWriterState {
+  /// A transaction that lasts so long is reported.
+  private static let stallSeconds: Int = 10
+
   /// Nil without a mesh, or if the store cannot be read.
   let writer: StoreWriter?
   /// The last logged error.
@@ -22,8 +25,23 @@ struct StoreWriterState {
   /// Whether changes were discarded because there is no writer.
   fileprivate var hasDropped: Bool = false
   fileprivate var secondsToRetry: Int = 0
+  private var transaction: Int?
+  private var secondsInTransaction: Int = 0
 
   init(_ writer: StoreWriter?) { self.writer = writer }
+
+  /// Call once per second.
+  fileprivate mutating func checkProgress() {
+    let current: Int? = writer?.transaction
+    secondsInTransaction = current != nil && current == transaction ? secondsInTransaction + 1 : 0
+    transaction = current
+  }
+
+  private var stall: String? {
+    guard secondsInTransaction >= Self.stallSeconds else { return nil }
+    return "the disk of store.path has not completed a write for \(Self.stallSeconds) s; new "
+      + "addresses and other changes wait until the disk responds"
+  }
 
   var problems: [Problem] {
     guard let condition = writer?.condition else { return [] }
@@ -34,7 +52,7 @@ struct StoreWriterState {
       "\(condition.backlog.lostCount) removals were not stored because the write queue was full; "
       + "after the next start, remove any names or services that reappear"
     return Problem.present([
-      .storeFailed: behind, .removalsLost: condition.backlog.lostCount > 0 ? lost : nil,
+      .storeFailed: stall ?? behind, .removalsLost: condition.backlog.lostCount > 0 ? lost : nil,
     ])
   }
 }
@@ -108,6 +126,7 @@ extension ControlPlane {
 
   /// Retries failed writes when due. Called every second.
   func retryStore() {
+    storeState.checkProgress()
     checkStore()
     guard storeState.failure != nil else { return }
     storeState.secondsToRetry -= 1

@@ -16,6 +16,7 @@ package import Inet
 package import Logging
 package import Mesh
 internal import MeshAPI
+internal import MeshComponents
 internal import NameServer
 internal import PolicyComponents
 package import Routing
@@ -36,6 +37,7 @@ package actor ControlPlane {
   let dependencies: Dependencies
   package var logger: Logger { dependencies.logger }
   var storeState: StoreWriterState
+  let keyFiles = KeyFileQueue()
   private let startup: StartupParameters
   private var monitors: HostNetlinkMonitors
   private var listening = EventSources()
@@ -56,6 +58,7 @@ package actor ControlPlane {
   var ports = ConfiguredPortReconciler()
   /// The deadline for podman to finish creating each network, after which it counts as removed.
   var unstoredPodmanNetworks: [String: MeshInstant] = [:]
+  var isCheckingPodmanNetworks: Bool = false
   /// Delays Docker containers' starts until their DNS is redirected, at most until `expiry`.
   var startGate: (gate: FileOpenGate, expiry: MeshInstant)?
 
@@ -241,6 +244,7 @@ package actor ControlPlane {
   }
 
   private func closeStore() async {
+    if await !keyFiles.drain() { dependencies.logger.error("membership changes are lost") }
     guard let store = storeState.writer else { return }
     let resolved: [StoreChange] = dispatcher.cluster.egress.takeChanges(isFinal: true)
     if !resolved.isEmpty { save(resolved, isAwaited: false) }
@@ -289,6 +293,10 @@ package actor ControlPlane {
     settle()
     ports.adopt(wanted.config.ports, host: dispatcher.options.identity)
     await syncPorts(mayWait: false)
+    // The wait logs a timeout, and the keys take effect whenever they arrive.
+    try? await wait(for: "the keys to be read", timeout: Self.keyFileTimeout) {
+      $0.members?.isReadingKeys != true
+    }
   }
 
   // MARK: Events
@@ -403,6 +411,14 @@ package actor ControlPlane {
             $1.send(.peers(.sendGossip(channel, payload, to: .peer(peer))))
           }
         }
+      }
+    case .writeKeyFiles(let write):
+      keyFiles.write(write) { [weak self] outcome in
+        self?.enqueue { $0.changeUnlessStopping { $0.members?.finish(outcome, &$1) } }
+      }
+    case .readKeyFiles(let read):
+      keyFiles.read(read) { [weak self] outcome in
+        self?.enqueue { $0.changeUnlessStopping { $0.members?.finish(outcome, &$1) } }
       }
     case .enforce(let rules):
       guard !isStopping else { return }

@@ -36,6 +36,7 @@ public final class StoreWriter: Sendable {
     /// Whether the writer is running and will pick up new saves.
     var isWriting: Bool = false
     var isClosed: Bool = false
+    var transactionCount: Int = 0
     var condition = BacklogStatus()
   }
 
@@ -83,6 +84,9 @@ public final class StoreWriter: Sendable {
   }
 
   public var condition: BacklogStatus { waiting.withLock { $0.condition } }
+
+  /// The number of the transaction in progress. It stays the same while the disk stalls.
+  public var transaction: Int? { waiting.withLock { $0.isWriting ? $0.transactionCount : nil } }
 
   /// Queues changes to be written atomically.
   ///
@@ -135,6 +139,7 @@ public final class StoreWriter: Sendable {
         let taken = (waiting.saves, waiting.retriedChanges)
         (waiting.saves, waiting.size, waiting.retriedChanges) = ([], 0, StoreBacklog())
         waiting.isWriting = !taken.0.isEmpty || !taken.1.isEmpty
+        waiting.transactionCount += 1
         return taken
       }
       guard !saves.isEmpty || !retriedChanges.isEmpty else { return }

@@ -73,9 +73,12 @@ final class AutoscaledCluster {
 
   /// Records the members' addresses each second, as `ControlPlane` does.
   private static func learnAddresses(in world: HostWorld) {
-    for host in world.living.compactMap(\.daemon?.dispatcher)
-    where host.members?.needsAddresses == true {
-      if let mesh: MeshReport = host.meshReport() { host.members?.learnAddresses(from: mesh) }
+    for machine in world.living {
+      guard let host = machine.daemon?.dispatcher, host.members?.needsAddresses == true,
+        let mesh: MeshReport = host.meshReport()
+      else { continue }
+      host.run { host.members?.learnAddresses(from: mesh, &$0) }
+      world.settle(machine)
     }
     world.after(.seconds(1), learnAddresses)
   }
@@ -152,6 +155,7 @@ final class AutoscaledCluster {
     let bundle = RecordBundle(cluster: root.cluster, records: change.records)
     world.log.excused.insert(machine.number)
     try request(on: permanent[0]) { try $0.members?.publish(bundle.bytes, &$1) }
+    world.pass(HostWorld.keyFileDelay)
   }
 
   /// The contents of the host's key directory, by path.

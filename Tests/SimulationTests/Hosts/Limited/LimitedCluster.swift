@@ -202,6 +202,7 @@ final class LimitedCluster {
     let change = root.remove([try #require(vps.enrolment).host], from: try roster)
     let bundle = RecordBundle(cluster: root.cluster, records: change.records)
     try request(on: home) { try $0.members?.publish(bundle.bytes, &$1) }
+    world.pass(HostWorld.keyFileDelay)
   }
 
   @discardableResult

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ControlPlaneTestSupport
-import Components
 import Config
 import Foundation
 import Inet
@@ -12,6 +11,7 @@ import TestSupport
 import Testing
 import Transport
 
+@testable import Components
 @testable import Mesh
 @testable import MeshComponents
 

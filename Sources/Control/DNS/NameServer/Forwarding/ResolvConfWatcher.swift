@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import DNS
-internal import Glibc
 internal import Posix
+internal import Waiting
 
 /// A `resolv.conf` that is checked for changes when a query is forwarded. This detects edits,
-/// replacement and symlink changes, and costs nothing when idle.
+/// replacement and symlink changes, and costs nothing when idle. While its disk stalls, the last
+/// contents stay in effect.
 struct ResolvConfWatcher {
   /// The minimum interval between checks.
   private static let pause = Duration.milliseconds(50)
@@ -13,7 +14,7 @@ struct ResolvConfWatcher {
   private static let lengthMax = 64 << 10
 
   private let path: String
-  private var lastReadStatus: FileStatus?
+  private let disk = BoundedCaller(milliseconds: 500)
   private var isMissing = false
   private var lastCheck: Duration?
   /// The last configuration read successfully, if any.
@@ -31,16 +32,10 @@ struct ResolvConfWatcher {
   mutating func inspect(at now: Duration) -> PollResult {
     if let lastCheck, now - lastCheck < ResolvConfWatcher.pause { return .nothing }
     lastCheck = now
-    let current = try? Files.status(of: path)
-    // A recently written file may change again without a new timestamp.
-    if let current, current == lastReadStatus,
-      max(current.modifiedAt, current.changedAt) < .seconds(time(nil) - 1)
-    {
-      return .nothing
-    }
-    guard let current, let bytes = try? Files.read(path, limit: Self.lengthMax) else {
+    let contents: [UInt8]?? = disk.call { [path] in try? Files.read(path, limit: Self.lengthMax) }
+    guard let contents else { return .nothing }
+    guard let bytes: [UInt8] = contents else {
       defer { isMissing = true }
-      lastReadStatus = nil
       return isMissing
         ? .nothing
         : .missing(
@@ -48,7 +43,7 @@ struct ResolvConfWatcher {
             + "another file")
     }
     let previous = isMissing ? nil : configuration
-    (lastReadStatus, isMissing) = (current, false)
+    isMissing = false
     configuration = ParsedResolvConf(bytes)
     return configuration == previous ? .nothing : .change
   }

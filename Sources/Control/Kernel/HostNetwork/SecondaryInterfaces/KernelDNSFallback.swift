@@ -2,6 +2,7 @@
 
 internal import Nftables
 internal import Posix
+internal import Waiting
 
 /// Writes a `DNSFallback` in the creating thread's network namespace.
 final class KernelDNSFallback: DNSFallbackHost {
@@ -11,10 +12,17 @@ final class KernelDNSFallback: DNSFallbackHost {
   private var ruleCount: Int = 0
   /// The nftables generation at which the table was last found intact, if any.
   private var verifiedGeneration: UInt64?
+  private let disk = BoundedCaller(milliseconds: 500)
+  /// The last contents by path, which stay in effect while the disk stalls.
+  private var resolverFiles: [String: [UInt8]] = [:]
 
   init() throws(HostNetworkError) { socket = try NetlinkSocket(family: .netfilter) }
 
-  func resolverFile(at path: String) -> [UInt8]? { try? Files.read(path, limit: 1 << 16) }
+  func resolverFile(at path: String) -> [UInt8]? {
+    let contents: [UInt8]?? = disk.call { try? Files.read(path, limit: 1 << 16) }
+    if let contents { resolverFiles[path] = contents }
+    return resolverFiles[path]
+  }
 
   func install(_ fallback: DNSFallback?) throws(HostNetworkError) {
     let changes: [NFTCommand]? = installed.take().flatMap { fallback?.changes(since: $0) }

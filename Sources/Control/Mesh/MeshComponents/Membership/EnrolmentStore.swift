@@ -5,14 +5,33 @@ import Config
 import Logging
 import Membership
 
-/// Writes the key files that a change affects, and watches `mesh.token_file`.
-///
-/// A write blocks the queue, which is acceptable for rare changes that must precede their effects.
+/// Orders the reads and writes of the key files as effects, and tracks their outcomes.
 struct EnrolmentStore {
+  /// A write that lasts so long is reported like a failed one.
+  private static let stallSeconds: Int = 10
+
+  /// An operator's records, which are written before they take effect.
+  private struct StagedRecords {
+    let records: [SignedRecord]
+    let version: Int
+  }
+
   var directory: KeyDirectory?
   /// While this is set, any file may be stale.
-  var problem: String?
+  var failure: String?
   private(set) var tokenProblem: String?
+  /// Counts the writes that were ordered.
+  private(set) var version: Int = 0
+  /// The last version whose write has ended, even in failure.
+  private var writtenVersion: Int = 0
+  /// The last version that changed more than ephemeral hosts and contacts.
+  private var lastingVersion: Int = 0
+  private var secondsWriting: Int = 0
+  private var staged: StagedRecords?
+  private var readCount: Int = 0
+  /// Whether the outcome of the last read is still to come.
+  private(set) var isReading: Bool = false
+  private var versionAtRead: Int = 0
   /// Why the token file was last unreadable, so that this is logged once.
   private var readFailure: String?
   private let logger: Logger
@@ -24,48 +43,111 @@ struct EnrolmentStore {
 
   // MARK: Saving
 
+  var isStalled: Bool { secondsWriting >= Self.stallSeconds }
+  var hasStagedRecords: Bool { staged != nil }
+  var isWritingLastingChange: Bool { !hasWritten(lastingVersion) }
+
+  var problem: String? {
+    guard isStalled else { return failure }
+    return "the disk of mesh.keys_directory has not completed a write for \(Self.stallSeconds) s; "
+      + "new hosts wait for their admission until the disk responds"
+  }
+
+  func hasWritten(_ version: Int) -> Bool { writtenVersion >= version }
+
   func checkIsSaved() throws(ControlPlaneError) {
     if let problem { throw .notSaved(problem) }
   }
 
-  mutating func save(_ enrolment: Enrolment) { write { try $0.save(enrolment) } }
-
-  mutating func save(_ change: RosterChange) {
-    guard problem == nil, !change.isLasting else { return save(change.after) }
-    write { try $0.saveEphemeralHosts(of: change.after) }
-    if change.after.contacts != change.before.contacts { saveContacts(of: change.after) }
+  mutating func save(
+    _ parts: Set<KeyFileWrite.Part>, of enrolment: Enrolment, _ outbox: inout EventOutbox
+  ) {
+    guard let directory else { return }
+    version += 1
+    if parts.contains(.all) { lastingVersion = version }
+    var stored: Enrolment = enrolment
+    if let staged { _ = stored.roster.merge(staged.records) }
+    let due: Set<KeyFileWrite.Part> = failure == nil ? parts : [.all]
+    outbox.perform(.writeKeyFiles(KeyFileWrite(due, of: stored, version: version, in: directory)))
   }
 
-  mutating func saveContacts(of enrolment: Enrolment) {
-    guard problem == nil else { return save(enrolment) }
-    write { try $0.saveContacts(of: enrolment) }
+  mutating func save(_ change: RosterChange, _ outbox: inout EventOutbox) {
+    var parts: Set<KeyFileWrite.Part> = [change.isLasting ? .all : .ephemeralHosts]
+    if change.after.contacts != change.before.contacts { parts.insert(.contacts) }
+    save(parts, of: change.after, &outbox)
   }
 
-  private mutating func write(_ body: (KeyDirectory) throws -> Void) {
-    do {
-      if let directory { try body(directory) }
-      problem = nil
-    } catch {
-      problem = "membership changes would be lost at a restart; retrying: \(error)"
+  /// Writes records that the enrolment does not have yet.
+  mutating func stage(
+    _ records: [SignedRecord], beside enrolment: Enrolment, _ outbox: inout EventOutbox
+  ) {
+    staged = StagedRecords(records: (staged?.records ?? []) + records, version: version + 1)
+    save([.all], of: enrolment, &outbox)
+  }
+
+  /// Returns the staged records once their write has ended or stalls: a broken disk must not keep a
+  /// removed host connected.
+  mutating func takeDueRecords() -> [SignedRecord]? {
+    guard let staged, hasWritten(staged.version) || isStalled || directory == nil
+    else { return nil }
+    self.staged = nil
+    return staged.records
+  }
+
+  mutating func record(_ outcome: KeyFileWrite.Outcome) {
+    writtenVersion = outcome.version
+    secondsWriting = 0
+    failure = outcome.problem.map {
+      "membership changes would be lost at a restart; retrying: \($0)"
     }
   }
 
-  // MARK: The token file
+  /// Retries after a failure. Call once per second.
+  mutating func tick(_ enrolment: Enrolment, _ outbox: inout EventOutbox) {
+    if !hasWritten(version) {
+      secondsWriting += 1
+    } else if failure != nil {
+      save([.all], of: enrolment, &outbox)
+    }
+  }
 
-  mutating func checkToken(for enrolment: Enrolment?) {
-    tokenProblem = enrolment.flatMap { directory?.tokenProblem(for: $0) }
-    if let tokenProblem { warn(tokenProblem) }
+  // MARK: Reading
+
+  mutating func read(for applicant: KeyFileRead.Applicant? = nil, _ outbox: inout EventOutbox) {
+    readCount += 1
+    isReading = directory != nil
+    versionAtRead = version
+    guard let directory else { return tokenProblem = nil }
+    outbox.perform(.readKeyFiles(KeyFileRead(number: readCount, for: applicant, in: directory)))
+  }
+
+  /// Returns false if a later read has superseded this one.
+  mutating func record(_ outcome: KeyFileRead.Outcome) -> Bool {
+    if outcome.number == readCount { isReading = false }
+    return outcome.number == readCount
+  }
+
+  /// Whether a write may have crossed the last read.
+  var hasChangedSinceRead: Bool { version != versionAtRead }
+
+  mutating func check(_ token: Token?, against enrolment: Enrolment?) {
+    let former: String? = tokenProblem
+    tokenProblem = enrolment.flatMap { directory?.problem(of: token, for: $0) }
+    if let tokenProblem, tokenProblem != former { warn(tokenProblem) }
   }
 
   /// Stores and returns an ephemeral host's application with a new token, if the file has one.
-  mutating func renew(_ enrolment: Enrolment, now: Int) -> Enrolment? {
+  mutating func renew(
+    _ enrolment: Enrolment, with file: Result<Token?, MembershipError>, now: Int,
+    _ outbox: inout EventOutbox
+  ) -> Enrolment? {
     do {
-      guard let token: Token = try directory?.readToken(),
+      guard let token: Token = try file.get(),
         let renewed: Enrolment = enrolment.renewed(with: token, now: now)
       else { return nil }
       logger.notice("joining with a new token", metadata: ["invitation": "\(token.ticket.id)"])
-      (tokenProblem, readFailure) = (nil, nil)
-      save(renewed)
+      readFailure = nil
+      save([.all], of: renewed, &outbox)
       return renewed
     } catch {
       if readFailure != error.description { warn(error.description) }

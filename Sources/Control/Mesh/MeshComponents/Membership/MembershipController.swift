@@ -23,6 +23,9 @@ package final class MembershipController: Component {
   private var random: any RandomNumberGenerator & Sendable
   private var enrolment: Enrolment?
   private var gossip: RosterGossip?
+  private var withheld: WithheldGossip?
+  /// The peers whose polls are answered once the roster is on disk.
+  private var pollers: Set<PeerName> = []
   private var presence = PresenceTable()
   private var retirements = RetirementSchedule()
   private var inquiry: ReturnInquiry
@@ -48,7 +51,6 @@ package final class MembershipController: Component {
     gossip = enrolment.map(RosterGossip.init)
     inquiry = ReturnInquiry(enrolment)
     store = EnrolmentStore(self.options, logger: dependencies.logger)
-    store.checkToken(for: enrolment)
   }
 
   package var identity: MeshIdentity? {
@@ -103,6 +105,7 @@ package final class MembershipController: Component {
     announceMembers(&outbox)
     if !retirements.names.isEmpty { outbox.send(.peers(.mesh(.identity(identity)))) }
     dial(isRepeating: true, &outbox)
+    if options.tokenFile != nil { store.read(&outbox) }
   }
 
   package func setAwaitsRing(_ isWaiting: Bool, _ outbox: inout EventOutbox) {
@@ -140,12 +143,13 @@ package final class MembershipController: Component {
   }
 
   private func tick(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    applyStagedRecords(&outbox)
     guard let enrolment else { return }
-    if store.problem != nil { store.save(enrolment) }
+    store.tick(enrolment, &outbox)
     if inquiry.ask(enrolment, in: presence, at: now.time, &outbox) { sendEphemeralViews(&outbox) }
     retireDueHosts(at: now, &outbox)
     if isEphemeral, !reachesPermanentMember {
-      if standing.needsToken { renewToken(&outbox) }
+      if standing.needsToken, !store.isReading { store.read(&outbox) }
       // This host's term may be running.
       if now.seconds % 10 == 0, standing.mayBeAccepted { dial(isRepeating: true, &outbox) }
     }
@@ -173,33 +177,21 @@ package final class MembershipController: Component {
     options.reload(from: wanted)
     store.directory = KeyDirectory(options)
     guard store.directory != nil || enrolment != nil else { return }
-    if store.directory == nil || enrolment?.hasJoined != true {
-      do {
-        let new: Enrolment? = try store.directory?.open(
-          name: name, nickname: options.nickname, random: &random)
-        // A token's addresses apply only at a start. Without them, the host could found a cluster.
-        let hasNewPeers: Bool = !Set(new?.permanentPeers ?? []).isSubset(of: options.peers)
-        if ownExpiry == nil || !hasNewPeers { enrolment = new }
-        (standing.refusal, store.problem) = (nil, nil)
-      } catch {
-        store.problem = error.description
-      }
-    }
-    gossip = enrolment.map(RosterGossip.init)
-    store.checkToken(for: enrolment)
+    if store.directory == nil { replaceEnrolment(by: nil) }
+    let applicant = KeyFileRead.Applicant(name: name, nickname: options.nickname, random: random)
+    store.read(for: enrolment?.hasJoined == true ? nil : applicant, &outbox)
     outbox.send(.peers(.mesh(.identity(identity))))
     dial(isRepeating: true, &outbox)
   }
 
-  /// Applies anew if `mesh.token_file` has a successor of the token that the cluster refuses.
-  private func renewToken(_ outbox: inout EventOutbox) {
-    guard let former = enrolment,
-      let renewed: Enrolment = store.renew(former, now: dependencies.wallClock())
-    else { return }
-    (enrolment, gossip, standing.refusal) = (renewed, RosterGossip(renewed), nil)
-    retirements.track(renewed, at: dependencies.clock().time)
-    outbox.send(.peers(.mesh(.identity(identity))))
-    dial(isRepeating: true, &outbox)
+  private func replaceEnrolment(by new: Enrolment?) {
+    // A token's addresses apply only at a start. Without them, the host could found a cluster.
+    let hasNewPeers: Bool = !Set(new?.permanentPeers ?? []).isSubset(of: options.peers)
+    if ownExpiry == nil || !hasNewPeers { enrolment = new }
+    gossip = enrolment.map(RosterGossip.init)
+    withheld = nil
+    standing.refusal = nil
+    store.failure = nil
   }
 
   private func handle(_ outcome: AuthenticationOutcome, _ outbox: inout EventOutbox) {
@@ -216,8 +208,10 @@ package final class MembershipController: Component {
     // Another host used the invitation during the handshake. A review closes the session.
     case nil: outbox.send(.peers(.mesh(.identity(identity))))
     case .newcomer(let records)?:
-      update(announcingTo: .everybody, &outbox) { $0.admit(records, now: dependencies.wallClock()) }
-      sendRoster(to: peer.name, &outbox)
+      decide(&outbox) { $0.admit(records, now: dependencies.wallClock()) }
+      // The earlier roster would not tell the newcomer of its admission.
+      if withheld == nil { sendRoster(to: peer.name, &outbox) }
+      withheld?.rosterRecipients.insert(peer.name)
     // A permanent member announces an ephemeral peer, and gives it the roster.
     case .member(let records)?
     where isEphemeral && !records.isEmpty && records.allSatisfy(\.isForgettable):
@@ -227,6 +221,81 @@ package final class MembershipController: Component {
       // A password session that was upgraded in place does not compare digests.
       if !isKnown { sendRoster(to: peer.name, &outbox) }
     }
+  }
+
+  // MARK: Key files
+
+  /// Whether a reload's keys or token are still to be read.
+  package var isReadingKeys: Bool { store.isReading }
+
+  /// Whether a request has to wait before `checkIsSaved`.
+  package var isSaving: Bool {
+    store.hasStagedRecords || store.isWritingLastingChange && !store.isStalled
+  }
+
+  package func checkIsSaved() throws(ControlPlaneError) { try store.checkIsSaved() }
+
+  /// Releases what has waited for the write, even a failed one: a full disk must not stop joins.
+  package func finish(_ outcome: KeyFileWrite.Outcome, _ outbox: inout EventOutbox) {
+    store.record(outcome)
+    sendWithheldGossip(&outbox)
+    applyStagedRecords(&outbox)
+    answerPolls(&outbox)
+  }
+
+  package func finish(_ outcome: KeyFileRead.Outcome, _ outbox: inout EventOutbox) {
+    let isLatest: Bool = store.record(outcome)
+    if isLatest, let opened = outcome.enrolment, enrolment?.hasJoined != true {
+      do { replaceEnrolment(by: try opened.get()) } catch { store.failure = error.description }
+      outbox.send(.peers(.mesh(.identity(identity))))
+      dial(isRepeating: true, &outbox)
+    }
+    // Opening the directory may have replaced files.
+    let mayDiffer: Bool = isLatest ? store.hasChangedSinceRead : enrolment?.hasJoined == true
+    if outcome.enrolment != nil, mayDiffer, let enrolment {
+      store.save([.all], of: enrolment, &outbox)
+    }
+    guard isLatest else { return }
+    if isEphemeral, !reachesPermanentMember, standing.needsToken {
+      renew(with: outcome.token, &outbox)
+    }
+    store.check(try? outcome.token.get(), against: enrolment)
+  }
+
+  /// Applies anew if `mesh.token_file` has a successor of the token that the cluster refuses.
+  private func renew(with token: Result<Token?, MembershipError>, _ outbox: inout EventOutbox) {
+    guard let former = enrolment,
+      let renewed = store.renew(former, with: token, now: dependencies.wallClock(), &outbox)
+    else { return }
+    (enrolment, gossip, standing.refusal) = (renewed, RosterGossip(renewed), nil)
+    retirements.track(renewed, at: dependencies.clock().time)
+    outbox.send(.peers(.mesh(.identity(identity))))
+    dial(isRepeating: true, &outbox)
+  }
+
+  private func applyStagedRecords(_ outbox: inout EventOutbox) {
+    guard let records: [SignedRecord] = store.takeDueRecords() else { return }
+    update(announcingTo: .everybody, &outbox) { $0.roster.merge(records) }
+  }
+
+  private func sendWithheldGossip(_ outbox: inout EventOutbox) {
+    guard let due: WithheldGossip = withheld, store.hasWritten(due.version), let enrolment
+    else { return }
+    withheld = nil
+    updateGossip(from: enrolment, isLasting: due.isLasting)
+    // The roster goes first, because it has the removals that a newcomer must know once admitted.
+    for peer in due.rosterRecipients.sorted() { sendRoster(to: peer, &outbox) }
+    gossip?.send(due.records, to: .everybody, &outbox)
+    guard !views.hosts.isEmpty else { return }
+    sendEphemeralViews(&outbox)
+    gossip?.sendViews(to: views.hosts, &outbox)
+  }
+
+  /// An answer tells the operator that this host keeps a removal.
+  private func answerPolls(_ outbox: inout EventOutbox) {
+    guard !store.isWritingLastingChange else { return }
+    for peer in pollers.sorted() { RosterPoll.answer(peer, with: summary, &outbox) }
+    pollers = []
   }
 
   // MARK: Gossip
@@ -265,6 +334,8 @@ package final class MembershipController: Component {
       gossip.send(
         gossip.records(of: living.filter(hosts.contains)), to: .peer(message.source), &outbox)
       sendEphemeralViews(&outbox)
+    case .poll where store.isWritingLastingChange:
+      if presence.connected.contains(message.source) { pollers.insert(message.source) }
     case .poll: RosterPoll.answer(message.source, with: summary, &outbox)
     case .acceptsEphemeralHosts, .summary:
       guard presence.connected.contains(message.source),
@@ -304,6 +375,7 @@ package final class MembershipController: Component {
   private var summary: RosterPoll.Summary { (gossip?.pollDigest ?? [], options.requiresKeys) }
 
   private func sendRoster(to peer: PeerName, _ outbox: inout EventOutbox) {
+    withheld?.rosterRecipients.insert(peer)
     // A newcomer is not yet present.
     let hosts: [HostIdentity] = living + (enrolment?.roster.members(named: peer) ?? [])
     gossip?.sendState(of: RosterGossip.channel, living: hosts, to: .peer(peer), &outbox)
@@ -323,10 +395,24 @@ package final class MembershipController: Component {
     gossip?.sendViews(to: views.hosts, &outbox)
   }
 
-  /// Stores, gossips and enforces the records that `edit` adds, in that order.
+  private func updateGossip(from enrolment: Enrolment, isLasting: Bool) {
+    if isLasting {
+      gossip = RosterGossip(enrolment)
+    } else {
+      gossip?.updateEphemeralHosts(from: enrolment)
+    }
+  }
+
+  /// Like `update` for an admission or a grant by this host, which is announced once on disk.
+  private func decide(_ outbox: inout EventOutbox, _ edit: (inout Enrolment) -> [SignedRecord]) {
+    update(announcingTo: .everybody, isWithheld: store.directory != nil, &outbox, edit)
+  }
+
+  /// Stores, gossips and enforces the records that `edit` adds, without waiting for the disk.
   private func update(
-    announcingTo recipients: GossipRecipients, retiring due: [HostIdentity: RetirementCause] = [:],
-    _ outbox: inout EventOutbox, _ edit: (inout Enrolment) -> [SignedRecord]
+    announcingTo recipients: GossipRecipients, isWithheld: Bool = false,
+    retiring due: [HostIdentity: RetirementCause] = [:], _ outbox: inout EventOutbox,
+    _ edit: (inout Enrolment) -> [SignedRecord]
   ) {
     guard let before = enrolment else { return }
     let change = RosterChange(of: before, retiring: due, now: dependencies.wallClock(), edit)
@@ -334,15 +420,18 @@ package final class MembershipController: Component {
     guard !change.isEmpty else { return }
     directory.forget(change.vacatedNames)
     answers.forget(change.vacatedNames)
-    if change.isLasting {
-      gossip = RosterGossip(change.after)
-    } else {
-      gossip?.updateEphemeralHosts(from: change.after)
-    }
+    pollers.subtract(change.vacatedNames)
     dialer.needsAddresses = true
-    store.save(change)
+    store.save(change, &outbox)
     change.log(to: dependencies.logger)
-    if recipients != .nobody { gossip?.send(change.added, to: recipients, &outbox) }
+    if isWithheld {
+      withheld = withheld ?? WithheldGossip()
+      withheld?.version = store.version
+      withheld?.records += change.added
+    }
+    withheld?.track(change)
+    if withheld == nil { updateGossip(from: change.after, isLasting: change.isLasting) }
+    if recipients != .nobody, !isWithheld { gossip?.send(change.added, to: recipients, &outbox) }
     retirements.track(change.after, at: dependencies.clock().time)
     if isEphemeral, before.isMember, !reachesPermanentMember {
       inquiry.doubt(change.after.otherEphemeralHosts.subtracting(before.otherEphemeralHosts))
@@ -401,11 +490,12 @@ package final class MembershipController: Component {
   /// Whether sessions or members have changed since `learnAddresses`.
   package var needsAddresses: Bool { dialer.needsAddresses }
 
-  package func learnAddresses(from mesh: MeshReport) {
+  package func learnAddresses(from mesh: MeshReport, _ outbox: inout EventOutbox) {
     dialer.needsAddresses = false
     guard let known = enrolment, known.isMember else { return }
     enrolment?.contacts = MemberDialer.contacts(of: known, in: mesh)
-    if let enrolment, enrolment.contacts != known.contacts { store.saveContacts(of: enrolment) }
+    guard let enrolment, enrolment.contacts != known.contacts else { return }
+    store.save([.contacts], of: enrolment, &outbox)
   }
 
   // MARK: Requests
@@ -434,11 +524,17 @@ package final class MembershipController: Component {
 
   /// Replaces the networks of the limited host with a nickname, or else of its invitation.
   package func grant(
-    _ networks: [Grant.Network], to nickname: String, _ outbox: inout EventOutbox
+    _ networks: [Grant.Network], to nickname: String, invitation: [UInt8]?,
+    _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
+    if let invitation {
+      try checkIsFullMember()
+      let records: [SignedRecord] = try enrolled().roster.checkedRecords(invitation)
+      decide(&outbox) { $0.roster.merge(records) }
+    }
     let named: [LimitedHost] = views.hosts.filter { $0.nickname == nickname }
     let chosen: LimitedHost? = named.first { $0.peer != nil } ?? named.first
-    update(announcingTo: .everybody, &outbox) { enrolment in
+    decide(&outbox) { enrolment in
       // Invitations on both sides of a partition can give two hosts one name, but not one block.
       for host in named {
         enrolment.grant(
@@ -446,18 +542,15 @@ package final class MembershipController: Component {
       }
       return []
     }
-    try store.checkIsSaved()
   }
 
-  /// Applies all of the records or none.
+  /// Stores all of the records or none. They take effect once `isSaving` is false.
   package func publish(_ bytes: [UInt8], _ outbox: inout EventOutbox) throws(ControlPlaneError) {
     try checkIsFullMember()
-    let (roster, added) = try enrolled().roster.publishing(bytes)
-    update(announcingTo: .everybody, &outbox) {
-      $0.roster = roster
-      return added
-    }
-    try store.checkIsSaved()
+    let enrolment: Enrolment = try enrolled()
+    let records: [SignedRecord] = try enrolment.roster.checkedRecords(bytes)
+    store.stage(records, beside: enrolment, &outbox)
+    applyStagedRecords(&outbox)
   }
 
   /// Asks all hosts for their digests.

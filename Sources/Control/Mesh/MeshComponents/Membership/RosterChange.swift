@@ -68,12 +68,12 @@ extension Enrolment {
 }
 
 extension Roster {
-  /// Returns the roster with all of an operator's records, and the new ones among them.
-  func publishing(_ bytes: [UInt8]) throws(ControlPlaneError) -> (Roster, added: [SignedRecord]) {
+  /// Decodes an operator's records, and checks that this roster would accept all of them.
+  func checkedRecords(_ bytes: [UInt8]) throws(ControlPlaneError) -> [SignedRecord] {
     var roster: Roster = self
     let records: [SignedRecord]? = try? RecordBundle(bytes: bytes).records
-    let added: [SignedRecord] = roster.merge(records ?? [])
-    guard records?.allSatisfy(roster.contains) == true else {
+    _ = roster.merge(records ?? [])
+    guard let records, records.allSatisfy(roster.contains) else {
       throw .request(
         RequestValidationError(
           "the records are not valid in this cluster", field: "records",
@@ -87,6 +87,6 @@ extension Roster {
           "a host has joined or was removed since the new root key was made", field: "records",
           accepted: "a new replacement: run the command again"))
     }
-    return (roster, added)
+    return records
   }
 }
