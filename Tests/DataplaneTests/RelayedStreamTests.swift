@@ -98,6 +98,13 @@ struct RelayedStreamTests {
     try bench.check()
   }
 
+  @Test func relayedUDPDatagramsAreNotJoined() throws {
+    let frames = stream.udpFrames(to: 13, isFinished: true)
+    let envelopes = try frames.map(envelope)
+    let payloads = try stream.packetSocketPayloads(bench.bridge) { _ = try delivered(envelopes) }
+    #expect(payloads == frames.map { Array($0.dropFirst(42)) })
+  }
+
   private func capableEnvelopes() throws -> [[UInt8]] {
     let sent = try bench.pass(segments().map { withTrafficClass(2, $0) })
     #expect(sent.allSatisfy { $0[15] == 2 })

@@ -177,28 +177,44 @@ struct SealedStreamTests {
     #expect(pass(joined: joined, bench)[port(1)]?.map { $0[47] } == [0x10, 0x10, 0x18])
   }
 
-  /// Neither the decryption nor the driver may join them, as they do with TCP.
-  @Test func aContainerGetsEachUDPDatagramAsAFrame() throws {
-    let bench = try receiver()
-    let container = try SocketPairPort(port: port(1), kind: .station)
-    defer { withExtendedLifetime(container) {} }
-    try bench.bridge.stop(port(1))
-    bench.bridge.channels.ports.fill(
-      port(1).number, with: container.queue(of: bench.bridge.channels))
-    bench.bridge.command(WorkerCommand(.startQueue, slot: port(1).number))
-    var builder = FrameBuilder(sourceMAC: stationMAC(1), destinationMAC: stationMAC(2))
+  /// Returns ten UDP datagrams of one flow, with complete or partial checksums.
+  func udpFrames(to station: Int = 2, isFinished: Bool) -> [[UInt8]] {
+    var builder = FrameBuilder(sourceMAC: stationMAC(1), destinationMAC: stationMAC(station))
     builder.dontFragment = true
-    let datagrams = try ranges().prefix(10).map { range in
+    return ranges().prefix(10).map { range in
       let length = octets(UInt16(8 + range.count))
       var frame = builder.ipv4(
         protocolNumber: 17, payload: [0, 1, 0, 67] + length + [0, 0] + data[range])
       let pseudo = Array(frame[26..<34]) + [0, 17] + length
-      frame.replaceSubrange(40..<42, with: octets(~internetChecksum(pseudo)))
-      return try bench.datagram([unfinished(frame)], from: 2)
+      let sum = isFinished ? internetChecksum(pseudo + frame[34...]) : ~internetChecksum(pseudo)
+      frame.replaceSubrange(40..<42, with: octets(sum))
+      return frame
     }
-    _ = pass(joined: datagrams, bench)
-    let payloads = container.takeSent().map { $0.dropFirst(SocketPairPort.headerLength + 42) }
-    #expect(payloads == ranges().prefix(10).map { data[$0] })
+  }
+
+  /// Returns the UDP payloads of the packets that the AF_PACKET driver gives to port 1.
+  func packetSocketPayloads(
+    _ bridge: MemorySwitch, during work: () throws -> Void
+  ) throws
+    -> [[UInt8]]
+  {
+    let container = try SocketPairPort(port: port(1), kind: .station)
+    try bridge.stop(port(1))
+    bridge.channels.ports.fill(port(1).number, with: container.queue(of: bridge.channels))
+    bridge.command(WorkerCommand(.startQueue, slot: port(1).number))
+    try work()
+    return container.takeSent().map { Array($0.dropFirst(SocketPairPort.headerLength + 42)) }
+  }
+
+  @Test(arguments: [false, true]) func aContainerGetsUDPAsItWasSent(wasGSO: Bool) throws {
+    let bench = try receiver()
+    let frames = udpFrames(isFinished: !wasGSO)
+    let datagrams = try frames.map {
+      try bench.datagram([wasGSO ? unfinished($0) : sleeveRecord(from: 2, to: 0, $0)], from: 2)
+    }
+    let payloads = try packetSocketPayloads(bench.bridge) { _ = pass(joined: datagrams, bench) }
+    let sent = frames.map { Array($0.dropFirst(42)) }
+    #expect(payloads == (wasGSO ? [Array(sent.joined())] : sent))
   }
 
   @Test func damagedAndOtherDatagramsBetweenLeaveTheRestInOrder() throws {

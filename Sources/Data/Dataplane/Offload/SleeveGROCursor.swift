@@ -8,7 +8,7 @@ internal import Wire
 
 /// A cursor over encrypted sleeve datagrams coalesced by the kernel (GRO).
 ///
-/// Datagrams are decrypted in the receive buffer. Consecutive TCP segments with partial
+/// Datagrams are decrypted in the receive buffer. Consecutive segments of one flow with partial
 /// checksums become one GSO packet, whose payload is not copied. It passes the stages once and is
 /// checksummed only if it must be segmented, since the AEAD tag guarantees integrity. No record is
 /// read before authentication. Segments in envelopes are coalesced too, and envelopes in transit
@@ -173,8 +173,10 @@ struct SleeveGROCursor {
     batch.offload = segments.offload
   }
 
-  /// Merges the first unread datagram and the following segments of its TCP stream into a GSO
-  /// packet. UDP is not merged, because a container's packet socket would see one long datagram.
+  /// Merges the first unread datagram and the following segments of its flow into a GSO packet.
+  ///
+  /// A packet socket sees merged UDP as one long datagram. UDP is therefore merged only if it has
+  /// partial checksums, which show that the application itself has sent GSO packets.
   ///
   /// Frames from envelopes have complete checksums. They are verified, because coalescing would
   /// hide a checksum that was already wrong at the sender.
@@ -183,8 +185,8 @@ struct SleeveGROCursor {
     let (buffer, areFromEnvelopes): (BorrowedBuffer, Bool) = (borrowed.buffer, isFromEnvelope(next))
     // Coalesce across PSH: the sender's bursts are not aligned with its GSO packets.
     guard let (first, source) = segment(in: next),
-      var run = CoalescedSegments(buffer.bytes(first), passesPush: true), !run.layout.isUDP,
-      !areFromEnvelopes || hasValidChecksum(buffer.bytes(first), run.layout)
+      var run = CoalescedSegments(buffer.bytes(first), passesPush: true),
+      !areFromEnvelopes || !run.layout.isUDP && hasValidChecksum(buffer.bytes(first), run.layout)
     else { return nil }
     for number in (next &+ 1)..<opened.upperBound {
       // A relay must not be able to add a segment of its own to those from envelopes.
