@@ -3,6 +3,8 @@
 // Survives the removal of a NIC that is bound to uio. VFIO waits until the NIC is closed, but with
 // uio the kernel revokes the mappings of its BARs at once, and a register access raises SIGBUS.
 //
+// The same handler serves guests whose shared memory has shrunk.
+//
 // DPDK's own handler (rte_dev_hotplug_handle_enable) cannot chain to the one for memif regions.
 
 #include "library.h"
@@ -43,6 +45,8 @@ static void on_bus_error(int number, siginfo_t* info, void* context) {
   // Only the kernel's signals have an address.
   if (info->si_code > 0 && replace_bar((uintptr_t)info->si_addr))
     return;
+  if (info->si_code == BUS_ADRERR && guest_replace_page((uintptr_t)info->si_addr))
+    return;
   if (previous.sa_flags & SA_SIGINFO && previous.sa_handler != SIG_DFL && !is_chaining) {
     is_chaining = true;
     previous.sa_sigaction(number, info, context);
@@ -53,8 +57,14 @@ static void on_bus_error(int number, siginfo_t* info, void* context) {
   }
 }
 
-void bars_watch(const struct weft_dpdk_port* port) {
+void bus_errors_handle(void) {
   static bool is_installed;
+  struct sigaction action = {.sa_sigaction = on_bus_error, .sa_flags = SA_SIGINFO | SA_ONSTACK};
+  if (!is_installed)
+    is_installed = sigaction(SIGBUS, &action, &previous) == 0;
+}
+
+void bars_watch(const struct weft_dpdk_port* port) {
   FILE* maps = fopen("/proc/self/maps", "re");
   if (!maps)
     return;
@@ -70,9 +80,8 @@ void bars_watch(const struct weft_dpdk_port* port) {
   }
   free(line);
   fclose(maps);
-  struct sigaction action = {.sa_sigaction = on_bus_error, .sa_flags = SA_SIGINFO | SA_ONSTACK};
-  if (count > 0 && !is_installed)
-    is_installed = sigaction(SIGBUS, &action, &previous) == 0;
+  if (count > 0)
+    bus_errors_handle();
 }
 
 void bars_unwatch(const struct weft_dpdk_port* port) {

@@ -38,10 +38,25 @@ static inline void give_chunk(struct weft_dpdk_chunks* chunks, uint32_t chunk) {
   chunks->free[chunks->free_count++] = chunk;
 }
 
+/// Fills `received`. Returns the number of mbufs.
+static inline uint16_t receive_mbufs(struct weft_dpdk_queue* queue, uint16_t count) {
+  return queue->guest ? guest_receive(queue, count)
+                      : rte_eth_rx_burst(queue->port_id, queue->number, queue->received, count);
+}
+
+/// Returns the number of mbufs that the device has taken.
+static inline uint16_t send_mbufs(struct weft_dpdk_queue* queue, struct rte_mbuf** mbufs,
+                                  uint16_t count) {
+  return queue->guest ? guest_send(queue, mbufs, count)
+                      : rte_eth_tx_burst(queue->port_id, queue->number, mbufs, count);
+}
+
 void queue_enter(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks) {
   // Enables per-lcore mempool caches. Failure only costs performance.
   if (rte_lcore_id() == LCORE_ID_ANY)
     rte_thread_register();
+  if (queue->guest)
+    guest_enter(queue, chunks);
   queue->owners = queue->loan_wanted > 0 ? chunks->owners : NULL;
   queue->slot = chunks->slot;
   // Leave a quarter of the chunks for other ports.
@@ -53,10 +68,12 @@ void queue_enter(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks)
   }
 }
 
-void queue_drain(struct weft_dpdk_queue* queue) {
-  atomic_fetch_add(&queue->drained_count, queue->count - queue->next);
+uint32_t queue_drain(struct weft_dpdk_queue* queue) {
+  const uint32_t count = queue->count - queue->next;
+  atomic_fetch_add(&queue->drained_count, count);
   while (queue->next < queue->count)
     rte_pktmbuf_free(queue->received[queue->next++]);
+  return count;
 }
 
 // --- Receiving
@@ -211,8 +228,7 @@ uint32_t queue_receive(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* c
     give_chunk(chunks, queue->loan[--queue->loan_count]);
   lend(queue, chunks);
   if (queue->next == queue->count) {
-    queue->count = rte_eth_rx_burst(queue->port_id, queue->number, queue->received,
-                                    queue->was_large ? LARGE_BURST : WEFT_DPDK_BATCH);
+    queue->count = receive_mbufs(queue, queue->was_large ? LARGE_BURST : WEFT_DPDK_BATCH);
     queue->next = 0;
     queue->was_large &= queue->count == 0;
   }
@@ -319,7 +335,7 @@ int queue_send(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks,
   for (uint32_t row = 0; row < count; row++)
     mbufs[row] = describe(&pool, &lent, frames[row]);
   lend(queue, chunks);
-  uint16_t sent = rte_eth_tx_burst(queue->port_id, queue->number, mbufs, (uint16_t)count);
+  uint16_t sent = send_mbufs(queue, mbufs, (uint16_t)count);
   end_lease();
   for (uint32_t row = sent; row < count; row++)
     lent.owners[chunk_at(frames[row].address)] = NOBODY;
@@ -381,7 +397,7 @@ int queue_send_pieces(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* ch
   first->nb_segs = (uint16_t)count;
   lend(queue, chunks);
   struct rte_mbuf* head = offload ? make_gso(first, offload) : first;
-  uint16_t sent = rte_eth_tx_burst(queue->port_id, queue->number, &head, 1);
+  uint16_t sent = send_mbufs(queue, &head, 1);
   if (sent == 0) {
     if (head != first)
       rte_pktmbuf_free_seg(head);

@@ -103,8 +103,10 @@ static struct needs needs_of(const struct weft_dpdk_options* options) {
     bool is_physical = is_pci && pci_access(name, unwanted) == pci_physical_addresses;
     if (is_physical)
       snprintf(needs.physical, sizeof needs.physical, "%s", name);
-    bool copies = is_pci ? is_physical || !options->allows_zero_copy : !strstr(name, "net_vhost");
-    needs.mebibytes += options->worker_count * (copies ? 8 : 2);
+    bool copies = !is_pci || is_physical || !options->allows_zero_copy;
+    // A guest needs no buffers, and 1 MiB describes 12 of QEMU's largest queue pairs.
+    bool is_guest = strncmp(name, "net_vhost", strlen("net_vhost")) == 0;
+    needs.mebibytes += is_guest ? 1 : options->worker_count * (copies ? 8 : 2);
   }
   return needs;
 }

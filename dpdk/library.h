@@ -8,8 +8,8 @@
 //     bars.c     register accesses to a NIC that was removed
 //     pool.c     mempools backed by a worker's chunks
 //     port.c     opening, starting, resetting and closing devices
-//     link.c     link state, and guest queues and features
-//     vhost.c    pausing the vhost-user thread while a port closes
+//     link.c     link state, resets and removals
+//     guest*.c   vhost-user ports (guest.h)
 //     burst.c    the hot path: conversion between mbufs and frames
 //     library.c  the function table
 
@@ -44,6 +44,8 @@ struct chunk_pool {
 
 struct weft_dpdk_queue {
   _Alignas(RTE_CACHE_LINE_SIZE) atomic_bool is_admitted;
+  /// Whether a worker is within a call into the vhost library.
+  atomic_bool is_in_use;
   bool is_underlay, is_nic;
   /// Whether the last burst had GSO packets.
   bool was_large;
@@ -52,6 +54,10 @@ struct weft_dpdk_queue {
   uint16_t next, count;
   /// Each buffer is offset by `chunk & stagger` cache lines.
   uint32_t stagger;
+  /// The number of consecutive polls in which a guest's ring gave no packet.
+  uint32_t empty_count;
+  /// Null for the queue of an Ethernet device.
+  struct weft_dpdk_guest* guest;
   /// Null if frames are copied.
   struct chunk_pool* chunk_pool;
   struct rte_mempool* mempool;
@@ -63,6 +69,10 @@ struct weft_dpdk_queue {
   struct rte_mbuf* received[WEFT_DPDK_BATCH];
   /// Frames discarded by `drain`.
   atomic_uint_fast64_t drained_count;
+  /// The epoll descriptor that a guest's kicks make readable, or -1.
+  int poller;
+  /// The timer cycle count at which a guest's ring was first seen to be stuck.
+  uint64_t stuck_since;
 };
 
 struct weft_dpdk_port {
@@ -75,10 +85,8 @@ struct weft_dpdk_port {
   uint64_t binding;
   /// The driver that the queues and buffers were planned for.
   const char* driver_name;
-  /// The socket that vhost-user listens at, or empty.
-  char listening_path[108];
   struct rte_eth_dev_info info;
-  bool is_pci, is_vhost, is_underlay, is_started;
+  bool is_pci, is_underlay, is_started;
   /// The number of workers whose chunks have a DMA mapping specific to this device.
   uint32_t mapped_count;
   uint32_t frame_length_max;
@@ -103,8 +111,6 @@ struct weft_dpdk_port {
   pthread_mutex_t link_lock;
   uint32_t epoch;
   bool needs_reset, is_removed;
-  /// A bitmask of the guest's enabled RX queues.
-  uint64_t guest_queues;
   int event;
 };
 
@@ -135,6 +141,8 @@ uint64_t pci_binding(const char* address);
 /// Makes accesses to a probed NIC's registers harmless after its removal, until `bars_unwatch`.
 void bars_watch(const struct weft_dpdk_port*);
 void bars_unwatch(const struct weft_dpdk_port*);
+/// Installs the SIGBUS handler, once.
+void bus_errors_handle(void);
 
 // --- pool.c
 
@@ -156,16 +164,36 @@ extern __thread struct weft_dpdk_port* starting_port;
 
 /// Returns a worker's pool, creating it on first use, or NULL on failure. Requires `eal_begin`.
 struct chunk_pool* chunk_pool(uint32_t worker, uint8_t* base, int node);
+/// Whether `chunk_pool` has succeeded for this worker and memory.
+bool chunk_pool_is_ready(uint32_t worker, const uint8_t* base);
+/// Returns the existing pool of the worker with this frame memory, or NULL.
+struct chunk_pool* chunk_pool_at(const uint8_t* base);
 /// Resets the mbufs that a stopped device did not free.
 void chunk_pool_tidy(const struct weft_dpdk_queue*);
 /// Returns the size of a worker's frame memory in bytes.
 size_t chunk_pool_length(void);
 
-// --- vhost.c; between `eal_begin` and `eal_end`
+// --- guest.c and guest_rings.c; the first eight as in `struct weft_dpdk`
 
-/// Pauses the vhost-user thread, waiting up to 2 s. Must be followed by `vhost_resume`.
-void vhost_pause(void);
-void vhost_resume(void);
+struct weft_dpdk_guest* guest_open(const struct weft_dpdk_guest_request*, int* event,
+                                   char* sentence);
+int guest_serve(struct weft_dpdk_guest*, struct weft_dpdk_guest_link*, char* sentence);
+struct weft_dpdk_queue* guest_queue(struct weft_dpdk_guest*, uint32_t epoch, uint32_t number,
+                                    int* descriptor, char* sentence);
+bool guest_prepare_worker(uint32_t worker, uint8_t* base, char* sentence);
+void guest_close(struct weft_dpdk_guest*);
+void queue_ask_for_kicks(struct weft_dpdk_queue*, bool wants_kicks);
+void queue_clear_kicks(struct weft_dpdk_queue*);
+bool queue_is_quiet(struct weft_dpdk_queue*);
+
+/// Gives the queue the calling worker's pool, and turns the guest's kicks off.
+void guest_enter(struct weft_dpdk_queue*, const struct weft_dpdk_chunks*);
+/// Like `rte_eth_rx_burst` into `received`, and `rte_eth_tx_burst`. Both require a lease.
+uint16_t guest_receive(struct weft_dpdk_queue*, uint16_t count);
+uint16_t guest_send(struct weft_dpdk_queue*, struct rte_mbuf**, uint16_t count);
+/// For the SIGBUS handler: if this thread is using a guest's memory, maps zeros at `address` and
+/// has the guest disconnected.
+bool guest_replace_page(uintptr_t address);
 
 // --- port.c, link.c and burst.c: as in `struct weft_dpdk`
 
@@ -176,14 +204,14 @@ bool port_reset(struct weft_dpdk_port*, char* sentence);
 void port_losses(struct weft_dpdk_port*, struct weft_dpdk_losses*);
 void port_close(struct weft_dpdk_port*);
 
-/// Registers and unregisters callbacks for guest link changes, NIC resets and removals.
+/// Registers and unregisters callbacks for NIC resets and removals.
 void link_watch(struct weft_dpdk_port*);
 void link_unwatch(struct weft_dpdk_port*);
 void link_read(struct weft_dpdk_port*, struct weft_dpdk_link*);
 void link_admit(struct weft_dpdk_port*, uint32_t epoch, bool is_admitted);
 
 void queue_enter(struct weft_dpdk_queue*, struct weft_dpdk_chunks*);
-void queue_drain(struct weft_dpdk_queue*);
+uint32_t queue_drain(struct weft_dpdk_queue*);
 uint32_t queue_receive(struct weft_dpdk_queue*, struct weft_dpdk_chunks*, struct weft_dpdk_frame*,
                        struct weft_dpdk_offload*, struct weft_dpdk_receipt*);
 int queue_send(struct weft_dpdk_queue*, struct weft_dpdk_chunks*, const struct weft_dpdk_frame*,

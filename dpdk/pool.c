@@ -108,10 +108,6 @@ static struct rte_mempool* make_mempool(uint32_t worker, uint8_t* base, int node
   if (!is_registered && rte_mempool_register_ops(&operations) < 0)
     return NULL;
   is_registered = true;
-  // The page size is only nominal. Maximise it, because mlx5 is quadratic in the page count.
-  size_t bits = (uintptr_t)base | chunk_pool_length() | RTE_PGSIZE_2M, page = bits & -bits;
-  if (rte_extmem_register(base, chunk_pool_length(), NULL, 0, page) != 0 && rte_errno != EEXIST)
-    return NULL;
   struct rte_pktmbuf_extmem memory = {.buf_ptr = base,
                                       .buf_iova = (uintptr_t)base,
                                       .buf_len = chunk_pool_length(),
@@ -155,16 +151,48 @@ static rte_iova_t reserve_iova(uint8_t* base) {
   return (uintptr_t)base;
 }
 
+bool chunk_pool_is_ready(uint32_t worker, const uint8_t* base) {
+  return __atomic_load_n(&pools[worker].mempool, __ATOMIC_ACQUIRE) && pools[worker].base == base;
+}
+
+struct chunk_pool* chunk_pool_at(const uint8_t* base) {
+  for (uint32_t worker = 0; worker < WORKER_COUNT_MAX; worker++)
+    if (chunk_pool_is_ready(worker, base))
+      return &pools[worker];
+  return NULL;
+}
+
+/// Gives a pool the memory of a worker. A worker that only serves guests can stop, and then start
+/// with other memory, which may have been another worker's. The mbufs get their addresses when
+/// used.
+static bool set_memory(struct chunk_pool* pool, uint8_t* base) {
+  for (struct chunk_pool* other = pools; other < pools + WORKER_COUNT_MAX; other++) {
+    if (!other->base || (other != pool && other->base != base))
+      continue;
+    rte_extmem_unregister(other->base, chunk_pool_length());
+    other->base = NULL;
+  }
+  // The page size is only nominal. Maximise it, because mlx5 is quadratic in the page count.
+  size_t bits = (uintptr_t)base | chunk_pool_length() | RTE_PGSIZE_2M, page = bits & -bits;
+  if (rte_extmem_register(base, chunk_pool_length(), NULL, 0, page) != 0 && rte_errno != EEXIST)
+    return false;
+  pool->base = base;
+  return true;
+}
+
 struct chunk_pool* chunk_pool(uint32_t worker, uint8_t* base, int node) {
   struct chunk_pool* pool = &pools[worker];
-  if (pool->mempool)
-    return pool->base == base ? pool : NULL;
+  if (chunk_pool_is_ready(worker, base))
+    return pool;
+  if (pool->is_mapped_for_vfio || !set_memory(pool, base))
+    return NULL;
   if (node >= 0 && node < 63) {
     // Migrate pages before a NIC pins them. This fails harmlessly without NUMA support.
     unsigned long nodes = 1UL << node;
     syscall(SYS_mbind, base, chunk_pool_length(), MPOL_PREFERRED, &nodes, 64, MPOL_MF_MOVE);
   }
-  pool->base = base;
+  if (pool->mempool)
+    return pool;
   pool->iova = pool->iova ?: reserve_iova(base);
   pool->mbufs = pool->mbufs ?: calloc(eal_options.chunk_count, sizeof *pool->mbufs);
   struct rte_mempool* mempool = pool->mbufs ? make_mempool(worker, base, node) : NULL;
@@ -172,6 +200,6 @@ struct chunk_pool* chunk_pool(uint32_t worker, uint8_t* base, int node) {
     return NULL;
   mempool->pool_data = pool;
   rte_mempool_obj_iter(mempool, note_mbuf, pool);
-  pool->mempool = mempool;
+  __atomic_store_n(&pool->mempool, mempool, __ATOMIC_RELEASE);
   return pool;
 }

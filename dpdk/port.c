@@ -4,16 +4,12 @@
 
 #include "library.h"
 
-#include <fcntl.h>
 #include <rte_cycles.h>
 #include <rte_dev.h>
 #include <rte_errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
-#include <sys/socket.h>
-#include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 /// Extra buffers for driver caches and the current burst, beyond the ring sizes.
@@ -35,23 +31,6 @@ static bool lack_memory(const struct weft_dpdk_port* port, char* sentence) {
 }
 
 // --- Opening
-
-/// Removes a stale socket. Returns false if the path is in use or is not a socket.
-static bool make_way(const char* path, char* sentence) {
-  struct stat status;
-  if (lstat(path, &status) != 0)
-    return true;
-  if (!S_ISSOCK(status.st_mode))
-    return fail(sentence, "%s exists and is not a socket; name another path", path);
-  struct sockaddr_un address = {.sun_family = AF_UNIX};
-  snprintf(address.sun_path, sizeof address.sun_path, "%s", path);
-  int probe = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-  bool is_stale = connect(probe, (void*)&address, sizeof address) != 0 && errno == ECONNREFUSED;
-  close(probe);
-  if (!is_stale)
-    return fail(sentence, "a process listens at %s; if that is QEMU, add client=1", path);
-  return unlink(path) == 0 || fail(sentence, "%s cannot be replaced: %s", path, strerror(errno));
-}
 
 /// Hot-plugs the device and finds its port ID.
 static bool probe(struct weft_dpdk_port* port, char* sentence) {
@@ -94,9 +73,6 @@ static struct rte_eth_conf rss_configuration(const struct rte_eth_dev_info* info
 static uint32_t count_queues(const struct weft_dpdk_port* port) {
   const struct rte_eth_dev_info* info = &port->info;
   uint32_t offered = RTE_MIN(info->max_rx_queues, info->max_tx_queues);
-  // The guest may transmit on any queue, so serve all of them.
-  if (port->is_vhost)
-    return offered;
   // Without RSS, only virtio spreads traffic. Other NICs may advertise queues that they lack.
   bool spreads = info->flow_type_rss_offloads != 0 || !port->is_pci ||
                  strstr(info->driver_name, "virtio") != NULL;
@@ -151,7 +127,7 @@ static void unmap_chunks(struct weft_dpdk_port* port) {
 /// Sets up zero-copy. Returns NULL on success, or the reason why it is unavailable.
 static const char* share_chunks(struct weft_dpdk_port* port,
                                 const struct weft_dpdk_request* request) {
-  if (!port->is_pci && !port->is_vhost)
+  if (!port->is_pci)
     return "this virtual device needs DPDK's own memory";
   if (port->is_pci && rte_eal_iova_mode() != RTE_IOVA_VA)
     return "a NIC is used without an IOMMU";
@@ -199,8 +175,8 @@ static bool make_copy_pool(struct weft_dpdk_port* port) {
 static bool make_queues(struct weft_dpdk_port* port, const struct weft_dpdk_request* request,
                         char* sentence) {
   uint32_t count = count_queues(port);
-  if (count == 0 || count > (port->is_vhost ? 64 : WORKER_COUNT_MAX))
-    return fail(sentence, "%s has %u pairs of queues; 1 to 64 are accepted", port->name, count);
+  if (count == 0 || count > WORKER_COUNT_MAX)
+    return fail(sentence, "%s has no usable pair of queues", port->name);
   port->queues = aligned_alloc(RTE_CACHE_LINE_SIZE, count * sizeof *port->queues);
   if (!port->queues)
     return lack_memory(port, sentence);
@@ -213,8 +189,7 @@ static bool make_queues(struct weft_dpdk_port* port, const struct weft_dpdk_requ
   const char* obstacle = share_chunks(port, request);
   if (obstacle)
     unmap_chunks(port);
-  // vhost-user cannot fall back to copying, because GSO requires zero-copy.
-  if (obstacle && (port->is_vhost || !make_copy_pool(port)))
+  if (obstacle && !make_copy_pool(port))
     return lack_memory(port, sentence);
   for (uint32_t number = 0; number < count; number++) {
     struct weft_dpdk_queue* queue = &port->queues[number];
@@ -225,7 +200,7 @@ static bool make_queues(struct weft_dpdk_port* port, const struct weft_dpdk_requ
     queue->stagger = STAGGER;
     queue->chunk_pool = obstacle ? NULL : queue->chunk_pool;
     queue->mempool = obstacle ? port->copy_pool : queue->chunk_pool->mempool;
-    queue->loan_wanted = obstacle || port->is_vhost ? 0 : rx_buffer_count(port);
+    queue->loan_wanted = obstacle ? 0 : rx_buffer_count(port);
     queue->loan = calloc(queue->loan_wanted + 1, sizeof *queue->loan);
     if (!queue->loan)
       return lack_memory(port, sentence);
@@ -269,12 +244,7 @@ static void detach(struct weft_dpdk_port* port) {
     link_unwatch(port);
     stop(port);
     unmap_chunks(port);
-    bool reconnects = port->is_vhost && !port->listening_path[0];
-    if (reconnects)
-      vhost_pause();
     rte_eth_dev_close(port->id);
-    if (reconnects)
-      vhost_resume();
     rte_dev_remove(port->info.device);
     port->info.device = NULL;
     bars_unwatch(port);
@@ -312,11 +282,8 @@ static bool take_device(struct weft_dpdk_port* port, const struct weft_dpdk_requ
         (port->access == pci_physical_addresses && rte_eal_iova_mode() != RTE_IOVA_PA))
       return fail(sentence, "DPDK was started without a NIC such as %s; restart weftd", port->name);
   }
-  if (request->listening_path && !make_way(request->listening_path, sentence))
-    return false;
   if (!probe(port, sentence))
     return false;
-  port->is_vhost = strcmp(port->info.driver_name, "net_vhost") == 0;
   port->driver_name = port->info.driver_name;
   // A NIC that returns with another address gets this one, which the tap and the neighbours know.
   port->mac = port->is_pci ? port->mac ?: own_mac(port) : 0;
@@ -331,7 +298,6 @@ struct weft_dpdk_port* port_open(const struct weft_dpdk_request* request,
     return NULL;
   }
   snprintf(port->name, sizeof port->name, "%s", request->name);
-  snprintf(port->listening_path, sizeof port->listening_path, "%s", request->listening_path ?: "");
   port->is_pci = is_pci_address(port->name);
   port->is_underlay = request->is_underlay;
   port->frame_length_max = request->frame_length_max;
@@ -363,8 +329,7 @@ static struct rte_eth_conf configuration_of(const struct weft_dpdk_port* port) {
   // needed.
   int room = rte_pktmbuf_data_room_size(port->queues[0].mempool) - RTE_PKTMBUF_HEADROOM;
   bool is_long = (int)port->frame_length_max + 12 > RTE_ALIGN_FLOOR(room, 1024);
-  // vhost-user has no MTU and rejects attempts to set one.
-  wanted.rxmode.mtu = port->is_vhost ? 0 : port->frame_length_max - RTE_ETHER_HDR_LEN;
+  wanted.rxmode.mtu = port->frame_length_max - RTE_ETHER_HDR_LEN;
   wanted.rxmode.offloads = info->rx_offload_capa & (RTE_ETH_RX_OFFLOAD_CHECKSUM |
                                                     (is_long ? RTE_ETH_RX_OFFLOAD_SCATTER : 0));
   wanted.txmode.offloads = is_long ? info->tx_offload_capa & RTE_ETH_TX_OFFLOAD_MULTI_SEGS : 0;
@@ -411,19 +376,13 @@ static bool set_up(struct weft_dpdk_port* port, char* sentence) {
                                    port->queues[number].mempool)
                 ?: rte_eth_tx_queue_setup(port->id, number, sending_length, node, NULL);
   error = error ?: rte_eth_dev_start(port->id);
-  if (error == -ENOMEM && (port->copy_pool || port->is_vhost))
+  if (error == -ENOMEM && port->copy_pool)
     return lack_memory(port, sentence);
   if (error != 0)
     return fail(sentence, "DPDK cannot start %s; check its arguments%s", port->name,
-                port->is_vhost                     ? ", and that the socket's folder is there"
-                : port->is_pci && !port->copy_pool ? ", and its MTU, or try dpdk.zero_copy = false"
-                                                   : ", and its MTU");
+                port->copy_pool ? ", and its MTU" : ", and its MTU, or try dpdk.zero_copy = false");
   port->is_started = true;
   set_filter(port);
-  // Same mode as memif sockets. A setgid directory can grant access to QEMU's group.
-  if (port->listening_path[0] &&
-      fchmodat(AT_FDCWD, port->listening_path, 0660, AT_SYMLINK_NOFOLLOW) != 0)
-    return fail(sentence, "%s cannot get its mode: %s", port->listening_path, strerror(errno));
   return true;
 }
 
@@ -518,9 +477,8 @@ void port_losses(struct weft_dpdk_port* port, struct weft_dpdk_losses* losses) {
   struct rte_eth_stats counts;
   const struct weft_dpdk_losses* earlier = &port->earlier_losses;
   pthread_mutex_lock(&port->control_lock);
-  // Skip vhost-user, whose missed packets are retried or counted by the worker. The registers of a
-  // removed NIC hold no valid counts.
-  if (!port->is_vhost && port->is_started && rte_eth_stats_get(port->id, &counts) == 0 &&
+  // The registers of a removed NIC hold no valid counts.
+  if (port->is_started && rte_eth_stats_get(port->id, &counts) == 0 &&
       (!port->is_pci || pci_binding(port->name) == port->binding))
     port->losses =
         (struct weft_dpdk_losses){.ring_full = earlier->ring_full + counts.imissed,

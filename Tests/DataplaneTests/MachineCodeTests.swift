@@ -22,6 +22,7 @@ struct MachineCodeTests {
     "cciphers_aes256gcm_seal", "cciphers_aes256gcm_open", "cciphers_chacha20poly1305_seal",
     "cciphers_chacha20poly1305_open",
     "cdpdk_enter", "cdpdk_receive", "cdpdk_send", "cdpdk_send_pieces",
+    "cdpdk_ask_for_kicks", "cdpdk_clear_kicks", "cdpdk_is_quiet",
     "crypto_onetimeauth_verify", "sodium_memzero", "__errno_location", "__stack_chk_fail",
   ]
 

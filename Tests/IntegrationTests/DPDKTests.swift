@@ -173,7 +173,7 @@ extension RealHosts {
           address = "10.32.0.5/12"
 
           """
-        // A partial message blocks DPDK's thread on this connection until the server exits.
+        // The server hangs up within a message.
         let server = """
           import os, socket, struct, sys, time
           server = socket.socket(socket.AF_UNIX)
@@ -198,7 +198,7 @@ extension RealHosts {
           try host.reload { $0.replacing(port, with: "") }
           try eventually("both are gone") { try !qemu.isRunning && host.attachments().isEmpty }
         }
-        // DPDK reconnects once a second.
+        // A client tries to connect at least once a second.
         let qemu = try listen()
         defer { qemu.stop() }
         Thread.sleep(forTimeInterval: 1.5)

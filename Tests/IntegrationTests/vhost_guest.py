@@ -45,6 +45,7 @@ class Ring:
         self.available, self.used = self.table + 4096, self.table + 8192
         self.offered = self.taken = 0
         self.call = os.eventfd(0, os.EFD_NONBLOCK)
+        self.kick = os.eventfd(0)
         # 16-bit ring indexes must be written atomically.
         self.words = memoryview(memory).cast("H")
         ask(SET_VRING_NUM, struct.pack("II", number, ENTRIES))
@@ -52,7 +53,7 @@ class Ring:
         places = (BASE + self.table, BASE + self.used, BASE + self.available)
         ask(SET_VRING_ADDR, struct.pack("IIQQQQ", number, 0, *places, 0))
         ask(SET_VRING_CALL, struct.pack("Q", number), self.call)
-        ask(SET_VRING_KICK, struct.pack("Q", number), os.eventfd(0))
+        ask(SET_VRING_KICK, struct.pack("Q", number), self.kick)
 
     def buffer(self, entry):
         return self.table + RINGS + entry * BUFFER
@@ -67,6 +68,7 @@ class Ring:
         self.words[self.available // 2 + 2 + entry] = entry
         self.offered += 1
         self.words[self.available // 2 + 1] = self.offered & 0xFFFF
+        os.eventfd_write(self.kick, 1)
 
     def take(self):
         while self.words[self.used // 2 + 1] != self.taken & 0xFFFF:

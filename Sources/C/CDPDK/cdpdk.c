@@ -67,6 +67,14 @@ void cdpdk_enter(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks)
   library->enter(queue, chunks);
 }
 
+void cdpdk_ask_for_kicks(struct weft_dpdk_queue* queue, bool wants_kicks) {
+  library->ask_for_kicks(queue, wants_kicks);
+}
+
+void cdpdk_clear_kicks(struct weft_dpdk_queue* queue) { library->clear_kicks(queue); }
+
+bool cdpdk_is_quiet(struct weft_dpdk_queue* queue) { return library->is_quiet(queue); }
+
 uint32_t cdpdk_receive(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks, void* frames,
                        struct weft_dpdk_offload* offloads, struct weft_dpdk_receipt* receipt) {
   return library->receive(queue, chunks, frames, offloads, receipt);

@@ -372,7 +372,8 @@ extension PortTable {
     _ batch: inout Batch, from first: Int, _ slot: UInt16, memory: inout FrameMemory
   ) -> Int {
     let count = unsafe queues[Int(slot)].send(&batch, from: first, memory: &memory)
-    if count > 0 { markPending(slot) }
+    // Also after a refusal, which a DPDK queue remembers until its flush.
+    markPending(slot)
     return count
   }
 

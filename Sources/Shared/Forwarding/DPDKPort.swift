@@ -8,18 +8,29 @@ public struct DPDKPort: Sendable, Equatable {
   public let name: String
   /// The name and driver arguments in DPDK's devargs syntax.
   public let devargs: String
-  /// Whether the device is a vhost-user back end.
-  public let isVhost: Bool
-  /// The vhost-user socket path in server mode. Nil in client mode.
-  public var listeningPath: String?
+  /// Set if the device is a vhost-user back end, which ignores `devargs`.
+  public var vhost: VhostSocket?
   /// The MAC address to assign to an underlay NIC. Nil keeps its own.
   public var mac: MACAddress?
 
-  public init(name: String, devargs: String, isVhost: Bool) {
+  public init(name: String, devargs: String) {
     self.name = name
     self.devargs = devargs
-    self.isVhost = isVhost
   }
+}
+
+/// The socket of a vhost-user port, and what its guest is offered.
+public struct VhostSocket: Sendable, Equatable {
+  public let path: String
+  /// Whether QEMU listens, and the port connects.
+  public var isClient: Bool = false
+  /// Whether the guest may send TCP GSO packets.
+  public var offersTSO: Bool = false
+  public var supportsIOMMU: Bool = false
+  /// Whether a guest may arrive by post-copy migration.
+  public var supportsPostcopy: Bool = false
+
+  public init(path: String) { self.path = path }
 }
 
 /// Options for initialising DPDK, which happens once, for the first DPDK port.

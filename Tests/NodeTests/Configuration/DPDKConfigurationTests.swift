@@ -73,11 +73,21 @@ let fileWithDPDK = """
   }
 
   @Test func theThirtyThirdDeviceIsRefused() {
-    let ports = (3...33).map {
+    let ports = (2...33).map {
       "[[port]]\ndpdk = \"net_null\($0)\"\naddress = \"10.33.0.\($0)/12\"\n"
     }
     #expect(mistakes(in: fileWithDPDK + ports.dropLast().joined()) == [])
     let found = mistakes(in: fileWithDPDK + ports.joined())
     #expect(found.count == 1 && found[0].contains("is device number 33 of DPDK"), "\(found)")
+  }
+
+  @Test func aThousandGuestsFitBesideTheDevices() {
+    let ports = (2...1001).map {
+      "[[port]]\ndpdk = \"net_vhost\($0),iface=/run/\($0)\"\n"
+        + "address = \"10.33.\($0 / 250).\($0 % 250 + 1)/12\"\n"
+    }
+    #expect(mistakes(in: fileWithDPDK + ports.dropLast().joined()) == [])
+    let found = mistakes(in: fileWithDPDK + ports.joined())
+    #expect(found.count == 1 && found[0].contains("is vhost-user port number 1001"), "\(found)")
   }
 }

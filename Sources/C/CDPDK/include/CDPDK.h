@@ -17,6 +17,9 @@ const struct weft_dpdk* cdpdk_load(char* sentence);
 // Wrappers for `struct weft_dpdk`. The library must be loaded.
 
 void cdpdk_enter(struct weft_dpdk_queue*, struct weft_dpdk_chunks*);
+void cdpdk_ask_for_kicks(struct weft_dpdk_queue*, bool wants_kicks);
+void cdpdk_clear_kicks(struct weft_dpdk_queue*);
+bool cdpdk_is_quiet(struct weft_dpdk_queue*);
 uint32_t cdpdk_receive(struct weft_dpdk_queue*, struct weft_dpdk_chunks*, void* frames,
                        struct weft_dpdk_offload*, struct weft_dpdk_receipt*);
 int cdpdk_send(struct weft_dpdk_queue*, struct weft_dpdk_chunks*, const void* frames,

@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 /// The ABI version. Increment it on every change; weftd requires an exact match.
-#define WEFT_DPDK_VERSION 1
+#define WEFT_DPDK_VERSION 2
 
 /// The size of a chunk (frame buffer), and the headroom before an unencapsulated frame.
 #define WEFT_DPDK_CHUNK_LENGTH 4096
@@ -19,6 +19,8 @@
 #define WEFT_DPDK_FRAME_LENGTH_MAX 65549
 /// The size of a message buffer, including the terminating NUL.
 #define WEFT_DPDK_SENTENCE_LENGTH 768
+/// The most vhost-user ports. DPDK 22.11 and 24.11 have 1,024 entries for connections.
+#define WEFT_DPDK_GUEST_COUNT_MAX 1000
 
 /// A frame or one of its buffers, as an offset into worker memory and a length. Matches `Frame` in
 /// Dataplane.
@@ -79,8 +81,6 @@ struct weft_dpdk_options {
 struct weft_dpdk_request {
   /// The device name, without and with its arguments.
   const char *name, *devargs;
-  /// The vhost-user server socket, or NULL for other devices.
-  const char* listening_path;
   /// The base address of each worker's chunks.
   uint8_t* const* memories;
   /// Includes the Ethernet header.
@@ -101,18 +101,16 @@ struct weft_dpdk_device {
   bool keeps_chunks;
   /// The NIC's MAC address (first byte most significant), or 0 for a virtual device.
   uint64_t mac;
-  /// A descriptor that becomes readable when `link` has a guest change or reset to report.
+  /// A descriptor that becomes readable when `link` has a reset to report.
   int event;
 };
 
 /// The current link state of a port.
 struct weft_dpdk_link {
-  /// Changes whenever a vhost-user guest connects or disconnects.
+  /// Changes whenever the device is reset or removed.
   uint32_t epoch;
   /// The number of usable TX queues, or 0 while the link is down.
   uint32_t sending_count;
-  /// Whether the link accepts TCP GSO packets.
-  bool takes_gso;
   /// Whether the device has lost its rings, as a virtual function does when its NIC is reset.
   bool needs_reset;
 };
@@ -122,6 +120,37 @@ struct weft_dpdk_losses {
   uint64_t ring_full, no_buffer, receive_errors, transmit_errors;
 };
 
+struct weft_dpdk_guest_options {
+  /// Whether QEMU listens, and the port connects.
+  bool is_client;
+  /// Whether the guest may send TCP GSO packets.
+  bool offers_tso;
+  bool supports_iommu, supports_postcopy;
+  bool is_underlay;
+};
+
+/// Parameters for opening a vhost-user port.
+struct weft_dpdk_guest_request {
+  /// The device name and the socket.
+  const char *name, *path;
+  struct weft_dpdk_guest_options options;
+};
+
+/// What a guest has negotiated.
+struct weft_dpdk_guest_link {
+  /// Changes whenever the guest's driver starts or stops.
+  uint32_t epoch;
+  /// The number of queues to serve, or 0 while the link is down, and of those that can send.
+  uint32_t queue_count, sending_count;
+  /// Whether the socket is connected, even if the guest's driver does not run.
+  bool is_connected;
+  /// Whether the guest accepts TCP GSO packets.
+  bool takes_gso;
+  /// Whether the guest has a queue for which it does not kick.
+  bool needs_polling;
+};
+
+struct weft_dpdk_guest;
 struct weft_dpdk_port;
 struct weft_dpdk_queue;
 
@@ -146,14 +175,37 @@ struct weft_dpdk {
   /// Enables or disables traffic. Traffic stops automatically when the link's epoch changes.
   void (*admit)(struct weft_dpdk_port*, uint32_t epoch, bool is_admitted);
   void (*losses)(struct weft_dpdk_port*, struct weft_dpdk_losses*);
-  /// Discards a queue's pending RX frames. No worker may be serving the queue.
-  void (*drain)(struct weft_dpdk_queue*);
+  /// Discards a queue's pending RX frames, and returns their number. No worker may be serving it.
+  uint32_t (*drain)(struct weft_dpdk_queue*);
   /// Closes the device. No worker may be serving its queues. Afterwards, chunks still owned by the
   /// queues' slots can be reclaimed.
   void (*close)(struct weft_dpdk_port*);
 
+  // Control functions for vhost-user ports. One thread at a time may use a port.
+
+  /// Opens a port. `event` becomes a descriptor that is readable when `serve_guest` is due.
+  struct weft_dpdk_guest* (*open_guest)(const struct weft_dpdk_guest_request*, int* event,
+                                        char* sentence);
+  /// Serves the socket without blocking. `sentence` says why the last connection failed, or is
+  /// empty. Returns the milliseconds after which the next call is due without an event, or -1.
+  int (*serve_guest)(struct weft_dpdk_guest*, struct weft_dpdk_guest_link*, char* sentence);
+  /// Prepares a queue that no worker serves. The queue carries traffic until the epoch changes.
+  /// `descriptor` is for the worker to sleep on, and stays open until `close_guest`.
+  struct weft_dpdk_queue* (*guest_queue)(struct weft_dpdk_guest*, uint32_t epoch, uint32_t number,
+                                         int* descriptor, char* sentence);
+  /// Lets the worker with these chunks serve guests' queues. Any thread but a worker may call this.
+  bool (*prepare_worker)(uint32_t worker, uint8_t* base, char* sentence);
+  /// No worker may be serving the port's queues.
+  void (*close_guest)(struct weft_dpdk_guest*);
+
   // Data path functions. Must be called by the worker that serves the queue.
 
+  /// Sets whether a guest's packets make the queue's descriptor readable.
+  void (*ask_for_kicks)(struct weft_dpdk_queue*, bool wants_kicks);
+  /// Makes the descriptor unreadable. `receive` must follow.
+  void (*clear_kicks)(struct weft_dpdk_queue*);
+  /// Whether a guest's queue is empty. Once it is, after `ask_for_kicks`, the worker may sleep.
+  bool (*is_quiet)(struct weft_dpdk_queue*);
   /// Must be called first. With `keeps_chunks`, allocates the chunks for the initial RX ring.
   void (*enter)(struct weft_dpdk_queue*, struct weft_dpdk_chunks*);
   /// Returns the number of frames; both arrays have `WEFT_DPDK_BATCH` elements.

@@ -21,8 +21,10 @@ package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
   package static let accepted: String =
     "a PCI address like \"0000:01:00.0\", or a virtual device like "
     + "\"net_vhost0,iface=/run/vm1.sock\", with the driver's arguments behind commas"
-  /// DPDK's port limit (`RTE_MAX_ETHPORTS`).
+  /// DPDK's port limit (`RTE_MAX_ETHPORTS`), which does not apply to vhost-user.
   package static let countMax: Int = 32
+  /// The maximum number of vhost-user ports (`WEFT_DPDK_GUEST_COUNT_MAX`).
+  package static let guestCountMax: Int = 1000
   /// The maximum number of vhost-user queue pairs.
   package static let queueCountMax: Int = 64
   /// The prefix of the pseudo namespace path that identifies a DPDK port.
@@ -62,10 +64,11 @@ package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
   /// Whether this is a vhost-user back end.
   package var isVhost: Bool { name.hasPrefix("net_vhost") }
 
+  /// The socket of a vhost-user back end; nil for other devices.
+  package var vhostPath: String? { isVhost ? self["iface"] : nil }
+
   /// The socket path of a vhost-user server; nil in client mode and for other devices.
-  package var listeningPath: String? {
-    isVhost && self["client"] ?? "0" == "0" ? self["iface"] : nil
-  }
+  package var listeningPath: String? { self["client"] == "1" ? nil : vhostPath }
 
   /// The pseudo namespace path used in records and reports.
   package var path: String { Self.pathPrefix + name }
@@ -125,7 +128,7 @@ package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
     if let problem = MemifName.problem(of: path, hasNamespace: false) {
       return "has a socket whose name \(problem)"
     }
-    // DPDK reads a leading zero as octal.
+    // The port follows the guest, so the number has no effect.
     let queues: String = self["queues"] ?? "1"
     guard (1...Self.queueCountMax).contains(where: { "\($0)" == queues }) else {
       return "has queues=\(queues), but 1 to \(Self.queueCountMax) are supported"

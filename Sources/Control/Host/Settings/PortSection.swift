@@ -127,7 +127,7 @@ extension Configuration {
     var taken: [String: Int] = [:]
     if let socket = self.underlay.memif { taken["the socket \(socket)"] = 0 }
     for claim in self.underlay.dpdk.map(Self.claims) ?? [] { taken[claim] = 0 }
-    var deviceCount: Int = self.underlay.dpdk == nil ? 0 : 1
+    var devices: [DPDKDevice] = self.underlay.dpdk.map { [$0] } ?? []
     for section in sections {
       let request: AttachRequest = Self.request(of: section)
       do throws(RequestValidationError) {
@@ -139,11 +139,9 @@ extension Configuration {
             "\(claim) is already there, in \(first > 0 ? sources.name(of: first) : "[underlay]")",
             accepted: "each interface, device, socket, address and MAC address once")
         }
-        deviceCount += request.dpdk == nil ? 0 : 1
-        guard request.dpdk == nil || deviceCount <= DPDKDevice.countMax else {
-          throw RequestValidationError(
-            "is device number \(deviceCount) of DPDK", field: "dpdk",
-            accepted: "\(DPDKDevice.countMax) with the underlay's; memif has no such limit")
+        if let device = request.dpdk {
+          devices.append(device)
+          try Self.checkCount(of: devices)
         }
         ports.append(request)
       } catch {
@@ -211,7 +209,17 @@ extension Configuration {
   }
 
   private static func claims(of device: DPDKDevice) -> [String] {
-    let socket: String? = device.isVhost ? device["iface"] : nil
-    return ["the device \(device.name)"] + (socket.map { ["the socket \($0)"] } ?? [])
+    ["the device \(device.name)"] + (device.vhostPath.map { ["the socket \($0)"] } ?? [])
+  }
+
+  /// Throws if the last of the devices is beyond the limit for its kind.
+  private static func checkCount(of devices: [DPDKDevice]) throws(RequestValidationError) {
+    let isGuest: Bool = devices.last?.isVhost == true
+    let count: Int = devices.count { $0.isVhost == isGuest }
+    let limit: Int = isGuest ? DPDKDevice.guestCountMax : DPDKDevice.countMax
+    guard count > limit else { return }
+    throw RequestValidationError(
+      "is \(isGuest ? "vhost-user port" : "device") number \(count) of DPDK", field: "dpdk",
+      accepted: "\(limit) with the underlay's; memif has no such limit")
   }
 }

@@ -104,9 +104,14 @@ package struct Dependencies: Sendable {
 extension DPDKPort {
   /// `wantsTSO` offers TSO to a vhost-user guest, unless the device arguments set `tso`.
   package init(_ device: DPDKDevice, wantsTSO: Bool) {
-    let more: String = wantsTSO && device.isVhost && device["tso"] == nil ? ",tso=1" : ""
-    self.init(name: device.name, devargs: device.description + more, isVhost: device.isVhost)
-    listeningPath = device.listeningPath
+    self.init(name: device.name, devargs: device.description)
+    guard let path = device.vhostPath else { return }
+    var socket = VhostSocket(path: path)
+    socket.isClient = device["client"] == "1"
+    socket.offersTSO = device["tso"].map { $0 == "1" } ?? wantsTSO
+    socket.supportsIOMMU = device["iommu-support"] == "1"
+    socket.supportsPostcopy = device["postcopy-support"] == "1"
+    vhost = socket
   }
 }
 

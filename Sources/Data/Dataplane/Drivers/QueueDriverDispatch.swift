@@ -12,7 +12,12 @@ extension Engine {
     case .afXDP: try AFXDPDevice(port, engine: self)
     case .afPacket: try AFPacketDevice(port, engine: self)
     case .memif(let listener): try MemifDevice(port, listener: listener)
-    case .dpdk(let device): try DPDKDevice(port, device, engine: self)
+    case .dpdk(let device):
+      if let socket = device.vhost {
+        try GuestDevice(port, device, socket, engine: self)
+      } else {
+        try DPDKDevice(port, device, engine: self)
+      }
     }
   }
 }

@@ -7,13 +7,13 @@ internal import Inet
 // DPDK ports: kernel-bypass NICs, vhost-user guests and other DPDK devices (docs/how-to/dpdk.md).
 //
 // DPDK is wrapped by libweft-dpdk.so (dpdk/), which is loaded with the first such port.
-// `DPDKHandle` is an open device, and `DPDKQueue` a worker's RX/TX queue pair.
+// `DPDKHandle` is an open Ethernet device, `GuestHandle` an open vhost-user socket, and `DPDKQueue`
+// a worker's RX/TX queue pair on either.
 
 /// A port backed by a DPDK device, with a thread that monitors its link.
 ///
 /// A NIC whose rings hold the workers' chunks is polled until it is closed. Other devices have
-/// queues only while the link is up, so that workers can sleep. Queues are recreated for each
-/// guest, because the guest chooses the queue count and offloads.
+/// queues only while the link is up, so that workers can sleep.
 final class DPDKDevice: PortDevice {
   private struct State {
     /// The link state that the queues were configured for. Nil before the first check.
@@ -27,9 +27,6 @@ final class DPDKDevice: PortDevice {
 
   let port: OpenPort
   private let handle: DPDKHandle
-  private let isVhost: Bool
-  /// The status text while the link is down.
-  private let downReason: String
   private let state: Lock<State> = Lock(State())
   private let eventThread: Lock<EventThread?> = Lock(nil)
 
@@ -38,10 +35,6 @@ final class DPDKDevice: PortDevice {
 
   init(_ port: OpenPort, _ device: DPDKPort, engine: Engine) throws(EngineFailure) {
     self.port = port
-    isVhost = device.isVhost
-    let socket = device.devargs.split(separator: ",").first { $0.hasPrefix("iface=") }
-    downReason =
-      isVhost ? "waiting for a guest at \(socket?.dropFirst(6) ?? "")" : "its link is down"
     handle = try DPDKHandle(device, for: port.request, engine: engine)
     do throws(EngineFailure) {
       try start()
@@ -63,7 +56,7 @@ final class DPDKDevice: PortDevice {
     }
     let isUp: Bool = state.problem == nil && state.link?.sending_count ?? 0 > 0
     let condition: String? =
-      state.problem ?? (isUp ? nil : downReason)
+      state.problem ?? (isUp ? nil : "its link is down")
     var status = PortStatus(
       mode: .dpdk, reason: handle.summary + (condition.map { "; \($0)" } ?? ""),
       programIdentifier: 0, zeroCopy: handle.facts.is_zero_copy, queueCount: 0,
@@ -87,7 +80,7 @@ final class DPDKDevice: PortDevice {
 
   private func start() throws(EngineFailure) {
     if handle.facts.keeps_chunks {
-      try addQueues(sendingCount: Int(handle.facts.queue_count), takesGSO: false)
+      try addQueues(sendingCount: Int(handle.facts.queue_count))
     } else {
       try port.takeLinkDown()
     }
@@ -103,13 +96,13 @@ final class DPDKDevice: PortDevice {
     try start()
   }
 
-  private func addQueues(sendingCount: Int, takesGSO: Bool) throws(EngineFailure) {
+  private func addQueues(sendingCount: Int) throws(EngineFailure) {
     for number in 0..<Int(handle.facts.queue_count) {
       let isUnderlay: Bool = port.request.kind == .underlay
-      guard let memory = handle.makeQueue(number, isUnderlay: isUnderlay, takesGSO: takesGSO)
+      guard let memory = handle.makeQueue(number, isUnderlay: isUnderlay)
       else { throw EngineFailure("the port is closed") }
       let capabilities = QueueCapabilities(
-        sends: number < sendingCount, takesGSO: takesGSO, needsPolling: true,
+        sends: number < sendingCount, needsPolling: true,
         isZeroCopy: handle.facts.is_zero_copy, keepsChunks: true)
       try port.add(DPDKQueueOwner(memory, number: number, of: handle, capabilities))
     }
@@ -140,13 +133,13 @@ final class DPDKDevice: PortDevice {
     if let failure = port.removeQueues().first { throw failure }
     guard link.sending_count > 0 else { return }
     try port.pool.requireResponsiveWorkers()
-    try addQueues(sendingCount: Int(link.sending_count), takesGSO: link.takes_gso)
+    try addQueues(sendingCount: Int(link.sending_count))
   }
 }
 
 extension weft_dpdk_link {
   fileprivate func isSame(as other: Self) -> Bool {
-    (epoch, sending_count, takes_gso) == (other.epoch, other.sending_count, other.takes_gso)
+    epoch == other.epoch && sending_count == other.sending_count
   }
 }
 

@@ -33,8 +33,8 @@ final class DPDKHandle: @unchecked Sendable {
   /// Opens the device, loading the library and initialising DPDK on first use.
   init(_ device: DPDKPort, for request: PortRequest, engine: Engine) throws(EngineFailure) {
     let library = try Self.start(with: device, engine)
-    let texts = unsafe [device.name, device.devargs, device.listeningPath].map { text in
-      unsafe text.flatMap { unsafe strdup($0) }
+    let texts = unsafe [device.name, device.devargs].map { (text: String) in
+      unsafe strdup(text)
     }
     defer { for index in unsafe texts.indices { unsafe free(texts[index]) } }
     let memories: [UnsafeMutablePointer<UInt8>?] = unsafe engine.hosts.map {
@@ -43,7 +43,7 @@ final class DPDKHandle: @unchecked Sendable {
     var (facts, sentence) = (weft_dpdk_device(), Self.room)
     let port: OpaquePointer? = unsafe memories.withUnsafeBufferPointer { memories in
       var wanted = unsafe weft_dpdk_request(
-        name: texts[0], devargs: texts[1], listening_path: texts[2], memories: memories.baseAddress,
+        name: texts[0], devargs: texts[1], memories: memories.baseAddress,
         frame_length_max: UInt32(clamping: request.frameLengthMax),
         is_underlay: request.kind == .underlay, mac: device.mac?.bits ?? 0)
       return unsafe library.open(&wanted, &facts, &sentence)
@@ -55,7 +55,8 @@ final class DPDKHandle: @unchecked Sendable {
     summary = Self.text(sentence)
   }
 
-  private static func start(
+  /// Loads the library and initialises DPDK, unless that is done.
+  static func start(
     with device: DPDKPort, _ engine: Engine
   ) throws(EngineFailure)
     -> weft_dpdk
@@ -82,9 +83,9 @@ final class DPDKHandle: @unchecked Sendable {
     return library
   }
 
-  private static var room: [CChar] { Array(repeating: 0, count: Int(WEFT_DPDK_SENTENCE_LENGTH)) }
+  static var room: [CChar] { Array(repeating: 0, count: Int(WEFT_DPDK_SENTENCE_LENGTH)) }
 
-  fileprivate static func text(_ sentence: [CChar]) -> String {
+  static func text(_ sentence: [CChar]) -> String {
     String(decoding: sentence.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
   }
 
@@ -96,17 +97,17 @@ final class DPDKHandle: @unchecked Sendable {
   }
 
   /// Creates a worker queue that is valid until `close`. Returns nil if the device is closed.
-  func makeQueue(_ number: Int, isUnderlay: Bool, takesGSO: Bool) -> QueueMemory<DPDKQueue>? {
+  func makeQueue(_ number: Int, isUnderlay: Bool) -> QueueMemory<DPDKQueue>? {
     var made: QueueMemory<DPDKQueue>?
     unsafe withPort { port in
       guard let queue = unsafe library.queue(port, UInt32(number)) else { return }
-      made = QueueMemory(unsafe DPDKQueue(queue, isUnderlay: isUnderlay, takesGSO: takesGSO))
+      made = QueueMemory(unsafe DPDKQueue(queue, isUnderlay: isUnderlay, takesGSO: false))
     }
     return made
   }
 
   func drain(queue number: Int) {
-    unsafe withPort { unsafe library.drain(library.queue($0, UInt32(number))) }
+    unsafe withPort { _ = unsafe library.drain(library.queue($0, UInt32(number))) }
   }
 
   func start() throws(EngineFailure) { try unsafe change(by: library.start) }

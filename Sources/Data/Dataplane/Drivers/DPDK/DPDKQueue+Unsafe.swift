@@ -26,7 +26,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   private let parts: UnsafeMutablePointer<Frame>
   private var partCount: Int = 0
   private var waiting = PendingTransmitFrames()
-  /// Why the device last rejected a frame. Blocks transmission until the next `receive`.
+  /// Why the device last rejected a frame. Blocks transmission until the next `flush`.
   private var refusal: DropReason?
   private var droppedCount: UInt64 = 0
   /// A GSO packet being segmented over several batches, and the index of its next segment.
@@ -46,11 +46,22 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   }
 
   mutating func notice(_ event: QueueEvent, memory: inout FrameMemory) {
-    guard case .started(let slot) = event else { return }
-    self.slot = slot
-    var chunks = unsafe memory.chunks(for: slot)
-    unsafe cdpdk_enter(queue, &chunks)
-    unsafe memory.resume(after: chunks)
+    switch event {
+    case .started(let slot):
+      self.slot = slot
+      var chunks = unsafe memory.chunks(for: slot)
+      unsafe cdpdk_enter(queue, &chunks)
+      unsafe memory.resume(after: chunks)
+    case .watched: unsafe cdpdk_ask_for_kicks(queue, true)
+    case .polled: unsafe cdpdk_ask_for_kicks(queue, false)
+    case .readable: unsafe cdpdk_clear_kicks(queue)
+    case .aged: break
+    }
+  }
+
+  var isQuiet: Bool {
+    guard case nil = pendingGSO else { return false }
+    return unsafe cdpdk_is_quiet(queue)
   }
 
   // MARK: Receiving
@@ -59,8 +70,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   mutating func receive(
     into batch: inout Batch, memory: inout FrameMemory, losses: DriverDropCounter
   ) -> UInt64? {
-    // Reset here, because a queue that sent nothing is not flushed.
-    (batch.count, refusal) = (0, nil)
+    batch.count = 0
     guard case nil = pendingGSO else { return cut(into: &batch, &memory, losses) }
     var (chunks, receipt) = unsafe (memory.chunks(for: slot), weft_dpdk_receipt())
     let (queue, offloads) = unsafe (queue, offloads)
@@ -195,6 +205,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   @inline(never)
   mutating func flush(memory: inout FrameMemory) -> FlushResult {
     if waiting.count > 0 { sendWaiting(&memory) }
+    refusal = nil
     defer { droppedCount = 0 }
     return FlushResult(droppedCount: droppedCount)
   }

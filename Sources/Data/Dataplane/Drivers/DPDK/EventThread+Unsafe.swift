@@ -4,7 +4,7 @@ internal import CLinux
 internal import Forwarding
 internal import Glibc
 
-/// A thread that runs a closure whenever an eventfd is signalled or a timeout expires.
+/// A thread that runs a closure whenever a descriptor is readable or a timeout expires.
 ///
 /// Proof of safety: the loop object is retained for the thread, which releases it.
 @safe
@@ -12,11 +12,12 @@ final class EventThread: Sendable {
   private final class Loop: Sendable {
     /// The descriptors to poll: `watched` triggers `body`, and `stop` ends the thread.
     let events: (watched: CInt, stop: CInt)
-    /// The longest wait between runs of `body`.
+    /// The longest wait before the first run of `body`.
     let milliseconds: CInt
-    let body: @Sendable () -> Void
+    /// Returns the longest wait before its next run, or -1 for no limit.
+    let body: @Sendable () -> CInt
 
-    init(_ events: (CInt, CInt), _ milliseconds: CInt, _ body: @escaping @Sendable () -> Void) {
+    init(_ events: (CInt, CInt), _ milliseconds: CInt, _ body: @escaping @Sendable () -> CInt) {
       self.events = events
       self.milliseconds = milliseconds
       self.body = body
@@ -26,9 +27,9 @@ final class EventThread: Sendable {
       var waiting: [pollfd] = [events.watched, events.stop].map {
         pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
       }
-      while unsafe poll(&waiting, 2, milliseconds) <= 0 || waiting[1].revents == 0 {
-        clinux_event_clear(events.watched)
-        body()
+      var timeout: CInt = milliseconds
+      while unsafe poll(&waiting, 2, timeout) <= 0 || waiting[1].revents == 0 {
+        timeout = body()
       }
     }
   }
@@ -37,10 +38,23 @@ final class EventThread: Sendable {
   /// The `pthread_t`.
   private let thread: UInt64
 
-  /// Starts the thread. `event` must be non-blocking and stay open until `stop`.
-  init(
+  /// Starts the thread. `event` must be a non-blocking eventfd, and stay open until `stop`.
+  convenience init(
     _ name: String, for port: String, upon event: CInt, orAfter milliseconds: CInt,
     _ body: @escaping @Sendable () -> Void
+  ) throws(EngineFailure) {
+    try self.init(name, for: port, watching: event, firstAfter: milliseconds) {
+      clinux_event_clear(event)
+      body()
+      return milliseconds
+    }
+  }
+
+  /// Starts the thread. `body` consumes the event, and returns the milliseconds after which to run
+  /// again without one, or -1.
+  init(
+    _ name: String, for port: String, watching event: CInt, firstAfter milliseconds: CInt,
+    _ body: @escaping @Sendable () -> CInt
   ) throws(EngineFailure) {
     let stopEventFD: CInt = clinux_event()
     guard stopEventFD >= 0 else { throw .event(number: -stopEventFD) }

@@ -70,13 +70,15 @@ extension DPDKHostCheck {
   /// DPDK's memory requirement in MiB. The default mirrors `needs_of` in `dpdk/eal.c`.
   private var memory: Int {
     let physical: [String] = nics.filter(\.isWithoutIOMMU).map(\.address)
-    let ofWorker: Int = devices.reduce(2 + configuration.workers.frames / 4096) { sum, device in
+    let others: [DPDKDevice] = devices.filter { !$0.isVhost }
+    let guestCount: Int = devices.count - others.count
+    let ofWorker: Int = others.reduce(2 + configuration.workers.frames / 4096) { sum, device in
       let copies: Bool =
         device.pciAddress.map { physical.contains($0) || !configuration.dpdk.allowsZeroCopy }
-        ?? !device.isVhost
+        ?? true
       return sum + (copies ? 8 : 2)
     }
-    return configuration.dpdk.memoryMebibytes ?? (25 + workerCores.count * ofWorker) & ~1
+    return configuration.dpdk.memoryMebibytes ?? (25 + guestCount + workerCores.count * ofWorker) & ~1
   }
 
   private var frameMebibytes: Int { workerCores.count * configuration.workers.frames / 256 }

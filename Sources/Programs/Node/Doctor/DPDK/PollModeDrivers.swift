@@ -16,8 +16,7 @@ struct PollModeDrivers {
   private static let ofVirtualDevice: KeyValuePairs<String, String> = [
     "net_af_packet": "af_packet", "net_af_xdp": "af_xdp", "net_bonding": "bond",
     "net_failsafe": "failsafe", "net_memif": "memif", "net_null": "null", "net_pcap": "pcap",
-    "net_ring": "ring", "net_tap": "tap", "net_vhost": "vhost", "net_virtio_user": "virtio",
-    "virtio_user": "virtio",
+    "net_ring": "ring", "net_tap": "tap", "net_virtio_user": "virtio", "virtio_user": "virtio",
   ]
   #if arch(arm64)
   static let directory: String = "/usr/lib/aarch64-linux-gnu/dpdk"

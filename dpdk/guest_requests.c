@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Checks what the vhost library does not: that a ring has a size while it is used, and that one
+// guest cannot take the memory of all. Also notes the descriptors by which the guest kicks.
+
+#include "guest.h"
+
+#include <fcntl.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <unistd.h>
+
+/// The most entries in all rings of a guest: QEMU's largest rings for every queue. An entry takes
+/// 40 bytes of DPDK's memory.
+#define ENTRIES_MAX (2 * PAIR_COUNT_MAX * 1024)
+#define RING_SIZE_MAX 32768
+
+static uint32_t word_at(const struct message* message, size_t index) {
+  uint32_t word;
+  memcpy(&word, message->bytes.payload + index * sizeof word, sizeof word);
+  return word;
+}
+
+static const char* set_size(struct weft_dpdk_guest* guest, struct ring* ring, uint32_t size) {
+  if (!rte_is_power_of_2(size) || size > RING_SIZE_MAX)
+    return "gives a ring a size that is not a power of two up to 32768";
+  if (ring->has_address && size != ring->size)
+    return "changes the size of a running ring";
+  ring->size = size;
+  uint32_t total = 0;
+  for (size_t index = 0; index < RTE_DIM(guest->rings); index++)
+    total += guest->rings[index].size;
+  return total > ENTRIES_MAX ? "makes its rings longer than 131072 entries in all" : NULL;
+}
+
+static bool is_eventfd(int descriptor) {
+  static const char wanted[] = "anon_inode:[eventfd]";
+  char path[48], target[sizeof wanted] = {0};
+  snprintf(path, sizeof path, "/proc/thread-self/fd/%d", descriptor);
+  return readlink(path, target, sizeof target) == sizeof wanted - 1 && strcmp(target, wanted) == 0;
+}
+
+static void forget_kick(struct weft_dpdk_guest* guest, uint32_t number) {
+  // Closing would not remove the entry, because the guest shares the file.
+  if (guest->kicks[number] >= 0)
+    epoll_ctl(guest->queues[number].poller, EPOLL_CTL_DEL, guest->kicks[number], NULL);
+  close_descriptor(&guest->kicks[number]);
+}
+
+/// Lets the request's descriptor wake the queue's worker. Without one, the worker has to poll.
+static const char* set_kick(struct weft_dpdk_guest* guest, uint32_t number) {
+  forget_kick(guest, number);
+  if (guest->request.descriptor_count == 0)
+    return NULL;
+  guest->kicks[number] = fcntl(guest->request.descriptors[0], F_DUPFD_CLOEXEC, 0);
+  const bool is_watched = guest->kicks[number] >= 0 && ring_make_poller(guest, number) &&
+                          watch_edges(guest->queues[number].poller, guest->kicks[number], EPOLLIN);
+  return is_watched ? NULL : "has a descriptor that weftd cannot watch; raise LimitNOFILE";
+}
+
+static const char* check_ring_request(struct weft_dpdk_guest* guest, bool takes_descriptor) {
+  const struct message* message = &guest->request;
+  const uint32_t request = message->bytes.request;
+  if (message->bytes.size < (request == request_set_vring_addr ? 40 : 8))
+    return "is too short";
+  const uint32_t index = word_at(message, 0) & (takes_descriptor ? UINT8_MAX : UINT32_MAX);
+  if (index >= RTE_DIM(guest->rings))
+    return "names a ring beyond 64 queue pairs";
+  if (message->descriptor_count > takes_descriptor)
+    return "has too many descriptors";
+  // A worker writes to the call descriptor, and would wait for a full pipe.
+  if (message->descriptor_count > 0 && !is_eventfd(message->descriptors[0]))
+    return "has a descriptor that is not an eventfd";
+  struct ring* ring = &guest->rings[index];
+  switch (request) {
+  case request_set_vring_num:
+    return set_size(guest, ring, word_at(message, 1));
+  case request_set_vring_addr:
+    ring->has_address = true;
+    return ring->size == 0 ? "gives an address to a ring without a size" : NULL;
+  case request_get_vring_base:
+    *ring = (struct ring){0};
+    return NULL;
+  case request_set_vring_kick:
+    return index % 2 ? set_kick(guest, index / 2) : NULL;
+  default:
+    return NULL;
+  }
+}
+
+const char* request_check(struct weft_dpdk_guest* guest) {
+  switch (guest->request.bytes.request) {
+  case request_reset_owner:
+    requests_forget(guest);
+    return NULL;
+  case request_set_vring_num:
+  case request_set_vring_addr:
+  case request_set_vring_base:
+  case request_get_vring_base:
+  case request_set_vring_enable:
+    return check_ring_request(guest, false);
+  case request_set_vring_kick:
+  case request_set_vring_call:
+  case request_set_vring_err:
+    return check_ring_request(guest, true);
+  default:
+    return NULL;
+  }
+}
+
+void reply_adapt(struct message* reply) {
+  const uint64_t count = PAIR_COUNT_MAX;
+  if (reply->bytes.request == request_get_queue_num && reply->bytes.size == sizeof count)
+    memcpy(reply->bytes.payload, &count, sizeof count);
+}
+
+void requests_forget(struct weft_dpdk_guest* guest) {
+  memset(guest->rings, 0, sizeof guest->rings);
+  for (uint32_t number = 0; number < PAIR_COUNT_MAX; number++)
+    forget_kick(guest, number);
+}
