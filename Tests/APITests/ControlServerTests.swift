@@ -130,7 +130,7 @@ import Testing
         try JSONCoding.decode(ErrorReport.self, from: answer)
           == ErrorReport(
             error: "there is no field 'mac'", code: .invalidRequest, field: "mac",
-            accepted: "only the fields netns, pid, addresses, interface, memif"))
+            accepted: "only the fields netns, pid, addresses, interface, memif, vhost"))
     }
   }
 

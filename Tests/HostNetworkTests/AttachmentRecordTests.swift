@@ -26,6 +26,18 @@ import Testing
     #expect((try? AttachmentRecord(decoding: alias.replacing("weft6", with: "weft4"))) == nil)
   }
 
+  @Test(arguments: ["", "client=1,tso=0"]) func version7KeepsAGuestsOptions(
+    _ options: String
+  ) throws {
+    let alias =
+      "weft7 if=dpdk0 mac=02:00:00:00:00:0a ns=2 ip=10.32.0.5/12 path=/run/vm.sock iso=1 dpdk=1 "
+      + "vhost=\(options)"
+    let record = try AttachmentRecord(decoding: alias)
+    #expect(try record.encoded() == alias && record.isDPDK && record.vhostOptions == options)
+    #expect((try? AttachmentRecord(decoding: alias.replacing("weft7", with: "weft5"))) == nil)
+    #expect((try? AttachmentRecord(decoding: alias.replacing(" dpdk=1", with: ""))) == nil)
+  }
+
   @Test(arguments: [false, true]) func version2SaysWhetherItIsIsolated(isIsolated: Bool) throws {
     let plain = Self.text.replacing("weft1", with: "weft2")
     let alias = "\(plain) iso=\(isIsolated ? 1 : 0)"
@@ -78,8 +90,8 @@ import Testing
   }
 
   @Test func laterVersionIsNamed() {
-    #expect(throws: AttachmentRecord.DecodingError.unknownVersion("7")) {
-      _ = try AttachmentRecord(decoding: "weft7 whatever")
+    #expect(throws: AttachmentRecord.DecodingError.unknownVersion("8")) {
+      _ = try AttachmentRecord(decoding: "weft8 whatever")
     }
   }
 

@@ -22,6 +22,8 @@ struct AttachCommand: ParsableCommand {
         [--gateway <ip>] [<address> ...]
       weft attach (--netns <path> | --pid <n>) --memif [--mac <mac>] [<address> ...]
       weft attach --memif-socket <path> [--mac <mac>] [<address> ...]
+      weft attach --vhost-socket <path> [--vhost-options <list>] [--mac <mac>]
+        [<address> ...]
       """,
     discussion: """
       Creates a veth pair with one end in the container's network namespace, and prints the \
@@ -46,6 +48,9 @@ struct AttachCommand: ParsableCommand {
       cannot configure its client, so the output also lists the socket, address, MAC address, MTU \
       and DPDK's --vdev argument.
 
+      --vhost-socket creates a vhost-user port for a virtual machine, and needs the package \
+      weft-dpdk. The output lists the address, MAC address and MTU to give the guest.
+
       Allocation may have to wait for other hosts; 'weft status ipam' shows which.
 
       EXAMPLES
@@ -62,12 +67,19 @@ struct AttachCommand: ParsableCommand {
         weft attach --netns c3 --vlan 100 --parent eth1 192.168.100.7/24
         weft attach --netns c4 --memif
         weft attach --memif-socket /run/weft/fw/memif.sock --name fw 10.32.0.5/12
+        weft attach --vhost-socket /run/vm1/net.sock --vhost-options client=1
 
       \(ExitCodeHelp.section())
       """)
 
   @OptionGroup var namespace: NamespaceOptions
   @OptionGroup var memif: MemifOptions
+  @OptionGroup var vhost: VhostSocketOption
+
+  @Option(
+    help: ArgumentHelp(
+      "The vhost-user port's options, such as client=1 if QEMU listens.", valueName: "list"))
+  var vhostOptions: String?
 
   @Option(
     help: ArgumentHelp("The interface's MAC address (default: generated).", valueName: "mac"),
@@ -167,6 +179,8 @@ struct AttachCommand: ParsableCommand {
       multicastRoute: noMulticastRoute ? false : nil)
     (plain.vlan, plain.parent, plain.gateway) = (vlan, parent, gateway)
     plain.memif = memif.socket
+    plain.vhost = vhost.vhostSocket
+    plain.vhostOptions = vhostOptions
     var docker = container.map {
       DockerAttachRequest(container: $0, addresses: addresses, names: chosenNames)
     }
@@ -189,7 +203,12 @@ struct AttachCommand: ParsableCommand {
         "a memif client has its own routes and resolver: omit --gateway, --resolver and the "
           + "/etc/hosts options")
     }
+    try vhost.check(container: docker?.container)
+    guard vhost.vhostSocket == nil || !resolver && !writesHosts else {
+      throw ValidationError("a guest has its own files: omit --resolver and the /etc/hosts options")
+    }
     if let docker {
+      guard vhostOptions == nil else { throw ValidationError("--vhost-options needs a socket") }
       guard mac == nil, interface == nil, wait == nil, !resolver else {
         throw ValidationError("--mac, --interface, --wait and --resolver need --netns or --pid")
       }

@@ -17,6 +17,7 @@ struct DetachCommand: ParsableCommand {
         [<address> ...]
       weft detach [--socket <path>] [--json] [<address> ...] <container>
       weft detach --memif-socket <path> [--socket <path>] [--json] [<address> ...]
+      weft detach --vhost-socket <path> [--socket <path>] [--json] [<address> ...]
       """,
     discussion: """
       Removes the given addresses, or all of them, and releases them for reuse. The interface is \
@@ -26,8 +27,8 @@ struct DetachCommand: ParsableCommand {
       With the last interface, the files that --resolver and --rewrite-hosts replaced are \
       restored. --netns restores them even if the namespace no longer exists.
 
-      Detaching a memif port disconnects its client and removes its socket. To detach a [[port]], \
-      remove it from the configuration.
+      Detaching a memif or vhost-user port disconnects its client and removes weftd's socket. To \
+      detach a [[port]], remove it from the configuration.
 
       EXAMPLES
         weft detach net:10.40.0.0/24 web
@@ -39,6 +40,7 @@ struct DetachCommand: ParsableCommand {
 
   @OptionGroup var namespace: NamespaceOptions
   @OptionGroup var memif: MemifOptions
+  @OptionGroup var vhost: VhostSocketOption
 
   @Option(help: ArgumentHelp("Detach only this interface of the container.", valueName: "name"))
   var interface: String?
@@ -61,12 +63,14 @@ struct DetachCommand: ParsableCommand {
   private func request() throws -> DetachRequest {
     var request = DetachRequest(netns: namespace.netns, pid: namespace.pid, interface: interface)
     request.memif = memif.socket
+    request.vhost = vhost.vhostSocket
     request.arguments = try words.map(ArgumentParsers.heldOrSubnet)
     return request
   }
 
   func validate() throws {
     try memif.check(namespace, container: dockerRequest()?.container)
+    try vhost.check(container: dockerRequest()?.container)
     if let docker = try dockerRequest() {
       guard interface == nil else { throw ValidationError("--interface needs --netns or --pid") }
       return try ArgumentParsers.check(docker.check)

@@ -40,7 +40,7 @@ struct MemifOptions: ParsableArguments {
     }
   }
 
-  private static func absolute(_ path: String) -> String {
+  static func absolute(_ path: String) -> String {
     if path.hasPrefix("/") || path.hasPrefix("@") || path.isEmpty { return path }
     let directory: String = FileManager.default.currentDirectoryPath
     return URL(fileURLWithPath: "\(directory)/\(path)").standardizedFileURL.path

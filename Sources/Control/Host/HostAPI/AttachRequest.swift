@@ -44,6 +44,10 @@ package struct AttachRequest: StrictRequest, Hashable {
   package var memif: String?
   /// The device of a DPDK port, which has no namespace. Set only by the configuration file.
   package var dpdk: DPDKDevice?
+  /// The socket of a vhost-user port, which has no namespace.
+  package var vhost: String?
+  /// The arguments of the vhost-user port, as in `client=1,tso=0`.
+  package var vhostOptions: String?
 
   /// Shorter than the API client's default timeout.
   package static let defaultWaitSeconds: Int32 = 20
@@ -101,13 +105,19 @@ package struct AttachRequest: StrictRequest, Hashable {
     (name: "vlan", accepted: "a VLAN ID, 1 to 4094"),
     (name: "parent", accepted: "the VLAN's parent interface on the host, like eth1"),
     (name: "memif", accepted: MemifName.accepted),
+    (name: "vhost", accepted: MemifName.acceptedPath),
+    (
+      name: "vhost_options",
+      accepted: "client, tso, iommu-support and postcopy-support, each 0 or 1, like client=1,tso=0"
+    ),
   ]
 
   private enum CodingKeys: String, CodingKey {
     case netns, pid, addresses, mac, interface, names, gateway, isolated, vlan, parent, ports
     case multicastRoute = "multicast_route"
     case waitSeconds = "wait_seconds"
-    case labels, pod, memif, resolver, bandwidth
+    case labels, pod, memif, resolver, bandwidth, vhost
+    case vhostOptions = "vhost_options"
   }
 
   package init(from decoder: any Decoder) throws {
@@ -131,6 +141,8 @@ package struct AttachRequest: StrictRequest, Hashable {
     vlan = try container.decodeNumber(Int32.self, forKey: .vlan, of: Self.self)
     parent = try container.decodeIfPresent(String.self, forKey: .parent)
     memif = try container.decodeIfPresent(String.self, forKey: .memif)
+    vhost = try container.decodeIfPresent(String.self, forKey: .vhost)
+    vhostOptions = try container.decodeIfPresent(String.self, forKey: .vhostOptions)
   }
 }
 
@@ -171,7 +183,8 @@ extension AttachRequest {
 
   /// Validates the request without consulting host state.
   package func validated() throws(RequestValidationError) -> Validated {
-    let namespace = try validatedNamespace()
+    let dpdk: DPDKDevice? = try validatedGuest() ?? dpdk
+    let namespace = try validatedNamespace(of: dpdk)
     guard addresses.count <= Self.addressCountMax else {
       throw Self.invalid("addresses", "\(addresses.count) addresses are given")
     }
@@ -214,8 +227,32 @@ extension AttachRequest {
       bandwidth: bandwidth)
   }
 
+  /// Returns the device of the requested vhost-user port, if any.
+  private func validatedGuest() throws(RequestValidationError) -> DPDKDevice? {
+    guard let vhost else {
+      guard vhostOptions != nil else { return nil }
+      throw Self.invalid("vhost", "options are given without a vhost-user socket")
+    }
+    guard netns == nil, pid == nil, memif == nil, interface == nil, vlan == nil, parent == nil,
+      gateway == nil, resolver == nil, bandwidth == nil
+    else {
+      throw RequestValidationError(
+        "a guest is on the overlay, and configures its own interface", field: "vhost",
+        accepted: "no namespace, memif, interface, VLAN, gateway, resolver or bandwidth beside it")
+    }
+    do {
+      return try DPDKDevice(vhostSocket: vhost, options: vhostOptions ?? "")
+    } catch {
+      let isSocketValid: Bool = (try? DPDKDevice(vhostSocket: vhost, options: "")) != nil
+      throw Self.invalid(
+        isSocketValid ? "vhost_options" : "vhost", "the vhost-user port \(error.problem)")
+    }
+  }
+
   /// Returns the target namespace, or the path that identifies a standalone memif or DPDK port.
-  private func validatedNamespace() throws(RequestValidationError) -> ContainerNamespace {
+  private func validatedNamespace(
+    of dpdk: DPDKDevice?
+  ) throws(RequestValidationError) -> ContainerNamespace {
     if let dpdk {
       guard netns == nil, memif == nil, interface == nil, vlan == nil, parent == nil else {
         throw RequestValidationError(

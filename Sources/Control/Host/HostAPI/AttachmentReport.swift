@@ -56,7 +56,7 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var parent: String?
   /// Set for a memif port. Without a container, `netns` is the socket path.
   package var memif: MemifReport?
-  /// Set for a DPDK port, whose `netns` is `/dpdk/NAME`.
+  /// Set for a DPDK port, whose `netns` is `/dpdk/NAME`, or the socket if a request attached it.
   package var dpdk: DPDKReport?
 
   package init(

@@ -33,6 +33,22 @@ package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
   /// A PCI address with its domain and in lower case, or the name of a virtual device.
   package let name: String
   package let arguments: [Argument]
+  /// The options of a guest that a request has attached, which is known by its socket; nil for a
+  /// device of the configuration.
+  package private(set) var requestedOptions: String?
+
+  /// Creates the device of a guest that a request attaches. `options` are the arguments other than
+  /// `iface`.
+  package init(vhostSocket socket: String, options: String) throws(ParseError) {
+    if let problem = MemifName.problem(of: socket, hasNamespace: false) {
+      throw ParseError(problem: "has a socket whose name \(problem)")
+    }
+    guard !socket.hasPrefix(Self.pathPrefix) else {
+      throw ParseError(problem: "has a socket below \(Self.pathPrefix), which names devices")
+    }
+    try self.init("net_vhost,iface=\(socket)" + (options.isEmpty ? "" : ",\(options)"))
+    requestedOptions = options
+  }
 
   package init(_ text: String) throws(ParseError) {
     guard text.utf8.count <= 1024 else {
@@ -71,7 +87,7 @@ package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
   package var listeningPath: String? { self["client"] == "1" ? nil : vhostPath }
 
   /// The pseudo namespace path used in records and reports.
-  package var path: String { Self.pathPrefix + name }
+  package var path: String { requestedOptions.flatMap { _ in vhostPath } ?? Self.pathPrefix + name }
 
   /// The devargs string.
   package var description: String {
@@ -147,6 +163,7 @@ package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
 
 /// The state of a DPDK port.
 package struct DPDKReport: Codable, Sendable, Equatable {
+  /// The name of the device, or the socket of a guest that a request has attached.
   package var device: String
   /// Whether the link is up; for vhost-user, whether the guest driver is running.
   package var connected: Bool = false
@@ -154,7 +171,7 @@ package struct DPDKReport: Codable, Sendable, Equatable {
   package var mtu: Int
 
   package init(path: String, mtu: Int) {
-    device = String(path.dropFirst(DPDKDevice.pathPrefix.count))
+    device = String(path.trimmingPrefix(DPDKDevice.pathPrefix))
     self.mtu = mtu
   }
 }

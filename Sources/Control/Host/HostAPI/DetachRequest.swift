@@ -17,6 +17,8 @@ package struct DetachRequest: StrictRequest {
   package var interface: String?
   /// Selects a memif port by socket. A standalone port needs neither `netns` nor `pid`.
   package var memif: String?
+  /// Selects a vhost-user port by socket, in place of `netns` and `pid`.
+  package var vhost: String?
 
   package init(
     netns: String? = nil, pid: Int32? = nil, addresses: [IPv4Prefix] = [],
@@ -37,10 +39,11 @@ package struct DetachRequest: StrictRequest {
     ),
     (name: "interface", accepted: AttachRequest.accepted("interface")),
     (name: "memif", accepted: MemifName.accepted),
+    (name: "vhost", accepted: MemifName.acceptedPath),
   ]
 
   private enum CodingKeys: String, CodingKey {
-    case netns, pid, addresses, interface, memif
+    case netns, pid, addresses, interface, memif, vhost
   }
 
   package init(from decoder: any Decoder) throws {
@@ -50,6 +53,7 @@ package struct DetachRequest: StrictRequest {
     addresses = []
     interface = try container.decodeIfPresent(String.self, forKey: .interface)
     memif = try container.decodeIfPresent(String.self, forKey: .memif)
+    vhost = try container.decodeIfPresent(String.self, forKey: .vhost)
     arguments = try container.decodeIfPresent([AddressArgument].self, forKey: .addresses) ?? []
   }
 
@@ -60,6 +64,7 @@ package struct DetachRequest: StrictRequest {
     try container.encode(arguments, forKey: .addresses)
     try container.encodeIfPresent(interface, forKey: .interface)
     try container.encodeIfPresent(memif, forKey: .memif)
+    try container.encodeIfPresent(vhost, forKey: .vhost)
   }
 
   /// Addresses and subnets together; empty for all.
@@ -88,8 +93,16 @@ extension DetachRequest {
     if let memif, let problem = MemifName.problem(of: memif, hasNamespace: hasNamespace) {
       throw Self.invalid("memif", "the socket's name \(problem)")
     }
+    if let vhost, let problem = MemifName.problem(of: vhost, hasNamespace: false) {
+      throw Self.invalid("vhost", "the socket's name \(problem)")
+    }
+    guard vhost == nil || !hasNamespace && memif == nil else {
+      throw RequestValidationError(
+        "a guest has no network namespace", field: "vhost",
+        accepted: "none of netns, pid and memif beside it")
+    }
     let namespace = try ContainerNamespace(
-      netns: hasNamespace ? netns : memif, pid: pid, of: Self.self)
+      netns: hasNamespace ? netns : memif ?? vhost, pid: pid, of: Self.self)
     try AddressListValidator.checkCount(arguments.count, of: Self.self)
     try AddressListValidator.check(addresses)
     return Validated(namespace: namespace, addresses: addresses, interface: interface)

@@ -37,7 +37,7 @@ extension API {
   package static let detach = APIRequest<DetachRequest, [AttachmentReport]>(
     .delete, "/attachments", input: .json { _ = try $0.validated() }, output: .json,
     summary: """
-      Removes the given addresses, or all. `interface` or `memif` selects one attachment. Returns \
-      the attachments with the removed addresses.
+      Removes the given addresses, or all. `interface`, `memif` or `vhost` selects one attachment. \
+      Returns the attachments with the removed addresses.
       """)
 }

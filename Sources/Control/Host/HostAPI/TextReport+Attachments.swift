@@ -28,11 +28,18 @@ extension TextReport {
     return table.text()
   }
 
-  /// `weft attach`: the requested addresses, plus the client settings for a memif port.
+  /// `weft attach`: the requested addresses, plus the client settings for a memif port or guest.
   package static func text(
     attached report: AttachmentReport, ipv6: ContainerIPv6Prefix? = nil
   ) -> String {
     let granted = line(of: report.granted ?? report.addresses, ipv6: ipv6)
+    if let guest = report.dpdk {
+      return granted
+        + lines([
+          "socket:  \(guest.device)", "address: \(list(report.addresses))",
+          "mac:     \(report.mac)", "mtu:     \(guest.mtu)",
+        ])
+    }
     guard let memif = report.memif else { return granted }
     return granted
       + lines([

@@ -23,6 +23,9 @@ package import Inet
 /// `memif=` and `/dpdk/NAME` as the path. The device arguments come from the configuration file.
 ///
 /// Version 6 appends `docker=1` for an endpoint of a Docker network with a custom interface name.
+///
+/// Version 7 describes a guest that a request has attached. It is version 5 with the socket as the
+/// path, and appends `vhost=` with the port's options, which may be empty.
 package struct AttachmentRecord: Hashable, Sendable {
   /// Why an alias is not a record.
   package enum DecodingError: Error, Hashable, Sendable {
@@ -40,7 +43,7 @@ package struct AttachmentRecord: Hashable, Sendable {
   private static let family = "weft"
   /// The number of fields in each version.
   private static let wordCounts: [Substring: ClosedRange<Int>] = [
-    "1": 6...6, "2": 7...7, "3": 7...7, "4": 7...9, "5": 7...9, "6": 7...8,
+    "1": 6...6, "2": 7...7, "3": 7...7, "4": 7...9, "5": 7...9, "6": 7...8, "7": 8...9,
   ]
   /// The placeholder inode of a DPDK device or a memif port without a namespace.
   static let noNamespace: UInt64 = 2
@@ -62,6 +65,8 @@ package struct AttachmentRecord: Hashable, Sendable {
   /// The socket name if this is a memif port (see `MemifSocket`).
   package var memif: String?
   package var isDPDK: Bool = false
+  /// The options of a vhost-user port that is not in the configuration file.
+  package var vhostOptions: String?
   /// Whether the attachment comes from the configuration file rather than an API request.
   package var isConfigured: Bool = false
   /// Whether this is an endpoint of a Docker network, although the interface name does not say so.
@@ -129,6 +134,7 @@ package struct AttachmentRecord: Hashable, Sendable {
     isIsolated = vlan == nil ? try optional("iso").map { $0 == "1" } : nil
     memif = try optional("memif").map { [namespacePath] in $0.isEmpty ? namespacePath : $0 }
     isDPDK = try optional("dpdk") != nil
+    vhostOptions = isDPDK ? try optional("vhost") : nil
     isConfigured = try optional("file") != nil
     isNamedByDocker = try optional("docker") != nil
     try check(against: alias)
@@ -143,6 +149,10 @@ package struct AttachmentRecord: Hashable, Sendable {
     if isConfigured { more += " file=1" }
     if !more.isEmpty { (version, choice) = (isDPDK ? 5 : 4, choice + more) }
     if isNamedByDocker { (version, choice) = (6, choice + " docker=1") }
+    if let vhostOptions {
+      version = 7
+      choice += " vhost=\(escaped(vhostOptions))"
+    }
     let addresses = addresses.map(\.description).joined(separator: ",")
     return "\(Self.family)\(version) if=\(escaped(containerInterface)) mac=\(mac) "
       + "ns=\(namespaceInode) ip=\(addresses) path=\(escaped(namespacePath))\(choice)"

@@ -38,6 +38,8 @@ package struct AttachSpecification: Hashable, Sendable {
   package var memif: String?
   /// Whether this is a DPDK device, which has no container.
   package var isDPDK: Bool = false
+  /// See `AttachmentRecord.vhostOptions`.
+  package var vhostOptions: String?
   /// See `AttachmentRecord.isNamedByDocker`.
   package var isNamedByDocker: Bool = false
   /// Whether the attachment comes from the configuration file.

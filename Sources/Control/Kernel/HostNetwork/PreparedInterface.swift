@@ -37,6 +37,7 @@ package struct PreparedInterface: ~Copyable {
       vlan: specification.vlan)
     (record.memif, record.isConfigured) = (specification.memif, specification.isConfigured)
     (record.isDPDK, record.isNamedByDocker) = (specification.isDPDK, specification.isNamedByDocker)
+    record.vhostOptions = specification.vhostOptions
     // Check that the record fits the alias before creating anything.
     _ = try record.encoded()
     if !isHere { try Self.rejectDuplicateAddresses(specification, in: namespace) }

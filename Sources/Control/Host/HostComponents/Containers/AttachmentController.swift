@@ -166,7 +166,9 @@ package final class AttachmentController: Component {
     {
       guard let port = before ?? attachments.freePort else { return }
       var attachment = ContainerAttachment(interface, at: port)
-      attachment.device = devices.first { $0.path == interface.record.namespacePath }
+      if let device = devices.first(where: { $0.path == interface.record.namespacePath }) {
+        attachment.device = device
+      }
       attachments[port] = attachment
       logger.notice("attachment taken over", metadata: attachment.metadata)
       attachment.emit(&outbox)

@@ -87,6 +87,13 @@ extension AttachmentTable {
       throw .alreadyAttached(
         "\(known.place) is attached, and bandwidth limits cannot be added later; detach it first")
     }
+    if let options = request.dpdk?.requestedOptions {
+      let record: AttachmentRecord = known.interface.record
+      guard options == record.vhostOptions, request.mac ?? record.mac == record.mac else {
+        throw .alreadyAttached(
+          "\(known.place) is attached, but not with these options and MAC address; detach it first")
+      }
+    }
     guard let memif = request.memif else { return }
     let mac = known.interface.record.mac
     guard memif == known.memif, request.mac ?? mac == mac else {
@@ -125,6 +132,7 @@ extension AttachmentTable {
       .filter {
         (request.interface == nil || request.interface == $0.interface.record.containerInterface)
           && (request.memif == nil || request.memif == $0.memif)
+          && (request.vhost == nil || $0.interface.record.vhostOptions != nil)
       }
     guard !found.isEmpty else { throw .notAttached("\(namespace)") }
     for attachment in found { try checkChangeable(attachment.port) }

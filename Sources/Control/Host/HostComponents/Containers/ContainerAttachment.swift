@@ -41,7 +41,7 @@ package struct ContainerAttachment {
 
   package var interface: ContainerInterface
   package let port: PortIndex
-  /// The DPDK device, if this is a DPDK port that is still configured.
+  /// The DPDK device, if this is a requested guest or a DPDK port that is still configured.
   var device: DPDKDevice?
   /// Whether the data plane port is open.
   var isOpen = false
@@ -69,6 +69,9 @@ package struct ContainerAttachment {
   init(_ interface: ContainerInterface, at port: PortIndex) {
     self.interface = interface
     self.port = port
+    device = interface.record.vhostOptions.flatMap {
+      try? DPDKDevice(vhostSocket: interface.record.namespacePath, options: $0)
+    }
   }
 
   /// Whether the port must be reopened for a new MTU.

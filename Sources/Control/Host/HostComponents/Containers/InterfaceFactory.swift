@@ -84,6 +84,7 @@ package struct InterfaceFactory {
       return try prepare(specification, at: port, mac: mac, socket: name)
     }
     if request.dpdk != nil { (specification.isDPDK, specification.queueCount) = (true, 1) }
+    specification.vhostOptions = request.dpdk?.requestedOptions
     let container: any PreparedContainerVeth
     do { container = try dependencies.host.prepare(specification) } catch { throw .host(error) }
     if let device = request.dpdk {

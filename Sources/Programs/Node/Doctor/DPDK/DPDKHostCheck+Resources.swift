@@ -78,7 +78,8 @@ extension DPDKHostCheck {
         ?? true
       return sum + (copies ? 8 : 2)
     }
-    return configuration.dpdk.memoryMebibytes ?? (25 + guestCount + workerCores.count * ofWorker) & ~1
+    return configuration.dpdk.memoryMebibytes ?? (25 + guestCount + workerCores.count * ofWorker)
+      & ~1
   }
 
   private var frameMebibytes: Int { workerCores.count * configuration.workers.frames / 256 }
