@@ -406,3 +406,27 @@ int queue_send_pieces(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* ch
   end_lease();
   return sent;
 }
+
+// --- Moving to another worker
+
+bool queue_holds_frames(const struct weft_dpdk_queue* queue) {
+  return queue->next < queue->count && is_admitted(queue);
+}
+
+static pthread_key_t exit_key;
+static bool has_exit_key;
+
+static void unregister(void* unused) { rte_thread_unregister(); }
+
+__attribute__((constructor)) static void make_exit_key(void) {
+  has_exit_key = pthread_key_create(&exit_key, unregister) == 0;
+}
+
+void queue_leave(struct weft_dpdk_queue* queue) {
+  // A copy pool has room for one worker's cache per queue.
+  if (!queue->chunk_pool)
+    rte_mempool_cache_flush(NULL, queue->mempool);
+  // A worker without queues may stop, and DPDK has a limited number of lcores.
+  if (has_exit_key)
+    pthread_setspecific(exit_key, queue);
+}

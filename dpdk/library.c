@@ -30,4 +30,6 @@ __attribute__((visibility("default"))) const struct weft_dpdk weft_dpdk = {
     .receive = queue_receive,
     .send = queue_send,
     .send_pieces = queue_send_pieces,
+    .holds_frames = queue_holds_frames,
+    .leave = queue_leave,
 };

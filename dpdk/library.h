@@ -219,3 +219,5 @@ int queue_send(struct weft_dpdk_queue*, struct weft_dpdk_chunks*, const struct w
 int queue_send_pieces(struct weft_dpdk_queue*, struct weft_dpdk_chunks*,
                       const struct weft_dpdk_frame*, uint32_t count,
                       const struct weft_dpdk_offload*);
+bool queue_holds_frames(const struct weft_dpdk_queue*);
+void queue_leave(struct weft_dpdk_queue*);

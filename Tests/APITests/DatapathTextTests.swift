@@ -25,6 +25,21 @@ import Testing
     }
   }
 
+  @Test func polledQueuesAreShownWithTheirWorkersAndLoads() throws {
+    var status = Samples.status
+    status.ports = [port("weft0", .host, .segments), port("fw", .container, .memif)]
+    #expect(!TextReport.text(status).contains("Polled queues"))
+    status.ports[1].polledQueues = [.init(queue: 0, worker: 3, loadPercent: 41.26, isMovable: true)]
+    let rows = TextReport.text(status).split(separator: "\n").map { $0.split(separator: " ") }
+    #expect(rows.contains(["fw", "0", "3", "41.3", "%", "by", "load"]))
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = .sortedKeys
+    let json = String(decoding: try encoder.encode(status.ports[1]), as: UTF8.self)
+    #expect(
+      json.contains(#""polled_queues":[{"load_percent":41.3,"movable":true,"queue":0,"worker":3}]"#)
+    )
+  }
+
   @Test(arguments: [true, false])
   func bothFormsNameTheDatapathTheDriversAndTheCores(isVerbose: Bool) {
     var status = Samples.status

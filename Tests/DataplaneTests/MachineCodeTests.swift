@@ -24,6 +24,7 @@ struct MachineCodeTests {
     "cdpdk_enter", "cdpdk_receive", "cdpdk_send", "cdpdk_send_pieces",
     "cdpdk_ask_for_kicks", "cdpdk_clear_kicks", "cdpdk_is_quiet",
     "crypto_onetimeauth_verify", "sodium_memzero", "__errno_location", "__stack_chk_fail",
+    "cdpdk_holds_frames", "cdpdk_leave",
   ]
 
   @Test func breathNeitherCountsReferencesNorAllocates() throws {

@@ -45,19 +45,91 @@ import Testing
     let (sender, receiver) = (try bench.connect(0, sending: 5), try bench.connect(1))
     #expect(bench.status(0)?.queueCount == 5)
     for ring in 0..<5 { bench.expectPassing(from: sender, 10, to: receiver, 11, ring: ring) }
-    #expect(bench.eventually { bench.account.handedOver == 2 && bench.account.isBalanced })
+    #expect(bench.workers(of: 0) == [0, 1, 0, 1, 0] && bench.workers(of: 1) == [1])
+    #expect(bench.eventually { bench.account.handedOver == 3 && bench.account.isBalanced })
   }
 
-  @Test func portStartsItsWorkersOnAnElasticEngineAndTheyStay() throws {
-    let bench = try Bench(portCount: 0, workerCount: 2, ceiling: 4)
+  @Test func clientsWithOneQueueAreSpreadOverTheWorkers() throws {
+    let bench = try Bench(portCount: 5, workerCount: 3)
+    let clients = try (0..<4).map { try bench.connect($0) }
+    #expect((0..<4).flatMap(bench.workers) == [0, 1, 2, 0])
+    clients[2].leave()
+    #expect(bench.eventually { bench.workers(of: 2).isEmpty })
+    let last = try bench.connect(4)
+    #expect(bench.workers(of: 4) == [2])
+    withExtendedLifetime((clients, last)) {}
+  }
+
+  @Test func portStartsNoWorkerAndAWorkerStopsOnlyWithoutQueues() throws {
+    let bench = try Bench(portCount: 2, workerCount: 2, ceiling: 4)
+    let (sender, receiver) = (try bench.connect(0), try bench.connect(1))
     #expect(bench.engine.workers().count == 1)
-    try bench.open(.station)
-    try bench.engine.startWorker(on: 0, Engine.Layout())
-    let client = try bench.connect(0, sending: 3)
-    #expect(bench.engine.device(of: port(0))?.port.queues.map(\.worker) == [0, 1, 0])
-    #expect((0..<2).map { _ in bench.engine.retireWorker(beyond: 1) } == [true, false])
-    #expect(bench.engine.workers().map(\.isActive) == [true, true, false])
+    // The second worker finds the handoff rings as the first has left them.
+    for _ in 0..<2 {
+      try bench.engine.startWorker(on: 0, Engine.Layout())
+      #expect(bench.move(1, to: 1) && !bench.engine.retireWorker(beyond: 1))
+      bench.expectPassing(from: sender, 10, to: receiver, 11)
+      bench.expectPassing(from: receiver, 11, to: sender, 10)
+      #expect(bench.move(1, to: 0) && bench.engine.retireWorker(beyond: 1))
+    }
+    #expect(bench.engine.workers().map(\.isActive) == [true, false])
+    #expect(bench.status(1)?.counters[PortCounter.sentFrames.rawValue] == 2)
+  }
+
+  /// Three clients send in a circle, so each move concerns a sender, a receiver and a third worker.
+  @Test func numberedFramesStayInOrderWhileQueuesMove() throws {
+    let bench = try Bench(portCount: 3, workerCount: 3)
+    let clients = try (0..<3).map { try bench.connect($0) }
+    let ports = try (0..<3).map { try #require(bench.engine.device(of: port($0))?.port) }
+    let moves = (0..<60).map { step in
+      QueueMoverThread.Move(
+        port: ports[step % 3], number: 0,
+        worker: (step % 3 + (step / 3 + 1) * (1 + step % 3 % 2)) % 3)
+    }
+    let mover = try QueueMoverThread(moves)
+    var (sent, received, isInOrder) = ([0, 0, 0], [0, 0, 0], true)
+    func numbered(_ number: Int, from index: Int) -> [UInt8] {
+      frame(from: 10 + index, to: 10 + (index + 1) % 3).dropLast(4) + MemifClient.number(number, 4)
+    }
+    let hasAllArrived = bench.eventually {
+      for index in 0..<3 {
+        for frame in clients[(index + 1) % 3].receive() {
+          isInOrder = isInOrder && frame == numbered(received[index], from: index)
+          received[index] += 1
+        }
+        while !mover.isFinished, sent[index] < received[index] + 100,
+          clients[index].send(numbered(sent[index], from: index))
+        {
+          sent[index] += 1
+        }
+      }
+      return mover.isFinished && (sent == received || !isInOrder)
+    }
+    #expect(mover.join() == 60 && hasAllArrived && isInOrder, "\(received) of \(sent)")
+    #expect(bench.eventually { bench.account.isBalanced && bench.account.held == 0 })
+    let counted = (0..<3).map { bench.status($0)?.counters[PortCounter.receivedFrames.rawValue] }
+    #expect(counted == sent.map { UInt64($0) })
+  }
+
+  @Test func queueStaysWhileFaultsAreInjectedOrItsPortIsSuspended() throws {
+    let bench = try Bench(portCount: 1, workerCount: 2)
+    let client = try bench.connect(0)
+    try bench.engine.setFaults(FaultInjectionRates(seed: 1, reordering: 1000), port: port(0))
+    #expect(!bench.move(0, to: 1) && bench.status(0)?.polledQueues.map(\.isMovable) == [false])
+    try bench.engine.setFaults(nil, port: port(0))
+    #expect(bench.move(0, to: 1))
+    try bench.engine.device(of: port(0))?.port.suspendQueues()
+    #expect(!bench.move(0, to: 0))
     withExtendedLifetime(client) {}
+  }
+
+  @Test func timeIsChargedToTheQueuesThatHadFrames() throws {
+    let bench = try Bench(portCount: 3)
+    let clients = try (0..<3).map { try bench.connect($0) }
+    bench.expectPassing(from: clients[0], 10, to: clients[2], 12)
+    let queues = bench.engine.pool.polled.withLock { $0.sample(loads: [0.5], seconds: 1) }
+    #expect(queues.map(\.share) == [1, 0, 0] && queues.map(\.partner) == [2, nil, nil])
+    #expect((0..<3).map { bench.status($0)?.polledQueues.first?.load } == [0.5, 0, 0])
   }
 
   @Test func silentPortsAreLeftToInterruptsAndWakeTheWorker() throws {
@@ -185,6 +257,12 @@ private final class Bench {
   }
 
   func status(_ number: Int) -> PortStatus? { engine.status(of: port(number)) }
+
+  func workers(of number: Int) -> [Int] { status(number)?.polledQueues.map(\.worker) ?? [] }
+
+  func move(_ number: Int, to worker: Int) -> Bool {
+    engine.device(of: port(number))?.port.moveQueue(0, to: worker) == true
+  }
 
   var account: FrameAccounting {
     let none = FrameAccounting(values: Array(repeating: 0, count: WorkerCounter.blockCount))

@@ -92,7 +92,7 @@ struct WorkerScalerTests {
     var assignment = WorkerScaler.Assignment()
     var counts: Set<Int> = []
     for step in 0..<100 {
-      let next = assignment.churned(step: step, ceiling: 5)
+      let next = assignment.churned(step: step, counts: 1...5)
       expectValidMove(from: assignment, to: next)
       #expect(next.count != assignment.count)
       counts.insert(next.count)

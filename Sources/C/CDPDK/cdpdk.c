@@ -89,3 +89,9 @@ int cdpdk_send_pieces(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* ch
                       const void* pieces, uint32_t count, const struct weft_dpdk_offload* offload) {
   return library->send_pieces(queue, chunks, pieces, count, offload);
 }
+
+bool cdpdk_holds_frames(const struct weft_dpdk_queue* queue) {
+  return library->holds_frames(queue);
+}
+
+void cdpdk_leave(struct weft_dpdk_queue* queue) { library->leave(queue); }

@@ -10,7 +10,6 @@ extension Engine {
   /// On failure everything is undone except the program that keeps container frames from the host
   /// stack.
   public func openPort(_ request: PortRequest) throws(EngineFailure) {
-    if request.driver != .afPacket || request.vlanRole == .uplink { try startPollers() }
     guard let descriptor = request.tap else { return try open(request, by: makeDevice) }
     try open(request, hostRole: .tapped) { port throws(EngineFailure) in
       try UserspaceUnderlayDevice(port, tap: descriptor, by: makeDevice)
@@ -21,7 +20,7 @@ extension Engine {
     _ request: PortRequest, hostRole: PortQueue.HostRole = .none,
     by make: (OpenPort) throws(EngineFailure) -> any PortDevice
   ) throws(EngineFailure) {
-    try withFixedWorkers { () throws(EngineFailure) in
+    try withWorkers(for: request) { () throws(EngineFailure) in
       try pool.requireResponsiveWorkers()
       let port = OpenPort(request, pool: pool, hostRole: hostRole)
       defer { _ = port.takeModeSource() }

@@ -16,10 +16,12 @@ internal import XDP
 public final class Engine: Sendable {
   public struct Options: Sendable {
     /// One worker on each of these cores. With `scaling`, only the first worker runs from the
-    /// start, and the others from the opening of a port whose queues must be polled.
+    /// start, and the others from the opening of a port whose queues cannot move.
     public var cores: [Int]
     /// Nil if the number of workers is fixed.
     public var scaling: Scaling?
+    /// Whether workers and queues change as often as they can, regardless of the load. For tests.
+    public var isChurning: Bool = false
     /// The cores to which workers may move, and on which further workers may start, best first.
     /// Unless this is empty, the engine also keeps the process's other threads off workers' cores.
     public var usableCores: [Int] = []
@@ -48,12 +50,10 @@ public final class Engine: Sendable {
     }
   }
 
-  /// Lets the number of workers follow the load of the punt path.
+  /// Lets the number of workers follow the load.
   public struct Scaling: Sendable {
     /// The most workers, and no fewer than `Options.cores`.
     public var ceiling: Int
-    /// Whether the number changes as often as it can, regardless of the load. For tests.
-    public var isChurning: Bool = false
 
     public init(ceiling: Int) { self.ceiling = ceiling }
   }
@@ -106,7 +106,7 @@ public final class Engine: Sendable {
       for event in events { close(event) }
       throw error
     }
-    pool = WorkerPool(hosts, pollerCount: options.cores.count)
+    pool = WorkerPool(hosts, pollerCount: options.cores.count, handOver: handOver)
     guard !options.usableCores.isEmpty else { return }
     let thread = try SupervisorThread(self)
     supervisor.withLock { $0 = thread }
@@ -140,7 +140,7 @@ public final class Engine: Sendable {
     frameLengthMax > UMEM.frameLengthMax ? frameLengthMax : UMEM.pageFrameLengthMax
   }
 
-  /// The number of workers that poll queues, and so the queue count of interfaces.
+  /// The number of workers for queues that cannot move, and so the queue count of interfaces.
   public var workerCount: Int { pool.pollerCount }
 
   public func clearLearnEventFD() { clinux_event_clear(learnEventFD) }

@@ -5,22 +5,27 @@ internal import Telemetry
 
 /// Assigns an open port's queues to workers, independently of the driver.
 ///
-/// Consecutive queues belong to consecutive workers. Driver threads may add and remove queues while
-/// the port is open; counters and fault settings persist.
+/// Driver threads may add and remove queues while the port is open, and the supervisor may move
+/// them; counters and fault settings persist.
 final class OpenPort: Sendable {
   /// A queue in a worker's slot.
   struct Queue: Sendable {
     let number: UInt32
-    let worker: Int
+    var worker: Int
     /// The queue's index in the worker's `PortTable`.
-    let slot: UInt16
+    var slot: UInt16
+    /// The worker on which the queue has started, and whose lanes it keeps.
+    let firstWorker: Int
     let owner: any QueueOwner
   }
 
-  private struct State {
+  struct State {
     var queues: [Queue] = []
-    /// Workers that hand off or drop this port's frames instead of sending them.
-    var redirected: Set<Int> = []
+    /// For each worker without a TX queue, the worker that sends its frames, or
+    /// `PortTable.noCarrier`.
+    var carriers: [Int: UInt16] = [:]
+    /// Whether all queues run, and all workers can reach one. Only then may a queue move.
+    var isConnected: Bool = false
     /// The counters of removed queues, indexed by `PortCounter`.
     var counted: [UInt64] = PortCounter.allCases.map { _ in 0 }
     /// The drops of the queues of workers that have stopped.
@@ -30,12 +35,15 @@ final class OpenPort: Sendable {
     var modeSource: XDPModeSelection
     /// Whether the port is closed, after which its index may belong to another port.
     var isStopped: Bool = false
+
+    /// The worker of each queue that can transmit.
+    var senders: [Int] { queues.filter(\.owner.capabilities.sends).map(\.worker) }
   }
 
   let request: PortRequest
   let pool: WorkerPool
   private let hostRole: PortQueue.HostRole
-  private let state: Lock<State>
+  let state: Lock<State>
 
   init(_ request: PortRequest, pool: WorkerPool, hostRole: PortQueue.HostRole = .none) {
     state = Lock(State(modeSource: request.modeSource))
@@ -59,44 +67,72 @@ final class OpenPort: Sendable {
 
   // MARK: Starting and stopping
 
-  /// Starts a new queue on the next worker in round-robin order from `firstWorker`.
+  /// Starts a new queue: a movable one on the least loaded worker, and any other on the next worker
+  /// in round-robin order from `firstWorker`.
   func add(_ owner: any QueueOwner, firstWorker: Int = 0) throws(EngineFailure) {
-    try add(owner, to: pool.hosts[(firstWorker + queues.count) % pool.pollerCount])
+    let next: Int = (firstWorker + queues.count) % pool.pollerCount
+    try add(owner, toWorker: owner.capabilities.isMovable ? nil : next)
   }
 
   func add(_ owner: any QueueOwner, to host: WorkerHandle) throws(EngineFailure) {
+    try add(owner, toWorker: host.index)
+  }
+
+  private func add(_ owner: any QueueOwner, toWorker wanted: Int?) throws(EngineFailure) {
     try state.withLock { state throws(EngineFailure) in
       guard !state.isStopped else { throw EngineFailure("the port is closed") }
-      let number = state.queues.count
+      defer { publishQueues(state) }
+      let worker: Int = wanted ?? pool.polled.withLock { $0.reserveWorker(for: self) }
+      let host: WorkerHandle = pool.hosts[worker]
+      try owner.prepare(for: host)
       guard let slot = host.takeSlot() else { throw .tooManyPorts(limit: PortTable.capacity) }
-      var capabilities = owner.capabilities
-      capabilities.frameLengthMax = min(capabilities.frameLengthMax, request.frameLengthMax)
-      host.channels.ports.fill(
-        slot,
-        with: PortQueue(
-          owner.driver, capabilities, port: request.port, kind: request.kind,
-          vlanRole: request.vlanRole, hostRole: hostRole, slot: slot, of: host.channels))
-      let queue = Queue(number: UInt32(number), worker: host.index, slot: slot, owner: owner)
+      let queue = Queue(
+        number: UInt32(state.queues.count), worker: worker, slot: slot, firstWorker: worker,
+        owner: owner)
+      fillSlot(of: queue, on: host)
       try pool.start(queue)
       state.queues.append(queue)
+      if owner.capabilities.sends { state.carriers[worker] = nil }
       if let faults = state.faults { try apply(faults, to: queue) }
     }
+  }
+
+  func fillSlot(of queue: Queue, on host: WorkerHandle) {
+    var capabilities: QueueCapabilities = queue.owner.capabilities
+    capabilities.frameLengthMax = min(capabilities.frameLengthMax, request.frameLengthMax)
+    var filling = PortQueue(
+      queue.owner.driver, capabilities, port: request.port, kind: request.kind,
+      vlanRole: request.vlanRole, hostRole: hostRole, slot: queue.slot, of: host.channels)
+    if pool.handOver?.tables.sharesLanes == false {
+      filling.laneShift = Int8(queue.firstWorker - host.index)
+    }
+    host.channels.ports.fill(queue.slot, with: filling)
+    let counters: CounterBlock = host.channels.portCounters(slot: queue.slot)
+    for counter in PortCounter.allCases { counters.set(0, at: counter.rawValue) }
+  }
+
+  /// Tells the supervisor about a change. Injected faults hold frames in one worker's memory, so
+  /// they keep the queues in place.
+  func publishQueues(_ state: State) {
+    pool.polled.withLock { $0.update(self, queues: state.queues, mayMove: state.faults == nil) }
   }
 
   /// Makes workers without a TX queue hand the port's frames to a worker that has one.
   func connectWorkers() throws(EngineFailure) {
     try state.withLock { state throws(EngineFailure) in
-      let senders: [Int] = state.queues.filter(\.owner.capabilities.sends).map(\.worker)
+      let senders: [Int] = state.senders
       for host in pool.hosts where !senders.contains(host.index) && !senders.isEmpty {
+        if let carrier = state.carriers[host.index], senders.contains(Int(carrier)) { continue }
         try redirect(host, to: UInt16(senders[host.index % senders.count]), &state)
       }
+      state.isConnected = true
     }
   }
 
   /// Tells a new worker without a queue what to do with the port's frames.
   func connect(_ host: WorkerHandle) throws(EngineFailure) {
     try state.withLock { state throws(EngineFailure) in
-      let senders: [Int] = state.queues.filter(\.owner.capabilities.sends).map(\.worker)
+      let senders: [Int] = state.isConnected ? state.senders : []
       let carrier: UInt16 =
         senders.isEmpty ? PortTable.noCarrier : UInt16(senders[host.index % senders.count])
       try redirect(host, to: carrier, &state)
@@ -110,12 +146,15 @@ final class OpenPort: Sendable {
       for queue in queues { state.formerDrops.add(queue.owner.kernelDrops) }
       _ = pool.close(queues, adding: &state.counted)
       state.queues.removeAll { $0.worker == host.index }
+      state.carriers[host.index] = nil
+      publishQueues(state)
     }
   }
 
   /// Makes all workers drop the port's frames as `linkDown` until it has queues again.
   func takeLinkDown() throws(EngineFailure) {
     try state.withLock { state throws(EngineFailure) in
+      state.isConnected = false
       for host in pool.hosts { try redirect(host, to: PortTable.noCarrier, &state) }
     }
   }
@@ -124,12 +163,13 @@ final class OpenPort: Sendable {
     _ host: WorkerHandle, to carrier: UInt16, _ state: inout State
   ) throws(EngineFailure) {
     guard !state.isStopped else { return }
-    state.redirected.insert(host.index)
+    state.carriers[host.index] = carrier
     try host.command(WorkerCommand(.startHandingOver, slot: carrier, port: request.port))
   }
 
   /// Stops polling the queues. They keep their chunks until they are removed.
   func suspendQueues() throws(EngineFailure) {
+    state.withLock { $0.isConnected = false }
     for queue in queues {
       try pool.hosts[queue.worker].command(WorkerCommand(.stopQueue, slot: queue.slot))
     }
@@ -138,7 +178,10 @@ final class OpenPort: Sendable {
   /// Stops and closes all queues. Returns any failures.
   func removeQueues() -> [EngineFailure] {
     state.withLock { state in
-      defer { state.queues = [] }
+      defer {
+        state.queues = []
+        publishQueues(state)
+      }
       return pool.close(state.queues, adding: &state.counted)
     }
   }
@@ -147,8 +190,9 @@ final class OpenPort: Sendable {
   func stop() -> [EngineFailure] {
     var errors: [EngineFailure] = []
     let redirected: Set<Int> = state.withLock { state in
-      defer { (state.redirected, state.isStopped) = ([], true) }
-      return state.redirected
+      state.isStopped = true
+      defer { state.carriers = [:] }
+      return Set(state.carriers.keys)
     }
     for host in pool.hosts where redirected.contains(host.index) {
       do {
@@ -169,6 +213,7 @@ final class OpenPort: Sendable {
       if !state.queues.isEmpty {
         status.zeroCopy = state.queues.allSatisfy(\.owner.capabilities.isZeroCopy)
       }
+      status.polledQueues = pool.polled.withLock { $0.status(of: self) }
       status.faults = state.faults
       status.counters = state.counted
       status.kernelDrops.add(state.formerDrops)
@@ -185,6 +230,7 @@ final class OpenPort: Sendable {
     let asked = settings ?? FaultInjectionRates(seed: 0)
     try state.withLock { state throws(EngineFailure) in
       guard !asked.isNone || state.faults != nil else { return }
+      defer { publishQueues(state) }
       // Record before enabling and clear after disabling, so that a partial failure is never
       // reported as fault-free and can be retried.
       if !asked.isNone { state.faults = asked }

@@ -27,6 +27,9 @@ public struct PortQueue: ~Copyable {
   var hasFaults: Bool = false { didSet { isIntercepted = hasFaults || hostRole != .none } }
   /// Whether a tap or a fault injector sees its frames before the stages do.
   private(set) var isIntercepted: Bool
+  /// The index of the worker on whose lanes the queue's frames leave, minus that of its own. A
+  /// queue keeps its lanes when it moves, so that its flows keep their way and their order.
+  var laneShift: Int8 = 0
   let vlanRole: VLANRole
   let kind: PortKind
   public let port: PortIndex

@@ -28,6 +28,8 @@ public final class PortTable: @unchecked Sendable {
   static let carrierBit: UInt16 = 0x8000
   /// The worker index that means that the port's link is down.
   static let noCarrier: UInt16 = 0x7FFE
+  /// The `transmit` entry of a port whose frames the worker holds.
+  static var parking: UInt16 { 0xFFFD }
 
   let queues: UnsafeMutablePointer<PortQueue>
   // Only the worker accesses these lists and their counts.
@@ -65,6 +67,8 @@ public final class PortTable: @unchecked Sendable {
   private(set) var tapSlot: UInt16 = PortTable.none
   /// For each port, its TX slot or the worker to hand off to.
   private let transmit: UnsafeMutablePointer<UInt16>
+  /// The entry of `transmit` that `parking` has replaced.
+  private var entryBeforeParking: UInt16 = PortTable.none
   // Indexed by slot, and touched only if faults are enabled. See Faults/.
   let injectors: UnsafeMutablePointer<FaultInjector>
   let faultSettings: UnsafeMutablePointer<FaultInjectionRates>
@@ -122,6 +126,30 @@ public final class PortTable: @unchecked Sendable {
       worker.map { PortTable.carrierBit | UInt16($0) } ?? PortTable.none
   }
 
+  /// Makes the worker hold a port's frames, for one port at a time. Worker thread only.
+  func startParking(for port: PortIndex) {
+    entryBeforeParking = slot(for: port)
+    unsafe transmit[Int(port.number)] = PortTable.parking
+  }
+
+  /// Returns to the port's former slot or carrier, unless a queue has replaced that carrier.
+  func stopParking(for port: PortIndex) {
+    guard slot(for: port) == PortTable.parking else { return }
+    let former: UInt16 = entryBeforeParking
+    unsafe transmit[Int(port.number)] =
+      former < PortTable.capacity ? former : sendingSlot(of: port) ?? former
+  }
+
+  private func sendingSlot(of port: PortIndex) -> UInt16? {
+    for place in 0..<servedCount {
+      let queue = unsafe queues + Int(served[place])
+      if unsafe queue.pointee.port == port && queue.pointee.capabilities.sends {
+        return unsafe served[place]
+      }
+    }
+    return nil
+  }
+
   /// Activates a filled slot. Worker thread only.
   public func start(_ slot: UInt16, memory: inout FrameMemory) {
     let queue = unsafe queues + Int(slot)
@@ -135,9 +163,10 @@ public final class PortTable: @unchecked Sendable {
     if case .tap = unsafe queue.pointee.hostRole { tapSlot = slot }
     markPending(slot)
     let port = Int(unsafe queue.pointee.port.number)
-    guard unsafe queue.pointee.capabilities.sends && transmit[port] >= PortTable.capacity else {
-      return
-    }
+    let entry: UInt16 = unsafe transmit[port]
+    guard unsafe queue.pointee.capabilities.sends, entry >= PortTable.capacity,
+      entry != PortTable.parking
+    else { return }
     unsafe transmit[port] = slot
   }
 
@@ -161,11 +190,7 @@ public final class PortTable: @unchecked Sendable {
     }
     let port = unsafe queue.pointee.port
     guard unsafe transmit[Int(port.number)] == slot else { return }
-    let other = (0..<servedCount).first {
-      let queue = unsafe queues + Int(served[$0])
-      return unsafe queue.pointee.port == port && queue.pointee.capabilities.sends
-    }
-    unsafe transmit[Int(port.number)] = other.map { unsafe served[$0] } ?? PortTable.none
+    unsafe transmit[Int(port.number)] = sendingSlot(of: port) ?? PortTable.none
   }
 
   private func poll(_ slot: UInt16) {
@@ -333,6 +358,9 @@ extension PortTable {
 
   @inline(__always)
   func vlanRole(of slot: UInt16) -> VLANRole { unsafe queues[Int(slot)].vlanRole }
+
+  @inline(__always)
+  func laneShift(of slot: UInt16) -> Int { Int(unsafe queues[Int(slot)].laneShift) }
 
   func hostRole(of slot: UInt16) -> PortQueue.HostRole { unsafe queues[Int(slot)].hostRole }
 

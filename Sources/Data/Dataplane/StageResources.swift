@@ -22,6 +22,9 @@ struct StageResources: ~Copyable {
   let worker: Int
   /// Shared because envelopes get their lane before they are encrypted.
   var lanes: LaneSelector
+  var meter: QueueMeter
+  /// The frames for a port whose queue is moving to this worker.
+  var parked = PendingTransmitFrames()
 
   @inline(__always)
   mutating func drop(_ frame: Frame, _ reason: DropReason) {
@@ -85,6 +88,7 @@ struct StageResources: ~Copyable {
   mutating func sendElsewhere(_ frame: Frame, to port: PortIndex) {
     let carrier = ports.slot(for: port)
     guard carrier != PortTable.none else { return drop(frame, .portGone) }
+    guard carrier != PortTable.parking else { return park(frame) }
     let worker = carrier & ~PortTable.carrierBit
     guard worker != PortTable.noCarrier else { return drop(frame, .linkDown) }
     guard handoff.send(frame, to: Int(worker), port: port.number, from: memory) else {
@@ -103,14 +107,18 @@ struct StageResources: ~Copyable {
       let place: Int = ready.trailingZeroBitCount
       ready &= ready &- 1
       let before = count
+      var lastPort: UInt16 = 0
       counters.begin()
       while count &- before < Batch.capacity, let handed = handoff.next(at: place, into: &memory) {
         counters.add(1, .takenOver)
         sendHanded(handed)
+        lastPort = handed.port
         count &+= 1
       }
       counters.end()
       handoff.release(at: place)
+      let slot: UInt16 = ports.slot(for: PortIndex(lastPort))
+      if count > before, slot < PortTable.capacity { meter.charge(slot) }
     }
     return count
   }
@@ -120,8 +128,10 @@ struct StageResources: ~Copyable {
       return counters.add(1, dropped: .noFrameForCopy)
     }
     let slot = ports.slot(for: PortIndex(handed.port))
-    // Frames are never handed off twice. The port was removed in the meantime.
-    guard slot < PortTable.capacity else { return drop(frame, .portGone) }
+    guard slot < PortTable.capacity else {
+      // Frames are never handed off twice, even if the port was removed in the meantime.
+      return slot == PortTable.parking ? park(frame) : drop(frame, .portGone)
+    }
     send(frame, through: slot)
   }
 }

@@ -13,7 +13,7 @@ extension Worker {
   mutating func serve(_ path: PuntReader, isBusy: Bool, snapshot: ForwardingSnapshot) -> Int {
     arrivals = WakeupModerator.Arrivals(source: isBusy ? .mixed : .nothing)
     path.measureSendBacklogs(for: &congestion, counters: io.counters)
-    fence.reportProgress(of: path)
+    fence.reportProgress(of: path, &io.handoff)
     var drawn: Int = 0
     for side in 0..<2 {
       let sparse = PuntQueue(isUnderlay: side == 0, isBulk: false)
@@ -33,6 +33,7 @@ extension Worker {
       drawn &+= forward(from: bulk, path, snapshot: snapshot)
       congestion.input = nil
     }
+    if drawn > 0 { io.meter.chargePuntPath() }
     if !path.isDrained { mayHaveWork = true }
     return drawn
   }

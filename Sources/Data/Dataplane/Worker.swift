@@ -76,7 +76,8 @@ public struct Worker: ~Copyable {
       handoff: handoff, watcher: TrafficMonitor(captureControl: channels.captureControl),
       worker: index,
       lanes:
-        LaneSelector(worker: tables.sharesLanes ? 0 : index, others: tables.flowGroups.words))
+        LaneSelector(worker: tables.sharesLanes ? 0 : index, others: tables.flowGroups.words),
+      meter: channels.meter)
     fence = BucketFence(tables.bucketMove, worker: index)
     reader = SnapshotReader(memory: snapshot, worker: index)
     decrypt = DecryptStage(keys: keys)
@@ -139,9 +140,7 @@ public struct Worker: ~Copyable {
       io.ports.pollReady(memory: &io.memory)
     }
     for place in 0..<io.ports.polledCount {
-      let slot: UInt16 = io.ports.polledSlot(place)
-      io.ports.receive(slot, into: &batch, memory: &io.memory)
-      drawn &+= serve(slot, snapshot: snapshot)
+      drawn &+= poll(io.ports.polledSlot(place), snapshot: snapshot)
     }
     mayHaveWork = drawn >= Self.fullReadMin
     if let puntPath { drawn &+= serve(puntPath, isBusy: drawn > 0, snapshot: snapshot) }
@@ -164,6 +163,19 @@ public struct Worker: ~Copyable {
     mayHaveWork = true
     if drawn == 0 { retryIteration = iterationNumber }
     return max(drawn, 1)
+  }
+
+  /// Receives and forwards one batch of a queue. Returns the number of frames.
+  @inline(__always)
+  mutating func poll(_ slot: UInt16, snapshot: ForwardingSnapshot) -> Int {
+    io.ports.receive(slot, into: &batch, memory: &io.memory)
+    guard batch.count > 0 || io.ports.isIntercepted(slot) else { return 0 }
+    let ownLanes: Int = io.lanes.worker
+    io.lanes.worker = ownLanes &+ io.ports.laneShift(of: slot)
+    let count: Int = serve(slot, snapshot: snapshot)
+    io.lanes.worker = ownLanes
+    if count > 0 { io.meter.charge(slot, forwardedBy: batch.verdicts[0]) }
+    return count
   }
 
   /// The fewest frames that fill a driver's read: those of a UDP socket.
@@ -246,6 +258,9 @@ public struct Worker: ~Copyable {
       case .stopQueue:
         discardHeld(command.slot)
         io.ports.stop(command.slot)
+      case .releaseQueue: release(command.slot)
+      case .startParking: io.ports.startParking(for: command.port)
+      case .stopParking: io.stopParking(for: command.port)
       case .startHandingOver: io.ports.setCarrier(Int(command.slot), of: command.port)
       case .stopHandingOver: io.ports.setCarrier(nil, of: command.port)
       case .reclaimQueue: _ = io.memory.reclaim(from: command.slot)

@@ -119,23 +119,41 @@ final class WorkerHandle: Sendable {
     try commandLock.withLock { _ throws(EngineFailure) in try execute(command) }
   }
 
+  /// Sends a command without waiting. Returns the number to pass to `waitForCommand`.
+  @discardableResult
+  func post(_ command: WorkerCommand) throws(EngineFailure) -> UInt64 {
+    try commandLock.withLock { _ throws(EngineFailure) in try issue(command) }
+  }
+
+  func waitForCommand(_ number: UInt64) throws(EngineFailure) {
+    try Self.wait { channels.commandsDone.value(at: 0) >= number ? nil : index }
+  }
+
+  /// Waits until `laggingWorker` returns nil.
+  static func wait(for laggingWorker: () -> Int?) throws(EngineFailure) {
+    // A running worker responds within one iteration. The timeout of at least 3 s allows for a
+    // starved core.
+    for _ in 0..<60_000 {
+      if laggingWorker() == nil { return }
+      usleep(50)
+    }
+    if let worker: Int = laggingWorker() { throw .workerUnresponsive(worker) }
+  }
+
   private func execute(_ command: WorkerCommand) throws(EngineFailure) {
-    let wanted: UInt64? = state.withLock { state in
+    try waitForCommand(issue(command))
+  }
+
+  private func issue(_ command: WorkerCommand) throws(EngineFailure) -> UInt64 {
+    let number: UInt64? = state.withLock { state in
       guard state.commands.append(command) else { return nil }
       state.commands.publish()
       state.issued += 1
       return state.issued
     }
-    guard let wanted else { throw .workerUnresponsive(index) }
-    guard thread.isRunning else { return thread.takeCommands() }
-    clinux_event_signal(event)
-    // A running worker responds within one iteration. The timeout of at least 3 s allows for a
-    // starved core.
-    for _ in 0..<60_000 {
-      if channels.commandsDone.value(at: 0) >= wanted { return }
-      usleep(50)
-    }
-    throw .workerUnresponsive(index)
+    guard let number else { throw .workerUnresponsive(index) }
+    if thread.isRunning { clinux_event_signal(event) } else { thread.takeCommands() }
+    return number
   }
 
   /// Whether the worker has executed all commands.

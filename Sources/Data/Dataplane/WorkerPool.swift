@@ -8,22 +8,26 @@ final class WorkerPool: Sendable {
   /// The workers, by index.
   var hosts: [WorkerHandle] { roster.withLock { $0 } }
   let roster: Lock<[WorkerHandle]>
-  /// The number of workers over which a port's receive queues are spread.
+  /// The number of workers over which the queues of an interface are spread, if they cannot move.
   let pollerCount: Int
+  /// Nil if there is only one worker.
+  let handOver: HandoffMemory?
+  /// No other lock is taken, and nothing is waited for, while this one is held.
+  let polled: Lock<PolledQueues>
   /// Queues that an unresponsive worker may still be using.
   let abandoned: Lock<[OpenPort.Queue]> = Lock([])
 
-  init(_ hosts: [WorkerHandle], pollerCount: Int) {
-    (roster, self.pollerCount) = (Lock(hosts), pollerCount)
+  init(_ hosts: [WorkerHandle], pollerCount: Int, handOver: HandoffMemory?) {
+    roster = Lock(hosts)
+    self.pollerCount = pollerCount
+    self.handOver = handOver
+    polled = Lock(PolledQueues(workers: hosts.map(\.channels)))
   }
 
   /// Makes the worker start polling a queue whose slot is filled.
   func start(_ queue: OpenPort.Queue) throws(EngineFailure) {
-    let host = hosts[queue.worker]
-    let counters = host.channels.portCounters(slot: queue.slot)
-    for counter in PortCounter.allCases { counters.set(0, at: counter.rawValue) }
     do {
-      try host.command(WorkerCommand(.startQueue, slot: queue.slot))
+      try hosts[queue.worker].command(WorkerCommand(.startQueue, slot: queue.slot))
     } catch {
       // The worker may still execute the command later.
       abandoned.withLock { $0.append(queue) }

@@ -17,6 +17,7 @@ public final class WorkerResources: Sendable {
   public let captureControl = CaptureControl()
   let commandsDone: CounterBlock
   private let counterMemory: MappedMemory
+  private let meterMemory: AtomicWordsMapping
   let learnEvents: RingMemory<MACLearnEvent>
   let commands: RingMemory<WorkerCommand>
   let controlFrames: RingMemory<ControlFrame>
@@ -40,6 +41,7 @@ public final class WorkerResources: Sendable {
     controlFrames = try RingMemory(capacity: WorkerResources.controlCapacity, name: "weft-reports")
     controlRequests = try RingMemory(capacity: WorkerResources.controlCapacity, name: "weft-orders")
     ownTables = try SharedWorkerTables(sharesLanes: false)
+    meterMemory = try AtomicWordsMapping(count: QueueMeter.wordCount)
     trace = try TraceControl()
     let worker = CounterBlock.wordCount(for: WorkerCounter.blockCount)
     let done = CounterBlock.wordCount(for: 1)
@@ -49,6 +51,9 @@ public final class WorkerResources: Sendable {
     commandsDone = counterMemory.counters(atWord: worker, count: 1)
     firstPortWord = worker + done
   }
+
+  /// Valid while this object lives.
+  var meter: QueueMeter { QueueMeter(words: meterMemory.words) }
 
   private static var portWords: Int { CounterBlock.wordCount(for: PortCounter.allCases.count) }
 

@@ -84,6 +84,7 @@ final class WorkerThread: @unchecked Sendable {
     var started = cintrinsics_ticks()
     box.worker.io.lanes.setTime(ticks: started)
     while true {
+      box.worker.io.meter.chargedUntil = started
       let drawn = box.worker.runIteration()
       if box.worker.isStopping { break }
       let ended = cintrinsics_ticks()

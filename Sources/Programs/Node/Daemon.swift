@@ -397,7 +397,7 @@ package struct Daemon: Sendable {
       frameCount: configuration.workers.frames)
     options.usableCores = workers.usableCores
     options.scaling = workers.ceiling.map(Engine.Scaling.init)
-    options.scaling?.isChurning = ProcessInfo.processInfo.environment["WEFT_CHURN_WORKERS"] == "1"
+    options.isChurning = ProcessInfo.processInfo.environment["WEFT_CHURN_WORKERS"] == "1"
     // With a further core for the control plane, the workers cannot exhaust the quota.
     options.hasCPUQuota = workers.quota.map { $0 < Double(workers.countMax + 1) } ?? false
     options.underlayMode = configuration.underlay.xdp

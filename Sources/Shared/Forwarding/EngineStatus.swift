@@ -26,6 +26,8 @@ public struct PortStatus: Sendable, Equatable {
   public var zeroCopy: Bool
   /// The number of RX queues.
   public var queueCount: Int
+  /// The queues that workers poll, by number.
+  public var polledQueues: [PolledQueueStatus] = []
   /// The interface's TX queue count when the port was opened. Nil without an interface.
   public var transmitQueueCount: Int?
   /// The value of each `PortCounter`, in case order, summed over the queues.
@@ -62,6 +64,23 @@ public struct PortStatus: Sendable, Equatable {
   /// program works behind any of those.
   public func hasProgram(xdp identifier: UInt32?) -> Bool {
     programIdentifier == (mode == .segments ? 0 : identifier ?? 0)
+  }
+}
+
+/// Where a port's queue is served, and what it costs there.
+public struct PolledQueueStatus: Sendable, Equatable {
+  public var number: UInt32
+  public var worker: Int
+  /// The share of the worker's time in about the last second, from 0 to 1.
+  public var load: Double
+  /// False if the queue is bound to its worker.
+  public var isMovable: Bool
+
+  public init(number: UInt32, worker: Int, load: Double, isMovable: Bool) {
+    self.number = number
+    self.worker = worker
+    self.load = load
+    self.isMovable = isMovable
   }
 }
 
@@ -115,6 +134,8 @@ public struct WorkerScalingStatus: Sendable, Equatable {
   public var isElastic: Bool = false
   /// How often flows have moved between workers.
   public var moveCount: UInt64 = 0
+  /// How often a polled queue has moved between workers.
+  public var queueMoveCount: UInt64 = 0
   /// Why the last attempt to start a worker failed.
   public var failure: String?
 

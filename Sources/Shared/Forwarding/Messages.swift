@@ -122,6 +122,12 @@ public struct WorkerCommand: BitwiseCopyable, Sendable, Equatable {
     case startQueue
     /// Stop receiving and transmitting on the queue.
     case stopQueue
+    /// Forward the frames that the queue has buffered, and stop it, so that it can move.
+    case releaseQueue
+    /// Hold the frames for `port`, one of whose queues is about to arrive.
+    case startParking
+    /// Send the held frames.
+    case stopParking
     /// Free the chunks that the closed queue still held.
     case reclaimQueue
     /// Hand frames for `port` to the worker with index `slot`, or drop them if its link is down.

@@ -83,7 +83,7 @@ struct SocketPortEngineTests {
       let engine = try engine(8, isElastic: true)
       defer { engine.stop() }
       try engine.openSockets(request([6783]))
-      try engine.startPollers()
+      try engine.startPollers(Engine.Layout())
       #expect(engine.status(of: port)?.queueCount == 8)
       try engine.addUDPPort(6784, port: port)
       #expect(try engine.cedeUDPPort(6783, port: port))

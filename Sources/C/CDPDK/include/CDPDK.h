@@ -26,3 +26,5 @@ int cdpdk_send(struct weft_dpdk_queue*, struct weft_dpdk_chunks*, const void* fr
                uint32_t count);
 int cdpdk_send_pieces(struct weft_dpdk_queue*, struct weft_dpdk_chunks*, const void* pieces,
                       uint32_t count, const struct weft_dpdk_offload*);
+bool cdpdk_holds_frames(const struct weft_dpdk_queue*);
+void cdpdk_leave(struct weft_dpdk_queue*);

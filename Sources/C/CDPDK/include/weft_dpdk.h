@@ -220,4 +220,8 @@ struct weft_dpdk {
   int (*send_pieces)(struct weft_dpdk_queue*, struct weft_dpdk_chunks*,
                      const struct weft_dpdk_frame*, uint32_t count,
                      const struct weft_dpdk_offload* offload);
+  /// Whether frames of the last burst are waiting. `receive` returns those before it reads more.
+  bool (*holds_frames)(const struct weft_dpdk_queue*);
+  /// Must be called last if another worker is going to `enter` the queue.
+  void (*leave)(struct weft_dpdk_queue*);
 };

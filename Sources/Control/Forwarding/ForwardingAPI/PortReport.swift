@@ -60,6 +60,8 @@ package struct PortReport: Codable, Sendable, Equatable {
   package var zeroCopy: Bool
   /// The number of bound queues.
   package var queues: UInt32
+  /// Nil if workers poll no queue of the port, and from versions before 0.8.
+  package var polledQueues: [PolledQueueReport]?
   package var receivedFrames: UInt64
   package var receivedBytes: UInt64
   package var sentFrames: UInt64
@@ -96,6 +98,7 @@ package struct PortReport: Codable, Sendable, Equatable {
   private enum CodingKeys: String, CodingKey {
     case index, interface, kind, driver, mode, reason, queues, faults, pod
     case zeroCopy = "zero_copy"
+    case polledQueues = "polled_queues"
     case receivedFrames = "received_frames"
     case receivedBytes = "received_bytes"
     case sentFrames = "sent_frames"

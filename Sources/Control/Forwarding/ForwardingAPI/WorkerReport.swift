@@ -167,7 +167,7 @@ package struct DropReport: Codable, Sendable, Equatable {
 }
 
 /// Clamps a percentage to 0…100 and rounds it to one decimal. Non-finite values become 0.
-private func percentage(_ share: Double) -> Double {
+func percentage(_ share: Double) -> Double {
   guard share.isFinite else { return 0 }
   return (min(max(share, 0), 100) * 10).rounded() / 10
 }

@@ -27,6 +27,17 @@ extension PortReport {
       sentFrames: value(.sentFrames), sentBytes: value(.sentBytes),
       kernelDrops: KernelDropReport(status.kernelDrops),
       faults: status.faults.map(FaultInjectionReport.init))
+    if !status.polledQueues.isEmpty {
+      polledQueues = status.polledQueues.map(PolledQueueReport.init)
+    }
+  }
+}
+
+extension PolledQueueReport {
+  init(_ queue: PolledQueueStatus) {
+    self.init(
+      queue: queue.number, worker: UInt32(queue.worker), loadPercent: queue.load * 100,
+      isMovable: queue.isMovable)
   }
 }
 

@@ -63,6 +63,7 @@ extension Dispatcher {
       })
     let scaling: WorkerScalingStatus = dependencies.engine.scalingStatus
     (report.workerCeiling, report.workerMoves) = (UInt32(scaling.ceiling), scaling.moveCount)
+    report.queueMoves = scaling.queueMoveCount
     report.add(problems + loads.problems(scaling))
     report.add(vlans.problems + (dependencies.engine.kernelTable?.problems ?? []))
     report.add(tables.problems { place(at: $0) })

@@ -27,6 +27,8 @@ package struct StatusReport: Codable, Sendable, Equatable, ProblemReporting {
   package var workerCeiling: UInt32?
   /// How often flows have moved between workers.
   package var workerMoves: UInt64?
+  /// How often a polled queue has moved between workers. Nil from versions before 0.8.
+  package var queueMoves: UInt64?
   package var ports: [PortReport]
   /// All configured VXLAN endpoints.
   package var endpoints: [VTEPReport]
@@ -90,6 +92,7 @@ package struct StatusReport: Codable, Sendable, Equatable, ProblemReporting {
     case allocation, names, losses, frames, drops, tables, filter, cluster, docker, gateways
     case workerCeiling = "worker_ceiling"
     case workerMoves = "worker_moves"
+    case queueMoves = "queue_moves"
     case fastPath = "fast_path"
     case problemDetails = "problem_details"
     case hostName = "host_name"

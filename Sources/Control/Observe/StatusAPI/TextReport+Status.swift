@@ -15,6 +15,7 @@ extension TextReport {
       overview(status), section("Workers", workers(status.workers)),
       section("Queues", queues(status.workers)),
       section("Ports", ports(status.ports, names: names)),
+      section("Polled queues", polledQueues(of: status.ports, names: names)),
       section("Endpoints", endpoints(status.endpoints)),
       section("Drops", drops(status.drops)),
     ]

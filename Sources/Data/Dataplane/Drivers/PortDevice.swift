@@ -48,12 +48,16 @@ protocol QueueOwner: AnyObject, Sendable {
   var capabilities: QueueCapabilities { get }
   /// Frames of this queue that the kernel dropped.
   var kernelDrops: KernelDrops { get }
+  /// Sets up what a movable queue needs on a worker, before the queue is added there or moves
+  /// there. Another worker may still be serving the queue. If this throws, the queue stays.
+  func prepare(for host: WorkerHandle) throws(EngineFailure)
   /// Releases the resources. The worker must have stopped polling the queue.
   func close()
 }
 
 extension QueueOwner {
   var kernelDrops: KernelDrops { KernelDrops() }
+  func prepare(for host: WorkerHandle) throws(EngineFailure) {}
   func close() {}
 }
 
@@ -74,4 +78,8 @@ struct QueueCapabilities: BitwiseCopyable, Sendable {
   var isZeroCopy: Bool = false
   /// Whether the queue holds chunks across iterations, which must be reclaimed when it closes.
   var keepsChunks: Bool = false
+  /// Whether any worker can serve the queue, and another can take it over. `QueueEvent.started`
+  /// then recurs on each new worker, and a flush must leave no chunk with the queue unless
+  /// `WorkerQueue.holdsFrames` says so.
+  var isMovable: Bool = false
 }

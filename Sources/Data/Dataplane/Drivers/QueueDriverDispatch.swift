@@ -139,6 +139,14 @@ enum QueueDriverDispatch: BitwiseCopyable, Sendable {
     }
   }
 
+  var holdsFrames: Bool {
+    if case .dpdk(let handle) = self { handle.queue.holdsFrames } else { false }
+  }
+
+  func leaveWorker() {
+    if case .dpdk(let handle) = self { handle.queue.leaveWorker() }
+  }
+
   var isQuiet: Bool {
     switch self {
     case .afXDP(let handle): handle.queue.isQuiet

@@ -33,11 +33,20 @@ protocol WorkerQueue: ~Copyable {
 
   /// Whether no frames are buffered, so that the worker can safely sleep on the descriptor.
   var isQuiet: Bool { get }
+
+  /// Whether received frames wait in the worker's chunks for the next `receive`. That call must
+  /// return those frames before it reads more, since a queue moves only without any.
+  var holdsFrames: Bool { get }
+
+  /// Called last on a worker from which the queue moves away.
+  func leaveWorker()
 }
 
 extension WorkerQueue where Self: ~Copyable {
   mutating func notice(_ event: QueueEvent, memory: inout FrameMemory) {}
   var isQuiet: Bool { true }
+  var holdsFrames: Bool { false }
+  func leaveWorker() {}
 }
 
 /// A state change that the worker reports to a queue.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CIntrinsics
 internal import Forwarding
 internal import Glibc
 public import Tables
@@ -86,12 +87,25 @@ public final class HandoffMemory: Sendable {
     return unsafe HandoffDoorbell(word: start.assumingMemoryBound(to: UInt64.self))
   }
 
-  /// Frees the pages of the rings to a worker that has never been sent a frame. The rings' indices
-  /// were only read, and are zero before and afterwards.
-  func releaseUnusedPaths(to worker: Int) {
+  /// Returns how many entries a ring has been given and how many were taken, modulo 2³².
+  func cursors(from: Int, to: Int) -> (produced: UInt32, consumed: UInt32) {
+    let base = unsafe path(from: from, to: to)
+    let producer = unsafe base.assumingMemoryBound(to: UInt32.self)
+    let consumer = unsafe (base + Self.consumerOffset).assumingMemoryBound(to: UInt32.self)
+    return unsafe (cintrinsics_load_acquire_32(producer), cintrinsics_load_acquire_32(consumer))
+  }
+
+  /// Frees the chunks of the empty rings to and from a worker that has stopped, and to which
+  /// nobody hands frames. The cursors stay, unless they were only read and are still zero.
+  func releasePaths(of worker: Int) {
     guard MappedMemory.kernelPageLength == MappedMemory.pageLength else { return }
     for other in 0..<workerCount where other != worker {
-      unsafe madvise(path(from: other, to: worker), MappedMemory.pageLength, MADV_REMOVE)
+      for (from, to) in [(other, worker), (worker, other)] {
+        let (produced, consumed): (UInt32, UInt32) = cursors(from: from, to: to)
+        guard produced == consumed else { continue }
+        let kept: Int = produced == 0 ? 0 : MappedMemory.pageLength
+        unsafe madvise(path(from: from, to: to) + kept, Self.pathLength - kept, MADV_REMOVE)
+      }
     }
   }
 

@@ -77,6 +77,19 @@ struct HandoffRings: ~Copyable {
     }
   }
 
+  /// Marks the frames that this worker has handed off so far.
+  mutating func setBarriers() {
+    for place in 0..<peerCount { unsafe (senders + place).pointee.setBarrier() }
+  }
+
+  /// Whether the other workers have taken all marked frames.
+  mutating func hasPassedBarriers() -> Bool {
+    for place in 0..<peerCount where unsafe !(senders + place).pointee.hasPassedBarrier() {
+      return false
+    }
+    return true
+  }
+
   var hasFrames: Bool { doorbell?.isRung ?? false }
 
   /// Returns a bit for the index of each peer that has sent frames. Call `release` for each.

@@ -18,6 +18,8 @@ struct HandoffSender: ~Copyable {
   private let wakeEventFD: CInt
   private var appendedEntryCount: UInt32
   private var publishedEntryCount: UInt32
+  /// The value of `appendedEntryCount` at the last barrier.
+  private var barrier: UInt32 = 0
 
   @unsafe
   init(
@@ -51,6 +53,13 @@ struct HandoffSender: ~Copyable {
     return true
   }
 
+  mutating func setBarrier() { barrier = appendedEntryCount }
+
+  mutating func hasPassedBarrier() -> Bool {
+    let waitingCount: UInt32 = HandoffMemory.capacity &- ring.room(for: HandoffMemory.capacity)
+    return waitingCount <= appendedEntryCount &- barrier
+  }
+
   /// Publishes the appended frames and wakes the receiver if it sleeps.
   mutating func publish() {
     guard appendedEntryCount != publishedEntryCount else { return }
@@ -68,10 +77,12 @@ struct HandoffSender: ~Copyable {
 struct HandoffReceiver: ~Copyable {
   private var ring: ConsumerRing<HandoffEntry>
   private let chunks: UnsafeMutableRawPointer
-  private var takenEntryCount: UInt32 = 0
+  private var takenEntryCount: UInt32
 
   @unsafe
   init(ring: consuming ConsumerRing<HandoffEntry>, chunks: UnsafeMutableRawPointer) {
+    // An earlier worker with the same index may have used the ring.
+    takenEntryCount = ring.cursor
     self.ring = ring
     unsafe self.chunks = chunks
   }

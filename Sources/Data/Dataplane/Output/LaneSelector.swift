@@ -12,7 +12,8 @@ struct LaneSelector: ~Copyable {
   /// Two frames of this length do not share a datagram.
   private static var longLength: UInt32 { 1024 }
 
-  private let worker: Int
+  /// The worker whose lanes are used: this one, or the first worker of a queue that has moved.
+  var worker: Int
   /// About a second, in steps of 2.
   private var epoch: UInt16 = 4
   /// The epoch of each TCP flow's last long frame.

@@ -69,17 +69,21 @@ struct BucketFence: BitwiseCopyable {
 
   /// Call between iterations, when all frames that were drawn have been sent.
   @inline(__always)
-  mutating func reportProgress(of path: PuntReader) {
-    if move.isDonor(worker) { advanceBarriers(of: path) } else { barrierAt = 0 }
+  mutating func reportProgress(of path: PuntReader, _ handoff: inout HandoffRings) {
+    if move.isDonor(worker) { advanceBarriers(of: path, &handoff) } else { barrierAt = 0 }
   }
 
   @inline(never)
-  private mutating func advanceBarriers(of path: PuntReader) {
+  private mutating func advanceBarriers(of path: PuntReader, _ handoff: inout HandoffRings) {
     if barrierAt != 0 {
+      let wasPending: Bool = pendingQueues != 0
       for index in 0..<PuntQueue.count where path.hasPassedBarrier(PuntQueue(index: index)) {
         pendingQueues &= ~(1 &<< index)
       }
       guard pendingQueues == 0 else { return }
+      // A frame that was handed off is sent only once the other worker has taken it.
+      if wasPending { handoff.setBarriers() }
+      guard handoff.hasPassedBarriers() else { return }
       move.recordCleared(worker, at: barrierAt)
     }
     (barrierAt, pendingQueues) = (clinux_monotonic_time(), 0b1111)

@@ -12,7 +12,7 @@ extension Engine {
   struct Layout {
     var sinks = FlowAndCaptureSinks()
     var trace: (filter: TraceFilter, count: Int)?
-    /// The workers that never stop, because they poll queues and take frames from other workers.
+    /// The workers that never stop, because DPDK has registered their memory.
     var permanentCount: Int = 1
   }
 
@@ -21,13 +21,18 @@ extension Engine {
     var stopped: [Int: WorkerStatus] = [:]
     var traceLostCount: UInt64 = 0
     var moveCount: UInt64 = 0
+    var queueMoveCount: UInt64 = 0
     var failure: String?
   }
 
   public var scalingStatus: WorkerScalingStatus {
     var status = WorkerScalingStatus(ceiling: options.scaling?.ceiling ?? workerCount)
     status.isElastic = options.isElastic
-    (status.moveCount, status.failure) = history.withLock { ($0.moveCount, $0.failure) }
+    history.withLock { history in
+      status.moveCount = history.moveCount
+      status.queueMoveCount = history.queueMoveCount
+      status.failure = history.failure
+    }
     return status
   }
 
@@ -54,17 +59,26 @@ extension Engine {
     return try layout.withLock { _ throws(Failure) in try body() }
   }
 
-  /// Starts the workers that poll the queues of AF_XDP, memif, DPDK and VLAN ports.
-  func startPollers() throws(EngineFailure) {
+  /// Runs `body` like `withFixedWorkers`, with all workers that the port's queues are bound to.
+  func withWorkers(
+    for request: PortRequest, _ body: () throws(EngineFailure) -> Void
+  ) throws(EngineFailure) {
+    guard options.isElastic else { return try body() }
     try layout.withLock { layout throws(EngineFailure) in
-      layout.permanentCount = workerCount
-      guard hosts.count < workerCount else { return }
-      // The caller's affinity has the cores that are online and have no worker.
-      let free: [Int] = options.usableCores.filter(KernelThread.current.allowedCores.contains)
-        .filter { core in !hosts.contains { $0.core == core } }
-      for core in (free + options.cores).prefix(workerCount - hosts.count) {
-        try startWorker(on: core, layout)
-      }
+      if case .dpdk = request.driver { layout.permanentCount = workerCount }
+      if request.hasBoundQueues { try startPollers(layout) }
+      try body()
+    }
+  }
+
+  /// Starts `workerCount` workers. Those that get no queue stop again.
+  func startPollers(_ layout: Layout) throws(EngineFailure) {
+    guard hosts.count < workerCount else { return }
+    // The caller's affinity has the cores that are online and have no worker.
+    let free: [Int] = options.usableCores.filter(KernelThread.current.allowedCores.contains)
+      .filter { core in !hosts.contains { $0.core == core } }
+    for core in (free + options.cores).prefix(workerCount - hosts.count) {
+      try startWorker(on: core, layout)
     }
   }
 
@@ -84,6 +98,7 @@ extension Engine {
       remove(host)
       throw error
     }
+    pool.polled.withLock { $0.addWorker(host.channels) }
   }
 
   /// Stops the last worker if it is not one of the first `count`, and nothing else needs it.
@@ -91,21 +106,24 @@ extension Engine {
   func retireWorker(beyond count: Int) -> Bool {
     let hasStopped: Bool? = layout.withLockIfAvailable { layout in
       guard let host = hosts.last, host.index >= max(count, layout.permanentCount),
-        layout.trace == nil, !host.hasUnfinishedWork
+        layout.trace == nil, !host.hasUnfinishedWork, isLeftAlone(host),
+        pool.polled.withLock({ $0.removeLastWorker() })
       else { return false }
       // The thread must end even if it cannot get its core.
       host.thread.kernelThread.restrict(to: options.usableCores)
       host.stop()
       remove(host)
-      if host.index == max(count, layout.permanentCount) {
-        for worker in layout.permanentCount..<common.events.count {
-          common.handOver?.releaseUnusedPaths(to: worker)
-        }
-      }
+      common.handOver?.releasePaths(of: host.index)
       return true
     }
     if hasStopped == true { cnetfilter_trim_memory() }
     return hasStopped == true
+  }
+
+  /// Whether no frame is on its way to the worker, and no closed queue waits for it.
+  private func isLeftAlone(_ host: WorkerHandle) -> Bool {
+    HandoffBarrier(pool.handOver, among: hosts.count) { $1 == host.index }.laggingWorker == nil
+      && pool.abandoned.withLock { $0.allSatisfy { $0.worker != host.index } }
   }
 
   private func remove(_ host: WorkerHandle) {
@@ -120,5 +138,18 @@ extension Engine {
       history.traceLostCount += host.channels.trace.lostCount
     }
     pool.roster.withLock { _ = $0.popLast() }
+  }
+}
+
+extension PortRequest {
+  /// Whether the port spreads queues that cannot move over `Engine.workerCount` workers.
+  fileprivate var hasBoundQueues: Bool {
+    switch driver {
+    // The request for UDP sockets names no interface.
+    case .afXDP: !interface.isEmpty
+    case .afPacket: vlanRole == .uplink
+    case .dpdk: true
+    default: false
+    }
   }
 }

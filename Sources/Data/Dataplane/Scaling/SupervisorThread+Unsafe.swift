@@ -45,5 +45,6 @@ final class SupervisorThread: @unchecked Sendable {
     while let delay: CInt = engine.map({ supervisor.step($0) }),
       unsafe poll(&waiting, 1, delay) <= 0
     {}
+    supervisor.finish()
   }
 }

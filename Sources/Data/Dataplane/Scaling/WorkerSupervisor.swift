@@ -23,6 +23,11 @@ struct WorkerSupervisor {
   private var retryAt: UInt64 = 0
   /// The steps that the current `BucketMove` has taken, if there is one.
   private var moveSteps: Int?
+  /// These follow the `BucketMove`, whose flows may lead to the queues.
+  private var queueMoves: [QueueMoverThread.Move] = []
+  private var mover: QueueMoverThread?
+  /// The proposals that were carried out.
+  private var changeCount: Int = 0
 
   init(cores: [Int]) { keeper = CoreKeeper(cores: cores) }
 
@@ -30,64 +35,79 @@ struct WorkerSupervisor {
   mutating func step(_ engine: Engine) -> CInt {
     let now: UInt64 = clinux_monotonic_time()
     if now - keeper.checkedAt >= UInt64(Self.busyMilliseconds) * 1_000_000 { checkCores(engine) }
-    let delay: CInt = engine.options.isElastic ? scale(engine, at: now) : 1000
+    let delay: CInt = scale(engine, at: now)
     return keeper.hasSuspect ? min(delay, Self.busyMilliseconds) : delay
   }
+
+  /// Waits for the queues that are moving.
+  mutating func finish() { _ = mover.take()?.join() }
 
   private mutating func checkCores(_ engine: Engine) {
     keeper.check(engine.hosts, at: clinux_monotonic_time())
   }
 
   private mutating func scale(_ engine: Engine, at now: UInt64) -> CInt {
-    guard let steering: PuntSteering = engine.steering, let scaling = engine.options.scaling else {
-      return 1000
-    }
-    if let steps: Int = moveSteps {
-      moveSteps = engine.bucketMove.isComplete || steps >= Self.moveStepsMax ? nil : steps + 1
-      guard moveSteps == nil else { return Self.moveMilliseconds }
-      engine.bucketMove.end()
+    let options: Engine.Options = engine.options
+    if moveSteps != nil || mover != nil {
+      guard advanceMoves(engine) else { return Self.moveMilliseconds }
       baseline = []
-    } else if engine.retireWorker(beyond: scaler.assignment.count) {
+    } else if options.isElastic, engine.retireWorker(beyond: scaler.assignment.count) {
       checkCores(engine)
     }
-    guard let sample: WorkerScaler.Sample = takeSample(engine, at: now) else {
+    guard let (sample, entries) = takeSample(engine, at: now) else {
       // A short interval after a move, since the load may call for the next step.
-      return scaling.isChurning ? 1 : Self.busyMilliseconds / 2
+      return options.isChurning ? 1 : Self.busyMilliseconds / 2
     }
     let isCalm: Bool = sample.loads.allSatisfy { $0 < WorkerScaler.spareLoad / 2 }
-    let free: [Int] = isCalm && !scaling.isChurning || now < retryAt ? [] : keeper.freeCores
-    let ceiling: Int = min(engine.hosts.count + free.count, scaling.ceiling)
+    // The punt path must be opened with one worker.
+    let mayGrow: Bool =
+      steering(of: engine) != nil && (!isCalm || options.isChurning) && now >= retryAt
+    let free: [Int] = mayGrow ? keeper.freeCores : []
+    let ceiling: Int = min(engine.hosts.count + free.count, engine.scalingStatus.ceiling)
     let proposal: WorkerScaler.Assignment? =
-      scaling.isChurning
-      ? scaler.assignment.churned(step: Int(engine.scalingStatus.moveCount), ceiling: ceiling)
+      options.isChurning
+      ? scaler.assignment.churned(
+        step: changeCount, counts: min(sample.countMin, ceiling)...ceiling, queues: sample.queues)
       : scaler.propose(after: sample, ceiling: ceiling)
     if let proposal, start(proposal.count, on: free, engine) {
-      move(to: proposal, by: steering, engine)
+      carryOut(proposal, for: entries, engine)
       return Self.moveMilliseconds
     }
-    return isCalm && engine.hosts.count == 1 ? 250 : Self.busyMilliseconds
+    let mayChange: Bool = options.isElastic || ceiling > 1 && entries.contains(where: \.isMovable)
+    guard mayChange else { return 1000 }
+    return isCalm && engine.hosts.count == sample.countMin ? 250 : Self.busyMilliseconds
   }
 
-  /// Returns nil if no interval has begun.
-  private mutating func takeSample(_ engine: Engine, at now: UInt64) -> WorkerScaler.Sample? {
-    let workers = Array(engine.workers().prefix(scaler.assignment.count))
-    var work: [UInt64] = engine.takeWork(owners: scaler.assignment.owners)
-    defer { (baseline, baselineAt) = (workers, now) }
-    guard !baseline.isEmpty else { return nil }
-    // Moving buckets cannot relieve a worker whose frames come from UDP sockets or polled ports.
-    let (owners, received) = (scaler.assignment.owners, WorkerCounter.received.rawValue)
-    var punted = [UInt64](repeating: 0, count: workers.count)
-    for (owner, amount) in zip(owners, work) { punted[owner] += amount }
-    for (bucket, owner) in owners.enumerated()
-    where 4 * punted[owner] < workers[owner].counters[received]
-      &- baseline[owner].counters[received]
-    {
-      work[bucket] = 0
+  /// Returns nil if no interval has begun. The entries are those of the sample's queues.
+  private mutating func takeSample(
+    _ engine: Engine, at now: UInt64
+  ) -> (WorkerScaler.Sample, [PolledQueues.Entry])? {
+    var work: [UInt64] = scaler.assignment.owners.map { _ in 0 }
+    if steering(of: engine) != nil { work = engine.takeWork(owners: scaler.assignment.owners) }
+    let workers: [WorkerStatus] = engine.workers().filter(\.isActive)
+    let earlier: [WorkerStatus] = baseline
+    let seconds: Double = Double(now - baselineAt) / 1e9
+    let loads: [Double] = zip(earlier, workers).map(Self.load)
+    var sample = WorkerScaler.Sample(seconds: seconds, loads: loads, work: work)
+    sample.hasLongBacklog = zip(earlier, workers).contains { Self.wait(from: $0, to: $1) > 10 }
+    let entries: [PolledQueues.Entry] = engine.pool.polled.withLock { polled in
+      sample.queues = polled.sample(loads: loads, seconds: earlier.isEmpty ? 0 : seconds)
+      sample.countMin = engine.options.isElastic ? polled.boundWorkerCount : workers.count
+      return polled.entries
     }
-    return WorkerScaler.Sample(
-      seconds: Double(now - baselineAt) / 1e9, loads: zip(baseline, workers).map(Self.load),
-      work: work,
-      hasLongBacklog: zip(baseline, workers).contains { Self.wait(from: $0, to: $1) > 10 })
+    // A port may have started workers, or placed a queue on one that was about to stop.
+    let count: Int = entries.reduce(sample.countMin) { max($0, $1.worker + 1) }
+    if count > scaler.assignment.count {
+      scaler.adopt(WorkerScaler.Assignment(count: count, owners: scaler.assignment.owners))
+    }
+    baseline = Array(workers.prefix(scaler.assignment.count))
+    baselineAt = now
+    return loads.count == scaler.assignment.count ? (sample, entries) : nil
+  }
+
+  /// Nil unless buckets can move.
+  private func steering(of engine: Engine) -> PuntSteering? {
+    engine.options.isElastic ? engine.steering : nil
   }
 
   /// A worker that shares its core is the limit well before it is busy all the time. Its bulk
@@ -122,11 +142,54 @@ struct WorkerSupervisor {
     return engine.hosts.count >= count
   }
 
-  private mutating func move(
+  private mutating func carryOut(
+    _ proposal: WorkerScaler.Assignment, for entries: [PolledQueues.Entry], _ engine: Engine
+  ) {
+    var next: WorkerScaler.Assignment = proposal
+    if let steering: PuntSteering = steering(of: engine) {
+      moveBuckets(to: next, by: steering, engine)
+    } else {
+      next.owners = scaler.assignment.owners
+    }
+    queueMoves = zip(entries, next.queueOwners).filter { $0.worker != $1 }.map {
+      QueueMoverThread.Move(port: $0.port, number: $0.number, worker: $1)
+    }
+    scaler.adopt(next)
+    changeCount += 1
+    baseline = []
+    if moveSteps == nil { startMover(engine) }
+  }
+
+  /// Returns whether the buckets and the queues have moved.
+  private mutating func advanceMoves(_ engine: Engine) -> Bool {
+    if let steps: Int = moveSteps {
+      moveSteps = engine.bucketMove.isComplete || steps >= Self.moveStepsMax ? nil : steps + 1
+      guard moveSteps == nil else { return false }
+      engine.bucketMove.end()
+      startMover(engine)
+    }
+    guard let running: QueueMoverThread = mover else { return true }
+    guard running.isFinished else { return false }
+    let count: Int = running.join()
+    mover = nil
+    engine.history.withLock { $0.queueMoveCount += UInt64(count) }
+    return true
+  }
+
+  private mutating func startMover(_ engine: Engine) {
+    guard !queueMoves.isEmpty else { return }
+    defer { queueMoves = [] }
+    do { mover = try QueueMoverThread(queueMoves) } catch {
+      engine.history.withLock { $0.failure = error.description }
+    }
+  }
+
+  private mutating func moveBuckets(
     to next: WorkerScaler.Assignment, by steering: PuntSteering, _ engine: Engine
   ) {
     let old: [Int] = scaler.assignment.owners
     let moved: [Int] = old.indices.filter { old[$0] != next.owners[$0] }
+    guard !moved.isEmpty else { return }
     engine.bucketMove.begin(
       donors: moved.reduce(0) { $0 | 1 << old[$1] },
       recipients: moved.reduce(0) { $0 | 1 << next.owners[$1] })
@@ -134,7 +197,6 @@ struct WorkerSupervisor {
     for bucket in moved { steering.assign(bucket, to: next.owners[bucket]) }
     engine.bucketMove.recordTableChange(at: clinux_monotonic_time())
     engine.history.withLock { $0.moveCount += 1 }
-    scaler.adopt(next)
     moveSteps = 0
   }
 }

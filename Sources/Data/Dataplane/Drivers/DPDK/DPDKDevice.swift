@@ -154,6 +154,9 @@ private final class DPDKQueueOwner: QueueOwner {
     _ memory: QueueMemory<DPDKQueue>, number: Int, of handle: DPDKHandle,
     _ capabilities: QueueCapabilities
   ) {
+    var capabilities = capabilities
+    // Without a copy, the device's buffers are one worker's chunks.
+    capabilities.isMovable = !capabilities.isZeroCopy
     self.capabilities = capabilities
     self.memory = memory
     self.number = number

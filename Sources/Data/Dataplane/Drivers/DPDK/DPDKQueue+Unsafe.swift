@@ -157,6 +157,15 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     return bytes
   }
 
+  // MARK: Moving to another worker
+
+  var holdsFrames: Bool {
+    guard case nil = pendingGSO else { return true }
+    return unsafe cdpdk_holds_frames(queue)
+  }
+
+  func leaveWorker() { unsafe cdpdk_leave(queue) }
+
   // MARK: Sending
 
   @inline(never)

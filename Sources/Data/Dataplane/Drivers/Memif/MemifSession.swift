@@ -87,7 +87,8 @@ final class MemifQueueOwner: QueueOwner {
     let event: CInt? = client.fromClient.dropFirst(number).first?.event
     self.client = client
     capabilities = QueueCapabilities(
-      descriptor: event, receives: event != nil, sends: number < client.toClient.count)
+      descriptor: event, receives: event != nil, sends: number < client.toClient.count,
+      isMovable: true)
     memory = QueueMemory(MemifQueue(number, of: client))
   }
 
