@@ -58,6 +58,11 @@ import Testing
     #expect(found.count == 1 && found[0].contains(words), "\(found)")
   }
 
+  @Test func slowCoresAreSuggestedLast() throws {
+    let found = try notes(["\(Self.nic)/numa_node": "1", "/sys/devices/cpu_atom/cpus": "4-5"])
+    #expect(found.first?.contains("workers.cores = [6, 7]") == true, "\(found)")
+  }
+
   @Test func queuesAndDriverOfTheNICAreLookedAt() throws {
     #expect(
       try notes(queues: 8) == ["eth0 has 8 queues for 2 cores; run: ethtool -L eth0 combined 2"])

@@ -28,14 +28,14 @@ struct WorkerPlan: Equatable {
     files: SystemFiles
   ) {
     let mode: UnderlayMode = configuration.underlay.mode
+    usableCores = Self.ranked(all, near: configuration.underlay.interface, files)
     let fixed: [Int] =
       configuration.workers.cores
-      ?? Self.defaultCores(of: all, queueCount: mode == .socket || mode.isTapped ? nil : queueCount)
+      ?? Self.defaultCores(
+        of: usableCores, queueCount: mode == .socket || mode.isTapped ? nil : queueCount)
     (cores, self.quota) = (fixed, quota)
-    usableCores = Self.ranked(all, near: configuration.underlay.interface, files)
     guard configuration.workers.cores == nil, configuration.datapath != .engine,
-      mode == .automatic, TCPrograms.lack == nil,
-      !configuration.ports.contains(where: { $0.memif != nil || $0.dpdk != nil })
+      mode == .automatic, TCPrograms.lack == nil
     else { return }
     let byQuota = Int(min(quota?.rounded(.up) ?? .infinity, Double(Engine.workerCountMax)))
     let most: Int = max(min(all.count - 1, byQuota), 1)
@@ -49,29 +49,35 @@ struct WorkerPlan: Equatable {
       quota: CPUQuota.cores { Files.text($0, limit: 1 << 16) }, files: SystemFiles())
   }
 
-  /// Returns the default cores of workers that poll queues: all but the first, and at least one.
+  /// Returns the default cores of a fixed number of workers: all but the worst, and at least one.
   ///
   /// `queueCount` is the underlay's, or nil if it cannot use AF_XDP. A worker without a queue would
   /// have to hand off its frames, at the cost of a copy.
-  static func defaultCores(of cores: [Int], queueCount: Int?) -> [Int] {
-    let others = cores.count > 1 ? cores.dropFirst() : cores[...]
+  static func defaultCores(of ranked: [Int], queueCount: Int?) -> [Int] {
+    let others = ranked.count > 1 ? ranked.dropLast() : ranked[...]
     let countMax = max(queueCount ?? WorkersSchema.socketWorkerCountMax, 1)
     return Array(others.prefix(min(countMax, Engine.workerCountMax)))
   }
 
-  /// Puts the NIC's NUMA node first, and within a node physical cores before their SMT siblings.
-  /// The first core comes last, because the kernel and the control plane work there.
+  /// Orders the cores by these criteria, each before the next: not set aside for other programs,
+  /// fast, on the NIC's NUMA node, and not the SMT sibling of a lower core. The first core comes
+  /// last among its kind, because the kernel and the control plane work there.
   private static func ranked(_ cores: [Int], near interface: String?, _ files: SystemFiles) -> [Int]
   {
     let near: Set<Int> = interface.map { localCores(of: $0, files) } ?? []
-    let ranks: [(rank: Int, core: Int)] = cores.dropFirst().map { core in
+    let reserved: Set<Int> = files.reservedCores
+    let slow: Set<Int> = files.slowCores(among: cores)
+    let ranks: [(rank: Int, core: Int)] = cores.map { core in
       let isSibling: Bool =
-        files
-        .cores("/sys/devices/system/cpu/cpu\(core)/topology/thread_siblings_list")
+        files.cores("/sys/devices/system/cpu/cpu\(core)/topology/thread_siblings_list")
         .contains { $0 < core && cores.contains($0) }
-      return ((near.contains(core) ? 0 : 2) + (isSibling ? 1 : 0), core)
+      let flaws: [Bool] = [
+        reserved.contains(core), slow.contains(core), core == cores.first, !near.contains(core),
+        isSibling,
+      ]
+      return (flaws.reduce(0) { 2 * $0 + ($1 ? 1 : 0) }, core)
     }
-    return ranks.sorted(by: <).map(\.core) + cores.prefix(1)
+    return ranks.sorted(by: <).map(\.core)
   }
 
   /// Returns the cores near a NIC, or near the NICs below a bridge, bond or VLAN.

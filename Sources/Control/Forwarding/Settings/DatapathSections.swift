@@ -120,8 +120,9 @@ package final class WorkersSchema: SectionSchema {
   package let cores: Setting<[Int]?> = Setting(
     "cores", .distinctNumbers("core", in: 0...1023, countMax: SnapshotMemory.workerCountMax),
     unset: "as many workers as the load needs, on all cores but the first and at most "
-      + "\(SnapshotMemory.workerCountMax). With AF_XDP, memif or DPDK the number is fixed: the "
-      + "queue count of `underlay.interface` if the underlay may use AF_XDP, else at most "
+      + "\(SnapshotMemory.workerCountMax). With AF_XDP, or an `underlay.mode` other than "
+      + "`automatic`, the number is fixed: the queue count of `underlay.interface` if the "
+      + "underlay may use AF_XDP, else at most "
       + "\(WorkersSchema.socketWorkerCountMax)",
     help: "The CPU cores for a fixed number of workers. One worker is pinned to each core.")
 

@@ -63,13 +63,17 @@ package struct CPUPlacementCheck {
     files.cores("/sys/devices/system/cpu/cpu\(core)/topology/thread_siblings_list")
   }
 
-  /// Suggests cores for the pollers, preferring isolated cores and avoiding core 0 and SMT
-  /// siblings.
+  /// Suggests cores for the pollers, preferring isolated cores and avoiding core 0, SMT siblings
+  /// and slow cores.
   func choice(among candidates: [Int]) -> String {
     let others: [Int] = candidates.filter { $0 != 0 }
     let whole: [Int] = others.filter { siblings(of: $0).first ?? $0 == $0 }
     let (usable, isolated): ([Int], [Int]) = (whole.isEmpty ? others : whole, files.isolatedCores)
-    let ordered: [Int] = usable.filter(isolated.contains) + usable.filter { !isolated.contains($0) }
+    let slow: Set<Int> = files.slowCores(among: candidates)
+    func rank(_ core: Int) -> Int {
+      (isolated.contains(core) ? 0 : 2) + (slow.contains(core) ? 1 : 0)
+    }
+    let ordered: [Int] = usable.sorted { (rank($0), $0) < (rank($1), $1) }
     return choose(ordered.prefix(min(pollers.count, cores.count - 1)).sorted())
   }
 }
