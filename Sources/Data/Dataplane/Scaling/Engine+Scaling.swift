@@ -65,8 +65,10 @@ extension Engine {
   ) throws(EngineFailure) {
     guard options.isElastic else { return try body() }
     try layout.withLock { layout throws(EngineFailure) in
-      if case .dpdk = request.driver { layout.permanentCount = workerCount }
-      if request.hasBoundQueues { try startPollers(layout) }
+      if request.hasBoundQueues {
+        if case .dpdk = request.driver { layout.permanentCount = workerCount }
+        try startPollers(layout)
+      }
       try body()
     }
   }
@@ -148,8 +150,8 @@ extension PortRequest {
     // The request for UDP sockets names no interface.
     case .afXDP: !interface.isEmpty
     case .afPacket: vlanRole == .uplink
-    case .dpdk: true
-    default: false
+    case .dpdk(let device): device.vhost == nil
+    case .memif: false
     }
   }
 }

@@ -110,13 +110,16 @@ private final class GuestQueueOwner: QueueOwner {
     let queue = try handle.makeQueue(number, of: link)
     capabilities = QueueCapabilities(
       descriptor: link.needsPolling ? nil : queue.descriptor, sends: number < link.sendingCount,
-      takesGSO: link.takesGSO, needsPolling: link.needsPolling, isZeroCopy: true, keepsChunks: true)
+      takesGSO: link.takesGSO, needsPolling: link.needsPolling, isZeroCopy: true, keepsChunks: true,
+      isMovable: true)
     memory = queue.memory
     self.number = number
     self.handle = handle
   }
 
   var driver: QueueDriverDispatch { .dpdk(memory.handle) }
+
+  func prepare(for host: WorkerHandle) throws(EngineFailure) { try handle.prepare(host) }
 
   func close() { handle.drain(queue: number) }
 }
