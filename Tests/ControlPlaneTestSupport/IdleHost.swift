@@ -21,6 +21,12 @@ extension IdleHost {
   ) throws(HostNetworkError) -> [UnderlayPrefix] {
     try addresses(of: index).map(UnderlayPrefix.init)
   }
+  package func setGatewayRoutes(
+    _ routes: [GatewayRoute], through index: InterfaceIndex
+  ) throws(HostNetworkError) {}
+  package func interface(
+    overriding route: GatewayRoute, through index: InterfaceIndex
+  ) throws(HostNetworkError) -> Link? { nil }
   package func queues(of link: Link) throws(HostNetworkError) -> QueueCounts {
     QueueCounts(receive: 1, transmit: 1)
   }

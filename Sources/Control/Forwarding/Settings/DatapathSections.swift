@@ -76,6 +76,29 @@ package final class UnderlaySchema: SectionSchema {
     }, unset: "none",
     help: "The tap device's IP address. Required in the modes `memif` and `dpdk`.")
 
+  package let gateway: Setting<UnderlayAddress?> = Setting(
+    "gateway",
+    .ipAddress("a router's address in the subnet of `address`, or a link-local IPv6 address") {
+      $0.isUnicast && !$0.isLoopback || $0.mapped.isLinkLocal
+        ? nil : "\($0) is not the address of a router"
+    }, unset: "none", reload: .always,
+    help: """
+      The router that leads to hosts in other subnets, in the modes `memif` and `dpdk`. Beside an \
+      `address` of one host (/32 or /128), the router may have any address.
+      """)
+
+  package let routes: Setting<[UnderlayPrefix]> = Setting(
+    "routes",
+    .list("a list of up to 256 subnets like [\"198.51.100.0/24\"]", atMost: 256) { text in
+      guard let prefix = UnderlayPrefix(text) else { return .bad("is not a subnet with a length") }
+      return prefix.address == prefix.network
+        ? .good(prefix) : .bad("has host bits; write \(prefix.network)/\(prefix.length)")
+    }, default: [], shownAs: "the default route", reload: .always,
+    help: """
+      The subnets that are reached through `gateway`. A route of the host's own to the same \
+      subnet takes precedence, so set this key on a host that has a default route.
+      """)
+
   package let mac: Setting<MACAddress?> = Setting(
     "mac", .unicastMAC, unset: "the NIC's address, else 02:00 and the four bytes of `address`",
     help: "The tap device's MAC address, in the modes `memif` and `dpdk`.")
@@ -193,12 +216,39 @@ extension Configuration.Underlay {
     restrict(\.address, to: [.memif, .dpdk], isRequired: true, into: &issues)
     restrict(\.mac, to: [.memif, .dpdk], isRequired: false, into: &issues)
     restrict(\.mtu, to: [.memif, .dpdk], isRequired: false, into: &issues)
+    restrict(\.gateway, to: [.memif, .dpdk], isRequired: false, into: &issues)
+    restrict(\.routes, to: [.memif, .dpdk], isRequired: false, into: &issues)
     guard mode.isTapped else { return }
+    checkGateway(into: &issues)
     if line(of: \.interface) == nil { self.interface = "\(mode.rawValue)0" }
     if let name = self.interface, name.utf8.count > 15 {
       issues.add(
         self, \.interface, "\(SafeQuoting.text(name)) is too long for a tap",
         accepted: "a name of 1 to 15 bytes")
+    }
+  }
+
+  private func checkGateway(into issues: inout ConfigurationIssueCollector) {
+    guard line(of: \.gateway) != nil else {
+      guard !self.routes.isEmpty else { return }
+      return issues.add(
+        self, \.routes, "needs a gateway, and none is named",
+        accepted: "routes with underlay.gateway, or no such key")
+    }
+    guard let gateway: UnderlayAddress = self.gateway, let own: UnderlayPrefix = self.address
+    else { return }
+    let family: String = own.address.isIPv6 ? "IPv6" : "IPv4"
+    let isOnLink: Bool = own.contains(gateway) || own.isSingle || gateway.mapped.isLinkLocal
+    if gateway.isIPv6 != own.address.isIPv6 || gateway == own.address || !isOnLink {
+      let subnet: String = own.isSingle ? "" : " in \(own.network)/\(own.length)"
+      issues.add(
+        self, \.gateway, "\(gateway) is not a neighbour of \(own)",
+        accepted: "another \(family) address\(subnet)"
+          + (own.address.isIPv6 ? ", or a link-local one" : ""))
+    }
+    if let route = self.routes.first(where: { $0.address.isIPv6 != own.address.isIPv6 }) {
+      issues.add(
+        self, \.routes, "\(route) is not of the family of \(own)", accepted: "\(family) subnets")
     }
   }
 

@@ -46,6 +46,8 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
   package var ipv6Addresses: [UnderlayPrefix]?
   /// The loopback's addresses from which the default routes leave; nil if there are none.
   package var routedAddresses: [UnderlayAddress]?
+  /// The router of a memif or DPDK underlay, if it has one.
+  package var gateway: UnderlayAddress?
   /// The UDP port that VXLAN is received on.
   package var vxlanPort: UInt16
   package var state: State
@@ -69,7 +71,7 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
   }
 
   private enum CodingKeys: String, CodingKey {
-    case interface, method, mode, reason, mtu, addresses, state
+    case interface, method, mode, reason, mtu, addresses, state, gateway
     case methodReason = "method_reason"
     case ipv6Addresses = "ipv6_addresses"
     case routedAddresses = "routed_addresses"

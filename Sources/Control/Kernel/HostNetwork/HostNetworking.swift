@@ -43,6 +43,13 @@ package protocol HostNetworking: Sendable {
   func uplinks(to address: UnderlayAddress) throws(HostNetworkError) -> [Link]
   /// Describes a route that each subnet overlaps, if any; see `NetlinkSocket.routes(overlapping:)`.
   func routes(overlapping subnets: [IPv4Prefix]) throws(HostNetworkError) -> [IPv4Prefix: String]
+  /// See `NetlinkSocket.setGatewayRoutes`.
+  func setGatewayRoutes(
+    _ routes: [GatewayRoute], through index: InterfaceIndex) throws(HostNetworkError)
+  /// See `NetlinkSocket.interface(overriding:through:)`.
+  func interface(
+    overriding route: GatewayRoute, through index: InterfaceIndex
+  ) throws(HostNetworkError) -> Link?
   /// Returns the host's IPsec policies in priority order.
   func ipsecPolicies() throws(HostNetworkError) -> [IPsecPolicy]
   /// Resolves a hostname with the system resolver. May block for a long time.
@@ -275,6 +282,22 @@ package final class KernelHost: HostNetworking {
     overlapping subnets: [IPv4Prefix]
   ) throws(HostNetworkError) -> [IPv4Prefix: String] {
     try asking { (netlink) throws(HostNetworkError) in try netlink.routes(overlapping: subnets) }
+  }
+
+  package func setGatewayRoutes(
+    _ routes: [GatewayRoute], through index: InterfaceIndex
+  ) throws(HostNetworkError) {
+    try asking { (netlink) throws(HostNetworkError) in
+      try netlink.setGatewayRoutes(routes, through: index)
+    }
+  }
+
+  package func interface(
+    overriding route: GatewayRoute, through index: InterfaceIndex
+  ) throws(HostNetworkError) -> Link? {
+    try asking { (netlink) throws(HostNetworkError) in
+      try netlink.interface(overriding: route, through: index)
+    }
   }
 
   package func ipsecPolicies() throws(HostNetworkError) -> [IPsecPolicy] {

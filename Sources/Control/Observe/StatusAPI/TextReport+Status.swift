@@ -115,6 +115,7 @@ extension TextReport {
       (
         "Addresses",
         list(underlay.addresses.map(UnderlayPrefix.init) + (underlay.ipv6Addresses ?? []))
+          + (underlay.gateway.map { ", gateway \($0)" } ?? "")
       ),
     ] + vxlan
   }

@@ -6,6 +6,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case underlayDown = "underlay_down"
   case underlayUnusable = "underlay_unusable"
   case underlayAddress = "underlay_address"
+  case underlayRoute = "underlay_route"
   case underlayMTU = "underlay_mtu"
   case listenAddressMissing = "listen_address_missing"
   case ipsecUnreadable = "ipsec_unreadable"

@@ -17,6 +17,7 @@ package final class UnderlayController: Component {
   private var audits = AuditSchedule()
   private var settings: UnderlaySettings
   private var interface: UnderlayInterface
+  private var gateway: UnderlayGateway
   private var sockets: UDPSockets
   private var underlayPaths: NextHopCache
   /// Additional UDP ports used by peers.
@@ -33,6 +34,7 @@ package final class UnderlayController: Component {
     settings = UnderlaySettings(options)
     reportedPorts = settings.udpPorts(besides: [])
     interface = UnderlayInterface(settings, ports: reportedPorts, dependencies)
+    gateway = UnderlayGateway(options.config.underlay, dependencies)
     sockets = UDPSockets(at: settings.listenAddress, dependencies)
     underlayPaths = NextHopCache(dependencies)
     faults = PortFaultInjection(options.config.faults, dependencies)
@@ -46,6 +48,7 @@ package final class UnderlayController: Component {
     on found: Link?, at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
     try interface.begin(on: found, at: now, &outbox)
+    syncRoutes()
     syncIPsec(isRead: true, &outbox)
     record(try sockets.open(reportedPorts), &outbox)
     outbox.perform(.watchPathMTU(Set(reportedPorts)))
@@ -69,6 +72,8 @@ package final class UnderlayController: Component {
     case .configured(let options):
       settings.adopt(options)
       interface.adopt(settings)
+      gateway.adopt(options.config.underlay)
+      syncRoutes()
       syncPorts(&outbox)
       emitProperties(&outbox)
     case .faults(let wanted):
@@ -82,10 +87,12 @@ package final class UnderlayController: Component {
     case .hostChanged(let events):
       let concerns = PendingChecks(events, link: interface.link, name: settings.interface)
       if concerns.interface || concerns.underlayPaths { track(at: now, &outbox) }
+      if concerns.interface || concerns.routes { syncRoutes() }
       refreshPaths(&outbox)
       if concerns.underlayPaths { outbox.send(.peers(.reachable)) }
     case .second:
       if audits.isDue || interface.needsPolling { track(at: now, &outbox) }
+      if audits.isDue || gateway.failure != nil { syncRoutes() }
       if underlayPaths.isIncomplete { refreshPaths(&outbox) }
       syncPorts(&outbox)
       if !interface.areAssociationsInstalled { emitEncryptedPackets(&outbox) }
@@ -134,6 +141,8 @@ package final class UnderlayController: Component {
     var interface = false
     /// Whether previously unreachable hosts may now be reachable.
     var underlayPaths = false
+    /// Whether a route through the underlay interface may have been removed.
+    var routes = false
 
     init(_ events: [NetworkEvent], link: Link?, name: String?) {
       for event in events {
@@ -152,7 +161,9 @@ package final class UnderlayController: Component {
           // A /32 address adds no connected route, and container hosts have many of them.
           if presence == .present, address.prefix.length < 32 { underlayPaths = true }
         case .routeChanged(let route, .present) where route.isDefault: underlayPaths = true
+        case .routeChanged(let route, _) where route.outInterface == link?.index: routes = true
         case .ipv6Changed(let index, let addsReachability):
+          if index == nil { routes = true }
           if let index, link.map({ $0.index == index }) ?? true { interface = true }
           if addsReachability { underlayPaths = true }
         case .overflow: (interface, underlayPaths) = (true, true)
@@ -167,8 +178,18 @@ package final class UnderlayController: Component {
     interface.readRoutedAddresses()
     interface.track(at: now, &outbox)
     // Hosts switch between the direct path and sockets.
-    if wasOpen != (interface.link != nil) { refreshPaths(&outbox) }
+    if wasOpen != (interface.link != nil) {
+      syncRoutes()
+      refreshPaths(&outbox)
+    }
     emitProperties(&outbox)
+  }
+
+  /// The tap of a memif or DPDK underlay, while its port is open.
+  private var tap: Link? { settings.tapped == nil ? nil : interface.link }
+
+  private func syncRoutes() {
+    if let tap { gateway.sync(on: tap) }
   }
 
   private func emitProperties(_ outbox: inout EventOutbox) {
@@ -292,7 +313,9 @@ extension UnderlayController {
 
   /// Returns the underlay status and problems. `longestMTU` is the largest container MTU.
   package func report(longestMTU: Int) -> (underlay: UnderlayReport, problems: [Problem]) {
-    let (report, problems) = interface.report(longestMTU: longestMTU)
+    var (report, problems) = interface.report(longestMTU: longestMTU)
+    report.gateway = gateway.address
+    if let problem: Problem = tap.flatMap(gateway.problem) { problems.append(problem) }
     return (report, problems + Problem.present([.ipsecUnreadable: underlayPaths.ipsec.failure]))
   }
 }
