@@ -19,7 +19,7 @@ struct AccountingTests {
     ![
       .nobodyToFloodTo, .nextHopUnresolved, .portGone, .faultInjected, .handOverRingFull,
       .controlRingFull, .piecesMissing, .keyMissing, .descriptorInvalid, .linkDown,
-      .congestionWithoutECN, .floodLimited, .notGranted, .queueTooLong,
+      .congestionWithoutECN, .floodLimited, .notGranted, .queueTooLong, .otherVLAN,
     ].contains($0)
   }
 

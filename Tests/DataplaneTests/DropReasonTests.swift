@@ -12,7 +12,7 @@ struct DropReasonTests {
   // Multi-buffer, encryption and memif drops are tested separately.
   @Test(
     arguments: DropReason.allCases.filter {
-      ![.piecesMissing, .keyMissing, .descriptorInvalid, .linkDown].contains($0)
+      ![.piecesMissing, .keyMissing, .descriptorInvalid, .linkDown, .otherVLAN].contains($0)
     })
   func dropIsCountedUnderItsReasonAloneAndTheChunkComesBack(reason: DropReason) throws {
     let (bridge, count) = try provoked(reason)
@@ -33,7 +33,7 @@ struct DropReasonTests {
     case .nobodyToFloodTo, .nextHopUnresolved, .tooLongForUnderlay, .tooLongForPort, .portGone:
       try undeliverable(reason)
     case .transmitRingFull, .noFrameForCopy: try crowded(reason)
-    case .descriptorInvalid, .linkDown: throw MemorySwitchError.missing
+    case .descriptorInvalid, .linkDown, .otherVLAN: throw MemorySwitchError.missing
     case .handOverRingFull: try unwanted()
     case .faultInjected: try lost()
     case .congestionWithoutECN: (try RelayedStreamTests().provoked(), 1)

@@ -42,7 +42,7 @@ final class OpenPort: Sendable {
 
   let request: PortRequest
   let pool: WorkerPool
-  private let hostRole: PortQueue.HostRole
+  let hostRole: PortQueue.HostRole
   let state: Lock<State>
 
   init(_ request: PortRequest, pool: WorkerPool, hostRole: PortQueue.HostRole = .none) {
@@ -79,6 +79,7 @@ final class OpenPort: Sendable {
   }
 
   private func add(_ owner: any QueueOwner, toWorker wanted: Int?) throws(EngineFailure) {
+    let owner: any QueueOwner = onUnderlayVLAN(owner)
     try state.withLock { state throws(EngineFailure) in
       guard !state.isStopped else { throw EngineFailure("the port is closed") }
       defer { publishQueues(state) }

@@ -94,6 +94,8 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
   case notGranted
   /// A queue stays long, and the frame's flow is among those that fill it.
   case queueTooLong
+  /// A frame from a kernel-bypass underlay lacks the tag of the underlay's VLAN.
+  case otherVLAN
 
   /// A human-readable explanation.
   public var sentence: String {
@@ -130,6 +132,7 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
     case .handOverRingFull: "the handoff ring to the egress port's worker is full"
     case .faultInjected: "dropped by fault injection on the ingress port"
     case .linkLocal: "link-local control frame, such as STP or LLDP"
+    case .otherVLAN: "untagged, or of another VLAN than underlay.vlan"
     case .nestedTag: "tagged frame inside a VLAN"
     case .macSpoofed: "an isolated container used a MAC address that is not its own"
     case .addressSpoofed: "an isolated container used an IP address that is not its own"

@@ -50,7 +50,7 @@ public struct PortRequest: Sendable {
   /// For the underlay: whether generic XDP would lose packets on this interface.
   public var needsNative: Bool
   public var vlanRole: VLANRole = .outside
-  /// An uplink's VLAN ID, otherwise 0.
+  /// The VLAN ID of an uplink or of a kernel-bypass underlay, otherwise 0.
   public var tag: UInt16 = 0
   public var driver: PortDriver = .afXDP
   /// The TAP descriptor (`IFF_NO_PI`, non-blocking) of a kernel-bypass underlay. The engine

@@ -99,6 +99,13 @@ package final class UnderlaySchema: SectionSchema {
       subnet takes precedence, so set this key on a host that has a default route.
       """)
 
+  package let vlan: Setting<UInt16?> = Setting(
+    "vlan", .integer(1...4094), unset: "none",
+    help: """
+      The 802.1Q VLAN of all frames, in the modes `memif` and `dpdk`. Untagged frames and those of \
+      other VLANs are dropped. In other modes, name the kernel's VLAN interface in `interface`.
+      """)
+
   package let mac: Setting<MACAddress?> = Setting(
     "mac", .unicastMAC, unset: "the NIC's address, else 02:00 and the four bytes of `address`",
     help: "The tap device's MAC address, in the modes `memif` and `dpdk`.")
@@ -218,6 +225,7 @@ extension Configuration.Underlay {
     restrict(\.mtu, to: [.memif, .dpdk], isRequired: false, into: &issues)
     restrict(\.gateway, to: [.memif, .dpdk], isRequired: false, into: &issues)
     restrict(\.routes, to: [.memif, .dpdk], isRequired: false, into: &issues)
+    restrict(\.vlan, to: [.memif, .dpdk], isRequired: false, into: &issues)
     guard mode.isTapped else { return }
     checkGateway(into: &issues)
     if line(of: \.interface) == nil { self.interface = "\(mode.rawValue)0" }

@@ -48,6 +48,8 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
   package var routedAddresses: [UnderlayAddress]?
   /// The router of a memif or DPDK underlay, if it has one.
   package var gateway: UnderlayAddress?
+  /// The VLAN ID of a memif or DPDK underlay, if it has one.
+  package var vlan: UInt16?
   /// The UDP port that VXLAN is received on.
   package var vxlanPort: UInt16
   package var state: State
@@ -71,7 +73,7 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
   }
 
   private enum CodingKeys: String, CodingKey {
-    case interface, method, mode, reason, mtu, addresses, state, gateway
+    case interface, method, mode, reason, mtu, addresses, state, gateway, vlan
     case methodReason = "method_reason"
     case ipv6Addresses = "ipv6_addresses"
     case routedAddresses = "routed_addresses"

@@ -109,8 +109,9 @@ extension TextReport {
     guard let interface = underlay.interface else {
       return [("Underlay", "any interface"), ("Mode", mode(of: underlay)), ("MTU", overlay)] + vxlan
     }
+    let vlan: String = underlay.vlan.map { ", VLAN \($0)" } ?? ""
     return [
-      ("Underlay", "\(interface), \(underlay.state.rawValue)"), ("Mode", mode(of: underlay)),
+      ("Underlay", "\(interface)\(vlan), \(underlay.state.rawValue)"), ("Mode", mode(of: underlay)),
       ("MTU", "\(underlay.mtu) B, \(overlay)"),
       (
         "Addresses",

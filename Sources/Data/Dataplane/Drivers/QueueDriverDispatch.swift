@@ -33,6 +33,7 @@ enum QueueDriverDispatch: BitwiseCopyable, Sendable {
   case memif(QueueHandle<MemifQueue>)
   case dpdk(QueueHandle<DPDKQueue>)
   case tap(QueueHandle<TapQueue>)
+  case vlan(QueueHandle<VLANQueue>)
 
   @inline(__always)
   func receive(
@@ -55,6 +56,7 @@ enum QueueDriverDispatch: BitwiseCopyable, Sendable {
     case .memif(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
     case .dpdk(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
     case .tap(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
+    case .vlan(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
     }
   }
 
@@ -69,6 +71,7 @@ enum QueueDriverDispatch: BitwiseCopyable, Sendable {
     case .memif(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
     case .dpdk(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
     case .tap(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
+    case .vlan(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
     }
   }
 
@@ -87,6 +90,7 @@ enum QueueDriverDispatch: BitwiseCopyable, Sendable {
     case .memif(let handle): handle.queue.transmit(frame, memory: &memory)
     case .dpdk(let handle): handle.queue.transmit(frame, memory: &memory)
     case .tap(let handle): handle.queue.transmit(frame, memory: &memory)
+    case .vlan(let handle): handle.queue.transmit(frame, memory: &memory)
     }
   }
 
@@ -97,7 +101,7 @@ enum QueueDriverDispatch: BitwiseCopyable, Sendable {
     case .dpdk(let handle):
       let fetched: GSOMetadata = memory.fetchData(of: packet, offload)
       handle.queue.transmit(packet, as: fetched, memory: &memory)
-    case .afXDP, .udp, .memif, .tap: assertionFailure("it takes GSO")
+    case .afXDP, .udp, .memif, .tap, .vlan: assertionFailure("it takes GSO")
     }
   }
 
@@ -116,6 +120,7 @@ enum QueueDriverDispatch: BitwiseCopyable, Sendable {
     case .memif(let handle): handle.queue.flush(memory: &memory)
     case .dpdk(let handle): handle.queue.flush(memory: &memory)
     case .tap(let handle): handle.queue.flush(memory: &memory)
+    case .vlan(let handle): handle.queue.flush(memory: &memory)
     }
   }
 
@@ -128,23 +133,32 @@ enum QueueDriverDispatch: BitwiseCopyable, Sendable {
     case .memif(let handle): handle.queue.notice(event, memory: &memory)
     case .dpdk(let handle): handle.queue.notice(event, memory: &memory)
     case .tap(let handle): handle.queue.notice(event, memory: &memory)
+    case .vlan(let handle): handle.queue.notice(event, memory: &memory)
     }
   }
 
   /// Whether frames pass without the kernel, so that a wakeup costs more than many frames.
   var bypassesKernel: Bool {
     switch self {
-    case .memif, .dpdk: true
+    case .memif, .dpdk, .vlan: true
     case .afXDP, .afPacket, .udp, .tap: false
     }
   }
 
   var holdsFrames: Bool {
-    if case .dpdk(let handle) = self { handle.queue.holdsFrames } else { false }
+    switch self {
+    case .dpdk(let handle): handle.queue.holdsFrames
+    case .vlan(let handle): handle.queue.holdsFrames
+    case .afXDP, .afPacket, .udp, .memif, .tap: false
+    }
   }
 
   func leaveWorker() {
-    if case .dpdk(let handle) = self { handle.queue.leaveWorker() }
+    switch self {
+    case .dpdk(let handle): handle.queue.leaveWorker()
+    case .vlan(let handle): handle.queue.leaveWorker()
+    case .afXDP, .afPacket, .udp, .memif, .tap: break
+    }
   }
 
   var isQuiet: Bool {
@@ -155,6 +169,7 @@ enum QueueDriverDispatch: BitwiseCopyable, Sendable {
     case .memif(let handle): handle.queue.isQuiet
     case .dpdk(let handle): handle.queue.isQuiet
     case .tap(let handle): handle.queue.isQuiet
+    case .vlan(let handle): handle.queue.isQuiet
     }
   }
 }

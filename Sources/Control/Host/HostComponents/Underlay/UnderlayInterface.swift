@@ -260,6 +260,7 @@ struct UnderlayInterface {
       overlayAddresses: overlayAddresses,
       securityAssociations: encryptedPackets, isRetry: backoff.isRetry,
       needsNative: settings.mode != .xdp && found.facts.needsNative)
+    request.tag = settings.tapped?.vlan ?? 0
     if let socket { request.driver = .memif(listener: socket.descriptor) }
     if case .dpdk(let device)? = settings.tapped?.port {
       var port = DPDKPort(device, wantsTSO: false)
@@ -535,6 +536,7 @@ extension UnderlayInterface {
       vxlanPort: settings.vxlanPort, state: state)
     let ipv6: [UnderlayPrefix] = addresses.prefixes.filter(\.address.isIPv6)
     if !ipv6.isEmpty { report.ipv6Addresses = ipv6 }
+    report.vlan = settings.tapped?.vlan
     if !routedAddresses.isEmpty { report.routedAddresses = routedAddresses }
     return (report, problems(found, longestMTU: longestMTU))
   }

@@ -94,12 +94,14 @@ package struct UserspaceUnderlay: Equatable, Sendable {
   /// IPv4 address or a hash of the IPv6 address, which is stable across restarts.
   package let mac: MACAddress?
   package let mtu: Int
+  package let vlan: UInt16?
 
   /// Returns nil unless the mode is `memif` or `dpdk`.
   package init?(_ underlay: Configuration.Underlay) {
     let port: Port? = underlay.dpdk.map { .dpdk($0) } ?? underlay.memif.map { .memif($0) }
     guard let port, let address = underlay.address else { return nil }
     (self.port, self.address, mac, mtu) = (port, address, underlay.mac, underlay.mtu)
+    vlan = underlay.vlan
   }
 
   /// The tap's initial MAC address. A NIC's address is known only once the device is open.
