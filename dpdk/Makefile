@@ -3,13 +3,13 @@
 # Builds libweft-dpdk.so for the DPDK that pkg-config finds. OUT=DIR sets the output directory.
 OUT ?= .
 CFLAGS ?= -O3 -g
-SOURCES = bars.c burst.c eal.c library.c link.c pci.c pool.c port.c
+SOURCES = bars.c bond.c burst.c eal.c library.c link.c pci.c pool.c port.c
 SOURCES += guest.c guest_requests.c guest_rings.c guest_socket.c
 HEADERS = guest.h library.h ../Sources/C/CDPDK/include/weft_dpdk.h
 # DPDK loads installed drivers at run time. These are always required, though never referenced.
 DRIVERS = -lrte_bus_pci -lrte_bus_vdev -lrte_mempool_ring
 LIBRARIES = -lrte_vhost -lrte_ethdev -lrte_net -lrte_mbuf -lrte_mempool \
-  -lrte_timer -lrte_eal
+  -lrte_net_bond -lrte_timer -lrte_eal
 
 $(OUT)/libweft-dpdk.so: $(SOURCES) $(HEADERS) Makefile
 	$(CC) $(CPPFLAGS) $(CFLAGS) -std=gnu11 -Wall -Wextra -Werror -Wno-unused-parameter \

@@ -108,6 +108,8 @@ static struct needs needs_of(const struct weft_dpdk_options* options) {
     bool is_guest = strncmp(name, "net_vhost", strlen("net_vhost")) == 0;
     needs.mebibytes += is_guest ? 1 : options->worker_count * (copies ? 8 : 2);
   }
+  // A bond copies, and LACP has buffers of its own.
+  needs.mebibytes += options->worker_count * options->member_count * 8;
   return needs;
 }
 

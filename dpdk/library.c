@@ -16,6 +16,7 @@ __attribute__((visibility("default"))) const struct weft_dpdk weft_dpdk = {
     .link = link_read,
     .admit = link_admit,
     .losses = port_losses,
+    .member = bond_member,
     .drain = queue_drain,
     .close = port_close,
     .open_guest = guest_open,

@@ -8,6 +8,7 @@
 //     bars.c     register accesses to a NIC that was removed
 //     pool.c     mempools backed by a worker's chunks
 //     port.c     opening, starting, resetting and closing devices
+//     bond.c     several devices as one port, with active-backup or LACP
 //     link.c     link state, resets and removals
 //     guest*.c   vhost-user ports (guest.h)
 //     burst.c    the hot path: conversion between mbufs and frames
@@ -104,6 +105,8 @@ struct weft_dpdk_port {
   /// The timer cycle count before which reopening is not retried, and why it last failed.
   uint64_t reopen_time;
   char reopen_failure[WEFT_DPDK_SENTENCE_LENGTH];
+  /// Null unless the port is a bond.
+  struct bond* bond;
   /// Serialises DPDK control calls, which are not thread-safe.
   pthread_mutex_t control_lock;
 
@@ -143,6 +146,36 @@ void bars_watch(const struct weft_dpdk_port*);
 void bars_unwatch(const struct weft_dpdk_port*);
 /// Installs the SIGBUS handler, once.
 void bus_errors_handle(void);
+
+// --- bond.c; all but `bond_halt`, `bond_member` and `bond_losses` require `eal_begin`
+
+/// Creates the bonding device with the members that can be opened, and describes it in `port`.
+bool bond_open(struct weft_dpdk_port*, const struct weft_dpdk_request*, char* sentence);
+/// Returns one of the members that the bond was opened with.
+const struct weft_dpdk_port* bond_model(const struct weft_dpdk_port*);
+/// Returns the number of members, including missing ones.
+uint32_t bond_size(const struct weft_dpdk_port*);
+/// Prepares a configured bond for `rte_eth_dev_start`.
+bool bond_prepare(struct weft_dpdk_port*, char* sentence);
+/// Begins to follow the members of a started bond, until `bond_halt`.
+bool bond_watch(struct weft_dpdk_port*, char* sentence);
+void bond_halt(struct weft_dpdk_port*);
+/// Closes the members and the bonding device, which must be stopped.
+void bond_close(struct weft_dpdk_port*);
+enum weft_dpdk_member_state bond_member(struct weft_dpdk_port*, uint32_t number, char* sentence);
+void bond_losses(struct weft_dpdk_port*, struct weft_dpdk_losses*);
+
+// --- port.c, for the members of a bond; between `eal_begin` and `eal_end`
+
+/// Checks that the device in `name` and `devargs` is available, and probes it.
+bool device_open(struct weft_dpdk_port*, char* sentence);
+/// Closes the device and returns it to the kernel. The port keeps its queues.
+void device_close(struct weft_dpdk_port*);
+/// Returns the number of queue pairs that the workers can use.
+uint32_t device_queue_count(const struct weft_dpdk_port*);
+/// MAC addresses have their first byte most significant.
+uint64_t device_mac(const struct weft_dpdk_port*);
+struct rte_ether_addr ether_address(uint64_t mac);
 
 // --- pool.c
 

@@ -21,6 +21,8 @@ static uint32_t workers_of(const struct weft_dpdk_port* port) {
 
 /// Returns the NUMA node for the device's memory. There is no choice without huge pages.
 static int node_of(const struct weft_dpdk_port* port) {
+  if (port->bond)
+    return node_of(bond_model(port));
   return port->is_pci && eal_has_huge_pages ? rte_eth_dev_socket_id(port->id) : SOCKET_ID_ANY;
 }
 
@@ -70,7 +72,9 @@ static struct rte_eth_conf rss_configuration(const struct rte_eth_dev_info* info
   return wanted;
 }
 
-static uint32_t count_queues(const struct weft_dpdk_port* port) {
+uint32_t device_queue_count(const struct weft_dpdk_port* port) {
+  if (port->bond)
+    return RTE_MIN(device_queue_count(bond_model(port)), (uint32_t)port->info.max_rx_queues);
   const struct rte_eth_dev_info* info = &port->info;
   uint32_t offered = RTE_MIN(info->max_rx_queues, info->max_tx_queues);
   // Without RSS, only virtio spreads traffic. Other NICs may advertise queues that they lack.
@@ -127,6 +131,9 @@ static void unmap_chunks(struct weft_dpdk_port* port) {
 /// Sets up zero-copy. Returns NULL on success, or the reason why it is unavailable.
 static const char* share_chunks(struct weft_dpdk_port* port,
                                 const struct weft_dpdk_request* request) {
+  // The bonding driver frees LACP frames on DPDK's interrupt thread, which has no chunks.
+  if (port->bond)
+    return "a bond needs DPDK's own memory";
   if (!port->is_pci)
     return "this virtual device needs DPDK's own memory";
   if (port->is_pci && rte_eal_iova_mode() != RTE_IOVA_VA)
@@ -166,7 +173,8 @@ static bool make_copy_pool(struct weft_dpdk_port* port) {
   // Some NICs round buffer sizes down to 1 KiB, and include two VLAN tags and the CRC.
   uint32_t room = RTE_ALIGN_CEIL(port->frame_length_max + 12, 1024) + RTE_PKTMBUF_HEADROOM;
   room = RTE_MIN(RTE_MAX(room, (uint32_t)RTE_MBUF_DEFAULT_BUF_SIZE), (uint32_t)UINT16_MAX - 127);
-  uint32_t count = port->queue_count * (buffer_count(port) + 2 * cache_length);
+  const uint32_t device_count = port->bond ? bond_size(port) : 1;
+  uint32_t count = port->queue_count * (device_count * buffer_count(port) + 2 * cache_length);
   port->copy_pool =
       rte_pktmbuf_pool_create(name, count, cache_length, 0, (uint16_t)room, node_of(port));
   return port->copy_pool != NULL;
@@ -174,7 +182,7 @@ static bool make_copy_pool(struct weft_dpdk_port* port) {
 
 static bool make_queues(struct weft_dpdk_port* port, const struct weft_dpdk_request* request,
                         char* sentence) {
-  uint32_t count = count_queues(port);
+  uint32_t count = device_queue_count(port);
   if (count == 0 || count > WORKER_COUNT_MAX)
     return fail(sentence, "%s has no usable pair of queues", port->name);
   port->queues = aligned_alloc(RTE_CACHE_LINE_SIZE, count * sizeof *port->queues);
@@ -196,7 +204,7 @@ static bool make_queues(struct weft_dpdk_port* port, const struct weft_dpdk_requ
     queue->port_id = port->id;
     queue->number = (uint16_t)number;
     queue->is_underlay = port->is_underlay;
-    queue->is_nic = port->is_pci;
+    queue->is_nic = (port->bond ? bond_model(port) : port)->is_pci;
     queue->stagger = STAGGER;
     queue->chunk_pool = obstacle ? NULL : queue->chunk_pool;
     queue->mempool = obstacle ? port->copy_pool : queue->chunk_pool->mempool;
@@ -211,13 +219,20 @@ static bool make_queues(struct weft_dpdk_port* port, const struct weft_dpdk_requ
   return true;
 }
 
-static uint64_t own_mac(const struct weft_dpdk_port* port) {
+uint64_t device_mac(const struct weft_dpdk_port* port) {
   struct rte_ether_addr address = {{0}};
   uint64_t mac = 0;
   rte_eth_macaddr_get(port->id, &address);
   for (int place = 0; place < RTE_ETHER_ADDR_LEN; place++)
     mac = mac << 8 | address.addr_bytes[place];
   return mac;
+}
+
+struct rte_ether_addr ether_address(uint64_t mac) {
+  struct rte_ether_addr address;
+  for (int place = 0; place < RTE_ETHER_ADDR_LEN; place++)
+    address.addr_bytes[place] = (uint8_t)(mac >> (40 - 8 * place));
+  return address;
 }
 
 /// Stops the device, after which it accesses no buffers.
@@ -238,8 +253,12 @@ static void forget_chunks(struct weft_dpdk_port* port) {
   }
 }
 
-/// Closes the device and returns it to the kernel. The port keeps its queues.
-static void detach(struct weft_dpdk_port* port) {
+void device_close(struct weft_dpdk_port* port) {
+  if (port->bond) {
+    link_unwatch(port);
+    stop(port);
+    bond_close(port);
+  }
   if (port->info.device) {
     link_unwatch(port);
     stop(port);
@@ -255,7 +274,7 @@ static void detach(struct weft_dpdk_port* port) {
 }
 
 static void release(struct weft_dpdk_port* port) {
-  detach(port);
+  device_close(port);
   for (uint32_t number = 0; port->promised_count > 0 && number < port->queue_count; number++)
     port->queues[number].chunk_pool->promised_count -= port->promised_count;
   for (uint32_t number = 0; number < port->queue_count; number++)
@@ -267,13 +286,7 @@ static void release(struct weft_dpdk_port* port) {
   free(port);
 }
 
-static bool take_device(struct weft_dpdk_port* port, const struct weft_dpdk_request* request,
-                        char* sentence) {
-  port->devargs = strdup(request->devargs);
-  if (!port->devargs)
-    return fail(sentence, "no memory is left for %s", port->name);
-  if (port->event < 0)
-    return fail(sentence, "no descriptor is left for %s; raise LimitNOFILE", port->name);
+bool device_open(struct weft_dpdk_port* port, char* sentence) {
   if (port->is_pci) {
     port->access = pci_access(port->name, sentence);
     if (port->access == pci_unusable)
@@ -282,11 +295,23 @@ static bool take_device(struct weft_dpdk_port* port, const struct weft_dpdk_requ
         (port->access == pci_physical_addresses && rte_eal_iova_mode() != RTE_IOVA_PA))
       return fail(sentence, "DPDK was started without a NIC such as %s; restart weftd", port->name);
   }
-  if (!probe(port, sentence))
+  return probe(port, sentence);
+}
+
+static bool take_device(struct weft_dpdk_port* port, const struct weft_dpdk_request* request,
+                        char* sentence) {
+  port->devargs = strdup(request->devargs);
+  if (!port->devargs)
+    return fail(sentence, "no memory is left for %s", port->name);
+  if (port->event < 0)
+    return fail(sentence, "no descriptor is left for %s; raise LimitNOFILE", port->name);
+  if (request->members)
+    return bond_open(port, request, sentence) && make_queues(port, request, sentence);
+  if (!device_open(port, sentence))
     return false;
   port->driver_name = port->info.driver_name;
   // A NIC that returns with another address gets this one, which the tap and the neighbours know.
-  port->mac = port->is_pci ? port->mac ?: own_mac(port) : 0;
+  port->mac = port->is_pci ? port->mac ?: device_mac(port) : 0;
   return make_queues(port, request, sentence);
 }
 
@@ -340,10 +365,8 @@ static struct rte_eth_conf configuration_of(const struct weft_dpdk_port* port) {
 /// Enables all-multicast mode on an underlay NIC, and promiscuous mode on other devices.
 static void set_filter(const struct weft_dpdk_port* port) {
   bool is_filtering = port->is_underlay && port->is_pci;
-  if (is_filtering && port->mac && port->mac != own_mac(port)) {
-    struct rte_ether_addr address;
-    for (int place = 0; place < RTE_ETHER_ADDR_LEN; place++)
-      address.addr_bytes[place] = (uint8_t)(port->mac >> (40 - 8 * place));
+  if (is_filtering && port->mac && port->mac != device_mac(port)) {
+    struct rte_ether_addr address = ether_address(port->mac);
     is_filtering = rte_eth_dev_default_mac_addr_set(port->id, &address) == 0;
   }
   // Ignore errors: a VF may be denied both modes but still receives its own unicast.
@@ -375,6 +398,8 @@ static bool set_up(struct weft_dpdk_port* port, char* sentence) {
     error = rte_eth_rx_queue_setup(port->id, number, receiving_length, node, NULL,
                                    port->queues[number].mempool)
                 ?: rte_eth_tx_queue_setup(port->id, number, sending_length, node, NULL);
+  if (error == 0 && port->bond && !bond_prepare(port, sentence))
+    return false;
   error = error ?: rte_eth_dev_start(port->id);
   if (error == -ENOMEM && port->copy_pool)
     return lack_memory(port, sentence);
@@ -382,6 +407,8 @@ static bool set_up(struct weft_dpdk_port* port, char* sentence) {
     return fail(sentence, "DPDK cannot start %s; check its arguments%s", port->name,
                 port->copy_pool ? ", and its MTU" : ", and its MTU, or try dpdk.zero_copy = false");
   port->is_started = true;
+  if (port->bond)
+    return bond_watch(port, sentence);
   set_filter(port);
   return true;
 }
@@ -402,7 +429,7 @@ bool port_start(struct weft_dpdk_port* port, char* sentence) {
 /// Connects the port's queues to its device, which was probed again.
 static bool restore_queues(struct weft_dpdk_port* port, char* sentence) {
   if (strcmp(port->info.driver_name, port->driver_name) != 0 ||
-      count_queues(port) < port->queue_count)
+      device_queue_count(port) < port->queue_count)
     return fail(sentence, "%s is now another model or has fewer queues; restart weftd", port->name);
   const bool copies = !port->queues[0].chunk_pool;
   if (copies && !make_copy_pool(port))
@@ -418,7 +445,7 @@ static bool restore_queues(struct weft_dpdk_port* port, char* sentence) {
   return true;
 }
 
-/// Undoes `detach`, if the device is available.
+/// Undoes `device_close`, if the device is available.
 static bool reopen(struct weft_dpdk_port* port, char* sentence) {
   if (port->is_pci) {
     const enum pci_access access = pci_access(port->name, sentence);
@@ -430,7 +457,7 @@ static bool reopen(struct weft_dpdk_port* port, char* sentence) {
   }
   if (probe(port, sentence) && restore_queues(port, sentence))
     return true;
-  detach(port);
+  device_close(port);
   return false;
 }
 
@@ -463,7 +490,7 @@ bool port_reset(struct weft_dpdk_port* port, char* sentence) {
     rte_eth_stats_reset(port->id);
     forget_chunks(port);
   } else {
-    detach(port);
+    device_close(port);
     is_reset = reopen_if_due(port, sentence);
   }
   pthread_mutex_unlock(&port->control_lock);
@@ -473,7 +500,7 @@ bool port_reset(struct weft_dpdk_port* port, char* sentence) {
 
 // --- Counters and closing
 
-void port_losses(struct weft_dpdk_port* port, struct weft_dpdk_losses* losses) {
+static void read_losses(struct weft_dpdk_port* port, struct weft_dpdk_losses* losses) {
   struct rte_eth_stats counts;
   const struct weft_dpdk_losses* earlier = &port->earlier_losses;
   pthread_mutex_lock(&port->control_lock);
@@ -487,11 +514,20 @@ void port_losses(struct weft_dpdk_port* port, struct weft_dpdk_losses* losses) {
                                   .transmit_errors = earlier->transmit_errors + counts.oerrors};
   *losses = port->losses;
   pthread_mutex_unlock(&port->control_lock);
+}
+
+void port_losses(struct weft_dpdk_port* port, struct weft_dpdk_losses* losses) {
+  if (port->bond)
+    bond_losses(port, losses);
+  else
+    read_losses(port, losses);
   for (uint32_t number = 0; number < port->queue_count; number++)
     losses->receive_errors += atomic_load(&port->queues[number].drained_count);
 }
 
 void port_close(struct weft_dpdk_port* port) {
+  if (port->bond)
+    bond_halt(port);
   eal_begin();
   release(port);
   eal_end();

@@ -12,6 +12,9 @@ package final class MemifBench {
   package static let port = PortIndex(5)
 
   package let bridge: MemorySwitch
+  /// The VLAN of the queues that a handshake starts.
+  package var vlan: UInt16?
+  private var tagging: [VLANQueueOwner] = []
   private var session: MemifSession
   private var queues: [MemifQueueOwner] = []
 
@@ -39,7 +42,9 @@ package final class MemifBench {
     }
     guard session.isConnected else { return "it did not connect" }
     queues = session.makeQueues()
-    for (queue, slot) in zip(queues, UInt16(100)...) {
+    if let vlan { tagging = queues.map { VLANQueueOwner($0, number: vlan) } }
+    let owners: [any QueueOwner] = vlan == nil ? queues : tagging
+    for (queue, slot) in zip(owners, UInt16(100)...) {
       bridge.channels.ports.fill(
         slot,
         with: PortQueue(

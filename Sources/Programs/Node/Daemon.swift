@@ -406,6 +406,7 @@ package struct Daemon: Sendable {
     options.dpdk.usesHugePages = configuration.dpdk.usesHugePages
     options.dpdk.memoryMebibytes = configuration.dpdk.memoryMebibytes
     options.dpdk.allowsZeroCopy = configuration.dpdk.allowsZeroCopy
+    options.dpdk.bondMemberCount = configuration.underlay.bondMembers.count
     options.dpdk.deviceNames = configuration.dpdkDevices.map(\.name)
     return options
   }

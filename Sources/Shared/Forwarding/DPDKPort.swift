@@ -12,6 +12,8 @@ public struct DPDKPort: Sendable, Equatable {
   public var vhost: VhostSocket?
   /// The MAC address to assign to an underlay NIC. Nil keeps its own.
   public var mac: MACAddress?
+  /// Nil for a single device.
+  public var bond: DPDKBond?
 
   public init(name: String, devargs: String) {
     self.name = name
@@ -43,6 +45,8 @@ public struct DPDKOptions: Sendable, Equatable {
   public var allowsZeroCopy: Bool = true
   /// The devices expected to be opened. Unless this includes a NIC, none can be added later.
   public var deviceNames: [String] = []
+  /// How many of those devices form a bond.
+  public var bondMemberCount: Int = 0
 
   public init() {}
 }

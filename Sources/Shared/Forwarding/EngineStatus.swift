@@ -39,6 +39,8 @@ public struct PortStatus: Sendable, Equatable {
   public var isLinkUp: Bool = true
   /// The MAC address of a kernel-bypass NIC.
   public var mac: MACAddress?
+  /// Empty unless the port is a bond.
+  public var members: [BondMemberStatus] = []
 
   public init(
     mode: PortMode, reason: String, programIdentifier: UInt32, zeroCopy: Bool, queueCount: Int,

@@ -60,7 +60,8 @@ import Testing
   @Test func changedFilesChangeEveryPlace() {
     let names = Set(places.map(\.name)).subtracting(declaredSections)
     // The declaration, port, DPDK and mesh security tests cover the remaining keys.
-    #expect(Set(changedFiles.map(\.0) + memifKeys + dpdkKeys + membershipKeys + ["port"]) == names)
+    let others: [String] = memifKeys + dpdkKeys + uplinkKeys + membershipKeys
+    #expect(Set(changedFiles.map(\.0) + others + ["port"]) == names)
   }
 
   @Test func aMeshThatComesOrGoesWaitsWithAllItsKeys() throws {

@@ -24,7 +24,7 @@ import Testing
     #expect(configuration.underlay.xdp == .automatic)
     #expect(configuration.underlay.copiesDSCP == false)
     #expect(configuration.underlay.memif == nil)
-    #expect(configuration.underlay.dpdk == nil)
+    #expect(configuration.underlay.dpdk.isEmpty)
     #expect(configuration.underlay.address == nil)
     #expect(configuration.underlay.mac == nil)
     #expect(configuration.underlay.mtu == 1500)
@@ -51,7 +51,7 @@ import Testing
     #expect(configuration.underlay.xdp == .generic)
     #expect(configuration.underlay.copiesDSCP == true)
     #expect(configuration.underlay.memif == nil)
-    #expect(configuration.underlay.dpdk == nil)
+    #expect(configuration.underlay.dpdk.isEmpty)
     #expect(configuration.underlay.address == nil)
     #expect(configuration.underlay.mac == nil)
     #expect(configuration.underlay.mtu == 1500)
@@ -110,13 +110,11 @@ import Testing
 
   @Test func theSampleFilesHoldEveryKey() {
     let keys = SectionDocumentation.all.flatMap(\.keys)
-    for key in keys {
-      #expect(
-        (completeFile + fileWithPorts + fileWithDPDK + fileWithKeys + fileWithDeclarations)
-          .contains("\(key.name) = "),
-        "\(key.dottedName)")
-    }
-    #expect(keys.count == 141)
+    let files: String = [
+      completeFile, fileWithPorts, fileWithDPDK, fileWithUplink, fileWithKeys, fileWithDeclarations,
+    ].joined()
+    for key in keys { #expect(files.contains("\(key.name) = "), "\(key.dottedName)") }
+    #expect(keys.count == 145)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {

@@ -47,7 +47,20 @@ let wrongValuesByKey: [String: [WrongValue]] = [
     .init("\"true\"", "\"true\" is text, not a boolean; write it without")
   ],
   "underlay.memif": memifSockets + [.init("\"@wire\"", "is abstract")],
-  "underlay.dpdk": devices,
+  "underlay.dpdk": devices + [
+    .init("[]", "the list is empty"), .init("[1]", "1 is a number"),
+  ],
+  "underlay.bond": words("lacp") + [.init("'active_backup'", "did you mean \"active-backup\"?")],
+  "underlay.vlan": numbers(1...4094, unit: "id"),
+  "underlay.gateway": text + [
+    .init("'192.0.2.254/24'", "is not an IP address"),
+    .init("'224.0.0.1'", "is not the address of a router"),
+    .init("'::1'", "is not the address of a router"),
+  ],
+  "underlay.routes": [
+    .init("['198.51.100.0']", "is not a subnet with a length"),
+    .init("['198.51.100.1/24']", "has host bits; write 198.51.100.0/24"),
+  ],
   "port.dpdk": devices,
   "dpdk.huge_pages": [.init("1", "1 is a number")],
   "dpdk.memory": numbers(16...65536, unit: "MiB"),

@@ -19,6 +19,7 @@
 #define WEFT_DPDK_FRAME_LENGTH_MAX 65549
 /// The size of a message buffer, including the terminating NUL.
 #define WEFT_DPDK_SENTENCE_LENGTH 768
+#define WEFT_DPDK_MEMBER_COUNT_MAX 8
 /// The most vhost-user ports. DPDK 22.11 and 24.11 have 1,024 entries for connections.
 #define WEFT_DPDK_GUEST_COUNT_MAX 1000
 
@@ -75,6 +76,8 @@ struct weft_dpdk_options {
   int huge_pages;
   /// Whether NICs may access the workers' chunks by DMA.
   bool allows_zero_copy;
+  /// The number of devices in `device_names` that are members of a bond.
+  uint32_t member_count;
 };
 
 /// Parameters for opening a port.
@@ -88,6 +91,24 @@ struct weft_dpdk_request {
   bool is_underlay;
   /// The underlay's MAC address (first byte most significant), or 0 for the NIC's own.
   uint64_t mac;
+  /// The space-separated devargs of a bond's members, or NULL for a single device. A bond is opened
+  /// if one of its members is, and ignores `devargs`.
+  const char* members;
+  /// Whether a bond uses LACP rather than one active member.
+  bool uses_lacp;
+  /// The VLAN on which a bond announces a change of its active member, or 0.
+  uint16_t vlan;
+};
+
+enum weft_dpdk_member_state {
+  /// The device is not open.
+  weft_dpdk_member_missing,
+  weft_dpdk_member_down,
+  /// The link is up, but LACP has not agreed on its use.
+  weft_dpdk_member_negotiating,
+  /// The link is up, and another member is active.
+  weft_dpdk_member_backup,
+  weft_dpdk_member_active,
 };
 
 /// The properties of an opened device.
@@ -175,6 +196,9 @@ struct weft_dpdk {
   /// Enables or disables traffic. Traffic stops automatically when the link's epoch changes.
   void (*admit)(struct weft_dpdk_port*, uint32_t epoch, bool is_admitted);
   void (*losses)(struct weft_dpdk_port*, struct weft_dpdk_losses*);
+  /// Returns the state of a bond's member, in the order of `members`. `sentence` says why the
+  /// member is missing.
+  enum weft_dpdk_member_state (*member)(struct weft_dpdk_port*, uint32_t number, char* sentence);
   /// Discards a queue's pending RX frames, and returns their number. No worker may be serving it.
   uint32_t (*drain)(struct weft_dpdk_queue*);
   /// Closes the device. No worker may be serving its queues. Afterwards, chunks still owned by the

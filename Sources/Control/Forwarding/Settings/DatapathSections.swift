@@ -59,9 +59,19 @@ package final class UnderlaySchema: SectionSchema {
     "memif", .memifSocket(MemifName.acceptedPath, hasNamespace: false), unset: "none",
     help: "The socket that the underlay's memif client connects to. Required in mode `memif`.")
 
-  package let dpdk: Setting<DPDKDevice?> = Setting(
-    "dpdk", .device, unset: "none",
-    help: "The NIC or virtual device, for Weft's exclusive use. Required in mode `dpdk`.")
+  package let dpdk: Setting<[DPDKDevice]> = Setting(
+    "dpdk", .devices(atMost: DPDKBond.memberCountMax), default: [], shownAs: "none",
+    help: """
+      The NIC or virtual device, for Weft's exclusive use, or the members of a `bond`. Required in \
+      mode `dpdk`.
+      """)
+
+  package let bond: Setting<DPDKBond.Mode?> = Setting(
+    "bond", .choice(), unset: "none",
+    help: """
+      Bonds the devices in `dpdk`, which need the same driver. `active-backup` uses one at a time, \
+      with any switch. `lacp` uses all, with a switch that has a port channel for them.
+      """)
 
   package let address: Setting<UnderlayPrefix?> = Setting(
     "address",
@@ -198,7 +208,7 @@ extension Configuration {
 
   /// The DPDK devices of the underlay and the ports, in that order.
   package var dpdkDevices: [DPDKDevice] {
-    ([self.underlay.dpdk] + ports.map(\.dpdk)).compactMap(\.self)
+    self.underlay.dpdk + ports.compactMap(\.dpdk)
   }
 
   /// Selects AF_XDP if `datapath` is absent and another key requests XDP.
@@ -226,13 +236,33 @@ extension Configuration.Underlay {
     restrict(\.gateway, to: [.memif, .dpdk], isRequired: false, into: &issues)
     restrict(\.routes, to: [.memif, .dpdk], isRequired: false, into: &issues)
     restrict(\.vlan, to: [.memif, .dpdk], isRequired: false, into: &issues)
+    restrict(\.bond, to: [.dpdk], isRequired: false, into: &issues)
     guard mode.isTapped else { return }
+    if mode == .dpdk { checkBond(into: &issues) }
     checkGateway(into: &issues)
     if line(of: \.interface) == nil { self.interface = "\(mode.rawValue)0" }
     if let name = self.interface, name.utf8.count > 15 {
       issues.add(
         self, \.interface, "\(SafeQuoting.text(name)) is too long for a tap",
         accepted: "a name of 1 to 15 bytes")
+    }
+  }
+
+  /// Empty without a bond.
+  package var bondMembers: [DPDKDevice] { self.bond == nil ? [] : self.dpdk }
+
+  private func checkBond(into issues: inout ConfigurationIssueCollector) {
+    let names: [String] = self.dpdk.map(\.name)
+    if let twice = names.first(where: { name in names.count { $0 == name } > 1 }) {
+      issues.add(self, \.dpdk, "\(twice) is listed twice", accepted: "each device once")
+    } else if names.count > 1, line(of: \.bond) == nil {
+      issues.add(
+        self, \.dpdk, "names \(names.count) devices, and underlay.bond is missing",
+        accepted: "one device, or several with bond = \(schema.bond.accepted)")
+    } else if let guest: DPDKDevice = bondMembers.first(where: \.isVhost) {
+      issues.add(
+        self, \.dpdk, "\(guest.name) cannot be a member of a bond",
+        accepted: "NICs, or virtual devices other than vhost-user")
     }
   }
 

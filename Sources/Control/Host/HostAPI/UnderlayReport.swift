@@ -50,6 +50,8 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
   package var gateway: UnderlayAddress?
   /// The VLAN ID of a memif or DPDK underlay, if it has one.
   package var vlan: UInt16?
+  /// Nil unless the underlay is a bond of DPDK devices.
+  package var bond: BondReport?
   /// The UDP port that VXLAN is received on.
   package var vxlanPort: UInt16
   package var state: State
@@ -73,7 +75,7 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
   }
 
   private enum CodingKeys: String, CodingKey {
-    case interface, method, mode, reason, mtu, addresses, state, gateway, vlan
+    case interface, method, mode, reason, mtu, addresses, state, gateway, vlan, bond
     case methodReason = "method_reason"
     case ipv6Addresses = "ipv6_addresses"
     case routedAddresses = "routed_addresses"

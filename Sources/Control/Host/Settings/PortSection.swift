@@ -126,8 +126,8 @@ extension Configuration {
     // Maps each exclusive resource to the line of the port that uses it; 0 for the underlay.
     var taken: [String: Int] = [:]
     if let socket = self.underlay.memif { taken["the socket \(socket)"] = 0 }
-    for claim in self.underlay.dpdk.map(Self.claims) ?? [] { taken[claim] = 0 }
-    var devices: [DPDKDevice] = self.underlay.dpdk.map { [$0] } ?? []
+    for claim in self.underlay.dpdk.flatMap(Self.claims) { taken[claim] = 0 }
+    var devices: [DPDKDevice] = self.underlay.dpdk
     for section in sections {
       let request: AttachRequest = Self.request(of: section)
       do throws(RequestValidationError) {

@@ -118,7 +118,13 @@ extension TextReport {
         list(underlay.addresses.map(UnderlayPrefix.init) + (underlay.ipv6Addresses ?? []))
           + (underlay.gateway.map { ", gateway \($0)" } ?? "")
       ),
-    ] + vxlan
+    ] + bond(of: underlay) + vxlan
+  }
+
+  private static func bond(of underlay: UnderlayReport) -> [(String, String)] {
+    guard let bond: BondReport = underlay.bond else { return [] }
+    let members: [String] = bond.members.map { "\($0.device) \($0.state)" }
+    return [("Bond", "\(bond.mode): \(members.joined(separator: ", "))")]
   }
 
   private static func mode(of underlay: UnderlayReport) -> String {

@@ -224,11 +224,21 @@ extension SettingValueSyntax<MACAddress> {
 }
 
 extension SettingValueSyntax<DPDKDevice> {
-  static let device: Self = .text(DPDKDevice.accepted) { text in
-    do throws(DPDKDevice.ParseError) { return .good(try DPDKDevice(text)) } catch {
-      return .bad(error.problem)
+  static let device: Self = .text(DPDKDevice.accepted, parse: parseDevice)
+}
+
+extension SettingValueSyntax<[DPDKDevice]> {
+  static func devices(atMost limit: Int) -> Self {
+    let any: Self = .oneOrMore(DPDKDevice.accepted, atMost: limit, parse: parseDevice)
+    return Self(name: any.name, accepted: any.accepted, shape: any.shape) { node in
+      if case .array(let nodes) = node.content, nodes.isEmpty { return .bad("the list is empty") }
+      return any.parse(node)
     }
   }
+}
+
+private func parseDevice(_ text: String) -> SettingParseResult<DPDKDevice> {
+  do { return .good(try DPDKDevice(text)) } catch { return .bad(error.problem) }
 }
 
 /// An error in a value; `line` is set if the error is in one element of a list.

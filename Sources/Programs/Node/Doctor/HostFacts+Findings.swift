@@ -72,8 +72,9 @@ extension HostFacts {
     if let socket = configuration.underlay.memif {
       return HostCheckResult(.interface, .ok, "memif at \(socket)")
     }
-    if let device = configuration.underlay.dpdk {
-      return HostCheckResult(.interface, .ok, "\(device.name) by DPDK")
+    if !configuration.underlay.dpdk.isEmpty {
+      let names: String = configuration.underlay.dpdk.map(\.name).joined(separator: " and ")
+      return HostCheckResult(.interface, .ok, "\(names) by DPDK")
     }
     if let interface, !usesSockets || configuration.underlay.mode == .socket {
       return HostCheckResult(.interface, .ok, "\(interface.name), driver \(interface.driver)")

@@ -8,6 +8,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case underlayAddress = "underlay_address"
   case underlayRoute = "underlay_route"
   case underlayMTU = "underlay_mtu"
+  case bondMemberDown = "bond_member_down"
   case listenAddressMissing = "listen_address_missing"
   case ipsecUnreadable = "ipsec_unreadable"
   case hostPortFailed = "host_port_failed"

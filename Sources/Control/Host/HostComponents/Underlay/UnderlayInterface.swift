@@ -262,8 +262,7 @@ struct UnderlayInterface {
       needsNative: settings.mode != .xdp && found.facts.needsNative)
     request.tag = settings.tapped?.vlan ?? 0
     if let socket { request.driver = .memif(listener: socket.descriptor) }
-    if case .dpdk(let device)? = settings.tapped?.port {
-      var port = DPDKPort(device, wantsTSO: false)
+    if case .dpdk(var port)? = settings.tapped?.port {
       port.mac = settings.tapped?.mac
       request.driver = .dpdk(port)
     }
@@ -538,7 +537,12 @@ extension UnderlayInterface {
     if !ipv6.isEmpty { report.ipv6Addresses = ipv6 }
     report.vlan = settings.tapped?.vlan
     if !routedAddresses.isEmpty { report.routedAddresses = routedAddresses }
-    return (report, problems(found, longestMTU: longestMTU))
+    if case .dpdk(let port)? = settings.tapped?.port, let bond: DPDKBond = port.bond {
+      report.bond = BondReport(
+        mode: bond.mode.rawValue, members: status?.members.map(\.report) ?? [])
+    }
+    let ofMembers: [Problem] = status?.members.compactMap(\.problem) ?? []
+    return (report, problems(found, longestMTU: longestMTU) + ofMembers)
   }
 
   private func problems(_ found: Link?, longestMTU: Int) -> [Problem] {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Components
 package import Config
-package import HostAPI
+package import Forwarding
 package import HostNetwork
 package import Inet
 
@@ -84,7 +85,7 @@ package struct UserspaceUnderlay: Equatable, Sendable {
   package enum Port: Equatable, Sendable {
     /// The path of the memif socket.
     case memif(String)
-    case dpdk(DPDKDevice)
+    case dpdk(DPDKPort)
   }
 
   package let port: Port
@@ -98,7 +99,10 @@ package struct UserspaceUnderlay: Equatable, Sendable {
 
   /// Returns nil unless the mode is `memif` or `dpdk`.
   package init?(_ underlay: Configuration.Underlay) {
-    let port: Port? = underlay.dpdk.map { .dpdk($0) } ?? underlay.memif.map { .memif($0) }
+    let devices: [DPDKPort] = underlay.dpdk.map { DPDKPort($0, wantsTSO: false) }
+    let device: DPDKPort? =
+      underlay.bond.map { DPDKPort(DPDKBond($0, of: devices)) } ?? devices.first
+    let port: Port? = device.map { .dpdk($0) } ?? underlay.memif.map { .memif($0) }
     guard let port, let address = underlay.address else { return nil }
     (self.port, self.address, mac, mtu) = (port, address, underlay.mac, underlay.mtu)
     vlan = underlay.vlan

@@ -61,7 +61,10 @@ final class DPDKDevice: PortDevice {
       mode: .dpdk, reason: handle.summary + (condition.map { "; \($0)" } ?? ""),
       programIdentifier: 0, zeroCopy: handle.facts.is_zero_copy, queueCount: 0,
       kernelDrops: losses)
-    status.isLinkUp = isUp
+    status.members = handle.members
+    // LACP needs the queues before any member carries frames.
+    let carries: Bool = status.members.isEmpty || status.members.contains { $0.state == .active }
+    status.isLinkUp = isUp && carries
     status.mac = handle.facts.mac == 0 ? nil : MACAddress(bits: handle.facts.mac)
     return status
   }

@@ -25,6 +25,7 @@ final class DPDKHandle: @unchecked Sendable {
   let facts: weft_dpdk_device
   /// Describes the device and, if applicable, why zero-copy is off.
   let summary: String
+  private let memberNames: [String]
   private let library: weft_dpdk
   private let lock: Lock<Void> = Lock(())
   /// The C library's handle of the open device; nil once closed.
@@ -33,8 +34,9 @@ final class DPDKHandle: @unchecked Sendable {
   /// Opens the device, loading the library and initialising DPDK on first use.
   init(_ device: DPDKPort, for request: PortRequest, engine: Engine) throws(EngineFailure) {
     let library = try Self.start(with: device, engine)
-    let texts = unsafe [device.name, device.devargs].map { (text: String) in
-      unsafe strdup(text)
+    let members: String? = device.bond?.members.map(\.devargs).joined(separator: " ")
+    let texts = unsafe [device.name, device.devargs, members].map { text in
+      unsafe text.flatMap { unsafe strdup($0) }
     }
     defer { for index in unsafe texts.indices { unsafe free(texts[index]) } }
     let memories: [UnsafeMutablePointer<UInt8>?] = unsafe engine.hosts.map {
@@ -45,13 +47,15 @@ final class DPDKHandle: @unchecked Sendable {
       var wanted = unsafe weft_dpdk_request(
         name: texts[0], devargs: texts[1], memories: memories.baseAddress,
         frame_length_max: UInt32(clamping: request.frameLengthMax),
-        is_underlay: request.kind == .underlay, mac: device.mac?.bits ?? 0)
+        is_underlay: request.kind == .underlay, mac: device.mac?.bits ?? 0, members: texts[2],
+        uses_lacp: device.bond?.mode == .lacp, vlan: request.tag)
       return unsafe library.open(&wanted, &facts, &sentence)
     }
     guard unsafe port != nil else { throw EngineFailure(Self.text(sentence)) }
     self.library = library
     unsafe self.port = port
     self.facts = facts
+    memberNames = device.bond?.members.map(\.name) ?? []
     summary = Self.text(sentence)
   }
 
@@ -67,7 +71,8 @@ final class DPDKHandle: @unchecked Sendable {
     }
     let options: DPDKOptions = engine.options.dpdk
     let cores: [UInt32] = engine.options.cores.map { UInt32(clamping: $0) }
-    let names: String = Set(options.deviceNames + [device.name]).sorted().joined(separator: " ")
+    let own: [String] = (device.bond?.members ?? [device]).map(\.name)
+    let names: String = Set(options.deviceNames + own).sorted().joined(separator: " ")
     let isStarted: Bool = unsafe cores.withUnsafeBufferPointer { cores in
       unsafe names.withCString { names in
         var wanted = unsafe weft_dpdk_options(
@@ -75,7 +80,8 @@ final class DPDKHandle: @unchecked Sendable {
           chunk_count: UInt32(clamping: engine.options.frameCount), device_names: names,
           memory_mebibytes: UInt32(clamping: options.memoryMebibytes ?? 0),
           huge_pages: options.usesHugePages.map { $0 ? 1 : 0 } ?? -1,
-          allows_zero_copy: options.allowsZeroCopy)
+          allows_zero_copy: options.allowsZeroCopy,
+          member_count: UInt32(clamping: options.bondMemberCount))
         return unsafe library.initialise(&wanted, &sentence)
       }
     }
@@ -139,6 +145,24 @@ final class DPDKHandle: @unchecked Sendable {
     (drops.receiveRingFull, drops.fillRingEmpty) = (losses.ring_full, losses.no_buffer)
     (drops.receiveDropped, drops.transmitDropped) = (losses.receive_errors, losses.transmit_errors)
     return drops
+  }
+
+  /// Empty unless the device is a bond.
+  var members: [BondMemberStatus] {
+    memberNames.enumerated().map { number, name in
+      var (found, sentence) = (weft_dpdk_member_missing, Self.room)
+      unsafe withPort { found = unsafe library.member($0, UInt32(number), &sentence) }
+      let state: BondMemberStatus.State =
+        switch found {
+        case weft_dpdk_member_down: .down
+        case weft_dpdk_member_negotiating: .negotiating
+        case weft_dpdk_member_backup: .backup
+        case weft_dpdk_member_active: .active
+        default: .missing
+        }
+      return BondMemberStatus(
+        device: name, state: state, reason: state == .missing ? Self.text(sentence) : nil)
+    }
   }
 
   /// Releases the device. No worker may be polling it.

@@ -76,7 +76,7 @@ extension DPDKHostCheck {
       let copies: Bool =
         device.pciAddress.map { physical.contains($0) || !configuration.dpdk.allowsZeroCopy }
         ?? true
-      return sum + (copies ? 8 : 2)
+      return sum + (copies ? 8 : 2) + (configuration.underlay.bondMembers.contains(device) ? 8 : 0)
     }
     return configuration.dpdk.memoryMebibytes ?? (25 + guestCount + workerCores.count * ofWorker)
       & ~1

@@ -29,7 +29,8 @@ package struct DPDKHostCheck {
   var findings: [HostCheckResult] {
     guard !devices.isEmpty else { return [] }
     let ofDevices: [HostCheckResult] = devices.flatMap { device in
-      device.pciAddress.map(findings(ofNICAt:)) ?? findings(ofVirtual: device)
+      absence(ofMember: device).map { [$0] }
+        ?? device.pciAddress.map(findings(ofNICAt:)) ?? findings(ofVirtual: device)
     }
     // Deduplicate: several ports may need the same package.
     var found: [HostCheckResult] = [library]
@@ -64,6 +65,18 @@ package struct DPDKHostCheck {
     return problem(
       "the library for DPDK is not installed: there is no \(libraryPath)",
       "run: apt install weft-dpdk, or the package built by `make deb`")
+  }
+
+  /// A failed NIC must not keep weftd from starting on the rest of its bond.
+  private func absence(ofMember device: DPDKDevice) -> HostCheckResult? {
+    let members: [DPDKDevice] = configuration.underlay.bondMembers
+    let absent: [DPDKDevice] = members.filter { member in
+      member.pciAddress.map { PCIDevice($0, in: files) == nil } ?? false
+    }
+    guard absent.contains(device), absent.count < members.count else { return nil }
+    return note(
+      "there is no PCI device \(device.name), so the bond lacks a member",
+      "replace the NIC, or correct underlay.dpdk")
   }
 
   private func findings(ofVirtual device: DPDKDevice) -> [HostCheckResult] {
