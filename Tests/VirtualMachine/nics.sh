@@ -268,6 +268,12 @@ judge_way() {
     fail "host $host does not say why it copies: $(weft "$host" status | grep Mode:)"
 }
 
+open_monitor() {
+  exec 3<>/dev/ttyS2
+  stty raw -echo <&3
+  cat <&3 >/dev/null &
+}
+
 # The first newline ends the line that the terminal may have begun by echoing QEMU's greeting.
 monitor() { printf '\n%s\n' "$1" >&3; }
 
@@ -438,9 +444,7 @@ try_nics() {
   local tried=0
   pause=0.5 datapath=af_xdp
   : >/etc/resolv.conf
-  exec 3<>/dev/ttyS2
-  stty raw -echo <&3
-  cat <&3 >/dev/null &
+  open_monitor
   try_pair vfio virtio zero-copy igb ESP ${WEFT_SOAK:+disturbed}
   if [ -n "${WEFT_SOAK-}${WEFT_TRIALS-}" ]; then
     try_pair vfio e1000 zero-copy virtio2 ESP disturbed
