@@ -499,11 +499,12 @@ let upperLayers: [Target] = [
   module(
     "Node",
     [
-      "APICore", "APIServer", "Components", "Config", "ContainerRuntimeAPI", "ControlPlane",
-      "DNSAPI", "Dataplane", "Discovery", "DockerPlugin", "DockerProxy", "FastPath", "Forwarding",
-      "ForwardingAPI", "HTTPServer", "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI",
-      "Inet", "Membership", "Mesh", "MeshAPI", "Observing", "Podman", "Posix", "Queries", "Routing",
-      "Sealing", "StatusAPI", "Store", "TOML", "Transport", "Tuning", "XDP", nioHTTP1, logging,
+      "APIClient", "APICore", "APIServer", "Components", "Config", "ContainerRuntimeAPI",
+      "ControlPlane", "DNSAPI", "Dataplane", "Discovery", "DockerPlugin", "DockerProxy", "FastPath",
+      "Forwarding", "ForwardingAPI", "HTTPServer", "HostAPI", "HostComponents", "HostNetwork",
+      "IPAM", "IPAMAPI", "Inet", "Membership", "Mesh", "MeshAPI", "Observing", "Podman", "Posix",
+      "Queries", "Routing", "Sealing", "StatusAPI", "Store", "TOML", "Transport", "Tuning", "XDP",
+      nioHTTP1, logging,
     ]),
   module(
     "Workloads",

@@ -175,7 +175,12 @@ package final class MemifClient: @unchecked Sendable {
     precondition(unsafe getsockname(listener, &name, &length) == 0)
     precondition(unsafe Glibc.connect(connection, &name, length) == 0)
     if let refusal = handle() { return refusal }
-    for (bytes, descriptor) in messages ?? handshake {
+    return say(messages ?? handshake)
+  }
+
+  /// Sends messages over the open connection; returns the rejection reason, if any.
+  package func say(_ messages: [Message]) -> String? {
+    for (bytes, descriptor) in messages {
       _ = unsafe cmemif_send(connection, bytes, bytes.count, descriptor ?? -1)
       if let refusal = handle() { return refusal }
     }

@@ -32,6 +32,68 @@ import Testing
     #expect(sender.handle() == "the port is closed")
   }
 
+  @Test func clientsGoOnWithAnotherEngineAndLoseNoFrame() throws {
+    var bench = try Bench(portCount: 2)
+    let (sender, receiver) = (try bench.connect(0, sending: 2), try bench.connect(1))
+    for round in 1...3 {
+      // The positions pass the end of the rings.
+      for _ in 0..<100 { bench.expectPassing(from: sender, 10, to: receiver, 11, ring: 1) }
+      let ports = try (0..<2).map { try #require(bench.engine.releaseMemifPort(port($0))) }
+      #expect(bench.status(0) == nil)
+      let waiting = (0..<20).map { opaqueFrame(from: 10, to: 11, length: 60 + $0 + round) }
+      for frame in waiting { sender.send(frame, ring: 1) }
+      bench = try Bench(portCount: 2, inheriting: ports)
+      #expect(bench.status(0)?.isLinkUp == true && bench.status(0)?.queueCount == 2)
+      var arrived: [[UInt8]] = []
+      #expect(
+        bench.eventually {
+          arrived += receiver.receive()
+          return arrived.count >= waiting.count
+        })
+      #expect(arrived == waiting)
+    }
+    #expect(bench.engine.closePort(port(0)).isEmpty)
+    #expect(sender.handle() == "the port is closed", "the first message since CONNECTED")
+  }
+
+  @Test func handshakeEndsWithAnotherEngine() throws {
+    let old = try Bench(portCount: 2)
+    let (sender, receiver) = (try MemifClient(), try old.connect(1))
+    #expect(sender.connect(to: old.listeners[0], saying: Array(sender.handshake[..<3])) == nil)
+    let ports = try (0..<2).map { try #require(old.engine.releaseMemifPort(port($0))) }
+    let bench = try Bench(portCount: 2, inheriting: ports)
+    #expect(bench.status(0)?.isLinkUp == false)
+    #expect(sender.say(Array(sender.handshake[3...])) == nil)
+    bench.expectPassing(from: sender, 10, to: receiver, 11)
+  }
+
+  @Test(arguments: [
+    "region 0 is empty", "region 0 is no memory", "has no eventfd", "lacks the cookie",
+    "a message of 5 bytes", "INIT has to be the first", "a ring makes no sense",
+  ])
+  func badInputInAHandoverDisconnectsOnlyThatClient(reason: String) throws {
+    let old = try Bench(portCount: 3)
+    let (sender, receiver, harmful) = (try old.connect(0), try old.connect(1), try old.connect(2))
+    var ports = try (0..<3).map { try #require(old.engine.releaseMemifPort(port($0))) }
+    var messages = try #require(ports[2].client).handshake
+    let (region, event) = (try #require(messages[1].descriptor), harmful.events[0])
+    switch reason {
+    case "region 0 is empty": harmful.shrink()
+    case "region 0 is no memory": dup2(event, region)
+    case "has no eventfd": dup2(region, try #require(messages[2].descriptor))
+    case "lacks the cookie": harmful.write([0], at: harmful.offset(ofRing: 1))
+    case "a message of 5 bytes": messages[3].bytes.removeLast(123)
+    case "INIT has to be the first": messages.removeFirst()
+    default: harmful.write([0, 128], at: harmful.offset(ofRing: 0) + 64)
+    }
+    ports[2].client?.handshake = messages
+    let bench = try Bench(portCount: 3, inheriting: ports)
+    #expect(harmful.handle()?.contains(reason) == true)
+    #expect(bench.status(2)?.reason.contains(reason) == true)
+    bench.expectPassing(from: sender, 10, to: receiver, 11)
+    bench.expectPassing(from: sender, 10, to: try bench.connect(2), 12)
+  }
+
   @Test func clientThatStallsInItsHandshakeMakesRoom() throws {
     let bench = try Bench(portCount: 1)
     let stalled = try MemifClient()
@@ -211,8 +273,11 @@ private final class Bench {
   private(set) var listeners: [CInt] = []
   private var model: ForwardingModel
 
-  init(portCount: Int, workerCount: Int = 1, idle: IdleMode = .adaptive, ceiling: Int? = nil) throws
-  {
+  /// Takes over the descriptors of `inheriting`, which has no port or all.
+  init(
+    portCount: Int, workerCount: Int = 1, idle: IdleMode = .adaptive, ceiling: Int? = nil,
+    inheriting released: [ReleasedMemifPort] = []
+  ) throws {
     let memory = try SnapshotMemory(pageCount: 512, entryCountMax: 4096)
     model = try ForwardingModel(memory: memory, seed: 1, options: .init())
     for number in 0..<portCount {
@@ -230,7 +295,18 @@ private final class Bench {
     var options = Engine.Options(cores: cores, idle: idle, frameCount: 1024)
     options.scaling = ceiling.map(Engine.Scaling.init)
     engine = try Engine(options: options, snapshot: memory)
-    for _ in 0..<portCount { try open(.station) }
+    guard !released.isEmpty else {
+      for _ in 0..<portCount { try open(.station) }
+      return
+    }
+    listeners = released.compactMap(\.listener)
+    // Backwards, so that the frames that wait in the first port find the others open.
+    for (number, one) in released.enumerated().reversed() {
+      var request = request(number, .station)
+      request.memifClient = one.client
+      try engine.openPort(request)
+      for descriptor in one.client?.descriptors ?? [] { close(descriptor) }
+    }
   }
 
   deinit {
@@ -239,14 +315,19 @@ private final class Bench {
   }
 
   func open(_ kind: PortKind, tap: CInt? = nil) throws {
+    listeners.append(MemifClient.listen())
+    var request = request(listeners.count - 1, kind)
+    request.tap = tap
+    try engine.openPort(request)
+  }
+
+  private func request(_ number: Int, _ kind: PortKind) -> PortRequest {
     var request = PortRequest(
-      port: port(listeners.count), kind: kind, interface: "memif", interfaceIndex: 0,
+      port: port(number), kind: kind, interface: "memif", interfaceIndex: 0,
       queues: QueueCounts(receive: 1, transmit: 1), frameLengthMax: 1514,
       overlayAddresses: [UnderlaySocketAddress(MemorySwitch.ownAddress, port: 4789)])
-    let listener = MemifClient.listen()
-    listeners.append(listener)
-    (request.driver, request.tap) = (.memif(listener: listener), tap)
-    try engine.openPort(request)
+    request.driver = .memif(listener: listeners[number])
+    return request
   }
 
   func connect(_ number: Int, sending: Int = 1) throws -> MemifClient {

@@ -157,6 +157,37 @@ import Testing
     #expect(world.applied.withLock { $0.isEmpty })
   }
 
+  @Test(arguments: [
+    ("name = 'a'", "name = 'b'", []), ("relay = true", "relay = false", []),
+    ("10.32.0.5", "10.32.0.6", ["the memif port /run/a.sock is changed"]),
+    ("/run/vm.sock", "/run/b.sock", ["the port net_vhost0 is changed"]),
+    ("/run/wire.sock", "/run/b.sock", ["the underlay leaves /run/wire.sock"]),
+    ("192.0.2.1", "192.0.2.2", ["the underlay's wire0 loses"]),
+    ("wire0", "wire1", ["the underlay's wire0 loses"]),
+  ])
+  func aChangeNamesWhatItCutsOff(old: String, new: String, warnings: [String]) throws {
+    let text = """
+      [mesh]
+      relay = true
+      [underlay]
+      mode = 'memif'
+      memif = '/run/wire.sock'
+      interface = 'wire0'
+      address = '192.0.2.1/24'
+      [[port]]
+      memif = '/run/a.sock'
+      address = '10.32.0.5/12'
+      name = 'a'
+      [[port]]
+      dpdk = 'net_vhost0,iface=/run/vm.sock'
+      address = '10.32.0.9/12'
+      """
+    let running = try Configuration.parse(text: text, file: "x.toml")
+    let next = try Configuration.parse(text: text.replacing(old, with: new), file: "x.toml")
+    let found = running.disconnections(by: next)
+    #expect(found.count == warnings.count && zip(found, warnings).allSatisfy { $0.hasPrefix($1) })
+  }
+
   @Test func aFailedHandoverAppliesNoKey() async throws {
     let (reloads, world) = try await coordinator(
       from: "[mesh]", to: "[mesh]\nrelay = false\nrekey_seconds = 9")

@@ -31,6 +31,8 @@ package struct Daemon: Sendable {
     case done
     /// The replacement daemon has exited, so this one must restart.
     case needed
+    /// The replacement daemon has failed, and this process must run again with the ports it kept.
+    case resuming(FailedHandover)
   }
 
   private let configuration: Configuration
@@ -72,7 +74,7 @@ package struct Daemon: Sendable {
 
   /// Removes the kernel fast path left by a killed weftd. Does nothing while a daemon is running.
   package static func endLease() {
-    let claim = DaemonLockHolder(after: nil, at: "")
+    let claim = DaemonLockHolder(after: nil, at: "", logger: Logger(label: "weftd"))
     do { try claim.take(canOverlap: false) } catch { return }
     FastPath.removeLeftovers(underlay: nil)
     claim.release()
@@ -83,7 +85,8 @@ package struct Daemon: Sendable {
   /// Stopping removes all host state that the configuration does not ask to keep. With `isRolling`,
   /// a replaced daemon stays on standby.
   package func run(
-    replacing predecessor: PreviousDaemon? = nil, isRolling: Bool = false
+    replacing predecessor: PreviousDaemon? = nil, after failure: FailedHandover? = nil,
+    isRolling: Bool = false
   ) async throws(DaemonError) -> ExitReason {
     try closedMesh.check(configuration)
     let watchdogPeriod: Int? = try Watchdog.period(in: ProcessInfo.processInfo.environment)
@@ -96,9 +99,13 @@ package struct Daemon: Sendable {
       cores: cores.count + nonWorkerCores.count)
     if let shortage { throw DaemonError(.unavailable, shortage) }
     try predecessor?.checkRoom(for: configuration)
-    let claim = DaemonLockHolder(after: predecessor, at: configuration.api.socket)
+    for loss in predecessor == nil ? [] : HandoverLosses.ofDaemon(at: configuration.api.socket) {
+      logger.warning("\(loss)")
+    }
+    let claim = DaemonLockHolder(after: predecessor, at: configuration.api.socket, logger: logger)
     claim.watchdogPeriod = watchdogPeriod
-    if predecessor == nil { try claim.take(canOverlap: false) }
+    claim.failure = failure
+    if predecessor == nil, failure == nil { try claim.take(canOverlap: false) }
     defer { withExtendedLifetime(claim) {} }
     let hostProblems = HostProblemMonitor(logger: logger, clock: { .now }) {
       [configuration, cores] in
@@ -111,6 +118,7 @@ package struct Daemon: Sendable {
     found.drift = driftMonitor()
     found.inheritedList = predecessor?.containerList(at: configuration.api.socket, logger: logger)
     let control = try await startControlPlane(&found, claim)
+    Task { [inherited = claim.inherited] in await onThread { inherited.closeUnclaimed() } }
     closedMesh.record(configuration, logger: logger)
     logger.notice(
       "workers",
@@ -120,17 +128,20 @@ package struct Daemon: Sendable {
     AutomaticUnderlay(configuration).record(on: file.machineAtStart, logger: logger)
     let reloads = ReloadCoordinator(
       running: configuration, hostName: await control.nickname,
-      obstacle: SuccessorProcess.obstacle(isRolling: isRolling)
+      obstacle: SuccessorProcess.obstacle(isRolling: isRolling),
+      failure: failure.map { _ in FailedHandover.reason }
     ) { try SuccessorProcess.start(with: file, beside: configuration.api.socket) }
     let side = AuxiliaryServers(configuration, control, found, reloads: reloads, logger: logger)
     await reloads.begin(with: reloader(side.service))
     found.inheritedList = nil
     var server = ControlServer(
       side.service, socketPath: configuration.api.socket, logger: logger
-    ) { [logger, configuration] in
+    ) { [logger, configuration, ports = claim.ports] in
       logger.notice("ready", metadata: ["socket": "\(configuration.api.socket)"])
+      if ports?.hasStandby == true { SystemdNotifier.notify("MAINPID=\(getpid())") }
       // packaging/upgrade waits for this status.
       SystemdNotifier.notify("READY=1\nSTATUS=process \(getpid()) serves")
+      ports?.confirm()
       readiness?.make()
     }
     server.limitLog = side.service.limitLog
@@ -141,7 +152,7 @@ package struct Daemon: Sendable {
     var watch: HandoverListener?
     do {
       try server.prepare()
-      watch = watchForSuccessor(side.service.discovery)
+      watch = watchForSuccessor(control, side.service.discovery)
       if let watch { runner.services.append(watch.run) }
       if let watchdogPeriod, let engine = found.engine {
         let watchdog = Watchdog(microseconds: watchdogPeriod, control, engine, logger: logger)
@@ -160,7 +171,8 @@ package struct Daemon: Sendable {
         await control.abandon()
       } else {
         // After a takeover, leave the kernel fast path forwarding, as after a crash.
-        await control.retire()
+        await control.retire(keepsMemif: true)
+        await control.releasePorts().close()
         await control.finishDraining()
       }
       throw DaemonError(.unavailable, "the API cannot be served at api.socket: \(error)")
@@ -177,24 +189,62 @@ package struct Daemon: Sendable {
       }
       return .done
     }
-    logger.notice("handing over")
-    let standby: ReplacedDaemonStandby? =
-      isRolling ? await ReplacedDaemonStandby(logger: logger) : nil
-    do {
-      try await successor.track(
+    return try await handOver(to: successor, reloads, isRolling: isRolling) {
+      await successor.track(
         control, side.service.discovery, canOverlap: canOverlap && found.fastPathBlocker == nil,
         interim: InterimAPI(
           service: side.service, socket: configuration.api.socket, logger: logger),
         release: claim.release)
-    } catch {
-      guard isRolling else { throw error }
+    }
+  }
+
+  /// Runs `steps`, which return whether the successor has taken over, and decides how to go on.
+  private func handOver(
+    to successor: ReplacementDaemon, _ reloads: ReloadCoordinator, isRolling: Bool,
+    steps: () async -> Bool
+  ) async throws(DaemonError) -> ExitReason {
+    logger.notice("handing over")
+    let process: pid_t = successor.process ?? 0
+    let standby: ReplacedDaemonStandby? =
+      isRolling ? await ReplacedDaemonStandby(logger: logger) : nil
+    let hasSucceeded: Bool
+    if let ports: OutgoingPorts = successor.ports, ports.offer.standsBy {
+      let deferred = await DeferredSignals()
+      hasSucceeded = await steps()
+      let signals: [Int32] = await deferred.end()
+      if hasSucceeded {
+        await reloads.passMainProcess(to: process)
+        let isService: Bool = ProcessInfo.processInfo.environment["NOTIFY_SOCKET"] != nil
+        for number in signals where isService && process > 0 { kill(process, number) }
+      } else if !signals.contains(SIGTERM) {
+        logger.error("the new weftd has failed while taking over; this one goes on")
+        return .resuming(
+          FailedHandover(
+            await ports.take(), offer: ports.offer, process: process,
+            running: await reloads.running))
+      }
+    } else {
+      await reloads.passMainProcess(to: process)
+      hasSucceeded = await steps()
+    }
+    guard hasSucceeded || isRolling else {
+      throw DaemonError(
+        .failed,
+        "the new weftd exited, or hung and was killed: see its log and start weftd again; until "
+          + "then only the kernel fast path forwards")
     }
     return await standby?.wait() ?? .done
   }
 
   /// Opens the handover socket. If that fails, a new daemon has to stop this one with SIGTERM.
-  private func watchForSuccessor(_ discovery: DiscoveryService) -> HandoverListener? {
-    do { return try HandoverListener(beside: configuration.api.socket, discovery) } catch {
+  private func watchForSuccessor(
+    _ control: ControlPlane, _ discovery: DiscoveryService
+  ) -> HandoverListener? {
+    do {
+      return try HandoverListener(beside: configuration.api.socket, discovery) { [canStandBy] in
+        await control.portsToHandOver.map { PortOffer(standsBy: canStandBy, indices: $0) }
+      }
+    } catch {
       logger.warning("an upgrade will lose frames", metadata: ["problem": "\(error)"])
       return nil
     }
@@ -207,6 +257,13 @@ package struct Daemon: Sendable {
   }
 
   private var isUnderlayOnXDP: Bool { [.xdp, .memif, .dpdk].contains(configuration.underlay.mode) }
+
+  /// Whether this process can stay while a new daemon starts. DPDK returns its huge pages, which
+  /// the new daemon needs, only when the process exits.
+  private var canStandBy: Bool {
+    configuration.dpdk.usesHugePages != true
+      && configuration.dpdkDevices.allSatisfy { $0.pciAddress == nil }
+  }
 
   /// Returns an error message if the open file limit is too low to attach a container. Checked
   /// first, because SwiftNIO aborts if it cannot open its per-core descriptors.
@@ -327,8 +384,8 @@ package struct Daemon: Sendable {
         options: options, host: try KernelHost(ipv6: options.ipv6Prefix), engine: engine,
         model: model,
         store: kept.writer, saved: kept.contents,
-        packetFilter: configuration.firewall.isEnabled ? KernelPacketFilter() : nil, logger: logger,
-        random: random,
+        packetFilter: configuration.firewall.isEnabled ? KernelPacketFilter() : nil,
+        inherited: claim.inherited, logger: logger, random: random,
         openTransport: Daemon.transport(
           logger, connectionCountMax: configuration.mesh.connectionCountMax)
       ) {
@@ -422,11 +479,19 @@ private final class DaemonLockHolder {
   /// The old daemon, if it keeps forwarding during the handover.
   var retired: (any DrainingDaemon)?
   var watchdogPeriod: Int?
+  /// The handover that this process has to recover from, if any.
+  var failure: FailedHandover?
+  /// The old daemon's memif ports and tap, once the lock is held.
+  private(set) var ports: IncomingPorts?
+  private let logger: Logger
 
-  init(after predecessor: PreviousDaemon?, at socket: String) {
+  init(after predecessor: PreviousDaemon?, at socket: String, logger: Logger) {
     self.predecessor = predecessor
     self.socket = socket
+    self.logger = logger
   }
+
+  var inherited: InheritedPorts { ports?.inherited ?? failure?.inherited ?? InheritedPorts() }
 
   /// Whether the old daemon still holds the lock.
   var isAwaited: Bool { predecessor != nil && !isHeld }
@@ -437,7 +502,9 @@ private final class DaemonLockHolder {
   /// Takes over from the old daemon, if any, and acquires the lock. Idempotent.
   func take(canOverlap: Bool) throws(DaemonError) {
     if isHeld { return }
-    retired = try predecessor?.relieve(at: socket, canOverlap: canOverlap)
+    failure?.awaitExit()
+    ports = predecessor?.requestPorts(at: socket, logger: logger)
+    retired = try predecessor?.relieve(at: socket, canOverlap: canOverlap, ports: ports)
     if predecessor != nil, let watchdogPeriod { Watchdog.armForTakeover(period: watchdogPeriod) }
     let found: DaemonLock?
     do { found = try DaemonLock() } catch { throw DaemonError(.unavailable, "\(error)") }

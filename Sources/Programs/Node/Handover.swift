@@ -25,6 +25,22 @@ enum HandoverMessage: String {
   /// New to old: DNS records are synchronised. The reply passes the DNS sockets.
   case names
 
+  // The memif ports and the tap pass over a connection of their own.
+
+  /// New to old, before `stop` or `retire`. A daemon without such ports closes the connection.
+  case ports
+  /// Old to new: the old daemon waits for `serving`, and goes on if the connection ends first.
+  /// Followed by the memif ports as `INDEX=NAME`.
+  case standingBy
+  /// Old to new: like `standingBy`, but the old daemon exits once it has sent the ports.
+  case leaving
+  /// New to old: asks for a `HandedPortRecord`. The first request stops the old daemon's ports.
+  case nextPort
+  /// Old to new: the reply to `nextPort` after the last record.
+  case noMorePorts
+  /// New to old: the new daemon has started, and is systemd's main process.
+  case serving
+
   /// Returns the handover socket's path for an API socket.
   static func path(beside socket: String) -> String { socket + ".handover" }
 }

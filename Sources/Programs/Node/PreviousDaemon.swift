@@ -25,7 +25,7 @@ package struct PreviousDaemon: Sendable {
     let networks: [String?] = ["\(process)", "self"].map {
       try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/\($0)/ns/net")
     }
-    guard process != getpid(), status?.hasPrefix("Name:\tweftd\n") == true,
+    guard process != getpid(), Self.status(of: process)?.hasPrefix("Name:\tweftd\n") == true,
       networks[0] != nil, networks[0] == networks[1]
     else {
       throw DaemonError(
@@ -77,11 +77,13 @@ package struct PreviousDaemon: Sendable {
   }
 
   /// The contents of /proc/PID/status; nil if the process does not exist.
-  private var status: String? { Files.text("/proc/\(process)/status", limit: 4096) }
+  private static func status(of process: pid_t) -> String? {
+    Files.text("/proc/\(process)/status", limit: 4096)
+  }
 
   /// Whether all threads have exited. Sockets stay open until the last one does.
-  private var hasEnded: Bool {
-    guard let lines: [Substring] = status?.split(separator: "\n") else { return true }
+  static func hasEnded(_ process: pid_t) -> Bool {
+    guard let lines: [Substring] = status(of: process)?.split(separator: "\n") else { return true }
     return lines.contains("State:\tZ (zombie)") && lines.contains("Threads:\t1")
   }
 
@@ -100,12 +102,23 @@ package struct PreviousDaemon: Sendable {
     return list
   }
 
-  /// Becomes systemd's main process and waits for the old daemon to release the host.
+  /// Asks the old daemon to pass its memif ports and its tap. Returns nil if it passes none.
+  func requestPorts(at socket: String, logger: Logger) -> IncomingPorts? {
+    let path: String = HandoverMessage.path(beside: socket)
+    guard let connection = DescriptorPassingSocket.connect(to: path), connection.peer == process
+    else { return nil }
+    return IncomingPorts(over: connection, logger: logger)
+  }
+
+  /// Waits for the old daemon to release the host. Becomes systemd's main process first, unless the
+  /// old daemon stands by, which must outlive a failure of this one.
   ///
   /// Returns the old daemon if it keeps forwarding during the switch, which requires `canOverlap`.
   /// An older version without a handover socket is stopped with SIGTERM.
-  func relieve(at socket: String, canOverlap: Bool) throws(DaemonError) -> (any DrainingDaemon)? {
-    SystemdNotifier.notify("MAINPID=\(getpid())")
+  func relieve(
+    at socket: String, canOverlap: Bool, ports: IncomingPorts?
+  ) throws(DaemonError) -> (any DrainingDaemon)? {
+    if ports?.hasStandby != true { SystemdNotifier.notify("MAINPID=\(getpid())") }
     let connection: DescriptorPassingSocket? = DescriptorPassingSocket.connect(
       to: HandoverMessage.path(beside: socket))
     var tries: Int = Self.stopSecondsMax * 500
@@ -115,13 +128,15 @@ package struct PreviousDaemon: Sendable {
       if let peers = connection.awaitRetired(seconds: Int32(Self.stopSecondsMax)) {
         return DrainingDaemonClient(connection: connection, peers: peers)
       }
+      ports?.inherited.prefetch()
+      if ports?.hasStandby == true { return nil }
       // With `--rolling` it never exits; otherwise it needs a moment to release DPDK devices.
       if !DaemonLock.isTaken { tries = 500 }
     } else {
       kill(process, SIGTERM)
     }
     for _ in 0..<tries {
-      if hasEnded { return nil }
+      if Self.hasEnded(process) { return nil }
       usleep(2000)
     }
     guard DaemonLock.isTaken else { return nil }

@@ -14,20 +14,22 @@ actor ReloadCoordinator {
   /// Why this daemon cannot be replaced; nil if it can.
   private let obstacle: String?
   private let startSuccessor: @Sendable () throws -> SuccessorProcess
-  private var running: Configuration
+  private(set) var running: Configuration
   /// Nil until the daemon serves, and once it stops.
   private var reloader: ConfigurationReloader?
   private var lastTurn: Task<Void, Never>?
   private var successor: pid_t?
   private var failure: String?
 
+  /// `failure` tells why an earlier handover has failed.
   init(
-    running: Configuration, hostName: String, obstacle: String?,
+    running: Configuration, hostName: String, obstacle: String?, failure: String? = nil,
     startSuccessor: @escaping @Sendable () throws -> SuccessorProcess
   ) {
     self.running = running
     self.hostName = hostName
     self.obstacle = obstacle
+    self.failure = failure
     self.startSuccessor = startSuccessor
   }
 
@@ -38,13 +40,14 @@ actor ReloadCoordinator {
   /// Called when the daemon stops serving, with the process that takes over, if any.
   func end(replacedBy process: pid_t?) {
     reloader = nil
-    guard let successor else { return }
-    if successor == process {
-      // A unit without NotifyAccess=all ignores the successor's own message.
-      SystemdNotifier.notify("MAINPID=\(successor)")
-    } else {
-      kill(successor, SIGKILL)
-    }
+    guard let successor, successor != process else { return }
+    kill(successor, SIGKILL)
+  }
+
+  /// Makes `process` systemd's main process, if this daemon has started it. A unit without
+  /// NotifyAccess=all ignores the successor's own message.
+  func passMainProcess(to process: pid_t?) {
+    if let successor, successor == process { SystemdNotifier.notify("MAINPID=\(successor)") }
   }
 
   func serveHangups() async {

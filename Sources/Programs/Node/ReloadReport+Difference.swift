@@ -28,7 +28,7 @@ extension ReloadReport {
     changes += running.declarationChanges(to: file, hostName: hostName).map {
       Change(Change.Action(rawValue: $0.action) ?? .changed, "\($0.kind) \($0.name)")
     }
-    warnings = file.remarks.map(\.description)
+    warnings = file.remarks.map(\.description) + running.disconnections(by: file)
     errors = running.fixedKeys(changedIn: file).map {
       "\($0) cannot change on a running host: undo the change, or stop the containers and restart "
         + "weftd"

@@ -43,7 +43,7 @@ struct ReplacedDaemonStandby {
       defer { group.cancelAll() }
       return await group.next() ?? .done
     }
-    if ending == .needed { logger.warning("the new weftd exited: restarting this one") }
+    if case .needed = ending { logger.warning("the new weftd exited: restarting this one") }
     return ending
   }
 }

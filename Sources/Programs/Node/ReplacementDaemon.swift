@@ -14,20 +14,33 @@ final class HandoverListener: Sendable {
   private let path: String
   private let listener: DescriptorPassingSocket
   private let discovery: DiscoveryService
+  private let offerPorts: @Sendable () async -> PortOffer?
+  /// The ports that a new daemon has asked for, just before it commits.
+  private let requestedPorts: Mutex<OutgoingPorts?> = Mutex(nil)
   private let replacement: Mutex<ReplacementDaemon?> = Mutex(nil)
 
-  /// `socket` is the API socket's path.
-  init(beside socket: String, _ discovery: DiscoveryService) throws(HostNetworkError) {
+  /// `socket` is the API socket's path. `offerPorts` returns nil if there are none to pass.
+  init(
+    beside socket: String, _ discovery: DiscoveryService,
+    offerPorts: @escaping @Sendable () async -> PortOffer?
+  ) throws(HostNetworkError) {
     self.discovery = discovery
+    self.offerPorts = offerPorts
     path = HandoverMessage.path(beside: socket)
     listener = try DescriptorPassingSocket.listen(at: path)
   }
 
   func run() async {
     await withTaskCancellationHandler {
-      while let connection: DescriptorPassingSocket = await onThread({ self.wait() }) {
+      while let (connection, word) = await onThread({ self.wait() }) {
+        if word == .ports, let offer: PortOffer = await offerPorts() {
+          requestedPorts.withLock { $0 = OutgoingPorts(over: connection, offer: offer) }
+          continue
+        }
         // Without a list, the new daemon waits for the hosts, as after a restart.
-        if let list = await discovery.handOver(), let json = try? JSONCoding.compact(list) {
+        if word == .containers, let list = await discovery.handOver(),
+          let json = try? JSONCoding.compact(list)
+        {
           await onThread { connection.sendContainerList(json) }
         }
         connection.shutDown()
@@ -37,14 +50,17 @@ final class HandoverListener: Sendable {
     }
   }
 
-  /// Returns a connection that asks for the container list; nil once this daemon is to end.
-  private func wait() -> DescriptorPassingSocket? {
+  /// Returns a connection that asks for containers or ports; nil once this daemon is to end.
+  private func wait() -> (DescriptorPassingSocket, HandoverMessage)? {
     while let connection = listener.accept() {
       let word: HandoverMessage? = connection.receiveMessage(seconds: 2)
-      if word == .containers { return connection }
+      if let word, word == .containers || word == .ports { return (connection, word) }
       guard word == .stop || word == .retire else { continue }
+      let ports: OutgoingPorts? = requestedPorts.withLock { $0.take() }
       replacement.withLock {
-        $0 = ReplacementDaemon(connection: connection, allowsOverlap: word == .retire)
+        $0 = ReplacementDaemon(
+          connection: connection, allowsOverlap: word == .retire,
+          ports: ports?.process == connection.peer ? ports : nil)
       }
       break
     }
@@ -67,26 +83,40 @@ struct ReplacementDaemon: Sendable {
   fileprivate let connection: DescriptorPassingSocket
   /// Whether the new daemon can start while the old workers are running.
   fileprivate let allowsOverlap: Bool
+  /// Nil if the new daemon takes over no memif port and no tap.
+  let ports: OutgoingPorts?
 
   var process: pid_t? { connection.peer }
 
   /// Hands the host over, calling `release` to drop the daemon lock. The daemons overlap if both
   /// support it.
   ///
-  /// Throws if the new daemon exits before it forwards traffic. The kernel fast path then keeps
-  /// running, as after a crash.
+  /// Returns false if the new daemon is seen to fail. The kernel fast path then keeps running, as
+  /// after a crash.
   func track(
     _ control: ControlPlane, _ discovery: DiscoveryService, canOverlap: Bool, interim: InterimAPI,
     release: () -> Void
-  ) async throws(DaemonError) {
-    defer { connection.shutDown() }
+  ) async -> Bool {
     guard canOverlap, allowsOverlap else {
       await discovery.stop()
-      await control.stop(forSuccessor: true)
-      return release()
+      let handed: HandedPorts = await control.stop(forSuccessor: true, releasesPorts: ports != nil)
+      await ports?.add(handed)
+      release()
+      connection.shutDown()
+      return await ports?.serve { HandedPorts() } ?? true
     }
-    await control.retire()
+    await control.retire(keepsMemif: ports != nil)
     release()
+    async let hasPorts: Bool? = ports?.serve { await control.releasePorts() }
+    let hasSwitched: Bool = await drain(control, discovery, interim: interim)
+    return await hasPorts != false && hasSwitched
+  }
+
+  /// Passes on one task after the other. Returns whether the new daemon has begun to forward.
+  private func drain(
+    _ control: ControlPlane, _ discovery: DiscoveryService, interim: InterimAPI
+  ) async -> Bool {
+    defer { connection.shutDown() }
     connection.sendRetired(with: await control.peerLocations)
     let hasSwitched: Bool = await receiveMessage(interim) == .switched
     if hasSwitched {
@@ -98,13 +128,11 @@ struct ReplacementDaemon: Sendable {
       }
       connection.shutDown()
     }
+    // Those that the new daemon has not asked for.
+    await ports?.add(control.releasePorts())
     await control.finishDraining()
     await discovery.stop(awaitsSuccessor: hasSwitched)
-    guard !hasSwitched else { return }
-    throw DaemonError(
-      .failed,
-      "the new weftd exited, or hung and was killed: see its log and start weftd again; until then "
-        + "only the kernel fast path forwards")
+    return hasSwitched
   }
 
   /// Waits for the next message. Kills a hung daemon, whose lock would block any other weftd.

@@ -137,6 +137,7 @@ struct Weftd: ParsableCommand {
         logError(configuration.remarks.map(\.description))
         logError(
           try DPDKHostCheck(configuration, on: machine, isServed: DaemonLock.isTaken).remarks())
+        logError(HandoverLosses.ofDaemon(at: configuration.api.socket).map { "warning: \($0)" })
         print(TerminalSanitiser.line("\(check) is valid"))
       } else if let config, let replace, successor == SuccessorProcess.Stage.detach.rawValue {
         try SuccessorProcess.detach(path: config, replacing: replace)
@@ -193,23 +194,30 @@ struct Weftd: ParsableCommand {
       try rolling
       ? PreviousDaemon.serving(at: configuration.api.socket)
       : replace.map { try PreviousDaemon(process: $0) }
-    let ending: Result<Daemon.ExitReason, any Error> = Result {
+    var ending: Result<Daemon.ExitReason, any Error> = Result {
       try wait(for: daemon, replacing: predecessor)
     }
+    while case .success(.resuming(let failure)) = ending {
+      let resumed = Daemon(
+        configuration: failure.configuration, file: file, machine: machine, logger: logger,
+        threshold: threshold)
+      ending = Result { try wait(for: resumed, replacing: nil, after: failure) }
+    }
     log.flush(seconds: 2)
-    guard try ending.get() == .needed else { return }
+    guard case .needed = try ending.get() else { return }
     throw DaemonError(.failed, "cannot restart: \(machine.restartProcess()); start weftd manually")
   }
 
-  /// Blocks until the daemon exits. No other threads exist before this call.
+  /// Blocks until the daemon exits. No other threads exist before the first call.
   private func wait(
-    for daemon: Daemon, replacing predecessor: PreviousDaemon?
+    for daemon: Daemon, replacing predecessor: PreviousDaemon?, after failure: FailedHandover? = nil
   ) throws -> Daemon.ExitReason {
     let done = DispatchSemaphore(value: 0)
     let outcome = Mutex<Result<Daemon.ExitReason, DaemonError>>(.success(.done))
     Task { [rolling] in
       do throws(DaemonError) {
-        let ending = try await daemon.run(replacing: predecessor, isRolling: rolling)
+        let ending = try await daemon.run(
+          replacing: predecessor, after: failure, isRolling: rolling)
         outcome.withLock { $0 = .success(ending) }
       } catch {
         outcome.withLock { $0 = .failure(error) }

@@ -59,6 +59,8 @@ public struct PortRequest: Sendable {
   /// Traffic that matches neither `overlayAddresses` nor `securityAssociations` goes to the TAP
   /// device, and its output leaves through the port.
   public var tap: Int32?
+  /// For memif: the client of an earlier engine. The engine duplicates the descriptors.
+  public var memifClient: MemifConnection?
 
   public init(
     port: PortIndex, kind: PortKind, interface: String, interfaceIndex: UInt32,

@@ -3,6 +3,7 @@
 import Glibc
 package import Components
 import Dispatch
+package import Forwarding
 package import Inet
 import Synchronization
 
@@ -59,6 +60,10 @@ extension FastPath {
     ports.withLock { $0.replaceFilters() }
     // Make any old filter that could not be replaced drop everything.
     old.maps.close(except: ports.withLock { $0.replaced })
+  }
+
+  package func releaseMemifPort(_ port: PortIndex) -> ReleasedMemifPort? {
+    engine.releaseMemifPort(port)
   }
 
   package func retire() {

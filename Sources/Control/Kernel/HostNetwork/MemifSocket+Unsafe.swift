@@ -16,6 +16,8 @@ package final class MemifSocket: Sendable {
   private static let fileMode: mode_t = 0o660
   /// The listen backlog. Only one client is served at a time.
   private static let backlog: Int32 = 8
+  /// `SIOCGSKNS` of <linux/sockios.h>.
+  private static let getNamespace: UInt = 0x894C
   /// The control plane's queue calls in here, and a socket file may be on any disk.
   private static let disk = BoundedCaller(milliseconds: 1000)
 
@@ -67,6 +69,55 @@ package final class MemifSocket: Sendable {
 
   /// Removes a socket file without a listener. What a stalled disk leaves, `init` replaces.
   static func removeFile(at path: String) { _ = disk.call { try? removeStaleFile(at: path) } }
+
+  /// Duplicates another daemon's socket. Returns nil unless it is listening at `name`.
+  package init?(adopting descriptor: Int32, at name: String) {
+    guard Self.isSocket(descriptor, at: name, listening: true),
+      let socket = try? FileDescriptor.duplicating(descriptor)
+    else { return nil }
+    self.name = name
+    self.socket = socket
+  }
+
+  /// Listens at an abstract name in the network namespace of a connection that was accepted there.
+  /// The namespace may have no path any more.
+  package static func listening(
+    at name: String, beside connection: Int32
+  ) throws(HostNetworkError) -> MemifSocket {
+    let namespace = FileDescriptor(
+      owning: try systemCall("SIOCGSKNS", subject: name) { ioctl(connection, getNamespace) })
+    let path: String = "/proc/self/fd/\(namespace.rawValue)"
+    let socket: MemifSocket = try NetworkNamespace(path: path).run { () throws(HostNetworkError) in
+      try MemifSocket(listeningAt: name)
+    }
+    _ = consume namespace
+    return socket
+  }
+
+  /// Whether a descriptor is a connection that was accepted at `name`.
+  package static func isConnection(_ descriptor: Int32, at name: String) -> Bool {
+    isSocket(descriptor, at: name, listening: false)
+  }
+
+  private static func isSocket(_ descriptor: Int32, at name: String, listening: Bool) -> Bool {
+    func option(_ option: Int32) -> Int32? {
+      var value: Int32 = 0
+      var length = socklen_t(MemoryLayout<Int32>.size)
+      return unsafe getsockopt(descriptor, SOL_SOCKET, option, &value, &length) == 0 ? value : nil
+    }
+    guard option(SO_DOMAIN) == AF_UNIX, option(SO_TYPE) == Int32(SOCK_SEQPACKET.rawValue),
+      option(SO_ACCEPTCONN) == (listening ? 1 : 0)
+    else { return false }
+    var address = [UInt8](repeating: 0, count: MemoryLayout<sockaddr_un>.size)
+    var length = socklen_t(address.count)
+    let result: Int32 = unsafe address.withUnsafeMutableBytes {
+      unsafe getsockname(
+        descriptor, $0.baseAddress?.assumingMemoryBound(to: sockaddr.self), &length)
+    }
+    let wanted: [UInt8] = isAbstract(name) ? [0] + name.utf8.dropFirst() : Array(name.utf8) + [0]
+    let path: ArraySlice<UInt8> = address.prefix(Int(length))
+    return result == 0 && path.dropFirst(MemoryLayout<sa_family_t>.size).elementsEqual(wanted)
+  }
 
   /// Removes the socket file, if any, after a failed attach.
   package func withdraw() {

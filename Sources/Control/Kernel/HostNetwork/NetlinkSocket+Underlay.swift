@@ -117,6 +117,21 @@ extension NetlinkSocket {
     try request(message, call: "RTM_NEWADDR", subject: prefix.description)
   }
 
+  /// Removes an IPv4 or IPv6 address, if the interface has it.
+  package mutating func removeUnderlayAddress(
+    _ prefix: UnderlayPrefix, from interface: InterfaceIndex
+  ) throws(HostNetworkError) {
+    if let prefix: IPv4Prefix = prefix.ipv4 {
+      try removeAddress(prefix, from: interface)
+      return
+    }
+    let header = ifaddrmsg(family: AF_INET6, of: interface, prefixLength: prefix.length)
+    var message = NetlinkRequestBuilder(type: RTM_DELADDR, header: header)
+    message.append(IFA_LOCAL, bytes: prefix.address.bytes)
+    try request(
+      message, call: "RTM_DELADDR", subject: prefix.description, tolerating: [EADDRNOTAVAIL])
+  }
+
   /// Adds an on-link IPv6 default route.
   package mutating func routeAllIPv6(through interface: InterfaceIndex) throws(HostNetworkError) {
     var header = rtmsg()

@@ -20,11 +20,13 @@ package struct Dependencies: Sendable {
   package let wallClock: @Sendable () -> Int
   /// The overlay's IPv6 prefix, or nil without IPv6.
   package var prefix: ContainerIPv6Prefix?
+  /// What the previous daemon hands over.
+  package let inherited: InheritedPorts
 
   package init(
     host: any HostNetworking, engine: any ForwardingEngine, logger: Logger,
     clock: @escaping @Sendable () -> MeshInstant, wallClock: @escaping @Sendable () -> Int,
-    prefix: ContainerIPv6Prefix? = nil
+    prefix: ContainerIPv6Prefix? = nil, inherited: InheritedPorts = InheritedPorts()
   ) {
     self.host = host
     self.engine = engine
@@ -32,6 +34,7 @@ package struct Dependencies: Sendable {
     self.clock = clock
     self.wallClock = wallClock
     self.prefix = prefix
+    self.inherited = inherited
   }
 
   /// Opens a data plane port on a host-side veth. `mtu` defaults to the link's MTU.
@@ -52,10 +55,12 @@ package struct Dependencies: Sendable {
 
   /// Opens a data plane port for memif clients.
   package func openPort(
-    _ port: PortIndex, named name: String, at socket: MemifSocket, mtu: Int
+    _ port: PortIndex, named name: String, at socket: MemifSocket, mtu: Int,
+    client: MemifConnection? = nil
   ) throws(ControlPlaneError) {
     defer { withExtendedLifetime(socket) {} }
-    try openPort(port, named: name, by: .memif(listener: socket.descriptor), mtu: mtu)
+    try openPort(
+      port, named: name, by: .memif(listener: socket.descriptor), mtu: mtu, memifClient: client)
   }
 
   /// Opens a data plane port on a DPDK device.
@@ -66,13 +71,15 @@ package struct Dependencies: Sendable {
   }
 
   private func openPort(
-    _ port: PortIndex, named name: String, by driver: PortDriver, mtu: Int
+    _ port: PortIndex, named name: String, by driver: PortDriver, mtu: Int,
+    memifClient: MemifConnection? = nil
   ) throws(ControlPlaneError) {
     var request = PortRequest(
       port: port, kind: .station, interface: name, interfaceIndex: 0,
       queues: QueueCounts(receive: 1, transmit: 1),
       frameLengthMax: min(mtu + 14, engine.frameLengthMax))
     request.driver = driver
+    request.memifClient = memifClient
     do { try engine.openPort(request) } catch { throw .engine(error) }
   }
 

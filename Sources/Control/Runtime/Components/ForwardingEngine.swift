@@ -42,6 +42,8 @@ package protocol ForwardingEngine: Sendable {
   /// Closes a port and returns any teardown failures. With `keepsProgram`, a container's BPF
   /// program stays attached and drops all frames.
   func closePort(_ port: PortIndex, keepsProgram: Bool) -> [EngineFailure]
+  /// Closes a memif port without disconnecting its client. Returns nil for any other port.
+  func releaseMemifPort(_ port: PortIndex) -> ReleasedMemifPort?
   func setOverlayAddresses(
     _ addresses: [UnderlaySocketAddress], port: PortIndex) throws(EngineFailure)
   /// Replaces the security associations whose ESP packets the port receives.
@@ -78,6 +80,7 @@ extension ForwardingEngine {
   package var captureLostCount: UInt64 { 0 }
 
   package func useLanePorts(_ use: LanePortUse, port: PortIndex) {}
+  package func releaseMemifPort(_ port: PortIndex) -> ReleasedMemifPort? { nil }
 }
 
 extension PortIndex {

@@ -6,6 +6,7 @@ internal import Config
 internal import DNSAPI
 internal import DNSComponents
 internal import Dispatch
+package import Forwarding
 internal import ForwardingComponents
 import HealthChecks
 internal import HostComponents
@@ -91,7 +92,8 @@ package actor ControlPlane {
   package init(
     options: ControlPlaneOptions, host: any HostNetworking, engine: any ForwardingEngine,
     model: consuming ForwardingModel, store: StoreWriter? = nil,
-    saved: SavedState = SavedState(), packetFilter: (any PacketFilter)? = nil, logger: Logger,
+    saved: SavedState = SavedState(), packetFilter: (any PacketFilter)? = nil,
+    inherited: InheritedPorts = InheritedPorts(), logger: Logger,
     random: any RandomNumberGenerator & Sendable, openTransport: @escaping TransportFactory,
     clock: @escaping @Sendable () -> MeshInstant, wallClock: @escaping @Sendable () -> Int
   ) throws(ControlPlaneError) {
@@ -99,7 +101,7 @@ package actor ControlPlane {
     executor = SerialQueueExecutor(label: "weft.control")
     dependencies = Dependencies(
       host: host, engine: engine, logger: logger, clock: clock, wallClock: wallClock,
-      prefix: options.ipv6Prefix)
+      prefix: options.ipv6Prefix, inherited: inherited)
     var options = options
     options.hasFirewall = packetFilter != nil
     dispatcher = Dispatcher(
@@ -191,8 +193,11 @@ package actor ControlPlane {
   }
 
   /// Shuts down in reverse order. Attachments are kept if so configured or if a new daemon is
-  /// waiting.
-  package func stop(forSuccessor isWaiting: Bool = false) async {
+  /// waiting. With `releasesPorts`, the memif clients and the tap are returned for that daemon.
+  @discardableResult
+  package func stop(
+    forSuccessor isWaiting: Bool = false, releasesPorts: Bool = false
+  ) async -> HandedPorts {
     if !isWaiting { prepareForDowngrade() }
     let keepsAttachments: Bool =
       (dispatcher.options.config.attachments.onStop == .keep || isWaiting)
@@ -202,22 +207,29 @@ package actor ControlPlane {
     let forwardsToServices: Bool =
       !dispatcher.hostAddresses.addresses.isEmpty
       && (dispatcher.cluster.balancer.count > 0 || dispatcher.hostAddresses.hasClaims)
-    await end(
+    return await end(
       keepsAttachments: keepsAttachments,
       keepsHostPair: keepsAttachments
-        && (!dispatcher.containers.isEmpty || dispatcher.hostPort.wasReused || forwardsToServices))
+        && (!dispatcher.containers.isEmpty || dispatcher.hostPort.wasReused || forwardsToServices),
+      releasesPorts: releasesPorts)
   }
 
   /// Rolls back a failed start, leaving pre-existing interfaces in place.
   package func abandon() async {
-    await end(keepsAttachments: true, keepsHostPair: dispatcher.hostPort.wasReused)
+    // The previous daemon may go on with the memif clients.
+    if !isStopping { dispatcher.releasePorts().close() }
+    _ = await end(keepsAttachments: true, keepsHostPair: dispatcher.hostPort.wasReused)
   }
 
-  private func end(keepsAttachments: Bool, keepsHostPair: Bool) async {
-    guard !isStopping else { return }
+  private func end(
+    keepsAttachments: Bool, keepsHostPair: Bool, releasesPorts: Bool = false
+  ) async -> HandedPorts {
+    guard !isStopping else { return HandedPorts() }
     rejectRequests()
     stopListening()
-    dispatcher.stop(keepsAttachments: keepsAttachments, keepsHostPair: keepsHostPair)
+    let handed: HandedPorts = dispatcher.stop(
+      keepsAttachments: keepsAttachments, keepsHostPair: keepsHostPair, releasesPorts: releasesPorts
+    )
     // A sync that removes the table may still be running and would be cut short by the exit.
     let mayHaveRules: Bool = dispatcher.firewall.map { $0.hasRules || $0.isChecking } ?? false
     if !keepsHostPair, mayHaveRules, let packetFilter {
@@ -226,6 +238,7 @@ package actor ControlPlane {
       }
     }
     await closeStore()
+    return handed
   }
 
   private func rejectRequests() {
@@ -257,14 +270,23 @@ package actor ControlPlane {
 
   // MARK: Handover
 
+  /// The indices of the memif ports; nil if `releasePorts` would return nothing.
+  package var portsToHandOver: [String: PortIndex]? {
+    let ports: [String: PortIndex] = dispatcher.containers.memifPorts
+    return ports.isEmpty && dispatcher.underlay.hostTap == nil ? nil : ports
+  }
+
+  /// Stops serving the memif ports that `retire` has kept, and returns them.
+  package func releasePorts() -> HandedPorts { dispatcher.releasePorts() }
+
   /// Releases the store, listening ports and control to the new daemon. Forwarding and DNS
-  /// continue.
-  package func retire() async {
+  /// continue, and with `keepsMemif` so do the memif ports.
+  package func retire(keepsMemif: Bool = false) async {
     rejectRequests()
     isRetired = true
     // Keep the first source, the worker reports, which delivers the neighbours' heartbeats.
     for source in listening.sources.dropFirst() { source.cancel() }
-    dispatcher.retire()
+    dispatcher.retire(keepsMemif: keepsMemif)
     await closeStore()
   }
 

@@ -396,18 +396,30 @@ final class Dispatcher {
   /// Releases exclusive resources to the new daemon.
   ///
   /// Workers, mesh sessions and the DNS server continue with their current state.
-  func retire() {
+  func retire(keepsMemif: Bool) {
     isRetired = true
     declarations.isEnded = true
     listComponents()
     run { peers?.retire(&$0) }
     dependencies.engine.kernelTable?.retire()
-    containers.closeExclusivePorts()
+    containers.closeExclusivePorts(keepsMemif: keepsMemif)
     for port in PortIndex.uplinks.map({ PortIndex($0) }) + [.sockets]
     where dependencies.engine.status(of: port) != nil {
       dependencies.closePort(port)
     }
     vlans.end()
+  }
+
+  /// Closes the memif ports without disconnecting their clients, and returns them with the tap.
+  func releasePorts() -> HandedPorts {
+    var handed = HandedPorts()
+    for (name, port) in containers.memifPorts {
+      handed.memif[name] = dependencies.engine.releaseMemifPort(port)
+    }
+    guard let tap = underlay.hostTap else { return handed }
+    handed.memif[HandedPorts.underlayName] = dependencies.engine.releaseMemifPort(.underlay)
+    handed.tap = tap.release()
+    return handed
   }
 
   func leaveMesh() {
@@ -425,7 +437,9 @@ final class Dispatcher {
   }
 
   /// Shuts down in reverse order. A failed step is logged and does not prevent the others.
-  func stop(keepsAttachments: Bool, keepsHostPair: Bool) {
+  ///
+  /// Returns nothing unless `releasesPorts` is set.
+  func stop(keepsAttachments: Bool, keepsHostPair: Bool, releasesPorts: Bool) -> HandedPorts {
     peers?.sendGoodbye()
     if keepsAttachments { updateClusterNames(isFinal: true) }
     names?.end()
@@ -434,6 +448,7 @@ final class Dispatcher {
     if !keepsAttachments { left += containers.removeAll() }
     secondaryInterfaces.stop(keepsAttachments: keepsAttachments)
     underlay.cancelPortChange()
+    let handed: HandedPorts = releasesPorts ? releasePorts() : HandedPorts()
     left += dependencies.engine.stop(keepsPrograms: keepsAttachments).map { ("a port", "\($0)") }
     vlans.end()
     do { try underlay.end() } catch { left.append(("neighbours", "\(error)")) }
@@ -446,5 +461,6 @@ final class Dispatcher {
     }
     dependencies.logger.info(
       "stopped", metadata: ["attachments": "\(keepsAttachments ? "kept" : "removed")"])
+    return handed
   }
 }

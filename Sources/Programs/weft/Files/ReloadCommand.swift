@@ -3,6 +3,7 @@
 import APIClient
 import ArgumentParser
 import HostAPI
+import StatusAPI
 
 struct ReloadCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -16,7 +17,8 @@ struct ReloadCommand: ParsableCommand {
       attached. If the new weftd cannot start, the old one goes on. Keys that no running host can \
       change, such as ipam.range, are refused.
 
-      What commands have made stays; --dry-run lists it as drift.
+      What commands have made stays; --dry-run lists it as drift. It also warns of each memif \
+      client, guest and route that would be cut off.
 
       EXAMPLES
         weft reload
@@ -48,10 +50,14 @@ struct ReloadCommand: ParsableCommand {
     let before: ReloadProgress = try DaemonPoller(options.daemon, seconds: min(Int(timeout), 3))
       .call(API.reloadProgress)
     let poller = DaemonPoller(options.daemon, seconds: Int(timeout))
+    let losses: [String] = handoverLosses()
+    if !dryRun, !losses.isEmpty, try poller.call(API.planReload).needsHandover {
+      for line in losses { StandardError.write(TerminalSanitiser.line("weft: warning: \(line)")) }
+    }
     var report: ReloadReport = try poller.call(dryRun ? API.planReload : API.reload)
     let isRefused: Bool = !report.errors.isEmpty
     if !isRefused, !dryRun { try complete(&report, poller) }
-    if dryRun { report.warnings += before.pending }
+    if dryRun { report.warnings += before.pending + losses }
     for line in report.warnings.map({ "warning: \($0)" }) + report.errors {
       StandardError.write(TerminalSanitiser.line("weft: \(line)"))
     }
@@ -60,6 +66,15 @@ struct ReloadCommand: ParsableCommand {
     if !report.errors.isEmpty { throw ExitCode.failure }
     if dryRun, report.changed || !before.pending.isEmpty { throw ExitCode(2) }
     if dryRun, !report.drift.isEmpty { throw ExitCode(3) }
+  }
+
+  /// What a handover would cut off because the running daemon is older than this program.
+  private func handoverLosses() -> [String] {
+    let client: APIClient = options.daemon.client
+    guard let status: StatusReport = try? client.call(API.status), !status.handsOverPorts else {
+      return []
+    }
+    return status.handoverLosses(among: (try? client.call(API.listAttachments)) ?? [])
   }
 
   private func complete(_ report: inout ReloadReport, _ poller: DaemonPoller) throws {

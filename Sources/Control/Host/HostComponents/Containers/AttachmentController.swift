@@ -161,10 +161,15 @@ package final class AttachmentController: Component {
     let numbered: [(interface: ContainerInterface, port: PortIndex?)] = listing.attachments.map {
       ($0, known[UInt32($0.hostEndIndex.rawValue)])
     }
-    for (interface, before) in numbered.filter({ $0.port != nil })
-      + numbered.filter({ $0.port == nil })
+    // The old daemon serves its memif ports until the first is opened, so they follow the veths.
+    let others: [(interface: ContainerInterface, port: PortIndex?)] =
+      numbered.filter { $0.port == nil }
+      .map { ($0.interface, dependencies.inherited.indices[$0.interface.hostEnd]) }
+    for (interface, before) in (numbered + others).filter({ $0.port != nil })
+      + others.filter({ $0.port == nil })
     {
-      guard let port = before ?? attachments.freePort else { return }
+      let kept: PortIndex? = before.flatMap { attachments[$0] == nil ? $0 : nil }
+      guard let port = kept ?? attachments.freePort else { return }
       var attachment = ContainerAttachment(interface, at: port)
       if let device = devices.first(where: { $0.path == interface.record.namespacePath }) {
         attachment.device = device
@@ -500,9 +505,11 @@ package final class AttachmentController: Component {
     if let refusal = refusals.removeValue(forKey: port) { throw .host(refusal) }
   }
 
-  /// Closes the ports that two daemons cannot share: all except those with a tc filter.
-  package func closeExclusivePorts() {
+  /// Closes the ports that two daemons cannot share: all except those with a tc filter, and the
+  /// memif ports if `keepsMemif` is set.
+  package func closeExclusivePorts(keepsMemif: Bool) {
     for (port, attachment) in attachments.byPort where attachment.isOpen {
+      if keepsMemif, attachment.memif != nil { continue }
       let hasFilter: Bool =
         attachment.interface.record.isVeth
         && dependencies.engine.status(of: port)?.mode == .segments
@@ -537,6 +544,13 @@ extension AttachmentController {
   package var ports: [PortIndex] { attachments.byPort.keys.sorted { $0.number < $1.number } }
 
   package var all: AttachmentTable { attachments }
+
+  /// The memif ports, by the names of their interfaces on the host.
+  package var memifPorts: [String: PortIndex] {
+    attachments.byPort.reduce(into: [:]) { ports, entry in
+      if entry.value.memif != nil { ports[entry.value.interface.hostEnd] = entry.key }
+    }
+  }
 
   package var problems: [Problem] {
     let all: [String] = attachments.byPort.values.compactMap { one in

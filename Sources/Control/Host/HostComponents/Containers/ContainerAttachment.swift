@@ -130,13 +130,16 @@ package struct ContainerAttachment {
       return try dependencies.openPort(
         port, on: hostEnd, mtu: mtu, choosingModeBy: .present, isRetry: problem != nil, vlan: vlan)
     }
-    let socket: MemifSocket
+    let socket: (listener: MemifSocket, client: MemifConnection?)
     do {
-      socket = try dependencies.host.listen(at: memif, in: interface.record.namespacePath)
+      socket = try dependencies.listenForMemif(
+        at: memif, in: interface.record.namespacePath, named: hostEnd.name)
     } catch {
       throw .host(error)
     }
-    try dependencies.openPort(port, named: hostEnd.name, at: socket, mtu: mtu)
+    try dependencies.openPort(
+      port, named: hostEnd.name, at: socket.listener, mtu: mtu, client: socket.client)
+    dependencies.inherited.finishMemif(named: hostEnd.name)
   }
 
   /// Whether the attachment needs polling.
@@ -165,6 +168,7 @@ package struct ContainerAttachment {
       }
     }
     return dependencies.engine.status(of: port)?.isLinkUp != true
+      && dependencies.inherited.memif(named: interface.hostEnd)?.client == nil
   }
 
   /// Disables inherited offloads if the port uses AF_XDP. The fast path supports them.

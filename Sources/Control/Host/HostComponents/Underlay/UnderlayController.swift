@@ -58,9 +58,14 @@ package final class UnderlayController: Component {
   /// Ensures that no other thread is using the engine, so that it can be stopped.
   package func cancelPortChange() { interface.change?.cancel() }
 
+  /// The host's interface to a memif or DPDK underlay.
+  package var hostTap: Tap? { interface.tap }
+
   /// Releases the managed neighbour entries and the tap. The port must already be closed.
   package func end() throws(HostNetworkError) {
     defer { interface.end() }
+    // A tap's entries end with the tap, or spare the next daemon an ARP request.
+    guard interface.tap == nil else { return }
     try dependencies.host.forgetNeighbours(except: [], on: nil)
   }
 

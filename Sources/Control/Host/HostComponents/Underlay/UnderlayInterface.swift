@@ -45,7 +45,7 @@ struct UnderlayInterface {
   /// Whether the port's BPF program has the current security associations.
   private(set) var areAssociationsInstalled = true
   /// The tap that represents a memif or DPDK underlay to the kernel.
-  private var tap: Tap?
+  private(set) var tap: Tap?
 
   private struct Addresses {
     var prefixes: [UnderlayPrefix] = []
@@ -108,12 +108,14 @@ struct UnderlayInterface {
     try open(found, mayBlock: true, at: now, &outbox)
   }
 
-  /// Creates or recreates the tap of a memif or DPDK underlay.
+  /// Inherits, creates or recreates the tap of a memif or DPDK underlay.
   private mutating func makeTap() throws(HostNetworkError) {
     guard let tapped = settings.tapped, let name = settings.interface else { return }
     tap = nil
-    tap = try dependencies.host.makeTap(
-      Tap.Options(name: name, address: tapped.address, mac: tapped.firstMAC, mtu: tapped.mtu))
+    let options = Tap.Options(
+      name: name, address: tapped.address, mac: tapped.firstMAC, mtu: tapped.mtu)
+    if let released = dependencies.inherited.takeTap() { tap = try Tap.adopt(released, options) }
+    if tap == nil { tap = try dependencies.host.makeTap(options) }
   }
 
   /// Removes the tap and the memif socket after the port has been closed.
@@ -243,15 +245,16 @@ struct UnderlayInterface {
     on found: Link, mayBlock: Bool, at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
     let queues: QueueCounts
-    let socket: MemifSocket?
+    let memif: (listener: MemifSocket, client: MemifConnection?)?
     do throws(HostNetworkError) {
       queues = try dependencies.host.queues(of: found)
-      socket = try (settings.tapped?.socket).map { (path) throws(HostNetworkError) in
-        try dependencies.host.listen(at: path, in: nil)
+      memif = try (settings.tapped?.socket).map { (path) throws(HostNetworkError) in
+        try dependencies.listenForMemif(at: path, in: nil, named: HandedPorts.underlayName)
       }
     } catch {
       throw .host(error)
     }
+    let socket: MemifSocket? = memif?.listener
     defer { withExtendedLifetime(socket) {} }
     var request = PortRequest(
       port: .underlay, kind: .underlay, interface: found.name,
@@ -267,6 +270,7 @@ struct UnderlayInterface {
       request.driver = .dpdk(port)
     }
     if settings.tapped != nil { (request.interfaceIndex, request.tap) = (0, tap?.descriptor) }
+    request.memifClient = memif?.client
     guard mayBlock else {
       change = PortChange(opening: found, &outbox) {
         [engine = dependencies.engine, request] () throws(EngineFailure) in
@@ -285,6 +289,9 @@ struct UnderlayInterface {
     if let failure {
       if failure.mayFollowAttach { backoff.begin(at: now.seconds) }
       throw .engine(failure)
+    }
+    if settings.tapped?.socket != nil {
+      dependencies.inherited.finishMemif(named: HandedPorts.underlayName)
     }
     link = try withOwnMAC(found)
     refusal = OpenFailure()

@@ -8,6 +8,7 @@ internal import XDP
 //
 // `MemifServer` is the port's control thread. `MemifSession` runs a client's handshake of
 // `MemifMessage`s and builds its `MemifMemory`. `MemifQueue` is a worker's pair of `MemifRing`s.
+// `MemifTranscript` keeps the handshake for the next daemon.
 
 /// A memif port in server mode. The link is down while no client is connected.
 final class MemifDevice: PortDevice {
@@ -34,6 +35,9 @@ final class MemifDevice: PortDevice {
 
   /// Does nothing, because the workers receive all traffic.
   func setSecurityAssociations(_ associations: Set<InboundSAIdentifier>) throws(EngineFailure) {}
+
+  /// Stops serving, and returns the sockets and the client. The port must be closed afterwards.
+  func release() -> ReleasedMemifPort { server.release() }
 
   func close(keepsProgram: Bool) -> [EngineFailure] {
     server.stop()

@@ -62,6 +62,13 @@ final class MemifMemory: @unchecked Sendable {
   /// Whether an access to the client's memory hit a missing page.
   var isLost: Bool { unsafe mapped.indices.contains { unsafe cmemif_is_lost(&mapped[$0]) } }
 
+  /// Continues each ring where another server has stopped, which may have owed an interrupt.
+  func resumeRings() {
+    for index in fromClient.indices { fromClient[index].resume() }
+    for index in toClient.indices { toClient[index].resume() }
+    for ring in toClient where ring.wantsInterrupts { cmemif_interrupt(ring.event) }
+  }
+
   /// Maps the next region. The caller keeps ownership of `file`.
   func addRegion(_ index: Int, length wanted: UInt64, file: CInt) throws(MemifProtocolError) {
     guard unsafe index == mapped.count, index < MemifLimits.regionCount else {

@@ -10,7 +10,7 @@ internal import CLinux
 ///
 /// In both directions the client advances the head and the server the tail. Descriptors between
 /// them are received frames or empty buffers. Indices wrap at 2¹⁶. The tail is stored locally and
-/// never read back.
+/// read back only by `resume()`.
 ///
 /// Proof of safety: `base` has `length(order:)` bytes, 16-byte aligned, for the lifetime of the
 /// `MemifMemory`, which every queue owner retains. Indices are masked.
@@ -49,6 +49,13 @@ struct MemifRing: BitwiseCopyable {
     unsafe self.base = base
     indexMask = UInt16(1 << order - 1)
     self.event = event
+  }
+
+  /// Continues at the tail that another server has published. Any value is safe, because `refresh`
+  /// checks the head against it.
+  mutating func resume() {
+    tail = unsafe cmemif_load_16(base + 64)
+    head = tail
   }
 
   /// Whether the ring starts with the memif magic number.

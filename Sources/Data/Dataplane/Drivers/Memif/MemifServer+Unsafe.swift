@@ -19,6 +19,26 @@ final class MemifServer: Sendable {
     /// The file descriptor of the client's control socket.
     let connection: CInt
     var session: MemifSession
+    let transcript = MemifTranscript()
+
+    /// Returns the reply, or nil if the client disconnects. The caller keeps the descriptor.
+    mutating func handle(
+      _ received: MemifConnection.Message
+    ) throws(MemifProtocolError) -> MemifReply? {
+      let message = try MemifMessage(received.bytes)
+      let reply: MemifReply? = try session.handle(message, descriptor: received.descriptor)
+      try transcript.record(received, as: message)
+      return reply
+    }
+  }
+
+  /// What passes between the thread and its owner at the start and the end of a handover.
+  private struct Handover {
+    var inherited: Client?
+    /// Why `inherited` must be disconnected.
+    var refusal: MemifProtocolError?
+    var isReleasing: Bool = false
+    var released: MemifConnection?
   }
 
   struct LinkStatus {
@@ -30,6 +50,7 @@ final class MemifServer: Sendable {
   }
 
   let condition: Lock<LinkStatus> = Lock(LinkStatus())
+  private let handover: Lock<Handover> = Lock(Handover())
   private let port: OpenPort
   private let listener: CInt
   private let stopEventFD: CInt
@@ -47,6 +68,7 @@ final class MemifServer: Sendable {
     guard failure >= 0 else { throw .event(number: -failure) }
     guard listener >= 0 else { throw .descriptor(of: "the socket of memif", number: errno) }
     _ = fcntl(listener, F_SETFL, fcntl(listener, F_GETFL) | O_NONBLOCK)
+    if let connection = port.request.memifClient { adopt(connection) }
     var started: UInt64 = 0
     let context = unsafe Unmanaged.passRetained(self).toOpaque()
     let result = unsafe clinux_start_thread(
@@ -58,6 +80,7 @@ final class MemifServer: Sendable {
     guard result == 0 else {
       unsafe Unmanaged<MemifServer>.fromOpaque(context).release()
       close(listener)
+      if let client = handover.withLock({ $0.inherited.take() }) { close(client.connection) }
       throw .thread(for: port.request.interface, number: -result)
     }
     pthread_detach(pthread_t(started))
@@ -73,8 +96,62 @@ final class MemifServer: Sendable {
     _ = Self.wait(for: [threadExitEventFD], milliseconds: 2000)
   }
 
-  private func run() {
+  /// Like `stop()`, but the client notices nothing and is returned with the listening socket.
+  func release() -> ReleasedMemifPort {
+    let copy: CInt = fcntl(listener, F_DUPFD_CLOEXEC, 0)
+    handover.withLock { $0.isReleasing = true }
+    stop()
+    return handover.withLock { handover in
+      handover.isReleasing = false
+      return ReleasedMemifPort(listener: copy < 0 ? nil : copy, client: handover.released.take())
+    }
+  }
+
+  /// Replays the handshake of another server's client, with all the checks of a new client.
+  ///
+  /// Runs before the thread starts, so that the link is up when the port is open. The thread
+  /// disconnects a client that fails, because closing its socket can block.
+  private func adopt(_ inherited: MemifConnection) {
     var client: Client?
+    do throws(MemifProtocolError) {
+      let session = try MemifSession(interface: port.request.interface)
+      let connection: CInt = fcntl(inherited.socket, F_DUPFD_CLOEXEC, 0)
+      guard connection >= 0 else { throw MemifProtocolError("weftd has too many open files") }
+      client = Client(connection: connection, session: session)
+      for message in inherited.handshake where try client?.handle(message) == nil {
+        throw MemifProtocolError("a DISCONNECT within the handshake")
+      }
+      if let session = client?.session, session.isConnected {
+        session.memory.resumeRings()
+        try start(session)
+      }
+    } catch {
+      handover.withLock { $0.refusal = error }
+      recordEnd(error)
+    }
+    handover.withLock { $0.inherited = client }
+  }
+
+  /// Passes the client to `release()`, if that is waiting and the client has done no harm.
+  private func handOver(_ client: inout Client?) {
+    guard let kept: Client = client, handover.withLock({ $0.isReleasing }) else { return }
+    // The workers publish their positions before they give up the queues.
+    try? port.takeLinkDown()
+    guard port.removeQueues().isEmpty else { return }
+    guard Self.wait(for: [kept.session.memory.disconnectEvent], milliseconds: 0) == [false] else {
+      return end(&client, kept.session.problem)
+    }
+    handover.withLock { handover in
+      guard handover.isReleasing else { return }
+      handover.released = MemifConnection(
+        socket: kept.connection, handshake: kept.transcript.take())
+      client = nil
+    }
+  }
+
+  private func run() {
+    var client: Client? = handover.withLock { $0.inherited.take() }
+    if let refusal = handover.withLock({ $0.refusal }) { end(&client, refusal) }
     defer {
       close(listener)
       signal(threadExitEventFD)
@@ -84,7 +161,10 @@ final class MemifServer: Sendable {
         stopEventFD, client?.session.memory.disconnectEvent, client?.connection, listener,
       ]
       let ready = Self.wait(for: watched.map { $0 ?? -1 })
-      if ready[0] { return end(&client, MemifProtocolError("the port is closed")) }
+      if ready[0] {
+        handOver(&client)
+        return end(&client, MemifProtocolError("the port is closed"))
+      }
       if ready[1] {
         end(&client, client?.session.problem)
       } else if ready[2] {
@@ -139,8 +219,9 @@ final class MemifServer: Sendable {
         throw MemifProtocolError("a message of more than 128 bytes")
       }
       guard length > 0 else { return end(&client, nil) }
-      let message = try MemifMessage(Array(bytes.prefix(Int(length))))
-      let reply = try client?.session.handle(message, descriptor: descriptor < 0 ? nil : descriptor)
+      let message = MemifConnection.Message(
+        bytes: Array(bytes.prefix(Int(length))), descriptor: descriptor < 0 ? nil : descriptor)
+      let reply: MemifReply? = try client?.handle(message)
       guard let reply, let session = client?.session else { return end(&client, nil) }
       if session.isConnected { try start(session) }
       Self.send(reply, to: connection)
@@ -169,13 +250,15 @@ final class MemifServer: Sendable {
       try? port.takeLinkDown()
       _ = port.removeQueues()
     }
-    let fate: String = refusal.map { "was cut off: \($0.sentence)" } ?? "left"
     // Ignore connections that only probe the socket.
-    if refusal != nil || ended.session.name != nil {
-      condition.withLock { $0 = LinkStatus(sentence: "waiting for a client; the last one \(fate)") }
-    }
+    if refusal != nil || ended.session.name != nil { recordEnd(refusal) }
     Self.refuse(ended.connection, refusal)
     pause()
+  }
+
+  private func recordEnd(_ refusal: MemifProtocolError?) {
+    let fate: String = refusal.map { "was cut off: \($0.sentence)" } ?? "left"
+    condition.withLock { $0 = LinkStatus(sentence: "waiting for a client; the last one \(fate)") }
   }
 
   private static func refuse(_ connection: CInt, _ refusal: MemifProtocolError?) {

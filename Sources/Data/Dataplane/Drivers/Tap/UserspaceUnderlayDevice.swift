@@ -9,7 +9,7 @@ internal import Inet
 /// Non-overlay traffic goes to the TAP device, and the host's output leaves through the underlay.
 /// Routing, ARP, mesh TCP and the firewall therefore work as on any interface.
 final class UserspaceUnderlayDevice: PortDevice {
-  private let underlay: any PortDevice
+  let underlay: any PortDevice
   private let tap: OpenPort
   private let addresses: OverlayAddressTable
 
