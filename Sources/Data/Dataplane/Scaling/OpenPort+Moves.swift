@@ -119,7 +119,8 @@ private struct QueueMove {
   func freeDonorSlot() {
     donor.channels.ports.empty(queue.slot)
     if queue.owner.capabilities.keepsChunks {
-      _ = try? donor.post(WorkerCommand(.reclaimQueue, slot: queue.slot))
+      // The next move would take a donor with an open command for unresponsive.
+      try? donor.command(WorkerCommand(.reclaimQueue, slot: queue.slot))
     }
     donor.giveSlot(queue.slot)
   }
