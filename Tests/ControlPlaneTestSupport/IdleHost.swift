@@ -30,6 +30,7 @@ extension IdleHost {
   package func queues(of link: Link) throws(HostNetworkError) -> QueueCounts {
     QueueCounts(receive: 1, transmit: 1)
   }
+  package func shapers() throws(HostNetworkError) -> [InterfaceIndex: String] { [:] }
   package func setAltName(
     _ name: String, isGiven: Bool, of index: InterfaceIndex
   ) throws(HostNetworkError) {}

@@ -190,6 +190,24 @@ extension RealHosts {
       }
     }
 
+    @Test(.timeLimit(minutes), arguments: ["automatic", "engine"])
+    func bypassedShapersAndJoinedVNIsAreProblems(datapath: String) throws {
+      try Testbed.run(containers: 1, datapath: datapath) { bed in
+        let hostEnd = try #require(bed.a.attachments().first).host_interface
+        for name in ["eth0", hostEnd] {
+          try bed.a.namespace.run("tc qdisc add dev \(name) root handle 1: pfifo")
+          try expectNoProblem(bed.a)
+          try bed.a.namespace.run(
+            "tc qdisc replace dev \(name) root tbf rate 1gbit burst 1m limit 1m")
+          let problems = try bed.a.status().problems.filter { $0.contains("tbf qdisc of \(name)") }
+          #expect(problems.count == (datapath == "engine" ? 1 : 0))
+          try bed.a.namespace.run("tc qdisc delete dev \(name) root")
+        }
+        try bed.a.reload { $0 + "[[vtep]]\naddress = \"192.0.2.9\"\nvni = 43\n" }
+        #expect(try bed.a.status().problems.contains { $0.contains("42, 43 are one network") })
+      }
+    }
+
     @Test(.timeLimit(minutes)) func queuesThatAreAddedAreServed() throws {
       try Testbed.run(containers: 1, datapath: "engine") { bed in
         let (one, other) = (bed.containersOfA[0], bed.containersOfB[0])

@@ -80,6 +80,7 @@ extension MachineFacts {
     underlayAddresses = machine.underlayAddresses
     for link in machine.links {
       for name in link.otherNames { otherNames[name] = link.name }
+      shapers[link.name] = machine.shapers[link.index]
       blockers[link.name] = UnderlayModeSelector.blocker(toXDPOn: link, isGeneric: true)
       nativeBlockers[link.name] = UnderlayModeSelector.blocker(toXDPOn: link, isGeneric: false)
       let master = link.masterIndex.flatMap { masters[$0] }

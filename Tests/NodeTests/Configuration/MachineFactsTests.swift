@@ -20,6 +20,32 @@ import Testing
     #expect(mistakes(in: completeFile, against: machine) == [])
   }
 
+  @Test(arguments: [
+    ("[underlay]\nmode = 'xdp'", true), ("datapath = 'engine'\n[underlay]", true),
+    ("[underlay]", false), ("datapath = 'engine'\n[underlay]\nmode = 'socket'", false),
+  ])
+  func shaperThatAFXDPBypassesGetsARemark(start: String, isBypassed: Bool) throws {
+    var shaped = machine
+    shaped.shapers = ["wan": "tbf"]
+    let configuration = try Configuration.parse(text: start + "\ninterface = 'wan'", file: "x.toml")
+    for facts in [machine, shaped] {
+      var issues = ConfigurationIssueCollector(sources: configuration.sources)
+      configuration.check(against: facts, into: &issues)
+      let remarks = issues.remarks.filter { $0.message.contains("bypasses the tbf qdisc") }
+      #expect(remarks.count == (isBypassed && facts == shaped ? 1 : 0) && issues.errors() == nil)
+    }
+  }
+
+  @Test(arguments: [1, 2]) func endpointsWithDifferentVNIsGetARemark(vni: Int) {
+    var files = ConfigurationFiles(named: "x.toml")
+    let text = "[underlay]\n" + endpoint + "[[vtep]]\naddress = '192.0.2.8'\nvni = \(vni)\n"
+    files.add("x.toml", text: text, as: .toml)
+    let issues = Configuration.issues(in: files, isFragment: false)
+    #expect(issues.map(\.line) == (vni == 1 ? [] : [7]))
+    #expect(
+      issues.allSatisfy { $0.weight == .remark && $0.message.contains("1, 2 are one network") })
+  }
+
   @Test func missingCoresAndInterfacesAreToldWithTheirLines() throws {
     let text = """
       [workers]

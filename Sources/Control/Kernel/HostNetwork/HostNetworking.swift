@@ -20,6 +20,8 @@ package protocol HostNetworking: Sendable {
   func addresses(of index: InterfaceIndex?) throws(HostNetworkError) -> [IPv4Prefix]
   /// Returns an interface's active queue counts.
   func queues(of link: Link) throws(HostNetworkError) -> QueueCounts
+  /// Returns the kind of each interface's shaping qdisc; see `NetlinkSocket.shapers()`.
+  func shapers() throws(HostNetworkError) -> [InterfaceIndex: String]
   /// Adds or removes an altname. Idempotent, and succeeds if the interface is gone.
   func setAltName(
     _ name: String, isGiven: Bool, of index: InterfaceIndex) throws(HostNetworkError)
@@ -252,6 +254,10 @@ package final class KernelHost: HostNetworking {
 
   package func queues(of link: Link) throws(HostNetworkError) -> QueueCounts {
     try queueCounter.counts(of: link)
+  }
+
+  package func shapers() throws(HostNetworkError) -> [InterfaceIndex: String] {
+    try asking { (netlink) throws(HostNetworkError) in try netlink.shapers() }
   }
 
   package func setAltName(

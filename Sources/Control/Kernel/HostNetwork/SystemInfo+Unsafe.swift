@@ -22,6 +22,8 @@ package struct SystemInfo: Sendable {
   package let routes: [IPv4Prefix]
   /// The host's unconnected UDP sockets; empty if they cannot be listed.
   package let udpReceivers: [SocketAddress]
+  /// The kind of each interface's shaping qdisc; empty if the qdiscs cannot be listed.
+  package let shapers: [InterfaceIndex: String]
   private let receiveQueueCounts: [String: Int]
 
   package init() throws(HostNetworkError) {
@@ -53,6 +55,7 @@ package struct SystemInfo: Sendable {
         && (overlay == nil || route.outInterface != overlay)
     }.map(\.destination)
     udpReceivers = (try? BoundUDPSocket.all()) ?? []
+    shapers = (try? netlink.shapers()) ?? [:]
   }
 
   /// Returns an interface's RX queue count, or nil if it does not exist.

@@ -17,7 +17,7 @@ package final class VTEPSchema: SectionSchema {
 
   package let vni: Setting<UInt32?> = Setting(
     required: "vni", .integer(1...16_777_215),
-    help: "The VXLAN network identifier, the same at both ends.")
+    help: "The VXLAN network identifier, the same at both ends. VNIs do not separate networks.")
 
   package let port: Setting<UInt16> = Setting(
     "port", .integer(1...65535), default: 4789,
@@ -35,6 +35,17 @@ extension Configuration {
       self.address = address
       self.network = network
       self.port = port
+    }
+
+    /// Returns nil if all endpoints have the same VNI.
+    package static func joinedNetworksWarning(_ all: [VTEP]) -> String? {
+      let numbers: [UInt32] = Set(all.map(\.network.bits)).sorted()
+      guard numbers.count > 1 else { return nil }
+      let shown: String = numbers.prefix(4).map(String.init).joined(separator: ", ")
+      let more: String = numbers.count > 4 ? " and \(numbers.count - 4) more" : ""
+      return
+        "the VNIs \(shown)\(more) are one network on this host, so the machines of each VNI reach "
+        + "all containers; use one VNI, and separate tenants by subnets or policies"
     }
   }
 
@@ -56,5 +67,9 @@ extension Configuration {
       }
       vteps.append(VTEP(address: address, network: VirtualNetwork(bits: vni), port: section.port))
     }
+    guard let warning: String = VTEP.joinedNetworksWarning(vteps) else { return }
+    let other = sections.first { $0.vni != nil && $0.vni != vteps.first?.network.bits }
+    issues.add(
+      line: other?.line(of: \.vni), key: "vtep.vni", warning, accepted: "", weight: .remark)
   }
 }

@@ -67,6 +67,7 @@ extension Dispatcher {
     report.add(problems + loads.problems(scaling))
     report.add(vlans.problems + (dependencies.engine.kernelTable?.problems ?? []))
     report.add(tables.problems { place(at: $0) })
+    report.add(endpoints.problems + shaperProblems(of: report.ports))
     report.datapath = DatapathReport(
       options.config, hasTCPrograms: dependencies.engine.kernelTable != nil,
       underlay: underlayReport, workers: report.workers)

@@ -25,6 +25,8 @@ package struct MachineFacts: Equatable, Sendable {
   package var blockers: [String: String] = [:]
   /// Likewise for native mode.
   package var nativeBlockers: [String: String] = [:]
+  /// The kind of the qdisc that shapes an interface, by interface name.
+  package var shapers: [String: String] = [:]
   /// Route destinations, excluding the default route and routes through the overlay.
   package var routes: [IPv4Prefix] = []
 
@@ -140,6 +142,13 @@ extension Configuration {
       add(
         "\(blocker), on which native AF_XDP receives nothing",
         accepted: "a NIC, or this interface without underlay.mode and underlay.xdp")
+    }
+    let mayUseXDP: Bool =
+      self.underlay.mode == .xdp || self.underlay.mode == .automatic && self.datapath == .engine
+    if mayUseXDP, machine.blockers[interface] == nil, let kind = machine.shapers[interface] {
+      add(
+        "AF_XDP bypasses the \(kind) qdisc of \(SafeQuoting.text(name)), which therefore does not "
+          + "limit the overlay's traffic", accepted: "", .remark)
     }
     guard machine.underlayAddresses[interface, default: []].isEmpty else { return }
     if let owner = machine.owners[interface] {

@@ -16,6 +16,8 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case ipv6Disabled = "ipv6_disabled"
   case portNotAttached = "port_not_attached"
   case vlanUnusable = "vlan_unusable"
+  case vnisJoined = "vnis_joined"
+  case shaperBypassed = "shaper_bypassed"
   case macDuplicated = "mac_duplicated"
   case firewallFailed = "firewall_failed"
   case firewallBlocked = "firewall_blocked"

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
 internal import Config
 internal import HostNetwork
@@ -94,6 +95,12 @@ package final class VTEPController: Component {
 
 extension VTEPController {
   package var isEmpty: Bool { endpoints.isEmpty }
+
+  package var problems: [Problem] {
+    Problem.present([
+      .vnisJoined: Configuration.VTEP.joinedNetworksWarning(endpoints.map(\.options))
+    ])
+  }
 
   /// Returns the status of each VTEP. `underlay` is the interface name for direct paths.
   package func reports(underlay: String) -> [VTEPReport] {
