@@ -26,7 +26,7 @@ static __always_inline int may_send(const struct cprograms_guard* guard,
     return 0;
   if (!guard->station)
     return 1;
-  if (guard->station != frames->source)
+  if (guard->station != frames->source || frames->is_dhcp)
     return 0;
   if (!frames->is_ipv6)
     return matches(&guard->addresses, frames->sender, ~0ull);

@@ -21,6 +21,8 @@ struct segments {
   __u8 is_ipv6 : 1;
   /// An ICMPv6 echo request or reply.
   __u8 is_echo : 1;
+  /// UDP to a port of DHCP or DHCPv6.
+  __u8 is_dhcp : 1;
   /// DSCP and ECN.
   __u8 traffic_class;
   /// The IP protocol or IPv6 next header.
@@ -141,6 +143,11 @@ __attribute__((noinline)) enum shape measure(struct __sk_buff* buffer, __u32 sta
   } else if (size) {
     // A non-TCP GSO packet may be a nested tunnel, whose header length is unknown.
     return SHAPE_OTHER;
+  } else if (protocol == IPPROTO_UDP) {
+    __u16 port;
+    if (load(buffer, start + headers + 2, &port, sizeof port))
+      return SHAPE_OTHER;
+    found->is_dhcp = (__u16)(bpf_ntohs(port) - (found->is_ipv6 ? 546 : 67)) < 2;
   }
   if (size && length > headers + size) {
     found->count = (length - headers + size - 1) / size;

@@ -18,7 +18,7 @@ struct IsolateTests {
     1: ["10.40.1.1/24"], 2: ["10.40.2.2/24"], 3: ["10.40.1.3/24", "10.40.2.3/24"],
   ]
 
-  private static func bridge() throws -> MemorySwitch {
+  static func bridge(prefix: ContainerIPv6Prefix? = nil) throws -> MemorySwitch {
     var options = MemorySwitch.Options()
     (options.stationPortCount, options.endpointCount) = (5, 1)
     let bridge = try MemorySwitch(options)
@@ -30,12 +30,13 @@ struct IsolateTests {
     rules.subnets = [try #require(IPv4Prefix("10.32.0.0/12"))]
     rules.ipv6Prefixes = [try #require(IPv6Subnet("fd00:1::/32"))]
     (rules.etherTypes, rules.gateway) = ([0x88F7], port(0))
+    rules.prefix = prefix
     bridge.model.setIsolation(rules)
     for number in 0..<5 { bridge.learn(number, at: behind(port: number)) }
     return bridge
   }
 
-  private static func from(_ station: Int, _ address: String, to other: Int = 4) -> FrameBuilder {
+  static func from(_ station: Int, _ address: String, to other: Int = 4) -> FrameBuilder {
     FrameBuilder(
       sourceMAC: stationMAC(station), destinationMAC: stationMAC(other),
       source: IPv4Address(address) ?? IPv4Address(bits: 1))
@@ -53,11 +54,11 @@ struct IsolateTests {
     #expect(try bridge.account.dropped(.addressSpoofed) == 1)
   }
 
-  private static func changed(_ frame: [UInt8], at place: Int, _ bytes: [UInt8]) -> [UInt8] {
+  static func changed(_ frame: [UInt8], at place: Int, _ bytes: [UInt8]) -> [UInt8] {
     Array(frame[..<place]) + bytes + frame[(place + bytes.count)...]
   }
 
-  private static func tagged(_ frame: [UInt8], times: Int = 1) -> [UInt8] {
+  static func tagged(_ frame: [UInt8], times: Int = 1) -> [UInt8] {
     Array(frame[..<12]) + (0..<times).flatMap { _ in [0x81, 0, 0xA0, 0] } + frame[12...]
   }
 

@@ -174,6 +174,7 @@ struct Traffic {
       sender: from, builder: Site.builder(from: from, to: to),
       transport: any(of: [6, 6, 6, 6, 17, 17, 17, 1, 132]),
       ports: (UInt16(40_000 + random.number(below: 16)), any(of: [53, 80, 80, 8080, 9000])))
+    if flow.transport == 17, chance(25) { flow.ports.destination = any(of: [67, 68, 546, 547]) }
     if chance(25) {
       flow.builder.destination = Self.service
       flow.builder.destinationMAC = FilterTables.frontendMAC

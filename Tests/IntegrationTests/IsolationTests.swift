@@ -30,6 +30,7 @@ extension RealHosts {
         try a1.pingEventually(a2)
         try b1.pingEventually(b2)
         try failOver(bed, seenBy: a1)
+        try expectLease(for: a1, in: bed)
         let carried = try one.status().fast_path?.carried
         let victim = try b2.startPings(b1, every: "0.01")
         for (other, host) in [(b1, one), (b2, two)] {
@@ -120,6 +121,22 @@ extension RealHosts {
       #expect(try !reaches(one, other))
       try host.askMesh("expose", a, b)
       #expect(try !reaches(one, other))
+    }
+
+    /// Expects a DHCP server on the other host to give an isolated container its address.
+    private func expectLease(for client: TestContainer, in bed: MeshBed) throws {
+      let host = bed.hosts[1]
+      let server = try bed.attachByItself(12, to: host, "--no-isolation", a)
+      let settings = [
+        "interface ethwe", "start 10.40.1.251", "end 10.40.1.252", "lease_file /dev/null",
+        "static_lease \(try mac(client)) \(client.address)\n",
+      ]
+      let file = try host.writeConfig(settings.joined(separator: "\n"), name: "udhcpd.conf")
+      let process = try server.namespace.start(words("busybox udhcpd -f -a 1 \(file)"))
+      defer { process.stop() }
+      let asking = words("busybox udhcpc -fnq -i ethwe -t 30 -T 1 -s /bin/true")
+      let outcome = try attempt(client.namespace.command(asking))
+      #expect("\(outcome)".contains("lease of \(client.address) "))
     }
 
     /// Checks VRRP failover of an unallocated address between two containers exempt from isolation.

@@ -28,8 +28,9 @@ public enum IsolateStage {
       let frame = batch.frames[row]
       if batch.sourceKeys[row] != own.station {
         batch.verdicts[row] = .drop(.macSpoofed)
-      } else if !isIPv4(frame, memory, from: address, mask: .max) {
-        if let reason = rejectionReason(to: memory.bytes(of: frame), own, snapshot) {
+      } else if !isPlainIPv4(frame, memory, from: address) {
+        let isGSO: Bool = batch.isGSO
+        if let reason = rejectionReason(to: memory.bytes(of: frame), isGSO: isGSO, own, snapshot) {
           batch.verdicts[row] = .drop(reason)
         } else {
           selectARPSender(of: frame, among: own.addresses, &memory, snapshot)
@@ -120,6 +121,9 @@ public enum IsolateStage {
     }
     let place = start &+ (type == ipv4 ? 12 : 14)
     guard type == ipv4 || type == arp, place &+ 4 <= bytes.count else { return true }
+    if type == ipv4, isRequestWithoutAddress(bytes.extracting(droppingFirst: start)) {
+      return false
+    }
     return snapshot.isNear(bytes.loadUInt32(at: place), to: own)
       || type == ipv4 && GroupMessage(ipv4: bytes, at: start) == .query
   }
@@ -137,6 +141,17 @@ public enum IsolateStage {
     let type = UInt16(truncatingIfNeeded: memory.word(of: frame, at: 12))
     let source = UInt32(truncatingIfNeeded: memory.word(of: frame, at: 26))
     return type == ipv4.byteSwapped && (source ^ address) & mask == 0
+  }
+
+  /// Returns whether a frame is untagged IPv4 from a byte-swapped address, and cannot be DHCP.
+  @inline(__always)
+  private static func isPlainIPv4(
+    _ frame: Frame, _ memory: borrowing FrameMemory, from address: UInt32
+  ) -> Bool {
+    // The EtherType, and a header without options.
+    frame.length >= 44 && memory.word(of: frame, at: 12) & 0xFF_FFFF == 0x45_0008
+      && UInt32(truncatingIfNeeded: memory.word(of: frame, at: 26)) == address
+      && !isDHCP(swappedPort: UInt16(truncatingIfNeeded: memory.word(of: frame, at: 36)))
   }
 
   /// Returns the EtherType and payload offset after up to two VLAN 0 tags, or nil if there are
@@ -157,14 +172,15 @@ public enum IsolateStage {
   /// Checks a frame whose source MAC is valid. Returns nil if the container may send it.
   @inline(never)
   private static func rejectionReason(
-    to bytes: Span<UInt8>, _ own: PortIsolation, _ snapshot: ForwardingSnapshot
+    to bytes: Span<UInt8>, isGSO: Bool, _ own: PortIsolation, _ snapshot: ForwardingSnapshot
   ) -> DropReason? {
+    let link = LinkDetails(receiver: bytes.loadMACAddress(at: 0), isGSO: isGSO)
     guard let (type, start) = payload(of: bytes) else { return .etherTypeRefused }
     let packet = bytes.extracting(droppingFirst: start)
     switch type {
     case ipv4:
       guard packet.count >= 20 else { return .addressSpoofed }
-      return snapshot.has(packet.loadUInt32(at: 12), own.addresses) ? nil : .addressSpoofed
+      return rejectionReason(toIPv4: packet, link, own, snapshot)
     case arp:
       guard packet.count >= 28, packet.loadUInt32(at: 2) == 0x0800_0604 else {
         return .addressSpoofed
@@ -175,7 +191,7 @@ public enum IsolateStage {
       // An ARP probe has a zero sender address (RFC 5227, section 2.1.1).
       let sender = packet.loadUInt32(at: 14)
       return sender == 0 || snapshot.has(sender, own.addresses) ? nil : .addressSpoofed
-    case ipv6: return rejectionReason(toIPv6: packet, own, snapshot)
+    case ipv6: return rejectionReason(toIPv6: packet, link, own, snapshot)
     default:
       return snapshot.matches(UInt64(type), snapshot.isolationParameters.etherTypes)
         ? nil : .etherTypeRefused
@@ -212,12 +228,13 @@ extension ForwardingSnapshot {
 }
 
 // An address in the cluster prefix or of `OnLinkIPv6` is checked as its embedded IPv4 address.
-// Other link-local addresses belong to no subnet and may be used only for neighbour discovery and
-// MLD.
+// Other link-local addresses belong to no subnet and may be used only for neighbour discovery, MLD
+// and DHCPv6.
 extension IsolateStage {
   /// Returns nil if the container may send this IPv6 packet.
   static func rejectionReason(
-    toIPv6 bytes: Span<UInt8>, _ own: PortIsolation, _ snapshot: ForwardingSnapshot
+    toIPv6 bytes: Span<UInt8>, _ link: LinkDetails, _ own: PortIsolation,
+    _ snapshot: ForwardingSnapshot
   ) -> DropReason? {
     guard let packet = IPv6HeaderChain(bytes, at: 0) else { return .addressSpoofed }
     // Duplicate address detection multicasts from the unspecified address (RFC 4862, section
@@ -225,6 +242,7 @@ extension IsolateStage {
     let isAsking: Bool = packet.source == .unspecified && packet.destination.isMulticast
     guard isAsking || isOwn(packet.source, own, snapshot) else { return .addressSpoofed }
     if leavesLink(packet, snapshot), NDPMessage(packet, in: bytes) == nil { return .addressSpoofed }
+    if posesAsServer(packet, in: bytes, link, snapshot) { return .addressSpoofed }
     guard packet.transport == 58, !packet.isLater else { return nil }
     // Containers may not send router advertisements or redirects.
     guard let type: UInt8 = packet.messageType(in: bytes), type != 134, type != 137 else {
@@ -264,15 +282,16 @@ extension IsolateStage {
     if let short = owner(of: source, snapshot) { return snapshot.isNear(short.bits, to: own) }
     if source.isUnicast { return true }
     guard let packet = IPv6HeaderChain(bytes, at: 0) else { return false }
-    if GroupMessage(packet, in: bytes) == .query { return true }
+    if GroupMessage(packet, in: bytes) == .query || isServerAnswer(packet, in: bytes) {
+      return true
+    }
     guard let message = NDPMessage(packet, in: bytes), message.isSolicitation,
       let sought: IPv4Address = owner(of: message.target, snapshot)
     else { return false }
     return snapshot.has(sought.bits, own.addresses)
   }
 
-  private static func owner(of address: IPv6Address, _ snapshot: ForwardingSnapshot) -> IPv4Address?
-  {
+  static func owner(of address: IPv6Address, _ snapshot: ForwardingSnapshot) -> IPv4Address? {
     guard let prefix: ContainerIPv6Prefix = snapshot.isolationParameters.prefix else { return nil }
     return prefix.embedded(in: address) ?? OnLinkIPv6.owner(of: address)
   }
