@@ -203,6 +203,29 @@ import Testing
     }
   }
 
+  @Test func dropsAreCountedForTheirPortAndNotForItsSuccessor() throws {
+    let bench = try Bench(portCount: 2, workerCount: 2)
+    let sender = try bench.connect(0)
+    sender.send(frame(from: 10, to: 11))
+    #expect(bench.eventually { bench.status(1)?.transmitDrops[.linkDown] == 1 })
+    let stalled = try bench.connect(1)
+    for count in 2...300 {
+      sender.send(frame(from: 10, to: 11))
+      try #require(bench.eventually { bench.account.received == count })
+    }
+    let drops = try #require(bench.status(1)?.transmitDrops)
+    #expect(drops[.ringFull] > 0 && drops[.ringFull] == bench.dropped(.transmitRingFull))
+    #expect(bench.status(0)?.transmitDrops == TransmitDrops() && bench.account.isBalanced)
+    let request = try #require(bench.engine.device(of: port(1))).port.request
+    withExtendedLifetime(stalled) { #expect(bench.engine.closePort(port(1)).isEmpty) }
+    try bench.engine.openPort(request)
+    #expect(bench.status(1)?.transmitDrops == TransmitDrops())
+    for cause in TransmitDrops.Cause.allCases {
+      #expect(TransmitDrops.Cause(cause.reason) == cause)
+    }
+    #expect(TransmitDrops.Cause.count == TransmitDrops.Cause.allCases.count)
+  }
+
   @Test func sleepingWorkerAsksForInterrupts() throws {
     let bench = try Bench(portCount: 2)
     let (sender, receiver) = (try bench.connect(0), try bench.connect(1))

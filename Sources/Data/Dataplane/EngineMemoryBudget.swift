@@ -187,6 +187,7 @@ extension MemoryBudget.Process {
     let words =
       CounterBlock.wordCount(for: WorkerCounter.blockCount) + CounterBlock.wordCount(for: 1)
       + PortTable.capacity * CounterBlock.wordCount(for: PortCounter.allCases.count)
+      + CounterBlock.wordCount(for: TransmitDropTable.counterCount)
     counterBytes = workerCount * wholePages(words * 8)
     let slotBytes =
       MemoryLayout<PortQueue>.stride + 3 * MemoryLayout<UInt16>.stride

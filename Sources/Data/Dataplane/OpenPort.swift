@@ -41,6 +41,8 @@ final class OpenPort: Sendable {
   }
 
   let request: PortRequest
+  /// The drops of earlier ports with the same number.
+  private let earlierDrops: TransmitDrops
   let pool: WorkerPool
   let hostRole: PortQueue.HostRole
   let state: Lock<State>
@@ -52,6 +54,7 @@ final class OpenPort: Sendable {
     self.request = request
     self.pool = pool
     self.hostRole = hostRole
+    earlierDrops = pool.transmitDrops(at: request.port, since: TransmitDrops())
   }
 
   /// Returns the request's mode source and releases it. Its self-test sockets would otherwise keep
@@ -224,6 +227,7 @@ final class OpenPort: Sendable {
       }
     }
     status.kernelDrops.transmitDropped += status.counters[PortCounter.droppedFrames.rawValue]
+    status.transmitDrops = pool.transmitDrops(at: request.port, since: earlierDrops)
   }
 
   /// Enables fault injection, or disables it with nil.

@@ -13,6 +13,7 @@ struct StageResources: ~Copyable {
   var memory: FrameMemory
   let ports: PortTable
   let counters: CounterBlock
+  let transmitDrops: TransmitDropTable
   /// Rings to and from the other workers.
   var handoff: HandoffRings
   /// Holds a chained packet contiguously; no stage keeps data here between calls.
@@ -55,9 +56,11 @@ struct StageResources: ~Copyable {
   @inline(__always)
   mutating func send(_ frame: Frame, through slot: UInt16) {
     guard frame.length <= ports.frameLengthMax(of: slot) else {
-      return drop(frame, .tooLongForPort)
+      return drop(frame, .tooLongForPort, for: ports.port(of: slot))
     }
-    if let reason = ports.send(frame, slot, memory: &memory) { return drop(frame, reason) }
+    if let reason = ports.send(frame, slot, memory: &memory) {
+      return drop(frame, reason, for: ports.port(of: slot))
+    }
     counters.add(1, .sent)
   }
 
@@ -90,9 +93,9 @@ struct StageResources: ~Copyable {
     guard carrier != PortTable.none else { return drop(frame, .portGone) }
     guard carrier != PortTable.parking else { return park(frame) }
     let worker = carrier & ~PortTable.carrierBit
-    guard worker != PortTable.noCarrier else { return drop(frame, .linkDown) }
+    guard worker != PortTable.noCarrier else { return drop(frame, .linkDown, for: port) }
     guard handoff.send(frame, to: Int(worker), port: port.number, from: memory) else {
-      return drop(frame, .handOverRingFull)
+      return drop(frame, .handOverRingFull, for: port)
     }
     counters.add(1, .handedOver)
     memory.give(frame)

@@ -72,7 +72,7 @@ public struct Worker: ~Copyable {
   ) {
     io = StageResources(
       memory: FrameMemory(memory: channels.frames), ports: channels.ports,
-      counters: channels.counters,
+      counters: channels.counters, transmitDrops: channels.transmitDrops,
       handoff: handoff, watcher: TrafficMonitor(captureControl: channels.captureControl),
       worker: index,
       lanes:

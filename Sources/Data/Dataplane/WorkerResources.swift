@@ -15,6 +15,7 @@ public final class WorkerResources: Sendable {
   public let trace: TraceControl
   /// The control block for flow monitoring and packet capture.
   public let captureControl = CaptureControl()
+  let transmitDrops: TransmitDropTable
   let commandsDone: CounterBlock
   private let counterMemory: MappedMemory
   private let meterMemory: AtomicWordsMapping
@@ -45,11 +46,15 @@ public final class WorkerResources: Sendable {
     trace = try TraceControl()
     let worker = CounterBlock.wordCount(for: WorkerCounter.blockCount)
     let done = CounterBlock.wordCount(for: 1)
-    let words = worker + done + (PortTable.capacity + 1) * WorkerResources.portWords
+    let drops: Int = CounterBlock.wordCount(for: TransmitDropTable.counterCount)
+    let words = worker + done + drops + (PortTable.capacity + 1) * WorkerResources.portWords
     counterMemory = try MappedMemory(length: words * 8, name: "weft-counters")
     counters = counterMemory.counters(atWord: 0, count: WorkerCounter.blockCount)
     commandsDone = counterMemory.counters(atWord: worker, count: 1)
-    firstPortWord = worker + done
+    transmitDrops = TransmitDropTable(
+      counters: counterMemory.counters(atWord: worker + done, count: TransmitDropTable.counterCount)
+    )
+    firstPortWord = worker + done + drops
   }
 
   /// Valid while this object lives.

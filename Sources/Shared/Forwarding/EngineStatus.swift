@@ -33,6 +33,7 @@ public struct PortStatus: Sendable, Equatable {
   /// The value of each `PortCounter`, in case order, summed over the queues.
   public var counters: [UInt64]
   public var kernelDrops: KernelDrops
+  public var transmitDrops = TransmitDrops()
   /// Nil unless fault injection is enabled.
   public var faults: FaultInjectionRates?
   /// False while the port has no carrier, for example before a memif client connects.

@@ -72,6 +72,11 @@ package struct PortReport: Codable, Sendable, Equatable {
   package var faults: FaultInjectionReport?
   /// The attached Kubernetes pod, as `namespace/name`.
   package var pod: String?
+  /// The first name of a memif or DPDK port in DNS, or else its socket or device.
+  package var name: String?
+  /// The frames that workers dropped because the port could not take them, by drop reason. Nil from
+  /// versions before 0.8.
+  package var transmitDrops: [String: UInt64]?
 
   package init(
     index: UInt32, interface: String, kind: Kind, mode: PortIOMode, reason: String = "",
@@ -96,7 +101,8 @@ package struct PortReport: Codable, Sendable, Equatable {
   }
 
   private enum CodingKeys: String, CodingKey {
-    case index, interface, kind, driver, mode, reason, queues, faults, pod
+    case index, interface, kind, driver, mode, reason, queues, faults, pod, name
+    case transmitDrops = "transmit_drops"
     case zeroCopy = "zero_copy"
     case polledQueues = "polled_queues"
     case receivedFrames = "received_frames"

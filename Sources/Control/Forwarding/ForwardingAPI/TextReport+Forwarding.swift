@@ -92,6 +92,20 @@ extension TextReport {
     return table
   }
 
+  /// Lists only the ports and reasons with a non-zero count.
+  package static func transmitDrops(
+    _ ports: [PortReport], names: DisplayNames = DisplayNames()
+  ) -> TextTable {
+    var table = TextTable(columns: [("FRAMES", .right), ("REASON", .left), ("PORT", .left)])
+    for port in ports {
+      for (reason, count) in (port.transmitDrops ?? [:]).sorted(by: { $0.key < $1.key })
+      where count > 0 {
+        table.append(["\(count)", reason, port.name ?? names.naming(port.interface)])
+      }
+    }
+    return table
+  }
+
   /// Lists only drop reasons with a non-zero count.
   package static func drops(_ drops: [DropReport]) -> TextTable {
     var table = TextTable(columns: [

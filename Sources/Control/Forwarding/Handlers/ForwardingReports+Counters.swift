@@ -89,6 +89,13 @@ extension KernelDropReport {
   }
 }
 
+extension TransmitDrops {
+  /// The counts by the identifier of their drop reason.
+  var byReason: [String: UInt64] {
+    Cause.allCases.reduce(into: [:]) { $0[$1.reason.identifier] = self[$1] }
+  }
+}
+
 extension MemoryBudgetReport {
   init(_ budget: MemoryBudget) {
     let (frames, kernel, process) = (budget.frames, budget.kernel, budget.process)

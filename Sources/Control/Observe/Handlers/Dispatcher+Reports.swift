@@ -9,6 +9,7 @@ package import ForwardingAPI
 internal import ForwardingComponents
 package import HostAPI
 internal import HostComponents
+internal import HostNetwork
 internal import IPAMAPI
 internal import IPAMComponents
 package import Inet
@@ -239,10 +240,19 @@ extension Dispatcher {
     (ownPorts + containers.ports + vlans.ports).compactMap { port in
       dependencies.engine.status(of: port).map {
         var report = PortReport(port, $0, interface: interfaceName(of: port))
+        report.transmitDrops = $0.transmitDrops.byReason
         report.pod = pod(at: port)
+        report.name = clientName(at: port)
         return report
       }
     }
+  }
+
+  /// Returns nil unless the port is a memif or DPDK port of a container or guest.
+  func clientName(at port: PortIndex) -> String? {
+    guard let record = containers.all[port]?.interface.record, !record.isVeth else { return nil }
+    return pod(at: port) ?? cluster.replicator.names(at: port).first
+      ?? ContainerNamespace.label(record.namespacePath)
   }
 }
 

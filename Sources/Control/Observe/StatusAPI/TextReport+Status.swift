@@ -18,6 +18,7 @@ extension TextReport {
       section("Polled queues", polledQueues(of: status.ports, names: names)),
       section("Endpoints", endpoints(status.endpoints)),
       section("Drops", drops(status.drops)),
+      section("Drops by port", transmitDrops(status.ports, names: names)),
     ]
     return lines(Array(sections.filter { !$0.isEmpty }.joined(separator: [""])))
   }

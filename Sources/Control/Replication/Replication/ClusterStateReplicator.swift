@@ -493,6 +493,9 @@ package final class ClusterStateReplicator: Component {
 
   package var kubernetesNames: KubernetesNamesByAddress { KubernetesNamesByAddress(view) }
 
+  /// The DNS names of the container at a port, without the domain.
+  package func names(at port: PortIndex) -> [String] { localContainers.members[port]?.names ?? [] }
+
   /// The Kubernetes pod attached to a port, as `namespace/name`.
   package func pod(at port: PortIndex) -> String? {
     guard let objects = kubernetes.objects else { return nil }

@@ -59,7 +59,7 @@ extension OutputStage {
     }
     if packet.kind == .fragmentable { return sendFragments(of: long, &io, snapshot: snapshot) }
     if !long.isFlood { notifySender(of: long, at: origin, &io, snapshot: snapshot) }
-    io.drop(frame, long.reason)
+    long.drop(&io)
   }
 
   /// A frame's destination and the peer at which it entered the mesh (nil for this host).
@@ -82,8 +82,10 @@ extension OutputStage {
     /// Whether the frame has several recipients, which suppresses ICMP errors.
     let isFlood: Bool
 
-    /// The drop reason if the frame cannot be sent.
-    var reason: DropReason { way.receiver.isEndpoint ? .tooLongForUnderlay : .tooLongForPort }
+    func drop(_ io: inout StageResources) {
+      guard !way.receiver.isEndpoint else { return io.drop(frame, .tooLongForUnderlay) }
+      io.drop(frame, .tooLongForPort, for: way.receiver.port)
+    }
 
     /// The MTU for fragments, capped so that each fits one chunk.
     var pieceMTU: Int { min(limit, UMEM.frameLengthMax) &- InnerPacketMTUInfo.untaggedOffset }
@@ -123,7 +125,7 @@ extension OutputStage {
     let plan = IPv4Fragmentation(
       io.memory.bytes(of: frame), frameLength: Int(frame.length), mtu: long.pieceMTU,
       identification: identification)
-    guard let plan else { return io.drop(frame, long.reason) }
+    guard let plan else { return long.drop(&io) }
     // One missing fragment loses the whole packet.
     guard io.memory.freeCount >= plan.count else { return io.drop(frame, .noFrameForCopy) }
     io.counters.add(plan.count &- 1, .copied)

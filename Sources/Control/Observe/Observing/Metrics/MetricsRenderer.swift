@@ -198,6 +198,13 @@ struct MetricsRenderer {
       ports.flatMap { port in
         port.kernelDrops.byCause.map { Sample($0.count, port.labels + [("cause", $0.cause)]) }
       })
+    counter(
+      "weft_port_transmit_drops_total", "Frames that the port could not take, by reason.",
+      ports.flatMap { port in
+        // Most ports never drop a frame, and a host may have thousands.
+        (port.transmitDrops ?? [:]).filter { $1 > 0 || port.name != nil }.sorted { $0.key < $1.key }
+          .map { Sample($0.value, port.namedLabels + [("reason", $0.key)]) }
+      })
   }
 
   private mutating func writeRings(of status: StatusReport) {
@@ -315,6 +322,11 @@ extension PortReport {
   fileprivate var labels: [(name: String, value: String)] {
     [("port", "\(index)"), ("interface", interface), ("kind", kind.rawValue)]
       + (pod.map { MetricsRenderer.labels("pod", $0) } ?? [])
+  }
+
+  /// Only for newer metrics, because a further label would end the series of the others.
+  fileprivate var namedLabels: [(name: String, value: String)] {
+    labels + (name.map { [("name", $0)] } ?? [])
   }
 }
 
