@@ -63,6 +63,18 @@ import Testing
     StoredDNSRecord(hostname: hostname, container: container, address: read(address))
   }
 
+  @Test func portWithoutItsClientHasNoNamesAndGetsTheLatestBack() throws {
+    let (dispatcher, port) = (try dispatcher(), try report("10.32.0.1/12"))
+    dispatcher.pass(.attached(port))
+    try dispatcher.giveNames(["old"], to: port)
+    dispatcher.pass(.addressesDisconnected([read("10.32.0.1")]))
+    #expect(lookUp("old", dispatcher) == [])
+    try dispatcher.giveNames(["new"], to: port, isReplacing: true)
+    #expect(lookUp("new", dispatcher) == [])
+    dispatcher.pass(.addressesDisconnected([]))
+    #expect(lookUp("old", dispatcher) == [] && lookUp("new", dispatcher) == ["10.32.0.1"])
+  }
+
   @Test func containerHasTheNameOfItsNamespaceAsLongAsItIsThere() throws {
     let dispatcher = try dispatcher()
     dispatcher.pass(.attached(try report("10.32.0.1/12")))

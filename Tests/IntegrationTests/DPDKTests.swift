@@ -160,6 +160,52 @@ extension RealHosts {
       }
     }
 
+    @Test(.timeLimit(.minutes(5))) func aGuestThatStallsOrEndsIsNoReplicaOnAnyHost() throws {
+      try MeshBed.run(datapath: "automatic") { bed in
+        let (a, b) = (try bed.addHost(1), try bed.addHost(2, peers: [1]))
+        let guest = try PlayedGuest(3, on: a)
+        try a.writeConfig(bed.meshConfig(a, 1, overlayMTU: 1400) + Self.keep + guest.section)
+        for host in bed.hosts { try host.start() }
+        try a.waitUntilConnected(2)
+        let client = try bed.attach(2, to: b)
+        try b.order("service create web --port 80 --replica vm3 --address 10.32.9.1/12")
+        func expectReplica(_ state: String) throws {
+          try eventually("the replica is \(state)", within: .seconds(30)) {
+            try b.order("service ls").contains("\(guest.stack.address) \(state)")
+          }
+        }
+        func diagnosis(of server: String) throws -> String {
+          try b.sendQuery(["why", client.address, server, "80"]).output
+        }
+        try expectReplica("failing, awaited")
+        try guest.boot("plain")
+        try expectReplica("up")
+        try client.pingEventually(guest.stack)
+
+        guest.driver?.send(SIGSTOP)
+        let echoes = words("ping -n -q -c 100 -i 0.002 -W 0.1 \(guest.stack.address)")
+        try eventually("the stall is a problem", within: .seconds(30)) {
+          _ = try attempt(client.namespace.command(echoes))
+          return try a.status().problems.contains { $0.hasPrefix("vm3 takes no frames") }
+        }
+        try expectReplica("failing, stalled")
+        #expect(try diagnosis(of: "web").contains("the replica vm3 takes no frames"))
+        // Only Weft's own probes reach the guest now.
+        guest.driver?.send(SIGCONT)
+        try expectReplica("up")
+
+        guest.driver?.stop(with: SIGKILL)
+        try expectReplica("failing, disconnected")
+        #expect(try diagnosis(of: "vm3").contains("vm3 has no client"))
+        _ = try attempt(client.namespace.command(echoes))
+        let status = try a.order("status -v")
+        #expect(status.contains("disconnected: vm3") && status.contains(/linkDown +vm3/))
+        try eventually("the name has ended") {
+          try !b.sendQuery(["dns-lookup", "vm3"]).output.contains(guest.stack.address)
+        }
+      }
+    }
+
     @Test(.timeLimit(.minutes(5))) func aPortThatClosesAsQEMUHangsUpDoesNotConnectAgain() throws {
       try MeshBed.run(datapath: "automatic") { bed in
         let host = try bed.addHost(1)

@@ -122,7 +122,7 @@ package final class DNSController: Component, ClaimSource {
       local.registry.setOverrides(
         changes.filter { !$0.key.contains("@") }.mapValues { $0?.address })
     case .attached, .detached, .containerAddressesChanged, .hostAddresses, .overlayAddresses,
-      .addressesLost, .configured, .minute, .due:
+      .addressesLost, .addressesDisconnected, .configured, .minute, .due:
       break
     default: return
     }

@@ -63,6 +63,7 @@ final class LocalNameKeeper {
     case .hostAddresses(let prefixes):
       track(AddressOwnerReport.host, prefixes, behind: "weft0")
     case .addressesLost(let addresses): withheld.lostAddresses = addresses
+    case .addressesDisconnected(let addresses): withheld.disconnectedAddresses = addresses
     case .configured:
       withheld.restore(to: &registry)
       isRestoring = false
@@ -290,6 +291,7 @@ final class LocalNameKeeper {
   func give(
     _ typed: [String]?, to report: AttachmentReport, isReplacing: Bool, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
+    withheld.restore(to: &registry)
     let container = self.container(of: report)
     let before = registry.hostnames(of: container)
     var hostnames = isReplacing ? [] : before

@@ -3,16 +3,18 @@
 internal import DNS
 internal import Inet
 
-/// Keeps the local records out of the registry whose addresses may now belong to another host.
-/// They stay in the store, and return with their addresses.
+/// Keeps the local records out of the registry whose addresses may now belong to another host, or
+/// whose port has lost its client. They stay in the store, and return with their addresses.
 struct WithheldNames {
   var lostAddresses: Set<IPv4Address> = []
+  var disconnectedAddresses: Set<IPv4Address> = []
   private var entries: [GossipedDNSRecord] = []
 
   /// Call before the registry's changes are announced.
   mutating func update(_ registry: inout NameRegistry, wallClock: Int64) {
-    if entries.contains(where: { !lostAddresses.contains($0.address) }) { restore(to: &registry) }
-    for address in lostAddresses.sorted() {
+    let addresses: Set<IPv4Address> = lostAddresses.union(disconnectedAddresses)
+    if entries.contains(where: { !addresses.contains($0.address) }) { restore(to: &registry) }
+    for address in addresses.sorted() {
       let own: [GossipedDNSRecord] = registry.hostnames(at: address).flatMap(registry.entries(of:))
         .filter { $0.origin == registry.name && $0.address == address }
       guard !own.isEmpty else { continue }

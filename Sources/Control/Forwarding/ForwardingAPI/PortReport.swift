@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
+
 /// A port's packet I/O mechanism.
 package enum PortIOMode: String, Codable, Sendable {
   /// AF_XDP, with the XDP program running in the NIC driver.
@@ -74,6 +76,8 @@ package struct PortReport: Codable, Sendable, Equatable {
   package var pod: String?
   /// The first name of a memif or DPDK port in DNS, or else its socket or device.
   package var name: String?
+  /// Set while the client of such a port takes no frames.
+  package var outage: PortOutage?
   /// The frames that workers dropped because the port could not take them, by drop reason. Nil from
   /// versions before 0.8.
   package var transmitDrops: [String: UInt64]?
@@ -101,7 +105,7 @@ package struct PortReport: Codable, Sendable, Equatable {
   }
 
   private enum CodingKeys: String, CodingKey {
-    case index, interface, kind, driver, mode, reason, queues, faults, pod, name
+    case index, interface, kind, driver, mode, reason, queues, faults, pod, name, outage
     case transmitDrops = "transmit_drops"
     case zeroCopy = "zero_copy"
     case polledQueues = "polled_queues"

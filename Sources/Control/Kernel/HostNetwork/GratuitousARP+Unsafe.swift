@@ -56,4 +56,17 @@ package enum GratuitousARP {
     if isProbe { frame.replaceSubrange(28..<32, with: [0, 0, 0, 0]) }
     return frame
   }
+
+  /// Returns an ARP reply from 0.0.0.0, which policies and isolation let pass and its receiver
+  /// ignores. A probe would make a receiver give up an address that it is testing (RFC 5227).
+  package static func inertFrame(
+    to address: IPv4Address, at receiver: MACAddress, from sender: MACAddress
+  ) -> [UInt8] {
+    var frame: [UInt8] = frame(address, at: sender, isProbe: true)
+    var bytes: MutableSpan<UInt8> = frame.mutableSpan
+    bytes.store(receiver, at: 0)
+    bytes.store(UInt16(2), at: 20)
+    bytes.store(receiver, at: 32)
+    return frame
+  }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Inet
 
 /// A cluster-wide service and its current replicas.
@@ -13,7 +14,7 @@ package struct BalancedServiceReport: Codable, Equatable, Sendable {
     case unchecked
     /// The replica's host has left the mesh, possibly just for a restart.
     case unreachable
-    /// The health check failed.
+    /// The health check failed, or the replica's port has an outage.
     case failing
   }
 
@@ -24,8 +25,11 @@ package struct BalancedServiceReport: Codable, Equatable, Sendable {
     package let state: State
     /// The nickname of the host. Only in the list of all services, and nil if unknown.
     package var host: String?
+    /// Set if the replica is `failing` because the client of its port takes no frames.
+    package let outage: PortOutage?
 
-    package init(_ address: IPv4Address, weight: UInt16, state: State) {
+    package init(_ address: IPv4Address, weight: UInt16, state: State, outage: PortOutage? = nil) {
+      self.outage = outage
       self.address = address
       self.weight = weight
       self.state = state

@@ -30,6 +30,7 @@ extension TextReport {
       let published = (report.published ?? service.publish.map(\.rawValue)).joined(separator: ",")
       let replicas = report.replicas.map {
         "\($0.address)\($0.weight == 1 ? "" : "@\($0.weight)") \($0.state.rawValue)"
+          + ($0.outage.map { ", \($0.rawValue)" } ?? "")
           + (names.byAddress[$0.address].map { " (\($0))" } ?? "")
       }
       let hosts: [String] = report.replicas.map { $0.host ?? "-" }

@@ -115,7 +115,9 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     // Without a replica that is up, the others get the connections.
     let isServed: Bool = report.replicas.contains { $0.state != .failing && $0.weight > 0 }
     // The runtime reports the health of a service of labels.
-    if upCount > 0, report.service.check == nil, !report.service.name.contains("@") {
+    if upCount > 0, report.service.check == nil, !report.service.name.contains("@"),
+      report.replicas.allSatisfy({ $0.outage == nil })
+    {
       return add(
         .note, "service",
         "the \(report.replicas.count) replicas of \(name) have no health check, so dead ones also "
@@ -132,7 +134,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     for replica in report.replicas.filter({ $0.state != .up }).prefix(8) {
       let reason: String =
         switch replica.state {
-        case .failing: Self.failedCheck(of: report.service)
+        case .failing: replica.outage?.explanation ?? Self.failedCheck(of: report.service)
         case .unreachable: "is on a host that is disconnected or runs no weftd"
         default: "has not been checked yet"
         }

@@ -34,7 +34,7 @@ extension Dispatcher {
       .hostPortFailed: hostPort.report, .ipv6Disabled: hostPort.ipv6Problem,
     ])
     problems += addressProblems
-    problems += containers.problems
+    problems += containers.problems + clients.problems(name: clientName(at:))
     let mesh: MeshSummaryReport? = meshSummary()
     problems += members?.problems ?? []
     problems += peers?.problems(at: now) ?? []
@@ -243,13 +243,14 @@ extension Dispatcher {
         report.transmitDrops = $0.transmitDrops.byReason
         report.pod = pod(at: port)
         report.name = clientName(at: port)
+        report.outage = clients.outage(at: port)
         return report
       }
     }
   }
 
   /// Returns nil unless the port is a memif or DPDK port of a container or guest.
-  func clientName(at port: PortIndex) -> String? {
+  private func clientName(at port: PortIndex) -> String? {
     guard let record = containers.all[port]?.interface.record, !record.isVeth else { return nil }
     return pod(at: port) ?? cluster.replicator.names(at: port).first
       ?? ContainerNamespace.label(record.namespacePath)

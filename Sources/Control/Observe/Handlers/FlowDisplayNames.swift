@@ -94,6 +94,10 @@ package struct FlowDisplayNames: Sendable {
     view.containerEntries[address]?.member.declaration
   }
 
+  package func outage(at address: IPv4Address) -> PortOutage? {
+    view.containerEntries[address]?.member.outage
+  }
+
   /// Returns all prefixes of the container interface that has `address`; empty if unknown.
   package func subnets(at address: IPv4Address) -> [IPv4Prefix] {
     view.containerEntries[address]?.member.prefixes

@@ -59,6 +59,11 @@ struct ConnectionPath {
         diagnosis.add(.problem, "subnet", "the interface of \(end.title) is down: \(one.detail)")
       }
     }
+    // The findings about a service name its replicas.
+    for end in service == nil ? [client, server] : [client] {
+      guard let outage = labels.outage(at: end.party.address) else { continue }
+      diagnosis.add(.problem, "port", "\(end.title) \(outage.explanation)")
+    }
     let title: String = service == nil ? server.title : "the service"
     let request: Finding? = route(from: client, to: service ?? server, called: title)
     // A secondary interface answers the client's address on the same network.

@@ -62,7 +62,21 @@ extension TextReport {
   }
 
   private static func forwarding(_ status: StatusReport) -> [(String, String)] {
-    datapath(status.datapath, ports: status.ports) + workerCount(status)
+    datapath(status.datapath, ports: status.ports) + workerCount(status) + clients(status.ports)
+  }
+
+  /// The line about the memif and DPDK ports, if there are any.
+  private static func clients(_ ports: [PortReport]) -> [(String, String)] {
+    let all: [PortReport] = ports.filter { $0.name != nil }
+    guard !all.isEmpty else { return [] }
+    var parts: [String] = ["\(all.count { $0.outage == nil }) of \(all.count) take frames"]
+    for outage: PortOutage in [.stalled, .disconnected, .awaited] {
+      let names: [String] = all.filter { $0.outage == outage }.compactMap(\.name).sorted()
+      guard !names.isEmpty else { continue }
+      let more: String = names.count > 4 ? " and \(names.count - 4) more" : ""
+      parts.append("\(outage.rawValue): \(names.prefix(4).joined(separator: ", "))\(more)")
+    }
+    return [("Clients", parts.joined(separator: "; "))]
   }
 
   private static func workerCount(_ status: StatusReport) -> [(String, String)] {

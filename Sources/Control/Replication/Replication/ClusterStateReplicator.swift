@@ -105,6 +105,7 @@ package final class ClusterStateReplicator: Component {
       }
     case .identitySet(let port, let containerIdentity):
       guard localContainers.setIdentity(containerIdentity, at: port, &outbox) else { return }
+    case .portOutage(let port, let outage): localContainers.setOutage(outage, at: port)
     case .overlayAddresses(let prefixes):
       (base.hostPrefixes, base.own.addresses) = (prefixes, prefixes.map(\.address))
     case .containerAddressesChanged(let changes):
@@ -492,6 +493,11 @@ package final class ClusterStateReplicator: Component {
   }
 
   package var kubernetesNames: KubernetesNamesByAddress { KubernetesNamesByAddress(view) }
+
+  /// The outages in this host's record, which at first is that of the previous daemon.
+  package var announcedOutages: [MACAddress: PortOutage] {
+    (documents.hostRecords[name]?.members ?? []).reduce(into: [:]) { $0[$1.mac] = $1.outage }
+  }
 
   /// The DNS names of the container at a port, without the domain.
   package func names(at port: PortIndex) -> [String] { localContainers.members[port]?.names ?? [] }

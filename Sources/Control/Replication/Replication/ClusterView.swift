@@ -120,7 +120,8 @@ package struct ClusterView: Equatable {
 
   package init() {}
 
-  /// Indexes the hosts' containers by address. On a conflict the first host wins.
+  /// Indexes the hosts' containers by address. On a conflict the first host wins, but a guest
+  /// that has a port on several hosts, as for a live migration, counts where it runs.
   ///
   /// Unchanged entries share storage with `earlier`.
   mutating func indexContainers(
@@ -138,9 +139,12 @@ package struct ClusterView: Equatable {
       changed = (old + new).map { $0.hostRecord.members[...] }
     }
     var open: Set<IPv4Address> = Set(changed.joined().flatMap(\.addresses))
-    for hostEntry in hostEntries where !open.isEmpty {
+    var idle: [IPv4Address: MACAddress] = [:]
+    for hostEntry in hostEntries where !open.isEmpty || !idle.isEmpty {
       for member in hostEntry.hostRecord.members {
-        for address in member.addresses where open.remove(address) != nil {
+        for address in member.addresses
+        where open.remove(address) != nil || member.outage == nil && idle[address] == member.mac {
+          idle[address] = member.outage == nil ? nil : member.mac
           containerEntries[address] = ContainerEntry(
             member: member, hostRecord: hostEntry.summary.hostRecord, isLocal: hostEntry.isLocal,
             peer: hostEntry.peer,

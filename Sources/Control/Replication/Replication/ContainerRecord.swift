@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Inet
 package import Policy
 
@@ -19,10 +20,13 @@ package final class ContainerRecord: Codable, Equatable, Sendable {
   package let lengths: [UInt8]?
   /// What Docker or podman reports about the container; nil if neither has reported it.
   package let declaration: ContainerDeclaration?
+  /// Why the client of a memif or DPDK port takes no frames. Unknown to Weft before 0.8.0.
+  package let outage: PortOutage?
 
   init(
     mac: MACAddress, addresses: [IPv4Address], names: [String], labels: [String: String]?,
-    pod: String? = nil, lengths: [UInt8]? = nil, declaration: ContainerDeclaration? = nil
+    pod: String? = nil, lengths: [UInt8]? = nil, declaration: ContainerDeclaration? = nil,
+    outage: PortOutage? = nil
   ) {
     self.mac = mac
     self.addresses = addresses
@@ -31,6 +35,7 @@ package final class ContainerRecord: Codable, Equatable, Sendable {
     self.pod = pod
     self.lengths = lengths
     self.declaration = declaration
+    self.outage = outage
   }
 
   /// The addresses with their prefix lengths; empty if the lengths are unknown.
@@ -42,6 +47,6 @@ package final class ContainerRecord: Codable, Equatable, Sendable {
     if left === right { return true }
     return left.mac == right.mac && left.addresses == right.addresses && left.names == right.names
       && left.labels == right.labels && left.pod == right.pod && left.lengths == right.lengths
-      && left.declaration == right.declaration
+      && left.declaration == right.declaration && left.outage == right.outage
   }
 }

@@ -13,6 +13,7 @@ internal import Store
 struct LocalContainers {
   private var permittedSources: [PortIndex: IsolationRules.PermittedSourceAddresses] = [:]
   private var containerIdentities: [PortIndex: ContainerIdentity] = [:]
+  private var outages: [PortIndex: PortOutage] = [:]
   /// The persisted identities, keyed by MAC address.
   private var stored: [String: ContainerIdentity]
   private var names: [IPv4Address: Set<StoredDNSRecord>] = [:]
@@ -50,7 +51,10 @@ struct LocalContainers {
   ) -> Bool {
     guard permittedSources[port] != identity else { return false }
     defer { updateMember(at: port) }
-    if identity == nil { set(nil, at: port, &outbox) }
+    if identity == nil {
+      set(nil, at: port, &outbox)
+      outages[port] = nil
+    }
     permittedSources[port] = identity
     guard let identity, containerIdentities[port] == nil else { return true }
     containerIdentities[port] =
@@ -60,6 +64,11 @@ struct LocalContainers {
     }
     if isGuarded { set(containerIdentities[port], at: port, &outbox) }
     return true
+  }
+
+  mutating func setOutage(_ outage: PortOutage?, at port: PortIndex) {
+    outages[port] = outage
+    updateMember(at: port)
   }
 
   /// Records the addition or removal of a local DNS name.
@@ -179,7 +188,7 @@ struct LocalContainers {
       names: shortNames(at: addresses),
       labels: containerIdentities[port]?.labels, pod: containerIdentities[port]?.pod,
       lengths: identity.addresses.map(\.length),
-      declaration: containerIdentities[port]?.declaration)
+      declaration: containerIdentities[port]?.declaration, outage: outages[port])
   }
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Config
 package import Forwarding
 package import HostAPI
@@ -55,6 +56,10 @@ package indirect enum Event {
   case attached(AttachmentReport)
   /// A container was detached on request (`isWanted`) or disappeared.
   case detached(AttachmentReport, isWanted: Bool)
+  /// The client of a memif or DPDK port takes no frames or, with nil, takes them again.
+  case portOutage(PortIndex, PortOutage?)
+  /// The addresses of all ports whose outage is `disconnected`.
+  case addressesDisconnected(Set<IPv4Address>)
 
   // MARK: Isolation
 

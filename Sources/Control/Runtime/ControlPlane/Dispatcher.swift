@@ -49,6 +49,7 @@ final class Dispatcher {
   let hostPort: HostPortController
   let hostAddresses: HostAddressController
   let containers: AttachmentController
+  let clients: ClientMonitor
   let vlans: VLANController
   let isolation: IsolationController
   let endpoints: VTEPController
@@ -124,6 +125,7 @@ final class Dispatcher {
         random: random, dependencies)
     }
     cluster = ClusterComponents(options, saved: saved, dependencies)
+    clients = ClientMonitor(inherited: cluster.replicator.announcedOutages, dependencies)
     let stored: [IPv4Prefix] = addresses?.addresses(of: AddressOwnerReport.host) ?? []
     var leases: HostAddressLeases = saved.hostAddressLeases
     leases.merge(
@@ -146,8 +148,8 @@ final class Dispatcher {
   private var deliveryOrder: [(any Component)?] {
     guard !isRetired else { return [peers, tables] }
     var order: [(any Component)?] = [
-      underlay, hostPort, hostAddresses, containers, vlans, isolation, endpoints, peers, members,
-      queries, views, addresses, networks, names,
+      underlay, hostPort, hostAddresses, containers, clients, vlans, isolation, endpoints, peers,
+      members, queries, views, addresses, networks, names,
     ]
     for component in cluster.deliveryOrder { order.append(component) }
     return order + [firewall, secondaryInterfaces, reconciler, tables]

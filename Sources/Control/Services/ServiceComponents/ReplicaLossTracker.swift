@@ -85,7 +85,7 @@ struct ReplicaLossTracker {
       }
       for one in report.replicas where one.state != .up {
         let replica = Replica(service: name, address: one.address)
-        if view.isCutOff(one.address) {
+        if view.isCutOff(one.address) || one.outage == .disconnected {
           secondsUnreachable[replica] = before.unreachable[replica, default: 0] + 1
         }
         let isStopping: Bool =

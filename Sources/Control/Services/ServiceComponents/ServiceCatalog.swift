@@ -150,7 +150,9 @@ struct ServiceCatalog {
     return BalancedServiceReport(
       service,
       replicas: weights.sorted { $0.key < $1.key }.map {
-        .init($0.key, weight: $0.value, state: state(of: $0.key, in: service))
+        .init(
+          $0.key, weight: $0.value, state: state(of: $0.key, in: service),
+          outage: indexed[$0.key]?.member.outage)
       })
   }
 
@@ -193,7 +195,7 @@ struct ServiceCatalog {
     if view.labelServices[service.name] != nil, let state = container?.member.declaration?.state {
       hasPassed = state == .starting ? nil : state != .failing
     }
-    if hasPassed == false { return .failing }
+    if hasPassed == false || container?.member.outage != nil { return .failing }
     if let container, container.availability != .serving { return .unreachable }
     return hasPassed == nil ? .unchecked : .up
   }

@@ -15,6 +15,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case hostCheckFailed = "host_check_failed"
   case ipv6Disabled = "ipv6_disabled"
   case portNotAttached = "port_not_attached"
+  case portStalled = "port_stalled"
   case vlanUnusable = "vlan_unusable"
   case vnisJoined = "vnis_joined"
   case shaperBypassed = "shaper_bypassed"

@@ -198,6 +198,11 @@ struct MetricsRenderer {
       ports.flatMap { port in
         port.kernelDrops.byCause.map { Sample($0.count, port.labels + [("cause", $0.cause)]) }
       })
+    gauge(
+      "weft_port_client_up", "Whether the client of a memif or DPDK port takes frames.",
+      ports.filter { $0.name != nil }.map {
+        Sample(UInt64($0.outage == nil ? 1 : 0), $0.namedLabels)
+      })
     counter(
       "weft_port_transmit_drops_total", "Frames that the port could not take, by reason.",
       ports.flatMap { port in

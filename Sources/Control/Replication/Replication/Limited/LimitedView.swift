@@ -75,7 +75,7 @@ extension ContainerRecord {
     return ContainerRecord(
       mac: mac, addresses: kept.map(\.address), names: all.shortNames(at: kept.map(\.address)),
       labels: labels,
-      lengths: kept.map(\.length), declaration: shown)
+      lengths: kept.map(\.length), declaration: shown, outage: outage)
   }
 }
 

@@ -44,6 +44,7 @@ struct KubernetesPlanCache {
       let moved: [IPv4Address] = view.containerEntries.changes(since: containerEntries).filter {
         let (new, old) = (view.containerEntries[$0], containerEntries[$0])
         return new?.member.mac != old?.member.mac || new?.availability != old?.availability
+          || new?.member.outage != old?.member.outage
       }
       for address in moved + new.podAddresses(changedSince: old) {
         names.formUnion(users[address] ?? [])
@@ -88,14 +89,16 @@ struct KubernetesPlanCache {
     for address in now.subtracting(before) { users[address, default: []].append(name) }
   }
 
-  /// Drains the endpoints on nodes that are not serving, if a ready endpoint remains. Kubernetes
-  /// keeps pods ready while only their node's weftd is down.
+  /// Drains the endpoints on nodes that are not serving, and those whose memif client takes no
+  /// frames, if a ready endpoint remains. Kubernetes keeps such pods ready.
   private func drainingUnavailable(_ port: KubernetesService.Port) -> KubernetesService.Port {
     var drained: KubernetesService.Port = port
-    for (index, endpoint) in port.endpoints.enumerated() where !endpoint.isLocal {
+    for (index, endpoint) in port.endpoints.enumerated() {
       let address: IPv4Address =
         endpoint.ipv6.flatMap { node.prefix?.embedded(in: $0) } ?? endpoint.address.address
-      guard let pod = containerEntries[address], pod.availability != .serving else { continue }
+      guard let pod = containerEntries[address],
+        pod.member.outage != nil || !endpoint.isLocal && pod.availability != .serving
+      else { continue }
       drained.endpoints[index].isReady = false
     }
     return drained.endpoints.contains(where: \.isReady) ? drained : port
