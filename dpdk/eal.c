@@ -4,6 +4,7 @@
 
 #include "library.h"
 
+#include <fcntl.h>
 #include <glob.h>
 #include <rte_eal.h>
 #include <rte_errno.h>
@@ -13,54 +14,111 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdio_ext.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 struct weft_dpdk_options eal_options;
 bool eal_has_pci, eal_has_huge_pages;
 
 // --- The log
+//
+// Any thread may log, including a worker, which a guest could make log once per frame. Writers
+// therefore take no lock, and DPDK's errors are switched off while their quota is used up.
+
+/// The quota: so many writes to the log's stream per interval. A write is at most one message.
+#define LOG_WRITES_MAX 20
+#define LOG_INTERVAL_SECONDS 60
 
 static pthread_mutex_t opening_lock = PTHREAD_MUTEX_INITIALIZER;
-static pthread_mutex_t log_lock = PTHREAD_MUTEX_INITIALIZER;
-static bool is_keeping;
-/// DPDK's first error messages, which name the root cause.
+/// Whether this thread holds `opening_lock`, or starts DPDK for the holder.
+static __thread bool is_keeping __attribute__((tls_model("initial-exec")));
+/// DPDK's first error messages on that thread, which name the root cause.
 static char complaints[280];
+/// A non-blocking pipe with the messages of all other threads.
+static atomic_int log_reader = -1, log_writer = -1;
+static atomic_uint log_write_count;
 
-static ssize_t write_log(void* unused, const char* bytes, size_t length) {
-  pthread_mutex_lock(&log_lock);
+static void keep_complaint(const char* bytes, size_t length) {
   size_t used = strlen(complaints);
-  for (size_t at = 0; is_keeping && at < length && used < sizeof complaints - 3; at++) {
+  for (size_t at = 0; at < length && used < sizeof complaints - 3; at++) {
     if (bytes[at] != '\n')
       complaints[used++] = bytes[at] >= ' ' && bytes[at] <= '~' ? bytes[at] : ' ';
     else if (used > 0 && complaints[used - 1] != ' ')
       used += (size_t)sprintf(complaints + used, "; ");
   }
   complaints[used] = 0;
-  pthread_mutex_unlock(&log_lock);
-  // Print critical messages, since the process is about to exit.
-  if (rte_log_cur_msg_loglevel() <= (int)RTE_LOG_CRIT && write(STDERR_FILENO, bytes, length) < 0)
-    return 0;
+}
+
+/// Returns false if the message is lost.
+static bool forward_message(const char* bytes, size_t length) {
+  static const char notice[] =
+      "\ntoo many messages; the next ones are dropped for up to a minute\n";
+  const unsigned earlier = atomic_fetch_add(&log_write_count, 1);
+  if (earlier < LOG_WRITES_MAX)
+    return write(log_writer, bytes, RTE_MIN(length, (size_t)WEFT_DPDK_SENTENCE_LENGTH)) >= 0;
+  rte_log_set_global_level(RTE_LOG_CRIT);
+  return earlier == LOG_WRITES_MAX && write(log_writer, notice, sizeof notice - 1) >= 0;
+}
+
+static ssize_t write_log(void* unused, const char* bytes, size_t length) {
+  if (is_keeping)
+    keep_complaint(bytes, length);
+  // Print critical messages at once, since the process is about to exit.
+  if (rte_log_cur_msg_loglevel() <= (int)RTE_LOG_CRIT)
+    return write(STDERR_FILENO, bytes, length) < 0 ? 0 : (ssize_t)length;
+  if (!is_keeping)
+    forward_message(bytes, length);
   return (ssize_t)length;
 }
 
-static void keep_complaints(bool keeps) {
-  pthread_mutex_lock(&log_lock);
-  is_keeping = keeps;
-  complaints[0] = 0;
-  pthread_mutex_unlock(&log_lock);
-  // Otherwise a guest could make a worker log once per frame.
-  rte_log_set_global_level(keeps ? RTE_LOG_ERR : RTE_LOG_CRIT);
+/// Redirects DPDK's log. Returns false on failure.
+static bool open_log(void) {
+  int ends[2];
+  if (log_reader >= 0)
+    return true;
+  if (pipe2(ends, O_NONBLOCK | O_CLOEXEC) != 0)
+    return false;
+  FILE* log = fopencookie(NULL, "w", (cookie_io_functions_t){.write = write_log});
+  if (!log) {
+    close(ends[0]);
+    close(ends[1]);
+    return false;
+  }
+  // Without a buffer, the stream has no state that concurrent writers could damage.
+  setvbuf(log, NULL, _IONBF, 0);
+  __fsetlocking(log, FSETLOCKING_BYCALLER);
+  log_writer = ends[1];
+  log_reader = ends[0];
+  rte_openlog_stream(log);
+  return true;
+}
+
+uint32_t eal_read_log(char* text, uint32_t size) {
+  static time_t renewal;
+  struct timespec now;
+  clock_gettime(CLOCK_MONOTONIC, &now);
+  if (now.tv_sec >= renewal) {
+    renewal = now.tv_sec + LOG_INTERVAL_SECONDS;
+    log_write_count = 0;
+  }
+  if (log_write_count <= LOG_WRITES_MAX)
+    rte_log_set_global_level(RTE_LOG_ERR);
+  const ssize_t length = log_reader < 0 ? 0 : read(log_reader, text, size);
+  return length < 0 ? 0 : (uint32_t)length;
 }
 
 void eal_begin(void) {
   pthread_mutex_lock(&opening_lock);
-  keep_complaints(true);
+  is_keeping = true;
+  complaints[0] = 0;
+  rte_log_set_global_level(RTE_LOG_ERR);
 }
 
 void eal_end(void) {
-  keep_complaints(false);
+  is_keeping = false;
   pthread_mutex_unlock(&opening_lock);
 }
 
@@ -69,14 +127,12 @@ bool fail(char* sentence, const char* format, ...) {
   va_start(arguments, format);
   vsnprintf(sentence, WEFT_DPDK_SENTENCE_LENGTH, format, arguments);
   va_end(arguments);
-  pthread_mutex_lock(&log_lock);
-  size_t used = strlen(sentence), length = strlen(complaints);
+  size_t used = strlen(sentence), length = is_keeping ? strlen(complaints) : 0;
   while (length > 0 && strchr("; .", complaints[length - 1]))
     length--;
   if (length > 0)
     snprintf(sentence + used, WEFT_DPDK_SENTENCE_LENGTH - used, " (DPDK: %.*s)", (int)length,
              complaints);
-  pthread_mutex_unlock(&log_lock);
   return false;
 }
 
@@ -161,7 +217,9 @@ static void add(struct launch* launch, const char* argument) {
 static void* run(void* argument) {
   struct launch* launch = argument;
   pthread_setname_np(pthread_self(), "weft-dpdk-timer");
+  is_keeping = true;
   const int error = rte_eal_init(launch->count, launch->arguments) < 0 ? rte_errno : 0;
+  is_keeping = false;
   launch->error = error;
   sem_post(&launch->done);
   while (error == 0) {
@@ -240,6 +298,10 @@ static bool start(const struct weft_dpdk_options* options, bool* is_final, char*
   if (!is_huge && !options->memory_mebibytes)
     mebibytes += needs.has_pci ? 64 : 256;
 
+  if (!open_log())
+    return fail(sentence, "DPDK's log cannot be opened: %s; see to weftd's limits",
+                strerror(errno));
+
   struct launch launch = {0};
   char memory[32];
   snprintf(memory, sizeof memory, "-m%u", mebibytes);
@@ -254,9 +316,6 @@ static bool start(const struct weft_dpdk_options* options, bool* is_final, char*
   // Allow only a dummy PCI address so that DPDK claims no NICs. Ports are hot-plugged later.
   add(&launch, needs.has_pci ? "-affff:ff:1f.7" : "--no-pci");
 
-  FILE* log = fopencookie(NULL, "w", (cookie_io_functions_t){.write = write_log});
-  if (log)
-    rte_openlog_stream(log);
   *is_final = true;
   int error = launch_on(other_cores(options), &launch);
   if (error)

@@ -9,6 +9,7 @@ static struct weft_dpdk_queue* port_queue(struct weft_dpdk_port* port, uint32_t 
 __attribute__((visibility("default"))) const struct weft_dpdk weft_dpdk = {
     .version = WEFT_DPDK_VERSION,
     .initialise = eal_initialise,
+    .read_log = eal_read_log,
     .open = port_open,
     .queue = port_queue,
     .start = port_start,

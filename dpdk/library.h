@@ -124,6 +124,7 @@ extern struct weft_dpdk_options eal_options;
 extern bool eal_has_pci, eal_has_huge_pages;
 
 bool eal_initialise(const struct weft_dpdk_options*, char* sentence);
+uint32_t eal_read_log(char* text, uint32_t size);
 /// Takes the global port setup lock and collects DPDK's error log until `eal_end`.
 void eal_begin(void);
 void eal_end(void);

@@ -253,6 +253,37 @@ extension RealHosts {
       }
     }
 
+    @Test(.timeLimit(.minutes(5))) func errorsOfDPDKReachTheLogAtABoundedRate() throws {
+      try MeshBed.run(datapath: "automatic") { bed in
+        let a = try bed.addHost(1)
+        let guest = try PlayedGuest(3, on: a)
+        try a.writeConfig(bed.meshConfig(a, 1, overlayMTU: 1400) + guest.section)
+        try a.start()
+        // VHOST_USER_SET_FEATURES with features that were not offered.
+        let script = """
+          import contextlib, socket, struct, sys
+          for _ in range(60):
+            with socket.socket(socket.AF_UNIX) as line, contextlib.suppress(ConnectionError):
+              line.connect(sys.argv[1])
+              line.settimeout(10)
+              line.send(struct.pack("IIIq", 2, 1, 8, -1))
+              line.recv(1)
+          """
+        let socket = a.directory.appendingPathComponent("vm3.sock").path
+        // The port refuses a connection until it has ended the previous one.
+        try eventually("the quota is used up") {
+          _ = try attempt(["python3", "-c", script, socket])
+          return a.weftd?.errors.contains("too many messages") == true
+        }
+        let lines = try #require(a.weftd).errors.split(separator: "\n")
+        #expect(lines.contains { $0.contains("warning DPDK") && $0.contains("features") })
+        // The quota may have been renewed once.
+        #expect(lines.count { $0.contains("warning DPDK") } <= 42)
+        try guest.boot()
+        try bed.attach(1, to: a).pingEventually(guest.stack)
+      }
+    }
+
     @Test(.timeLimit(.minutes(5))) func anUnderlayThatCopiesCarriesESPAndSleeve() throws {
       try MeshBed.run(datapath: "automatic") { bed in
         let (a, b) = (try bed.addHost(1), try bed.addHost(2, password: "one for both"))

@@ -53,11 +53,13 @@ static const struct weft_dpdk* load(char* sentence) {
   return NULL;
 }
 
+const struct weft_dpdk* cdpdk_loaded(void) { return __atomic_load_n(&library, __ATOMIC_ACQUIRE); }
+
 const struct weft_dpdk* cdpdk_load(char* sentence) {
   static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
   pthread_mutex_lock(&lock);
   if (!library)
-    library = load(sentence);
+    __atomic_store_n(&library, load(sentence), __ATOMIC_RELEASE);
   const struct weft_dpdk* result = library;
   pthread_mutex_unlock(&lock);
   return result;

@@ -13,6 +13,8 @@ void cdpdk_find(char* path);
 
 /// Loads the library permanently. On failure, returns NULL with an error message in `sentence`.
 const struct weft_dpdk* cdpdk_load(char* sentence);
+/// Returns the library if it has been loaded, and otherwise NULL.
+const struct weft_dpdk* cdpdk_loaded(void);
 
 // Wrappers for `struct weft_dpdk`. The library must be loaded.
 

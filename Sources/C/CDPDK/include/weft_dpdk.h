@@ -184,6 +184,9 @@ struct weft_dpdk {
 
   /// Initialises DPDK if necessary. A failure is permanent.
   bool (*initialise)(const struct weft_dpdk_options*, char* sentence);
+  /// Takes up to `size` bytes of DPDK's error messages without waiting, and returns their number.
+  /// One thread must call this regularly, which also renews the quota of messages.
+  uint32_t (*read_log)(char* text, uint32_t size);
   /// Opens a device. On success, `sentence` describes it, with any reason why zero-copy is off.
   struct weft_dpdk_port* (*open)(const struct weft_dpdk_request*, struct weft_dpdk_device*,
                                  char* sentence);

@@ -295,6 +295,8 @@ extension FastPath {
 
   package var captureLostCount: UInt64 { programs.captureLosses[0] ?? 0 }
 
+  package func takeDriverMessages() -> [String] { engine.takeDriverMessages() }
+
   private static func entry(_ descriptor: Int32?) -> UInt32? {
     descriptor.flatMap { UInt32(exactly: $0) }
   }

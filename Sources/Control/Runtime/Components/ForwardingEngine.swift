@@ -68,6 +68,8 @@ package protocol ForwardingEngine: Sendable {
   func watch(_ watch: FlowAndCaptureSinks) throws(EngineFailure)
   /// The total number of captured frames lost because the kernel's ring was full.
   var captureLostCount: UInt64 { get }
+  /// Returns the errors that DPDK has logged since the last call. Call each second.
+  func takeDriverMessages() -> [String]
   /// Stops the data plane and returns any teardown failures. With `keepsPrograms`, container ports
   /// drop all frames until a new daemon takes over.
   func stop(keepsPrograms: Bool) -> [EngineFailure]
@@ -79,6 +81,7 @@ extension ForwardingEngine {
   package var kernelTable: (any FastPathTable)? { nil }
   package var captureLostCount: UInt64 { 0 }
 
+  package func takeDriverMessages() -> [String] { [] }
   package func useLanePorts(_ use: LanePortUse, port: PortIndex) {}
   package func releaseMemifPort(_ port: PortIndex) -> ReleasedMemifPort? { nil }
 }

@@ -375,6 +375,9 @@ package actor ControlPlane {
 
   private func tick() {
     dispatcher.measureLoads()
+    for message in dependencies.engine.takeDriverMessages() {
+      dependencies.logger.warning("DPDK", metadata: ["message": "\(message)"])
+    }
     pass(.second)
     reconcilePorts()
     learnMemberAddresses()
