@@ -280,6 +280,11 @@ int guest_serve(struct weft_dpdk_guest* guest, struct weft_dpdk_guest_link* link
   if (link->queue_count > 0)
     guest->problem[0] = 0;
   memcpy(sentence, guest->problem, sizeof guest->problem);
+  // QEMU stays connected when it finds no memory to share, and only stops its requests.
+  if (guest->has_features && !guest->has_memory)
+    snprintf(sentence, WEFT_DPDK_SENTENCE_LENGTH,
+             "the guest has shared no memory; QEMU needs a memory backend with share=on, and "
+             "libvirt <access mode='shared'/>");
   return milliseconds;
 }
 

@@ -19,7 +19,9 @@
 
 /// Requests of QEMU's "Vhost-user Protocol".
 enum request {
+  request_set_features = 2,
   request_reset_owner = 4,
+  request_set_mem_table = 5,
   request_set_vring_num = 8,
   request_set_vring_addr = 9,
   request_set_vring_base = 10,
@@ -72,6 +74,8 @@ struct weft_dpdk_guest {
   char library_path[sizeof(struct sockaddr_un)];
   struct message request, reply;
   uint32_t last_request;
+  /// Whether the guest's driver has set its features, and whether a memory table has followed.
+  bool has_features, has_memory;
   struct ring rings[2 * PAIR_COUNT_MAX];
   /// The kick descriptor of each queue.
   int kicks[PAIR_COUNT_MAX];

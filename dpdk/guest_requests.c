@@ -90,6 +90,12 @@ static const char* check_ring_request(struct weft_dpdk_guest* guest, bool takes_
 
 const char* request_check(struct weft_dpdk_guest* guest) {
   switch (guest->request.bytes.request) {
+  case request_set_features:
+    guest->has_features = true;
+    return NULL;
+  case request_set_mem_table:
+    guest->has_memory |= guest->request.descriptor_count > 0;
+    return NULL;
   case request_reset_owner:
     requests_forget(guest);
     return NULL;
@@ -115,6 +121,8 @@ void reply_adapt(struct message* reply) {
 }
 
 void requests_forget(struct weft_dpdk_guest* guest) {
+  guest->has_features = false;
+  guest->has_memory = false;
   memset(guest->rings, 0, sizeof guest->rings);
   for (uint32_t number = 0; number < PAIR_COUNT_MAX; number++)
     forget_kick(guest, number);

@@ -193,6 +193,8 @@ def misbehave(guest, fault):
     if fault == "stall":
         guest.line.send(struct.pack("III", SET_FEATURES, 1, 8))
         print("stalled", flush=True)
+    elif fault == "unshared":
+        guest.ask(SET_FEATURES, struct.pack("Q", 1 << 32))
     elif fault == "deaf":
         for _ in range(100_000):
             guest.ask(GET_FEATURES)
