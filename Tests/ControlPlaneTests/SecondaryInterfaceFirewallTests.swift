@@ -2,6 +2,7 @@
 
 import APICore
 import ControlPlaneTestSupport
+import DNS
 import Forwarding
 import Inet
 import Mesh
@@ -79,6 +80,7 @@ import Testing
     var clients: [String]? { table?.clients.map(\.address.description).sorted() }
 
     func resolverFile(at path: String) -> [UInt8]? { files[path].map { Array($0.utf8) } }
+    func hasTable() -> Bool { table != nil }
     func install(_ new: DNSFallback?) { table = new }
     func sendHeartbeat() {}
     func isIntact() -> Bool { table != nil }
@@ -169,8 +171,9 @@ import Testing
   init() { host.pass(.configured(.plain)) }
 
   /// A host that serves DNS, with Docker's containers 2 and 3.
-  private func dockerHost() throws -> Machine {
+  private func dockerHost(inheriting table: DNSFallback? = nil) throws -> Machine {
     let host = Machine()
+    host.fallback.table = table
     var options = ControlPlaneOptions.plain
     (options.names, options.hasFirewall) = (DNSOptions(), true)
     host.pass(.configured(options))
@@ -223,6 +226,25 @@ import Testing
     #expect(host.fallback.clients == [])
     for _ in 0..<65 { host.pass(.second) }
     #expect(host.fallback.table == nil)
+  }
+
+  @Test(arguments: ["fails", "learns names", "waits"])
+  func theInheritedDNSFallbackStaysUntilNamesAreKnown(start: String) throws {
+    let previous = try dockerHost()
+    let names = ClusterNames(names: [try #require(DomainName("db"))])
+    previous.part.setClusterNames(names)
+    let inherited = try #require(previous.fallback.table)
+    let host = try dockerHost(inheriting: inherited)
+    host.allow()
+    for _ in 0..<9 { host.pass(.second) }
+    #expect(host.fallback.table == inherited)
+    switch start {
+    case "fails": host.part.stop(keepsAttachments: true)
+    case "learns names": host.part.setClusterNames(names)
+    default: host.pass(.second)
+    }
+    #expect(host.fallback.clients?.count == (start == "fails" ? inherited.clients.count : 2))
+    #expect((host.fallback.table?.filter == inherited.filter) == (start != "waits"))
   }
 
   @Test func aKernelThatRefusesReplyRoutesStillFilters() throws {

@@ -156,6 +156,8 @@ package struct DNSFallback: Equatable, Sendable {
 package protocol DNSFallbackHost: AnyObject {
   /// Returns the contents of a resolv.conf; nil if it cannot be read.
   func resolverFile(at path: String) -> [UInt8]?
+  /// Whether the table exists, whichever daemon has installed it.
+  func hasTable() throws(HostNetworkError) -> Bool
   /// Makes the table equal to `fallback`; nil removes the table.
   func install(_ fallback: DNSFallback?) throws(HostNetworkError)
   /// Tells the table that weftd is running, for a few seconds.

@@ -29,7 +29,7 @@ package struct DNSQuestionFilter: Equatable, Sendable {
   static let clusterChain: String = "cluster_names"
   /// The chain that refuses all names without a dot. An upstream server would deny that they exist,
   /// and clients would cache that.
-  static let singleLabelChain: String = "single_labels"
+  static let singleLabelChain: String = "single_label"
   private static let refusalChain: String = "refuse_query"
   /// The data segments of Linux have either no TCP options, or timestamps.
   private static let layouts: [Layout] = [.udp, .tcp(headerWords: 5), .tcp(headerWords: 8)]

@@ -24,11 +24,13 @@ final class KernelDNSFallback: DNSFallbackHost {
     return resolverFiles[path]
   }
 
+  func hasTable() throws(HostNetworkError) -> Bool { try count(of: .table) > 0 }
+
   func install(_ fallback: DNSFallback?) throws(HostNetworkError) {
     let changes: [NFTCommand]? = installed.take().flatMap { fallback?.changes(since: $0) }
     // A change fails if somebody has removed the table.
     if changes.flatMap({ try? socket.commit($0, to: DNSFallback.table) }) == nil {
-      let removal: [NFTCommand] = try count(of: .table) > 0 ? [.deleteTable] : []
+      let removal: [NFTCommand] = try hasTable() ? [.deleteTable] : []
       try socket.commit(removal + (fallback?.commands ?? []), to: DNSFallback.table)
     }
     ruleCount = fallback?.chains.reduce(0) { $0 + $1.rules.count } ?? 0

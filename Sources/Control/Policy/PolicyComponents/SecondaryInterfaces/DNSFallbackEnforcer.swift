@@ -15,6 +15,8 @@ struct DNSFallbackEnforcer {
   private static let auditSeconds: Int = 5
   /// The table outlasts the last container by so many audits, for short-lived containers' sake.
   private static let idleAuditsMax: Int = 12
+  /// How long the previous daemon's table may stay while this daemon knows no names.
+  private static let inheritanceSeconds: Int = 10
   /// 127.0.0.53. systemd-resolved accepts queries only from the loopback interface, and lists its
   /// own servers in `resolvedFile`.
   private static let resolvedStub = IPv4Address(bits: 0x7F00_0035)
@@ -77,6 +79,7 @@ struct DNSFallbackEnforcer {
   mutating func tick() {
     seconds += 1
     sendHeartbeat()
+    guard !isInherited else { return enforce(wanted) }
     guard seconds.isMultiple(of: Self.auditSeconds), var new: DNSFallback = wanted else { return }
     idleAudits? += 1
     guard idleAudits ?? 0 <= Self.idleAuditsMax else { return enforce(nil) }
@@ -88,7 +91,9 @@ struct DNSFallbackEnforcer {
   }
 
   mutating func stop(keepsAttachments: Bool) {
-    if !keepsAttachments || idleAudits != nil { enforce(nil) }
+    // The daemon may have failed before it found the containers.
+    if keepsAttachments, idleAudits == nil || keepsInheritedTable() { return }
+    replaceTable(with: nil)
   }
 
   private static func filter(for cluster: ClusterNames, in zone: DNSZone) -> DNSQuestionFilter {
@@ -151,8 +156,21 @@ struct DNSFallbackEnforcer {
   }
 
   private mutating func enforce(_ new: DNSFallback?) {
+    guard keepsInheritedTable() else { return replaceTable(with: new) }
+    wanted = new
+    sendHeartbeat()
+  }
+
+  /// A table without the cluster's names would leak them to the search list if the start fails.
+  private mutating func keepsInheritedTable() -> Bool {
+    guard isInherited, names == ClusterNames() else { return false }
+    return seconds < Self.inheritanceSeconds && (try? connect().hasTable()) == true
+  }
+
+  private mutating func replaceTable(with new: DNSFallback?) {
     guard new != wanted || isInherited else { return }
-    (wanted, isInherited) = (new, false)
+    wanted = new
+    isInherited = false
     install()
     if new == nil { connection = nil }
   }
