@@ -65,16 +65,24 @@ import Testing
     #expect(!condition.hasServed)
   }
 
-  @Test(arguments: [("False WeftIsUp", false), ("", true), ("False WeaveIsUp", true)])
-  func aNodeThatWeftHasServedIsMarkedAndStaysSo(said: String, isSelected: Bool) throws {
+  @Test(arguments: ["False WeftIsUp", "", "False WeaveIsUp"])
+  func aNodeThatWeftHasServedIsMarkedAndStaysSo(said: String) throws {
     var condition = NodeNetworkCondition(of: cluster, seenFrom: "a")
     let start = ContinuousClock.now
     let changes = try [(said, 0), (said, 60), ("True WeftIsDown", 61)].map { said, second in
       condition.own(
-        among: try nodes(said), isUp: false, isSelected: isSelected, at: start + .seconds(second))
+        among: try nodes(said), isUp: false, isSelected: second == 0, at: start + .seconds(second))
     }
     #expect(changes == [nil, .set(.down), nil])
     #expect(condition.hasServed)
+  }
+
+  /// Version 0.7.0 set this wherever weftd ran.
+  @Test func weftIsUpBehindAnotherPluginIsWithdrawn() throws {
+    var condition = NodeNetworkCondition(of: cluster, seenFrom: "a")
+    let marked = try nodes("False WeftIsUp")
+    #expect(condition.own(among: marked, isUp: true, isSelected: false, at: .now) == .withdraw)
+    #expect(!condition.hasServed)
   }
 
   @Test(arguments: ["True WeftIsDown", "True WeftIsStopped"], [false, true])
@@ -100,7 +108,8 @@ import Testing
     arguments: [
       ([], true, "the bridge weave"), (["10-weave.conflist"], false, "10-weave.conflist"),
       (["10-flannel.conflist"], false, nil),
-      (["10-weave.conflist", "10-weft.conflist"], true, nil),
+      (["10-weave.conflist", "10-weft.conflist"], true, "10-weave.conflist"),
+      (["10-weft.conflist"], true, nil),
     ] as [([String], Bool, String?)])
   func weaveNetIsNamedUnlessWeftIsInstalled(files: [String], hasBridge: Bool, sign: String?) throws
   {

@@ -30,7 +30,7 @@ struct CNIInstaller {
   }
 
   /// Whether this or an earlier pod has installed the conflist.
-  var hasConflist: Bool { Files.exists("\(conflistDirectory)/\(Self.listName)") }
+  private var hasConflist: Bool { Files.exists("\(conflistDirectory)/\(Self.listName)") }
 
   /// Whether the container runtime gives new pods to Weft. Multus passes them to the next conflist.
   var isSelected: Bool {

@@ -64,7 +64,7 @@ enum Command {
     try removal.check()
     let own: ClusterNode = try writeConfiguration(settings, isRemoving: true)
     let isBesideWeaveNet: Bool = weaveNet(beside: CNIInstaller(settings)) != nil
-    try removal.run(startsDaemon: !isBesideWeaveNet)
+    try removal.run(startsDaemon: !isBesideWeaveNet || SystemCalls.hasInterface("weft0"))
     // Delete Weft's condition: it blocks scheduling, and the next network plugin may not clear it.
     persisting { () throws(KubeError) in
       guard try server.nodes(named: own.name)[own.name]?.verdict != nil else { return }

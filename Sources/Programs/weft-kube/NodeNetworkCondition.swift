@@ -52,14 +52,9 @@ struct NodeNetworkCondition {
     (self.cluster, self.node) = (cluster, node)
   }
 
-  /// Whether a node's condition shows that Weft has served the node. Only `up` precedes `gone`.
-  static func showsService(_ node: ClusterNode) -> Bool {
-    node.verdict == .up || node.verdict == .gone
-  }
-
-  /// Whether Weft keeps pods off a node that it does not serve. See `CNIInstaller.isSelected`.
+  /// Whether a node that Weft does not serve has its condition. See `CNIInstaller.isSelected`.
   static func isMistaken(_ node: ClusterNode, isSelected: Bool) -> Bool {
-    node.verdict != nil && !showsService(node) && !isSelected
+    node.verdict != nil && !isSelected
   }
 
   /// Returns the change to this node's condition; nil if no update is needed.
@@ -70,7 +65,7 @@ struct NodeNetworkCondition {
     let since: ContinuousClock.Instant = isUp ? now : lastUp ?? now
     lastUp = since
     guard let own = nodes[node] else { return nil }
-    hasServed = hasServed || isSelected || Self.showsService(own)
+    hasServed = hasServed || isSelected
     guard hasServed else { return Self.isMistaken(own, isSelected: isSelected) ? .withdraw : nil }
     guard !isUp else { return own.isNetworkUnavailable == false ? nil : .set(.up) }
     return now - since >= Self.timeout && own.isNetworkUnavailable != true ? .set(.down) : nil

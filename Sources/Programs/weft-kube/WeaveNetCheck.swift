@@ -8,12 +8,12 @@ enum WeaveNetCheck {
   /// The bridge of Weave Net's pods, which outlasts its router.
   static let bridge: String = "weave"
 
-  /// Returns what is in Weft's way, with the remedy; nil if nothing is, or if Weft has been
-  /// installed on the node before.
+  /// Returns what is in Weft's way, with the remedy; nil if nothing is, or if new pods get
+  /// their network from Weft already.
   static func obstacle(_ installation: CNIInstaller, hasBridge: Bool) -> KubeError? {
     // After a reboot, only the conflist shows that Weave Net is about to start.
     let files: [String] = installation.conflists.filter { $0.contains("weave") }
-    guard hasBridge || !files.isEmpty, !installation.hasConflist else { return nil }
+    guard hasBridge || !files.isEmpty, !installation.isSelected else { return nil }
     let signs: [String] =
       (hasBridge ? ["the bridge \(bridge)"] : []) + files.map { "the CNI configuration \($0)" }
     return KubeError(
