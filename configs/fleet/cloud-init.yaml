@@ -52,6 +52,8 @@ write_files:
 runcmd:
   - set -e
   - curl -fsSL RELEASE_URL/install.sh | sh
+  # On some systems, an image's enabled unit starts before write_files.
+  - systemctl stop weft
   - /etc/weft/fetch-files
   - systemctl enable --now weft
   - weft wait --timeout 300
