@@ -170,6 +170,13 @@ let mistakeTable: [(String, [String])] = [
     ["1: workers: true is a boolean, not a section; accepted: a [workers] section"]
   ),
   (
+    good("[overlay]\ndatapath = \"af_xdp\""),
+    [
+      "4: overlay.datapath: is not a known key; did you mean datapath, above the first [section]?; "
+        + "accepted: mtu"
+    ]
+  ),
+  (
     good("[overlay]\n\"m\\u001btu\" = 1"),
     ["4: overlay.\"m\\u{1B}tu\": is not a known key; did you mean mtu?; accepted: mtu"]
   ),

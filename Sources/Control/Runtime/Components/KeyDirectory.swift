@@ -142,7 +142,8 @@ package struct KeyDirectory: Sendable {
     if let stored { return .enrolment(stored) }
     throw MembershipError(
       "\((configuredToken ?? enrolmentFile).path) does not exist, and this host has not joined a "
-        + "cluster: run 'weft init' or 'weft join', or put a token into mesh.token_file")
+        + "cluster: put a token from 'weft invite' into mesh.token_file, or run 'weft join'; for "
+        + "a new cluster, run 'weft init'")
   }
 
   private func storedEnrolment() throws(MembershipError) -> Enrolment? {

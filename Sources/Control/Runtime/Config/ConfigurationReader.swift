@@ -137,6 +137,7 @@ struct ConfigurationReader {
     if let nearest = nearestWord(to: key, among: known) { return nearest }
     let everywhere = SectionDocumentation.all.flatMap(\.keys)
     guard let name = nearestWord(to: key, among: everywhere.map(\.name)) else { return nil }
-    return everywhere.first { $0.name == name }?.dottedName
+    let dottedName: String? = everywhere.first { $0.name == name }?.dottedName
+    return dottedName == name ? "\(name), above the first [section]" : dottedName
   }
 }
