@@ -78,6 +78,13 @@ struct UsualCoresTests {
     #expect(try mockedPlan(files: [file: "1-2"]).usableCores == [3, 4, 5, 6, 7, 0, 1, 2])
   }
 
+  @Test func theOnlyHousekeepingCoreStaysFree() throws {
+    let plan = try mockedPlan(files: ["devices/system/cpu/nohz_full": "1-7"])
+    #expect(plan.usableCores == [1, 2, 3, 4, 5, 6, 7, 0])
+    let files = ["devices/system/cpu/nohz_full": "2-7"]
+    #expect(try mockedPlan("datapath = 'engine'", files: files).initialCores == [1, 2])
+  }
+
   @Test func allCoresButTheWorstAreWorkersUnlessTheUnderlayHasFewerQueues() {
     #expect(WorkerPlan.defaultCores(of: [1, 4, 5, 0], queueCount: nil) == [1, 4, 5])
     #expect(WorkerPlan.defaultCores(of: [1, 4, 5, 0], queueCount: 2) == [1, 4])

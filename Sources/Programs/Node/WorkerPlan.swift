@@ -29,10 +29,12 @@ struct WorkerPlan: Equatable {
   ) {
     let mode: UnderlayMode = configuration.underlay.mode
     usableCores = Self.ranked(all, near: configuration.underlay.interface, files)
+    // A fixed worker may poll, so it never takes the first core, where the kernel works.
+    let firstLast: [Int] = usableCores.filter { $0 != all.first } + all.prefix(1)
     let fixed: [Int] =
       configuration.workers.cores
       ?? Self.defaultCores(
-        of: usableCores, queueCount: mode == .socket || mode.isTapped ? nil : queueCount)
+        of: firstLast, queueCount: mode == .socket || mode.isTapped ? nil : queueCount)
     (cores, self.quota) = (fixed, quota)
     guard configuration.workers.cores == nil, configuration.datapath != .engine,
       mode == .automatic, TCPrograms.lack == nil
@@ -49,7 +51,7 @@ struct WorkerPlan: Equatable {
       quota: CPUQuota.cores { Files.text($0, limit: 1 << 16) }, files: SystemFiles())
   }
 
-  /// Returns the default cores of a fixed number of workers: all but the worst, and at least one.
+  /// Returns the default cores of a fixed number of workers: all but the last, and at least one.
   ///
   /// `queueCount` is the underlay's, or nil if it cannot use AF_XDP. A worker without a queue would
   /// have to hand off its frames, at the cost of a copy.
@@ -65,7 +67,9 @@ struct WorkerPlan: Equatable {
   private static func ranked(_ cores: [Int], near interface: String?, _ files: SystemFiles) -> [Int]
   {
     let near: Set<Int> = interface.map { localCores(of: $0, files) } ?? []
-    let reserved: Set<Int> = files.reservedCores
+    var reserved: Set<Int> = files.reservedCores
+    // The first core is then the only one for housekeeping.
+    if reserved.isSuperset(of: cores.dropFirst()) { reserved = [] }
     let slow: Set<Int> = files.slowCores(among: cores)
     let ranks: [(rank: Int, core: Int)] = cores.map { core in
       let isSibling: Bool =
