@@ -73,7 +73,9 @@ uint32_t queue_drain(struct weft_dpdk_queue* queue) {
   atomic_fetch_add(&queue->drained_count, count);
   while (queue->next < queue->count)
     rte_pktmbuf_free(queue->received[queue->next++]);
-  return count;
+  const uint32_t total = count + queue->unreported_count;
+  queue->unreported_count = 0;
+  return total;
 }
 
 // --- Receiving
@@ -423,8 +425,11 @@ __attribute__((constructor)) static void make_exit_key(void) {
 }
 
 void queue_leave(struct weft_dpdk_queue* queue) {
+  // A guest that has stopped leaves frames here, in chunks that this worker is about to reclaim.
+  if (queue->guest)
+    queue->unreported_count = queue_drain(queue);
   // A copy pool has room for one worker's cache per queue.
-  if (!queue->chunk_pool)
+  if (!queue->guest && !queue->chunk_pool)
     rte_mempool_cache_flush(NULL, queue->mempool);
   // A worker without queues may stop, and DPDK has a limited number of lcores.
   if (has_exit_key)

@@ -71,6 +71,9 @@ static const char* check_ring_request(struct weft_dpdk_guest* guest, bool takes_
   // A worker writes to the call descriptor, and would wait for a full pipe.
   if (message->descriptor_count > 0 && !is_eventfd(message->descriptors[0]))
     return "has a descriptor that is not an eventfd";
+  // A full eventfd would block the worker too.
+  if (message->descriptor_count > 0 && fcntl(message->descriptors[0], F_SETFL, O_NONBLOCK) < 0)
+    return "has a descriptor that cannot be made nonblocking";
   struct ring* ring = &guest->rings[index];
   switch (request) {
   case request_set_vring_num:

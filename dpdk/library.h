@@ -70,6 +70,8 @@ struct weft_dpdk_queue {
   struct rte_mbuf* received[WEFT_DPDK_BATCH];
   /// Frames discarded by `drain`.
   atomic_uint_fast64_t drained_count;
+  /// The frames that `queue_leave` has discarded, which the next `queue_drain` includes.
+  uint32_t unreported_count;
   /// The epoll descriptor that a guest's kicks make readable, or -1.
   int poller;
   /// The timer cycle count at which a guest's ring was first seen to be stuck.

@@ -188,6 +188,7 @@ public final class PortTable: @unchecked Sendable {
     if unsafe queue.pointee.isPending {
       leavePending((0..<pendingCount).first { unsafe pending[$0] == slot } ?? 0)
     }
+    unsafe queue.pointee.driver.leaveWorker()
     let port = unsafe queue.pointee.port
     guard unsafe transmit[Int(port.number)] == slot else { return }
     unsafe transmit[Int(port.number)] = sendingSlot(of: port) ?? PortTable.none
@@ -388,9 +389,8 @@ extension PortTable {
   /// Sends a frame through an active slot, or returns a drop reason. Worker thread only.
   @inline(__always)
   public func send(_ frame: Frame, _ slot: UInt16, memory: inout FrameMemory) -> DropReason? {
-    if let reason = unsafe queues[Int(slot)].send(frame, memory: &memory) { return reason }
     markPending(slot)
-    return nil
+    return unsafe queues[Int(slot)].send(frame, memory: &memory)
   }
 
   /// Sends consecutive frames with the same verdict through an active slot and returns their count.

@@ -19,7 +19,6 @@ extension Worker {
     }
     discardHeld(slot)
     io.ports.stop(slot)
-    io.ports.driver(of: slot).leaveWorker()
   }
 }
 

@@ -76,7 +76,10 @@ final class DPDKDevice: PortDevice {
     eventThread.withLock { $0.take() }?.stop()
     // A NIC can write to its chunks until it is closed, so reclaim them only afterwards. An
     // unresponsive worker keeps the device and the chunks.
-    do { try port.suspendQueues() } catch { return [error] }
+    do {
+      try port.suspendQueues()
+      try port.pool.requireResponsiveWorkers()
+    } catch { return [error] }
     handle.close()
     return port.stop()
   }

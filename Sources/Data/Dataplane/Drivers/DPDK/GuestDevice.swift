@@ -69,7 +69,10 @@ final class GuestDevice: PortDevice {
   func close(keepsProgram: Bool) -> [EngineFailure] {
     eventThread.withLock { $0.take() }?.stop()
     // An unresponsive worker keeps the guest.
-    do { try port.suspendQueues() } catch { return [error] }
+    do {
+      try port.suspendQueues()
+      try port.pool.requireResponsiveWorkers()
+    } catch { return [error] }
     handle.close()
     return port.stop()
   }
