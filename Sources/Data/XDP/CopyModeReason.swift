@@ -26,7 +26,10 @@ public enum CopyModeReason: Sendable, Equatable, CustomStringConvertible {
       MTU of 3000 or less
       """
     case EOPNOTSUPP:
-      "EOPNOTSUPP: this kernel's driver does not support it; use a newer kernel or another NIC"
+      """
+      EOPNOTSUPP: this kernel's driver does not support it, as no veth does; for a NIC, use a \
+      newer kernel or another model
+      """
     case EINVAL:
       "EINVAL: rejected by the driver; for virtio-net set iommu_platform=on in the hypervisor, for "
         + "other NICs use only combined queues (ethtool -L) and an MTU of 3000 or less"
