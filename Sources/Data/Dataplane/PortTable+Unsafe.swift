@@ -399,10 +399,9 @@ extension PortTable {
   public func send(
     _ batch: inout Batch, from first: Int, _ slot: UInt16, memory: inout FrameMemory
   ) -> Int {
-    let count = unsafe queues[Int(slot)].send(&batch, from: first, memory: &memory)
-    // Also after a refusal, which a DPDK queue remembers until its flush.
+    // Also for a refusal, which a DPDK queue remembers until its flush.
     markPending(slot)
-    return count
+    return unsafe queues[Int(slot)].send(&batch, from: first, memory: &memory)
   }
 
   /// Sends an unsegmented GSO packet through an active slot. Returns false if the port cannot

@@ -170,12 +170,20 @@ public struct Worker: ~Copyable {
   mutating func poll(_ slot: UInt16, snapshot: ForwardingSnapshot) -> Int {
     io.ports.receive(slot, into: &batch, memory: &io.memory)
     guard batch.count > 0 || io.ports.isIntercepted(slot) else { return 0 }
-    let ownLanes: Int = io.lanes.worker
-    io.lanes.worker = ownLanes &+ io.ports.laneShift(of: slot)
-    let count: Int = serve(slot, snapshot: snapshot)
-    io.lanes.worker = ownLanes
+    let count: Int =
+      io.ports.laneShift(of: slot) == 0
+      ? serve(slot, snapshot: snapshot) : serveMoved(slot, snapshot: snapshot)
     if count > 0 { io.meter.charge(slot, forwardedBy: batch.verdicts[0]) }
     return count
+  }
+
+  /// Forwards the batch of a queue that has moved, on the lanes of its first worker.
+  @inline(never)
+  private mutating func serveMoved(_ slot: UInt16, snapshot: ForwardingSnapshot) -> Int {
+    let ownLanes: Int = io.lanes.worker
+    io.lanes.worker = ownLanes &+ io.ports.laneShift(of: slot)
+    defer { io.lanes.worker = ownLanes }
+    return serve(slot, snapshot: snapshot)
   }
 
   /// The fewest frames that fill a driver's read: those of a UDP socket.

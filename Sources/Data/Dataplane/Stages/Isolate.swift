@@ -24,7 +24,13 @@ public enum IsolateStage {
       return
     }
     let address = own.address.byteSwapped
-    for row in batch.rows where batch.verdicts[row].isByAddress {
+    // Usually all frames pass. A loop without calls keeps its values in registers.
+    let end: Int = batch.rows.upperBound
+    var first: Int = 0
+    while first < end, batch.sourceKeys[first] == own.station,
+      isPlainIPv4(batch.frames[first], memory, from: address)
+    { first &+= 1 }
+    for row in first..<end where batch.verdicts[row].isByAddress {
       let frame = batch.frames[row]
       if batch.sourceKeys[row] != own.station {
         batch.verdicts[row] = .drop(.macSpoofed)
