@@ -414,7 +414,7 @@ extension PortTable {
   }
 
   @inline(__always)
-  private func markPending(_ slot: UInt16) {
+  func markPending(_ slot: UInt16) {
     guard unsafe !queues[Int(slot)].isPending else { return }
     unsafe queues[Int(slot)].isPending = true
     unsafe pending[pendingCount] = slot

@@ -124,6 +124,7 @@ extension Worker {
   private mutating func disposeObserved(
     _ row: Int, isCaptured: Bool, snapshot: ForwardingSnapshot
   ) {
+    scheduleFlush(for: batch.verdicts[row])
     let isTraced: Bool = tracer.isRecording(row)
     guard isTraced || isCaptured else { return dispose(row, snapshot: snapshot) }
     let before: TraceCounters = tally()
@@ -137,6 +138,14 @@ extension Worker {
     } else {
       tracer.recordEnd(ofUnopened: row, from: before, to: after)
     }
+  }
+
+  /// An unobserved batch flushes a port even for an oversized frame, and a trace must not change
+  /// when that port's rings are replenished.
+  private mutating func scheduleFlush(for verdict: Verdict) {
+    guard verdict.isForPort else { return }
+    let slot: UInt16 = io.ports.slot(for: Location(bits: verdict.bits).port)
+    if slot < PortTable.capacity { io.ports.markPending(slot) }
   }
 
   /// Mutating, so that the compiler does not copy the worker.
