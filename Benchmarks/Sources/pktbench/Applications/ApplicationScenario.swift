@@ -51,11 +51,11 @@ enum ApplicationScenario: Scenario {
     let others: [ApplicationTestbed.Network] = try ApplicationTestbed.competitors(of: plan, in: run)
     let available: BenchmarkCores = try BenchmarkCores.available()
     let cores: [Int] = [available.generator, available.worker]
-    let sides: [ApplicationTestbed] = try ([.weft] + others).map {
+    let sides: [ApplicationTestbed] = try plan.schedule.start([.weft] + others) {
       try ApplicationTestbed($0, loads: loads, cores: HostCores(available), in: run)
     }
     // Let the daemons select an overlay.
-    try run.wait(seconds: min(3, 5 * plan.seconds))
+    try run.wait(seconds: plan.schedule.warmUp(min(3, 5 * plan.seconds), ofEachStart: 1))
     var results: [BenchmarkResult] = []
     for busyCores in [[], cores] {
       let busy: [LabProcess] = try busyCores.map { core in
@@ -80,12 +80,13 @@ enum ApplicationScenario: Scenario {
     _ plan: ScenarioPlan, in run: ScenarioRun
   ) throws -> [BenchmarkResult] {
     let name: String = "apps.\(load.rawValue)" + (busy.isEmpty ? "" : ".busy")
-    // Two short runs find the number of requests that fills a sample.
-    for side in sides + sides where load != .nginx {
-      _ = try side.sample(load, seconds: plan.seconds / 10, busy: busy)
-    }
-    return try plan.schedule.takeTurns(sides, as: "\(name): round", in: run) {
-      try $0.sample(load, seconds: plan.seconds, busy: busy)
+    var calibrated: Set<ApplicationTestbed.Network> = []
+    return try plan.schedule.takeTurns(sides, as: "\(name): round", in: run) { side in
+      if load != .nginx, calibrated.insert(side.network).inserted {
+        // Two short runs find the number of requests that fills a sample.
+        for _ in 0..<2 { _ = try side.sample(load, seconds: plan.seconds / 10, busy: busy) }
+      }
+      return try side.sample(load, seconds: plan.seconds, busy: busy)
     } results: {
       try results(of: $0, on: sides, as: name)
     }

@@ -25,11 +25,11 @@ enum CostScenario: Scenario {
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
     let others: [ApplicationTestbed.Network] = try ApplicationTestbed.competitors(of: plan, in: run)
     let cores: BenchmarkCores = try BenchmarkCores.available()
-    let sides: [ApplicationTestbed] = try ([.weft] + others).map {
+    let sides: [ApplicationTestbed] = try plan.schedule.start([.weft] + others) {
       try ApplicationTestbed($0, loads: [], cores: HostCores(cores), in: run)
     }
     // Let the tunnels connect, and the daemons finish the work of their start.
-    try run.wait(seconds: min(10, max(2, 20 * plan.seconds)))
+    try run.wait(seconds: plan.schedule.warmUp(min(10, max(2, 20 * plan.seconds)), ofEachStart: 3))
     var results: [BenchmarkResult] = []
     for load in FixedLoad.allCases {
       for isShared in load == .idle ? [false] : [false, true] {

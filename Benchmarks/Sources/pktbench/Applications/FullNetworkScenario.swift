@@ -37,7 +37,7 @@ enum FullNetworkScenario: Scenario {
     try ExternalTool.require("ping", package: "iputils-ping")
     let others: [ApplicationTestbed.Network] = try ApplicationTestbed.competitors(of: plan, in: run)
     let cores: BenchmarkCores = try BenchmarkCores.available()
-    let sides: [ApplicationTestbed] = try ([.weft] + others).map {
+    let sides: [ApplicationTestbed] = try plan.schedule.start([.weft] + others) {
       try ApplicationTestbed($0, loads: [.redisOne], cores: HostCores(cores), in: run)
     }
     var loads: [ApplicationTestbed.Network: FullNetworkLoad] = [:]
@@ -48,7 +48,7 @@ enum FullNetworkScenario: Scenario {
       }
     }
     // Let the daemons select an overlay.
-    try run.wait(seconds: min(3, 5 * plan.seconds))
+    try run.wait(seconds: plan.schedule.warmUp(min(3, 5 * plan.seconds), ofEachStart: 1))
     var results: [BenchmarkResult] = try compare(limit: "worker")
     for side in sides {
       try side.installation.hosts.sides[0].host.run(

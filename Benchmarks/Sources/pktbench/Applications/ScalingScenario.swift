@@ -69,14 +69,13 @@ enum ScalingScenario: Scenario {
   ) throws -> [BenchmarkResult] {
     run.report("the hosts have the cores \(cores.byHost[0]) and \(cores.byHost[1])")
     let setting: StreamSetting = plan.streams ?? StreamSetting()
-    let sides: [ApplicationTestbed] = try ([.weft] + others).map {
+    let sides: [ApplicationTestbed] = try plan.schedule.start([.weft] + others) {
       try ApplicationTestbed($0, loads: [], cores: cores, setting: setting, in: run)
     }
     defer { for side in sides { side.installation.close() } }
     // Let the tunnels connect, and the daemons select an overlay and test their lanes.
-    for side in sides {
-      _ = try sample(side.installation, streams: 1, seconds: min(2, plan.seconds), in: run)
-    }
+    let warmUp: Double = plan.schedule.warmUp(min(2, plan.seconds), ofEachStart: 0.5)
+    for side in sides { _ = try sample(side.installation, streams: 1, seconds: warmUp, in: run) }
     let results: [BenchmarkResult] = try setting.counts.flatMap { streams in
       let name: String = "scaling\(setting.link == .wire ? ".wire" : "").x\(streams)"
       return try plan.schedule.takeTurns(sides, as: "\(name): round", in: run) {

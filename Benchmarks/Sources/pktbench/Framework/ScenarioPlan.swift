@@ -47,8 +47,12 @@ struct ScenarioPlan: Equatable, Sendable {
   var streams: StreamSetting?
   /// Settings for a daemon with shared-memory ports, if used.
   var sharedMemory: SharedMemorySetting?
+  /// Set by `Scenario.results` while it starts the scenario anew for each round.
+  var starts: StartSeries?
 
-  var schedule: RoundSchedule { RoundSchedule(count: pairs, limit: pairsMax ?? pairs) }
+  var schedule: RoundSchedule {
+    RoundSchedule(count: pairs, limit: pairsMax ?? pairs, starts: starts)
+  }
 }
 
 /// A validation error in one option.

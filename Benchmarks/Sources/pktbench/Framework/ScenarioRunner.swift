@@ -22,7 +22,7 @@ struct ScenarioRunner {
     let description: ScenarioDescription = scenario.description
     try ScenarioRunner(name: description.name, needsRoot: description.needsRoot, results: results)
       .run(daemon: plan.streams?.program ?? plan.sharedMemory?.program) { run, report in
-        report.measures = try scenario.measure(plan, in: run)
+        report.measures = try scenario.results(of: plan, in: run)
       }
   }
 

@@ -213,7 +213,7 @@ struct StandardSuite {
         "step \(number + 1) of \(plans.count): \(step.title);"
           + " about \(Int((left / 60).rounded(.up))) min left")
       defer { run.cleanUps.run() }
-      do { report.measures += try step.scenario.measure(plans[number], in: inner) } catch {
+      do { report.measures += try step.scenario.results(of: plans[number], in: inner) } catch {
         try run.check()
         run.report("  failed: \(error)")
         report.failures = (report.failures ?? []) + ["\(step.title): \(error)"]

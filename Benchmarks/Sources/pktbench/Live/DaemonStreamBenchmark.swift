@@ -88,12 +88,12 @@ struct DaemonStreamBenchmark {
   }
 
   private func measures(against competitors: [StreamCompetitor]) throws -> [BenchmarkResult] {
-    var sides: [EndToEndTestbed] = [try install(nil)]
+    let sides: [EndToEndTestbed] = try plan.schedule.start([nil] + competitors, install)
     defer { for side in sides.reversed() { side.close() } }
-    for competitor in competitors { sides.append(try install(competitor)) }
     // Warm up: learn MAC addresses and select an overlay.
     run.report("warming up")
-    for side in sides { _ = try streams(side, count: 1, seconds: min(plan.seconds, 2)) }
+    let warmUp: Double = plan.schedule.warmUp(min(plan.seconds, 2), ofEachStart: 0.3)
+    for side in sides { _ = try streams(side, count: 1, seconds: warmUp) }
     let longest: [Double?] = try sides.map(longestPacket)
     let measures: [BenchmarkResult] = try setting.counts.flatMap { count in
       let subject: PairedBenchmark.Parameters = .init(

@@ -13,6 +13,12 @@ struct RepeatedRateSearch {
     let trial: (RateSearch.TrialRequest) throws -> (RateSearch.Trial, unaccounted: Int)
   }
 
+  /// A search for each side.
+  private struct Round {
+    let searches: [RateSearch]
+    let unaccounted: Int
+  }
+
   /// Weft, then the competitor if there is one.
   let sides: [Side]
   let plan: ScenarioPlan
@@ -21,30 +27,35 @@ struct RepeatedRateSearch {
   /// Returns a result for each loss goal that all sides met in every round. The zero-loss result is
   /// named `NAME.none`.
   func measures(of subject: PairedBenchmark.Parameters) throws -> [BenchmarkResult] {
-    var rounds: [[RateSearch]] = []
-    var unaccounted: Int = 0
-    func results() throws -> [BenchmarkResult] {
+    func results(of rounds: [Round]) throws -> [BenchmarkResult] {
       try RateSearch.Goal.allCases.compactMap { goal in
-        var measure: BenchmarkResult? = try measure(goal, of: subject, from: rounds)
-        measure?.lost = goal == .partialDrop ? unaccounted : 0
+        var measure: BenchmarkResult? = try measure(goal, of: subject, from: rounds.map(\.searches))
+        measure?.lost = goal == .partialDrop ? rounds.reduce(0) { $0 + $1.unaccounted } : 0
         return measure
       }
     }
-    while try plan.schedule.continues(after: rounds.count, results: results) {
-      run.report("\(subject.title): round \(plan.schedule.progress(after: rounds.count))")
-      var searches: [RateSearch] = try sides.map {
-        RateSearch(loadMax: try $0.loadMax(), seconds: plan.seconds)
-      }
-      try RateSearch.inTurn(&searches) { side, order in
-        try run.check()
-        let (trial, missing): (RateSearch.Trial, Int) = try sides[side].trial(order)
-        unaccounted += abs(missing)
-        return trial
-      }
-      for (side, search) in zip(sides, searches) { report(search, of: side) }
-      rounds.append(searches)
+    let rounds: [Round] = try plan.schedule.rounds { (earlier: [Round]) in
+      try plan.schedule.continues(after: earlier.count) { try results(of: earlier) }
+    } take: { done in
+      run.report("\(subject.title): round \(plan.schedule.progress(after: done))")
+      return try takeRound()
     }
-    return try results()
+    return try results(of: rounds)
+  }
+
+  private func takeRound() throws -> Round {
+    var searches: [RateSearch] = try sides.map {
+      RateSearch(loadMax: try $0.loadMax(), seconds: plan.seconds)
+    }
+    var unaccounted: Int = 0
+    try RateSearch.inTurn(&searches) { side, order in
+      try run.check()
+      let (trial, missing): (RateSearch.Trial, Int) = try sides[side].trial(order)
+      unaccounted += abs(missing)
+      return trial
+    }
+    for (side, search) in zip(sides, searches) { report(search, of: side) }
+    return Round(searches: searches, unaccounted: unaccounted)
   }
 
   private func measure(

@@ -35,8 +35,9 @@ struct SharedMemoryComparison {
     if competitors.contains(.testpmd) { try TestpmdSwitch.check() }
     if competitors.contains(.otherBuild) { _ = try DaemonStreamBenchmark.otherProgram() }
     let hasVhostUser: Bool = setting.ports.hasDPDK || competitors.contains(.openVSwitch)
-    var client: LoadGeneratorExecutable = try LoadGeneratorExecutable.prepare(
-      hasVhostUser ? .dpdk : setting.client, in: run)
+    var client: LoadGeneratorExecutable = try plan.schedule.once(in: run) {
+      try LoadGeneratorExecutable.prepare(hasVhostUser ? .dpdk : setting.client, in: $0)
+    }
     (client.pages, client.ring) = (setting.pages, setting.ring)
     if client.pages == .huge,
       client.choice == .dpdk || competitors.contains(.testpmd) || competitors.contains(.vpp)
@@ -144,17 +145,15 @@ struct SharedMemoryComparison {
   private func alternate(
     _ sides: [any SharedMemorySwitch], _ subject: PairedBenchmark.Parameters
   ) throws -> [BenchmarkResult] {
-    var rounds = LoadRounds(competitors: sides.dropFirst().map { $0.load.name })
-    while try rounds.needsAnother(plan.schedule, of: subject) {
-      let done: Int = rounds.slices.count
-      var round: [[LoadSample]] = sides.map { _ in [] }
-      for index in done % 2 == 0 ? Array(sides.indices) : sides.indices.reversed() {
-        round[index] = try sample(sides[index])
-      }
-      rounds.slices.append(round)
+    let names: [String] = sides.dropFirst().map { $0.load.name }
+    let slices: [[[LoadSample]]] = try plan.schedule.rounds {
+      try LoadRounds(competitors: names, slices: $0).needsAnother(plan.schedule, of: subject)
+    } take: { done in
+      let round: [[LoadSample]] = try RoundSchedule.inTurn(sides, after: done, sample)
       run.report("  round \(done + 1): " + round.map(words).joined(separator: " : "))
+      return round
     }
-    return try rounds.measures(of: subject)
+    return try LoadRounds(competitors: names, slices: slices).measures(of: subject)
   }
 
   private func sample(_ side: any SharedMemorySwitch) throws -> [LoadSample] {

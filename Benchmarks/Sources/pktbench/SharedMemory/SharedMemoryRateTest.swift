@@ -19,7 +19,8 @@ struct SharedMemoryRateTest {
     let searches = RepeatedRateSearch(sides: sides.map(searched), plan: plan, run: run)
     let losses: [BenchmarkResult] = try searches.measures(of: subject)
     let rate: Double = losses[0].theirs ?? losses[0].ours
-    return try Self.annotate(losses, gapSeconds: longestGap(), window: window)
+    let gap: Double = try plan.schedule.once(in: run) { _ in try longestGap() }
+    return try Self.annotate(losses, gapSeconds: gap, window: window)
       + LatencyHistogram.loads.flatMap {
         try latencies(of: sides, at: $0, of: rate, subject)
           + [losslessShare(of: sides, at: $0, of: rate, subject)]
@@ -67,22 +68,21 @@ struct SharedMemoryRateTest {
   ) throws -> BenchmarkResult {
     let request = RateSearch.TrialRequest(
       load: rate * Double(load) / 100, seconds: Self.shortTrialSeconds)
-    let count: Int = 10 * plan.pairs
-    var passed: [Int] = sides.map { _ in 0 }
-    var unaccounted: Int = 0
-    for _ in 0..<count {
-      for (index, side) in sides.enumerated() {
-        let (trial, missing): (RateSearch.Trial, Int) = try side.awake {
-          try side.load.trial(request)
-        }
-        unaccounted += missing
-        if trial.lostShare == 0 { passed[index] += 1 }
+    typealias Outcome = (RateSearch.Trial, unaccounted: Int)
+    let rounds: [[[Outcome]]] = try plan.schedule.rounds {
+      $0.count < plan.pairs
+    } take: { _ in
+      try (0..<10).map { _ in
+        try sides.map { side in try side.awake { try side.load.trial(request) } }
       }
     }
-    let shares: [Double] = passed.map { 100 * Double($0) / Double(count) }
+    let trials: [[Outcome]] = Array(rounds.joined())
+    let shares: [Double] = sides.indices.map { side in
+      100 * Double(trials.count { $0[side].0.lostShare == 0 }) / Double(trials.count)
+    }
     var result = BenchmarkResult(
       name: "lossless" + subject.name.trimmingPrefix("loss") + ".\(load)", size: subject.size,
-      ours: shares[0], unit: "%", lost: unaccounted)
+      ours: shares[0], unit: "%", lost: trials.joined().reduce(0) { $0 + $1.unaccounted })
     (result.against, result.theirs) = (subject.against, shares.dropFirst().first)
     return result
   }
