@@ -3,7 +3,7 @@
 # The usual targets; what they do is in .ci, so that CI and people run the same.
 
 .PHONY: help build quick test check demo bench soak chaos install uninstall deb rpm tarball image
-.PHONY: manifests plugin clean soak-night soak-parts bench-clients release site
+.PHONY: manifests plugin clean soak-night soak-parts bench-clients bench-wireguard release site
 
 FOLDER = public
 SHARDS = soak
@@ -34,6 +34,11 @@ bench: build ## measure this machine: .build/bench.html and docs/reference/perfo
 	@.build/release/pktbench report .build/bench.json --svg docs/reference/performance.svg \
 		--markdown docs/reference/performance.md README.md
 	@.build/release/pktbench report .build/bench.json --plot wait --svg docs/reference/wait.svg
+
+bench-wireguard: ## count instructions in QEMU, against the kernel's WireGuard and ESP
+	@test -n "$$WEFT_BIN_DIR" || $(MAKE) --no-print-directory build
+	@.ci/run install:counting
+	@WEFT_UPDATE_DOCS=1 Tests/VirtualMachine/run wireguard
 
 bench-clients: ## hold restarts, NAT paths, queries, the proxy and more to their speed targets
 	@.ci/run install:soak

@@ -29,6 +29,10 @@ release_packages=(
   apt-utils binutils-aarch64-linux-gnu createrepo-c curl gnupg gpgv mkdocs mkdocs-material qemu-user
   rpm rsync
 )
+counting_packages=(
+  binutils busybox-static iperf3 iproute2 jq nginx-light qemu-system-x86 redis-server redis-tools
+  wireguard-tools wrk
+)
 soak_packages=(
   "${test_packages[@]}" "${release_packages[@]}"
   chromium dbus-daemon debootstrap dnf dnsperf e2fsprogs golang-go kmod knot-dnsutils ldnsutils

@@ -42,14 +42,19 @@ unpack_backports() {
   mv "$scratch/$1/files" "$unpacked"
 }
 
-# Sets `kernel` and `qemu` to their folders.
-get_backports() {
+# Sets `kernel` to its folder.
+get_new_kernel() {
   local release
   read_backports
   release=$(backports apt-cache depends "linux-image-amd64/$kernel_suite" |
     sed -n 's/^ *Depends: linux-image-\([0-9]\)/\1/p')
   unpack_backports new-linux linux-{binary,modules}-"$release/$kernel_suite"
   kernel=$unpacked
+}
+
+# Sets `kernel` and `qemu` to their folders.
+get_backports() {
+  get_new_kernel
   unpack_backports qemu {qemu-system-{x86,common,data},seabios}/"$qemu_suite"
   qemu=$unpacked
   if ldd "$qemu/usr/bin/qemu-system-x86_64" | grep 'not found'; then

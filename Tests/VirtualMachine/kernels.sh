@@ -12,7 +12,7 @@ is_noted() { grep -q "^note .*$1" /run/findings; }
 
 ask_doctor() {
   title="weft doctor"
-  echo "== $title"
+  is_wanted || return 0
   make_hosts veth 9000
   write_file a automatic mesh usual
   inside a /bin/weft doctor --config /run/a.toml --json |
@@ -31,7 +31,7 @@ try_host() {
   local host
   title="names, and the host"
   : >/etc/resolv.conf
-  echo "== $title"
+  is_wanted || return 0
   make_hosts virtio 1500
   for host in $hosts; do write_file "$host" automatic mesh usual; done
   start a b

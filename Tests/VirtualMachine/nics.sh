@@ -364,12 +364,6 @@ try_kill() {
   wait "$pings" 2>/dev/null
 }
 
-is_wanted() {
-  echo "$title" | grep -qE "${WEFT_TRIALS:-.}" || return 1
-  tried=$((tried + 1))
-  echo "== $title"
-}
-
 # WAY NIC WAY NIC OVERLAY [disturbed|unplugged]: host a, host b, and ESP, sleeve or VXLAN.
 try_pair() {
   local begun host first length=256 network=192.0.2 overlay=$5

@@ -3,7 +3,8 @@
 # shellcheck disable=SC2034,SC2154 # the variables are those of `guest`
 #
 # The part of `guest` for `run workers` in which host a's worker loses its core. Host a has the
-# cores 1 and 2. All else runs on core 0, including pings through that worker.
+# cores 1 and 2. All else runs on core 0, including pings through that worker. The
+# second trial runs pktbench on all four cores.
 
 # The first worker's folder in /proc.
 worker() {
@@ -133,4 +134,27 @@ try_workers() {
   stop a b
   remove_hosts
   /bin/taskset -cp 0-3 $$ >/dev/null
+}
+
+# --- pktbench on four cores, against the kernel's WireGuard --------------------------------------
+
+# Rates in real time mean nothing in an emulator, and are neither judged nor shown.
+# bench RESULTS ARGUMENT...: each result is "NAME WORKERS COMPETITOR".
+bench() {
+  local expected=$1 found
+  shift
+  title="pktbench $*"
+  echo "== $title"
+  PATH=/bin /bin/pktbench "$@" --pairs 1 --seconds 2 --json - >/run/results 2>/run/pktbench.log ||
+    fail "it ends with code $?"
+  found=$(jq -r '[.measures[] | "\(.name) \(.workers) \(.against)"] | join(", ")' /run/results)
+  [ "$found" = "$expected" ] || fail "the results are: $found"
+}
+
+try_pktbench() {
+  rm -f /run/*.log
+  bench "scaling.x16 1 null, scaling.x16 2 kernel-wireguard" \
+    scaling --streams 16 --against kernel-wireguard
+  [ "$(grep -c 'weft: .*, 2 workers' /run/pktbench.log)" = 2 ] || fail "a worker had no frames"
+  bench "stream.two-hosts.encrypted.x1 null kernel-wireguard" stream --against kernel-wireguard
 }
