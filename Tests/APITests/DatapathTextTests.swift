@@ -40,6 +40,19 @@ import Testing
     )
   }
 
+  @Test func allTablesCallAPortTheSame() {
+    var status = Samples.status
+    status.ports = [port("weft-1a", .container, .memif)]
+    status.ports[0].name = "fw"
+    status.ports[0].polledQueues = [.init(queue: 0, worker: 0, loadPercent: 1, isMovable: true)]
+    status.ports[0].transmitDrops = ["linkDown": 1]
+    var names = DisplayNames()
+    names.byInterface = ["weft-1a": "c1"]
+    #expect(TextReport.text(status, names: names).ranges(of: "weft-1a (fw)").count == 3)
+    status.ports[0].name = nil
+    #expect(TextReport.text(status, names: names).ranges(of: "weft-1a (c1)").count == 3)
+  }
+
   @Test(arguments: [true, false])
   func bothFormsNameTheDatapathTheDriversAndTheCores(isVerbose: Bool) {
     var status = Samples.status

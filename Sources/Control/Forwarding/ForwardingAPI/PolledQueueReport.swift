@@ -36,7 +36,7 @@ extension TextReport {
     for port in ports {
       for queue in port.polledQueues ?? [] {
         table.append([
-          names.naming(port.interface), "\(queue.queue)", "\(queue.worker)",
+          names.naming(port), "\(queue.queue)", "\(queue.worker)",
           "\(queue.loadPercent) %", queue.isMovable ? "by load" : "fixed",
         ])
       }

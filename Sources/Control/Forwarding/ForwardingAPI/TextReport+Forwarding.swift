@@ -79,7 +79,7 @@ extension TextReport {
     for port in ports {
       let because = port.reason.isEmpty ? "" : " (\(port.reason))"
       table.append([
-        "\(port.index)", names.naming(port.interface), port.kind.rawValue, "\(port.queues)",
+        "\(port.index)", names.naming(port), port.kind.rawValue, "\(port.queues)",
         "\(port.receivedFrames)", bytes(port.receivedBytes), "\(port.sentFrames)",
         bytes(port.sentBytes), "\(port.kernelDrops.total)", title(of: port.mode.driver),
         "\(port.mode.rawValue), \(port.zeroCopy ? "zero-copy" : "copy")\(because)",
@@ -100,7 +100,7 @@ extension TextReport {
     for port in ports {
       for (reason, count) in (port.transmitDrops ?? [:]).sorted(by: { $0.key < $1.key })
       where count > 0 {
-        table.append(["\(count)", reason, port.name ?? names.naming(port.interface)])
+        table.append(["\(count)", reason, names.naming(port)])
       }
     }
     return table
@@ -115,5 +115,12 @@ extension TextReport {
       table.append(["\(drop.frames)", drop.reason, drop.sentence])
     }
     return table
+  }
+}
+
+extension DisplayNames {
+  /// A port's interface with the port's own name, or else with that of its container.
+  func naming(_ port: PortReport) -> String {
+    port.name.map { "\(port.interface) (\($0))" } ?? naming(port.interface)
   }
 }
