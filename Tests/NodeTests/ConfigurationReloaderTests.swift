@@ -188,6 +188,31 @@ import Testing
     #expect(found.count == warnings.count && zip(found, warnings).allSatisfy { $0.hasPrefix($1) })
   }
 
+  @Test(arguments: [
+    ("10.32.0.5", "10.32.0.6", ["changed port fw"]), ("'fw'", "'lb'", ["changed port lb"]),
+    ("/run/a.sock", "/run/b.sock", ["removed port fw", "added port fw"]),
+    ("net_vhost0", "net_vhost1", ["removed port net_vhost0", "added port net_vhost1"]),
+    ("192.0.2.7", "192.0.2.8", ["removed vtep 192.0.2.7", "added vtep 192.0.2.8"]),
+  ])
+  func aChangeNamesItsSection(old: String, new: String, expected: [String]) throws {
+    let text = """
+      [[vtep]]
+      address = '192.0.2.7'
+      vni = 1
+      [[port]]
+      memif = '/run/a.sock'
+      address = '10.32.0.5/12'
+      name = 'fw'
+      [[port]]
+      dpdk = 'net_vhost0,iface=/run/vm.sock'
+      address = '10.32.0.9/12'
+      """
+    let running = try Configuration.parse(text: text, file: "x.toml")
+    let next = try Configuration.parse(text: text.replacing(old, with: new), file: "x.toml")
+    let report = ReloadReport(from: running, to: next, hostName: "a", obstacle: nil)
+    #expect(report.changes.map { "\($0.action) \($0.subject) \($0.name ?? "")" } == expected)
+  }
+
   @Test func aFailedHandoverAppliesNoKey() async throws {
     let (reloads, world) = try await coordinator(
       from: "[mesh]", to: "[mesh]\nrelay = false\nrekey_seconds = 9")

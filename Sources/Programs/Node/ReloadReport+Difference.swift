@@ -15,6 +15,11 @@ extension ReloadReport {
     reloaded.declarations = file.declarations
     let keys: ConfigurationChanges = reloaded.adopt(file)
     for key in keys.taken + keys.waiting {
+      let sections: [Change] = running.changes(ofRepeatedSection: key, in: file)
+      guard sections.isEmpty else {
+        changes += sections
+        continue
+      }
       let (old, new): (String?, String?) = (running.written(key), file.written(key))
       // A section that comes or goes stands for its defaults.
       if old ?? new == nil, keys.waiting.contains(where: { key.hasPrefix("\($0).") }) { continue }

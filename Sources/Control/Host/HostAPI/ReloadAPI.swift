@@ -22,15 +22,18 @@ package struct ReloadReport: Codable, Equatable, Sendable {
     package let action: Action
     /// A dotted key, a section, or a declaration like `service web`.
     package let subject: String
+    /// Which `[[port]]` or `[[vtep]]` is meant.
+    package var name: String?
     /// A key's values in TOML's syntax.
     package var from: String?
     package var to: String?
     /// Whether the change needs a new daemon.
     package var handover: Bool = false
 
-    package init(_ action: Action, _ subject: String) {
+    package init(_ action: Action, _ subject: String, name: String? = nil) {
       self.action = action
       self.subject = subject
+      self.name = name
     }
   }
 

@@ -61,7 +61,7 @@ struct ReloadCommand: ParsableCommand {
     for line in report.warnings.map({ "warning: \($0)" }) + report.errors {
       StandardError.write(TerminalSanitiser.line("weft: \(line)"))
     }
-    try options.show(report) { $0.text(isDryRun: dryRun) }
+    try options.show(report) { $0.text(isDryRun: dryRun, warnsOfHandover: !losses.isEmpty) }
     if isRefused { throw ExitCode(LaunchFailure.Code.configuration.rawValue) }
     if !report.errors.isEmpty { throw ExitCode.failure }
     if dryRun, report.changed || !before.pending.isEmpty { throw ExitCode(2) }
@@ -116,13 +116,21 @@ struct ReloadCommand: ParsableCommand {
 }
 
 extension ReloadReport {
-  func text(isDryRun: Bool) -> String {
+  /// `warnsOfHandover` means that any handover from the running daemon would cut something off.
+  func text(isDryRun: Bool, warnsOfHandover: Bool) -> String {
     guard changed || errors.isEmpty else { return "Nothing was changed.\n" }
     var lines: [String] = changes.map { (change: Change) -> String in
       let values: String = [change.from, change.to].compactMap(\.self).joined(separator: " -> ")
-      return "\(change.action.rawValue) \(change.subject)" + (values.isEmpty ? "" : ": \(values)")
+      let words: [String?] = [change.action.rawValue, change.subject, change.name]
+      return words.compactMap(\.self).joined(separator: " ")
+        + (values.isEmpty ? "" : ": \(values)")
     }
-    if !changed { lines.append(isDryRun ? "Nothing would change." : "Nothing changed.") }
+    if isDryRun, warnsOfHandover, !needsHandover {
+      if !changed { lines.append("A reload would change nothing.") }
+      lines.append("The warnings about a handover apply to the upgrade, not to this reload.")
+    } else if !changed {
+      lines.append(isDryRun ? "Nothing would change." : "Nothing changed.")
+    }
     if needsHandover, errors.isEmpty {
       lines.append(isDryRun ? "A new weftd would take over." : "A new weftd has taken over.")
     }
