@@ -38,7 +38,8 @@ let fileWithUplink = """
 
   @Test(arguments: [
     ("192.0.2.1/32", "203.0.113.1", "0.0.0.0/0"), ("2001:db8::1/64", "fe80::1", "2001:db8::/32"),
-    ("2001:db8::1/64", "2001:db8::ff", "::/0"),
+    ("2001:db8::1/64", "2001:db8::ff", "::/0"), ("192.0.2.1/31", "192.0.2.0", "0.0.0.0/0"),
+    ("192.0.2.1/23", "192.0.2.255", "0.0.0.0/0"),
   ])
   func aGatewayIsANeighbour(_ address: String, _ gateway: String, _ route: String) {
     let changes = [("192.0.2.1/24", address), ("192.0.2.254", gateway), ("198.51.100.0/24", route)]
@@ -48,6 +49,8 @@ let fileWithUplink = """
   @Test(arguments: [
     ("192.0.2.254", "192.0.3.254", "another IPv4 address in 192.0.2.0/24"),
     ("192.0.2.254", "192.0.2.1", "192.0.2.1 is not a neighbour of 192.0.2.1/24"),
+    ("192.0.2.254", "192.0.2.255", "192.0.2.255 is the broadcast address of 192.0.2.0/24"),
+    ("192.0.2.254", "192.0.2.0", "192.0.2.0 is the network address of 192.0.2.0/24"),
     ("192.0.2.254", "fe80::1", "fe80::1 is not a neighbour of 192.0.2.1/24"),
     ("198.51.100.0/24", "2001:db8::/32", "2001:db8::/32 is not of the family of 192.0.2.1/24"),
     ("gateway = \"192.0.2.254\"", "", "underlay.routes: needs a gateway"),

@@ -283,6 +283,13 @@ extension Configuration.Underlay {
         self, \.gateway, "\(gateway) is not a neighbour of \(own)",
         accepted: "another \(family) address\(subnet)"
           + (own.address.isIPv6 ? ", or a link-local one" : ""))
+    } else if let subnet: IPv4Prefix = own.ipv4?.subnet, subnet.length < 31,
+      gateway.ipv4 == subnet.network || gateway.ipv4 == subnet.broadcast
+    {
+      let kind: String = gateway.ipv4 == subnet.network ? "network" : "broadcast"
+      issues.add(
+        self, \.gateway, "\(gateway) is the \(kind) address of \(subnet)",
+        accepted: "the address of a router in that subnet")
     }
     if let route = self.routes.first(where: { $0.address.isIPv6 != own.address.isIPv6 }) {
       issues.add(
