@@ -166,6 +166,17 @@ private final class ImitatedHost {
     try host.says("problem|is not a NIC|one of 0000:01:00.0;")
   }
 
+  @Test func aWrongAddressIsNotToldToTakeANICInUse() throws {
+    let host = try ImitatedHost()
+    host.device = "0000:02:00.0"
+    try host.bind("ixgbe", as: "eth1")
+    host.addresses = ["eth1": address]
+    let used = "in use by the kernel: 0000:01:00.0 (|eth1 has the address"
+    try host.says("problem|add a NIC|\(used)")
+    try host.add("0000:03:00.0", driver: "vfio-pci")
+    try host.says("problem|name one of 0000:03:00.0;|\(used)")
+  }
+
   @Test func anIdleNICIsToldHowToBindIt() throws {
     let host = try ImitatedHost()
     try host.bind("ixgbe", as: "eth1")

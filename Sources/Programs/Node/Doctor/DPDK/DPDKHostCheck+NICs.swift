@@ -11,13 +11,10 @@ extension DPDKHostCheck {
   func findings(ofNICAt address: String) -> [HostCheckResult] {
     guard let nic = PCIDevice(address, in: files), nic.isNIC else {
       let all: [String] = files.entries(of: PCIDevice.bus)
-      let others: [String] = all.filter { PCIDevice($0, in: files)?.isNIC == true }
       return [
         problem(
           all.contains(address) ? "\(address) is not a NIC" : "there is no PCI device \(address)",
-          others.isEmpty
-            ? "this host has no NIC on the PCI bus"
-            : "name one of \(others.prefix(12).joined(separator: ", ")); `lspci -D` describes them")
+          advice(toChooseAmong: all.compactMap { PCIDevice($0, in: files) }.filter(\.isNIC)))
       ]
     }
     let own: String? = nic.ownDriver
@@ -30,6 +27,19 @@ extension DPDKHostCheck {
     guard found.isEmpty else { return found }
     let group: String = nic.isOnVFIO ? nic.group.map { ", IOMMU group \($0)" } ?? "" : ""
     return [HostCheckResult(.dpdk, .ok, "\(address), driver \(nic.driver ?? "")\(group)")]
+  }
+
+  /// Suggests only the NICs that the host does not use.
+  private func advice(toChooseAmong nics: [PCIDevice]) -> String {
+    guard !nics.isEmpty else { return "this host has no NIC on the PCI bus" }
+    let free: [String] = nics.filter { use.of($0) == nil }.map(\.address)
+    let used: [String] = nics.compactMap { nic in use.of(nic).map { "\(nic.address) (\($0))" } }
+    let choice: String =
+      free.isEmpty
+      ? "add a NIC or a virtual function for DPDK"
+      : "name one of \(free.prefix(12).joined(separator: ", ")); `lspci -D` describes them"
+    guard !used.isEmpty else { return choice }
+    return "\(choice); in use by the kernel: \(used.prefix(4).joined(separator: ", "))"
   }
 
   private func danger(ofTaking nic: PCIDevice, withItsGroup: Bool) -> HostCheckResult? {
