@@ -34,6 +34,17 @@ import Testing
     #expect(error?.field == field)
   }
 
+  @Test(arguments: [
+    ("server=1", "unknown option 'server': weftd is the server unless you give client=1"),
+    ("gso=1", "unknown option 'gso': the options are client, tso,"),
+  ])
+  func anUnknownOptionIsToldWhatToGive(_ options: String, _ words: String) {
+    let error = #expect(throws: RequestValidationError.self) {
+      try request("/a", options).validated()
+    }
+    #expect(error?.message.contains(words) == true)
+  }
+
   @Test func aGuestHasNoNamespace() {
     var attach = request("/run/vm.sock")
     attach.pid = 1

@@ -393,7 +393,7 @@ private let devices: [WrongValue] = [
   .init("\"net_vhost0,iface=/a,iface=/b\"", "has iface twice"),
   .init("\"net_vhost0,iface=/a,queues=0\"", "1 to 64 are supported"),
   .init("\"net_vhost0,iface=/a,client=yes\"", "which is 0 or 1"),
-  .init("\"net_vhost0,iface=/a,ext-buffer=1\"", "has ext-buffer, and vhost-user takes"),
+  .init("\"net_vhost0,iface=/a,ext-buffer=1\"", "unknown option 'ext-buffer': the options"),
   .init("\"net_memif0,role=server\"", "Weft's memif key instead"),
 ]
 

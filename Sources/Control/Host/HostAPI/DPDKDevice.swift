@@ -3,7 +3,7 @@
 /// A DPDK device in devargs syntax: a name followed by driver arguments.
 ///
 ///     0000:01:00.0
-///     net_vhost0,iface=/run/vm1.sock,client=1,queues=2
+///     net_vhost0,iface=/run/vm1.sock,client=1
 ///
 /// Arguments that could crash the daemon or change how mbufs are interpreted are rejected.
 package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
@@ -128,15 +128,20 @@ package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
   }
 
   private var vhostProblem: String? {
-    let known: [String] = ["iface", "queues", "client", "tso", "iommu-support", "postcopy-support"]
+    let switches: [String] = ["client", "tso", "iommu-support", "postcopy-support"]
     for (place, argument) in arguments.enumerated() {
-      guard known.contains(argument.key) else {
-        return "has \(argument.key), and vhost-user takes \(known.joined(separator: ", "))"
+      let isSwitch: Bool = switches.contains(argument.key)
+      guard isSwitch || ["iface", "queues"].contains(argument.key) else {
+        let advice: String =
+          argument.key == "server"
+          ? "weftd is the server unless you give client=1"
+          : "the options are \(switches.joined(separator: ", "))"
+        return "has the unknown option '\(argument.key)': \(advice)"
       }
       guard !arguments[..<place].contains(where: { $0.key == argument.key }) else {
         return "has \(argument.key) twice"
       }
-      guard known[..<2].contains(argument.key) || ["0", "1"].contains(argument.value) else {
+      guard !isSwitch || ["0", "1"].contains(argument.value) else {
         return "has \(argument.key)=\(argument.value), which is 0 or 1"
       }
     }
@@ -174,4 +179,7 @@ package struct DPDKReport: Codable, Sendable, Equatable {
     device = String(path.trimmingPrefix(DPDKDevice.pathPrefix))
     self.mtu = mtu
   }
+
+  /// Whether this is the vhost-user port of a guest.
+  package var isVhost: Bool { device.hasPrefix("net_vhost") || device.hasPrefix("/") }
 }

@@ -26,7 +26,8 @@ extension AttachmentTable {
     return (own + holders).map(\.port) + (request.mac.map { ports(with: .mac($0)) } ?? [])
   }
 
-  /// Throws if another local container has one of the requested IP or MAC addresses.
+  /// Throws if another local container has one of the requested IP or MAC addresses, or a
+  /// `[[port]]` has the requested vhost-user socket.
   package func check(
     _ request: AttachRequest.Validated, in namespace: UInt64
   ) throws(ControlPlaneError) {
@@ -35,6 +36,7 @@ extension AttachmentTable {
         $0.vlan == request.vlan && !$0.matches(namespace, meantBy: request.interface)
       }
     }
+    if !request.isConfigured { try checkUndeclared(vhostSocket: request.dpdk?.vhostPath) }
     for address in request.addresses.map(\.address) {
       if let holder = other(with: .address(address)) {
         throw .refused(
@@ -111,6 +113,14 @@ extension AttachmentTable {
       "\(known.place) is a [[port]] of the configuration; change it there, and reload weftd")
   }
 
+  /// Throws if a `[[port]]` has the socket. Such a port is indexed by its device, not its socket.
+  private func checkUndeclared(vhostSocket socket: String?) throws(ControlPlaneError) {
+    guard let socket else { return }
+    for (port, known) in byPort where known.device?.vhostPath == socket {
+      try checkChangeable(port)
+    }
+  }
+
   /// Throws if a container has one of the addresses already.
   package func check(_ addresses: [IPv4Prefix], areNewAt port: PortIndex) throws(ControlPlaneError)
   {
@@ -134,7 +144,10 @@ extension AttachmentTable {
           && (request.memif == nil || request.memif == $0.memif)
           && (request.vhost == nil || $0.interface.record.vhostOptions != nil)
       }
-    guard !found.isEmpty else { throw .notAttached("\(namespace)") }
+    guard !found.isEmpty else {
+      try checkUndeclared(vhostSocket: request.vhost)
+      throw .notAttached("\(namespace)")
+    }
     for attachment in found { try checkChangeable(attachment.port) }
     return found.compactMap { attachment in
       let meant =
