@@ -17,6 +17,8 @@ package struct AddressLeases {
     /// The IPAM owner ID.
     let holder: String
     var addresses: [IPv4Prefix]
+    /// Whether this is the vhost-user port of a guest, which can arrive by live migration.
+    var isGuest: Bool = false
   }
 
   /// An address whose owner is gone, with the time at which it is released.

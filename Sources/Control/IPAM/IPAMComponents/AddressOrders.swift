@@ -23,7 +23,7 @@ final class AddressOrders {
   private var orders: [UInt64: Order] = [:]
   private var lastNumber: UInt64 = 0
   /// The addresses in use whose claim was rejected, with the reason.
-  private(set) var refusals: [IPv4Address: String] = [:]
+  private(set) var refusals: [IPv4Address: AddressError] = [:]
 
   init(_ book: AddressBook, logger: Logger) { (self.book, self.logger) = (book, logger) }
 
@@ -104,13 +104,20 @@ final class AddressOrders {
     guard refusals[address] == nil else { return }
     logger.warning("address in doubt", metadata: ["holder": "\(holder)", "problem": "\(error)"])
     switch error {
-    case .held, .owned, .unreachable: refusals[address] = error.description
+    case .held, .owned, .unreachable: refusals[address] = error
     default: break
     }
   }
 
-  var problems: [Problem] {
-    refusals.filter { !book.allocator.isLost($0.key) }.sorted { $0.key < $1.key }.map(\.value)
+  /// `isGuests` tells whether a local guest has the address. The peer does not say who uses the
+  /// address there, so a live migration looks like a duplicate.
+  func problems(isGuests: (IPv4Address) -> Bool) -> [Problem] {
+    refusals.filter { !book.allocator.isLost($0.key) }.sorted { $0.key < $1.key }
+      .map { (address: IPv4Address, error: AddressError) -> String in
+        guard case .owned(_, let peer) = error, isGuests(address) else { return error.description }
+        return "a guest's address \(address) is also in use on \(peer); if the guest migrates from "
+          + "there, detach its port there once it has arrived; otherwise choose another address"
+      }
       .coded(.addressInDoubt)
   }
 }

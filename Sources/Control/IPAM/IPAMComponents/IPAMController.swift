@@ -365,7 +365,7 @@ package final class IPAMController: Component {
     var report = AllocationReport(book.allocator.report(at: now.time))
     report.ipv6Prefix = dependencies.prefix
     report.obstacle = book.allocator.main.obstacle.map(book.allocator.main.explain)
-    report.add(orders.problems + interfaces.problems + services.problems)
+    report.add(interfaces.problems + services.problems)
     report.add(Problem.present([.storeFailed: book.pendingWrites.problem]))
     return report
   }

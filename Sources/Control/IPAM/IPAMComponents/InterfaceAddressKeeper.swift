@@ -10,6 +10,10 @@ internal import Mesh
 
 /// Keeps the allocations in line with the addresses that containers and weft0 have.
 struct InterfaceAddressKeeper {
+  /// How often a guest's rejected claim is repeated. The source of a live migration frees the
+  /// address without telling this host.
+  private static let guestClaimInterval: Duration = .seconds(5)
+
   private let book: AddressBook
   private let orders: AddressOrders
   private(set) var leases: AddressLeases
@@ -20,10 +24,12 @@ struct InterfaceAddressKeeper {
   private var colliding: [IPv4Prefix] = []
   /// The holders of the addresses in the last `Event.addressesLost`.
   private var lost: [IPv4Address: String] = [:]
+  private var nextGuestClaim: MeshInstant
 
   init(_ book: AddressBook, _ orders: AddressOrders, at now: MeshInstant) {
     (self.book, self.orders) = (book, orders)
     leases = AddressLeases(book.allocator.held, at: now)
+    nextGuestClaim = now
   }
 
   /// Returns false if the event is of no concern.
@@ -31,7 +37,10 @@ struct InterfaceAddressKeeper {
     switch event {
     case .routeCollisions(let routes): colliding = Array(routes.keys)
     case .attached(let report) where !DockerEndpoint.isSwarms(report):
-      track(report.addresses, of: leases.holder(of: report), behind: report.hostInterface, at: now)
+      let lease = AddressLeases.Lease(
+        holder: leases.holder(of: report), addresses: report.addresses,
+        isGuest: report.dpdk?.isVhost == true)
+      track(lease, behind: report.hostInterface, at: now)
     case .detached(let report, let isWanted):
       let holder: String = leases.holder(of: report)
       // Docker releases its own addresses shortly afterwards.
@@ -42,9 +51,12 @@ struct InterfaceAddressKeeper {
       let withdrawn: [IPv4Prefix] = hostAddresses.filter { held in
         lost[held.address] != nil || colliding.contains { $0.contains(held.address) }
       }
-      track(prefixes + withdrawn, of: AddressOwnerReport.host, behind: "weft0", at: now)
+      let lease = AddressLeases.Lease(
+        holder: AddressOwnerReport.host, addresses: prefixes + withdrawn)
+      track(lease, behind: "weft0", at: now)
     case .second:
       for (address, holder) in leases.due(at: now) { release(address, of: holder, at: now) }
+      claimAgainForGuests(at: now)
     case .minute: claimAgain(at: now) { _ in true }
     default: return false
     }
@@ -55,10 +67,11 @@ struct InterfaceAddressKeeper {
 
   /// Releases the addresses that an interface no longer has, and claims its static ones.
   private mutating func track(
-    _ addresses: [IPv4Prefix], of holder: String, behind interface: String, at now: MeshInstant
+    _ lease: AddressLeases.Lease, behind interface: String, at now: MeshInstant
   ) {
-    let lease = AddressLeases.Lease(holder: holder, addresses: addresses)
-    for address in leases.record(lease, behind: interface) { release(address, of: holder, at: now) }
+    for address in leases.record(lease, behind: interface) {
+      release(address, of: lease.holder, at: now)
+    }
     if isClaiming { claim(lease, at: now) }
   }
 
@@ -80,6 +93,17 @@ struct InterfaceAddressKeeper {
       lease.addresses.removeAll { orders.refusals[$0.address] == nil || !isDue($0.address) }
       claim(lease, at: now)
     }
+  }
+
+  private mutating func claimAgainForGuests(at now: MeshInstant) {
+    guard !orders.refusals.isEmpty, nextGuestClaim <= now else { return }
+    nextGuestClaim = now.advanced(by: Self.guestClaimInterval)
+    let guests: Set<IPv4Address> = guestAddresses
+    claimAgain(at: now) { guests.contains($0) && !orders.isClaiming($0) }
+  }
+
+  private var guestAddresses: Set<IPv4Address> {
+    Set(leases.present.values.filter(\.isGuest).flatMap(\.addresses).map(\.address))
   }
 
   // MARK: Requests
@@ -172,6 +196,7 @@ struct InterfaceAddressKeeper {
       "traffic of \($0) is dropped, because another host may use the address since one of the "
         + "hosts was away; restart the container to give it a new address"
     }
-    return Problem.present([.addressLost: text])
+    return orders.problems(isGuests: guestAddresses.contains)
+      + Problem.present([.addressLost: text])
   }
 }
