@@ -56,6 +56,18 @@ import Testing
     #expect(try findings { $0.addresses = [] }.lostAddresses == addresses)
   }
 
+  @Test(arguments: [true, false])
+  func addressesOfARuntimeStayWhenTheyLeaveTheInterface(isIsolated: Bool) throws {
+    let record = AttachmentRecord(
+      containerInterface: "eth0", mac: record.mac, addresses: addresses, namespaceInode: 7,
+      namespacePath: "/run/netns/c1", isIsolated: isIsolated)
+    let ends = try ContainerLinkState.LinkDetails(
+      hostEnd: end(named: "weft-00000001"), containerEnd: end(named: "eth0"), addresses: [])
+    let found = InterfaceDrift(record, ends)
+    #expect(found.lostAddresses.isEmpty)
+    #expect(found.missingAddresses == addresses)
+  }
+
   @Test(arguments: [
     (1450, 1450, 1450), (1450, 600, 600), (1450, 9000, 1450), (1000, 1400, 1000),
     (1450, 68, 576), (550, 68, 550),

@@ -58,6 +58,51 @@ extension RealHosts {
       }
     }
 
+    /// Does to `eth0` what KubeVirt's bridge binding does. gVisor only takes the address.
+    @Test(.timeLimit(.minutes(5))) func aSandboxKeepsTheAddressThatItTakesOffTheInterface() throws {
+      try MeshBed.run { bed in
+        let host = try bed.addHost(1)
+        try host.start()
+        let (client, pod, guest) = (
+          try TestContainer(1), try TestContainer(2), try TestContainer(3)
+        )
+        defer { for container in [client, pod, guest] { container.namespace.delete() } }
+        let arguments = "IP=10.32.7.7;MAC=02:00:00:00:07:07;K8S_POD_NAMESPACE=x;K8S_POD_NAME=vm"
+        try #require(try call("ADD", client, at: host).status == 0)
+        let added = try call("ADD", pod, at: host, arguments: arguments)
+        try #require(added.status == 0, "\(added)")
+        let earlier = #","prevResult":\#(added.output)"#
+        func isMissed() throws -> Bool {
+          try call("CHECK", pod, at: host, earlier).output.contains("has lost 10.32.7.7")
+        }
+
+        try pod.namespace.ip("address flush dev eth0")
+        try eventually("CHECK misses the address of a plain container") { try isMissed() }
+        let again = try host.sendQuery([
+          "attach", "--netns", pod.namespace.path, "--interface", "eth0", "10.32.7.7/12",
+        ])
+        #expect(try pod.namespace.run("ip address").contains("10.32.7.7"), "\(again)")
+        try eventually("the address is back") { try !isMissed() }
+
+        for command in [
+          "address flush dev eth0", "link set eth0 down",
+          "link set eth0 name eth0-nic address 02:00:00:00:07:08", "link add k6t up type bridge",
+          "link set eth0-nic master k6t up",
+          "link add tap0 up master k6t type veth peer eth0 netns \(guest.namespace.name)",
+        ] { try pod.namespace.ip(command) }
+        try guest.namespace.ip("link set eth0 address 02:00:00:00:07:07 up")
+        try guest.namespace.ip("address add 10.32.7.7/12 dev eth0")
+        try eventually("weftd has seen the change") { try isMissed() }
+        guest.address = "10.32.7.7"
+        try client.pingEventually(guest)
+        let checked = try call("CHECK", pod, at: host, earlier, arguments: arguments)
+        #expect(checked.status == 0, "\(checked)")
+        #expect(try host.attachments().contains { $0.addresses == ["10.32.7.7/12"] })
+        #expect(try call("DEL", pod, at: host, arguments: arguments).status == 0)
+        #expect(try host.attachments().map(\.netns) == [client.namespace.path])
+      }
+    }
+
     /// Asserts only a minimum duration, so machine load cannot fail the test.
     @Test(.timeLimit(.minutes(5))) func bandwidthIsLimitedInBothDirections() throws {
       try MeshBed.run { bed in

@@ -247,10 +247,12 @@ struct NetworkPlugin {
     of attachmentID: CNIAttachmentID, _ cacheEntry: AttachmentCache.Entry?
   ) throws(PluginError) -> AttachmentReport? {
     guard let cacheEntry else { return nil }
-    return try client.ask(API.listAttachments, ()).first {
-      $0.netns == cacheEntry.netns && $0.interface == attachmentID.ifname
-        && $0.mac == cacheEntry.mac ?? $0.mac
+    let candidates: [AttachmentReport] = try client.ask(API.listAttachments, ()).filter {
+      $0.netns == cacheEntry.netns && $0.mac == cacheEntry.mac ?? $0.mac
     }
+    // KubeVirt renames the interface.
+    return candidates.first { $0.interface == attachmentID.ifname }
+      ?? candidates.first { $0.mac == cacheEntry.mac }
   }
 
   /// Detaches the container. Idempotent, because runtimes repeat `DEL`.
@@ -274,8 +276,12 @@ struct NetworkPlugin {
     guard report.state == .attached else {
       throw PluginError(.changed, "\(place) passes no frames: \(report.detail)")
     }
-    try invocation.checkEarlierAddresses(areAmong: report.addresses)
-    // A memif client manages its own routes.
-    if report.memif == nil { try invocation.checkEarlierGateway(is: report.gateway) }
+    let missing: [IPv4Prefix] = report.missingAddresses ?? []
+    // A pod's sandbox may have moved the addresses to a network stack of its own.
+    let isMoved: Bool = !missing.isEmpty && invocation.arguments["K8S_POD_NAMESPACE"] != nil
+    try invocation.checkEarlierAddresses(
+      areAmong: report.addresses.filter { isMoved || !missing.contains($0) })
+    // Such a stack and a memif client manage their own routes.
+    if report.memif == nil, !isMoved { try invocation.checkEarlierGateway(is: report.gateway) }
   }
 }

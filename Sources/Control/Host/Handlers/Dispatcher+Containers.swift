@@ -32,6 +32,10 @@ extension Dispatcher {
       try containers.all.check(valid, fits: known, isIsolated: isolation.isIsolated(known))
     }
     if !allocated.isEmpty { valid.isIsolated = valid.isIsolated ?? true }
+    if let known, let missing = containers.report(of: known)?.missingAddresses {
+      try add(missing.filter(valid.addresses.contains), at: known)
+      valid.addresses.removeAll(where: missing.contains)
+    }
     let present = known.flatMap { containers.report(of: $0)?.addresses } ?? []
     valid.addresses.removeAll { allocated.contains($0) && present.contains($0) }
     if let known, valid.addresses.isEmpty { return try attached(known) }

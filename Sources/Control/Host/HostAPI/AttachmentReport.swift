@@ -27,6 +27,8 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var addresses: [IPv4Prefix]
   /// The IPv6 counterparts of `addresses`, in the same order; nil if IPv6 is disabled.
   package var ipv6Addresses: [IPv6Prefix]?
+  /// Those of `addresses` that the interface does not have, as under gVisor; nil if it has all.
+  package var missingAddresses: [IPv4Prefix]?
   package var state: State
   /// An explanation of `state`; may be empty.
   package var detail: String
@@ -92,6 +94,7 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   private enum CodingKeys: String, CodingKey {
     case labels
     case ipv6Addresses = "ipv6_addresses"
+    case missingAddresses = "missing_addresses"
     case containerName = "container_name"
     case hasUnstableAddress = "unstable_address"
     case hostInterface = "host_interface"

@@ -91,6 +91,13 @@ package struct AttachmentRecord: Hashable, Sendable {
   /// Whether the veth pair carries the traffic. Otherwise it stays down and only holds the record.
   package var isVeth: Bool { memif == nil && !isDPDK }
 
+  /// Whether only a detach ends the addresses, even if the interface loses them. gVisor and
+  /// KubeVirt move a container's addresses to a network stack behind the interface.
+  ///
+  /// The plugins of all runtimes state the isolation, and so does an allocation. A field of its own
+  /// would make earlier releases reject the record of every pod after a rollback.
+  package var keepsAddresses: Bool { isIsolated != nil }
+
   /// False for a DPDK device and for a memif port without a container.
   package var hasNamespace: Bool { isVeth || namespaceInode != Self.noNamespace }
 

@@ -102,7 +102,13 @@ package struct ContainerInterface: Hashable, Sendable {
   /// The record is written first. After a crash in between, reconciliation detects the missing
   /// address.
   package mutating func addAddress(_ prefix: IPv4Prefix) throws(HostNetworkError) {
-    guard !record.addresses.contains(prefix) else { return }
+    guard !record.addresses.contains(prefix) else {
+      guard record.isVeth, !record.isAwaited else { return }
+      return try inside { (netlink, link) throws(HostNetworkError) in
+        guard try !netlink.addresses(of: link.index).map(\.prefix).contains(prefix) else { return }
+        try netlink.addAddress(prefix, to: link.index)
+      }
+    }
     try checkInterfaceAddress(prefix)
     let before = record
     try remember { $0.addresses.append(prefix) }
@@ -162,6 +168,9 @@ package struct ContainerInterface: Hashable, Sendable {
     guard record.isVeth, record.vlan == nil, !record.isAwaited else { return }
     let addresses: [IPv4Prefix] = record.addresses
     try inside { (netlink, link) throws(HostNetworkError) in
+      // The kernel would reset the connections of a network stack that has taken the addresses.
+      let isBare: Bool = try netlink.addresses(of: link.index).isEmpty
+      guard addresses.isEmpty || !isBare else { return }
       try netlink.mirror(addresses, on: link, in: prefix)
       try netlink.setLinkLocalAddress(for: addresses, on: link)
       guard link.isUp else { return }

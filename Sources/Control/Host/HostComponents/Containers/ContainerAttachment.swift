@@ -61,6 +61,8 @@ package struct ContainerAttachment {
   private(set) var bandwidthError: String?
   /// The number of addresses removed externally.
   private(set) var lostCount = 0
+  /// The attachment's addresses that the interface does not have.
+  private var missingAddresses: [IPv4Prefix] = []
   /// The earliest time, in seconds, to reopen the port for another MTU change.
   private var mtuPauseEnd: UInt64 = 0
   /// The MAC address that a VLAN container has set for itself, if any.
@@ -239,6 +241,7 @@ package struct ContainerAttachment {
         problem = "its new name in the container cannot be recorded: \(error); rename it there"
       }
     }
+    missingAddresses = findings.missingAddresses
     guard !findings.lostAddresses.isEmpty else { return problem }
     do {
       try host.change(&interface, .recordLoss(findings.lostAddresses))
@@ -315,6 +318,7 @@ package struct ContainerAttachment {
       netns: record.namespacePath, mac: ownMAC ?? record.mac, addresses: record.addresses,
       state: problem == nil ? .attached : .down, detail: problem ?? "")
     report.gateway = routes.gateway
+    report.missingAddresses = missingAddresses.isEmpty ? nil : missingAddresses
     report.isNamedByDocker = record.isNamedByDocker
     (report.vlan, report.parent) = (vlan?.number, vlan?.parent)
     report.memif = memif.map { MemifReport(socket: $0, mac: record.mac, mtu: mtu) }

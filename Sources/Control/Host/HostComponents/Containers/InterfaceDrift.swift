@@ -7,8 +7,10 @@ internal import Inet
 struct InterfaceDrift: Equatable {
   /// The interface's new name in the container.
   var newName: String?
-  /// Recorded addresses that the interface no longer has.
+  /// Recorded addresses that the interface no longer has, and that the attachment gives up.
   var lostAddresses: [IPv4Prefix] = []
+  /// Recorded addresses that the interface no longer has, but that stay with the attachment.
+  var missingAddresses: [IPv4Prefix] = []
   /// A status message if either end is down.
   var problem: String?
   /// The effective MTU of the veth pair.
@@ -24,7 +26,8 @@ struct InterfaceDrift: Equatable {
     }
     // A memif or DPDK port's veth pair stays down, and its addresses are only informational.
     guard record.isVeth else { return }
-    lostAddresses = record.addresses.filter { !ends.addresses.contains($0) }
+    let absent: [IPv4Prefix] = record.addresses.filter { !ends.addresses.contains($0) }
+    if record.keepsAddresses { missingAddresses = absent } else { lostAddresses = absent }
     if !ends.hostEnd.isUp {
       problem = "\(ends.hostEnd.name) is down; set it up: ip link set dev \(ends.hostEnd.name) up"
     } else if !ends.containerEnd.isUp {
