@@ -28,6 +28,15 @@ private func ring(_ entries: (UInt32, PeerName, UInt32, UInt32)...) -> AddressRi
     #expect(ours.merging(theirs, for: winner).supersedesEntries(of: winner, in: ours) == supersedes)
   }
 
+  @Test func theEndsOfTheRangeMakeNoUsefulDonor() {
+    let hosts = AddressRange(1, 99)
+    let full = ring((0, a, 0, 1), (30, b, 0, 0), (60, c, 0, 1))
+    #expect(full.usefulDonors(of: hosts, except: b).isEmpty)
+    #expect(ring((0, a, 0, 2)).usefulDonors(of: hosts, except: b).isEmpty)
+    let nearly = ring((0, a, 0, 2), (30, b, 0, 1), (60, c, 0, 2))
+    #expect(nearly.usefulDonors(of: hosts, except: c) == [a, b])
+  }
+
   @Test func theFirstRingIsHalvedForHalvesOfThePeers() {
     let two = AddressRing(allocationRange: allocationRange, dividedAmong: [b, a, b])
     #expect(two.seeds == [a, b])

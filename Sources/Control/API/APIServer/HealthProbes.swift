@@ -13,6 +13,9 @@ struct HealthProbes: Sendable {
     .custom(API.liveness) { probes, _, _ in try await verdict(probes.stuckWorker()) },
     .custom(API.readiness) { probes, _, _ in await verdict(probes.service.status().notReadyReason)
     },
+    .custom(API.rolloutReadiness) { probes, _, _ in
+      await verdict(probes.service.status().rolloutObstacle)
+    },
     .custom(API.kubernetesReadiness) { probes, _, _ in
       let known: ClusterReport.Kubernetes? = await probes.service.status().cluster?.kubernetes
       return verdict(

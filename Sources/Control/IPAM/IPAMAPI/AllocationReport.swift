@@ -134,6 +134,8 @@ package struct AllocationReport: Codable, Sendable, Equatable, ProblemReporting 
   package var waiting: [PendingRequest]
   /// Why a new container would have to wait for its address; nil if it would not.
   package var obstacle: String?
+  /// True if the obstacle is that no reachable host has a free address; otherwise nil.
+  package var isFull: Bool?
   /// Current errors with suggested fixes.
   package var problems: [String]
   package var problemDetails: [Problem]?
@@ -157,6 +159,7 @@ package struct AllocationReport: Codable, Sendable, Equatable, ProblemReporting 
 
   private enum CodingKeys: String, CodingKey {
     case phase, range, consensus, parts, shares, loans, waiting, obstacle, problems
+    case isFull = "full"
     case lentCount = "lent"
     case defaultSubnet = "default_subnet"
     case problemDetails = "problem_details"

@@ -364,7 +364,9 @@ package final class IPAMController: Component {
   package func report(at now: MeshInstant) -> AllocationReport {
     var report = AllocationReport(book.allocator.report(at: now.time))
     report.ipv6Prefix = dependencies.prefix
-    report.obstacle = book.allocator.main.obstacle.map(book.allocator.main.explain)
+    let obstacle: AllocationWaitReason? = book.allocator.main.obstacle
+    report.obstacle = obstacle.map(book.allocator.main.explain)
+    report.isFull = obstacle?.isLackOfSpace == true ? true : nil
     report.add(interfaces.problems + services.problems)
     report.add(Problem.present([.storeFailed: book.pendingWrites.problem]))
     return report

@@ -33,6 +33,10 @@ extension API {
     .get, "/readyz", input: .empty, output: .text, traits: [.readOnly],
     summary: "Returns `ok`, or 503 and the reason if a new container would have no network.")
 
+  package static let rolloutReadiness = APIRequest<Void, String>(
+    .get, "/readyz/rollout", input: .empty, output: .text, traits: [.readOnly],
+    summary: "Like `/readyz`, but also returns `ok` while the subnet is full.")
+
   package static let kubernetesReadiness = APIRequest<Void, String>(
     .get, "/readyz/kubernetes", input: .empty, output: .text, traits: [.readOnly],
     summary: "Returns `ok`, or 503 and the reason if `weft-kube` is not watching the cluster.")

@@ -13,6 +13,13 @@ extension StatusReport {
     }
     return mesh?.membership?.notReadyReason ?? allocation?.notReadyReason
   }
+
+  /// Like `notReadyReason`, but nil for a full subnet, which no other daemon would cure.
+  package var rolloutObstacle: String? {
+    var status: StatusReport = self
+    if allocation?.isFull == true { status.allocation?.obstacle = nil }
+    return status.notReadyReason
+  }
 }
 
 extension MembershipReport {

@@ -142,7 +142,7 @@ extension AddressAllocator {
     if claimsOnlyDeadline != nil { return .listening }
     let hosts = AddressRange(hostsOf: settings.defaultSubnet)
     if free.lowest(in: hosts) != nil { return nil }
-    let donors: [PeerName] = ring.donors(of: hosts, except: name).keys.sorted()
+    let donors: [PeerName] = ring.usefulDonors(of: hosts, except: name).sorted()
     if donors.contains(where: isHere) { return nil }
     return shortage(in: hosts, absentDonors: donors)
   }

@@ -49,7 +49,7 @@ public enum AllocationWaitReason: Hashable, Sendable, Codable {
   case stranger(PeerName)
 
   /// Whether no reachable host has an address to give.
-  var isLackOfSpace: Bool {
+  public var isLackOfSpace: Bool {
     switch self {
     case .unreachable, .lent, .space: true
     default: false

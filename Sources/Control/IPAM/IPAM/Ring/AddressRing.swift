@@ -99,4 +99,14 @@ struct AddressRing: Sendable, Equatable {
     }
     return free
   }
+
+  /// Like `donors`, but without peers that have nothing left except the first and last address of
+  /// the allocation range. Those two count as free, although no container can get them.
+  func usefulDonors(of range: AddressRange, except me: PeerName) -> Set<PeerName> {
+    let useful: [Int] = entries.indices.filter { index in
+      let ends: UInt32 = (index == 0 ? 1 : 0) + (index == entries.count - 1 ? 1 : 0)
+      return entries[index].free > ends && !self.range(at: index).intersection(range).isEmpty
+    }
+    return Set(useful.map { entries[$0].peer }).subtracting([me])
+  }
 }
