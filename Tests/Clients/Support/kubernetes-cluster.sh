@@ -6,6 +6,15 @@
 # By machine, its address of IPv6; with any the cluster is dual-stack.
 declare -A ipv6=()
 
+proxy_mode=iptables # of the kube-proxy that start_node starts
+
+# make_weft_image: the image that start_node imports; of a release build, the one that ships.
+make_weft_image() {
+  local options=()
+  if [[ $("$programs/weftd" --version) == *'quick build'* ]]; then options=(--for-tests); fi
+  WEFT_BIN_DIR=$programs "$top/packaging/image" "${options[@]}" "$scratch/weft.tar"
+}
+
 # also TEXT: the second of a list of both families, in a cluster that has both.
 also() { echo "${ipv6[*]:+,$1}"; }
 
@@ -93,7 +102,7 @@ END
   start "$1" kubelet --config "$scratch/$1/kubelet.yaml" --kubeconfig "$scratch/admin" \
     --node-ip "${address[$1]}$(also "${ipv6[$1]-}")" "${options[@]}"
   within 120 kube get node "$1"
-  start "$1" kube-proxy --kubeconfig "$scratch/admin" --proxy-mode iptables \
+  start "$1" kube-proxy --kubeconfig "$scratch/admin" --proxy-mode "$proxy_mode" \
     --cluster-cidr "10.32.0.0/12$(also fd00:77::a20:0/108)" --conntrack-max-per-core 0
 }
 
