@@ -665,7 +665,9 @@ let upperTests: [Target] = [
   tests("QueriesTests", ["APICore", "Flows", "Inet", "Queries"]),
   tests(
     "KubeTests",
-    ["APIClient", "APICore", "IPAMAPI", "Inet", "KubernetesAPI", "Policy", "weft-kube"]),
+    [
+      "APIClient", "APICore", "IPAMAPI", "Inet", "KubernetesAPI", "MeshAPI", "Policy", "weft-kube",
+    ]),
   tests(
     "DockerProxyTests",
     [

@@ -236,9 +236,11 @@ private func pod(
     let directory = files.temporaryDirectory.path + "/weft-\(UUID())"
     try files.createDirectory(atPath: directory, withIntermediateDirectories: true)
     defer { try? files.removeItem(atPath: directory) }
+    let list = directory + "/source"
+    try SystemCalls.replace(list, with: Data(#"{"plugins":[{}]}"#.utf8), mode: 0o644)
     var installation = CNIInstaller(
       Settings([
-        "WEFT_CNI_PROGRAM": #filePath, "WEFT_CNI_LIST": #filePath, "WEFT_CNI_BIN_DIR": directory,
+        "WEFT_CNI_PROGRAM": #filePath, "WEFT_CNI_LIST": list, "WEFT_CNI_BIN_DIR": directory,
         "WEFT_CNI_CONF_DIR": directory,
       ]))
     try installation.installProgram()

@@ -26,8 +26,7 @@ useKeys: false
 # Whether policies judge the true source of what comes in by a node port.
 keepSource: true
 
-# Whether a rollout starts the new pod beside the old one, which loses no frame in clear. A node
-# then needs room for the requests of both.
+# Whether a rollout starts the new pod beside the old one, which loses no frame in clear.
 surge: true
 
 # For a cluster without kube-proxy; it needs the API server's own address.
@@ -46,13 +45,16 @@ metrics:
   # For the Prometheus operator; others find the Service weft-metrics by its annotations.
   serviceMonitor: {enabled: false, labels: {}}
 
-# Enough for 5,000 Services, 20,000 endpoints and 1,000 policies. No limits: the node's pods have
-# no network without weftd.
+# The pod's CPU weight on a busy node, in millicores. Unlike a request it takes no room, so a
+# rollout evicts nothing from a full node. With 0 the kubelet alone sets the weight.
+cpuShare: 260
+
+# With requests and `surge`, a node needs room for two pods. Memory of 236Mi and 64Mi is enough for
+# 5,000 Services, 20,000 endpoints and 1,000 policies. Set no limits: the node's pods have no
+# network without weftd.
 resources:
-  weftd:
-    requests: {cpu: 250m, memory: 236Mi}
-  weftKube:
-    requests: {cpu: 10m, memory: 64Mi}
+  weftd: {}
+  weftKube: {}
 
 # Among the nodes of amd64 and arm64.
 nodeSelector: {kubernetes.io/os: linux}

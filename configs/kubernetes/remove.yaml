@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Takes Weft off all nodes, whose pods lose their network; see docs/how-to/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 2065424083
+# 'make manifests' renders this from charts/weft. Checksum of both: 3792462495
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
@@ -37,6 +37,22 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata: {name: weft}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: weft}
+subjects:
+  - {kind: ServiceAccount, name: weft, namespace: kube-system}
+---
+# Source: weft/templates/events.yaml
+# Each pod reports the problems of its node as Events on itself.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: weft-events, namespace: kube-system}
+rules:
+  - {apiGroups: [""], resources: [events], verbs: [create]}
+---
+# Source: weft/templates/events.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: weft-events, namespace: kube-system}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: weft-events}
 subjects:
   - {kind: ServiceAccount, name: weft, namespace: kube-system}
 ---
@@ -103,6 +119,9 @@ spec:
           env:
             - {name: WEFT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             - {name: WEFT_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: WEFT_POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: WEFT_POD_UID, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
+            - {name: WEFT_CPU_SHARE, value: "260"}
             # The probes ask there.
             - {name: WEFT_METRICS_ADDRESS, value: "0.0.0.0:6782"}
           securityContext: {privileged: true}
@@ -140,3 +159,4 @@ spec:
         - {name: namespaces, hostPath: {path: /run/netns, type: DirectoryOrCreate}}
         - {name: cni-programs, hostPath: {path: /opt/cni/bin, type: DirectoryOrCreate}}
         - {name: cni-lists, hostPath: {path: /etc/cni/net.d, type: DirectoryOrCreate}}
+        - {name: cgroups, hostPath: {path: /sys/fs/cgroup, type: Directory}}

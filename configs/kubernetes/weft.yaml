@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Weft as the network of a cluster's pods; see docs/how-to/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 3193705
+# 'make manifests' renders this from charts/weft. Checksum of both: 1376718587
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
@@ -37,6 +37,22 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata: {name: weft}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: weft}
+subjects:
+  - {kind: ServiceAccount, name: weft, namespace: kube-system}
+---
+# Source: weft/templates/events.yaml
+# Each pod reports the problems of its node as Events on itself.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: weft-events, namespace: kube-system}
+rules:
+  - {apiGroups: [""], resources: [events], verbs: [create]}
+---
+# Source: weft/templates/events.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: weft-events, namespace: kube-system}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: weft-events}
 subjects:
   - {kind: ServiceAccount, name: weft, namespace: kube-system}
 ---
@@ -106,6 +122,9 @@ spec:
           env:
             - {name: WEFT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             - {name: WEFT_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: WEFT_POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: WEFT_POD_UID, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
+            - {name: WEFT_CPU_SHARE, value: "260"}
             # The probes ask there.
             - {name: WEFT_METRICS_ADDRESS, value: "0.0.0.0:6782"}
           securityContext:
@@ -114,6 +133,8 @@ spec:
             # The folders of CNI are not root's on every host.
             capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}
             seLinuxOptions: {type: spc_t}
+          # A limit takes the pod out of the class BestEffort, which has no CPU on a busy node.
+          resources: {requests: {cpu: "0"}, limits: {cpu: "1"}}
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
             - {name: config, mountPath: /etc/weft}
@@ -121,6 +142,8 @@ spec:
             - {name: cni-programs, mountPath: /host/cni/bin}
             - {name: cni-lists, mountPath: /host/cni/net.d, readOnly: true}
             - {name: keys, mountPath: /var/lib/weft-keys, readOnly: true}
+            - {name: socket, mountPath: /run/weft, readOnly: true}
+            - {name: cgroups, mountPath: /host/cgroup}
       containers:
         # The Service weft-metrics names its port: here that would keep a second pod off the node.
         - name: weftd
@@ -130,7 +153,7 @@ spec:
           env:
             - {name: WEFT_READY_FILE, value: /run/probes/weftd}
           securityContext: {privileged: true}
-          resources: {"requests":{"cpu":"250m","memory":"236Mi"}}
+          resources: {}
           # It may wait for other nodes for as long as they take.
           startupProbe:
             exec: {command: [weft-kube, ready]}
@@ -138,7 +161,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 1000000
           readinessProbe:
-            httpGet: {path: /readyz, host: 127.0.0.1, port: 6782}
+            httpGet: {path: /readyz/rollout, host: 127.0.0.1, port: 6782}
             timeoutSeconds: 5
           livenessProbe:
             httpGet: {path: /livez, host: 127.0.0.1, port: 6782}
@@ -163,6 +186,9 @@ spec:
           env:
             - {name: WEFT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             - {name: WEFT_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: WEFT_POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: WEFT_POD_UID, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
+            - {name: WEFT_CPU_SHARE, value: "260"}
             # The probes ask there.
             - {name: WEFT_METRICS_ADDRESS, value: "0.0.0.0:6782"}
             - {name: WEFT_READY_FILE, value: /run/probes/weft-kube}
@@ -172,7 +198,7 @@ spec:
             # The folders of CNI are not root's on every host.
             capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}
             seLinuxOptions: {type: spc_t}
-          resources: {"requests":{"cpu":"10m","memory":"64Mi"}}
+          resources: {}
           # It may wait for other nodes for as long as they take.
           startupProbe:
             exec: {command: [weft-kube, ready]}
@@ -185,8 +211,10 @@ spec:
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
             - {name: socket, mountPath: /run/weft}
+            - {name: cni-programs, mountPath: /host/cni/bin, readOnly: true}
             - {name: cni-lists, mountPath: /host/cni/net.d}
             - {name: probes, mountPath: /run/probes}
+            - {name: cgroups, mountPath: /host/cgroup}
       volumes:
         - {name: config, emptyDir: {}}
         - {name: probes, emptyDir: {}}
@@ -199,3 +227,4 @@ spec:
         - {name: namespaces, hostPath: {path: /run/netns, type: DirectoryOrCreate}}
         - {name: cni-programs, hostPath: {path: /opt/cni/bin, type: DirectoryOrCreate}}
         - {name: cni-lists, hostPath: {path: /etc/cni/net.d, type: DirectoryOrCreate}}
+        - {name: cgroups, hostPath: {path: /sys/fs/cgroup, type: Directory}}

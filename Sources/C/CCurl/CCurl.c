@@ -50,15 +50,16 @@ static bool set_times(ccurl_transfer* transfer, long seconds) {
          SET(TCP_KEEPIDLE, 15L) && SET(TCP_KEEPINTVL, 5L);
 }
 
-static bool set_patch(ccurl_transfer* transfer, const char* patch) {
-  transfer->fields =
-      curl_slist_append(NULL, "Content-Type: application/strategic-merge-patch+json");
-  return transfer->fields && SET(HTTPHEADER, transfer->fields) && SET(CUSTOMREQUEST, "PATCH") &&
-         SET(COPYPOSTFIELDS, patch);
+static bool set_body(ccurl_transfer* transfer, const char* body, bool is_patch) {
+  const char* type = is_patch ? "Content-Type: application/strategic-merge-patch+json"
+                              : "Content-Type: application/json";
+  transfer->fields = curl_slist_append(NULL, type);
+  return transfer->fields && SET(HTTPHEADER, transfer->fields) &&
+         SET(CUSTOMREQUEST, is_patch ? "PATCH" : "POST") && SET(COPYPOSTFIELDS, body);
 }
 
 ccurl_transfer* ccurl_open(const char* url, const char* authority, const char* token,
-                           const char* patch, long seconds) {
+                           const char* body, bool is_patch, long seconds) {
   ccurl_transfer* transfer = calloc(1, sizeof *transfer);
   if (!transfer)
     return NULL;
@@ -68,7 +69,7 @@ ccurl_transfer* ccurl_open(const char* url, const char* authority, const char* t
       SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(ERRORBUFFER, transfer->failure) &&
       SET(WRITEFUNCTION, keep) && SET(WRITEDATA, transfer) &&
       set_trust(transfer, authority, token) && set_times(transfer, seconds) &&
-      (!patch || set_patch(transfer, patch)) &&
+      (!body || set_body(transfer, body, is_patch)) &&
       curl_multi_add_handle(transfer->multi, transfer->easy) == CURLM_OK) {
     return transfer;
   }

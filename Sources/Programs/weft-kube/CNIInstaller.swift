@@ -1,19 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import FoundationEssentials
 import Posix
 
 /// Installs the weft-cni binary and its conflist on the host.
 struct CNIInstaller {
   private static let listName: String = "10-weft.conflist"
+  /// An empty file beside the conflist that records `hasEverServed`. Runtimes ignore its extension.
+  private static let markerName: String = "10-weft.served"
+  private static let period: Duration = .seconds(5)
 
   private let programSourcePath: String
   /// The path of the conflist to install.
   private let list: String
   private let programDirectory: String
   private let conflistDirectory: String
+  /// The directory that weft-cni creates with the first attachment after a boot.
+  private let attachmentDirectory: String
+  /// Whether the conflist is installed with all its plugins.
   private var isConflistInstalled: Bool = false
-  /// When to retry after failing to write the conflist.
+  /// When to look at the host's files again.
   private var next: ContinuousClock.Instant?
 
   init(_ settings: Settings) {
@@ -21,30 +28,40 @@ struct CNIInstaller {
     list = settings["WEFT_CNI_LIST"] ?? "/usr/share/weft/\(Self.listName)"
     programDirectory = settings["WEFT_CNI_BIN_DIR"] ?? "/host/cni/bin"
     conflistDirectory = settings["WEFT_CNI_CONF_DIR"] ?? "/host/cni/net.d"
+    attachmentDirectory = "\(settings.socket).cni"
   }
 
   /// Installs the binary. The runtime does not call it until the conflist exists.
   func installProgram() throws(KubeError) {
-    try copy(programSourcePath, to: "\(programDirectory)/weft-cni", mode: 0o755)
-    for problem in problems { Log.warning(problem) }
+    try write(SystemCalls.read(programSourcePath), to: "\(programDirectory)/weft-cni", mode: 0o755)
+    for problem in problems { Log.warning(problem.message) }
   }
 
-  /// Whether this or an earlier pod has installed the conflist.
-  private var hasConflist: Bool { Files.exists("\(conflistDirectory)/\(Self.listName)") }
+  private var conflistPath: String { "\(conflistDirectory)/\(Self.listName)" }
+  private var markerPath: String { "\(conflistDirectory)/\(Self.markerName)" }
 
-  /// Whether the container runtime gives new pods to Weft. Multus passes them to the next conflist.
-  var isSelected: Bool {
-    guard hasConflist else { return false }
-    for name in conflists.prefix(while: { $0 != Self.listName }) {
+  /// Whether this or an earlier pod has installed the conflist.
+  private var hasConflist: Bool { Files.exists(conflistPath) }
+
+  /// Whether the container runtime gives new pods to Weft.
+  var isSelected: Bool { hasConflist && preferredConflist == nil }
+
+  /// Whether pods of this node have ever got their network from Weft. Version 0.7.0 left no marker.
+  var hasEverServed: Bool { Files.exists(markerPath) || Files.exists(attachmentDirectory) }
+
+  /// Why Weft's pod is not ready: another plugin is in the way, and no pod depends on Weft yet.
+  var obstacle: Problem? { hasEverServed ? nil : shadowing }
+
+  /// Another plugin's file that runtimes use instead of Weft's. Multus passes pods to the next one.
+  private var preferredConflist: String? {
+    for name in conflists.prefix(while: { $0 < Self.listName }) {
       // Runtimes skip a file that they cannot read.
       guard let bytes = try? SystemCalls.read("\(conflistDirectory)/\(name)") else { continue }
       let strings: [Substring] = String(decoding: bytes, as: UTF8.self).split(separator: "\"")
-      if strings.contains(where: { $0 == "weft-cni" || $0.hasSuffix(Self.listName) }) {
-        return true
-      }
-      if !strings.contains(where: { $0.hasPrefix("multus") }) { return false }
+      if strings.contains(where: { $0 == "weft-cni" || $0.hasSuffix(Self.listName) }) { return nil }
+      if !strings.contains(where: { $0.hasPrefix("multus") }) { return name }
     }
-    return true
+    return nil
   }
 
   /// The host's CNI configurations, in the order in which runtimes prefer them.
@@ -59,42 +76,79 @@ struct CNIInstaller {
   mutating func runIfDue(
     to sender: ClusterStateSender, hasAddress: Bool, at now: ContinuousClock.Instant
   ) {
-    guard !isConflistInstalled, sender.hasDelivered, hasAddress || hasConflist, now >= next ?? now
-    else { return }
+    guard sender.hasDelivered, now >= next ?? now, hasAddress || hasConflist else { return }
     do {
-      try copy(list, to: "\(conflistDirectory)/\(Self.listName)", mode: 0o644)
-      isConflistInstalled = true
+      try installConflist()
+      next = now + Self.period
     } catch {
       Log.warning("\(error); a new node gets no pods until then")
       next = now + .seconds(30)
     }
   }
 
+  /// Installs or completes the conflist, and records when runtimes have begun to use it.
+  mutating func installConflist() throws(KubeError) {
+    if !isConflistInstalled {
+      guard let own = CNIList(try SystemCalls.read(list)) else {
+        throw KubeError(
+          "\(list) is not a CNI configuration with \"plugins\": correct WEFT_CNI_LIST")
+      }
+      let installed: CNIList? = read(conflistPath)
+      let wanted: CNIList = own.replacing(installed, hasPortmap: missing(["portmap"]).isEmpty)
+      if wanted != installed, let text = try? JSONCoding.pretty(wanted.document) {
+        try write(Data("\(text)\n".utf8), to: conflistPath, mode: 0o644)
+      }
+      isConflistInstalled = own.programs.allSatisfy(wanted.programs.contains)
+    }
+    if !Files.exists(markerPath), hasEverServed || isSelected {
+      try SystemCalls.replace(markerPath, with: Data(), mode: 0o644)
+    }
+  }
+
   /// Removes the conflist and then the binary.
   func remove() throws(KubeError) {
-    for path in ["\(conflistDirectory)/\(Self.listName)", "\(programDirectory)/weft-cni"] {
+    for path in [conflistPath, markerPath, "\(programDirectory)/weft-cni"] {
       try SystemCalls.remove(path)
     }
   }
 
-  /// Warnings about missing chained plugins and CNI configurations that take precedence.
-  var problems: [String] {
-    struct ConfigList: Decodable {
-      struct Plugin: Decodable { let type: String }
-      let plugins: [Plugin]
+  /// Another plugin's configuration that takes precedence, and missing chained plugins.
+  var problems: [Problem] {
+    let installed: [String]? = read(conflistPath)?.programs
+    let wanted: Set<String> = Set((read(list)?.programs ?? []) + (installed ?? []))
+    let messages: [String] = missing(wanted.sorted()).map { name in
+      let isLeftOut: Bool = name == "portmap" && installed?.contains(name) != true
+      return "the CNI plugin \(name) is not in the node's plugin directory (cni.binDir), so "
+        + (isLeftOut ? "hostPort has no effect" : "pods may fail to start")
+        + (name == "portmap" ? ": install the CNI reference plugins there" : ": install it there")
+        + (isLeftOut ? ", and recreate the pods that have a hostPort" : "")
     }
-    let plugins =
-      (try? JSONDecoder().decode(ConfigList.self, from: SystemCalls.read(list)))?.plugins ?? []
-    let missing = plugins.map(\.type).filter { !Files.exists("\(programDirectory)/\($0)") }
-    let earlier: [String] = conflists.filter { $0 < Self.listName }
-    return missing.map { "the host has no plugin \($0): install the CNI reference plugins" }
-      + earlier.map {
-        "container runtimes will use \($0) instead of \(Self.listName): remove it from the host"
-      }
+    return [shadowing].compactMap(\.self) + messages.coded(.cniPluginMissing)
   }
 
-  private func copy(_ source: String, to target: String, mode: UInt32) throws(KubeError) {
-    try SystemCalls.replace(target, with: SystemCalls.read(source), mode: mode)
+  private var shadowing: Problem? {
+    preferredConflist.map { name in
+      Problem(
+        .cniListShadowed,
+        "the container runtime uses \(name) instead of \(Self.listName), so new pods bypass Weft "
+          + "and its policies: uninstall that plugin, delete the file from the node's CNI "
+          + "configuration directory (cni.confDir), and recreate the pods that it has started")
+    }
+  }
+
+  /// Returns those programs that the host lacks; none if its directory is not mounted.
+  private func missing(_ programs: [String]) -> [String] {
+    // By name, because the target of a symbolic link is not visible in the container.
+    let present: [String] = Files.entries(of: programDirectory)
+    return present.contains("weft-cni") ? programs.filter { !present.contains($0) } : []
+  }
+
+  private func read(_ path: String) -> CNIList? {
+    (try? SystemCalls.read(path)).flatMap { CNIList($0) }
+  }
+
+  private func write(_ contents: Data, to target: String, mode: UInt32) throws(KubeError) {
+    try SystemCalls.replace(target, with: contents, mode: mode)
     Log.info("installed \(target)")
   }
 }

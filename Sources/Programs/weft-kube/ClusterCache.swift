@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Inet
 import KubernetesAPI
 import Policy
@@ -30,6 +31,8 @@ struct ClusterCache {
   /// EndpointSlice keys by Service key.
   private var owned: [String: [String]] = [:]
   private var pending = DirtyKeys()
+  /// The problems of this node that only weft-kube can see, for weftd's status.
+  var problems: [Problem] = [] { didSet { if problems != oldValue { pending.hasNode = true } } }
 
   init(_ server: KubernetesClient, _ settings: Settings) throws(KubeError) {
     (node, replacesKubeProxy) = (try settings.nodeName(), try settings.replacesProxy())
@@ -91,7 +94,7 @@ struct ClusterCache {
   func state() -> KubernetesState? {
     guard isListed else { return nil }
     var state = KubernetesState()
-    (state.replacesProxy, state.node) = (replacesKubeProxy, nodes?[node]?.facts)
+    (state.replacesProxy, state.node) = (replacesKubeProxy, ownNode)
     state.namespaces = namespaces.objects?.mapValues { $0.metadata.labels ?? [:] } ?? [:]
     state.policies = policies.objects?.sorted { $0.key < $1.key }.map(\.value) ?? []
     state.pods = pods.objects?.keys.sorted().compactMap(workload) ?? []
@@ -111,13 +114,19 @@ struct ClusterCache {
     change.namespaces = values(pending.namespaces) { name in
       namespaces.objects?[name].map { $0.metadata.labels ?? [:] }
     }
-    if pending.hasNode { change.node = nodes?[node]?.facts }
+    if pending.hasNode { change.node = ownNode }
     forgetChanges()
     return change
   }
 
   /// Discards the pending changes, for use when the full state is sent next.
   mutating func forgetChanges() { pending = DirtyKeys() }
+
+  private var ownNode: KubernetesState.Node? {
+    var facts: KubernetesState.Node? = nodes?[node]?.facts
+    facts?.problems = problems.isEmpty ? nil : problems
+    return facts
+  }
 
   // MARK: Pods
 

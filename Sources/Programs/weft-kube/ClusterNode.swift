@@ -6,8 +6,10 @@ import KubernetesAPI
 /// The fields of a Kubernetes Node that Weft uses.
 struct ClusterNode: Equatable {
   var name: String
-  /// The address to dial, preferring IPv4 to IPv6 and InternalIP to ExternalIP.
+  /// The address to dial first, preferring IPv4 to IPv6 and InternalIP to ExternalIP.
   var address: UnderlayAddress?
+  /// The node's further addresses, in the same order.
+  var otherAddresses: [UnderlayAddress] = []
   /// Whether the node's OS and architecture match the DaemonSet's selector.
   var canRunWeft: Bool = true
   /// The `NetworkUnavailable` condition; nil if absent, unknown or cleared by another CNI plugin.
@@ -16,6 +18,9 @@ struct ClusterNode: Equatable {
   var verdict: NodeNetworkCondition.Verdict?
   /// The node information that is sent to the node's own weftd.
   var facts = KubernetesState.Node()
+
+  /// All addresses, in the order of preference.
+  var addresses: [UnderlayAddress] { address.map { [$0] + otherAddresses } ?? [] }
 }
 
 extension ClusterNode: WatchableResource {
@@ -68,9 +73,11 @@ extension ClusterNode: WatchableResource {
     facts.isLeaving =
       object.metadata.deletionTimestamp != nil
       || object.spec?.taints?.contains { $0.key == "ToBeDeletedByClusterAutoscaler" } == true
-    address =
-      facts.addresses.first.map { UnderlayAddress($0) }
-      ?? usable.compactMap { UnderlayAddress($0.address ?? "") }.first(where: \.isUnicast)
+    let unicast: [UnderlayAddress] =
+      usable.compactMap { UnderlayAddress($0.address ?? "") }.filter(\.isUnicast)
+    let ranked: [UnderlayAddress] = unicast.filter { !$0.isIPv6 } + unicast.filter(\.isIPv6)
+    address = ranked.first
+    otherAddresses = ranked.filter { $0 != ranked.first }
     canRunWeft =
       labels["kubernetes.io/os"] == "linux"
       && ["amd64", "arm64"].contains(labels["kubernetes.io/arch"] ?? "")

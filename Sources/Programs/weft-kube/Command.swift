@@ -14,7 +14,8 @@ enum Command {
       prepare   write weftd's configuration and install weft-cni on the host
       follow    watch nodes, pods, policies and services and send them to weftd;
                 install the CNI configuration after the first sync
-      ready     exit 0 if weftd can allocate addresses and WEFT_READY_FILE, if set, exists
+      ready     exit 0 if weftd can allocate addresses and WEFT_READY_FILE, if set, exists;
+                fails while another CNI plugin keeps Weft from serving a new node
       remove    uninstall Weft from the host; its pods lose their network
       rest      sleep until stopped
 
@@ -47,6 +48,9 @@ enum Command {
   }
 
   private static func prepare(_ settings: Settings) throws(KubeError) {
+    // First, because the pod hardly runs on a busy node without it. `follow` reports a failure.
+    var share: CPUShare? = try CPUShare(settings)
+    _ = share?.enforce()
     let own: ClusterNode = try writeConfiguration(settings, isRemoving: false)
     let installation = CNIInstaller(settings)
     if NodeNetworkCondition.isMistaken(own, isSelected: installation.isSelected) {
@@ -54,7 +58,11 @@ enum Command {
       persisting { () throws(KubeError) in try server.withdrawCondition(of: own.name) }
     }
     // The kubelet shows the message of a failed init container, and keeps trying.
-    if let obstacle: KubeError = weaveNet(beside: installation) { throw obstacle }
+    if let obstacle: KubeError = weaveNet(beside: installation) {
+      let event = PodEvent(warning: "WeaveNetRunning", obstacle.description)
+      try? EventPoster(try KubernetesClient(settings), settings)?.post(event)
+      throw obstacle
+    }
     try installation.installProgram()
   }
 
@@ -124,6 +132,7 @@ enum Command {
     var installation = CNIInstaller(settings)
     var reconciler = NodeReconciler(options, cluster, server, client, installation)
     var sender = ClusterStateSender { .now }
+    var health = try NodeHealthReporter(server, settings)
     var turn = NodeLeaderLock(socket: settings.socket)
     SystemCalls.delayEndOnSignals()
     while !SystemCalls.isEnding {
@@ -136,6 +145,8 @@ enum Command {
       if sender.hasDelivered, !hadDelivered { SystemCalls.trimMemory() }
       installation.runIfDue(to: sender, hasAddress: reconciler.isExposed, at: .now)
       if hasTurn, let nodes = mirror.nodes { reconciler.runIfDue(to: nodes, at: .now) }
+      health.runIfDue(installation, failures: reconciler.problems, at: .now)
+      mirror.problems = health.ownProblems
       if let path = readyFile, hasTurn ? sender.hasDelivered : mirror.isListed {
         try SystemCalls.replace(path, with: Data(), mode: 0o644)
         readyFile = nil
@@ -155,6 +166,7 @@ enum Command {
     if let path = settings.readyFile, !Files.exists(path) {
       throw KubeError("this container has not started yet: see its log")
     }
+    if let obstacle: Problem = CNIInstaller(settings).obstacle { throw KubeError(obstacle.message) }
     let client = APIClient(socketPath: settings.socket, timeout: .seconds(4))
     let report: AllocationReport
     do { report = try client.call(API.allocation) } catch { throw KubeError("\(error)") }

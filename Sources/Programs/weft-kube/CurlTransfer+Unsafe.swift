@@ -21,7 +21,7 @@ import FoundationEssentials
     guard
       let handle = unsafe ccurl_open(
         origin + request.path, "\(account)/ca.crt", String(decoding: token, as: UTF8.self),
-        request.patch, request.seconds)
+        request.patch ?? request.post, request.patch != nil, request.seconds)
     else {
       throw KubeError(
         "libcurl cannot create the request: install 7.85 or newer, built with OpenSSL")

@@ -31,7 +31,7 @@ struct APIErrorStatus: Decodable {
 }
 
 extension HTTPTransfer {
-  /// Reads the whole body, starting with `first`. Throws unless the status is 200.
+  /// Reads the whole body, starting with `first`. Throws unless the status is 200 or 201.
   func body(from first: ResponseChunk) throws(KubeError) -> Data {
     var (piece, body) = (first, Data(first.bytes))
     while !piece.isLast {
@@ -39,7 +39,7 @@ extension HTTPTransfer {
       body.append(contentsOf: piece.bytes)
       guard body.count <= KubernetesClient.responseLengthMax else { throw KubernetesClient.tooLong }
     }
-    guard piece.status == 200 else {
+    guard piece.status == 200 || piece.status == 201 else {
       let refusal = try? JSONDecoder().decode(APIErrorStatus.self, from: body)
       throw KubeError(
         refusal: piece.status, refusal?.message,

@@ -9,6 +9,8 @@ struct KubernetesClient {
     var path: String
     /// The body of a PATCH request; nil for GET.
     var patch: String?
+    /// The body of a POST request.
+    var post: String?
     /// The timeout for the whole request.
     var seconds: Int = 30
   }
@@ -110,6 +112,11 @@ struct KubernetesClient {
     return pods.contains {
       $0.status?.conditions?.contains(.init(type: "Ready", status: "True")) == true
     }
+  }
+
+  /// Creates an object, given as JSON, in a collection.
+  func create(_ object: String, in collection: String) throws(KubeError) {
+    _ = try send(Request(path: collection, post: object, seconds: 10))
   }
 
   static func decode<Value: Decodable>(_ type: Value.Type, _ data: Data) throws(KubeError) -> Value

@@ -36,14 +36,23 @@ struct NodePeerMapping {
     peer.nickname.contains(cut) ? nil : peer.nickname
   }
 
-  /// Returns the dial targets: the next nodes in cyclic name order, plus `others`.
+  /// Returns the dial targets: the next nodes in cyclic name order, plus `others`. A node is
+  /// dialled at its first address, or at all if it is among `distant`.
   static func targets(
-    of own: String, among nodes: [String: ClusterNode], and others: [String]
+    of own: String, among nodes: [String: ClusterNode], and others: [String],
+    distant: Set<String> = []
   ) -> [String] {
     let all = nodes.values.filter(\.canRunWeft).sorted { $0.name < $1.name }
     let following = all.filter { $0.name > own } + all.filter { $0.name < own }
-    let addresses = following.compactMap(\.address).filter { $0 != nodes[own]?.address }
-    return Set(addresses.prefix(targetCountMax).map(\.description) + others).sorted()
+    // Nodes in two private networks can have the same address.
+    let local: [UnderlayAddress] = nodes[own]?.addresses ?? []
+    let addresses: [[UnderlayAddress]] = following.map { node in
+      let remote: [UnderlayAddress] = node.addresses.filter { !local.contains($0) }
+      return distant.contains(node.name) ? remote : Array(remote.prefix(1))
+    }
+    let chosen: [String] =
+      addresses.filter { !$0.isEmpty }.prefix(targetCountMax).joined().map(\.description)
+    return Set(chosen + others).sorted()
   }
 
   /// FNV-1a with a final avalanche step.

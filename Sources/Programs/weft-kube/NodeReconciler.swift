@@ -35,6 +35,7 @@ struct NodeReconciler {
   private let daemon: APIClient
   private let installation: CNIInstaller
   private var departures: DeletedNodeTracker
+  private var distantNodes: DistantNodes
   private var condition: NodeNetworkCondition
   /// The end of the API server's `Retry-After` period.
   private var quietUntil: ContinuousClock.Instant?
@@ -45,7 +46,7 @@ struct NodeReconciler {
   /// Whether the running weftd has given this node an overlay address.
   private(set) var isExposed: Bool = false
   /// The last round's errors, kept to avoid logging them repeatedly.
-  private var problems: Set<String> = []
+  private(set) var problems: Set<String> = []
 
   init(
     _ options: Options, _ cluster: NodePeerMapping, _ server: KubernetesClient,
@@ -57,6 +58,7 @@ struct NodeReconciler {
     daemon = client
     self.installation = installation
     departures = DeletedNodeTracker(of: cluster, seenFrom: options.node, grace: options.grace)
+    distantNodes = DistantNodes(of: cluster)
     condition = NodeNetworkCondition(of: cluster, seenFrom: options.node)
   }
 
@@ -71,8 +73,8 @@ struct NodeReconciler {
     if let lastRound, now - lastRound < pause { return }
     self.nodes = nodes
     var (found, quiet): (Set<String>, ContinuousClock.Instant?) = ([], quietUntil)
-    var shares: [AllocationReport.PeerTotal]?
-    do { shares = try reconcile(at: now) } catch {
+    var allocation: AllocationReport?
+    do { allocation = try reconcile(at: now) } catch {
       (socket, isExposed) = (nil, false)
       found.insert("\(error)")
     }
@@ -84,10 +86,11 @@ struct NodeReconciler {
         if let pause = (error as? KubeError)?.retryAfter, pause > .zero { quiet = .now + pause }
       }
     }
-    if let shares {
-      attempt("cannot update peers", isOfServer: false) { try dial() }
+    if let allocation {
+      let shares: [AllocationReport.PeerTotal] = allocation.shares
+      attempt("cannot update peers", isOfServer: false) { try dial(at: now) }
       attempt("no takeover yet") { try takeOver(shares, at: now) }
-      attempt("this node has no address", isOfServer: false) { try expose() }
+      attempt("this node has no address", isOfServer: false) { try expose(allocation) }
       attempt("cannot update other nodes' conditions") {
         try updateOtherNodeConditions(shares, at: now)
       }
@@ -100,9 +103,7 @@ struct NodeReconciler {
     (problems, lastRound) = (found, .now)
   }
 
-  private mutating func reconcile(
-    at now: ContinuousClock.Instant
-  ) throws -> [AllocationReport.PeerTotal] {
+  private mutating func reconcile(at now: ContinuousClock.Instant) throws -> AllocationReport {
     let client = APIClient(socketPath: daemon.socketPath, timeout: .seconds(10))
     let report: AllocationReport = try client.call(API.allocation)
     // After the call, so that a new daemon's report is never attributed to the previous daemon.
@@ -112,11 +113,15 @@ struct NodeReconciler {
       departures.postponeAll(at: now)
     }
     socket = current
-    return report.shares
+    return report
   }
 
-  private func dial() throws {
-    let targets = NodePeerMapping.targets(of: options.node, among: nodes, and: options.otherPeers)
+  private mutating func dial(at now: ContinuousClock.Instant) throws {
+    let hasChoice: Bool = nodes.values.contains { !$0.otherAddresses.isEmpty }
+    let connections: [ConnectionReport] = hasChoice ? try daemon.call(API.listConnections) : []
+    distantNodes.update(nodes, connections: connections, at: now)
+    let targets: [String] = NodePeerMapping.targets(
+      of: options.node, among: nodes, and: options.otherPeers, distant: distantNodes.names)
     guard try daemon.call(API.listTargets).sorted() != targets else { return }
     try daemon.call(API.connect, ConnectRequest(targets: targets, isReplacing: true))
     Log.info("peers to dial: \(targets.isEmpty ? "none" : targets.joined(separator: " "))")
@@ -139,8 +144,12 @@ struct NodeReconciler {
 
   /// Gives the node an overlay address, which it needs to reach remote pods even before it has its
   /// own.
-  private mutating func expose() throws {
+  private mutating func expose(_ allocation: AllocationReport) throws {
     guard !isExposed else { return }
+    // The request would wait for an address, and keep policies and Events waiting too.
+    if allocation.isFull == true, allocation.activeCount == 0 {
+      throw KubeError(allocation.obstacle ?? "the subnet is full")
+    }
     let addresses = try daemon.call(API.expose, ExposeHostRequest(addresses: [])).addresses
     isExposed = true
     Log.info("this node has \(addresses.map(\.description).joined(separator: " "))")

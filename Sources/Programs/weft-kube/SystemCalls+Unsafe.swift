@@ -98,6 +98,13 @@ enum SystemCalls {
     }
   }
 
+  /// Writes to a file that the kernel provides.
+  static func overwrite(_ path: String, with text: String) throws(KubeError) {
+    do { try FileDescriptor.opening(path, O_WRONLY | O_TRUNC).write(Array(text.utf8)) } catch {
+      throw failure("written", path, error)
+    }
+  }
+
   static func hasInterface(_ name: String) -> Bool { unsafe if_nametoindex(name) != 0 }
 
   /// Returns the name of the non-loopback interface with this address, if any.

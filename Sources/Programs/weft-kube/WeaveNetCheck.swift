@@ -14,6 +14,8 @@ enum WeaveNetCheck {
     // After a reboot, only the conflist shows that Weave Net is about to start.
     let files: [String] = installation.conflists.filter { $0.contains("weave") }
     guard hasBridge || !files.isEmpty, !installation.isSelected else { return nil }
+    // A mere file must not stop a rollout on a node whose pods depend on Weft.
+    guard hasBridge || !installation.hasEverServed else { return nil }
     let signs: [String] =
       (hasBridge ? ["the bridge \(bridge)"] : []) + files.map { "the CNI configuration \($0)" }
     return KubeError(

@@ -11,7 +11,7 @@
 // `WeaveNetCheck` objects. `NodeReconciler` then maintains weftd's peers, reclaims addresses
 // (`DeletedNodeTracker`) and updates node conditions (`NodeNetworkCondition`). `ClusterStateSender`
 // sends `ClusterCache` changes to weftd while holding the `NodeLeaderLock`. `NodeUninstaller`
-// removes Weft.
+// removes Weft. `NodeHealthReporter` posts the node's problems as Events, and keeps the `CPUShare`.
 
 import Glibc
 

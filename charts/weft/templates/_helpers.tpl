@@ -35,6 +35,9 @@ envFrom:
 env:
   - {name: WEFT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
   - {name: WEFT_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+  - {name: WEFT_POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+  - {name: WEFT_POD_UID, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
+  - {name: WEFT_CPU_SHARE, value: "{{ int .Values.cpuShare }}"}
   # The probes ask there.
   - {name: WEFT_METRICS_ADDRESS, value: "{{ .Values.metrics.address }}:{{ .Values.metrics.port }}"}
 {{- end }}

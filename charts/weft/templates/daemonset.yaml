@@ -89,6 +89,10 @@ spec:
           command: [weft-kube, prepare]
           {{- include "weft.environment" . | nindent 10 }}
           {{- include "weft.modest" . | nindent 10 }}
+          {{- if .Values.cpuShare }}
+          # A limit takes the pod out of the class BestEffort, which has no CPU on a busy node.
+          resources: {requests: {cpu: "0"}, limits: {cpu: "1"}}
+          {{- end }}
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
             - {name: config, mountPath: /etc/weft}
@@ -96,6 +100,10 @@ spec:
             - {name: cni-programs, mountPath: /host/cni/bin}
             - {name: cni-lists, mountPath: /host/cni/net.d, readOnly: true}
             - {name: keys, mountPath: /var/lib/weft-keys, readOnly: true}
+            - {name: socket, mountPath: /run/weft, readOnly: true}
+            {{- if .Values.cpuShare }}
+            - {name: cgroups, mountPath: /host/cgroup}
+            {{- end }}
       containers:
         # The Service weft-metrics names its port: here that would keep a second pod off the node.
         - name: weftd
@@ -107,7 +115,7 @@ spec:
           resources: {{ toJson .Values.resources.weftd }}
           {{- include "weft.startupProbe" . | nindent 10 }}
           readinessProbe:
-            httpGet: {path: /readyz, {{ $probe }}}
+            httpGet: {path: /readyz/rollout, {{ $probe }}}
             timeoutSeconds: 5
           livenessProbe:
             httpGet: {path: /livez, {{ $probe }}}
@@ -136,8 +144,12 @@ spec:
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
             - {name: socket, mountPath: /run/weft}
+            - {name: cni-programs, mountPath: /host/cni/bin, readOnly: true}
             - {name: cni-lists, mountPath: /host/cni/net.d}
             - {name: probes, mountPath: /run/probes}
+            {{- if .Values.cpuShare }}
+            - {name: cgroups, mountPath: /host/cgroup}
+            {{- end }}
       {{- end }}
       volumes:
         - {name: config, emptyDir: {}}
@@ -151,3 +163,6 @@ spec:
         - {name: namespaces, hostPath: {path: /run/netns, type: DirectoryOrCreate}}
         - {name: cni-programs, hostPath: {path: {{ .Values.cni.binDir }}, type: DirectoryOrCreate}}
         - {name: cni-lists, hostPath: {path: {{ .Values.cni.confDir }}, type: DirectoryOrCreate}}
+        {{- if .Values.cpuShare }}
+        - {name: cgroups, hostPath: {path: /sys/fs/cgroup, type: Directory}}
+        {{- end }}

@@ -26,12 +26,12 @@ typedef struct {
   const char* failure;
 } ccurl_progress;
 
-/// Starts a GET, or a PATCH if `patch` is not NULL, with a total timeout of `seconds`.
+/// Starts a GET, or a PATCH or POST if `body` is not NULL, with a total timeout of `seconds`.
 ///
 /// Trusts only the CA file `authority`, uses no proxy and follows no redirects. Copies all strings.
 /// Returns NULL on failure.
 ccurl_transfer* ccurl_open(const char* url, const char* authority, const char* token,
-                           const char* patch, long seconds);
+                           const char* body, bool is_patch, long seconds);
 
 /// Waits up to `milliseconds` for I/O and advances the transfer.
 ccurl_progress ccurl_advance(ccurl_transfer* transfer, int milliseconds);

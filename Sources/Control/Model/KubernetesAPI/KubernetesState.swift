@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Inet
 package import Policy
 
@@ -14,6 +15,8 @@ package struct KubernetesState: Codable, Equatable, Sendable {
     package var ipv6Addresses: [IPv6Address]?
     /// Whether the node is being deleted or is marked for deletion by the cluster autoscaler.
     package var isLeaving: Bool
+    /// What weft-kube has found wrong on the node; nil if nothing is.
+    package var problems: [Problem]?
 
     package init(zone: String? = nil, addresses: [IPv4Address] = [], isLeaving: Bool = false) {
       self.zone = zone
@@ -22,7 +25,7 @@ package struct KubernetesState: Codable, Equatable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-      case zone, addresses
+      case zone, addresses, problems
       case ipv6Addresses = "ipv6_addresses"
       case isLeaving = "leaving"
     }

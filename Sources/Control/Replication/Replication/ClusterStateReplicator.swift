@@ -534,6 +534,7 @@ package final class ClusterStateReplicator: Component {
     var found: [Problem] = exchange.problems
     found += labels + localContainers.unknownLabelProblems
     found += grants.problems(in: view)
+    found += kubernetes.objects?.node?.problems ?? []
     return found + Problem.present([.kubernetesStale: kubernetesReport?.problem])
   }
 }

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import APICore
+import FoundationEssentials
+
+/// A CNI network configuration list.
+struct CNIList: Equatable {
+  private(set) var document: JSONValue
+
+  /// Fails unless the data is a JSON object with at least one plugin.
+  init?(_ data: Data) {
+    guard let value = try? JSONCoding.decode(JSONValue.self, from: data),
+      !value["plugins"].elements.isEmpty
+    else { return nil }
+    document = value
+  }
+
+  private var plugins: [JSONValue] {
+    get { document["plugins"].elements }
+    set { document["plugins"] = .list(newValue) }
+  }
+
+  /// The names of the plugins' programs, in order.
+  var programs: [String] { plugins.compactMap { $0["type"].string } }
+
+  /// Returns this list as it is to replace `installed`.
+  ///
+  /// Plugins that other software has chained, such as Istio's, keep their place. `portmap` is not
+  /// added while the node lacks it, because no pod would start. An installed list keeps `portmap`,
+  /// since the runtime may find the program in a further directory.
+  func replacing(_ installed: CNIList?, hasPortmap: Bool) -> CNIList {
+    var result: CNIList = self
+    var chain: [JSONValue] = installed?.plugins ?? []
+    var next: Int = 0
+    for plugin in plugins {
+      if let index = chain[next...].firstIndex(where: { $0["type"] == plugin["type"] }) {
+        chain[index] = plugin
+        next = index + 1
+      } else if hasPortmap || plugin["type"] != .text("portmap") {
+        chain.insert(plugin, at: next)
+        next += 1
+      }
+    }
+    result.plugins = chain
+    return result
+  }
+}
