@@ -4,8 +4,8 @@
 // (docs/internals/dataplane.md).
 //
 // The program on the ingress port makes the only forwarding decision. It punts any frame that it
-// cannot forward, by marking it with the port and redirecting it to an interface that the workers
-// read. The workers handle learning, flooding, replies and drop accounting.
+// cannot forward, by copying it into a worker's ring, or by redirecting it to an interface that the
+// workers read. The workers handle learning, flooding, replies and drop accounting.
 
 #include <linux/if_packet.h>
 
@@ -19,12 +19,31 @@
 #include "unattended.h"
 #include "watch.h"
 
-/// Punts a frame to the queue that `book` has chosen.
-static __always_inline int punt(struct __sk_buff* buffer, __u32 port, __u32 pair, __u32 mark) {
+/// Returns `offloads_of` for a frame that may enter a ring.
+///
+/// The successor of a daemon that has ended puts its own punt device into the lease, but does not
+/// read the rings.
+static __always_inline int offloads_for_ring(struct __sk_buff* buffer) {
   struct cprograms_lease* terms = find(&lease_2, 0);
+  struct queue_pair* first = find(&backlogs, 0);
+  if (cost_of(buffer) > RING_COST_MAX || !terms || !first ||
+      terms->punt_device != first->ring_device)
+    return UNKNOWN_OFFLOADS;
+  return offloads_of(buffer);
+}
+
+/// Punts a frame to the queue that `book` has chosen.
+///
+/// A sparse frame is complete once it is in the ring. Its skb goes on only to wake the worker, by
+/// arriving at the doorbell socket.
+static __always_inline int punt(struct __sk_buff* buffer, __u32 port, __u32 pair, __u32 mark,
+                                __u32 cost, int offloads) {
   buffer->mark = mark | (port + 1);
+  if (!(mark & BULK_BIT) && !enter_ring(buffer, pair, buffer->mark, cost, offloads))
+    return TC_ACT_STOLEN;
+  struct cprograms_lease* terms = find(&lease_2, 0);
   // The socket's index in the fanout group of its side.
-  bpf_set_hash(buffer, (pair & ~1) | !!(mark & BULK_BIT));
+  bpf_set_hash(buffer, (pair & ~1) | (mark & BULK_BIT ? 1 : DOORBELL_BIT));
   return terms ? bpf_redirect(terms->punt_device, 0) : TC_ACT_SHOT;
 }
 
@@ -178,7 +197,7 @@ int weft_station(struct __sk_buff* buffer) {
   if (verdict != NOT_CARRIED && verdict != FOLLOWS)
     return verdict;
   __u16 receiver[ETH_ALEN / 2] = {};
-  __u32 cost = buffer->len / 1024 + 1;
+  __u32 cost = cost_of(buffer);
   if (cost < FLOOD_COST &&
       (load(buffer, 0, receiver, ETH_ALEN) || entered_location(station_at(receiver)) == ~0u))
     cost = FLOOD_COST;
@@ -187,7 +206,9 @@ int weft_station(struct __sk_buff* buffer) {
   if (waits && keep_waiting(flow, now))
     return miss(buffer, *number);
   __u32 pair = pair_for_flow(hash, cost);
-  int mark = book(pair, flow, cost, buffer->gso_size && frames.protocol != IPPROTO_TCP, now);
+  int offloads = offloads_for_ring(buffer);
+  int is_udp_gso = buffer->gso_size && frames.protocol != IPPROTO_TCP;
+  int mark = book(pair, flow, cost, properties_of(offloads, is_udp_gso), now);
   if (mark == -1) {
     if (waits)
       begin_draining(flow, now);
@@ -196,7 +217,7 @@ int weft_station(struct __sk_buff* buffer) {
   }
   if (can_be_overtaken(&frames))
     note_punted(flow, pair, mark, verdict == FOLLOWS, now);
-  return punt(buffer, *number, pair, mark);
+  return punt(buffer, *number, pair, mark, cost, offloads);
 }
 
 /// Consumes punted frames after the workers' packet sockets have received them.
@@ -349,8 +370,9 @@ static __always_inline int punt_outer(struct __sk_buff* buffer, const struct out
   struct cprograms_lease* terms = find(&lease_2, 0);
   enum side side = terms && underlay == terms->sockets ? FROM_ACCESS_PORTS : FROM_UNDERLAY;
   __u32 pair = pair_for_lane(side, peer >> 16, lane, buffer->len / 1024);
-  int mark =
-      book(pair, flow_at(peer >> 21, lane & 0xffff), buffer->len / 1024 + 1, buffer->gso_size, now);
+  int offloads = offloads_for_ring(buffer);
+  int mark = book(pair, flow_at(peer >> 21, lane & 0xffff), cost_of(buffer),
+                  properties_of(offloads, buffer->gso_size), now);
   if (mark == -1) {
     if (ordering == FOLLOWS_UNTIL_SENT)
       begin_draining(flow, now);
@@ -358,7 +380,7 @@ static __always_inline int punt_outer(struct __sk_buff* buffer, const struct out
   }
   if (ordering != NEVER_CARRIED)
     note_punted(flow, pair, mark, ordering != LEADS, now);
-  return punt(buffer, underlay, pair, mark);
+  return punt(buffer, underlay, pair, mark, cost_of(buffer), offloads);
 }
 
 /// Returns the verdict of `weft_outer`, or the location to pass to `stand_in`. Calling `stand_in`
@@ -548,9 +570,12 @@ int weft_datagram(struct __sk_buff* buffer) {
   if (verdict != NOT_CARRIED)
     return verdict;
   __u32 hash = outer_source_port(buffer), pair = pair_for_flow(hash, buffer->len / 1024);
-  int mark = book(pair, flow_at(terms->sockets, hash), buffer->len / 1024 + 1, buffer->gso_size,
-                  bpf_ktime_get_coarse_ns());
-  return mark == -1 ? miss(buffer, terms->sockets) : punt(buffer, terms->sockets, pair, mark);
+  int offloads = offloads_for_ring(buffer);
+  int mark = book(pair, flow_at(terms->sockets, hash), cost_of(buffer),
+                  properties_of(offloads, buffer->gso_size), bpf_ktime_get_coarse_ns());
+  if (mark == -1)
+    return miss(buffer, terms->sockets);
+  return punt(buffer, terms->sockets, pair, mark, cost_of(buffer), offloads);
 }
 
 char program_license[] SEC("license") = "Dual BSD/GPL";

@@ -49,8 +49,8 @@ static __always_inline int would_overtake(__u32 flow, __u64 now) {
   struct punted* last = last_of(flow);
   if (!last || last->flow != flow || now >= last->end)
     return 0;
-  volatile struct punt_queue* queue = queue_of(last->pair, last->mark);
-  if (queue && !is_sent(queue, position_in(queue, last->mark)))
+  struct queue_pair* queues = pair_at(last->pair);
+  if (queues && !is_sent(queues, last->mark))
     return 1;
   last->end = 0;
   return 0;
@@ -64,7 +64,8 @@ __attribute__((noinline)) int keep_waiting(__u32 flow, __u64 now) {
   if (!last)
     return 0;
   struct cprograms_port_timers* timers = find(&port_timers, flow >> 16);
-  volatile struct punt_queue* queue = queue_of(last->pair, last->mark);
+  struct queue_pair* queues = pair_at(last->pair);
+  volatile struct punt_queue* queue = queues ? queue_of(queues, last->mark) : 0;
   if (timers && queue && last->drawn != (__u32)queue->drawn) {
     last->drawn = queue->drawn;
     last->end = timers->order_end = now + ORDER_NANOSECONDS;

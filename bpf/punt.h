@@ -3,10 +3,11 @@
 // Admits frames to the workers' punt queues (`PuntBacklogs`; docs/internals/queues.md).
 //
 // A worker has a pair of queues for the underlay, and another for all access ports. It reads the
-// sparse queue of a pair before the bulk queue. A position is the total size, in KiB, that has
-// entered a queue. Positions are cumulative, so lost frames need no repair.
+// sparse queue of a pair, a ring, before the bulk queue, a packet socket. A position is the total
+// size, in KiB, that has entered a queue. Positions are cumulative, so lost frames need no repair.
 #pragma once
 
+#include "ring.h"
 #include "tables.h"
 
 enum {
@@ -14,13 +15,15 @@ enum {
   POSITION_SHIFT = 13,
   POSITION_MASK = (1 << 19) - 1,
   BULK_BIT = 1 << 12,
+  /// In an skb hash, beside the index of a socket: the frame is a copy for the doorbell.
+  DOORBELL_BIT = 1 << 16,
   /// What all senders share of a bulk queue that is not congested, in KiB. The socket's 64 MiB also
   /// hold the kernel's overhead, which can exceed the size of a frame.
   BULK_CAPACITY = 24576,
   /// Likewise for a sparse queue. The excess goes to the bulk queue.
-  SPARSE_CAPACITY = 512,
-  /// The largest charge of a sparse packet, in KiB.
-  SPARSE_COST_MAX = 17,
+  SPARSE_CAPACITY = 384,
+  /// How often a CPU tries to reserve slots while others do, before its frame takes the bulk queue.
+  RESERVATION_TRIES = 8,
   /// The backlog that a sender may have however long the others' are, in KiB.
   RESERVED = 64,
   /// The minimum charge for a flooded frame, in KiB, since its copies delay other ports.
@@ -62,10 +65,9 @@ struct punt_queue {
   /// Replaces the capacity until `limit_end`, while the queue is congested.
   __u64 limit;
   __u64 limit_end;
-  __u64 more_padding[5];
-  /// The positions of sent frames. CPUs can enqueue frames in another order than their positions,
-  /// so `drawn` does not tell whether one particular frame has left.
-  __u64 sent[SENT_COUNT];
+  /// In a sparse queue, the position up to which frames have been sent, and their slots are free.
+  __u64 released;
+  __u64 more_padding[4];
   struct share shares[CPROGRAMS_PORT_COUNT];
 };
 
@@ -83,7 +85,9 @@ struct queue_pair {
   __u64 worker_count;
   /// Whether the packet sockets take UDP GSO packets whole (Linux 6.2).
   __u64 takes_udp_gso;
-  __u64 padding[6];
+  /// The punt device of the daemon that reads these rings. Used only in the first pair.
+  __u64 ring_device;
+  __u64 padding[5];
   /// For each access port, the packets dropped for exceeding its share.
   __u64 refused[CPROGRAMS_PORT_COUNT];
   /// The worker of each steering bucket.
@@ -91,10 +95,14 @@ struct queue_pair {
   /// What each steering bucket has brought to this pair. Concurrent updates may be lost.
   __u64 work[STEERING_SIZE];
   struct bucket buckets[BUCKET_COUNT];
+  /// The positions of sent bulk frames. CPUs can enqueue frames in another order than their
+  /// positions, so `drawn` does not tell whether one particular frame has left.
+  __u64 sent[SENT_COUNT];
+  struct sparse_ring ring;
 };
 
-_Static_assert(sizeof(struct punt_queue) == 7184 * 8, "PuntBacklogs.queueLength");
-_Static_assert(sizeof(struct queue_pair) == 25224 * 8, "PuntBacklogs.pairLength");
+_Static_assert(sizeof(struct punt_queue) == 3088 * 8, "PuntBacklogs.queueLength");
+_Static_assert(sizeof(struct queue_pair) == 89872 * 8, "PuntBacklogs.pairLength");
 
 enum side { FROM_UNDERLAY, FROM_ACCESS_PORTS };
 
@@ -149,20 +157,26 @@ static __always_inline __u32 pair_for_lane(enum side side, __u32 peer, __u32 lan
   return steer(side, peer + lane, ACCESS_BUCKET_COUNT + (peer + lane % 64) % 256, cost);
 }
 
-static __always_inline volatile struct punt_queue* queue_of(__u32 pair, __u32 mark) {
-  struct queue_pair* queues = pair_at(pair);
-  return !queues ? 0 : mark & BULK_BIT ? &queues->bulk : &queues->sparse;
+static __always_inline volatile struct punt_queue* queue_of(struct queue_pair* queues, __u32 mark) {
+  return mark & BULK_BIT ? &queues->bulk : &queues->sparse;
 }
 
-/// Whether the worker has sent the frame at this position (`PuntBacklogs.recordSent`).
-static __always_inline int is_sent(volatile struct punt_queue* queue, __u64 position) {
-  return queue->sent[position % SENT_COUNT] >= position;
+/// Whether the worker has sent the bulk frame at this position (`PuntBacklogs.recordSent`).
+static __always_inline int is_bulk_sent(volatile struct queue_pair* queues, __u64 position) {
+  return queues->sent[position % SENT_COUNT] >= position;
 }
 
 /// Restores the upper bits of the position in a recent frame's mark.
 static __always_inline __u64 position_in(volatile struct punt_queue* queue, __u32 mark) {
   __u64 punted = queue->punted;
   return punted - ((punted - (mark >> POSITION_SHIFT)) & POSITION_MASK);
+}
+
+/// Whether the worker has sent the recent frame with this mark.
+static __always_inline int is_sent(struct queue_pair* queues, __u32 mark) {
+  volatile struct punt_queue* queue = queue_of(queues, mark);
+  __u64 position = position_in(queue, mark);
+  return mark & BULK_BIT ? is_bulk_sent(queues, position) : position <= queue->released;
 }
 
 /// Returns a sender's backlog in KiB. Its frames are assumed to be spread evenly over the queue, so
@@ -176,33 +190,48 @@ static __always_inline __u32 length_of(volatile struct share* share, __u32 drawn
   return share->length >> 8;
 }
 
-/// Charges `cost` KiB to a sender. Returns the frame's position, or 0 if the sender has used its
-/// share. The share is the free part of the queue, so n senders that flood converge to 1/(n + 1)
-/// each and leave as much to the others (see `ConntrackQuotas`).
-static __always_inline __u64 enqueue(volatile struct punt_queue* queue, __u32 capacity,
-                                     __u32 sender, __u32 cost, __u64 now) {
-  volatile struct share* share = &queue->shares[sender % CPROGRAMS_PORT_COUNT];
+/// Whether a sender has not used up its share. The share is the free part of the queue, so n
+/// senders that flood converge to 1/(n + 1) each and leave as much to the others (see
+/// `ConntrackQuotas`).
+static __always_inline int has_room(volatile struct punt_queue* queue, __u32 capacity, __u32 sender,
+                                    __u64 now) {
   // Read `drawn` first, so that it is not ahead of `punted`.
   __u64 drawn = queue->drawn, total = queue->punted - drawn;
-  __u32 length = length_of(share, drawn);
-  if (length < RESERVED ? total >= 2 * capacity
-                        : length + total >= (now < queue->limit_end ? queue->limit : capacity)) {
-    // Let one frame through per clock tick, in case the whole backlog was lost.
-    if (queue->probe_time == now)
-      return 0;
-    queue->probe_time = now;
-  }
-  __u64 position = __sync_fetch_and_add(&queue->punted, cost) + cost;
+  __u32 length = length_of(&queue->shares[sender % CPROGRAMS_PORT_COUNT], drawn);
+  return length < RESERVED ? total < 2 * capacity
+                           : length + total < (now < queue->limit_end ? queue->limit : capacity);
+}
+
+/// Charges `cost` KiB to the sender of the frame that ends at `position`.
+static __always_inline void charge(volatile struct punt_queue* queue, __u32 sender, __u32 cost,
+                                   __u64 position) {
+  volatile struct share* share = &queue->shares[sender % CPROGRAMS_PORT_COUNT];
   __sync_fetch_and_add(&share->length, cost << 8);
   share->end = position;
   if (!queue->sample)
     queue->sample = bpf_ktime_get_ns() << 19 | (position & POSITION_MASK);
-  return position;
 }
+
+/// Reserves slots of the ring, and returns the position after them, or 0 if they are not free. The
+/// caller must fill the slots, because the worker reads the ring in order.
+static __always_inline __u64 reserve(volatile struct punt_queue* queue, __u32 cost) {
+  for (int tries = 0; tries < RESERVATION_TRIES; tries++) {
+    // Read `released` first, so that it is not ahead of `punted`.
+    __u64 released = queue->released, start = queue->punted;
+    if (start + cost - released > RING_SIZE)
+      return 0;
+    if (__sync_val_compare_and_swap(&queue->punted, start, start + cost) == start)
+      return start + cost;
+  }
+  return 0;
+}
+
+/// The properties of a frame that `book` needs.
+enum { FITS_RING = 1, IS_UDP_GSO = 2 };
 
 /// Chooses one of a pair's queues for a frame. Returns the skb mark without the port, or -1 if the
 /// frame must be dropped. Global so that it is verified once.
-__attribute__((noinline)) int book(__u32 pair, __u32 flow, __u32 cost, int is_udp_gso, __u64 now) {
+__attribute__((noinline)) int book(__u32 pair, __u32 flow, __u32 cost, int properties, __u64 now) {
   struct queue_pair* queues = pair_at(pair);
   if (!queues)
     return -1;
@@ -210,20 +239,49 @@ __attribute__((noinline)) int book(__u32 pair, __u32 flow, __u32 cost, int is_ud
   __u32 index = (sender * 0x9e3779b1 >> 20) + flow % SENDER_BUCKET_COUNT;
   volatile struct bucket* bucket = &queues->buckets[index % BUCKET_COUNT];
   __u64 position;
-  // The worker takes a sparse backlog of 1 for one frame, and the kernel may segment a GSO packet.
-  if (cost <= SPARSE_COST_MAX && is_sent(&queues->bulk, bucket->last >> 16) &&
-      now >= bucket->hold_end &&
-      (position = enqueue(&queues->sparse, SPARSE_CAPACITY, sender, cost + !!is_udp_gso, now)))
+  if (properties & FITS_RING && is_bulk_sent(queues, bucket->last >> 16) &&
+      now >= bucket->hold_end && has_room(&queues->sparse, SPARSE_CAPACITY, sender, now) &&
+      (position = reserve(&queues->sparse, cost))) {
+    charge(&queues->sparse, sender, cost, position);
     return position << POSITION_SHIFT;
-  if (!(position = enqueue(&queues->bulk, BULK_CAPACITY, sender, cost, now)))
-    return -1;
+  }
+  volatile struct punt_queue* bulk = &queues->bulk;
+  if (!has_room(bulk, BULK_CAPACITY, sender, now)) {
+    // Let one frame through per clock tick, in case the whole backlog was lost.
+    if (bulk->probe_time == now)
+      return -1;
+    bulk->probe_time = now;
+  }
+  position = __sync_fetch_and_add(&bulk->punted, cost) + cost;
+  charge(bulk, sender, cost, position);
   __u16 tag = flow * 0x9e3779b1 >> 16;
   __u64 last = __sync_lock_test_and_set(&bucket->last, position << 16 | tag);
   // The segments of a packet share one position, and other CPUs' frames can get between them.
-  if ((is_udp_gso && !queues->takes_udp_gso) ||
-      ((__u16)last != tag && !is_sent(&queues->bulk, last >> 16)))
+  if ((properties & IS_UDP_GSO && !queues->takes_udp_gso) ||
+      ((__u16)last != tag && !is_bulk_sent(queues, last >> 16)))
     bucket->hold_end = now + HOLD_NANOSECONDS;
   return position << POSITION_SHIFT | BULK_BIT;
+}
+
+/// Copies a frame into the slots that `book` has reserved. Returns whether the caller must wake the
+/// worker. Global so that it is verified once.
+__attribute__((noinline)) int enter_ring(struct __sk_buff* buffer, __u32 pair, __u32 mark,
+                                         __u32 cost, __u32 offloads) {
+  struct queue_pair* queues = pair_at(pair);
+  if (!queues)
+    return 0;
+  __u64 end = position_in(&queues->sparse, mark);
+  fill_slots(&queues->ring, buffer, end - cost, end, offloads << 12 | mark % BULK_BIT);
+  return takes_wakeup(&queues->ring);
+}
+
+/// A frame's charge in KiB, which covers its slots in the ring.
+static __always_inline __u32 cost_of(struct __sk_buff* buffer) {
+  return (buffer->len + RING_HEADROOM) / 1024 + 1;
+}
+
+static __always_inline int properties_of(int offloads, int is_udp_gso) {
+  return (offloads != UNKNOWN_OFFLOADS ? FITS_RING : 0) | (is_udp_gso ? IS_UDP_GSO : 0);
 }
 
 static __always_inline void count_refusal(__u32 port) {

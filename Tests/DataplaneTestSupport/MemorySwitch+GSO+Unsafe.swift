@@ -30,11 +30,11 @@ extension MemorySwitch {
       flags: header.flags, kind: header.kind, header_length: 0, size: header.size,
       checksum_start: header.start, checksum_offset: header.offset)
     let slot = channels.ports.slot(for: port)
-    var inbox = AFPacketReceiver(descriptor: -1, isUnderlay: port == Self.underlay)
+    var decoder = PacketDecoder(isUnderlay: port == Self.underlay)
     var left: [PortIndex: [[UInt8]]] = [:]
     var isDrawn = false
     while !isDrawn {
-      isDrawn = worker.serve(bytes, told, from: &inbox, at: slot)
+      isDrawn = worker.serve(bytes, told, from: &decoder, at: slot)
       worker.runIteration(times: 1)
       left.merge(drain(), uniquingKeysWith: +)
       worker.runIteration(times: 1)
@@ -45,7 +45,7 @@ extension MemorySwitch {
 
 extension Worker {
   fileprivate mutating func serve(
-    _ bytes: [UInt8], _ header: clinux_offloads, from inbox: inout AFPacketReceiver, at slot: UInt16
+    _ bytes: [UInt8], _ header: clinux_offloads, from decoder: inout PacketDecoder, at slot: UInt16
   ) -> Bool {
     batch.count = 0
     let losses = io.ports.losses(of: slot)
@@ -53,7 +53,7 @@ extension Worker {
     return unsafe buffer.withUnsafeMutableBufferPointer { buffer in
       let borrowed = unsafe BorrowedBuffer(
         start: buffer.baseAddress.unsafelyUnwrapped + BorrowedBuffer.headroom, count: bytes.count)
-      let isDrawn = inbox.draw(borrowed, header, &batch, &io.memory, losses)
+      let isDrawn = decoder.draw(borrowed, header, &batch, &io.memory, losses)
       _ = serve(slot, snapshot: reader.refresh())
       return isDrawn
     }

@@ -11,8 +11,7 @@ import Testing
 
   static func provoked() throws -> (MemorySwitch, UInt64) {
     let bridge = try MemorySwitch()
-    bridge.worker.output.floodLimiter.track(
-      frameCount: FloodLimiter.backlogMin, at: FloodLimiter.periodTicks)
+    bridge.worker.output.floodLimiter.follow(overloadPeriod: 1)
     var count: UInt64 = 0
     for _ in 0..<300 where try bridge.pass(frame(from: 1, to: 2), into: port(0)).isEmpty {
       count += 1
@@ -30,15 +29,14 @@ import Testing
     }
   }
 
-  @Test mutating func onlyAWorkerWithoutAnIdleMomentLimitsFloods() {
-    let period = FloodLimiter.periodTicks
-    var states: [Bool] = []
-    let steps = [(0, 1), (600, period), (1, period + 1), (0, period + 2), (64, 9 * period)]
-    for (count, ticks) in steps {
-      limiter.track(frameCount: count, at: ticks)
-      states.append(limiter.isActive)
+  @Test mutating func eachPeriodOfAnOverloadRenewsTheAllowance() {
+    let passed = [1, 1, 2].map { (period: UInt64) in
+      limiter.follow(overloadPeriod: period)
+      return flood(Array(repeating: 1, count: 10), at: 1)
     }
-    #expect(states == [false, false, true, false, false])
+    #expect(passed == [9, 0, 9] && limiter.isActive)
+    limiter.follow(overloadPeriod: nil)
+    #expect(!limiter.isActive)
   }
 
   @Test mutating func aSenderCannotUseTheShareOfOthers() {

@@ -17,7 +17,7 @@ struct MachineCodeTests {
   private static let allowed: Set = [
     "memcpy", "memmove", "memset", "sendto", "write", "epoll_ctl", "epoll_wait",
     "recvmsg", "recvmmsg", "sendmmsg", "setsockopt", "read", "preadv2", "poll", "syscall",
-    "clock_gettime", "ioctl",
+    "clock_gettime", "ioctl", "nanosleep", "sched_yield", "getrusage", "prctl",
     "crypto_stream_salsa20_xor_ic", "crypto_onetimeauth",
     "cciphers_aes256gcm_seal", "cciphers_aes256gcm_open", "cciphers_chacha20poly1305_seal",
     "cciphers_chacha20poly1305_open",
@@ -30,7 +30,7 @@ struct MachineCodeTests {
   @Test func breathNeitherCountsReferencesNorAllocates() throws {
     let binary = try ReleaseBinary()
     let graph = try CallGraph(
-      from: try binary.function(containing: "9Dataplane6WorkerV12runIterationSiyF"),
+      from: try binary.function(containing: "9Dataplane6WorkerV3run2by"),
       isOurs: MachineCodeTests.isOurs, allowed: MachineCodeTests.allowed,
       disassembly: binary.disassembly(of:))
     #expect(graph.reached.count > 3, "walked \(graph.reached)")

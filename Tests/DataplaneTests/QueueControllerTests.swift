@@ -144,14 +144,6 @@ struct QueueControllerTests {
     #expect(count == signals)
   }
 
-  @Test func slicesAreShortOnlyUntilASecondAfterTheBacklog() {
-    var policy = SlicePolicy()
-    let changes = [false, true, false, true, false, false, false].enumerated().map {
-      policy.update(isBacklogged: $1, at: UInt64($0) << 30)
-    }
-    #expect(changes == [nil, 300_000, nil, nil, nil, 0, nil])
-  }
-
   @Test func timerFindsTheWaitOfAFIFOAndInventsNoneBetweenRareSamples() {
     var timer = BacklogTimer()
     let waits = (UInt64(20)..<100).map {

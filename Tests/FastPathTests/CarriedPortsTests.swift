@@ -33,7 +33,7 @@ extension LoadedPrograms {
         let program = bench.programs.descriptor(of: .station)
         let marks = try (0..<3000).compactMap { _ in
           let run = try ProgramRun(program, request, at: #require(bench.links[port(4)]).own.index)
-          return run.action == .redirect ? run.mark : nil
+          return run.action == .drop ? nil : run.mark
         }
         // Above the quota, one frame passes per clock tick.
         let backlogs = PuntBacklogs(bench.programs.backlogs.words)

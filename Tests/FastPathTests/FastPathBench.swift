@@ -206,11 +206,12 @@ final class FastPathBench {
     switch try #require(run.action) {
     case .next: return .passed(run.frame)
     case .drop: return .dropped
-    case .stolen: return .copied
-    case .redirect where run.mark != 0:
+    case .stolen where run.mark == 0: return .copied
+    case _ where run.mark != 0:
+      let punted = isBulk(run.mark) ? run.frame : ringFrame(with: run.mark)
       if unsentMarks?.append(run.mark) == nil { recordSent(run.mark) }
-      return .punted(run.frame, from: PortIndex(mark: run.mark))
-    case .redirect: return .carried(run.frame, to: try #require(exit(since: before)))
+      return .punted(try #require(punted), from: PortIndex(mark: run.mark))
+    default: return .carried(run.frame, to: try #require(exit(since: before)))
     }
   }
 
@@ -218,8 +219,28 @@ final class FastPathBench {
   func recordSent(_ mark: UInt32, worker: Int = 0) {
     let queue = PuntQueue(isUnderlay: PortIndex(mark: mark) == .underlay, isBulk: isBulk(mark))
     let backlogs = PuntBacklogs(programs.backlogs.words, worker: worker, queue: queue)
-    backlogs.recordConsumed(mark)
-    backlogs.recordSent(mark)
+    backlogs.recordRead(upTo: backlogs.position(in: mark))
+    if queue.isBulk {
+      backlogs.recordSent(mark)
+    } else {
+      backlogs.release(upTo: backlogs.position(in: mark))
+    }
+  }
+
+  /// Returns the frame with this mark from the first worker's rings.
+  func ringFrame(with mark: UInt32) -> [UInt8]? {
+    let queue = PuntQueue(isUnderlay: PortIndex(mark: mark) == .underlay, isBulk: false)
+    let backlogs = PuntBacklogs(programs.backlogs.words, queue: queue)
+    let end = backlogs.position(in: mark)
+    for start in (end - min(end, 17)..<end).reversed() {
+      guard let record = backlogs.ring.record(at: start), record.end == end else { continue }
+      // The frame follows 64 bytes of headroom.
+      let first = backlogs.ring.slotIndex(at: start) + 8
+      return (0..<record.length).map {
+        UInt8(truncatingIfNeeded: backlogs.ring.words[first + $0 / 8] >> UInt64($0 % 8 * 8))
+      }
+    }
+    return nil
   }
 
   /// Returns whether the kernel fast path forwards a UDP datagram between two stations.

@@ -84,7 +84,7 @@ extension LoadedPrograms {
     @Test func flowStaysInTheBulkQueueUntilItsLastFrameThereIsSent() throws {
       try FastPathBench.run { bench throws in
         var marks = try flood(bench, from: 4, count: 100)
-        #expect(marks.prefix(32).allSatisfy { !isBulk($0) } && marks.suffix(50).allSatisfy(isBulk))
+        #expect(marks.prefix(24).allSatisfy { !isBulk($0) } && marks.suffix(50).allSatisfy(isBulk))
         for mark in marks.dropLast() { bench.recordSent(mark) }
         #expect(try flood(bench, from: 4, count: 1, sourcePort: 2).map(isBulk) == [false])
         #expect(try flood(bench, from: 5, count: 1).map(isBulk) == [false])

@@ -204,6 +204,11 @@ int clinux_poller_add(int poller, int descriptor, uint32_t number) {
   return result_or_error(epoll_ctl(poller, EPOLL_CTL_ADD, descriptor, &event));
 }
 
+int clinux_poller_add_edge(int poller, int descriptor, uint32_t number) {
+  struct epoll_event event = {.events = EPOLLIN | EPOLLET, .data.u32 = number};
+  return result_or_error(epoll_ctl(poller, EPOLL_CTL_ADD, descriptor, &event));
+}
+
 int clinux_poller_remove(int poller, int descriptor) {
   return result_or_error(epoll_ctl(poller, EPOLL_CTL_DEL, descriptor, NULL));
 }

@@ -39,9 +39,15 @@ int clinux_admit_segments(int descriptor, uint32_t mark, bool is_inverse) {
 }
 
 /// Selects a frame's socket by the skb hash, which the tc programs set.
+///
+/// A worker's first socket is its doorbell, which only gets frames with `DOORBELL_BIT`. After a
+/// crash, the programs of 0.7.0 briefly send other frames to that index.
 static int set_punt_fanout(int descriptor) {
   struct sock_filter code[] = {
       BPF_STMT(BPF_LD | BPF_W | BPF_ABS, SKF_AD_OFF + SKF_AD_RXHASH),
+      BPF_JUMP(BPF_JMP | BPF_JSET | BPF_K, 1 << 16, 1, 0),
+      BPF_STMT(BPF_ALU | BPF_OR | BPF_K, 1),
+      BPF_STMT(BPF_ALU | BPF_AND | BPF_K, 0xffff),
       BPF_STMT(BPF_RET | BPF_A, 0),
   };
   struct sock_fprog program = {sizeof code / sizeof *code, code};
@@ -192,6 +198,16 @@ int clinux_receive_segments(int descriptor, void* buffers, size_t stride,
       memcpy(&received[index].mark, CMSG_DATA(note), sizeof received->mark);
   }
   return result;
+}
+
+bool clinux_discard_segments(int descriptor) {
+  // The kernel refuses a buffer that cannot hold this header.
+  struct clinux_offloads offloads;
+  struct iovec vector = {&offloads, sizeof offloads};
+  struct mmsghdr messages[CLINUX_SEGMENTS_MAX];
+  for (int index = 0; index < CLINUX_SEGMENTS_MAX; index++)
+    messages[index].msg_hdr = (struct msghdr){.msg_iov = &vector, .msg_iovlen = 1};
+  return recvmmsg(descriptor, messages, CLINUX_SEGMENTS_MAX, 0, NULL) < CLINUX_SEGMENTS_MAX;
 }
 
 uint32_t clinux_send_segments(int interface_index, struct iovec* vectors,

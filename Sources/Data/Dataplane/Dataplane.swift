@@ -5,7 +5,7 @@
 // A `Worker` runs the loop of one core. Each iteration receives a `Batch` of `Frame`s from a
 // `PortQueue`, runs the stages (Stages/ and Filter/, ordered in `Worker+Pipeline`) to assign each
 // frame a `Verdict`, and then sends each frame or drops it with a counted reason. `FrameMemory`
-// holds the packet buffers, `PortTable` the worker's queues, and `IdlePolicy` decides between
+// holds the packet buffers, `PortTable` the worker's queues, and `WaitPolicy` decides between
 // spinning and sleeping.
 //
 // Drivers/ has a directory for each port type, with a `WorkerQueue` for I/O and a `PortDevice` for

@@ -66,12 +66,12 @@ public struct FrameMemory: ~Copyable {
     unsafe fragmentPorts.pointee.flowHash(bytes(of: frame))
   }
 
-  /// Faults in the first 1,024 chunks. All chunks must still be free.
+  /// Faults in the first 512 chunks. All chunks must still be free.
   ///
   /// Otherwise the first frames would stall, in a VM for up to 40 ms per huge page. Call on the
   /// worker's thread so that the pages come from its NUMA node.
   func prefault() {
-    for chunk in 0..<min(chunkCount, 1024) {
+    for chunk in 0..<min(chunkCount, 512) {
       unsafe base.storeBytes(of: 0, toByteOffset: chunk &* UMEM.chunkLength, as: UInt8.self)
     }
   }

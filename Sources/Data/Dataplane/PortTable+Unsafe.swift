@@ -218,9 +218,12 @@ public final class PortTable: @unchecked Sendable {
     return clinux_poller_add(poller, commandEvent, UInt32(PortTable.none))
   }
 
-  /// Lets a punt socket end `wait`. Returns 0 or -errno.
+  /// Lets a bulk socket that is readable, or each arrival at a doorbell, end `wait`. Returns 0 or
+  /// -errno.
   func watch(puntSocket: CInt, as queue: PuntQueue) -> CInt {
-    clinux_poller_add(poller, puntSocket, UInt32(PortTable.capacity + queue.index))
+    let tag = UInt32(PortTable.capacity + queue.index)
+    return queue.isBulk
+      ? clinux_poller_add(poller, puntSocket, tag) : clinux_poller_add_edge(poller, puntSocket, tag)
   }
 
   /// Resumes polling the slots that epoll reports as readable.
@@ -263,7 +266,7 @@ public final class PortTable: @unchecked Sendable {
         // Only after a wait, because an iteration must follow before the next.
         if isWaiting { clinux_event_clear(commandEvent) }
       } else if slot >= PortTable.capacity {
-        puntPath?.wake(PuntQueue(index: Int(slot) &- PortTable.capacity))
+        puntPath?.recordReadable(PuntQueue(index: Int(slot) &- PortTable.capacity))
       } else {
         unwatch(slot)
         poll(slot)

@@ -29,7 +29,9 @@ extension Worker {
   @inline(never)
   private mutating func countSegments(_ slot: UInt16) -> Int {
     guard let offload = batch.offload else { return batch.count }
-    if offload.dataLength >= 1 << 15 { streamIteration = iterationNumber }
+    if Arrivals.isStream(bytes: UInt64(truncatingIfNeeded: offload.dataLength), isGSO: true) {
+      arrivals.hasStream = true
+    }
     let (all, counted): (TransmitCounts, UInt64) = (
       offload.segments, UInt64(batch.frames[0].length)
     )
@@ -158,6 +160,9 @@ extension Worker {
   // MARK: Disposal
 
   /// Executes all verdicts, with one call for consecutive frames that take the same path.
+  ///
+  /// Frames for an encrypted link collect in sleeve datagrams or ESP packets. The flush encrypts
+  /// those as one batch (`EncryptStage`), and queues them for transmission.
   @inline(__always)
   mutating func disposeAll(snapshot: ForwardingSnapshot) {
     guard !batch.isGSO else { return disposeGSO(snapshot: snapshot) }

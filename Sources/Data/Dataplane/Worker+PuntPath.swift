@@ -5,13 +5,13 @@ internal import Forwarding
 
 /// The order in which a worker serves its punt queues (docs/internals/queues.md).
 extension Worker {
-  /// The frame budget per punt socket and iteration, for fairness to other ports.
+  /// The frame budget per punt queue and iteration, for fairness to other ports.
   private static var puntedFramesMax: Int { 4 &* Batch.capacity }
 
   /// Receives and forwards punted frames, those of sparse flows first. Returns their count.
   @inline(never)
   mutating func serve(_ path: PuntReader, isBusy: Bool, snapshot: ForwardingSnapshot) -> Int {
-    arrivals = WakeupModerator.Arrivals(source: isBusy ? .mixed : .nothing)
+    if isBusy { arrivals.source = .mixed }
     path.measureSendBacklogs(for: &congestion, counters: io.counters)
     fence.reportProgress(of: path, &io.handoff)
     var drawn: Int = 0
@@ -38,7 +38,7 @@ extension Worker {
     return drawn
   }
 
-  /// Reads a socket if its buffered messages are consumed. Returns whether messages have arrived.
+  /// Reads a queue if its buffered messages are consumed. Returns whether messages have arrived.
   @discardableResult
   private mutating func refill(_ queue: PuntQueue, _ path: PuntReader) -> Bool {
     guard path.refill(queue) else { return false }
@@ -51,12 +51,12 @@ extension Worker {
       congestion.record(sample, of: CongestionStage.queue(for: queue), at: now)
     if let limit: UInt64 = controller.limit(capacity: PuntBacklogs.bulkCapacity << 10) {
       // The limit expires, so that a stalled worker's queue has its whole capacity.
-      path.backlogs(queue)?.setLimit(limit >> 10, until: now &+ 4 &* QueueController.target)
+      path.bulkBacklogs(queue)?.setLimit(limit >> 10, until: now &+ 4 &* QueueController.target)
     }
     return true
   }
 
-  /// Forwards a socket's buffered messages. Returns the number of frames.
+  /// Forwards a queue's buffered messages. Returns the number of frames.
   @inline(never)
   private mutating func forward(
     from queue: PuntQueue, _ path: PuntReader, snapshot: ForwardingSnapshot
@@ -71,15 +71,15 @@ extension Worker {
       let bytes: UInt64 = path.draw(
         queue, into: &batch, memory: &io.memory, losses: io.ports.losses(of: slot))
       io.ports.recordReceived(TransmitCounts(count: batch.count, bytes: bytes), at: slot)
-      arrivals.add(packetCount: batch.count, bytes: bytes, from: slot)
-      // Without GRO, a stream arrives as single datagrams.
-      if bytes >= 1 << 14, !batch.isGSO { streamIteration = iterationNumber }
+      arrivals.add(
+        packetCount: batch.count, bytes: bytes, isGSO: batch.isGSO,
+        from: io.ports.isUnderlay(slot) ? .underlay : .accessPort(slot: slot))
       drawn &+= max(serve(slot, snapshot: snapshot), 1)
     }
     return drawn
   }
 
-  /// Drops the next frames of a punt socket because their port is closed. Returns their count.
+  /// Drops the next frames of a punt queue because their port is closed. Returns their count.
   private mutating func discard(from queue: PuntQueue, _ path: PuntReader) -> Int {
     _ = path.draw(queue, into: &batch, memory: &io.memory, losses: strayLosses)
     let count: Int = batch.takeOffload()?.segmentCount ?? batch.count

@@ -7,7 +7,7 @@ internal import Sealing
 internal import Tables
 internal import Telemetry
 
-/// The packet processing loop of one core.
+/// The packet processing of one core. `Worker+Loop.swift` runs its iterations.
 ///
 /// All memory is allocated at startup. An iteration never allocates or locks, and accounts for
 /// every frame until it is sent or dropped.
@@ -37,8 +37,6 @@ public struct Worker: ~Copyable {
   private var wakeupIteration: UInt32 = 0
   /// The last iteration whose only work was waiting for a full queue or for held frames.
   private var retryIteration: UInt32 = 0
-  /// The last iteration that received a burst of bulk traffic.
-  var streamIteration: UInt32 = 1 << 31
   /// The timestamp counter and the iteration at the last `doPeriodicWork`.
   private var periodicWork: (ticks: UInt64, iteration: UInt32) = (0, 0)
   private(set) var isStopping = false
@@ -46,8 +44,8 @@ public struct Worker: ~Copyable {
   var sharesCore: Bool = false {
     didSet { io.counters.set(sharesCore ? 1 : 0, at: WorkerCounter.sharesCore.rawValue) }
   }
-  /// What the last iteration has read from the punt path.
-  var arrivals = WakeupModerator.Arrivals()
+  /// What has arrived since the loop last asked the `WaitPolicy`.
+  var arrivals = Arrivals()
   /// Whether the last iteration may have left work, such as frames behind a full batch.
   var mayHaveWork: Bool = false
   /// Receives the frames of AF_PACKET ports. Nil until the punt path is opened.
@@ -102,18 +100,8 @@ public struct Worker: ~Copyable {
   /// Free chunks, for tests and status.
   public var framesFree: Int { io.memory.freeCount }
 
-  /// Whether a large GSO packet, or a batch of full frames from a packet socket, arrived in the
-  /// last 64 iterations. The window spans the ACKs in between.
-  var carriesStream: Bool { iterationNumber &- streamIteration < 64 }
-
   /// Whether the last iteration has only waited, which further workers would not relieve.
   var onlyRetried: Bool { retryIteration == iterationNumber }
-
-  /// Classifies the last iteration's packets as a container's request, a reply or neither.
-  var arrival: ReplyPolling.Arrival {
-    guard case .port(let slot) = arrivals.source else { return .other }
-    return io.ports.isUnderlay(slot) ? .reply : arrivals.count > 0 ? .request : .other
-  }
 
   /// The frames received so far, except for heartbeats and probes.
   var dataFrameCount: UInt64 {
@@ -192,26 +180,28 @@ public struct Worker: ~Copyable {
   /// Enables wakeups from ports and other workers. Returns false if a frame is already pending.
   mutating func enterSleep() -> Bool {
     io.ports.setSleeping(true, memory: &io.memory)
-    puntPath?.park()
+    let areRingsEmpty: Bool = puntPath?.enterSleep() ?? true
     checksums.wasIdle = true
     let maySleep = io.handoff.enterSleep()
     // A sender without a memory barrier, such as DPDK's memif, may miss the request before its
     // frame becomes visible.
-    if io.ports.bypassCount > 0 { for _ in 0..<IdlePolicy.pausesMax { cintrinsics_pause() } }
-    return maySleep && io.ports.isQuiet
+    if io.ports.bypassCount > 0 { for _ in 0..<WaitPolicy.pausesMax { cintrinsics_pause() } }
+    return maySleep && areRingsEmpty && io.ports.isQuiet
   }
 
   /// Undoes `enterSleep`.
   mutating func wakeUp() {
     wakeupIteration = iterationNumber
+    puntPath?.leaveSleep()
     io.handoff.wakeUp()
     io.ports.setSleeping(false, memory: &io.memory)
   }
 
   /// About once a second, does the work that a polling worker schedules by counting iterations.
   mutating func doPeriodicWork(afterWakeupAt ticks: UInt64) {
-    guard ticks &- periodicWork.ticks >= 1 << 31 else { return }
+    guard ticks &- periodicWork.ticks >= WaitTime.verdict else { return }
     periodicWork = (ticks, iterationNumber)
+    puntPath?.emptyDoorbells()
     settle()
   }
 

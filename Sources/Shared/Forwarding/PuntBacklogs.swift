@@ -2,9 +2,11 @@
 
 public import Tables
 
-/// One of a worker's four punt sockets.
+/// One of a worker's four punt queues. A sparse queue is a ring, and a bulk queue a socket.
 public struct PuntQueue: BitwiseCopyable, Sendable, Equatable {
   @inlinable public static var count: Int { 4 }
+  /// The underlay and the access ports.
+  @inlinable public static var sideCount: Int { 2 }
 
   public let index: Int
 
@@ -14,6 +16,7 @@ public struct PuntQueue: BitwiseCopyable, Sendable, Equatable {
   @inlinable
   public init(isUnderlay: Bool, isBulk: Bool) { index = (isUnderlay ? 0 : 2) | (isBulk ? 1 : 0) }
 
+  @inlinable public var side: Int { index >> 1 }
   @inlinable public var isUnderlay: Bool { index < 2 }
   @inlinable public var isBulk: Bool { index & 1 != 0 }
 }
@@ -31,16 +34,17 @@ public struct PuntBacklogs: BitwiseCopyable, Sendable {
     case punted = 0
     case sample
     case drawn = 8
-    case limit, limitEnd
-    case sent = 16
+    case limit, limitEnd, released
   }
 
-  private static var queueLength: Int { 7184 }
+  private static var queueLength: Int { 3088 }
   /// The size of a `queue_pair`, in words.
-  public static var pairLength: Int { 25_224 }
+  public static var pairLength: Int { 89_872 }
   static var workerCountIndex: Int { 2 * queueLength }
   static var ownersIndex: Int { workerCountIndex + 8 + portCount }
   static var workIndex: Int { ownersIndex + 304 }
+  private static var sentIndex: Int { workIndex + 304 + 8192 }
+  private static var ringIndex: Int { sentIndex + Int(sentCount) }
   private static var portCount: Int { 2048 }
   private static var sentCount: UInt64 { 4096 }
   private static var positionWidth: UInt64 { 19 }
@@ -48,10 +52,13 @@ public struct PuntBacklogs: BitwiseCopyable, Sendable {
   private let words: SharedAtomicWords
   /// The index in `words` of this queue.
   private let start: Int
+  /// The index in `words` of this queue's pair.
+  private let pairStart: Int
 
   public init(_ words: SharedAtomicWords, worker: Int = 0, queue: PuntQueue = PuntQueue(index: 0)) {
     self.words = words
-    start = (2 * worker + queue.index / 2) * Self.pairLength + queue.index % 2 * Self.queueLength
+    pairStart = (2 * worker + queue.index / 2) * Self.pairLength
+    start = pairStart + queue.index % 2 * Self.queueLength
   }
 
   /// Maps the queues of all workers, and tells the tc programs their number.
@@ -68,6 +75,11 @@ public struct PuntBacklogs: BitwiseCopyable, Sendable {
     for start in stride(from: 0, to: words.count, by: pairLength) {
       words[start + workerCountIndex + 1] = 1
     }
+  }
+
+  /// Tells the tc programs to use the rings only while their lease names this punt device.
+  public static func recordPuntDevice(_ interface: UInt32, in words: SharedAtomicWords) {
+    words[workerCountIndex + 2] = UInt64(interface)
   }
 
   private subscript(field: Field) -> UInt64 {
@@ -88,17 +100,27 @@ public struct PuntBacklogs: BitwiseCopyable, Sendable {
     return newest &- min(newest, (newest &- bits) & (1 << Self.positionWidth &- 1))
   }
 
-  private func position(in mark: UInt32) -> UInt64 {
+  /// Returns the position after the recent frame with this skb mark.
+  public func position(in mark: UInt32) -> UInt64 {
     position(endingIn: UInt64(mark) >> (32 - Self.positionWidth))
   }
 
-  /// Records that the worker has read the frame with this mark.
-  public func recordConsumed(_ mark: UInt32) { self[.drawn] = max(drawn, position(in: mark)) }
+  /// Records that the worker has read the frame that ends at this position.
+  public func recordRead(upTo position: UInt64) { self[.drawn] = max(drawn, position) }
 
-  /// Records that the worker has sent or dropped the frame with this mark.
+  /// The memory of a sparse queue.
+  public var ring: PuntRing { PuntRing(words, start: pairStart &+ Self.ringIndex) }
+
+  /// Records that the worker has sent or dropped a sparse queue's frames up to this position.
+  public func release(upTo position: UInt64) {
+    // A needless store would take the cache line from the CPUs that punt.
+    if self[.released] < position { self[.released] = position }
+  }
+
+  /// Records that the worker has sent or dropped the bulk frame with this mark.
   public func recordSent(_ mark: UInt32) {
     let position: UInt64 = position(in: mark)
-    words[start &+ Field.sent.rawValue &+ Int(position % Self.sentCount)] = position
+    words[pairStart &+ Self.sentIndex &+ Int(position % Self.sentCount)] = position
   }
 
   /// Returns how long the sampled frame has waited, once the worker has read that frame. The tc

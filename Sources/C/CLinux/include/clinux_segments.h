@@ -88,6 +88,9 @@ bool clinux_takes_udp_segments(int descriptor, int interface_index);
 int clinux_receive_segments(int descriptor, void* buffers, size_t stride,
                             struct clinux_received_segment* received, uint32_t count);
 
+/// Discards up to `CLINUX_SEGMENTS_MAX` received frames. Returns false if more may be left.
+bool clinux_discard_segments(int descriptor);
+
 /// Sends frames on an interface. Returns the number dropped, counting each GSO segment.
 uint32_t clinux_send_segments(int interface_index, struct iovec* vectors,
                               struct clinux_sent_segment* segments, uint32_t count);

@@ -77,6 +77,9 @@ int clinux_poller(void);
 /// Registers `descriptor` for EPOLLIN with the tag `number`. Returns 0 or -errno.
 int clinux_poller_add(int poller, int descriptor, uint32_t number);
 
+/// Likewise, but reports each arrival once, whether or not it is read (EPOLLET).
+int clinux_poller_add_edge(int poller, int descriptor, uint32_t number);
+
 /// Returns 0 or -errno.
 int clinux_poller_remove(int poller, int descriptor);
 

@@ -132,12 +132,13 @@ extension FastPath: FastPathTable {
   func writeLease(_ change: (inout LeaseSettings) -> Void = { _ in }) {
     terms.withLock { terms in
       change(&terms)
+      let puntDevice = UInt32(terms.puntPath.inputEnd.rawValue)
+      PuntBacklogs.recordPuntDevice(puntDevice, in: programs.backlogs.words)
       programs.lease[0] = cprograms_lease(
         end: terms.end, attendance_end: terms.livenessDeadline,
         underlay: UInt32(PortIndex.underlay.number),
         is_paused: terms.isOff || terms.isTraced ? 1 : 0,
-        punt_device: UInt32(terms.puntPath.inputEnd.rawValue),
-        sockets: UInt32(PortIndex.sockets.number))
+        punt_device: puntDevice, sockets: UInt32(PortIndex.sockets.number))
     }
   }
 

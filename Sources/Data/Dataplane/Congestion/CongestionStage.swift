@@ -25,9 +25,6 @@ struct CongestionStage: ~Copyable {
   @inline(__always)
   var isActive: Bool { slowQueues != 0 }
 
-  /// Whether frames wait too long for the worker itself.
-  var hasSlowInput: Bool { slowQueues &>> SendBacklogs.count != 0 }
-
   /// Returns the queue's controller after the sample.
   @discardableResult
   mutating func record(_ sample: QueueSample, of queue: Int, at now: UInt64) -> QueueController {

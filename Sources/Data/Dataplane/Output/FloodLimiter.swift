@@ -10,11 +10,6 @@
 /// A sender is a source MAC address. Its port or peer has a larger allowance, which limits a sender
 /// that forges addresses.
 struct FloodLimiter {
-  /// About 6 ms. A worker that has not been idle for a whole period is overloaded.
-  static var periodTicks: UInt64 { 1 << 24 }
-  /// A worker that has handled fewer frames since it was idle has only been off its core.
-  static var backlogMin: Int { 512 }
-
   private static var framesPerCopy: UInt32 { 4 }
   private static var senderDebtMax: UInt32 { 256 &* framesPerCopy }
   private static var originDebtMax: UInt32 { 4 &* senderDebtMax }
@@ -29,19 +24,16 @@ struct FloodLimiter {
   /// Whether the worker is overloaded, so that floods are limited.
   private(set) var isActive: Bool = false
   private var periodStartTicks: UInt64 = 0
-  private var framesSinceIdle: Int = 0
   /// The cost of recent floods in frames, by hash: source MACs, then ingress ports or peers.
   private var backlogs = [256 of UInt32](repeating: 0)
 
-  /// Call after each iteration.
+  /// Call after each iteration with `WaitPolicy.overloadPeriod`. Each period has new allowances.
   @inline(__always)
-  mutating func track(frameCount: Int, at ticks: UInt64) {
-    framesSinceIdle &+= frameCount
-    if frameCount == 0 {
-      (isActive, periodStartTicks, framesSinceIdle) = (false, ticks, 0)
-    } else if ticks &- periodStartTicks >= Self.periodTicks, framesSinceIdle >= Self.backlogMin {
-      (isActive, periodStartTicks, backlogs) = (true, ticks, .init(repeating: 0))
-    }
+  mutating func follow(overloadPeriod start: UInt64?) {
+    isActive = start != nil
+    guard let start, start != periodStartTicks else { return }
+    periodStartTicks = start
+    backlogs = .init(repeating: 0)
   }
 
   /// Returns nil if the flood must be dropped.

@@ -29,6 +29,14 @@ public struct SharedAtomicWords: BitwiseCopyable, Sendable {
     nonmutating set { unsafe cintrinsics_store_release_64(pointer(index), newValue) }
   }
 
+  /// Returns `count` bytes from a word on, for memory that others leave alone for a while.
+  @unsafe
+  public func bytes(at index: Int, count: Int) -> UnsafeMutablePointer<UInt8> {
+    precondition(index >= 0 && count <= (self.count &- index) &* 8, "bytes of the words")
+    return unsafe UnsafeMutableRawPointer(pointer(index).unsafelyUnwrapped)
+      .assumingMemoryBound(to: UInt8.self)
+  }
+
   /// Compare-and-swap with the subscript's memory ordering. Returns whether it succeeded.
   public func replace(_ old: UInt64, with new: UInt64, at index: Int) -> Bool {
     unsafe cintrinsics_compare_exchange_64(pointer(index), old, new) == old

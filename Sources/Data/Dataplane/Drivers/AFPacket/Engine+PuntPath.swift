@@ -31,8 +31,9 @@ struct PuntPathResources: Sendable {
 }
 
 extension PacketSockets {
+  /// Only the bulk socket counts, since a frame at the doorbell is in the ring too.
   fileprivate func droppedCount(ofSide side: Int) -> UInt64 {
-    droppedCount(of: 2 * side) + droppedCount(of: 2 * side + 1)
+    droppedCount(of: PuntQueue(isUnderlay: side == 0, isBulk: true).index)
   }
 }
 

@@ -3,23 +3,23 @@
 internal import CLinux
 internal import Forwarding
 internal import Glibc
-internal import Telemetry
 internal import Wire
 
 /// Owns one worker's punt sockets, or its single socket on a VLAN's parent interface.
 ///
 /// The underlay has separate sockets so that container traffic cannot starve heartbeats.
 ///
-/// Proof of safety: `inboxes` and `outbox` live as long as this object, which the engine and each
-/// `AFPacketQueueOwner` retain until the worker exits. Only the worker dereferences them. The
-/// descriptor numbers stay valid equally long.
+/// Proof of safety: `inboxes`, `rings` and `outbox` live as long as this object, which the engine
+/// and each `AFPacketQueueOwner` retain until the worker exits. Only the worker dereferences them.
+/// The descriptor numbers stay valid equally long.
 @safe
 final class PacketSockets: @unchecked Sendable {
-  /// The VLAN parent's socket, or a socket for each `PuntQueue`.
+  /// The VLAN parent's socket, or a socket for each `PuntQueue`. A sparse queue's is its doorbell.
   let descriptors: [CInt]
   fileprivate let inboxes: UnsafeMutablePointer<AFPacketReceiver>
+  private let rings: UnsafeMutablePointer<SparseRing>
   fileprivate let outbox: UnsafeMutablePointer<AFPacketTransmitter>
-  /// Retained for the pointers and descriptors in `inboxes` and `outbox`.
+  /// Retained for the pointers and descriptors in `inboxes`, `rings` and `outbox`.
   private let shared: (backlogs: AtomicWordsMapping, meters: MeteringSockets)?
 
   /// Takes ownership of a socket that serves one port.
@@ -27,6 +27,7 @@ final class PacketSockets: @unchecked Sendable {
     (descriptors, shared) = ([descriptor], nil)
     unsafe inboxes = .allocate(capacity: 1)
     unsafe inboxes.initialize(to: AFPacketReceiver(descriptor: descriptor, isUnderlay: isUnderlay))
+    unsafe rings = .allocate(capacity: 0)
     unsafe outbox = .allocate(capacity: 1)
     unsafe outbox.initialize(to: AFPacketTransmitter())
   }
@@ -34,13 +35,18 @@ final class PacketSockets: @unchecked Sendable {
   /// Takes ownership of a worker's punt sockets. `backlogs` is the memory of the `PuntBacklogs`.
   init(_ descriptors: [CInt], worker: Int, backlogs: AtomicWordsMapping, meters: MeteringSockets) {
     (self.descriptors, shared) = (descriptors, (backlogs, meters))
-    unsafe inboxes = .allocate(capacity: descriptors.count)
+    unsafe inboxes = .allocate(capacity: PuntQueue.sideCount)
+    unsafe rings = .allocate(capacity: PuntQueue.sideCount)
     for queue in descriptors.indices.map(PuntQueue.init(index:)) {
-      unsafe (inboxes + queue.index).initialize(
-        to: AFPacketReceiver(
-          descriptor: descriptors[queue.index], isUnderlay: queue.isUnderlay,
-          isSparse: !queue.isBulk,
-          backlogs: PuntBacklogs(backlogs.words, worker: worker, queue: queue)))
+      let socket: CInt = descriptors[queue.index]
+      let state = PuntBacklogs(backlogs.words, worker: worker, queue: queue)
+      if queue.isBulk {
+        unsafe (inboxes + queue.side).initialize(
+          to: AFPacketReceiver(descriptor: socket, isUnderlay: queue.isUnderlay, backlogs: state))
+      } else {
+        unsafe (rings + queue.side).initialize(
+          to: SparseRing(doorbell: socket, isUnderlay: queue.isUnderlay, backlogs: state))
+      }
     }
     unsafe outbox = .allocate(capacity: 1)
     unsafe outbox.initialize(to: AFPacketTransmitter())
@@ -49,7 +55,8 @@ final class PacketSockets: @unchecked Sendable {
   }
 
   deinit {
-    unsafe inboxes.deinitialize(count: descriptors.count).deallocate()
+    unsafe inboxes.deinitialize(count: shared == nil ? 1 : PuntQueue.sideCount).deallocate()
+    unsafe rings.deallocate()
     unsafe outbox.deinitialize(count: 1).deallocate()
     for descriptor in descriptors { close(descriptor) }
   }
@@ -98,7 +105,7 @@ final class PacketSockets: @unchecked Sendable {
   /// Nil unless these are punt sockets.
   var backlogs: AtomicWordsMapping? { shared?.backlogs }
 
-  var reader: PuntReader { unsafe PuntReader(inboxes: inboxes, outbox: outbox) }
+  var reader: PuntReader { unsafe PuntReader(inboxes: inboxes, rings: rings, outbox: outbox) }
 
   /// Returns a socket of the other side: a fanout group never receives its own frames, but a
   /// bridging container may send them back.
@@ -110,55 +117,6 @@ final class PacketSockets: @unchecked Sendable {
   func droppedCount(of socket: Int) -> UInt64 {
     var count: UInt32 = 0
     return unsafe clinux_dropped_datagrams(descriptors[socket], &count) == 0 ? UInt64(count) : 0
-  }
-}
-
-/// A worker's unowned handle to its punt sockets. See `AFPacketReceiver` for the methods.
-@safe
-struct PuntReader: BitwiseCopyable {
-  fileprivate let inboxes: UnsafeMutablePointer<AFPacketReceiver>
-  fileprivate let outbox: UnsafeMutablePointer<AFPacketTransmitter>
-
-  func refill(_ queue: PuntQueue) -> Bool { unsafe inboxes[queue.index].refill() }
-
-  func park() {
-    for index in 0..<PuntQueue.count { unsafe inboxes[index].park() }
-  }
-
-  func wake(_ queue: PuntQueue) { unsafe inboxes[queue.index].wake() }
-
-  func setBarrier(_ queue: PuntQueue) { unsafe inboxes[queue.index].setBarrier() }
-
-  func hasPassedBarrier(_ queue: PuntQueue) -> Bool { unsafe inboxes[queue.index].hasPassedBarrier }
-
-  var isDrained: Bool {
-    for index in 0..<PuntQueue.count where unsafe !inboxes[index].isDrained { return false }
-    return true
-  }
-
-  func backlogs(_ queue: PuntQueue) -> PuntBacklogs? {
-    unsafe inboxes[queue.index].progress?.backlogs
-  }
-
-  func sample(_ queue: PuntQueue, at now: UInt64, counters: CounterBlock) -> QueueSample? {
-    unsafe inboxes[queue.index].progress?.sample(
-      as: queue.isBulk ? .bulk : .sparse, at: now, counters: counters)
-  }
-
-  func nextPort(_ queue: PuntQueue) -> PortIndex? { unsafe inboxes[queue.index].nextPort }
-
-  func draw(
-    _ queue: PuntQueue, into batch: inout Batch, memory: inout FrameMemory,
-    losses: DriverDropCounter
-  ) -> UInt64 {
-    unsafe inboxes[queue.index].draw(into: &batch, memory: &memory, losses: losses)
-  }
-
-  @inline(__always)
-  func measureSendBacklogs(for stage: inout CongestionStage, counters: CounterBlock) {
-    guard unsafe outbox.pointee.backlogs.needsMeasuring else { return }
-    let now: UInt64 = clinux_monotonic_time()
-    unsafe outbox.pointee.backlogs.measure(at: now, for: &stage, counters: counters)
   }
 }
 

@@ -17,9 +17,13 @@ struct PuntProgress: BitwiseCopyable {
 
   init(_ backlogs: PuntBacklogs) { self.backlogs = backlogs }
 
+  mutating func recordRead(packetCount count: UInt64, upTo position: UInt64) {
+    backlogs.recordRead(upTo: position)
+    packetCount &+= count
+  }
+
   mutating func recordRead(_ mark: UInt32) {
-    backlogs.recordConsumed(mark)
-    packetCount &+= 1
+    recordRead(packetCount: 1, upTo: backlogs.position(in: mark))
   }
 
   /// Publishes a mark only once it changes, because all segments of a kernel-segmented packet share

@@ -3,7 +3,8 @@
 /// Tells from a polling worker's involuntary context switches whether other threads want its core.
 ///
 /// A worker that sleeps at once is rarely preempted, and so cannot see that its core has become
-/// free. The verdict therefore expires, and fewer switches renew it than first led to it.
+/// free. The verdict therefore expires, and fewer switches renew it than first led to it. On a busy
+/// host, each renewal delays frames by a few time slices.
 struct CoreContention {
   /// Whether the scheduler has recently preempted the worker often, to run other threads.
   private(set) var isShared: Bool = false
@@ -13,26 +14,19 @@ struct CoreContention {
   /// shared within the window. Nil while the verdict holds, and before the first probe.
   private var window: (start: UInt64, limit: UInt64)?
 
-  /// The least time between two calls of `sched_yield`: about 0.2 ms.
-  static var probeIntervalTicks: UInt64 { 1 << 19 }
-  /// The period over which context switches are counted: about 0.1 s.
-  static var windowTicks: UInt64 { 1 << 28 }
-  /// How long a core counts as shared before the worker tests it again: about one second. On a
-  /// busy host, each test delays frames by a few time slices.
-  static var verdictTicks: UInt64 { 1 << 31 }
-  /// The involuntary context switches within `windowTicks` that mark the core as shared. The
-  /// threshold is meant to exceed what kernel threads cause on an otherwise idle core.
+  /// The involuntary context switches within `WaitTime.window` that mark the core as shared.
+  /// The threshold is meant to exceed what kernel threads cause on an otherwise idle core.
   static var switchesToShare: UInt64 { 8 }
   /// The lower threshold for a core that was shared at the last test.
   static var switchesToRenew: UInt64 { 2 }
 
   /// Whether the core is the worker's own, or the verdict is due for renewal.
   func allowsPolling(at ticks: UInt64) -> Bool {
-    !isShared || window != nil || ticks &- probeTicks >= Self.verdictTicks
+    !isShared || window != nil || ticks &- probeTicks >= WaitTime.verdict
   }
 
   /// Whether an idle, polling worker should offer its core to other threads and call `record`.
-  func isProbeDue(at ticks: UInt64) -> Bool { ticks &- probeTicks >= Self.probeIntervalTicks }
+  func isProbeDue(at ticks: UInt64) -> Bool { ticks &- probeTicks >= WaitTime.quick }
 
   /// Takes the place of `record` for a worker that must poll even on a shared core.
   mutating func keepCore(at ticks: UInt64) { (isShared, probeTicks, window) = (false, ticks, nil) }
@@ -44,7 +38,7 @@ struct CoreContention {
       window = (ticks, switches &+ (isShared ? Self.switchesToRenew : Self.switchesToShare))
       return
     }
-    if ticks &- current.start >= Self.windowTicks {
+    if ticks &- current.start >= WaitTime.window {
       (isShared, window) = (false, (ticks, switches &+ Self.switchesToShare))
     } else if switches >= current.limit {
       (isShared, window) = (true, nil)
