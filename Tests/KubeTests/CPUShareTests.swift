@@ -50,6 +50,15 @@ import Testing
     #expect(try read().allSatisfy { $0 == "900\n" })
   }
 
+  @Test func aSuccessorGetsItsWeightAndAnApplicationKeepsItsOwn() throws {
+    let files = ["1-2", "3-4", "5-6"].map { "cpu/pod\($0)/cpu.shares" }
+    for file in files { try write("2", to: file) }
+    var share = try #require(try share())
+    #expect(share.enforce(alsoFor: ["1-2", "3-4", "7-8"]) == nil)
+    let weights = try files.map { try String(contentsOfFile: "\(root)/\($0)", encoding: .utf8) }
+    #expect(weights == ["266", "266", "2"])
+  }
+
   @Test func aMissingCgroupIsAProblemAndABadSettingAnError() throws {
     try write("2", to: "cpu/kubepods/pod3-4/cpu.shares")
     var found = try share()

@@ -256,6 +256,24 @@ private func pod(
     }
   }
 
+  @Test func onlyWeftsPodsOnThisNodeAreOwn() throws {
+    func pod(_ name: String, in namespace: String = "kube-system", on node: String = "a") -> String
+    {
+      """
+      {"metadata":{"name":"\(name)","namespace":"\(namespace)","uid":"\(name)-id",\
+      "resourceVersion":"2","labels":{"app.kubernetes.io/name":"weft"}},\
+      "spec":{"nodeName":"\(node)","hostNetwork":true}}
+      """
+    }
+    let stage = Stage()
+    stage.items["pods"] = [pod("old"), pod("far", on: "b"), pod("mimic", in: "x")]
+    var mirror = try stage.mirror()
+    stage.add(pod: pod("new"), to: &mirror)
+    #expect(mirror.ownPods.values.sorted() == ["new-id", "old-id"])
+    stage.emit("DELETED", "pods", pod("old"), to: &mirror)
+    #expect(Array(mirror.ownPods.values) == ["new-id"])
+  }
+
   @Test func clusterIPOfTheServerIsRefusedWithoutKubeProxy() {
     let settings = Settings([
       "WEFT_REPLACE_KUBE_PROXY": "true", "KUBERNETES_SERVICE_HOST": "10.96.0.1",

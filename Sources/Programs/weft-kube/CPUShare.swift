@@ -16,8 +16,9 @@ struct CPUShare {
   private let podID: String
   /// The mount point of the node's cgroups.
   private let root: String
-  /// The weight file of the pod's cgroup, and that of its QoS class; empty until found.
-  private var files: [String] = []
+  private let isUnified: Bool
+  /// The cgroup above this pod's; nil until found.
+  private var parent: String?
 
   /// Nil unless `WEFT_CPU_SHARE` asks for a share.
   init?(_ settings: Settings) throws(KubeError) {
@@ -29,18 +30,27 @@ struct CPUShare {
     self.millicores = millicores
     self.podID = podID
     root = settings["WEFT_CGROUP_DIR"] ?? "/host/cgroup"
+    isUnified = Files.exists("\(root)/cgroup.controllers")
   }
 
   /// Raises the weights that are too low. Call it regularly: the kubelet and systemd reset them.
-  mutating func enforce() -> Problem? {
+  ///
+  /// `pods` are the UIDs of Weft's pods on this node. A new one needs its weight to start at all.
+  mutating func enforce(alsoFor pods: [String] = []) -> Problem? {
     do throws(KubeError) {
-      if files.isEmpty { files = try findFiles() }
-      for file in files {
-        let wanted: Int = file.hasSuffix(".shares") ? shares : weight
-        let text: String = Files.text(file, limit: 32) ?? ""
-        guard Int(text.prefix(while: \.isNumber)) ?? 0 < wanted else { continue }
-        try SystemCalls.overwrite(file, with: "\(wanted)")
+      let parent: String = if let parent { parent } else { try findParent() }
+      self.parent = parent
+      let names: [String] = Files.entries(of: parent)
+      for name in names {
+        if Self.isCgroup(name, of: podID) {
+          try raise("\(parent)/\(name)")
+        } else if pods.contains(where: { Self.isCgroup(name, of: $0) }) {
+          // That pod may have ended meanwhile.
+          try? raise("\(parent)/\(name)")
+        }
       }
+      // The QoS class has only the weight of its pods' requests, which may be none.
+      if parent.hasSuffix("burstable") || parent.hasSuffix("burstable.slice") { try raise(parent) }
       return nil
     } catch {
       return Problem(
@@ -50,28 +60,34 @@ struct CPUShare {
     }
   }
 
-  /// The values for cgroup v1 and v2, converted as the kubelet converts a request.
-  private var shares: Int { max(millicores * 1024 / 1000, 2) }
-  private var weight: Int { 1 + (shares - 2) * 9999 / 262_142 }
+  private var weightFile: String { isUnified ? "cpu.weight" : "cpu.shares" }
 
-  private func findFiles() throws(KubeError) -> [String] {
-    let isUnified: Bool = Files.exists("\(root)/cgroup.controllers")
-    let file: String = isUnified ? "cpu.weight" : "cpu.shares"
+  /// The share, converted as the kubelet converts a request.
+  private var weight: Int {
+    let shares: Int = max(millicores * 1024 / 1000, 2)
+    return isUnified ? 1 + (shares - 2) * 9999 / 262_142 : shares
+  }
+
+  private func raise(_ cgroup: String) throws(KubeError) {
+    let text: String = Files.text("\(cgroup)/\(weightFile)", limit: 32) ?? ""
+    guard Int(text.prefix(while: \.isNumber)) ?? 0 < weight else { return }
+    try SystemCalls.overwrite("\(cgroup)/\(weightFile)", with: "\(weight)")
+  }
+
+  private static func isCgroup(_ name: String, of podID: String) -> Bool {
+    guard name.hasSuffix(".slice") else { return name == "pod\(podID)" }
     // The systemd driver writes underscores for the dashes of a UID.
-    let endings: [String] = [
-      "pod\(podID)", "pod\(String(podID.map { $0 == "-" ? "_" : $0 })).slice",
-    ]
+    return name.hasSuffix("pod\(String(podID.map { $0 == "-" ? "_" : $0 })).slice")
+  }
+
+  private func findParent() throws(KubeError) -> String {
     var level: [String] = [isUnified ? root : "\(root)/cpu"]
     for _ in 0..<Self.depthMax {
       var below: [String] = []
-      for parent in level {
-        let names: [String] = Files.entries(of: parent)
-        if let own = names.first(where: { name in endings.contains { name.hasSuffix($0) } }) {
-          // The class has only the weight of its pods' requests, which may be none.
-          let isClass: Bool = parent.hasSuffix("burstable") || parent.hasSuffix("burstable.slice")
-          return ["\(parent)/\(own)/\(file)"] + (isClass ? ["\(parent)/\(file)"] : [])
-        }
-        below += names.map { "\(parent)/\($0)" }.filter { Files.exists("\($0)/\(file)") }
+      for cgroup in level {
+        let names: [String] = Files.entries(of: cgroup)
+        if names.contains(where: { Self.isCgroup($0, of: podID) }) { return cgroup }
+        below += names.map { "\(cgroup)/\($0)" }.filter { Files.exists("\($0)/\(weightFile)") }
       }
       level = below
     }

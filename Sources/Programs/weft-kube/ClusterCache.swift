@@ -19,6 +19,8 @@ struct ClusterCache {
   }
 
   private let node: String
+  /// The namespace of Weft's pods.
+  private let namespace: String
   private let replacesKubeProxy: Bool
   private var nodeWatch: ResourceWatcher<ClusterNode>
   private var namespaces: ResourceWatcher<NamespaceObject>
@@ -31,11 +33,14 @@ struct ClusterCache {
   /// EndpointSlice keys by Service key.
   private var owned: [String: [String]] = [:]
   private var pending = DirtyKeys()
+  /// The UIDs of Weft's pods on this node, by key.
+  private(set) var ownPods: [String: String] = [:]
   /// The problems of this node that only weft-kube can see, for weftd's status.
   var problems: [Problem] = [] { didSet { if problems != oldValue { pending.hasNode = true } } }
 
   init(_ server: KubernetesClient, _ settings: Settings) throws(KubeError) {
     (node, replacesKubeProxy) = (try settings.nodeName(), try settings.replacesProxy())
+    namespace = settings.namespace
     (namespaces, policies, pods) = (
       ResourceWatcher(server), ResourceWatcher(server), ResourceWatcher(server)
     )
@@ -132,7 +137,9 @@ struct ClusterCache {
 
   private mutating func recordPods() {
     for (key, old) in pods.takeChanges() {
-      let (before, now) = (old?.workload, pods.objects?[key]?.workload)
+      let pod: PodObject? = pods.objects?[key]
+      ownPods[key] = pod?.isWefts(on: node, in: namespace) == true ? pod?.metadata.uid : nil
+      let (before, now) = (old?.workload, pod?.workload)
       for address in before?.addresses ?? [] { Self.remove(key, from: &claims, at: address) }
       for address in now?.addresses ?? [] { claims[address, default: []].append(key) }
       if before != nil || now != nil { pending.pods.insert(key) }

@@ -145,7 +145,8 @@ enum Command {
       if sender.hasDelivered, !hadDelivered { SystemCalls.trimMemory() }
       installation.runIfDue(to: sender, hasAddress: reconciler.isExposed, at: .now)
       if hasTurn, let nodes = mirror.nodes { reconciler.runIfDue(to: nodes, at: .now) }
-      health.runIfDue(installation, failures: reconciler.problems, at: .now)
+      health.runIfDue(
+        installation, failures: reconciler.problems, pods: Array(mirror.ownPods.values), at: .now)
       mirror.problems = health.ownProblems
       if let path = readyFile, hasTurn ? sender.hasDelivered : mirror.isListed {
         try SystemCalls.replace(path, with: Data(), mode: 0o644)

@@ -9,13 +9,15 @@ import StatusAPI
 /// Each pod of a node does so, since a pod that is not ready has to say why.
 struct NodeHealthReporter {
   private static let period: Duration = .seconds(5)
+  /// How often weftd is asked for its status while nothing is wrong.
+  private static let quietPeriod: Duration = .seconds(15)
 
   private let daemon: APIClient
   private let poster: EventPoster?
   private var share: CPUShare?
   private var schedule = EventSchedule()
   private var nextRound: ContinuousClock.Instant?
-  /// The earliest time for Events after the API server has failed.
+  /// The earliest time for Events, after a round without warnings or a failure of the API server.
   private var nextPost: ContinuousClock.Instant?
   private var backoff = Backoff()
   /// The last error, kept to avoid logging it repeatedly.
@@ -29,13 +31,15 @@ struct NodeHealthReporter {
     share = try CPUShare(settings)
   }
 
-  /// `failures` are the errors of `NodeReconciler`.
+  /// `failures` are the errors of `NodeReconciler`, and `pods` the UIDs of this node's Weft pods.
   mutating func runIfDue(
-    _ installation: CNIInstaller, failures: Set<String>, at now: ContinuousClock.Instant
+    _ installation: CNIInstaller, failures: Set<String>, pods: [String],
+    at now: ContinuousClock.Instant
   ) {
     guard now >= nextRound ?? now else { return }
     nextRound = now + Self.period
-    let found: [Problem] = installation.problems + [share?.enforce()].compactMap(\.self)
+    let found: [Problem] =
+      installation.problems + [share?.enforce(alsoFor: pods)].compactMap(\.self)
     for problem in found where !ownProblems.contains(problem) { Log.warning(problem.message) }
     ownProblems = found
     guard let poster, now >= nextPost ?? now else { return }
@@ -45,6 +49,7 @@ struct NodeHealthReporter {
     warnings += failures.map { PodEvent(warning: "NodeSetupFailed", $0) }
     do {
       try schedule.advance(to: warnings, isComplete: status != nil, at: now, post: poster.post)
+      if warnings.isEmpty { nextPost = now + Self.quietPeriod }
       failure = nil
       backoff = Backoff()
     } catch {

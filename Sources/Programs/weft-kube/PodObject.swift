@@ -7,6 +7,7 @@ import Policy
 struct ObjectMetadata: Decodable, Equatable {
   let name: String
   let namespace: String?
+  let uid: String?
   let labels: [String: String]?
   let creationTimestamp: String?
   let deletionTimestamp: String?
@@ -63,6 +64,12 @@ struct PodObject: WatchableResource {
   let status: Status?
 
   var key: String { metadata.fullName }
+
+  /// Whether this is a pod of Weft's DaemonSet on the node.
+  func isWefts(on node: String, in namespace: String) -> Bool {
+    spec.nodeName == node && metadata.namespace == namespace
+      && metadata.labels?["app.kubernetes.io/name"] == "weft"
+  }
 
   /// Breaks ties between pods that report the same IP. The greater value wins; the other status is
   /// stale.
