@@ -143,6 +143,6 @@ struct AFPacketReceiver: ~Copyable {
       guard decoder.draw(buffer, current.offloads, &batch, &memory, losses) else { break }
       message &+= 1
     }
-    return batch.byteCount
+    return batch.countBytes()
   }
 }

@@ -99,8 +99,9 @@ struct PacketDecoder: BitwiseCopyable {
 }
 
 extension Batch {
-  /// The total length of the frames.
-  var byteCount: UInt64 {
+  /// The total length of the frames. A getter would make the compiler copy the whole batch.
+  @inline(__always)
+  mutating func countBytes() -> UInt64 {
     var bytes: UInt64 = 0
     for row in rows { bytes &+= UInt64(frames[row].length) }
     return bytes

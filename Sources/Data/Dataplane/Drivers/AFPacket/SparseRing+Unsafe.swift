@@ -102,7 +102,7 @@ struct SparseRing: BitwiseCopyable {
       guard decoder.draw(buffer(of: record), offloads, &batch, &memory, losses) else { break }
       next = record.end
     }
-    return batch.byteCount
+    return batch.countBytes()
   }
 
   private func buffer(of record: PuntRing.Record) -> BorrowedBuffer {
