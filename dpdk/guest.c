@@ -123,7 +123,8 @@ bool guest_register(struct weft_dpdk_guest* guest) {
   static const struct rte_vhost_device_ops callbacks = {.new_connection = did_connect,
                                                         .vring_state_changed = ring_did_change,
                                                         .new_device = driver_did_start,
-                                                        .destroy_device = driver_will_stop};
+                                                        .destroy_device = driver_will_stop,
+                                                        .guest_notified = ring_needs_interrupt};
   // The library starts its thread without a lock.
   static pthread_mutex_t start_lock = PTHREAD_MUTEX_INITIALIZER;
   const struct weft_dpdk_guest_options* options = &guest->options;
@@ -190,6 +191,8 @@ static struct weft_dpdk_guest* make_guest(const struct weft_dpdk_guest_request* 
     guest->queues[number].number = (uint16_t)number;
     guest->queues[number].poller = -1;
   }
+  for (size_t ring = 0; ring < RTE_DIM(guest->calls); ring++)
+    guest->calls[ring] = -1;
   return guest;
 }
 

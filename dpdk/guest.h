@@ -31,6 +31,7 @@ enum request {
   request_set_vring_err = 14,
   request_get_queue_num = 17,
   request_set_vring_enable = 18,
+  request_postcopy_listen = 29,
 };
 
 /// A message on its way between the guest and the library.
@@ -86,6 +87,8 @@ struct weft_dpdk_guest {
 
   /// Why the guest must be disconnected, or NULL. Set by workers and by the SIGBUS handler.
   const char* _Atomic fault;
+  /// The call descriptor of each ring, or -1. A number stays open until the connection has ended.
+  atomic_int calls[2 * PAIR_COUNT_MAX];
   /// The library's ID of the connection.
   int vid;
 
@@ -133,10 +136,14 @@ const char* request_check(struct weft_dpdk_guest*);
 void reply_adapt(struct message*);
 /// Forgets the rings of a connection that has ended.
 void requests_forget(struct weft_dpdk_guest*);
+/// Closes the call descriptors. No worker may be using the rings.
+void calls_close(struct weft_dpdk_guest*);
 
 // --- guest_rings.c
 
 /// Creates the descriptor on which the queue's worker sleeps, unless it exists.
 bool ring_make_poller(struct weft_dpdk_guest*, uint32_t number);
+/// The library's callback, on a worker, for a ring whose guest has asked for an interrupt.
+void ring_needs_interrupt(int vid);
 /// Has the port's thread disconnect the guest. Safe in a signal handler.
 void ring_report_fault(struct weft_dpdk_guest*, const char* fault);

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Checks what the vhost library does not: that a ring has a size while it is used, and that one
-// guest cannot take the memory of all. Also notes the descriptors by which the guest kicks.
+// guest cannot take the memory of all. Also keeps the rings' kick and call descriptors.
 
+#include "cmemif.h"
 #include "guest.h"
 
 #include <fcntl.h>
@@ -33,13 +34,6 @@ static const char* set_size(struct weft_dpdk_guest* guest, struct ring* ring, ui
   return total > ENTRIES_MAX ? "makes its rings longer than 131072 entries in all" : NULL;
 }
 
-static bool is_eventfd(int descriptor) {
-  static const char wanted[] = "anon_inode:[eventfd]";
-  char path[48], target[sizeof wanted] = {0};
-  snprintf(path, sizeof path, "/proc/thread-self/fd/%d", descriptor);
-  return readlink(path, target, sizeof target) == sizeof wanted - 1 && strcmp(target, wanted) == 0;
-}
-
 static void forget_kick(struct weft_dpdk_guest* guest, uint32_t number) {
   // Closing would not remove the entry, because the guest shares the file.
   if (guest->kicks[number] >= 0)
@@ -58,6 +52,24 @@ static const char* set_kick(struct weft_dpdk_guest* guest, uint32_t number) {
   return is_watched ? NULL : "has a descriptor that weftd cannot watch; raise LimitNOFILE";
 }
 
+/// Keeps the request's descriptor for `interrupt`, and gives the library /dev/null in its place.
+/// The library uses write(2), which the guest can block by filling its eventfd.
+static const char* set_call(struct weft_dpdk_guest* guest, uint32_t ring) {
+  static const char shortage[] = "has a descriptor that weftd cannot keep; raise LimitNOFILE";
+  if (guest->request.descriptor_count == 0)
+    return NULL;
+  int* passed = &guest->request.descriptors[0];
+  // A worker may be using the number, so replace its file in one step.
+  const int known = guest->calls[ring];
+  const int kept = known < 0 ? fcntl(*passed, F_DUPFD_CLOEXEC, 0) : dup3(*passed, known, O_CLOEXEC);
+  if (kept < 0)
+    return shortage;
+  guest->calls[ring] = kept;
+  close_descriptor(passed);
+  *passed = open("/dev/null", O_WRONLY | O_CLOEXEC);
+  return *passed < 0 ? shortage : NULL;
+}
+
 static const char* check_ring_request(struct weft_dpdk_guest* guest, bool takes_descriptor) {
   const struct message* message = &guest->request;
   const uint32_t request = message->bytes.request;
@@ -68,12 +80,8 @@ static const char* check_ring_request(struct weft_dpdk_guest* guest, bool takes_
     return "names a ring beyond 64 queue pairs";
   if (message->descriptor_count > takes_descriptor)
     return "has too many descriptors";
-  // A worker writes to the call descriptor, and would wait for a full pipe.
-  if (message->descriptor_count > 0 && !is_eventfd(message->descriptors[0]))
+  if (message->descriptor_count > 0 && !cmemif_adopt_event(message->descriptors[0]))
     return "has a descriptor that is not an eventfd";
-  // A full eventfd would block the worker too.
-  if (message->descriptor_count > 0 && fcntl(message->descriptors[0], F_SETFL, O_NONBLOCK) < 0)
-    return "has a descriptor that cannot be made nonblocking";
   struct ring* ring = &guest->rings[index];
   switch (request) {
   case request_set_vring_num:
@@ -86,6 +94,8 @@ static const char* check_ring_request(struct weft_dpdk_guest* guest, bool takes_
     return NULL;
   case request_set_vring_kick:
     return index % 2 ? set_kick(guest, index / 2) : NULL;
+  case request_set_vring_call:
+    return set_call(guest, index);
   default:
     return NULL;
   }
@@ -99,6 +109,9 @@ const char* request_check(struct weft_dpdk_guest* guest) {
   case request_set_mem_table:
     guest->has_memory |= guest->request.descriptor_count > 0;
     return NULL;
+  case request_postcopy_listen:
+    // The library would obey, and later wait for the guest on the thread that serves all guests.
+    return guest->options.supports_postcopy ? NULL : "needs the option postcopy-support=1";
   case request_reset_owner:
     requests_forget(guest);
     return NULL;
@@ -129,4 +142,9 @@ void requests_forget(struct weft_dpdk_guest* guest) {
   memset(guest->rings, 0, sizeof guest->rings);
   for (uint32_t number = 0; number < PAIR_COUNT_MAX; number++)
     forget_kick(guest, number);
+}
+
+void calls_close(struct weft_dpdk_guest* guest) {
+  for (size_t ring = 0; ring < RTE_DIM(guest->calls); ring++)
+    close_descriptor(&(int){atomic_exchange(&guest->calls[ring], -1)});
 }

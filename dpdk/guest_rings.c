@@ -6,6 +6,7 @@
 // `wake_event`. Both are edge-triggered, so the worker never reads a descriptor of the guest, which
 // could block, and the guest can replace the kick descriptor while the worker sleeps.
 
+#include "cmemif.h"
 #include "guest.h"
 
 #include <rte_cycles.h>
@@ -21,6 +22,8 @@
 #define POLLS_PER_CHECK 1024
 
 __thread struct weft_dpdk_guest* touched_guest __attribute__((tls_model("initial-exec")));
+/// Whether the ring that this worker is using needs an interrupt.
+static __thread bool is_interrupt_due __attribute__((tls_model("initial-exec")));
 
 static inline uint16_t inward_ring(const struct weft_dpdk_queue* queue) {
   return (uint16_t)(2 * queue->number);
@@ -88,6 +91,16 @@ static __rte_noinline void check_progress(struct weft_dpdk_queue* queue) {
 
 // --- Frames
 
+void ring_needs_interrupt(int vid) { is_interrupt_due = true; }
+
+/// Signals a ring's call descriptor without blocking. Must precede `end_use`.
+static __rte_noinline void interrupt(const struct weft_dpdk_queue* queue, uint16_t ring) {
+  is_interrupt_due = false;
+  const int descriptor = queue->guest->calls[ring];
+  if (descriptor >= 0)
+    cmemif_interrupt(descriptor);
+}
+
 uint16_t guest_receive(struct weft_dpdk_queue* queue, uint16_t count) {
   if (unlikely(!begin_use(queue)))
     return 0;
@@ -97,6 +110,8 @@ uint16_t guest_receive(struct weft_dpdk_queue* queue, uint16_t count) {
                                     queue->received + done, RTE_MIN(count - done, LIBRARY_BURST));
     done += moved;
   } while (moved == LIBRARY_BURST && done < count);
+  if (is_interrupt_due)
+    interrupt(queue, outward_ring(queue));
   if (done > 0)
     queue->empty_count = 0;
   else if (unlikely(++queue->empty_count % POLLS_PER_CHECK == 0))
@@ -114,6 +129,8 @@ uint16_t guest_send(struct weft_dpdk_queue* queue, struct rte_mbuf** mbufs, uint
                                     RTE_MIN(count - done, LIBRARY_BURST));
     done += moved;
   } while (moved == LIBRARY_BURST && done < count);
+  if (is_interrupt_due)
+    interrupt(queue, inward_ring(queue));
   end_use(queue);
   rte_pktmbuf_free_bulk(mbufs, done);
   return done;

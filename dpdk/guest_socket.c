@@ -126,6 +126,7 @@ static void disconnect(struct weft_dpdk_guest* guest) {
   clear(&guest->request);
   clear(&guest->reply);
   requests_forget(guest);
+  calls_close(guest);
   guest->dial_time = milliseconds_now() + guest->dial_pause;
 }
 
