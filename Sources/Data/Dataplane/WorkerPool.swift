@@ -16,6 +16,9 @@ final class WorkerPool: Sendable {
   let polled: Lock<PolledQueues>
   /// Queues that an unresponsive worker may still be using.
   let abandoned: Lock<[OpenPort.Queue]> = Lock([])
+  /// Closes the devices of abandoned queues. The lock also serialises `closeAbandoned`, which takes
+  /// the queues out of `abandoned` for a while.
+  private let abandonedDevices: Lock<[@Sendable () -> Void]> = Lock([])
 
   init(_ hosts: [WorkerHandle], pollerCount: Int, handOver: HandoffMemory?) {
     roster = Lock(hosts)
@@ -68,8 +71,38 @@ final class WorkerPool: Sendable {
     return errors
   }
 
-  /// Closes the abandoned queues of workers that have recovered.
-  func closeAbandoned() {
+  /// Stops queues without waiting. `closeAbandoned` closes their device once no worker uses it.
+  func abandon(_ queues: [OpenPort.Queue], closing closeDevice: @escaping @Sendable () -> Void) {
+    abandonedDevices.withLock { devices in
+      for queue in queues {
+        _ = try? hosts[queue.worker].post(WorkerCommand(.stopQueue, slot: queue.slot))
+      }
+      abandoned.withLock { $0 += queues }
+      devices.append(closeDevice)
+    }
+  }
+
+  /// Closes the abandoned queues of workers that have recovered. Returns a worker that has not.
+  @discardableResult
+  func closeAbandoned() -> Int? {
+    abandonedDevices.withLock { devices in
+      if !devices.isEmpty {
+        if let busy = abandoned.withLock({ $0 }).first(where: { !stop($0) }) { return busy.worker }
+        for closeDevice in exchange(&devices, with: []) { closeDevice() }
+      }
+      closeAbandonedQueues()
+      return abandoned.withLock { $0.first?.worker }
+    }
+  }
+
+  /// Returns false if the worker is unresponsive, at once if that is known.
+  private func stop(_ queue: OpenPort.Queue) -> Bool {
+    let host: WorkerHandle = hosts[queue.worker]
+    return host.hasAnswered
+      && (try? host.command(WorkerCommand(.stopQueue, slot: queue.slot))) != nil
+  }
+
+  private func closeAbandonedQueues() {
     let queues: [OpenPort.Queue] = abandoned.withLock { queues in
       defer { queues.removeAll() }
       return queues
@@ -86,7 +119,6 @@ final class WorkerPool: Sendable {
 
   /// Throws if an unresponsive worker still holds abandoned queues.
   func requireResponsiveWorkers() throws(EngineFailure) {
-    closeAbandoned()
-    if let silent = abandoned.withLock({ $0.first?.worker }) { throw .workerUnresponsive(silent) }
+    if let silent: Int = closeAbandoned() { throw .workerUnresponsive(silent) }
   }
 }

@@ -43,9 +43,28 @@ struct SilentWorkerTests {
       }
       try expectRecovery(engine, port)
       #expect(engine.abandonedCount == 0)
+      try expectDevicesToOutlastTheSilence(engine, port)
       #expect(engine.closePort(port.port) == [])
       #expect(writer.generation > 0)
     }
+  }
+
+  /// The second device stands for one whose queues were abandoned before it is closed.
+  private func expectDevicesToOutlastTheSilence(_ engine: Engine, _ request: PortRequest) throws {
+    let served = try #require(engine.device(of: request.port)).port
+    // For each device, the number of queues whose chunks were still kept when it was closed.
+    let closings = Mutex<[Int]>([])
+    try silence(engine) {
+      for port in [served, OpenPort(request, pool: engine.pool)] {
+        let failures = port.stop { closings.withLock { $0.append(engine.abandonedCount) } }
+        #expect(failures == [.workerUnresponsive(0)])
+      }
+      #expect(engine.pool.closeAbandoned() == 0)
+      #expect(closings.withLock { $0 } == [])
+    }
+    let hasRecovered = eventually { engine.pool.closeAbandoned() == nil }
+    #expect(hasRecovered && engine.abandonedCount == 0)
+    #expect(closings.withLock { $0 } == [1, 1])
   }
 
   /// Reopening succeeds only if the abandoned queues are closed once the worker responds.

@@ -74,14 +74,7 @@ final class DPDKDevice: PortDevice {
 
   func close(keepsProgram: Bool) -> [EngineFailure] {
     eventThread.withLock { $0.take() }?.stop()
-    // A NIC can write to its chunks until it is closed, so reclaim them only afterwards. An
-    // unresponsive worker keeps the device and the chunks.
-    do {
-      try port.suspendQueues()
-      try port.pool.requireResponsiveWorkers()
-    } catch { return [error] }
-    handle.close()
-    return port.stop()
+    return port.stop { [handle] in handle.close() }
   }
 
   private func start() throws(EngineFailure) {

@@ -68,13 +68,7 @@ final class GuestDevice: PortDevice {
 
   func close(keepsProgram: Bool) -> [EngineFailure] {
     eventThread.withLock { $0.take() }?.stop()
-    // An unresponsive worker keeps the guest.
-    do {
-      try port.suspendQueues()
-      try port.pool.requireResponsiveWorkers()
-    } catch { return [error] }
-    handle.close()
-    return port.stop()
+    return port.stop { [handle] in handle.close() }
   }
 
   /// Serves the socket, and gives the port the guest's queues. Returns the longest wait before the
