@@ -26,11 +26,13 @@ package final class Tap: Sendable {
   }
 
   /// A tap on its way to another daemon. The holder must close the descriptor.
-  package struct Released: Equatable, Sendable {
+  package struct Released: Sendable {
     package let descriptor: Int32
     /// The address and MAC address of the `Options` that were applied last.
     package let address: UnderlayPrefix
     package let mac: MACAddress
+    /// What to restore if the other daemon fails. Only the daemon that released the tap has it.
+    package fileprivate(set) var snapshot: InterfaceSnapshot?
 
     package init(descriptor: Int32, address: UnderlayPrefix, mac: MACAddress) {
       self.descriptor = descriptor
@@ -124,9 +126,12 @@ package final class Tap: Sendable {
   }
 
   /// Returns a second descriptor, which keeps the interface; nil if no more files can be opened.
+  /// Must be called in the tap's network namespace.
   package func release() -> Released? {
     guard let copy = try? FileDescriptor.duplicating(device.rawValue) else { return nil }
-    return Released(descriptor: copy.leak(), address: options.address, mac: options.mac)
+    var released = Released(descriptor: copy.leak(), address: options.address, mac: options.mac)
+    released.snapshot = try? InterfaceSnapshot(of: options.name)
+    return released
   }
 
   /// Changes the MAC address. Must be called in the tap's network namespace.

@@ -114,7 +114,14 @@ struct UnderlayInterface {
     tap = nil
     let options = Tap.Options(
       name: name, address: tapped.address, mac: tapped.firstMAC, mtu: tapped.mtu)
-    if let released = dependencies.inherited.takeTap() { tap = try Tap.adopt(released, options) }
+    if let released: Tap.Released = dependencies.inherited.takeTap() {
+      do { try released.snapshot?.restore() } catch {
+        dependencies.logger.error(
+          "\(name) is not as it was before the handover; check its addresses and routes",
+          metadata: ["problem": "\(error)"])
+      }
+      tap = try Tap.adopt(released, options)
+    }
     if tap == nil { tap = try dependencies.host.makeTap(options) }
   }
 
