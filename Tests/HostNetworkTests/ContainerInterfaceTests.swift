@@ -220,6 +220,26 @@ extension KernelTests {
       }
     }
 
+    @Test func manyAreDetachedAtOnceAndNoOtherInterfaceWithThem() throws {
+      try withNamespaces { namespaces in
+        let attached = try (1...3).map { number in
+          var wanted = try specification(namespaces[1].path, ["10.3\(number).0.1/16"])
+          wanted.hostEnd = "vethwe\(number)"
+          wanted.interfaceName = "eth\(number)"
+          wanted.hasMulticastRoute = false
+          return try attach(wanted, on: namespaces[0])
+        }
+        try namespaces[0].ip("link delete vethwe3")
+        let firstChoice = 1 << 30 | attached[0].hostEndIndex.rawValue
+        try namespaces[0].ip("link add name vethwe3 group \(firstChoice) type veth peer name other")
+        try namespaces[0].run { () throws(HostNetworkError) in
+          try ContainerInterface.detach(attached)
+        }
+        #expect(Set(try namespaces[0].judgedLinks().map(\.ifname)) == ["vethwe3", "other"])
+        #expect(try namespaces[1].judgedLinks().isEmpty)
+      }
+    }
+
     @Test(arguments: ["name foo0", "alias somebodys"])
     func detachDeletesAPairThatSomebodyRenamed(change: String) throws {
       try withNamespaces { namespaces in

@@ -180,7 +180,10 @@ extension ControlPlane {
       }
     }
     for (index, port) in plan.setIdentity { setIdentity(port, at: index) }
-    for port in plan.attach where (mayWait || !port.mayWait) && ports.wants(port) {
+    for port in plan.attach where mayWait || !port.mayWait {
+      // Many ports take seconds, in which timers must run and netlink sockets must not overflow.
+      await Task.yield()
+      guard ports.wants(port) else { continue }
       do throws(ControlPlaneError) {
         let report = try await attach(port.valid, asked: port.request.addresses)
         if let index = dispatcher.containers.port(behind: report.hostInterface) {

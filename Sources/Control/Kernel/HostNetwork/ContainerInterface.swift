@@ -247,6 +247,18 @@ package struct ContainerInterface: Hashable, Sendable {
     return try netlink.deleteLink(link.index)
   }
 
+  /// Like `detach()` for each, in the time that one takes.
+  package static func detach(_ interfaces: [ContainerInterface]) throws(HostNetworkError) {
+    var netlink = try NetlinkSocket()
+    var indices: [InterfaceIndex] = []
+    for interface in interfaces {
+      guard let link = try netlink.link(at: interface.hostEndIndex), interface.isHostEnd(link)
+      else { continue }
+      indices.append(link.index)
+    }
+    try netlink.deleteLinks(indices)
+  }
+
   /// Whether the link with our ifindex is still this attachment's veth.
   ///
   /// A matching alias or peer suffices, in case the other was changed.

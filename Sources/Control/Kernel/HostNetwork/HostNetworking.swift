@@ -140,6 +140,7 @@ package protocol HostNetworking: Sendable {
   func hostEndNetfilter() throws(HostNetworkError) -> any HostEndNetfilter
   func dnsFallback() throws(HostNetworkError) -> any DNSFallbackHost
   func delete(_ interface: ContainerInterface) throws(HostNetworkError)
+  func deleteAll(_ interfaces: [ContainerInterface]) throws(HostNetworkError)
 
   // MARK: Ports in shared memory
 
@@ -153,6 +154,10 @@ package protocol HostNetworking: Sendable {
 }
 
 extension HostNetworking {
+  package func deleteAll(_ interfaces: [ContainerInterface]) throws(HostNetworkError) {
+    for interface in interfaces { try delete(interface) }
+  }
+
   /// Describes a route that a subnet overlaps, or may overlap if the routes cannot be read.
   package func route(overlapping subnet: IPv4Prefix) -> String? {
     do { return try routes(overlapping: [subnet])[subnet] } catch {
@@ -500,6 +505,10 @@ package final class KernelHost: HostNetworking {
 
   package func delete(_ interface: ContainerInterface) throws(HostNetworkError) {
     try interface.detach()
+  }
+
+  package func deleteAll(_ interfaces: [ContainerInterface]) throws(HostNetworkError) {
+    try ContainerInterface.detach(interfaces)
   }
 
   package func listen(

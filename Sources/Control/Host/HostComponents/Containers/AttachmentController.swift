@@ -520,15 +520,19 @@ package final class AttachmentController: Component {
   /// Closes all ports and deletes their veth pairs. Continues after errors and returns them.
   package func removeAll() -> [(what: String, problem: String)] {
     var left: [(String, String)] = []
-    for attachment in attachments.byPort.values.sorted(by: { $0.port.number < $1.port.number }) {
+    let all: [ContainerAttachment] = ports.compactMap { attachments.byPort[$0] }
+    for attachment in all {
       for failure in dependencies.engine.closePort(attachment.port, keepsProgram: true) {
         left.append(("a port", "\(failure)"))
       }
       dependencies.removeSocket(attachment.memif)
-      do {
-        try dependencies.host.delete(attachment.interface)
-      } catch {
-        left.append((attachment.interface.hostEnd, "\(error)"))
+    }
+    do { try dependencies.host.deleteAll(all.map(\.interface)) } catch {
+      // One interface must not keep the others.
+      for interface in all.map(\.interface) {
+        do { try dependencies.host.delete(interface) } catch {
+          left.append((interface.hostEnd, "\(error)"))
+        }
       }
     }
     attachments = AttachmentTable()
