@@ -129,8 +129,9 @@ package struct Daemon: Sendable {
     let reloads = ReloadCoordinator(
       running: configuration, hostName: await control.nickname,
       obstacle: SuccessorProcess.obstacle(isRolling: isRolling),
-      failure: failure.map { _ in FailedHandover.reason }
-    ) { try SuccessorProcess.start(with: file, beside: configuration.api.socket) }
+      failure: failure.map { _ in FailedHandover.reason },
+      risk: { await control.portsToHandOver.flatMap(handoverRisk) },
+      startSuccessor: { try SuccessorProcess.start(with: file, beside: configuration.api.socket) })
     let side = AuxiliaryServers(configuration, control, found, reloads: reloads, logger: logger)
     await reloads.begin(with: reloader(side.service))
     found.inheritedList = nil
@@ -224,6 +225,9 @@ package struct Daemon: Sendable {
             running: await reloads.running))
       }
     } else {
+      if let risk: String = successor.ports.flatMap({ handoverRisk($0.offer.indices) }) {
+        logger.warning("\(risk)")
+      }
       await reloads.passMainProcess(to: process)
       hasSucceeded = await steps()
     }
@@ -263,6 +267,13 @@ package struct Daemon: Sendable {
   private var canStandBy: Bool {
     configuration.dpdk.usesHugePages != true
       && configuration.dpdkDevices.allSatisfy { $0.pciAddress == nil }
+  }
+
+  /// A warning if a new daemon that fails would cut off the clients of these memif ports.
+  private func handoverRisk(_ ports: [String: PortIndex]) -> String? {
+    guard !canStandBy, !ports.isEmpty || configuration.underlay.mode == .memif else { return nil }
+    return "this weftd must exit to release DPDK's NICs and huge pages, so a new one that fails "
+      + "while taking over disconnects the memif clients: in that case, restart their applications"
   }
 
   /// Returns an error message if the open file limit is too low to attach a container. Checked

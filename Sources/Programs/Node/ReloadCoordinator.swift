@@ -13,6 +13,8 @@ actor ReloadCoordinator {
   private let hostName: String
   /// Why this daemon cannot be replaced; nil if it can.
   private let obstacle: String?
+  /// Returns a warning about a handover at this time, if there is one.
+  private let risk: @Sendable () async -> String?
   private let startSuccessor: @Sendable () throws -> SuccessorProcess
   private(set) var running: Configuration
   /// Nil until the daemon serves, and once it stops.
@@ -24,12 +26,14 @@ actor ReloadCoordinator {
   /// `failure` tells why an earlier handover has failed.
   init(
     running: Configuration, hostName: String, obstacle: String?, failure: String? = nil,
+    risk: @escaping @Sendable () async -> String? = { nil },
     startSuccessor: @escaping @Sendable () throws -> SuccessorProcess
   ) {
     self.running = running
     self.hostName = hostName
     self.obstacle = obstacle
     self.failure = failure
+    self.risk = risk
     self.startSuccessor = startSuccessor
   }
 
@@ -88,7 +92,8 @@ actor ReloadCoordinator {
       report.errors = error.description.split(separator: "\n").map(String.init)
       return report
     }
-    let report = ReloadReport(from: running, to: file, hostName: hostName, obstacle: obstacle)
+    var report = ReloadReport(from: running, to: file, hostName: hostName, obstacle: obstacle)
+    if report.needsHandover, let warning: String = await risk() { report.warnings.append(warning) }
     guard !isDryRun, report.errors.isEmpty else { return report }
     failure = nil
     if report.needsHandover {
