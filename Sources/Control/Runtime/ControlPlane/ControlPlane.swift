@@ -210,7 +210,7 @@ package actor ControlPlane {
     return await end(
       keepsAttachments: keepsAttachments,
       keepsHostPair: keepsAttachments
-        && (!dispatcher.containers.isEmpty || dispatcher.hostPort.wasReused || forwardsToServices),
+        && (isWaiting || !dispatcher.containers.isEmpty || forwardsToServices),
       releasesPorts: releasesPorts)
   }
 
