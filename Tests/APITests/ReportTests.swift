@@ -128,4 +128,15 @@ import Testing
     #expect(worker.loadPercent == shown)
     try survives(worker)
   }
+
+  /// The fixtures of the releases lack the recent wait, which is present only after a sample.
+  @Test func waitsOfAQueueKeepTheirReleasedNames() throws {
+    let queue = QueueReport(
+      name: "bulk", packets: 1, waitMicroseconds: 2, recentWaitMicroseconds: 3)
+    let json = try JSONSerialization.jsonObject(with: try JSONEncoder().encode(queue))
+    #expect(
+      (json as? [String: Any])?.mapValues { "\($0)" } == [
+        "name": "bulk", "packets": "1", "wait_microseconds": "2", "recent_wait_microseconds": "3",
+      ])
+  }
 }
