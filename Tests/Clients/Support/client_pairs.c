@@ -4,10 +4,13 @@
 // each other.
 //
 //     client_pairs order|rate SECONDS (SOCKET MAC ADDRESS)...
+//     client_pairs lone SOCKET MAC ADDRESS PARTNER_MAC PARTNER_ADDRESS
 //
 // `order` prints "sending", and keeps 32 datagrams of each client on their way until SIGTERM. It
 // then prints how many were lost, or arrived twice or out of order. `rate` keeps the rings full,
 // and prints the datagrams that have arrived per second, during the second half of the time.
+// `lone` is one client, which sends a datagram to port 9 for each byte of its input, and then
+// echoes that byte.
 
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -278,7 +281,23 @@ static void introduce(int count) {
   arrived = misplaced = 0;
 }
 
+static int send_on_request(char** own) {
+  ring_order = 8;
+  slot_count = 1 << ring_order;
+  clients->frame_length = header_length;
+  make_frame(clients->frame, header_length, own, own + 2);
+  connect_client(clients, own[0]);
+  for (char request; read(STDIN_FILENO, &request, 1) == 1;) {
+    send_until(clients, clients->sent + 1);
+    if (write(STDOUT_FILENO, &request, 1) != 1)
+      err(1, "answering");
+  }
+  return 0;
+}
+
 int main(int argument_count, char** arguments) {
+  if (argument_count == 7 && strcmp(arguments[1], "lone") == 0)
+    return send_on_request(arguments + 2);
   const int count = (argument_count - 3) / 3;
   if (count < 2 || count % 2 || count > client_count_max || argument_count % 3)
     errx(2, "usage: client_pairs order|rate SECONDS (SOCKET MAC ADDRESS)...");

@@ -16,6 +16,7 @@ MARK = b"test-frame"
 
 
 def checksum(data):
+    data += bytes(len(data) % 2)
     return struct.pack("!H", -sum(struct.unpack(f"!{len(data) // 2}H", data)) % 65535 or 65535)
 
 
@@ -45,4 +46,5 @@ def main(kind, *words):
         out.sendto(receiver + sender + body, ("ethwe", 0))
 
 
-main(*sys.argv[1:])
+if __name__ == "__main__":
+    main(*sys.argv[1:])

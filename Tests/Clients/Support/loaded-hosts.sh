@@ -2,6 +2,7 @@
 #
 # Streams and numbered datagrams between the containers of the machines a, b and c of hosts.sh.
 # shellcheck shell=bash disable=SC2034,SC2154 # variables are shared with the calling script
+# shellcheck disable=SC2016 # quoted variables are expanded on the hosts
 
 environment=(-i PATH=/run/programs:/usr/sbin:/usr/bin SWIFT_BACKTRACE=enable=no)
 declare -A address=() # by container; a1 and a2 are on host a
@@ -31,6 +32,33 @@ has_path() {
 uses_sleeve() {
   on "$1" weft status connections --json |
     jq -e 'map(select(.state == "established").overlay) | ., index("fastdp") == null'
+}
+
+# Host a relays between b and c. Each host has two containers, and one core for its only worker.
+begin_pinned_cluster() {
+  local host name cores
+  read -ra cores < <(python3 -Sc 'import os; print(*os.sched_getaffinity(0))')
+  make_lan a b c
+  on switch sysctl -qe net.bridge.bridge-nf-call-iptables=0
+  for host in a b c; do quietly on "$host" ethtool -K eth0 tx on tso on gso on; done
+  quietly on a taskset -c "${cores[0]}" weft init
+  for host in b c; do
+    on switch bridge link set dev "to-$host" isolated on
+    on a weft invite --address 192.0.2.1 2>/dev/null >"$scratch/token"
+    quietly on "$host" taskset -c "${cores[-1]}" weft join <"$scratch/token"
+  done
+  for name in {a,b,c}{1,2}; do
+    address[$name]=$(on "${name%?}" sh -ec 'ip netns add "$0"; weft attach --netns "$0"' "$name")
+  done
+  for host in b c; do
+    eventually has_path a "$host" direct
+    eventually has_path "$host" a direct
+  done
+  for name in a1:b1 a1:c1 b1:c1 a2:b2 a2:c2 b2:c2; do
+    eventually inside "${name%:*}" ping -c 1 -W 1 -s 1300 "${address[${name#*:}]}"
+  done
+  eventually has_path b c relayed
+  for host in a b c; do eventually uses_sleeve "$host"; done
 }
 
 expect_health() {

@@ -21,7 +21,7 @@ FLOWS_PER_SENDER = 400
 CORES = sorted(os.sched_getaffinity(0))
 
 
-# A pattern yields (flow, length, seconds of pause afterwards).
+# A pattern yields (flow, length, seconds of pause afterwards). A multiple of LONG is a GSO packet.
 def changing(draw):
     """A few flows burst among the single datagrams of all others, trickle, and pause."""
     others = itertools.cycle(range(FLOWS_PER_SENDER))
@@ -57,7 +57,23 @@ def bursts(draw):
             yield draw.choice(flows), draw.choice([SHORT, LONG]), 0.008 if index == 63 else 0
 
 
-PATTERNS = {pattern.__name__: pattern for pattern in (changing, mebibyte, batches, calls, bursts)}
+def mixed(draw):
+    """16 flows alternate between the sparse queue and, by GSO packets, the bulk queue, for 2 s."""
+    for _ in range(200):
+        flows = draw.sample(range(16), 2)
+        for _ in range(11):
+            length = draw.choice([SHORT, SHORT, SHORT, LONG, LONG, 2 * LONG, 18 * LONG])
+            yield draw.choice(flows), length, draw.choice([0, 0, 0, 0.00002])
+        yield flows[0], SHORT, 0.008
+
+
+PATTERNS = {
+    pattern.__name__: pattern for pattern in (changing, mebibyte, batches, calls, bursts, mixed)
+}
+
+
+def datagrams_in(length):
+    return max(1, length // LONG)
 
 
 def enter(path):
@@ -70,11 +86,14 @@ def send(sender, plan, target, classes):
     sockets = {flow: socket.socket(type=socket.SOCK_DGRAM) for flow in {step[0] for step in plan}}
     for flow, one in sockets.items():
         one.setsockopt(socket.IPPROTO_IP, socket.IP_TOS, classes[flow % len(classes)])
+        one.setsockopt(socket.IPPROTO_UDP, UDP_SEGMENT, LONG)
         one.connect(target)
     os.sched_setaffinity(0, {CORES[sender % len(CORES)]})
-    for number, (flow, length, pause) in enumerate(plan):
-        header = HEADER.pack(sender * FLOWS_PER_SENDER + flow, number, classes[flow % len(classes)])
-        sockets[flow].send(header.ljust(length))
+    numbers = itertools.count()
+    for flow, length, pause in plan:
+        name, tos = sender * FLOWS_PER_SENDER + flow, classes[flow % len(classes)]
+        headers = [HEADER.pack(name, next(numbers), tos) for _ in range(datagrams_in(length))]
+        sockets[flow].send(b"".join(header.ljust(min(length, LONG)) for header in headers))
         if pause:
             time.sleep(pause)
 
@@ -145,7 +164,8 @@ def main():
         stall(options.stall)
     if any([os.wait()[1] for _ in plans]):
         sys.exit("a sender has failed")
-    report(receiver, sum(map(len, plans)))
+    report(receiver, sum(datagrams_in(length) for plan in plans for _, length, _ in plan))
 
 
-main()
+if __name__ == "__main__":
+    main()
