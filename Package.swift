@@ -618,7 +618,7 @@ let upperTests: [Target] = [
       "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet", "Membership",
       "Mesh", "MeshAPI", "MeshComponents", "MeshTestSupport", "Policy", "PolicyComponents",
       "Presence", "Replication", "Routing", "Sealing", "ServiceAPI", "ServiceComponents", "Store",
-      "TOML", "Tables", "Telemetry", "Transport", logging,
+      "TOML", "Tables", "Telemetry", "Transport", "weft-kube", logging,
     ], settings: optimised),
   tests(
     "TransportTests",

@@ -38,6 +38,13 @@ struct KubernetesServicePlanTests {
     #expect(frontends(plan(replacesProxy: false)) == ["10.96.0.1 1", "203.0.113.7 1"])
   }
 
+  @Test(arguments: [("10.96.7.7/12", [true, false]), ("10.32.0.1/12", [false, false])])
+  func clusterIPInThePodsSubnetIsAnsweredByARP(_ own: String, _ answers: [Bool]) {
+    let node = KubernetesServicePlan.Node(overlayPrefixes: [read(own), read("203.0.113.1/24")])
+    let plan = KubernetesServicePlan(service, on: node) { _ in MACAddress(bits: 2) }
+    #expect(plan.frontends.map(\.answersARP) == answers)
+  }
+
   @Test func clusterIPThatTheNodeHasIsLeftToIt() {
     #expect(frontends(plan(own: "10.96.0.1")) == ["203.0.113.7 1"])
     #expect(frontends(plan(own: "203.0.113.7")).count == 2)

@@ -23,10 +23,18 @@ import Testing
   }
 
   @Test func clusterSaysWhatTheEnvironmentDoesNot() throws {
-    let usual: [Substring] = ["host_count = 2", #"interface = "eth0""#, #"peers = ["192.0.2.2"]"#]
+    let usual: [Substring] = ["observer = true", #"interface = "eth0""#, #"peers = ["192.0.2.2"]"#]
     #expect(try lines(["WEFT_MTU": ""]).isSuperset(of: usual))
-    let chosen = try lines(["WEFT_HOST_COUNT": "5", "WEFT_INTERFACE": "a\"\n"])
-    #expect(chosen.isSuperset(of: ["host_count = 5", #"interface = "a\u0022\u000a""#]))
+    #expect(try lines(["WEFT_INTERFACE": "a\"\n"]).contains(#"interface = "a\u0022\u000a""#))
+  }
+
+  @Test func nodesVoteOnlyWithOtherPeers() throws {
+    func start(_ environment: [String: String]) throws -> Set<Substring> {
+      try lines(environment).filter { $0.hasPrefix("host_count") || $0.hasPrefix("observer") }
+    }
+    #expect(try start(["WEFT_HOST_COUNT": "5"]) == ["observer = true"])
+    #expect(try start(["WEFT_PEERS": "x"]) == ["host_count = 3"])
+    #expect(try start(["WEFT_PEERS": "x", "WEFT_HOST_COUNT": "5"]) == ["host_count = 5"])
   }
 
   @Test func aTokenKeepsTheKeysOnTheNodeAndThePodsInTheWholeRange() throws {

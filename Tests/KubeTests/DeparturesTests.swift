@@ -60,6 +60,52 @@ import Testing
     #expect(takeover(nodes: { _ in ["a"] }, owners: others) == nil)
   }
 
+  /// Like `takeover`, for a router that has the nickname of node b. `router` and `weft` say when
+  /// the router and that node's weftd are reachable.
+  private func takeoverOfRouter(
+    router: (Int) -> Bool, weft: (Int) -> Bool, nodes: (Int) -> [String] = { _ in ["a", "b"] },
+    hasOtherPeers: Bool = false
+  ) -> Int? {
+    var departures = DeletedNodeTracker(
+      of: cluster, seenFrom: "a", grace: .seconds(60), hasOtherPeers: hasOtherPeers)
+    let namesake = PeerReference(name: PeerName(bits: 7), nickname: "b")
+    return stride(from: 0, to: 600, by: 10).first { second in
+      let shares = [(namesake, router(second)), (cluster.peer(of: "b"), weft(second))].map {
+        AllocationReport.PeerTotal(owner: $0, count: 1, isReachable: $1, goneSeconds: nil)
+      }
+      return departures.due(nodes: nodes(second), shares: shares, at: start + .seconds(second))
+        .contains(namesake)
+    }
+  }
+
+  @Test func routerIsTakenOverOnceItsNodeRunsWeftOrIsDeleted() {
+    #expect(takeoverOfRouter(router: { $0 < 50 }, weft: { $0 >= 100 }) == 220)
+    #expect(takeoverOfRouter(router: { $0 <= 100 }, weft: { $0 >= 50 }) == 220)
+    #expect(
+      takeoverOfRouter(
+        router: { $0 < 50 }, weft: { _ in false }, nodes: { $0 < 100 ? ["a", "b"] : ["a"] }) == 220)
+  }
+
+  @Test func routerThatIsOnlyDownOrOnAnotherMachineKeepsItsAddresses() {
+    #expect(takeoverOfRouter(router: { $0 < 50 }, weft: { _ in false }) == nil)
+    #expect(takeoverOfRouter(router: { $0 < 200 }, weft: { _ in true }) == nil)
+    #expect(
+      takeoverOfRouter(router: { _ in false }, weft: { _ in true }, hasOtherPeers: true) == nil)
+  }
+
+  @Test func takeoverWaitsForMarkedNodesThatWereNeverReached() {
+    let mark = NetworkMark(range: RangeChooser.defaultRange, hasRing: false)
+    var nodes = ["unmarked": ClusterNode(name: "unmarked")]
+    for name in ["a", "owner", "reached", "hidden"] {
+      nodes[name] = ClusterNode(name: name, mark: mark)
+    }
+    let share = AllocationReport.PeerTotal(
+      owner: cluster.peer(of: "owner"), count: 1, isReachable: false, goneSeconds: nil)
+    let unheard = DeletedNodeTracker(of: cluster, seenFrom: "a", grace: .zero)
+      .unheard(among: nodes, shares: [share], reachable: [cluster.peer(of: "reached").name])
+    #expect(unheard == ["hidden"])
+  }
+
   @Test func deletedNodeIsNoHeir() { #expect(takeover(nodes: { _ in [] }) == nil) }
 
   @Test func oneNodeIsFirst() {

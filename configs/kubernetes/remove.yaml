@@ -1,12 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Takes Weft off all nodes, whose pods lose their network; see docs/how-to/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 3792462495
+# 'make manifests' renders this from charts/weft. Checksum of both: 1915333198
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: weft, namespace: kube-system}
+---
+# Source: weft/templates/network.yaml
+# Weft's pods fill this in: the cluster's range, and whether it is divided. It starts empty, so that
+# they need no right to create objects.
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: weft-network, namespace: kube-system}
 ---
 # Source: weft/templates/settings.yaml
 # Settings of your own go into a ConfigMap named weft, and take the place of these.
@@ -23,7 +30,7 @@ metadata: {name: weft}
 rules:
   # Whom to dial, and who is gone.
   - {apiGroups: [""], resources: [nodes], verbs: [list, watch]}
-  # The condition NetworkUnavailable.
+  # The condition NetworkUnavailable, and the annotation weft.network.
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
   # Its UID tells this cluster from others in the same mesh.
   - {apiGroups: [""], resources: [namespaces], resourceNames: [kube-system], verbs: [get]}
@@ -31,6 +38,8 @@ rules:
   - {apiGroups: [""], resources: [namespaces, pods, services], verbs: [list, watch]}
   - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list, watch]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
+  # Which addresses pods must not get.
+  - {apiGroups: [networking.k8s.io], resources: [servicecidrs], verbs: [list]}
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -48,11 +57,26 @@ metadata: {name: weft-events, namespace: kube-system}
 rules:
   - {apiGroups: [""], resources: [events], verbs: [create]}
 ---
+# Source: weft/templates/network.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: weft-network, namespace: kube-system}
+rules:
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [weft-network], verbs: [get, patch]}
+---
 # Source: weft/templates/events.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {name: weft-events, namespace: kube-system}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: weft-events}
+subjects:
+  - {kind: ServiceAccount, name: weft, namespace: kube-system}
+---
+# Source: weft/templates/network.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: weft-network, namespace: kube-system}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: weft-network}
 subjects:
   - {kind: ServiceAccount, name: weft, namespace: kube-system}
 ---

@@ -425,7 +425,7 @@ package struct Daemon: Sendable {
     guard options.mesh != nil else { return (nil, ControlPlane.SavedState()) }
     let path = configuration.storePath
     do throws(StoreError) {
-      let (writer, stored) = try HostReset.openStore(at: path)
+      let (writer, stored) = try StoreAdoption(configuration, logger: logger).open()
       let contents = try ControlPlane.SavedState(stored, from: path)
       found.dockerNetworks = try stored.records(.dockerNetwork, from: path)
       found.discovery = try stored.records(.discovery, from: path)[SavedDiscovery.recordName]

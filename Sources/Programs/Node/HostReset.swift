@@ -20,12 +20,19 @@ package enum HostReset {
       return (writer, stored)
     }
     writer.close()
+    return try replaceStore(stored, at: path)
+  }
+
+  /// Renames a closed store, and opens a new one that has only its local records and `changes`.
+  static func replaceStore(
+    _ stored: StoredState, at path: String, adding changes: [StoreChange] = []
+  ) throws(StoreError) -> (StoreWriter, StoredState) {
     let file: String = URL(filePath: path).resolvingSymlinksInPath().path
     do { try setAside(file, with: ["-wal"]) } catch {
       throw .unreachable(path, "it belongs to a former cluster and cannot be renamed")
     }
     let local = stored.records.filter { localKinds.map(\.rawValue).contains($0.key.kind) }
-    try StoreDatabase(path: file).write(local.map { .record($0, json: $1) })
+    try StoreDatabase(path: file).write(local.map { .record($0, json: $1) } + changes)
     return try StoreWriter.open(path: path)
   }
 

@@ -12,6 +12,11 @@ struct ClusterNode: Equatable {
   var otherAddresses: [UnderlayAddress] = []
   /// Whether the node's OS and architecture match the DaemonSet's selector.
   var canRunWeft: Bool = true
+  /// Differs after the Node is deleted and registered again.
+  var uid: String?
+  var mark: NetworkMark?
+  /// Whether a condition or a pod shows that Weft or Weave Net has run on the node.
+  var showsRouter: Bool = false
   /// The `NetworkUnavailable` condition; nil if absent, unknown or cleared by another CNI plugin.
   var isNetworkUnavailable: Bool?
   /// Nil unless Weft has set the `NetworkUnavailable` condition.
@@ -21,6 +26,17 @@ struct ClusterNode: Equatable {
 
   /// All addresses, in the order of preference.
   var addresses: [UnderlayAddress] { address.map { [$0] + otherAddresses } ?? [] }
+}
+
+extension ClusterNode {
+  /// Whether Weave Net, or Weft before 0.8.0, may have a ring on the node.
+  var hasUnmarkedRouter: Bool { mark == nil && showsRouter }
+
+  /// Names the first few nodes, for a message.
+  static func title(of names: [String]) -> String {
+    (names.count == 1 ? "node " : "the nodes ") + names.prefix(3).joined(separator: ", ")
+      + (names.count > 3 ? " and others" : "")
+  }
 }
 
 extension ClusterNode: WatchableResource {
@@ -34,7 +50,9 @@ extension ClusterNode: WatchableResource {
   private struct Object: Decodable {
     struct Metadata: Decodable {
       let name: String
+      let uid: String?
       let labels: [String: String]?
+      let annotations: [String: String]?
       let deletionTimestamp: String?
     }
 
@@ -83,6 +101,10 @@ extension ClusterNode: WatchableResource {
       && ["amd64", "arm64"].contains(labels["kubernetes.io/arch"] ?? "")
     let condition = object.status?.conditions?.first { $0.type == "NetworkUnavailable" }
     verdict = condition?.reason.flatMap(NodeNetworkCondition.Verdict.init)
+    uid = object.metadata.uid
+    let annotation: String? = object.metadata.annotations?[NetworkMark.key]
+    mark = annotation.flatMap(NetworkMark.init)
+    showsRouter = annotation != nil || verdict != nil || condition?.reason == "WeaveIsUp"
     // A condition cleared by another network plugin says nothing about Weft.
     let isOurs: Bool = verdict == .up
     isNetworkUnavailable =

@@ -3,6 +3,7 @@
 import APIClient
 import FoundationEssentials
 import IPAMAPI
+import Inet
 import MeshAPI
 import Posix
 
@@ -75,8 +76,10 @@ enum Command {
     try removal.run(startsDaemon: !isBesideWeaveNet || SystemCalls.hasInterface("weft0"))
     // Delete Weft's condition: it blocks scheduling, and the next network plugin may not clear it.
     persisting { () throws(KubeError) in
-      guard try server.nodes(named: own.name)[own.name]?.verdict != nil else { return }
-      try server.withdrawCondition(of: own.name)
+      let current: ClusterNode? = try server.nodes(named: own.name)[own.name]
+      if current?.verdict != nil { try server.withdrawCondition(of: own.name) }
+      let registry = APIServerRegistry(server: server, namespace: settings.namespace)
+      if current?.mark != nil { try registry.setMark(nil, of: own.name) }
     }
     Log.info("Weft is removed from this node")
   }
@@ -95,8 +98,14 @@ enum Command {
     _ = try settings.replacesProxy()
     let cluster = persisting { () throws(KubeError) in try server.cluster() }
     let nodes = persisting { () throws(KubeError) in try server.nodes() }
-    guard let own = nodes[name] else {
-      throw KubeError("there is no node '\(name)': set WEFT_NODE_NAME from spec.nodeName")
+    guard let own = nodes[name] else { throw KubeError(missingNode: name) }
+    if !isRemoving, weaveNet(beside: CNIInstaller(settings)) == nil {
+      try ClusterCredentials().bind(to: cluster.identity)
+      let chooser: RangeChooser = persisting { () throws(KubeError) in try .init(asking: server) }
+      let range: IPv4Prefix = try enterNetwork(settings, server, chooser)
+      file.takeRange(range, excluding: chooser.exclusions(from: range))
+    } else {
+      file.takeRange(own.mark?.range ?? RangeChooser.defaultRange, excluding: [])
     }
     file.place(
       own, among: nodes, of: cluster, interface: own.address.flatMap(SystemCalls.interface))
@@ -120,6 +129,25 @@ enum Command {
       "wrote \(settings.daemonFile): peer \(cluster.peer(of: name).name), \(nodes.count) nodes,"
         + (usesKeys || hasPassword ? " encrypted" : " not encrypted"))
     return own
+  }
+
+  /// Marks this Node, and returns the cluster's range.
+  private static func enterNetwork(
+    _ settings: Settings, _ server: KubernetesClient, _ chooser: RangeChooser
+  ) throws(KubeError) -> IPv4Prefix {
+    let entry = NetworkEntry(
+      node: try settings.nodeName(), wantedRange: try settings.range(),
+      votes: try !settings.otherPeers().isEmpty, chooser: chooser)
+    let registry = APIServerRegistry(server: server, namespace: settings.namespace)
+    while true {
+      switch persisting({ () throws(KubeError) in try entry.run(in: registry) }) {
+      case .entered(let range):
+        Log.info("the cluster's range is \(range)")
+        return range
+      case .refused(let error): throw error
+      case .overtaken: SystemCalls.sleep(.milliseconds(100))
+      }
+    }
   }
 
   private static func track(_ settings: Settings) throws(KubeError) {

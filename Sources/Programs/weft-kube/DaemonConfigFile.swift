@@ -9,10 +9,13 @@ struct DaemonConfigFile {
   private var sections: [String: [String: String]] = [:]
   /// Additional peers to dial outside the cluster (`WEFT_PEERS`).
   private let otherPeers: [String]
+  /// `WEFT_HOST_COUNT`, which counts only for a vote with `otherPeers`.
+  private let hostCount: Int?
 
   /// Sets the values that come from environment variables.
   init(_ settings: Settings, keepsContainers: Bool = true) throws(KubeError) {
     otherPeers = try settings.otherPeers()
+    hostCount = try settings.number("WEFT_HOST_COUNT", in: 1...4096)
     let levels = ["trace", "debug", "info", "notice", "warning", "error", "critical"]
     set("", "log_level", text: try settings.word("WEFT_LOG_LEVEL", of: levels))
     set("api", "socket", text: settings.socket)
@@ -21,13 +24,11 @@ struct DaemonConfigFile {
     set("dns", "domain", text: "")
     let keepsSource = try settings.word("WEFT_KEEP_SOURCE", of: ["true", "false"])
     if let keepsSource { keepFirst("firewall", "keep_source", keepsSource) }
-    let range = try settings.value("WEFT_RANGE", "a network like 10.32.0.0/12", Settings.network)
-    set("ipam", "range", text: range ?? "10.32.0.0/12")
+    set("ipam", "range", text: try settings.range()?.description)
     let prefix = try settings.value("WEFT_IPV6_PREFIX", "a network like fd00:1::/96, or auto") {
       $0 == "auto" || ContainerIPv6Prefix($0) != nil ? $0 : nil
     }
     set("ipam", "ipv6_prefix", text: prefix)
-    set("ipam", "host_count", number: try settings.number("WEFT_HOST_COUNT", in: 1...4096))
     set("overlay", "mtu", number: try settings.number("WEFT_MTU", in: 576...65535))
     set("underlay", "interface", text: settings["WEFT_INTERFACE"])
     let modes = ["automatic", "xdp", "socket"]
@@ -56,9 +57,21 @@ struct DaemonConfigFile {
     set("mesh", "nickname", text: peer.nickname)
     let targets = NodePeerMapping.targets(of: own.name, among: nodes, and: otherPeers)
     set("mesh", "peers", list: targets.map(TOMLString.quoted))
-    let count = nodes.values.count(where: \.canRunWeft) + otherPeers.count
-    set("ipam", "host_count", number: min(max(count, 1), 4096))
+    if otherPeers.isEmpty {
+      // `NetworkFounder` decides who divides the range.
+      keepFirst("ipam", "observer", "true")
+    } else {
+      let count: Int = nodes.values.count(where: \.canRunWeft) + otherPeers.count
+      set("ipam", "host_count", number: hostCount ?? min(count, 4096))
+    }
+    set("store", "owner", text: own.uid ?? cluster.identity)
     set("underlay", "interface", text: interface)
+  }
+
+  /// Sets the cluster's range, and the parts of it that pods must not get.
+  mutating func takeRange(_ range: IPv4Prefix, excluding parts: [IPv4Prefix]) {
+    set("ipam", "range", text: range.description)
+    set("ipam", "exclude", list: parts.map { TOMLString.quoted($0.description) })
   }
 
   /// References the Secret's password files without reading them. Returns whether there is a

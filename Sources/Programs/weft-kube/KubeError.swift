@@ -16,6 +16,10 @@ struct KubeError: Error, Equatable, CustomStringConvertible {
     self.status = status
   }
 
+  init(missingNode name: String) {
+    self.init("there is no node '\(name)': set WEFT_NODE_NAME from spec.nodeName")
+  }
+
   /// Creates an error from an API server response.
   init(refusal status: Int, _ message: String?, retryAfter: Duration = .zero) {
     let advice =

@@ -50,10 +50,12 @@ struct KubernetesClient {
 
   /// Lists a collection. Returns the objects by key and the resource version to watch from.
   func list<Object: WatchableResource>(
-    _ kind: Object.Type, at collection: String, named name: String? = nil
+    _ kind: Object.Type, at collection: String, named name: String? = nil,
+    labelled label: String? = nil
   ) throws(KubeError) -> (objects: [String: Object], version: String) {
     var path = "\(collection)?limit=\(Object.pageLength)"
     if let name { path += "&fieldSelector=\(FormParameters.encoded("metadata.name=\(name)"))" }
+    if let label { path += "&labelSelector=\(FormParameters.encoded(label))" }
     var (objects, place): ([String: Object], String) = ([:], "")
     for _ in 0..<Object.countMax / Object.pageLength where objects.count <= Object.countMax {
       let page = try Self.decode(Page<Object>.self, send(Request(path: path + place)))
@@ -127,7 +129,8 @@ struct KubernetesClient {
     }
   }
 
-  private func send(_ request: Request) throws(KubeError) -> Data {
+  /// Returns the body of a successful response.
+  func send(_ request: Request) throws(KubeError) -> Data {
     let transfer = try open(request)
     return try transfer.body(from: transfer.next(waiting: true))
   }

@@ -19,6 +19,9 @@ struct NodeReconciler {
     /// How long a deleted node must be unreachable before its addresses are reclaimed.
     let grace: Duration
 
+    /// See `NetworkEntry.votes`.
+    var votes: Bool { !otherPeers.isEmpty }
+
     init(_ settings: Settings) throws(KubeError) {
       node = try settings.nodeName()
       namespace = settings.namespace
@@ -39,6 +42,7 @@ struct NodeReconciler {
   private var condition: NodeNetworkCondition
   /// The end of the API server's `Retry-After` period.
   private var quietUntil: ContinuousClock.Instant?
+  private var network: NetworkReconciler
   private var nodes: [String: ClusterNode] = [:]
   private var lastRound: ContinuousClock.Instant?
   /// The API socket at the last round, which a restart replaces; nil if weftd did not respond.
@@ -56,10 +60,12 @@ struct NodeReconciler {
     self.cluster = cluster
     self.server = server
     daemon = client
+    network = NetworkReconciler(options, cluster, server, client)
     self.installation = installation
-    departures = DeletedNodeTracker(of: cluster, seenFrom: options.node, grace: options.grace)
     distantNodes = DistantNodes(of: cluster)
     condition = NodeNetworkCondition(of: cluster, seenFrom: options.node)
+    departures = DeletedNodeTracker(
+      of: cluster, seenFrom: options.node, grace: options.grace, hasOtherPeers: options.votes)
   }
 
   /// Whether Weft has been the network of this node's new pods.
@@ -90,7 +96,13 @@ struct NodeReconciler {
       let shares: [AllocationReport.PeerTotal] = allocation.shares
       attempt("cannot update peers", isOfServer: false) { try dial(at: now) }
       attempt("no takeover yet") { try takeOver(shares, at: now) }
+      attempt("this node is not in the cluster's network") {
+        try network.advance(allocation, among: nodes, at: now)
+      }
       attempt("this node has no address", isOfServer: false) { try expose(allocation) }
+      attempt("cannot leave a former range") {
+        if isExposed { try network.leaveFormerRanges(for: allocation.range) }
+      }
       attempt("cannot update other nodes' conditions") {
         try updateOtherNodeConditions(shares, at: now)
       }
@@ -135,10 +147,18 @@ struct NodeReconciler {
       // Confirm with a list, because the watch may lag.
       let present = try server.nodes(named: NodePeerMapping.nodeName(of: peer)).keys
       guard !present.map(cluster.peer).contains(peer) else { continue }
+      let unheard: [String] = departures.unheard(
+        among: nodes, shares: shares, reachable: try network.reachablePeers())
+      guard unheard.isEmpty else {
+        throw KubeError(
+          "\(peer.nickname) may have given addresses to \(ClusterNode.title(of: unheard)), which "
+            + "this node has never reached: open TCP port 6783, or delete the Nodes that are gone")
+      }
       // weftd rejects the takeover if the peer is reachable.
       let count = try daemon.call(API.takeOver, peer.name.description).count
       departures.settle(peer)
-      Log.info("node \(peer.nickname) is gone: \(count) addresses taken over")
+      let kind: String = cluster.owns(peer) ? "node" : "the former router of node"
+      Log.info("\(kind) \(peer.nickname) is gone: \(count) addresses taken over")
     }
   }
 
@@ -146,6 +166,8 @@ struct NodeReconciler {
   /// own.
   private mutating func expose(_ allocation: AllocationReport) throws {
     guard !isExposed else { return }
+    // Without a ring, the request would wait, and keep `NetworkFounder` from making one.
+    guard options.votes || ![.idle, .priming].contains(allocation.phase) else { return }
     // The request would wait for an address, and keep policies and Events waiting too.
     if allocation.isFull == true, allocation.activeCount == 0 {
       throw KubeError(allocation.obstacle ?? "the subnet is full")

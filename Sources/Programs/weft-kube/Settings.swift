@@ -73,6 +73,13 @@ struct Settings {
     try list("WEFT_PEERS", of: "hosts like 192.0.2.1") { PeerTarget($0) == nil ? nil : $0 }
   }
 
+  /// Returns `WEFT_RANGE`, if set.
+  func range() throws(KubeError) -> IPv4Prefix? {
+    try value("WEFT_RANGE", "a network like 10.32.0.0/12") {
+      Self.network($0).flatMap(IPv4Prefix.init)
+    }
+  }
+
   func number(_ name: String, in range: ClosedRange<Int>) throws(KubeError) -> Int? {
     try value(name, "a whole number from \(range.lowerBound) to \(range.upperBound)") { text in
       Int(text).flatMap { range.contains($0) ? $0 : nil }

@@ -7,6 +7,9 @@
 // requests, and a `ResourceWatcher` caches one resource type. `NodePeerMapping` maps each
 // `ClusterNode` to a mesh peer.
 //
+// The API server records the network (`NetworkRecord`, `NetworkMark`). `NetworkEntry` settles the
+// range before weftd starts, and `NetworkFounder` decides which node divides it.
+//
 // Before weftd starts, `DaemonConfigFile` and `CNIInstaller` prepare the host, unless
 // `WeaveNetCheck` objects. `NodeReconciler` then maintains weftd's peers, reclaims addresses
 // (`DeletedNodeTracker`) and updates node conditions (`NodeNetworkCondition`). `ClusterStateSender`

@@ -29,20 +29,22 @@ certify() {
     -addext "subjectAltName=IP:${address[a]},IP:10.96.0.1" -out "$scratch/$1.crt" 2>/dev/null
 }
 
+service_range=10.96.0.0/24
+
 start_api_server() {
   local key=$scratch/server.key
   start a kube-apiserver --etcd-servers http://127.0.0.1:2379 --advertise-address "${address[a]}" \
     --tls-cert-file "$scratch/server.crt" --tls-private-key-file "$key" \
     --service-account-issuer weft --service-account-signing-key-file "$key" \
     --service-account-key-file "$key" \
-    --service-cluster-ip-range "10.96.0.0/24$(also fd00:96::/112)" \
+    --service-cluster-ip-range "$service_range$(also fd00:96::/112)" \
     --token-auth-file "$scratch/tokens" --authorization-mode RBAC --allow-privileged \
     --kubelet-preferred-address-types InternalIP
   within 180 kube get --raw /readyz
 }
 
-start_control_plane() {
-  local options=(--kubeconfig "$scratch/admin" --leader-elect=false --secure-port 0)
+# The API server of a new cluster, without controllers.
+begin_api_server() {
   token=$(openssl rand -hex 16)
   certify server
   echo "$token,admin,admin,system:masters" >"$scratch/tokens"
@@ -60,6 +62,11 @@ END
     --listen-peer-urls http://127.0.0.1:2380 \
     --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379
   start_api_server
+}
+
+start_control_plane() {
+  local options=(--kubeconfig "$scratch/admin" --leader-elect=false --secure-port 0)
+  begin_api_server
   start a kube-controller-manager "${options[@]}" --root-ca-file "$scratch/server.crt" \
     --service-account-private-key-file "$scratch/server.key" --flex-volume-plugin-dir /run/volumes
   start a kube-scheduler "${options[@]}"

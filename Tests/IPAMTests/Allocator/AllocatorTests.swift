@@ -17,15 +17,16 @@ private struct Lone {
 
   init(
     _ range: String = "10.32.0.0/24", subnet: String? = nil, name: PeerName = a,
-    saved: SavedAllocatorState = SavedAllocatorState(), at now: Duration = .zero
+    saved: SavedAllocatorState = SavedAllocatorState(), at now: Duration = .zero,
+    excluding excluded: [String] = []
   ) {
     disk = saved
+    var settings = AddressAllocator.Settings(
+      range: .of(range), defaultSubnet: subnet.map { .of($0) }, start: .consensus(peerCount: 1))
+    settings.excluded = excluded.map { .of($0) }
     allocator = AddressAllocator(
-      .init(
-        range: .of(range), defaultSubnet: subnet.map { .of($0) }, start: .consensus(peerCount: 1)),
-      name: name, uid: 1, nickname: "host", saved: saved, random: SeededGenerator(seed: testSeed()),
-      now: now
-    )
+      settings, name: name, uid: 1, nickname: "host", saved: saved,
+      random: SeededGenerator(seed: testSeed()), now: now)
   }
 
   /// Runs a request and returns its immediate result, or nil if the request is pending.
@@ -84,6 +85,13 @@ private struct Lone {
     for number in 8...14 { #expect(host.allocate("c\(number)") == "10.32.0.\(number)/28") }
     #expect(host.allocate("last") == "waits")
     #expect(host.allocate("inner", "10.32.0.0/29") == "10.32.0.1/29")
+  }
+
+  @Test func anExcludedAddressIsGivenForNoSubnet() {
+    var host = Lone("10.32.0.0/28", excluding: ["10.32.0.0/29"])
+    for number in 8...14 { #expect(host.allocate("c\(number)") == "10.32.0.\(number)/28") }
+    #expect(host.allocate("last") == "waits")
+    #expect(host.allocate("inner", "10.32.0.0/29") == "waits")
   }
 
   @Test func aSubnetsFirstAndLastAddressAreNotGiven() {

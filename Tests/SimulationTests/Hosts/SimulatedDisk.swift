@@ -22,7 +22,7 @@ struct SimulatedDisk {
   }
 
   var condition = Condition.sound
-  private var state = StoredState()
+  private(set) var state = StoredState()
   private var held: [IPv4Address: Store.StoredAllocation] = [:]
   private var names: Set<StoredDNSRecord> = []
 

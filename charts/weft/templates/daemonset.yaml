@@ -97,9 +97,10 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/weft}
             - {name: secret, mountPath: /etc/weft-secret, readOnly: true}
+            - {name: store, mountPath: /var/lib/weft}
+            - {name: keys, mountPath: /var/lib/weft-keys}
             - {name: cni-programs, mountPath: /host/cni/bin}
             - {name: cni-lists, mountPath: /host/cni/net.d, readOnly: true}
-            - {name: keys, mountPath: /var/lib/weft-keys, readOnly: true}
             - {name: socket, mountPath: /run/weft, readOnly: true}
             {{- if .Values.cpuShare }}
             - {name: cgroups, mountPath: /host/cgroup}

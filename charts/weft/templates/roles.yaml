@@ -8,7 +8,7 @@ metadata: {name: weft}
 rules:
   # Whom to dial, and who is gone.
   - {apiGroups: [""], resources: [nodes], verbs: [list, watch]}
-  # The condition NetworkUnavailable.
+  # The condition NetworkUnavailable, and the annotation weft.network.
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
   # Its UID tells this cluster from others in the same mesh.
   - {apiGroups: [""], resources: [namespaces], resourceNames: [kube-system], verbs: [get]}
@@ -16,6 +16,8 @@ rules:
   - {apiGroups: [""], resources: [namespaces, pods, services], verbs: [list, watch]}
   - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list, watch]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
+  # Which addresses pods must not get.
+  - {apiGroups: [networking.k8s.io], resources: [servicecidrs], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -206,6 +206,19 @@ extension ControlPlane {
     try await wait(for: "the address ring", timeout: nil) { $0.addresses?.hasRing != false }
   }
 
+  /// Creates the IPAM ring without an election, unless this host or a reachable peer has one.
+  package func divideRange() async throws(ControlPlaneError) {
+    _ = try dispatcher.requireAddresses()
+    try establishRing()
+    if dispatcher.options.expectsPeers {
+      // A timeout is the usual outcome.
+      try? await wait(for: "a peer's address ring", timeout: IPAMController.ringQueryTime) {
+        $0.addresses?.hasRing != false
+      }
+    }
+    try change { $0.addresses?.divide(at: dependencies.clock(), &$1) }
+  }
+
   /// Transfers this host's address ranges to a peer and stops allocating.
   ///
   /// Returns that peer, or nil if there is none, after waiting up to 5 s for the transfer to

@@ -67,6 +67,12 @@ extension API {
     summary: "Waits until the range is divided among hosts.",
     waitTime: { _ in .seconds(100 * 365 * 86_400) })
 
+  package static let divide = APIRequest<Void, Void>(
+    .post, "/ring", input: .empty, output: .status(204),
+    summary:
+      "Gives this host the whole range without a vote, unless it or a peer has a division. The "
+      + "caller must ensure that no other host has one, or is asked the same.")
+
   package static let leave = APIRequest<Bool, LeaveReport>(
     .delete, "/peer",
     input: APIRequestCodec(

@@ -15,6 +15,8 @@ internal import Store
 /// once those are durable. They share one `AddressBook`.
 package final class IPAMController: Component {
   package static let channels = [RingGossip.channel, SubnetRingGossip.channel, LoanKeeper.channel]
+  /// How long peers have to answer `establish` with their ring before `divide` is called.
+  package static let ringQueryTime: Duration = .seconds(3)
 
   private let dependencies: Dependencies
   private let book: AddressBook
@@ -204,6 +206,12 @@ package final class IPAMController: Component {
   /// Starts establishing the IPAM ring, unless it exists.
   package func establish(at now: MeshInstant, _ outbox: inout EventOutbox) {
     book.allocator.with(nil) { $0.establish(at: now.time) }
+    settle(at: now, &outbox)
+  }
+
+  /// Gives this host the whole range, unless the ring exists. Call `establish` first.
+  package func divide(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    book.allocator.with(nil) { $0.seed(at: now.time) }
     settle(at: now, &outbox)
   }
 

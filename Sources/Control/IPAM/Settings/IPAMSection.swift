@@ -42,6 +42,19 @@ package final class IPAMSchema: SectionSchema {
       this subnet.
       """)
 
+  package let excluded: Setting<[IPv4Prefix]> = Setting(
+    "exclude",
+    .list("a list of IPv4 networks like [\"10.43.0.0/16\"]") { text in
+      guard let prefix = IPv4Prefix(text), prefix == prefix.subnet else {
+        return .bad("is not an IPv4 network with its prefix length")
+      }
+      return .good(prefix)
+    }, default: [],
+    help: """
+      Parts of the range that have another use, such as the Service range of Kubernetes. This host \
+      gives such an address only to a container that asks for exactly that address.
+      """)
+
   package let hostCount: Setting<Int?> = Setting(
     "host_count", .integer(1...4096, unit: "hosts"), unset: "the number of `mesh.peers` plus one",
     help: """

@@ -74,6 +74,7 @@ package struct AllocationOptions: Sendable, Equatable {
         start: ipam.seed.isEmpty ? unseeded : .seed(ipam.seed),
         takesOverAfter: ipam.takeoverHours.map { .seconds($0 * 3600) }),
       blocker: overlap.map { "\($0) Set another one as ipam.range, the same on all hosts" })
+    settings.excluded = ipam.excluded
   }
 }
 

@@ -80,6 +80,8 @@ package enum StoreRecordKind: String, Sendable {
   case reset
   /// The host's peer name and the data that ties it to this machine.
   case identity
+  /// One record, with the `StoreOwner`.
+  case owner
   /// `SavedPeers`: neighbours through which to rejoin the mesh if no configured peer answers.
   case discoveredPeers = "discovered peers"
 }

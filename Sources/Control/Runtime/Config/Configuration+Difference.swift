@@ -11,6 +11,7 @@ extension Configuration {
     let changed: KeyValuePairs<String, Bool> = [
       "api.socket": self.api.socket != file.api.socket,
       "store.path": self.store.path != file.store.path && storePath != file.storePath,
+      "store.owner": self.store.owner != file.store.owner,
       "mesh": hasMesh && !file.hasMesh,
       "mesh.name": keepsMesh && self.mesh.name != file.mesh.name,
       "mesh.keys_directory": keys.count > 1,

@@ -70,6 +70,16 @@ package final class StoreSchema: SectionSchema {
       The database for state that must survive a crash, such as address allocations. Each daemon \
       needs its own file, on persistent storage.
       """)
+
+  package let owner: Setting<String?> = Setting(
+    "owner",
+    .text("1 to 128 bytes") { 1...128 ~= $0.utf8.count ? .good($0) : .bad("is empty or too long") },
+    unset: "any store is used",
+    help: """
+      Identifies this host's registration in its cluster; `weft-kube` sets the UID of the Node. A \
+      store with another owner is set aside at the start. If its `mesh.name` differs too, the \
+      containers are detached.
+      """)
 }
 
 extension Configuration {

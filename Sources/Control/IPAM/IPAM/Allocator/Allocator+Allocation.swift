@@ -47,6 +47,7 @@ extension AddressAllocator {
     [AddressRange(hostsOf: subnet).intersection(allocationRange)].subtracting(
       reservedSubnets.filter { $0.length > subnet.length }.map { AddressRange($0) }.joined()
     ).subtracting(withheld).subtracting(loans.pinned)
+      .subtracting(settings.excluded.map { AddressRange($0) }.joined())
   }
 
   /// Returns a local free address that is not reserved for another container.

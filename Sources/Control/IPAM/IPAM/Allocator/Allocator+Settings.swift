@@ -22,6 +22,8 @@ extension AddressAllocator {
     /// The subnet for requests that specify none. It must lie within `range`.
     public var defaultSubnet: IPv4Prefix
     public var start: RingBootstrap
+    /// The addresses that only a claim can get.
+    public var excluded: [IPv4Prefix] = []
     /// How long a peer may be unreachable before the majority reclaims its ranges; nil disables
     /// this. A host in a minority partition stops allocating after the same time.
     public var takesOverAfter: Duration?

@@ -66,6 +66,11 @@ public struct SavedAllocatorState: Sendable, Equatable, Codable {
     }
     return allocationRange
   }
+
+  /// The peer name under which the ring was saved, if any.
+  public var ringOwner: PeerName? {
+    if case .ring(let owner, _, _) = rows[PersistedRingChange.ringKey] { owner } else { nil }
+  }
 }
 
 extension PersistedRingChange {

@@ -30,7 +30,7 @@ struct KubernetesPlanCache {
     let node = KubernetesServicePlan.Node(
       replacesProxy: new.replacesProxy, zone: new.node?.zone,
       addresses: Set(localAddresses.compactMap(\.ipv4)), ipv6Addresses: Set(others),
-      prefix: view.prefix)
+      prefix: view.prefix, overlayPrefixes: view.hostPrefixes)
     if node != self.node || gateway != self.gateway
       || placeholders.addresses.count > IPv4PlaceholdersForIPv6.countMax
     {

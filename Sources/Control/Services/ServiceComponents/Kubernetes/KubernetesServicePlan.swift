@@ -19,6 +19,8 @@ struct KubernetesServicePlan {
     var ipv6Addresses: Set<IPv6Address> = []
     /// The IPv6 prefix of pod addresses, or nil without IPv6.
     var prefix: ContainerIPv6Prefix?
+    /// The node's addresses on the overlay, with the subnets of its pods.
+    var overlayPrefixes: [IPv4Prefix] = []
   }
 
   private static let defaultAffinitySeconds: Int = 10_800
@@ -61,6 +63,7 @@ struct KubernetesServicePlan {
     else { return }
     var seen: Node = node
     seen.addresses = node.ipv6Addresses.contains(given.clusterIP) ? [part.clusterIP] : []
+    seen.overlayPrefixes = []
     let plan = KubernetesServicePlan(part, on: seen, station: station)
     let hasNode: Bool = given.sources.contains { node.ipv6Addresses.contains(where: $0.contains) }
     func meanings(_ all: [IPv4Address]) -> [IPv4Address: IPv6Address] {
@@ -104,10 +107,13 @@ struct KubernetesServicePlan {
       guard let mac = station(one.address) else { continue }
       replicas.append(Frontend.Replica(one, mac: mac, weight: 0))
     }
+    // Pods send to their own subnet without the gateway.
+    let isOnLink: Bool =
+      address == service.clusterIP && node.overlayPrefixes.contains { $0.contains(address) }
     frontends.append(
       Frontend(
         SocketAddress(address, port: port.port), isUDP: port.transport == .udp, choice: .random,
-        replicas: replicas, answersARP: false, affinitySeconds: affinitySeconds ?? 0,
+        replicas: replicas, answersARP: isOnLink, affinitySeconds: affinitySeconds ?? 0,
         clients: clients))
   }
 
