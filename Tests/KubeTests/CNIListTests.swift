@@ -103,6 +103,24 @@ import Testing
     #expect(installer.obstacle?.message.contains("\(name).conflist") == true)
   }
 
+  @Test func aLinkedListAndMultusWithAnotherNetworkAreNamed() throws {
+    try write("bin/portmap")
+    try write("net.d/00-multus.conf", #"{"type":"multus","delegates":[{"type":"flannel"}]}"#)
+    #expect(installer.obstacle?.message.contains("00-multus.conf") == true)
+    try FileManager.default.createSymbolicLink(
+      atPath: "\(directory)/net.d/00-linked.conf", withDestinationPath: "/not/mounted")
+    #expect(installer.obstacle?.message.contains("00-linked.conf") == true)
+  }
+
+  @Test(arguments: [("", true), ("another", false)])
+  func chainedPluginsStayOnlyInTheirCluster(cluster: String, stays: Bool) throws {
+    try write("net.d/10-weft.served", cluster)
+    try write("net.d/10-weft.conflist", #"{"plugins":[{"type":"weft-cni"},{"type":"istio-cni"}]}"#)
+    try install()
+    let text = try String(contentsOfFile: "\(directory)/net.d/10-weft.conflist", encoding: .utf8)
+    #expect(text.contains("istio-cni") == stays)
+  }
+
   /// After version 0.7.0, only the files of weft-cni show that Weft has served the node.
   @Test(arguments: [true, false])
   func anotherPluginsListDoesNotBlockANodeThatWeftHasServed(isUpgraded: Bool) throws {

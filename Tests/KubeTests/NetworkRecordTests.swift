@@ -133,6 +133,21 @@ private final class FakeRegistry: NetworkRegistry {
     #expect(registry.step(of: "c") == nil)
   }
 
+  @Test func mistakenRangeIsUndoneByRemovingTheSetting() {
+    for node in ["a", "b"] { registry.enter(node) }
+    #expect(registry.step(of: "a") == .divide)
+    registry.enter("b", range: "10.200.0.0/16")
+    #expect(registry.step(of: "b") == .divide)
+    #expect(registry.enter("b") == "10.48.0.0/12")
+    #expect(registry.stored.record?.data["former-ranges"] == "10.200.0.0/16")
+  }
+
+  @Test func upgradeWithAnotherRangeLeavesTheDefaultOne() {
+    registry.running = ["a"]
+    registry.enter("a", range: "10.42.0.0/16")
+    #expect(registry.stored.record?.data["former-ranges"] == "10.32.0.0/12")
+  }
+
   @Test func newRangeWithinTheServiceRangeIsRefused() {
     #expect(registry.enter("a", range: "10.43.0.0/17") == nil)
     #expect(registry.stored.record == nil && registry.objects["a"]?.mark == nil)
@@ -203,7 +218,8 @@ private final class FakeRegistry: NetworkRegistry {
 }
 
 @Suite struct ClusterCredentialsTests {
-  @Test func onlyTheFilesOfAnotherClusterAreSetAside() throws {
+  @Test(arguments: [false, true])
+  func onlyTheFilesOfAnotherClusterAreSetAside(isOfEarlierVersion: Bool) throws {
     let files = FileManager.default
     let folder = files.temporaryDirectory.appending(path: "weft-\(UUID())").path
     try files.createDirectory(atPath: "\(folder)/keys", withIntermediateDirectories: true)
@@ -212,11 +228,14 @@ private final class FakeRegistry: NetworkRegistry {
       try Data().write(to: URL(filePath: "\(folder)/\(name)"))
     }
     let credentials = ClusterCredentials(
-      keysDirectory: "\(folder)/keys", closedMeshRecord: "\(folder)/closed")
+      keysDirectory: "\(folder)/keys", closedMeshRecord: "\(folder)/closed",
+      certifiedName: { _ in PeerName(bits: 2) })
     func contents() throws -> [String] { try files.subpathsOfDirectory(atPath: folder).sorted() }
-    for _ in 0..<2 { try credentials.bind(to: "one") }
-    #expect(try contents() == ["closed", "keys", "keys/cluster-id", "keys/membership"])
-    try credentials.bind(to: "two")
+    if !isOfEarlierVersion {
+      for _ in 0..<2 { try credentials.bind(to: "one", as: PeerName(bits: 2)) }
+      #expect(try contents() == ["closed", "keys", "keys/cluster-id", "keys/membership"])
+    }
+    try credentials.bind(to: "two", as: PeerName(bits: 4))
     #expect(
       try contents() == ["keys", "keys/cluster-id", "keys/reset-1", "keys/reset-1/membership"])
   }

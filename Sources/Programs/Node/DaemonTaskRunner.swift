@@ -3,6 +3,9 @@
 import Config
 import FoundationEssentials
 import HostAPI
+import Inet
+import Membership
+import Store
 
 /// Runs the `DaemonTasks` of `weft`, in a process that exits afterwards.
 package enum DaemonTaskRunner {
@@ -17,6 +20,7 @@ package enum DaemonTaskRunner {
       on(DaemonTasks.configurationSchema) { _ in ConfigurationJSONSchema.document },
       on(DaemonTasks.hasAddresses, HostReset.hasAddresses(inStoreAt:)),
       on(DaemonTasks.keys, KeyTaskRunner.run),
+      on(DaemonTasks.certifiedName) { Enrolment.name(file: try PrivateFile($0).read() ?? []) },
       on(DaemonTasks.surveyWeave, WeaveHostMigration.survey),
       on(DaemonTasks.endLease) { _ in Daemon.endLease() },
       on(DaemonTasks.takeOverWeave) { try WeaveHostMigration($0).take() },

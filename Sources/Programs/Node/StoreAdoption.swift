@@ -7,7 +7,6 @@ internal import HostNetwork
 internal import IPAMAPI
 internal import Inet
 internal import Logging
-internal import Posix
 internal import Store
 
 /// Opens the store, and sets it aside first if it was written for another `store.owner`.
@@ -25,11 +24,9 @@ struct StoreAdoption {
     var (writer, stored) = try HostReset.openStore(at: path)
     guard let id: String = configuration.store.owner else { return (writer, stored) }
     let owner = StoreOwner(id: id, name: configuration.mesh.name)
-    let hasCertificate: Bool =
-      configuration.mesh.keysPath.map { Files.exists("\($0)/membership") } ?? false
     let relation: StoreOwner.Relation
     do {
-      relation = try owner.relation(to: stored, from: path, hasCertificate: hasCertificate)
+      relation = try owner.relation(to: stored, from: path)
     } catch {
       writer.close()
       throw error

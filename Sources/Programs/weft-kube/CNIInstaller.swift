@@ -7,7 +7,8 @@ import Posix
 /// Installs the weft-cni binary and its conflist on the host.
 struct CNIInstaller {
   private static let listName: String = "10-weft.conflist"
-  /// An empty file beside the conflist that records `hasEverServed`. Runtimes ignore its extension.
+  /// A file beside the conflist that records `hasEverServed`, and holds the cluster's ID. Runtimes
+  /// ignore its extension.
   private static let markerName: String = "10-weft.served"
   private static let period: Duration = .seconds(5)
 
@@ -18,12 +19,15 @@ struct CNIInstaller {
   private let conflistDirectory: String
   /// The directory that weft-cni creates with the first attachment after a boot.
   private let attachmentDirectory: String
+  /// The ID of the cluster, where the conflist is to be installed.
+  private let cluster: String
   /// Whether the conflist is installed with all its plugins.
   private var isConflistInstalled: Bool = false
   /// When to look at the host's files again.
   private var next: ContinuousClock.Instant?
 
-  init(_ settings: Settings) {
+  init(_ settings: Settings, cluster: String = "") {
+    self.cluster = cluster
     programSourcePath = settings["WEFT_CNI_PROGRAM"] ?? "/usr/bin/weft-cni"
     list = settings["WEFT_CNI_LIST"] ?? "/usr/share/weft/\(Self.listName)"
     programDirectory = settings["WEFT_CNI_BIN_DIR"] ?? "/host/cni/bin"
@@ -39,6 +43,7 @@ struct CNIInstaller {
 
   private var conflistPath: String { "\(conflistDirectory)/\(Self.listName)" }
   private var markerPath: String { "\(conflistDirectory)/\(Self.markerName)" }
+  private var servedCluster: String? { Files.text(markerPath, limit: 256) }
 
   /// Whether this or an earlier pod has installed the conflist.
   private var hasConflist: Bool { Files.exists(conflistPath) }
@@ -52,14 +57,22 @@ struct CNIInstaller {
   /// Why Weft's pod is not ready: another plugin is in the way, and no pod depends on Weft yet.
   var obstacle: Problem? { hasEverServed ? nil : shadowing }
 
-  /// Another plugin's file that runtimes use instead of Weft's. Multus passes pods to the next one.
+  /// Another plugin's file that runtimes use instead of Weft's. Multus passes pods to the next one,
+  /// unless its file names a network.
   private var preferredConflist: String? {
     for name in conflists.prefix(while: { $0 < Self.listName }) {
-      // Runtimes skip a file that they cannot read.
-      guard let bytes = try? SystemCalls.read("\(conflistDirectory)/\(name)") else { continue }
+      let path: String = "\(conflistDirectory)/\(name)"
+      guard let bytes = try? SystemCalls.read(path) else {
+        // Runtimes skip a file that they cannot read, but this container sees no link's target.
+        if Files.linkTarget(of: path) != nil { return name }
+        continue
+      }
       let strings: [Substring] = String(decoding: bytes, as: UTF8.self).split(separator: "\"")
       if strings.contains(where: { $0 == "weft-cni" || $0.hasSuffix(Self.listName) }) { return nil }
-      if !strings.contains(where: { $0.hasPrefix("multus") }) { return name }
+      guard strings.contains(where: { $0.hasPrefix("multus") }) else { return name }
+      if strings.contains("delegates") || strings.contains("clusterNetwork") {
+        return strings.contains("weft") ? nil : name
+      }
     }
     return nil
   }
@@ -94,14 +107,16 @@ struct CNIInstaller {
           "\(list) is not a CNI configuration with \"plugins\": correct WEFT_CNI_LIST")
       }
       let installed: CNIList? = read(conflistPath)
-      let wanted: CNIList = own.replacing(installed, hasPortmap: missing(["portmap"]).isEmpty)
+      // Plugins that another cluster has chained would fail without that cluster.
+      let kept: CNIList? = (servedCluster ?? cluster) == cluster ? installed : nil
+      let wanted: CNIList = own.replacing(kept, hasPortmap: missing(["portmap"]).isEmpty)
       if wanted != installed, let text = try? JSONCoding.pretty(wanted.document) {
         try write(Data("\(text)\n".utf8), to: conflistPath, mode: 0o644)
       }
       isConflistInstalled = own.programs.allSatisfy(wanted.programs.contains)
     }
-    if !Files.exists(markerPath), hasEverServed || isSelected {
-      try SystemCalls.replace(markerPath, with: Data(), mode: 0o644)
+    if servedCluster != cluster, hasEverServed || isSelected {
+      try SystemCalls.replace(markerPath, with: Data(cluster.utf8), mode: 0o644)
     }
   }
 

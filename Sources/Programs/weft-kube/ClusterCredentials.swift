@@ -2,6 +2,8 @@
 
 import APICore
 import FoundationEssentials
+import HostAPI
+import Inet
 import MeshAPI
 import Posix
 
@@ -14,14 +16,20 @@ struct ClusterCredentials {
 
   var keysDirectory: String = Settings.keysDirectory
   var closedMeshRecord: String = ClosedMeshRecord.defaultPath
+  /// Returns the peer name in a certificate's file.
+  var certifiedName: (String) throws(KubeError) -> PeerName? = { path throws(KubeError) in
+    try DaemonTasks.certifiedName.run(path)
+  }
 
-  /// Sets aside what was left by another cluster. Files of versions before 0.8.0 name no cluster,
-  /// and are kept.
-  func bind(to cluster: String) throws(KubeError) {
+  /// Sets aside what was left by another cluster. Versions before 0.8.0 recorded no cluster, but
+  /// their certificate is for a peer name that follows from the cluster.
+  func bind(to cluster: String, as peer: PeerName) throws(KubeError) {
     let tag: String = "\(keysDirectory)/\(Self.tagName)"
     let known: String? = Files.text(tag, limit: 256)
     guard known != cluster, Files.exists(keysDirectory) else { return }
-    if known != nil { try setAside() }
+    let certificate: String = "\(keysDirectory)/\(KeyFiles.membership)"
+    let name: PeerName? = Files.exists(certificate) ? try certifiedName(certificate) : nil
+    if known != nil || (name ?? peer) != peer { try setAside() }
     try SystemCalls.replace(tag, with: Data(cluster.utf8), mode: 0o600)
   }
 

@@ -100,7 +100,7 @@ enum Command {
     let nodes = persisting { () throws(KubeError) in try server.nodes() }
     guard let own = nodes[name] else { throw KubeError(missingNode: name) }
     if !isRemoving, weaveNet(beside: CNIInstaller(settings)) == nil {
-      try ClusterCredentials().bind(to: cluster.identity)
+      try ClusterCredentials().bind(to: cluster.identity, as: cluster.peer(of: name).name)
       let chooser: RangeChooser = persisting { () throws(KubeError) in try .init(asking: server) }
       let range: IPv4Prefix = try enterNetwork(settings, server, chooser)
       file.takeRange(range, excluding: chooser.exclusions(from: range))
@@ -157,7 +157,7 @@ enum Command {
     if let readyFile { try SystemCalls.remove(readyFile) }
     let cluster = persisting { () throws(KubeError) in try server.cluster() }
     let client = APIClient(socketPath: settings.socket)
-    var installation = CNIInstaller(settings)
+    var installation = CNIInstaller(settings, cluster: cluster.identity)
     var reconciler = NodeReconciler(options, cluster, server, client, installation)
     var sender = ClusterStateSender { .now }
     var health = try NodeHealthReporter(server, settings)

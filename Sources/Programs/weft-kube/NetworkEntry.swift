@@ -29,12 +29,14 @@ struct NetworkEntry {
     // Such a cluster is not new, although nothing may record it.
     let hasOtherRouters: Bool = votes || nodes.values.contains(where: \.hasUnmarkedRouter)
     let range: IPv4Prefix =
-      wantedRange ?? stored.record?.range ?? marked.first
+      wantedRange ?? commonRange(among: nodes) ?? stored.record?.range ?? marked.first
       ?? (hasOtherRouters ? RangeChooser.defaultRange : chooser.range(for: nodes.values))
     let isInUse: Bool = hasOtherRouters || marked.contains(range)
     if !isInUse, let obstacle: KubeError = chooser.obstacle(to: range) { return .refused(obstacle) }
 
-    var record: NetworkRecord = stored.record ?? NetworkRecord(range: range, isDivided: isInUse)
+    // Nodes of an earlier version may still have a route to the default range.
+    let first: IPv4Prefix = hasOtherRouters ? RangeChooser.defaultRange : range
+    var record: NetworkRecord = stored.record ?? NetworkRecord(range: first, isDivided: isInUse)
     // Without a marked Node, the ring is lost.
     if record.range != range || hasOtherRouters || !isInUse { record.isDivided = isInUse }
     if record.range != range { record.move(to: range) }
@@ -43,5 +45,13 @@ struct NetworkEntry {
       try registry.setMark(NetworkMark(range: range, hasRing: own.hasUnmarkedRouter), of: node)
     }
     return .entered(range: range)
+  }
+
+  /// Returns the range that most of the other joined nodes have. It outweighs the record, which one
+  /// pod with a mistaken `WEFT_RANGE` has changed for all.
+  private func commonRange(among nodes: [String: ClusterNode]) -> IPv4Prefix? {
+    let ranges: [IPv4Prefix] = nodes.values.filter { $0.name != node && $0.mark?.hasRing == true }
+      .compactMap(\.mark?.range)
+    return Dictionary(grouping: ranges) { $0 }.first { 2 * $1.count > ranges.count }?.key
   }
 }

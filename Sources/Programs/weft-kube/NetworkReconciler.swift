@@ -45,7 +45,7 @@ struct NetworkReconciler {
       throw KubeError(
         "the range may be divided already on \(ClusterNode.title(of: holders)), from where this "
           + "node has not heard of it: open TCP port 6783 between the nodes, start Weft there, or "
-          + "delete the Nodes that are gone")
+          + "delete the Nodes that are gone. After a change of WEFT_RANGE, delete all Weft pods")
     }
   }
 

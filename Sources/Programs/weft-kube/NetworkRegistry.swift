@@ -37,7 +37,10 @@ extension NetworkRegistry {
 
 /// The registry in a real API server.
 struct APIServerRegistry: NetworkRegistry {
-  private static let routerLabels: [String] = ["app.kubernetes.io/name=weft", "name=weave-net"]
+  /// The pods of a removal run no router.
+  private static let routerLabels: [String] = [
+    "app.kubernetes.io/name=weft,app.kubernetes.io/component!=removal", "name=weave-net",
+  ]
 
   let server: KubernetesClient
   /// The namespace of Weft's pods.

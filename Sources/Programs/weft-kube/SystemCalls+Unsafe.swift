@@ -38,16 +38,60 @@ enum SystemCalls {
     }
   }
 
-  /// Spawns a program from `PATH` and returns its PID.
-  static func start(_ words: [String]) throws(KubeError) -> pid_t {
+  /// Spawns a program from `PATH` and returns its PID. `channel` replaces its standard streams.
+  static func start(
+    _ words: [String], environment: [String] = [], channel: Int32? = nil
+  ) throws(KubeError) -> pid_t {
     let arguments: [UnsafeMutablePointer<CChar>?] = unsafe words.map { unsafe strdup($0) } + [nil]
     defer { for index in words.indices { unsafe free(arguments[index]) } }
+    let variables: [UnsafeMutablePointer<CChar>?] =
+      unsafe environment.map { unsafe strdup($0) } + [nil]
+    defer { for index in environment.indices { unsafe free(variables[index]) } }
+    var actions = unsafe posix_spawn_file_actions_t()
+    unsafe posix_spawn_file_actions_init(&actions)
+    defer { unsafe posix_spawn_file_actions_destroy(&actions) }
+    for stream in [STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO] {
+      if let channel { unsafe posix_spawn_file_actions_adddup2(&actions, channel, stream) }
+    }
     var process: pid_t = 0
-    let code: Int32 = unsafe posix_spawnp(&process, words[0], nil, nil, arguments, [nil])
+    let code: Int32 = unsafe posix_spawnp(&process, words[0], &actions, nil, arguments, variables)
     guard code == 0 else {
       throw KubeError("\(words[0]) cannot be started: \(Errno(code))")
     }
     return process
+  }
+
+  /// Runs a program that reads all its input before it writes, and returns what it has printed.
+  static func run(
+    _ words: [String], input: Data
+  ) throws(KubeError) -> (isSuccess: Bool, output: String) {
+    var ends: [Int32] = [-1, -1]
+    let kind = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
+    guard unsafe socketpair(AF_UNIX, kind, 0, &ends) == 0 else {
+      throw KubeError("\(words[0]) cannot be started: \(Errno())")
+    }
+    defer { close(ends[0]) }
+    let process: pid_t
+    do {
+      defer { close(ends[1]) }
+      process = try start(words, channel: ends[1])
+    }
+    var rest: [UInt8] = Array(input)
+    while !rest.isEmpty {
+      let count: Int = unsafe send(ends[0], rest, rest.count, Int32(MSG_NOSIGNAL))
+      guard count >= 0 || errno == EINTR else { break }
+      rest.removeFirst(max(count, 0))
+    }
+    var output: [UInt8] = []
+    var buffer = [UInt8](repeating: 0, count: 4096)
+    while true {
+      let count: Int = unsafe recv(ends[0], &buffer, 4096, 0)
+      guard count > 0 || count < 0 && errno == EINTR else { break }
+      output += buffer.prefix(max(count, 0))
+    }
+    var status: Int32 = 0
+    let isSuccess: Bool = unsafe waitpid(process, &status, 0) == process && status == 0
+    return (isSuccess, String(decoding: output, as: UTF8.self))
   }
 
   /// Sends SIGTERM to a child and waits. Returns whether it exited with status 0.

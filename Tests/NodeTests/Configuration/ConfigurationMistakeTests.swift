@@ -162,6 +162,7 @@ private func file(having key: KeyDocumentation) -> String {
   if membershipKeys.contains(key.dottedName) {
     return fileWithKeys
   }
+  if kubernetesKeys.contains(key.dottedName) { return fileOfNode }
   if uplinkKeys.contains(key.dottedName) { return fileWithUplink }
   if dpdkKeys.contains(key.dottedName) || key.name == "dpdk" { return fileWithDPDK }
   return key.table == "port" || memifKeys.contains(key.dottedName) ? fileWithPorts : completeFile

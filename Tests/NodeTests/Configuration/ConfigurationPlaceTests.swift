@@ -60,7 +60,7 @@ import Testing
   @Test func changedFilesChangeEveryPlace() {
     let names = Set(places.map(\.name)).subtracting(declaredSections)
     // The declaration, port, DPDK and mesh security tests cover the remaining keys.
-    let others: [String] = memifKeys + dpdkKeys + uplinkKeys + membershipKeys
+    let others: [String] = memifKeys + dpdkKeys + uplinkKeys + membershipKeys + kubernetesKeys
     #expect(Set(changedFiles.map(\.0) + others + ["port"]) == names)
   }
 

@@ -236,6 +236,7 @@ let wrongValuesByKey: [String: [WrongValue]] = [
     .init("\"10.32.0.0/24\"", "10.32.0.0/24 is not within the range 10.40.0.0/13"),
     .init("\"10.0.0.0/8\"", "10.0.0.0/8 is not within the range"),
   ],
+  "ipam.exclude": texts("10.43.0.0/16", "is not an IPv4 network"),
   "ipam.host_count": numbers(1...4096, unit: "h"),
   "ipam.seed": texts("02:00:00:00:00:0a", "is not a peer's name") + [
     .init("[\"00:00:00:00:00:00\"]", "is not a peer's name")
@@ -302,6 +303,7 @@ let wrongValuesByKey: [String: [WrongValue]] = [
     .init("\"\"", "\"\" is not an absolute path"), .init("\"weft.db\"", "is not an absolute path"),
     .init("\"/var/lib/\"", "\"/var/lib/\" names a directory"),
   ],
+  "store.owner": text + [.init("\"\"", "is empty or too long")],
   "vtep.address": text + [
     .init("\"\"", "\"\" is not an IP address"),
     .init("\"192.0.2\"", "\"192.0.2\" is not an IP address"),
@@ -462,3 +464,16 @@ let membershipKeys = ["mesh.keys_directory", "mesh.token_file", "mesh.accept_ope
 
 /// A valid configuration that sets `membershipKeys`.
 let fileWithKeys = "[mesh]\nkeys_directory = '/k'\ntoken_file = '/t'\naccept_open_peers = true\n"
+
+/// The keys that only weft-kube sets.
+let kubernetesKeys = ["store.owner", "ipam.exclude"]
+
+/// A valid configuration that sets `kubernetesKeys`.
+let fileOfNode = """
+  [store]
+  owner = 'node'
+  [mesh]
+  [ipam]
+  exclude = ['10.43.0.0/16']
+
+  """

@@ -1,3 +1,12 @@
+{{- /* `helm upgrade --reuse-values` keeps the defaults of 0.7.0, whose requests evict pods. */ -}}
+{{- if not (hasKey .Values "cpuShare") }}
+{{- $weftd := dict "requests" (dict "cpu" "250m" "memory" "236Mi") }}
+{{- $weftKube := dict "requests" (dict "cpu" "10m" "memory" "64Mi") }}
+{{- if deepEqual .Values.resources (dict "weftd" $weftd "weftKube" $weftKube) }}
+{{- $_ := set .Values "resources" (dict "weftd" dict "weftKube" dict) }}
+{{- $_ := set .Values "cpuShare" 260 }}
+{{- end }}
+{{- end -}}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -27,6 +36,9 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: weft
+        {{- if .Values.remove }}
+        app.kubernetes.io/component: removal
+        {{- end }}
         {{- with .Values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -21,6 +21,12 @@ extension ControlPlane {
     do { valid = try request.validated() } catch { throw .request(error) }
     try dispatcher.checkNames(valid.names ?? [])
     try checkPorts(of: request, in: valid.namespace)
+    if request.pod != nil, dispatcher.options.config.store.owner != nil {
+      // A machine of a former cluster has Weft's CNI configuration, but no policies yet.
+      try await wait(for: "weft-kube to send the cluster's policies", timeout: .seconds(20)) {
+        $0.cluster.replicator.kubernetesReport != nil
+      }
+    }
     let report = try await attach(valid, asked: request.addresses)
     if valid.vlan == nil { await setIdentity(report, as: request) }
     await publishPorts(of: request, for: report)

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Inet
 package import MeshAPI
 
-/// Work that `weft` hands to a short-lived `weftd --task NAME`, because `weft` links neither
-/// netlink, SQLite nor a cryptographic library. Input and output are JSON on the standard streams.
+/// Work that `weft` or `weft-kube` hands to a short-lived `weftd --task NAME`, because they link
+/// neither netlink, SQLite nor a cryptographic library. Input and output are JSON on the standard
+/// streams.
 ///
-/// Both programs come from one build, so tasks may change between versions.
+/// All programs come from one build, so tasks may change between versions.
 package struct DaemonTask<Input: Codable, Output: Codable>: Sendable {
   package let name: String
   /// What `weft` prints before the task's own message.
@@ -48,6 +50,9 @@ package enum DaemonTasks {
     name: "end-lease", failure: "cannot remove the fast path:")
   package static let keys = DaemonTask<KeyTask, KeyTask.Result>(
     name: "keys", failure: "weftd cannot process keys: install the same version of weft and weftd")
+  /// Takes the path of a host's file `membership`. The output is nil if that is damaged.
+  package static let certifiedName = DaemonTask<String, PeerName?>(
+    name: "certified-name", failure: "cannot read the certificate:")
 
   /// Inspects a Weave Net host and completes the state.
   package static let surveyWeave = DaemonTask<WeaveMigrationState, WeaveMigrationState>(

@@ -59,6 +59,12 @@ package struct Enrolment: Sendable {
     return (try? SignedRecord(&reader))?.statement.hostKind
   }
 
+  /// Returns the peer name of the host whose `file` this is; nil if the file is damaged.
+  package static func name(file: [UInt8]) -> PeerName? {
+    guard var reader = try? reader(of: file, after: magic) else { return nil }
+    return (try? SignedRecord(&reader))?.subject?.name
+  }
+
   /// Everything but the keys, `limitedFile` and `ephemeralFile`, followed by a SHA-256 checksum.
   package var file: [UInt8] {
     let outranked: [[UInt8]] = roster.outranked.filter { !$0.isLimited }.map(\.bytes)

@@ -33,16 +33,13 @@ package struct StoreOwner: Codable, Equatable, Sendable {
   package var record: StoreChange { StoreChange(.owner, Self.recordName, self) }
 
   /// Stores of versions before 0.8.0 have no owner, and are judged by the peer name of their ring.
-  /// That says nothing if the host `hasCertificate`, whose name overrides `mesh.name`.
-  package func relation(
-    to stored: StoredState, from path: String, hasCertificate: Bool = false
-  ) throws(StoreError) -> Relation {
+  package func relation(to stored: StoredState, from path: String) throws(StoreError) -> Relation {
     let owners: [String: StoreOwner] = try stored.records(.owner, from: path)
     if let recorded: StoreOwner = owners[Self.recordName] {
       if recorded.name != name { return .otherCluster }
       return recorded.id == id ? .own : .earlierRegistration
     }
     guard let peer = try SavedAllocatorState(stored, from: path).ringOwner else { return .blank }
-    return hasCertificate || peer == name ?? peer ? .own : .otherCluster
+    return peer == (name ?? peer) ? .own : .otherCluster
   }
 }

@@ -154,11 +154,7 @@ final class SimulatedNode {
     guard var follower, let report = dispatcher.allocationReport() else { return }
     defer { self.follower = follower }
     if world.random.number(below: 3) > 0 { watched = (try? cluster.nodes()) ?? watched }
-    var peers = dispatcher.presence.connected
-    let reach = peers
-    if MUT == "silence" {
-      peers = Set(cluster.objects.keys.map { cluster.mapping.peer(of: $0).name })
-    }
+    let peers = dispatcher.presence.connected
     let seen = NetworkFounder.Observation(range: report.range, phase: report.phase, peers: peers)
     if (try? follower.founder.advance(seen, among: watched, in: cluster, at: now)) == .divide {
       isDividing = true
@@ -168,9 +164,8 @@ final class SimulatedNode {
       follower.departures.postpone(peer, at: now)
       guard let present = try? cluster.nodes(),
         !present.keys.map(cluster.mapping.peer).contains(peer),
-        MUT == "unheard"
-          || follower.departures.unheard(among: watched, shares: report.shares, reachable: reach)
-            .isEmpty,
+        follower.departures.unheard(among: watched, shares: report.shares, reachable: peers)
+          .isEmpty,
         let count = try? dispatcher.takeOver("\(peer.name)")
       else { continue }
       world.log.record("\(name) takes \(count) addresses over from \(peer.nickname)")
@@ -186,9 +181,7 @@ final class SimulatedNode {
     let owner = StoreOwner(
       id: cluster.objects[name]?.uid ?? "", name: cluster.mapping.peer(of: name).name)
     let relation = try? owner.relation(to: machine.disk.state, from: "disk")
-    if relation != .own, relation != .blank, MUT != "store",
-      !(MUT == "uid" && relation == .earlierRegistration)
-    {
+    if relation != .own, relation != .blank {
       world.log.record("\(name) sets its store aside")
       machine.disk = SimulatedDisk()
     }
@@ -229,4 +222,3 @@ final class SimulatedNode {
     }
   }
 }
-let MUT = ProcessInfo.processInfo.environment["MUT"] ?? ""
