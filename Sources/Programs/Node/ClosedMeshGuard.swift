@@ -33,7 +33,8 @@ struct ClosedMeshGuard: Sendable {
     guard let record else { return try PackagedFile.check(configuration, text: text) }
     let keys: String? = record.keysDirectory.map { "the keys in \($0) (mesh.keys_directory)" }
     let password: String? = record.passwordFile.map { "the password in \($0) (mesh.password_file)" }
-    let lost: String = keys ?? password ?? "a password (WEFT_PASSWORD)"
+    let list: String? = record.membersFile.map { "the members in \($0) (mesh.members_file)" }
+    let lost: String = keys ?? list ?? password ?? "a password (WEFT_PASSWORD)"
     var remedy: String = "restore that setting"
     if let path: String = record.keysDirectory ?? record.passwordFile,
       !FileManager.default.fileExists(atPath: path)
@@ -57,6 +58,7 @@ struct ClosedMeshGuard: Sendable {
     guard configuration.mesh.isEncrypted else { return forget() }
     var current = ClosedMeshRecord(
       keysDirectory: configuration.mesh.keysPath, passwordFile: configuration.mesh.passwordFile)
+    current.membersFile = configuration.mesh.membersFile
     let range: String? = configuration.ipam.range.map {
       if case .network(let network) = $0 { "\(network)" } else { "" }
     }

@@ -112,9 +112,10 @@ import Testing
     let keys = SectionDocumentation.all.flatMap(\.keys)
     let files: String = [
       completeFile, fileWithPorts, fileWithDPDK, fileWithUplink, fileWithKeys, fileWithDeclarations,
+      fileOfNode,
     ].joined()
     for key in keys { #expect(files.contains("\(key.name) = "), "\(key.dottedName)") }
-    #expect(keys.count == 145)
+    #expect(keys.count == 149)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {

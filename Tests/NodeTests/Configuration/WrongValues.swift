@@ -216,6 +216,8 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   ],
   "mesh.keys_directory": text + [.init("\"keys\"", "\"keys\" is not an absolute path")],
   "mesh.token_file": text + [.init("\"token\"", "\"token\" is not an absolute path")],
+  "mesh.key_file": text + [.init("\"key\"", "\"key\" is not an absolute path")],
+  "mesh.members_file": text + [.init("\"list\"", "\"list\" is not an absolute path")],
   "mesh.accept_open_peers": [.init("\"no\"", "\"no\" is text, not a boolean")],
   "mesh.rekey_seconds": numbers(1...86_400, unit: "s"),
   "mesh.discovery": [
@@ -466,13 +468,15 @@ let membershipKeys = ["mesh.keys_directory", "mesh.token_file", "mesh.accept_ope
 let fileWithKeys = "[mesh]\nkeys_directory = '/k'\ntoken_file = '/t'\naccept_open_peers = true\n"
 
 /// The keys that only weft-kube sets.
-let kubernetesKeys = ["store.owner", "ipam.exclude"]
+let kubernetesKeys = ["store.owner", "ipam.exclude", "mesh.key_file", "mesh.members_file"]
 
 /// A valid configuration that sets `kubernetesKeys`.
 let fileOfNode = """
   [store]
   owner = 'node'
   [mesh]
+  key_file = '/k'
+  members_file = '/m'
   [ipam]
   exclude = ['10.43.0.0/16']
 

@@ -5,18 +5,28 @@ internal import IPAMAPI
 internal import IPAMComponents
 internal import Inet
 internal import Membership
+internal import Mesh
 package import MeshAPI
 internal import MeshComponents
 internal import Replication
 
 extension ControlPlane {
   func membership() throws(ControlPlaneError) -> MembershipController {
+    guard dispatcher.memberList == nil else {
+      throw .refused(
+        .forbidden,
+        "this cluster has no invitations or root key, because mesh.members_file lists its "
+          + "members: change that file, or on Kubernetes add or delete the Node")
+    }
     guard let members = dispatcher.members else { throw .noMembership }
     return members
   }
 
   /// Polls the members for up to 1 s.
   package func hostReports() async throws(ControlPlaneError) -> [HostReport] {
+    if let list = dispatcher.memberList, let mesh = dispatcher.meshReport() {
+      return list.hosts(in: mesh)
+    }
     let members: MembershipController = try membership()
     try change { $0.members?.poll(&$1) }
     // The report shows which members have not answered.
@@ -129,5 +139,12 @@ extension ControlPlane {
     guard !allocation.defaultSubnet.covers(upperHalf) else { return }
     _ = try? await allocate(upperHalf, for: holder)
     _ = try? await release(nil, of: holder)
+  }
+}
+
+extension Dispatcher {
+  /// Returns the members and the peers without a key; nil on a host that has no key itself.
+  func knownHosts(in mesh: MeshReport) -> [HostReport]? {
+    memberList?.hosts(in: mesh) ?? (try? members?.hosts(in: mesh))
   }
 }

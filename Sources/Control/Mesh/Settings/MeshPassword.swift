@@ -81,7 +81,8 @@ enum MeshPassword {
     }
   }
 
-  private static func problem(_ attributes: [FileAttributeKey: Any], _ path: String) -> String? {
+  /// Returns why a file cannot hold a secret, if it cannot.
+  static func problem(_ attributes: [FileAttributeKey: Any], _ path: String) -> String? {
     switch attributes[.type] as? FileAttributeType {
     case .typeRegular?: break
     case .typeDirectory?: return "is a directory"

@@ -127,6 +127,24 @@ package final class MeshSchema: SectionSchema {
       refuses its former token.
       """)
 
+  package let keyFile: Setting<String?> = Setting(
+    "key_file",
+    .text("the absolute path of a file with 32 bytes in base 64, which only its owner may read") {
+      parsePath($0)
+    }, unset: "no key",
+    help: "The file with this host's private X25519 key, for use with `members_file`.")
+
+  package let membersFile: Setting<String?> = Setting(
+    "members_file",
+    .text("the absolute path of a file with lines of PEER-NAME PUBLIC-KEY NICKNAME") {
+      parsePath($0)
+    }, unset: "no listed members",
+    help: """
+      The file that lists the members, in place of invitations; `weft-kube` writes it from the \
+      Nodes. Traffic is encrypted, and a host can connect only with the key that is listed for its \
+      name. Each reload reads the file again.
+      """)
+
   package let acceptsOpenPeers: Setting<Bool> = Setting(
     "accept_open_peers", .flag, default: false, reload: .always,
     help: """
@@ -200,7 +218,7 @@ package final class MeshSchema: SectionSchema {
 }
 
 private func togglesEncryption(_ running: Configuration, _ file: Configuration) -> Bool {
-  let keepsKeys: Bool = running.mesh.keysPath != nil && file.mesh.keysPath != nil
+  let keepsKeys: Bool = running.mesh.hasKey && file.mesh.hasKey
   if keepsKeys, file.mesh.password == nil, !file.mesh.acceptsOpenPeers { return false }
   return (running.mesh.password == nil) != (file.mesh.password == nil)
 }
@@ -236,11 +254,14 @@ extension Configuration.Mesh {
     self.keysDirectory ?? self.tokenFile.map { _ in KeyFiles.defaultDirectory }
   }
 
+  /// Whether this host has a key of its own.
+  package var hasKey: Bool { keysPath != nil || self.membersFile != nil }
+
   /// Whether frames to some peers may be encrypted.
-  package var isEncrypted: Bool { password != nil || keysPath != nil }
+  package var isEncrypted: Bool { password != nil || hasKey }
 
   /// Whether only members can connect.
-  package var requiresKeys: Bool { keysPath != nil && password == nil && !self.acceptsOpenPeers }
+  package var requiresKeys: Bool { hasKey && password == nil && !self.acceptsOpenPeers }
 
   /// The loaded password.
   package var password: Password? {
@@ -257,6 +278,7 @@ extension Configuration.Mesh {
   func check(
     beside underlay: Configuration.Underlay, into issues: inout ConfigurationIssueCollector
   ) {
+    checkListedMembership(into: &issues)
     if let own = self.passwordFile, self.acceptedPasswordFiles.contains(own) {
       issues.add(
         self, \.acceptedPasswordFiles, element: .text(own),

@@ -73,8 +73,7 @@ extension ControlPlane {
     for share in allocationReport()?.shares ?? [] where share.count > 0 {
       nicknames[share.owner.name] = share.owner.nickname
     }
-    for host in (try? dispatcher.members?.hosts(in: MeshReport())) ?? [] where host.state == .member
-    {
+    for host in dispatcher.knownHosts(in: MeshReport()) ?? [] where host.state == .member {
       nicknames[host.name] = host.nickname
     }
     for peer in presence.present {

@@ -36,7 +36,7 @@ extension Dispatcher {
     problems += addressProblems
     problems += containers.problems + clients.problems(name: clientName(at:))
     let mesh: MeshSummaryReport? = meshSummary()
-    problems += members?.problems ?? []
+    problems += members?.problems ?? memberList?.problems ?? []
     problems += peers?.problems(at: now) ?? []
     problems += nicknameProblems
     problems += allocationReport()?.codedProblems ?? []
@@ -119,12 +119,12 @@ extension Dispatcher {
     guard let mesh = meshReport() else { return nil }
     var summary = MeshSummaryReport(mesh)
     learnNicknames(from: mesh)
-    summary.membership = members?.report(in: mesh)
+    summary.membership = members?.report(in: mesh) ?? memberList?.report(in: mesh)
     let limited: [LimitedHostReport] = cluster.replicator.limitedHostReports
     if !limited.isEmpty { summary.membership?.limited = limited }
     if peers?.isDuplicate(at: dependencies.clock()) == true { summary.membership?.duplicate = true }
     // Disconnected hosts are known as members or, without keys, as owners of addresses.
-    let hosts: [HostReport]? = try? members?.hosts(in: mesh)
+    let hosts: [HostReport]? = knownHosts(in: mesh)
     let known: [PeerReference] =
       hosts?.filter {
         options.isLimited ? $0.state == .member : $0.isAdmitted

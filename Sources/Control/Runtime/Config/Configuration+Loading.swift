@@ -26,6 +26,7 @@ extension Configuration {
       }
       configuration.check(against: machine, into: &issues)
       configuration.mesh.ifPresent?.readPasswords(from: environment, into: &issues)
+      configuration.listedMembership = configuration.mesh.readListedMembership(into: &issues)
     }
     if configuration.sources.isMainFileEmpty, issues.errors(waits: waits) != nil {
       // The likely cause of the errors in the folder.

@@ -61,6 +61,8 @@ package struct Configuration: Sendable {
   package var faults: [FaultInjectionRule] = []
   /// What the files declare for any host; see `declarations(on:)`.
   package var declarations: [Declaration] = []
+  /// Nil unless `mesh.members_file` is set and has been loaded.
+  package var listedMembership: ListedMembership?
   /// Warnings that do not prevent a start.
   package var remarks: [ConfigurationIssue] = []
   /// The number of the first line in the file that names each VTEP address.
@@ -148,6 +150,12 @@ extension Configuration {
           changes.waiting.append(header.path(of: name))
         }
       }
+    }
+    let keepsFiles: Bool =
+      self.mesh.keyFile == file.mesh.keyFile && self.mesh.membersFile == file.mesh.membersFile
+    if keepsFiles, listedMembership != file.listedMembership {
+      listedMembership = file.listedMembership
+      changes.taken.append("mesh.members_file")
     }
     let schema: ConfigurationSchema = .shared
     changes.replace(&vteps, with: file.vteps, of: schema.vtep)

@@ -73,7 +73,10 @@ package final class StoreSchema: SectionSchema {
 
   package let owner: Setting<String?> = Setting(
     "owner",
-    .text("1 to 128 bytes") { 1...128 ~= $0.utf8.count ? .good($0) : .bad("is empty or too long") },
+    .text("1 to 128 printable ASCII characters") { text in
+      guard 1...128 ~= text.utf8.count else { return .bad("is empty or too long") }
+      return text.utf8.allSatisfy { 0x20...0x7E ~= $0 } ? .good(text) : .bad("is not printable")
+    },
     unset: "any store is used",
     help: """
       Identifies this host's registration in its cluster; `weft-kube` sets the UID of the Node. A \

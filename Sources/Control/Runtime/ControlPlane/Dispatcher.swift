@@ -57,6 +57,8 @@ final class Dispatcher {
   private(set) var peers: MeshController? { didSet { listComponents() } }
   /// Manages host keys and cluster membership; nil without keys or a password.
   var members: MembershipController? { didSet { listComponents() } }
+  /// Takes the place of `members` on a host with `mesh.members_file`.
+  private(set) var memberList: MemberListController? { didSet { listComponents() } }
   let queries: QueryInbox
   let views: ViewExchange
   /// Nil if IPAM is disabled.
@@ -149,7 +151,7 @@ final class Dispatcher {
     guard !isRetired else { return [peers, tables] }
     var order: [(any Component)?] = [
       underlay, hostPort, hostAddresses, containers, clients, vlans, isolation, endpoints, peers,
-      members, queries, views, addresses, networks, names,
+      members, memberList, queries, views, addresses, networks, names,
     ]
     for component in cluster.deliveryOrder { order.append(component) }
     return order + [firewall, secondaryInterfaces, reconciler, tables]
@@ -354,7 +356,9 @@ final class Dispatcher {
       throw .mesh("\(error)")
     }
     let isCarried: Bool = options.isKernelCarrying && dependencies.engine.kernelTable != nil
-    if mesh.isEncrypted {
+    if let listed: ListedMembership = options.config.listedMembership {
+      memberList = MemberListController(listed, options: mesh, name: name, dependencies)
+    } else if mesh.isEncrypted {
       members = MembershipController(
         options, name: name, random: random, awaitsRing: addresses?.hasRing == false, dependencies)
     }
@@ -363,8 +367,8 @@ final class Dispatcher {
       copiesDSCP: options.config.underlay.copiesDSCP,
       facts: underlay.facts,
       leaseSeconds: isCarried ? options.config.attachments.leaseSeconds : nil,
-      identity: members?.identity, channels: channels, transport: transport,
-      random: random, dependencies)
+      identity: members?.identity ?? memberList?.identity, channels: channels,
+      transport: transport, random: random, dependencies)
     dependencies.logger.info(
       "mesh",
       metadata: [
@@ -426,7 +430,7 @@ final class Dispatcher {
 
   func leaveMesh() {
     peers?.end()
-    (peers, members) = (nil, nil)
+    (peers, members, memberList) = (nil, nil, nil)
   }
 
   /// Stops what `retire` left running, without modifying the host.

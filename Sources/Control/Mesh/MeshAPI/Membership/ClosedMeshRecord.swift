@@ -11,6 +11,8 @@ package struct ClosedMeshRecord: Codable, Equatable, Sendable {
   package let keysDirectory: String?
   /// Nil if the password came from the environment, or if there was none.
   package let passwordFile: String?
+  /// `mesh.members_file`, if the members were listed there.
+  package var membersFile: String?
   /// The keys of `[ipam]` that decide addresses. A start with another range would discard the ring.
   package var ipam: [String: String]?
 

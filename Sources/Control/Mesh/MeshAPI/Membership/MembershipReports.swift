@@ -11,7 +11,7 @@ package struct MembershipReport: Codable, Sendable, Equatable {
     case removed
   }
 
-  /// The cluster's ID.
+  /// The cluster's ID, or `listed` with `membersFile`.
   package var cluster: String
   package var state: State
   package var members: Int
@@ -34,6 +34,10 @@ package struct MembershipReport: Codable, Sendable, Equatable {
   /// The time until each open reusable invitation expires, by ID; nil if none will. An expired
   /// invitation of ephemeral hosts has 0 until it is withdrawn.
   package var invitationSecondsLeft: [String: UInt64]?
+  /// `mesh.members_file`, if that decides who is a member.
+  package var membersFile: String?
+  /// With `membersFile`, this host's key in base 64.
+  package var publicKey: String?
 
   package init(cluster: String, state: State, members: Int, refusal: String?) {
     self.cluster = cluster
@@ -48,6 +52,8 @@ package struct MembershipReport: Codable, Sendable, Equatable {
     case invitationSecondsLeft = "invitation_seconds_left"
     case refusedMessages = "refused_messages"
     case refusalCode = "refusal_code"
+    case membersFile = "members_file"
+    case publicKey = "public_key"
   }
 }
 

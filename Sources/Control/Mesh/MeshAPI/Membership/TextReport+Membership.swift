@@ -94,7 +94,8 @@ extension TextReport {
     }
     guard let report = mesh.membership else { return rows }
     let state: String = report.state == .member ? "" : "; this host is \(report.state.rawValue)"
-    rows.append(("Members", "\(report.members) in cluster \(report.cluster)\(state)"))
+    let place: String = report.membersFile ?? "cluster \(report.cluster)"
+    rows.append(("Members", "\(report.members) in \(place)\(state)"))
     if let count: Int = report.ephemeral {
       let own: String? = report.termSeconds.map { "; this host has a term of \(duration($0))" }
       rows.append(("Ephemeral", "\(count) of the members\(own ?? "")"))
