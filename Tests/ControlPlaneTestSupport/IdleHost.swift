@@ -61,6 +61,7 @@ extension IdleHost {
   package func runningConnections(
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> [ExistingConnection] { [] }
+  package func redirections() throws(HostNetworkError) -> [ConnectionKey: SocketAddress] { [:] }
   package func routes(
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> DefaultRouteRole { DefaultRouteRole() }

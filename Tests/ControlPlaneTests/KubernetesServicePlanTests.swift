@@ -40,7 +40,7 @@ struct KubernetesServicePlanTests {
 
   @Test(arguments: [("10.96.7.7/12", [true, false]), ("10.32.0.1/12", [false, false])])
   func clusterIPInThePodsSubnetIsAnsweredByARP(_ own: String, _ answers: [Bool]) {
-    let node = KubernetesServicePlan.Node(overlayPrefixes: [read(own), read("203.0.113.1/24")])
+    let node = KubernetesServicePlan.Node(podRange: IPv4Prefix(own))
     let plan = KubernetesServicePlan(service, on: node) { _ in MACAddress(bits: 2) }
     #expect(plan.frontends.map(\.answersARP) == answers)
   }

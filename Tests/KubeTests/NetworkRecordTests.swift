@@ -39,7 +39,7 @@ private final class FakeRegistry: NetworkRegistry {
     let entry = NetworkEntry(
       node: node, wantedRange: range.map { read($0) }, votes: votes,
       chooser: RangeChooser(serviceRanges: [read("10.43.0.0/16")]))
-    guard case .entered(let range) = try? entry.run(in: self) else { return nil }
+    guard case .entered(let range, _) = try? entry.run(in: self) else { return nil }
     return "\(range)"
   }
 
@@ -156,7 +156,7 @@ private final class FakeRegistry: NetworkRegistry {
   @Test func storedFormatsNeverChange() throws {
     let data = [
       "range": "10.8.0.0/16", "divided": "true", "generation": "7",
-      "former-ranges": "10.32.0.0/12,10.9.0.0/16",
+      "former-ranges": "10.32.0.0/12,10.9.0.0/16", "encryption": "starting",
     ]
     #expect(try NetworkRecord(data: data)?.data == data)
     #expect(throws: KubeError.self) { try NetworkRecord(data: ["range": "10.8.0.1"]) }

@@ -16,11 +16,24 @@ settings: {}
 # For a dual-stack cluster: a network like fd00:1::/96 for the pods' addresses of IPv6, or auto.
 ipv6Prefix: ""
 
-# The Secret with a `token` from `weft invite --bootstrap`, or with `password` and `accepted`.
-# Without the Secret, nothing is encrypted.
+# Whether traffic between nodes is encrypted, with keys that the nodes publish on their Node objects.
+# With auto, a new cluster is encrypted, and an existing one stays as it is.
+encryption: auto
+
+# Networks of the nodes, such as [10.0.0.0/16], within which frames are not encrypted.
+trustedSubnets: []
+
+# From Kubernetes 1.30: whether an admission policy keeps each pod to its own Node's key.
+admissionPolicy: true
+
+# True: Weft takes the running pods over from Weave Net, node by node.
+fromWeave: false
+
+# For a mesh with hosts that are not nodes: the Secret with a `token` from `weft invite --bootstrap`,
+# or with `password` and `accepted`. If it exists, it takes the place of the Nodes' keys.
 passwordSecret: weft
 
-# Whether nodes use keys even if the Secret has no token. A new node then waits for a token.
+# Whether a new node waits for a token if the Secret has none.
 useKeys: false
 
 # Whether policies judge the true source of what comes in by a node port.

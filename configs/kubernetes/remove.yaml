@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Takes Weft off all nodes, whose pods lose their network; see docs/how-to/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 1915333198
+# 'make manifests' renders this from charts/weft. Checksum of both: 2305987959
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
@@ -30,7 +30,7 @@ metadata: {name: weft}
 rules:
   # Whom to dial, and who is gone.
   - {apiGroups: [""], resources: [nodes], verbs: [list, watch]}
-  # The condition NetworkUnavailable, and the annotation weft.network.
+  # The condition NetworkUnavailable, and Weft's annotations and label.
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
   # Its UID tells this cluster from others in the same mesh.
   - {apiGroups: [""], resources: [namespaces], resourceNames: [kube-system], verbs: [get]}
@@ -113,6 +113,7 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: weft
+        app.kubernetes.io/component: removal
       annotations:
         kubectl.kubernetes.io/default-container: rest
         # Pods read their settings when they start.

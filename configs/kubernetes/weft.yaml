@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Weft as the network of a cluster's pods; see docs/how-to/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 651062078
+# 'make manifests' renders this from charts/weft. Checksum of both: 2078595166
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
@@ -30,7 +30,7 @@ metadata: {name: weft}
 rules:
   # Whom to dial, and who is gone.
   - {apiGroups: [""], resources: [nodes], verbs: [list, watch]}
-  # The condition NetworkUnavailable, and the annotation weft.network.
+  # The condition NetworkUnavailable, and Weft's annotations and label.
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
   # Its UID tells this cluster from others in the same mesh.
   - {apiGroups: [""], resources: [namespaces], resourceNames: [kube-system], verbs: [get]}
@@ -235,6 +235,7 @@ spec:
             timeoutSeconds: 5
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
+            - {name: config, mountPath: /etc/weft}
             - {name: socket, mountPath: /run/weft}
             - {name: cni-programs, mountPath: /host/cni/bin, readOnly: true}
             - {name: cni-lists, mountPath: /host/cni/net.d}

@@ -12,3 +12,14 @@ struct Backoff {
     return (error?.retryAfter ?? .zero) + nextDelayMax * Double.random(in: 0.5...1)
   }
 }
+
+/// Retries until success. On a new node the API server is unreachable until kube-proxy starts.
+func persisting<Value>(_ body: () throws(KubeError) -> Value) -> Value {
+  var backoff = Backoff()
+  while true {
+    do { return try body() } catch {
+      Log.warning("\(error)")
+      SystemCalls.sleep(backoff.next(after: error))
+    }
+  }
+}

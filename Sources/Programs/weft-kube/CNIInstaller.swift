@@ -78,7 +78,7 @@ struct CNIInstaller {
   }
 
   /// The host's CNI configurations, in the order in which runtimes prefer them.
-  var conflists: [String] {
+  private var conflists: [String] {
     Files.entries(of: conflistDirectory).sorted().filter { name in
       [".conf", ".conflist", ".json"].contains { name.hasSuffix($0) }
     }
@@ -102,22 +102,45 @@ struct CNIInstaller {
   /// Installs or completes the conflist, and records when runtimes have begun to use it.
   mutating func installConflist() throws(KubeError) {
     if !isConflistInstalled {
-      guard let own = CNIList(try SystemCalls.read(list)) else {
-        throw KubeError(
-          "\(list) is not a CNI configuration with \"plugins\": correct WEFT_CNI_LIST")
-      }
+      let own: CNIList = try ownList()
       let installed: CNIList? = read(conflistPath)
       // Plugins that another cluster has chained would fail without that cluster.
       let kept: CNIList? = (servedCluster ?? cluster) == cluster ? installed : nil
       let wanted: CNIList = own.replacing(kept, hasPortmap: missing(["portmap"]).isEmpty)
-      if wanted != installed, let text = try? JSONCoding.pretty(wanted.document) {
-        try write(Data("\(text)\n".utf8), to: conflistPath, mode: 0o644)
-      }
+      if wanted != installed { try install(wanted) }
       isConflistInstalled = own.programs.allSatisfy(wanted.programs.contains)
     }
     if servedCluster != cluster, hasEverServed || isSelected {
       try SystemCalls.replace(markerPath, with: Data(cluster.utf8), mode: 0o644)
     }
+  }
+
+  /// Installs the conflist in place of Weave Net's. Idempotent.
+  func replaceWeaveConflist() throws(KubeError) {
+    let paths: [String] = weaveConflists.map { "\(conflistDirectory)/\($0)" }
+    guard !paths.isEmpty || !hasConflist else { return }
+    let hasPortmap: Bool = missing(["portmap"]).isEmpty
+    try install(ownList().replacingWeave(paths.first.flatMap(read), hasPortmap: hasPortmap))
+    for path in paths { try SystemCalls.remove(path) }
+  }
+
+  var weaveConflists: [String] { conflists.filter { $0.contains("weave") } }
+
+  /// The first file that would be used before Weft's even without those of Weave Net.
+  var conflistBesideWeave: String? {
+    conflists.first { $0 < Self.listName && !weaveConflists.contains($0) }
+  }
+
+  private func ownList() throws(KubeError) -> CNIList {
+    guard let own = CNIList(try SystemCalls.read(list)) else {
+      throw KubeError("\(list) is not a CNI configuration with \"plugins\": correct WEFT_CNI_LIST")
+    }
+    return own
+  }
+
+  private func install(_ conflist: CNIList) throws(KubeError) {
+    guard let text = try? JSONCoding.pretty(conflist.document) else { return }
+    try write(Data("\(text)\n".utf8), to: conflistPath, mode: 0o644)
   }
 
   /// Removes the conflist and then the binary.

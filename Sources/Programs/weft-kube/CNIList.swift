@@ -5,6 +5,10 @@ import FoundationEssentials
 
 /// A CNI network configuration list.
 struct CNIList: Equatable {
+  /// A node keeps this network name after Weave Net, because `portmap` finds the rules of the
+  /// existing pods by it.
+  private static let weaveName: JSONValue = .text("weave")
+
   private(set) var document: JSONValue
 
   /// Fails unless the data is a JSON object with at least one plugin.
@@ -42,6 +46,15 @@ struct CNIList: Equatable {
       }
     }
     result.plugins = chain
+    if installed?.document["name"] == Self.weaveName { result.document["name"] = Self.weaveName }
     return result
+  }
+
+  /// Returns this list as it is to replace that of Weave Net, with the plugins chained there.
+  func replacingWeave(_ weave: CNIList?, hasPortmap: Bool) -> CNIList {
+    var former: CNIList = weave ?? self
+    former.plugins.removeAll { $0["type"] == .text("weave-net") }
+    former.document["name"] = Self.weaveName
+    return replacing(former, hasPortmap: hasPortmap)
   }
 }

@@ -33,6 +33,8 @@ struct ClusterCache {
   /// EndpointSlice keys by Service key.
   private var owned: [String: [String]] = [:]
   private var pending = DirtyKeys()
+  /// See `KubernetesState.Node.weavePods`.
+  private var weavePods: [String: MACAddress] = [:]
   /// The UIDs of Weft's pods on this node, by key.
   private(set) var ownPods: [String: String] = [:]
   /// The problems of this node that only weft-kube can see, for weftd's status.
@@ -91,7 +93,12 @@ struct ClusterCache {
     recordPods()
     recordServices()
     pending.policies.formUnion(policies.takeChanges().keys)
-    if !nodeWatch.takeChanges().isEmpty, nodes?[node]?.facts != own { pending.hasNode = true }
+    if !nodeWatch.takeChanges().isEmpty {
+      let others: [String: MACAddress] = (nodes ?? [:]).values.compactMap(\.weave?.pods)
+        .reduce(into: [:]) { $0.merge($1) { $0.bits > $1.bits ? $0 : $1 } }
+      if nodes?[node]?.facts != own || others != weavePods { pending.hasNode = true }
+      weavePods = others
+    }
     return progress.contains(true)
   }
 
@@ -130,6 +137,7 @@ struct ClusterCache {
   private var ownNode: KubernetesState.Node? {
     var facts: KubernetesState.Node? = nodes?[node]?.facts
     facts?.problems = problems.isEmpty ? nil : problems
+    facts?.weavePods = weavePods.isEmpty ? nil : weavePods
     return facts
   }
 

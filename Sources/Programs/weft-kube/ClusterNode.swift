@@ -14,7 +14,13 @@ struct ClusterNode: Equatable {
   var canRunWeft: Bool = true
   /// Differs after the Node is deleted and registered again.
   var uid: String?
+  /// When the Node was registered, in RFC 3339.
+  var created: String = ""
   var mark: NetworkMark?
+  var hostKey: NodeKey?
+  var hasMalformedKey: Bool = false
+  /// Nil unless the node is yet to move from Weave Net.
+  var weave: WeaveNodeState?
   /// Whether a condition or a pod shows that Weft or Weave Net has run on the node.
   var showsRouter: Bool = false
   /// The `NetworkUnavailable` condition; nil if absent, unknown or cleared by another CNI plugin.
@@ -53,6 +59,7 @@ extension ClusterNode: WatchableResource {
       let uid: String?
       let labels: [String: String]?
       let annotations: [String: String]?
+      let creationTimestamp: String?
       let deletionTimestamp: String?
     }
 
@@ -104,6 +111,11 @@ extension ClusterNode: WatchableResource {
     uid = object.metadata.uid
     let annotation: String? = object.metadata.annotations?[NetworkMark.key]
     mark = annotation.flatMap(NetworkMark.init)
+    created = object.metadata.creationTimestamp ?? ""
+    let published: String? = object.metadata.annotations?[NodeKey.annotation]
+    hostKey = published.flatMap(NodeKey.init)
+    hasMalformedKey = published != nil && hostKey == nil
+    weave = WeaveNodeState(labels: labels, annotations: object.metadata.annotations ?? [:])
     showsRouter = annotation != nil || verdict != nil || condition?.reason == "WeaveIsUp"
     // A condition cleared by another network plugin says nothing about Weft.
     let isOurs: Bool = verdict == .up

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import FoundationEssentials
 import IPAMAPI
-import Inet
-import MeshAPI
 import Posix
 
 /// The weft-kube subcommands.
 enum Command {
   private static let usage = """
     usage: weft-kube prepare | follow | ready | remove | rest | --version | --help
+           weft-kube confine-weave | replace-weave
 
       prepare   write weftd's configuration and install weft-cni on the host
       follow    watch nodes, pods, policies and services and send them to weftd;
@@ -19,6 +19,9 @@ enum Command {
                 fails while another CNI plugin keeps Weft from serving a new node
       remove    uninstall Weft from the host; its pods lose their network
       rest      sleep until stopped
+
+      confine-weave   limit the DaemonSet weave-net to the nodes that it has now
+      replace-weave   wait for this node's turn, take its pods over from Weave Net, and run weftd
 
     Runs in the pods defined in configs/kubernetes. It is configured by environment
     variables, which docs/how-to/kubernetes.md lists.
@@ -34,6 +37,10 @@ enum Command {
       case ["follow"]: try track(settings)
       case ["ready"]: try checkReadiness(settings)
       case ["remove"]: try remove(settings)
+      case ["confine-weave"]: try WeaveDaemonSet(server: KubernetesClient(settings)).confine()
+      case ["replace-weave"]:
+        var replacement = try WeaveReplacement(settings)
+        return try replacement.run()
       case ["rest"]: while true { SystemCalls.sleep(.seconds(3600)) }
       case ["--version"]: print(Version.withBuildKind)
       case ["--help"], ["-h"]: print(usage)
@@ -52,17 +59,23 @@ enum Command {
     // First, because the pod hardly runs on a busy node without it. `follow` reports a failure.
     var share: CPUShare? = try CPUShare(settings)
     _ = share?.enforce()
-    let own: ClusterNode = try writeConfiguration(settings, isRemoving: false)
+    var setup = try NodeSetup(settings)
+    let own: ClusterNode = setup.own
     let installation = CNIInstaller(settings)
     if NodeNetworkCondition.isMistaken(own, isSelected: installation.isSelected) {
       let server = try KubernetesClient(settings)
       persisting { () throws(KubeError) in try server.withdrawCondition(of: own.name) }
     }
-    // The kubelet shows the message of a failed init container, and keeps trying.
-    if let obstacle: KubeError = weaveNet(beside: installation) {
+    if try settings.replacesWeave() {
+      // `WeaveReplacement` writes the configuration, once it has the router's settings.
+      try setup.claimCredentials()
+    } else if let obstacle: KubeError = weaveNet(beside: installation) {
+      // The kubelet shows the message of a failed init container, and keeps trying.
       let event = PodEvent(warning: "WeaveNetRunning", obstacle.description)
       try? EventPoster(try KubernetesClient(settings), settings)?.post(event)
       throw obstacle
+    } else {
+      try setup.enter()
     }
     try installation.installProgram()
   }
@@ -71,7 +84,9 @@ enum Command {
     let server = try KubernetesClient(settings)
     let removal = NodeUninstaller(settings)
     try removal.check()
-    let own: ClusterNode = try writeConfiguration(settings, isRemoving: true)
+    var setup = try NodeSetup(settings, keepsContainers: false)
+    try setup.prepareRemoval()
+    let own: ClusterNode = setup.own
     let isBesideWeaveNet: Bool = weaveNet(beside: CNIInstaller(settings)) != nil
     try removal.run(startsDaemon: !isBesideWeaveNet || SystemCalls.hasInterface("weft0"))
     // Delete Weft's condition: it blocks scheduling, and the next network plugin may not clear it.
@@ -80,74 +95,13 @@ enum Command {
       if current?.verdict != nil { try server.withdrawCondition(of: own.name) }
       let registry = APIServerRegistry(server: server, namespace: settings.namespace)
       if current?.mark != nil { try registry.setMark(nil, of: own.name) }
+      if current?.hostKey != nil { try registry.setKey(nil, of: own.name) }
     }
     Log.info("Weft is removed from this node")
   }
 
   private static func weaveNet(beside installation: CNIInstaller) -> KubeError? {
     WeaveNetCheck.obstacle(installation, hasBridge: SystemCalls.hasInterface(WeaveNetCheck.bridge))
-  }
-
-  /// Completes weftd's configuration from the cluster state and writes it. Returns this node.
-  private static func writeConfiguration(
-    _ settings: Settings, isRemoving: Bool
-  ) throws(KubeError) -> ClusterNode {
-    var file = try DaemonConfigFile(settings, keepsContainers: !isRemoving)
-    let (server, name) = (try KubernetesClient(settings), try settings.nodeName())
-    // Validate here so that a bad setting fails the init container, where users look for the error.
-    _ = try settings.replacesProxy()
-    let cluster = persisting { () throws(KubeError) in try server.cluster() }
-    let nodes = persisting { () throws(KubeError) in try server.nodes() }
-    guard let own = nodes[name] else { throw KubeError(missingNode: name) }
-    if !isRemoving, weaveNet(beside: CNIInstaller(settings)) == nil {
-      try ClusterCredentials().bind(to: cluster.identity, as: cluster.peer(of: name).name)
-      let chooser: RangeChooser = persisting { () throws(KubeError) in try .init(asking: server) }
-      let range: IPv4Prefix = try enterNetwork(settings, server, chooser)
-      file.takeRange(range, excluding: chooser.exclusions(from: range))
-    } else {
-      file.takeRange(own.mark?.range ?? RangeChooser.defaultRange, excluding: [])
-    }
-    file.place(
-      own, among: nodes, of: cluster, interface: own.address.flatMap(SystemCalls.interface))
-    var secrets: String = settings.secretDirectory
-    let hasCredentials: Bool =
-      FileManager.default.fileExists(atPath: "\(secrets)/token")
-      || FileManager.default.fileExists(atPath: "\(Settings.keysDirectory)/membership")
-    let usesKeys: Bool =
-      try settings.word("WEFT_USE_KEYS", of: ["true", "false"]) == "true" || hasCredentials
-    let hasLostSecret: Bool = ClosedMeshRecord.read() != nil && !Files.exists("\(secrets)/password")
-    if usesKeys || hasLostSecret, !hasCredentials, isRemoving {
-      // Removal needs weftd, which cannot start without a secret. A random password admits no peer.
-      secrets = URL(filePath: settings.daemonFile).deletingLastPathComponent().path
-      try SystemCalls.replace("\(secrets)/password", with: Data("\(UUID())".utf8), mode: 0o600)
-    } else if usesKeys {
-      file.takeToken(at: "\(secrets)/token")
-    }
-    let hasPassword = file.takePasswords(in: secrets) { FileManager.default.fileExists(atPath: $0) }
-    try SystemCalls.replace(settings.daemonFile, with: Data(file.text.utf8), mode: 0o644)
-    Log.info(
-      "wrote \(settings.daemonFile): peer \(cluster.peer(of: name).name), \(nodes.count) nodes,"
-        + (usesKeys || hasPassword ? " encrypted" : " not encrypted"))
-    return own
-  }
-
-  /// Marks this Node, and returns the cluster's range.
-  private static func enterNetwork(
-    _ settings: Settings, _ server: KubernetesClient, _ chooser: RangeChooser
-  ) throws(KubeError) -> IPv4Prefix {
-    let entry = NetworkEntry(
-      node: try settings.nodeName(), wantedRange: try settings.range(),
-      votes: try !settings.otherPeers().isEmpty, chooser: chooser)
-    let registry = APIServerRegistry(server: server, namespace: settings.namespace)
-    while true {
-      switch persisting({ () throws(KubeError) in try entry.run(in: registry) }) {
-      case .entered(let range):
-        Log.info("the cluster's range is \(range)")
-        return range
-      case .refused(let error): throw error
-      case .overtaken: SystemCalls.sleep(.milliseconds(100))
-      }
-    }
   }
 
   private static func track(_ settings: Settings) throws(KubeError) {
@@ -161,6 +115,9 @@ enum Command {
     var reconciler = NodeReconciler(options, cluster, server, client, installation)
     var sender = ClusterStateSender { .now }
     var health = try NodeHealthReporter(server, settings)
+    var keys = try KeyReconciler(settings, cluster, server)
+    // Until the move is final, this pod only gives weftd the members, policies and Services.
+    var awaitsMove: Bool = try settings.replacesWeave()
     var turn = NodeLeaderLock(socket: settings.socket)
     SystemCalls.delayEndOnSignals()
     while !SystemCalls.isEnding {
@@ -171,11 +128,18 @@ enum Command {
         to: &mirror, daemon: daemon.map(AnyHashable.init), client)
       // Encoding the full state takes many times the cache's memory.
       if sender.hasDelivered, !hadDelivered { SystemCalls.trimMemory() }
-      installation.runIfDue(to: sender, hasAddress: reconciler.isExposed, at: .now)
-      if hasTurn, let nodes = mirror.nodes { reconciler.runIfDue(to: nodes, at: .now) }
-      health.runIfDue(
-        installation, failures: reconciler.problems, pods: Array(mirror.ownPods.values), at: .now)
-      mirror.problems = health.ownProblems
+      awaitsMove = awaitsMove && weaveNet(beside: installation) != nil
+      if let nodes = mirror.nodes {
+        keys.runIfDue(to: nodes, speaksForNode: hasTurn && !awaitsMove, at: .now)
+      }
+      if !awaitsMove {
+        installation.runIfDue(to: sender, hasAddress: reconciler.isExposed, at: .now)
+        if hasTurn, let nodes = mirror.nodes { reconciler.runIfDue(to: nodes, at: .now) }
+        health.runIfDue(
+          installation, warnings: reconciler.warnings + keys.warnings,
+          pods: Array(mirror.ownPods.values), at: .now)
+        mirror.problems = health.ownProblems
+      }
       if let path = readyFile, hasTurn ? sender.hasDelivered : mirror.isListed {
         try SystemCalls.replace(path, with: Data(), mode: 0o644)
         readyFile = nil
@@ -201,17 +165,6 @@ enum Command {
     do { report = try client.call(API.allocation) } catch { throw KubeError("\(error)") }
     guard report.phase == .ready else {
       throw KubeError("cannot allocate addresses (\(report.phase)): see `weft status ipam`")
-    }
-  }
-
-  /// Retries until success. On a new node the API server is unreachable until kube-proxy starts.
-  private static func persisting<Value>(_ body: () throws(KubeError) -> Value) -> Value {
-    var backoff = Backoff()
-    while true {
-      do { return try body() } catch {
-        Log.warning("\(error)")
-        SystemCalls.sleep(backoff.next(after: error))
-      }
     }
   }
 }

@@ -88,11 +88,29 @@ struct DaemonConfigFile {
   mutating func takeToken(at path: String) {
     set("mesh", "token_file", text: path)
     set("mesh", "keys_directory", text: Settings.keysDirectory)
-    // Pods use the whole range, whichever default subnet the token has.
-    if let range = sections["ipam"]?["range"] { keepFirst("ipam", "default_subnet", range) }
+  }
+
+  /// References the node's own key, and the list of the Nodes' keys.
+  mutating func takeNodeKeys(_ files: MemberFiles) {
+    set("mesh", "key_file", text: MemberFiles.keyPath)
+    set("mesh", "members_file", text: files.listPath)
+  }
+
+  /// Lets a node that has been encrypted start an open mesh.
+  mutating func acceptOpenPeers() { keepFirst("mesh", "accept_open_peers", "true") }
+
+  /// Adds the settings in which all hosts of a mixed mesh must agree.
+  mutating func take(_ inherited: WeaveInheritance) {
+    set("overlay", "mtu", number: inherited.mtu)
+    set("mesh", "trusted_subnets", list: inherited.trustedSubnets.map(TOMLString.quoted))
   }
 
   var text: String {
+    var sections: [String: [String: String]] = sections
+    // Pods use the whole range, whichever default subnet the token has.
+    if sections["mesh"]?["token_file"] != nil, let range: String = sections["ipam"]?["range"] {
+      sections["ipam"]?["default_subnet"] = range
+    }
     var text = "# Written by weft-kube at each start of the pod.\n"
     for (section, values) in sections.sorted(by: { $0.key < $1.key }) {
       if !section.isEmpty { text += "\n[\(section)]\n" }

@@ -74,5 +74,8 @@ struct DeletedNodeTracker {
   }
 
   /// Stops tracking a peer after its takeover.
-  mutating func settle(_ peer: PeerReference) { missing[peer] = nil }
+  mutating func settle(_ peer: PeerReference) {
+    missing[peer] = nil
+    routers?.forget(peer)
+  }
 }

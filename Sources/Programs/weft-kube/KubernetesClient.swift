@@ -116,6 +116,24 @@ struct KubernetesClient {
     }
   }
 
+  /// Sets labels and annotations of a Node, or deletes those that are nil.
+  func patch(
+    node: String, labels: [String: String?] = [:], annotations: [String: String?] = [:]
+  ) throws(KubeError) {
+    // The right to patch the status includes the metadata, but not the Node's spec.
+    try patch(
+      "/api/v1/nodes/\(FormParameters.encoded(node))/status",
+      ["metadata": ["labels": labels, "annotations": annotations].filter { !$1.isEmpty }])
+  }
+
+  /// Sends a strategic merge patch.
+  func patch(_ path: String, _ body: some Encodable) throws(KubeError) {
+    guard let json: Data = try? JSONEncoder().encode(body) else {
+      throw KubeError("cannot encode a change of \(path): report this as a bug")
+    }
+    _ = try send(Request(path: path, patch: String(decoding: json, as: UTF8.self)))
+  }
+
   /// Creates an object, given as JSON, in a collection.
   func create(_ object: String, in collection: String) throws(KubeError) {
     _ = try send(Request(path: collection, post: object, seconds: 10))

@@ -2,10 +2,10 @@
 
 import Inet
 
-/// Settles the range in the record and marks a Node, before the node's weftd starts.
+/// Settles the range and the encryption in the record and marks a Node, before the node's weftd starts.
 struct NetworkEntry {
   enum Outcome: Equatable {
-    case entered(range: IPv4Prefix)
+    case entered(range: IPv4Prefix, keys: EncryptionChoice.Mode)
     /// Another node has written the record meanwhile; try again.
     case overtaken
     /// Only other settings can help.
@@ -18,6 +18,7 @@ struct NetworkEntry {
   /// Whether the mesh has peers that are not nodes (`WEFT_PEERS`), and therefore votes.
   let votes: Bool
   let chooser: RangeChooser
+  var choice = EncryptionChoice()
 
   func run(in registry: some NetworkRegistry) throws(KubeError) -> Outcome {
     let stored: VersionedRecord = try registry.record()
@@ -40,11 +41,22 @@ struct NetworkEntry {
     // Without a marked Node, the ring is lost.
     if record.range != range || hasOtherRouters || !isInUse { record.isDivided = isInUse }
     if record.range != range { record.move(to: range) }
+    let isNew: Bool = marked.isEmpty && !nodes.values.contains(where: \.hasUnmarkedRouter)
+    record.encryption = choice.encryption(
+      after: stored.record?.encryption ?? (isNew ? nil : .off), among: nodes.values,
+      hasOtherPeers: votes)
+    let keys: EncryptionChoice.Mode = choice.mode(under: record.encryption, among: nodes.values)
+    if votes, record.encryption != .off {
+      return .refused(
+        KubeError(
+          "the hosts in WEFT_PEERS are not Nodes, and so cannot publish keys: create a Secret "
+            + "with a token or a password, or set WEFT_ENCRYPTION=false"))
+    }
     if record != stored.record, try !registry.replace(stored, by: record) { return .overtaken }
     if own.mark?.range != range {
       try registry.setMark(NetworkMark(range: range, hasRing: own.hasUnmarkedRouter), of: node)
     }
-    return .entered(range: range)
+    return .entered(range: range, keys: keys)
   }
 
   /// Returns the range that most of the other joined nodes have. It outweighs the record, which one

@@ -4,12 +4,21 @@ import Inet
 
 /// The cluster's network, as the ConfigMap `weft-network` records it. The keys are persisted.
 struct NetworkRecord: Equatable {
+  /// Whether the cluster uses the keys of its Nodes.
+  enum Encryption: String {
+    case off
+    /// Hosts without a key are still accepted.
+    case starting
+    case on
+  }
+
   static let name: String = "weft-network"
   private static let formerRangeCountMax: Int = 8
 
   private(set) var range: IPv4Prefix
   /// False only if no node can have a ring of `range`.
   var isDivided: Bool
+  var encryption: Encryption = .off
   /// The ranges before changes of `WEFT_RANGE`, oldest first.
   private(set) var formerRanges: [IPv4Prefix] = []
   /// Raised by each write. Two writes that changed nothing would both succeed.
@@ -31,6 +40,7 @@ struct NetworkRecord: Equatable {
     self.init(range: range, isDivided: data["divided"] != "false")
     let former: [Substring] = data["former-ranges"]?.split(separator: ",") ?? []
     formerRanges = former.compactMap { IPv4Prefix(String($0)) }
+    encryption = data["encryption"].map { Encryption(rawValue: $0) ?? .on } ?? .off
     generation = data["generation"].flatMap { UInt32($0) } ?? 0
   }
 
@@ -38,6 +48,7 @@ struct NetworkRecord: Equatable {
     [
       "range": "\(range)", "divided": "\(isDivided)", "generation": "\(generation)",
       "former-ranges": formerRanges.map(\.description).joined(separator: ","),
+      "encryption": encryption.rawValue,
     ]
   }
 

@@ -39,7 +39,7 @@ extension NetworkRegistry {
 struct APIServerRegistry: NetworkRegistry {
   /// The pods of a removal run no router.
   private static let routerLabels: [String] = [
-    "app.kubernetes.io/name=weft,app.kubernetes.io/component!=removal", "name=weave-net",
+    "app.kubernetes.io/name=weft,app.kubernetes.io/component!=removal", WeaveDaemonSet.podLabel,
   ]
 
   let server: KubernetesClient
@@ -70,7 +70,8 @@ struct APIServerRegistry: NetworkRegistry {
 
   func write(_ record: NetworkRecord, ifAt version: String) throws(KubeError) -> Bool {
     do {
-      try patch(recordPath, ["metadata": ["resourceVersion": version], "data": record.data])
+      try server.patch(
+        recordPath, ["metadata": ["resourceVersion": version], "data": record.data])
       return true
     } catch {
       guard error.status == 409 else { throw error }
@@ -81,11 +82,12 @@ struct APIServerRegistry: NetworkRegistry {
   func nodes() throws(KubeError) -> [String: ClusterNode] { try server.nodes() }
 
   func setMark(_ mark: NetworkMark?, of node: String) throws(KubeError) {
-    let annotations: [String: String?] = [NetworkMark.key: mark?.description]
-    // The right to patch the status includes annotations, but not the Node's spec.
-    try patch(
-      "/api/v1/nodes/\(FormParameters.encoded(node))/status",
-      ["metadata": ["annotations": annotations]])
+    try server.patch(node: node, annotations: [NetworkMark.key: mark?.description])
+  }
+
+  /// Publishes a Node's key, or deletes it if nil.
+  func setKey(_ key: NodeKey?, of node: String) throws(KubeError) {
+    try server.patch(node: node, annotations: [NodeKey.annotation: key?.description])
   }
 
   func nodesWithRouter() throws(KubeError) -> Set<String> {
@@ -97,13 +99,5 @@ struct APIServerRegistry: NetworkRegistry {
         pods.values.filter { $0.status?.phase == "Running" }.compactMap(\.spec.nodeName))
     }
     return names
-  }
-
-  private func patch(_ path: String, _ body: some Encodable) throws(KubeError) {
-    guard let json: Data = try? JSONEncoder().encode(body) else {
-      throw KubeError("cannot encode a change of \(path): report this as a bug")
-    }
-    _ = try server.send(
-      KubernetesClient.Request(path: path, patch: String(decoding: json, as: UTF8.self)))
   }
 }

@@ -31,9 +31,9 @@ struct NodeHealthReporter {
     share = try CPUShare(settings)
   }
 
-  /// `failures` are the errors of `NodeReconciler`, and `pods` the UIDs of this node's Weft pods.
+  /// `warnings` are those of the reconcilers, and `pods` the UIDs of this node's Weft pods.
   mutating func runIfDue(
-    _ installation: CNIInstaller, failures: Set<String>, pods: [String],
+    _ installation: CNIInstaller, warnings: @autoclosure () -> [PodEvent], pods: [String],
     at now: ContinuousClock.Instant
   ) {
     guard now >= nextRound ?? now else { return }
@@ -44,9 +44,8 @@ struct NodeHealthReporter {
     ownProblems = found
     guard let poster, now >= nextPost ?? now else { return }
     let status: StatusReport? = try? daemon.call(API.status)
-    var warnings: [PodEvent] = status.map(PodEvent.warnings) ?? []
-    warnings += found.map { PodEvent($0) }
-    warnings += failures.map { PodEvent(warning: "NodeSetupFailed", $0) }
+    let warnings: [PodEvent] =
+      (status.map(PodEvent.warnings) ?? []) + found.map { PodEvent($0) } + warnings()
     do {
       try schedule.advance(to: warnings, isComplete: status != nil, at: now, post: poster.post)
       if warnings.isEmpty { nextPost = now + Self.quietPeriod }

@@ -50,7 +50,7 @@ struct NodeReconciler {
   /// Whether the running weftd has given this node an overlay address.
   private(set) var isExposed: Bool = false
   /// The last round's errors, kept to avoid logging them repeatedly.
-  private(set) var problems: Set<String> = []
+  private var problems: Set<String> = []
 
   init(
     _ options: Options, _ cluster: NodePeerMapping, _ server: KubernetesClient,
@@ -70,6 +70,8 @@ struct NodeReconciler {
 
   /// Whether Weft has been the network of this node's new pods.
   var hasServed: Bool { condition.hasServed || installation.isSelected }
+
+  var warnings: [PodEvent] { problems.map { PodEvent(warning: "NodeSetupFailed", $0) } }
 
   /// Runs a reconciliation round if one is due.
   mutating func runIfDue(to nodes: [String: ClusterNode], at now: ContinuousClock.Instant) {

@@ -8,13 +8,19 @@ struct PodEvent: Hashable {
   /// The cause in UpperCamelCase, such as `UnderlayDown`.
   let reason: String
   let message: String
-  /// False for the notice that a cause is gone.
+  /// False for progress, and for the notice that a cause is gone.
   let isWarning: Bool
 
   init(warning reason: String, _ message: String) {
     self.reason = reason
     self.message = message
     isWarning = true
+  }
+
+  init(progress reason: String, _ message: String) {
+    self.reason = reason
+    self.message = message
+    isWarning = false
   }
 
   init(_ problem: Problem) {

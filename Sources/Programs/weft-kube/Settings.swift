@@ -73,6 +73,16 @@ struct Settings {
     try list("WEFT_PEERS", of: "hosts like 192.0.2.1") { PeerTarget($0) == nil ? nil : $0 }
   }
 
+  /// Returns `WEFT_ENCRYPTION`; nil for `auto`.
+  func encryption() throws(KubeError) -> Bool? {
+    try word("WEFT_ENCRYPTION", of: ["auto", "true", "false"]).flatMap { Bool($0) }
+  }
+
+  /// Whether Weft is to take Weave Net's place.
+  func replacesWeave() throws(KubeError) -> Bool {
+    try word("WEFT_FROM_WEAVE", of: ["true", "false"]) == "true"
+  }
+
   /// Returns `WEFT_RANGE`, if set.
   func range() throws(KubeError) -> IPv4Prefix? {
     try value("WEFT_RANGE", "a network like 10.32.0.0/12") {

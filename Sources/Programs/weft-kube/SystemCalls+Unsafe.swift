@@ -15,6 +15,7 @@ import Synchronization
 /// after the process starts.
 enum SystemCalls {
   private static let isStopRequested: Atomic<Bool> = Atomic(false)
+  private static let cleanupSeconds: Atomic<UInt32> = Atomic(0)
 
   /// Whether SIGTERM or SIGINT was received since `delayEndOnSignals`.
   static var isEnding: Bool { isStopRequested.load(ordering: .relaxed) }
@@ -25,15 +26,16 @@ enum SystemCalls {
     signal(SIGPIPE, SIG_IGN)
   }
 
-  /// Makes SIGTERM and SIGINT set `isEnding` and allow 5 s for cleanup.
-  static func delayEndOnSignals() {
+  /// Makes SIGTERM and SIGINT set `isEnding` and allow some seconds for cleanup.
+  static func delayEndOnSignals(bySeconds seconds: UInt32 = 5) {
     // Force the lazy initialisation, which is not safe in a signal handler.
+    cleanupSeconds.store(seconds, ordering: .relaxed)
     isStopRequested.store(false, ordering: .relaxed)
     signal(SIGALRM) { _ in _exit(128 + SIGTERM) }
     for number in [SIGTERM, SIGINT] {
       signal(number) { _ in
         SystemCalls.isStopRequested.store(true, ordering: .relaxed)
-        alarm(5)
+        alarm(SystemCalls.cleanupSeconds.load(ordering: .relaxed))
       }
     }
   }
@@ -94,11 +96,24 @@ enum SystemCalls {
     return (isSuccess, String(decoding: output, as: UTF8.self))
   }
 
-  /// Sends SIGTERM to a child and waits. Returns whether it exited with status 0.
-  static func end(_ process: pid_t) -> Bool {
+  /// Sends a signal to a child and waits. Returns whether it exited with status 0.
+  static func end(_ process: pid_t, signal: Int32 = SIGTERM) -> Bool {
     var status: Int32 = 0
-    kill(process, SIGTERM)
+    kill(process, signal)
     return unsafe waitpid(process, &status, 0) == process && status == 0
+  }
+
+  /// Returns a child's exit code as a shell gives it; nil while the child runs.
+  static func exitCode(of process: pid_t) -> Int32? {
+    var status: Int32 = 0
+    guard unsafe waitpid(process, &status, WNOHANG) == process else { return nil }
+    return status & 0x7F == 0 ? status >> 8 & 0xFF : 128 + status & 0x7F
+  }
+
+  /// Replaces this process with a program from `PATH`.
+  static func execute(_ words: [String]) throws(KubeError) -> Never {
+    unsafe execvp(words[0], words.map { unsafe strdup($0) } + [nil])
+    throw KubeError("\(words[0]) cannot be started: \(Errno())")
   }
 
   /// Opens a lock file for the life of the process; nil on failure.
@@ -110,6 +125,8 @@ enum SystemCalls {
   static func lock(_ file: Int32, isShared: Bool = false) -> Bool {
     flock(file, (isShared ? LOCK_SH : LOCK_EX) | LOCK_NB) == 0 || errno != EWOULDBLOCK
   }
+
+  static func unlock(_ file: Int32) { flock(file, LOCK_UN) }
 
   /// Returns free heap memory to the kernel.
   static func trimMemory() { ccurl_trim_memory() }

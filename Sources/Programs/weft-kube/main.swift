@@ -10,7 +10,13 @@
 // The API server records the network (`NetworkRecord`, `NetworkMark`). `NetworkEntry` settles the
 // range before weftd starts, and `NetworkFounder` decides which node divides it.
 //
-// Before weftd starts, `DaemonConfigFile` and `CNIInstaller` prepare the host, unless
+// The Nodes also list the members (`NodeKey`). `EncryptionChoice` decides whether their keys are
+// used, and `KeyReconciler` passes them to weftd.
+//
+// To replace Weave Net, `WeaveDaemonSet` ties its routers to a label. On each node,
+// `WeaveReplacement` waits for its turn, and `NodeMove` takes the pods over.
+//
+// Before weftd starts, `NodeSetup` and `CNIInstaller` prepare the host, unless
 // `WeaveNetCheck` objects. `NodeReconciler` then maintains weftd's peers, reclaims addresses
 // (`DeletedNodeTracker`) and updates node conditions (`NodeNetworkCondition`). `ClusterStateSender`
 // sends `ClusterCache` changes to weftd while holding the `NodeLeaderLock`. `NodeUninstaller`

@@ -37,7 +37,9 @@ add_machine() {
     mkdir -p etc/cni/net.d etc/containers opt/cni/bin
     cp "$0"/{bridge,host-local,loopback,portmap} opt/cni/bin
     echo "nameserver 127.0.0.1" >etc/resolv.conf' "$plugins"
-  for hierarchy in $(findmnt -rn -t cgroup,cgroup2 -o TARGET); do mkdir "$hierarchy/$group-$1"; done
+  for hierarchy in $(findmnt -rn -t cgroup,cgroup2 -o TARGET); do
+    mkdir -p "$hierarchy/$group-$1"
+  done
 }
 
 # Makes both machines, and the image box:1 of busybox.

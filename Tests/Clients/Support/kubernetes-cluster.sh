@@ -58,6 +58,10 @@ clusters:
   - name: it
     cluster: {server: "https://${address[a]}:6443", certificate-authority: server.crt}
 END
+  start_stored_cluster
+}
+
+start_stored_cluster() {
   start a etcd --data-dir /var/lib/etcd --unsafe-no-fsync \
     --listen-peer-urls http://127.0.0.1:2380 \
     --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379
@@ -65,8 +69,12 @@ END
 }
 
 start_control_plane() {
-  local options=(--kubeconfig "$scratch/admin" --leader-elect=false --secure-port 0)
   begin_api_server
+  start_controllers
+}
+
+start_controllers() {
+  local options=(--kubeconfig "$scratch/admin" --leader-elect=false --secure-port 0)
   start a kube-controller-manager "${options[@]}" --root-ca-file "$scratch/server.crt" \
     --service-account-private-key-file "$scratch/server.key" --flex-volume-plugin-dir /run/volumes
   start a kube-scheduler "${options[@]}"
@@ -83,7 +91,7 @@ pretend_kernel_settings() {
   done
 }
 
-start_node() {
+start_kubelet() {
   local options=(--container-runtime-endpoint unix:///run/containerd/containerd.sock)
   # Until 1.24 it would look for Docker.
   if [[ $(on "$1" kubelet --version) =~ v1\.2[0-3]\. ]]; then
@@ -108,6 +116,14 @@ volumePluginDir: /run/volumes
 END
   start "$1" kubelet --config "$scratch/$1/kubelet.yaml" --kubeconfig "$scratch/admin" \
     --node-ip "${address[$1]}$(also "${ipv6[$1]-}")" "${options[@]}"
+}
+
+start_node() {
+  start_kubelet "$1"
+  start_proxy "$1"
+}
+
+start_proxy() {
   within 120 kube get node "$1"
   start "$1" kube-proxy --kubeconfig "$scratch/admin" --proxy-mode "$proxy_mode" \
     --cluster-cidr "10.32.0.0/12$(also fd00:77::a20:0/108)" --conntrack-max-per-core 0

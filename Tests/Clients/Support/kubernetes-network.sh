@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck shell=bash disable=SC2034,SC2154
 #
-# What `kubernetes-record` and `kubernetes-reset` share: a third machine, a firewall, and what the
-# API server records of the network.
+# For clusters of three machines: a firewall, and what the API server records of the network.
 
 address[c]=192.0.2.3
 
@@ -32,4 +31,38 @@ marks() { kube get nodes -o json | jq -r '.items[].metadata.annotations["weft.ne
 node_addresses() {
   local node
   for node; do on "$node" ip -j -4 address show weft0 | jq -r '.[].addr_info[].local'; done
+}
+
+recorded_encryption() { system get configmap weft-network -o 'jsonpath={.data.encryption}'; }
+
+# key_states: the last word of each Node's key.
+key_states() {
+  kube get nodes -o json |
+    jq -r '[.items[].metadata.annotations["weft.key"] // "none" | split(" ")[-1]] | join(" ")'
+}
+
+# begin_lan NODE...: machines for kubelets on a switch, and the images.
+begin_lan() {
+  local node
+  begin_machines findmnt
+  trap 'echo "$title: FAIL: in ${FUNCNAME[*]:-main}, lines $LINENO ${BASH_LINENO[*]}" >&2' ERR
+  make_machine switch
+  on switch ip link add wire up type bridge
+  on switch sysctl -qe net.bridge.bridge-nf-call-iptables=0
+  for node; do
+    add_machine "$node"
+    connect_to_lan "$node" "${address[$node]##*.}"
+  done
+  make_box_image
+  make_weft_image
+}
+
+# end_flows_within MILLISECONDS: no flow has broken, or paused for longer.
+end_flows_within() {
+  local name names=("${!flow[@]}") milliseconds
+  end_flows '^$'
+  for name in "${names[@]}"; do
+    read -r _ _ milliseconds <"$scratch/$name.result"
+    ((milliseconds <= $1)) || fail "$name has paused for more than $1 ms"
+  done
 }

@@ -11,6 +11,12 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- if .Values.useKeys }}
 {{- $_ := set $all "WEFT_USE_KEYS" true }}
 {{- end }}
+{{- if has (toString .Values.encryption) (list "true" "false") }}
+{{- $_ := set $all "WEFT_ENCRYPTION" .Values.encryption }}
+{{- end }}
+{{- with .Values.trustedSubnets }}
+{{- $_ := set $all "WEFT_TRUSTED_SUBNETS" (join "," .) }}
+{{- end }}
 {{- if .Values.ipv6Prefix }}
 {{- $_ := set $all "WEFT_IPV6_PREFIX" .Values.ipv6Prefix }}
 {{- end }}
@@ -38,6 +44,9 @@ env:
   - {name: WEFT_POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
   - {name: WEFT_POD_UID, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
   - {name: WEFT_CPU_SHARE, value: "{{ int .Values.cpuShare }}"}
+  {{- if .Values.fromWeave }}
+  - {name: WEFT_FROM_WEAVE, value: "true"}
+  {{- end }}
   # The probes ask there.
   - {name: WEFT_METRICS_ADDRESS, value: "{{ .Values.metrics.address }}:{{ .Values.metrics.port }}"}
 {{- end }}
@@ -59,4 +68,20 @@ startupProbe:
   periodSeconds: 2
   timeoutSeconds: 5
   failureThreshold: 1000000
+{{- end }}
+
+{{- define "weft.placement" -}}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+affinity:
+  nodeAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      nodeSelectorTerms:
+        - matchExpressions: [{key: kubernetes.io/arch, operator: In, values: [amd64, arm64]}]
+tolerations: {{ toJson .Values.tolerations }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
 {{- end }}

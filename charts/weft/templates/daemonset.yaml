@@ -57,19 +57,7 @@ spec:
       hostPID: true
       # A Service's variables could have the names of settings.
       enableServiceLinks: false
-      nodeSelector: {{ toJson .Values.nodeSelector }}
-      affinity:
-        nodeAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            nodeSelectorTerms:
-              - matchExpressions: [{key: kubernetes.io/arch, operator: In, values: [amd64, arm64]}]
-      tolerations: {{ toJson .Values.tolerations }}
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - name: {{ quote . }}
-        {{- end }}
-      {{- end }}
+      {{- include "weft.placement" . | nindent 6 }}
       {{- if .Values.remove }}
       initContainers:
         - name: remove
@@ -121,8 +109,13 @@ spec:
         # The Service weft-metrics names its port: here that would keep a second pod off the node.
         - name: weftd
           {{- include "weft.image" . | nindent 10 }}
+          {{- if .Values.fromWeave }}
+          command: [weft-kube, replace-weave]
+          {{- include "weft.environment" . | nindent 10 }}
+          {{- else }}
           command: [weftd, --config, /etc/weft/weft.toml, --rolling]
           env:
+          {{- end }}
             - {name: WEFT_READY_FILE, value: /run/probes/weftd}
           securityContext: {privileged: true}
           resources: {{ toJson .Values.resources.weftd }}
@@ -136,7 +129,14 @@ spec:
             timeoutSeconds: 10
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
+            {{- if .Values.fromWeave }}
+            - {name: config, mountPath: /etc/weft}
+            - {name: cni-programs, mountPath: /host/cni/bin, readOnly: true}
+            - {name: cni-lists, mountPath: /host/cni/net.d}
+            - {name: cni-cache, mountPath: /host/cni/cache, readOnly: true}
+            {{- else }}
             - {name: config, mountPath: /etc/weft, readOnly: true}
+            {{- end }}
             - {name: secret, mountPath: /etc/weft-secret, readOnly: true}
             - {name: socket, mountPath: /run/weft}
             - {name: store, mountPath: /var/lib/weft}
@@ -156,6 +156,7 @@ spec:
             timeoutSeconds: 5
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
+            - {name: config, mountPath: /etc/weft}
             - {name: socket, mountPath: /run/weft}
             - {name: cni-programs, mountPath: /host/cni/bin, readOnly: true}
             - {name: cni-lists, mountPath: /host/cni/net.d}
@@ -176,6 +177,9 @@ spec:
         - {name: namespaces, hostPath: {path: /run/netns, type: DirectoryOrCreate}}
         - {name: cni-programs, hostPath: {path: {{ .Values.cni.binDir }}, type: DirectoryOrCreate}}
         - {name: cni-lists, hostPath: {path: {{ .Values.cni.confDir }}, type: DirectoryOrCreate}}
+        {{- if .Values.fromWeave }}
+        - {name: cni-cache, hostPath: {path: /var/lib/cni, type: DirectoryOrCreate}}
+        {{- end }}
         {{- if .Values.cpuShare }}
         - {name: cgroups, hostPath: {path: /sys/fs/cgroup, type: Directory}}
         {{- end }}

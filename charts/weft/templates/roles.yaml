@@ -8,7 +8,7 @@ metadata: {name: weft}
 rules:
   # Whom to dial, and who is gone.
   - {apiGroups: [""], resources: [nodes], verbs: [list, watch]}
-  # The condition NetworkUnavailable, and the annotation weft.network.
+  # The condition NetworkUnavailable, and Weft's annotations and label.
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
   # Its UID tells this cluster from others in the same mesh.
   - {apiGroups: [""], resources: [namespaces], resourceNames: [kube-system], verbs: [get]}

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Components
+internal import Config
 package import HostAPI
 internal import HostNetwork
 internal import Inet
+internal import Replication
 internal import Logging
 
 extension ControlPlane {

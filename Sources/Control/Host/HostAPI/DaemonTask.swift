@@ -53,7 +53,13 @@ package enum DaemonTasks {
   /// Takes the path of a host's file `membership`. The output is nil if that is damaged.
   package static let certifiedName = DaemonTask<String, PeerName?>(
     name: "certified-name", failure: "cannot read the certificate:")
+  /// Takes the path of a `mesh.key_file`, creates the file if necessary, and returns the public key.
+  package static let publicKey = DaemonTask<String, [UInt8]>(
+    name: "public-key", failure: "cannot make a key:")
 
+  /// Describes the containers of a Weave Net that may be running.
+  package static let previewWeave = DaemonTask<Empty, WeaveMigrationState>(
+    name: "preview-weave", failure: "cannot examine Weave Net:")
   /// Inspects a Weave Net host and completes the state.
   package static let surveyWeave = DaemonTask<WeaveMigrationState, WeaveMigrationState>(
     name: "survey-weave", failure: "cannot migrate from Weave Net (--no-weave skips the migration):"
@@ -62,6 +68,9 @@ package enum DaemonTasks {
   package static let takeOverWeave = DaemonTask<WeaveJournal, Empty>(
     name: "take-over-weave",
     failure: "cannot migrate from Weave Net (--no-weave skips the migration):")
+  /// Deletes Weave Net's bridge, after which there is no rollback.
+  package static let removeWeaveBridge = DaemonTask<Empty, Empty>(
+    name: "remove-weave-bridge", failure: "cannot remove the bridge of Weave Net:")
   /// Rolls back a complete or partial migration.
   package static let giveBackToWeave = DaemonTask<WeaveJournal, Empty>(
     name: "give-back-to-weave",

@@ -56,6 +56,8 @@ package struct WeaveMigrationState: Codable, Sendable, Equatable {
   package var strays: [String] = []
   /// Leftover tunnel devices that hold UDP ports.
   package var tunnels: [String] = []
+  /// True on a Kubernetes node, whose containers are pods and whose ring comes from the peers.
+  package var isNode: Bool?
 
   package init() {}
 }

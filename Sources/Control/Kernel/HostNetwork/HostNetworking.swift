@@ -121,6 +121,8 @@ package protocol HostNetworking: Sendable {
   func runningConnections(
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> [ExistingConnection]
+  /// Returns the targets of the connections that the host translates with DNAT alone.
+  func redirections() throws(HostNetworkError) -> [ConnectionKey: SocketAddress]
   /// Returns the interface's role in the container's default routing.
   func routes(of interface: ContainerInterface) throws(HostNetworkError) -> DefaultRouteRole
   /// Adds or repairs the routing that `ReplyRoutes` needs, for the interfaces of one container.
@@ -490,6 +492,10 @@ package final class KernelHost: HostNetworking {
   package func runningConnections(
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> [ExistingConnection] { try interface.runningConnections() }
+
+  package func redirections() throws(HostNetworkError) -> [ConnectionKey: SocketAddress] {
+    try ConntrackFlow.redirections()
+  }
 
   package func routes(
     of interface: ContainerInterface

@@ -17,6 +17,8 @@ package struct KubernetesState: Codable, Equatable, Sendable {
     package var isLeaving: Bool
     /// What weft-kube has found wrong on the node; nil if nothing is.
     package var problems: [Problem]?
+    /// The MAC addresses of the pods that Weave Net still serves, by IPv4 address; nil if none.
+    package var weavePods: [String: MACAddress]?
 
     package init(zone: String? = nil, addresses: [IPv4Address] = [], isLeaving: Bool = false) {
       self.zone = zone
@@ -26,6 +28,7 @@ package struct KubernetesState: Codable, Equatable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
       case zone, addresses, problems
+      case weavePods = "weave_pods"
       case ipv6Addresses = "ipv6_addresses"
       case isLeaving = "leaving"
     }

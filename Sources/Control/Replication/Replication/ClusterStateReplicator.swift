@@ -82,6 +82,7 @@ package final class ClusterStateReplicator: Component {
     grants = GrantKeeper(range: options.allocation?.settings.range)
     kubernetes = KubernetesMirror(saved: saved, dependencies.logger)
     base.prefix = options.ipv6Prefix
+    base.allocationRange = options.allocation?.settings.range
     base.own.health = documents.hostRecords[name]?.health ?? [:]
     if keepsSource { base.own.forwardsTo = documents.hostRecords[name]?.forwardsTo ?? [] }
     (base.suffix, base.own.revision) = (suffix, PeerRevisions.current)

@@ -113,6 +113,8 @@ package struct ClusterView: Equatable {
   package var prefix: ContainerIPv6Prefix?
   /// The DNS domain suffix, such as `.weave.local`.
   package var suffix: String = ""
+  /// `ipam.range`; nil without IPAM.
+  package var allocationRange: IPv4Prefix?
   /// All known hosts, as last passed to `indexContainers`.
   package private(set) var hostEntries: [HostEntry] = []
   package private(set) var containerEntries: ShardedDictionary<IPv4Address, ContainerEntry> =

@@ -82,3 +82,21 @@ extension WeaveDatabase {
       + held.filter { range.contains($0.0.address) }.map { .held($0, holder: $1) }
   }
 }
+
+extension ControlPlane.SavedState {
+  /// Returns the changes that seed a new store with the pods that Weave Net has started.
+  ///
+  /// The pods are blocked until weft-kube has sent the policies.
+  package static func inheritance(
+    pods: [AttachmentReport], exposed: [IPv4Prefix]
+  ) -> [StoreChange] {
+    let leases = AddressLeases([], at: MeshInstant(nanoseconds: 0))
+    var changes: [StoreChange] = exposed.map { .held($0, holder: AddressOwnerReport.host) }
+    for pod in pods {
+      changes += pod.addresses.map { .held($0, holder: leases.holder(of: pod)) }
+      changes.append(
+        StoreChange(.labels, "\(pod.mac)", ContainerIdentity(labels: [:], pod: pod.pod)))
+    }
+    return changes + [SavedCluster.closing(pods.compactMap(\.pod))]
+  }
+}

@@ -22,6 +22,17 @@ extension WeaveMigrationState {
         .unavailable, "Weave Net is running, or UDP port \(port) is in use: run 'weave stop'")
     }
     if let data = try data() { (name, peers, range) = (data.name, data.peers, data.range) }
+    try surveyLinks(of: machine)
+  }
+
+  /// Returns what the kernel shows, while the router may still run.
+  static func preview() throws -> WeaveMigrationState {
+    var state = WeaveMigrationState()
+    try state.surveyLinks(of: SystemInfo())
+    return state
+  }
+
+  private mutating func surveyLinks(of machine: SystemInfo) throws {
     let datapath: InterfaceIndex? = machine.links.first { $0.name == "datapath" }?.index
     tunnels = machine.links.filter { link in
       link.kind == "vxlan" && link.isUp

@@ -84,11 +84,27 @@ struct WeaveHostMigration {
       var options = HostVethPair.Options(queueCount: 1, mtu: mtu)
       options.mac = bridge.mac.flatMap { $0.isStation ? $0 : nil }
       _ = try HostVethPair.create(options)
+      // weftd would assign the pods' gateway only a second after its start.
+      if migrationState.isNode == true, let link = try netlink.link(named: "weft0") {
+        for prefix in migrationState.exposed { try netlink.addAddress(prefix, to: link.index) }
+      }
     }
     changes +=
       try migrationState.data()?.inheritance(containers: pairs, exposed: migrationState.exposed)
       ?? []
+    if migrationState.isNode == true {
+      changes += ControlPlane.SavedState.inheritance(pods: pairs, exposed: migrationState.exposed)
+    }
     try StoreDatabase(path: configuration.storePath).write(changes)
+  }
+
+  /// Deletes the bridge, the router's own veth pairs and its tunnels.
+  static func removeBridge() throws {
+    var netlink = try NetlinkSocket()
+    for name in ["vethwe-bridge", "vxlan-6784", WeaveMigrationState.bridge] {
+      guard let link = try netlink.link(named: name) else { continue }
+      _ = try netlink.deleteLink(link.index)
+    }
   }
 
   private func adopt(
@@ -98,7 +114,7 @@ struct WeaveHostMigration {
     changes.alias = try AttachmentRecord(
       containerInterface: pair.interface, mac: pair.mac, addresses: pair.addresses,
       namespaceInode: try NetworkNamespace(path: pair.netns).identity.inode,
-      namespacePath: pair.netns
+      namespacePath: pair.netns, isIsolated: pair.pod == nil ? nil : true
     ).encoded()
     try netlink.change(link.index, changes)
     try netlink.silence(link)

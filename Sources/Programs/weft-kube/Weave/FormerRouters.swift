@@ -30,7 +30,9 @@ struct FormerRouters {
   ) -> Set<PeerReference> {
     let reachable = Set<PeerReference>(shares.filter(\.isReachable).map(\.owner) + [localPeer])
     var result: Set<PeerReference> = []
-    for router in shares.map(\.owner) where !cluster.owns(router) && !strangers.contains(router) {
+    // weftd would also wait for a router whose addresses another node has taken over.
+    for router in namesakes.union(shares.map(\.owner))
+    where !cluster.owns(router) && !strangers.contains(router) {
       let successor: PeerReference = cluster.peer(of: router.nickname)
       if members.contains(successor) { namesakes.insert(router) }
       guard namesakes.contains(router) else { continue }
@@ -44,4 +46,6 @@ struct FormerRouters {
     }
     return result
   }
+
+  mutating func forget(_ router: PeerReference) { namesakes.remove(router) }
 }

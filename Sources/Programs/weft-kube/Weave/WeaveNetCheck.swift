@@ -12,7 +12,7 @@ enum WeaveNetCheck {
   /// their network from Weft already.
   static func obstacle(_ installation: CNIInstaller, hasBridge: Bool) -> KubeError? {
     // After a reboot, only the conflist shows that Weave Net is about to start.
-    let files: [String] = installation.conflists.filter { $0.contains("weave") }
+    let files: [String] = installation.weaveConflists
     guard hasBridge || !files.isEmpty, !installation.isSelected else { return nil }
     // A mere file must not stop a rollout on a node whose pods depend on Weft.
     guard hasBridge || !installation.hasEverServed else { return nil }
@@ -20,8 +20,7 @@ enum WeaveNetCheck {
       (hasBridge ? ["the bridge \(bridge)"] : []) + files.map { "the CNI configuration \($0)" }
     return KubeError(
       "this node has Weave Net (\(signs.joined(separator: ", "))), which needs the same port and "
-        + "range, so Weft waits. To move the node to Weft, drain it, take it out of the DaemonSet "
-        + "weave-net, delete Weave Net's CNI configuration, and reboot. To stay with Weave Net, "
-        + "delete the DaemonSet weft")
+        + "range, so Weft waits. To move the cluster to Weft, install the chart with "
+        + "--set fromWeave=true. To stay with Weave Net, delete the DaemonSet weft")
   }
 }

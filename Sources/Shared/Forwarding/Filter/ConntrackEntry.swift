@@ -11,7 +11,7 @@ public enum FlowDirection: BitwiseCopyable, Sendable {
 }
 
 /// A connection's 5-tuple in local/remote order, so that both directions have the same key.
-public struct ConnectionKey: BitwiseCopyable, Sendable, Equatable {
+public struct ConnectionKey: BitwiseCopyable, Sendable, Hashable {
   /// The local address in the high half and the remote address in the low half.
   public let addresses: UInt64
   /// From the most significant bit: local port, remote port, protocol and 24 zero bits.
@@ -161,6 +161,8 @@ public struct ExistingConnection: Sendable, Equatable {
   public let isOpenedHere: Bool
   /// The full addresses of an IPv6 connection. The key's addresses are then unused.
   public var ipv6: Addresses?
+  /// Where the host's NAT has directed the connection, if Weft has to go on translating it.
+  public var replica: SocketAddress?
 
   public struct Addresses: Sendable, Equatable {
     public let local: IPv6Address

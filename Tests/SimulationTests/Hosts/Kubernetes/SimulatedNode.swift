@@ -177,7 +177,7 @@ final class SimulatedNode {
   private func prepare(in cluster: SimulatedAPIServer) {
     let entry = NetworkEntry(
       node: name, wantedRange: Self.range, votes: false, chooser: RangeChooser())
-    guard (try? entry.run(in: cluster)) == .entered(range: Self.range) else { return }
+    guard case .entered(Self.range, _)? = try? entry.run(in: cluster) else { return }
     let owner = StoreOwner(
       id: cluster.objects[name]?.uid ?? "", name: cluster.mapping.peer(of: name).name)
     let relation = try? owner.relation(to: machine.disk.state, from: "disk")

@@ -54,6 +54,8 @@ package final class AttachmentController: Component {
       random: random, isEncrypted: options.mesh?.isEncrypted == true, macPrefix: options.macPrefix,
       dependencies)
     faults = PortFaultInjection(options.config.faults, dependencies)
+    connectionScanner.adoptsPods =
+      options.config.store.owner != nil && dependencies.engine.kernelTable?.inheritance == nil
   }
 
   // MARK: Events

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Forwarding
 internal import Glibc
 internal import Inet
 
@@ -73,6 +74,36 @@ struct ConntrackFlow {
     )
   }
 
+  private static func list(
+    _ transport: UInt8, _ shorten: IPv6Mapping?, on netlink: inout NetlinkSocket,
+    where isWanted: (ConntrackFlow) -> Bool
+  ) throws(HostNetworkError) -> [ConntrackFlow] {
+    let header = NetfilterHeader(isIPv6: shorten != nil)
+    var listing = NetlinkRequestBuilder(type: 0x101, header: header)
+    // Have the kernel dump only that protocol's entries (CTA_FILTER).
+    listing.nest(1) { $0.nest(2) { $0.append(1, transport) } }
+    listing.nest(25) { $0.append(1, UInt32(1 << 3)) }
+    return try netlink.dump(listing, call: call) { (reply) throws(HostNetworkError) in
+      try ConntrackFlow(reply, transport, shorten).flatMap { isWanted($0) ? $0 : nil }
+    }
+  }
+
+  /// Returns the targets of the IPv4 flows that have DNAT but no SNAT, by the client's tuple.
+  static func redirections() throws(HostNetworkError) -> [ConnectionKey: SocketAddress] {
+    var netlink = try NetlinkSocket(family: .netfilter)
+    var targets: [ConnectionKey: SocketAddress] = [:]
+    for transport in [UInt8(IPPROTO_TCP), UInt8(IPPROTO_UDP)] {
+      let flows: [ConntrackFlow] = try list(transport, nil, on: &netlink) {
+        $0.asked != $0.target && $0.seen == $0.client
+      }
+      for flow in flows {
+        let key = ConnectionKey(local: flow.client, remote: flow.asked, transport: transport)
+        targets[key] = flow.target
+      }
+    }
+    return targets
+  }
+
   /// Deletes stale entries, so that their next packets traverse the NAT rules again.
   ///
   /// Operates on IPv6 flows if `shorten` is given. Returns the deleted entries.
@@ -83,13 +114,7 @@ struct ConntrackFlow {
   ) throws(HostNetworkError) -> [ConntrackFlow] {
     let header = NetfilterHeader(isIPv6: shorten != nil)
     var netlink = try NetlinkSocket(family: .netfilter)
-    var listing = NetlinkRequestBuilder(type: 0x101, header: header)
-    // Have the kernel dump only that protocol's entries (CTA_FILTER).
-    listing.nest(1) { $0.nest(2) { $0.append(1, transport) } }
-    listing.nest(25) { $0.append(1, UInt32(1 << 3)) }
-    let stale = try netlink.dump(listing, call: call) { (reply) throws(HostNetworkError) in
-      try ConntrackFlow(reply, transport, shorten).flatMap { isStale($0) ? $0 : nil }
-    }
+    let stale: [ConntrackFlow] = try list(transport, shorten, on: &netlink, where: isStale)
     for flow in stale {
       var deletion = NetlinkRequestBuilder(type: 0x102, header: header)
       for part in flow.identity {

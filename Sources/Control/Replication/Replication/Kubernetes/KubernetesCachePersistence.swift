@@ -3,7 +3,7 @@
 internal import Components
 internal import KubernetesAPI
 internal import Policy
-internal import Store
+package import Store
 
 /// Persists `KubernetesObjectCache` as one record per object plus a head record.
 ///
@@ -14,7 +14,7 @@ internal import Store
 /// Outside Kubernetes, the head holds the policies of the host's files. Versions before 0.7.0 do
 /// not read those files, and this is the only record whose policies they enforce without gossip.
 struct KubernetesCachePersistence {
-  private static let headName: String = "state"
+  fileprivate static let headName: String = "state"
   /// The revision that identifies a head record. Older versions never write it.
   private static let headMark: UInt64 = 1
   /// The revision of a head with the policies of files.
@@ -68,16 +68,20 @@ struct KubernetesCachePersistence {
   /// The older version then waits for the labels of `pods`, and blocks them only if their
   /// namespace has a policy.
   mutating func changes(forFilePolicies own: [NetworkPolicy], pods: [String]) -> [StoreChange] {
-    var policies: [NetworkPolicy] = own
-    for namespace in Set(pods.map { String($0.prefix { $0 != "/" }) }).sorted()
-    where namespace != NetworkPolicy.defaultNamespace {
-      policies += NetworkPolicy.Direction.allCases.map { NetworkPolicy(closing: $0, in: namespace) }
-    }
+    let policies: [NetworkPolicy] =
+      own + Self.closing(pods: pods).filter { $0.namespace != NetworkPolicy.defaultNamespace }
     guard written == nil, policies != filePolicies else { return [] }
     filePolicies = policies
     var state = KubernetesState()
     (state.policies, state.revision) = (policies, Self.filesMark)
     return [StoreChange(.kubernetes, Self.headName, policies.isEmpty ? nil : state)]
+  }
+
+  /// Returns policies that deny everything in the namespaces of pods, given as `namespace/name`.
+  fileprivate static func closing(pods: [String]) -> [NetworkPolicy] {
+    Set(pods.map { String($0.prefix { $0 != "/" }) }).sorted().flatMap { namespace in
+      NetworkPolicy.Direction.allCases.map { NetworkPolicy(closing: $0, in: namespace) }
+    }
   }
 
   private static func values<Value: Decodable>(
@@ -101,5 +105,14 @@ struct KubernetesCachePersistence {
       Set(policies.filter { $0.isolates(direction) }.map(\.namespace)).sorted()
         .map { NetworkPolicy(closing: direction, in: $0) }
     }
+  }
+}
+
+extension SavedCluster {
+  /// Returns a record that blocks these pods until weft-kube has listed the cluster.
+  package static func closing(_ pods: [String]) -> StoreChange {
+    var state = KubernetesState()
+    state.policies = KubernetesCachePersistence.closing(pods: pods)
+    return StoreChange(.kubernetes, KubernetesCachePersistence.headName, state)
   }
 }

@@ -247,7 +247,6 @@ public final class FilterController {
   }
 
   private func insertExistingConnections(in table: ConntrackTable) {
-    typealias Flag = ConntrackEntry.Flag
     for (port, connections) in running {
       let own: Set<IPv4Address> = Set(containersByPort[port]?.addresses.map(\.address) ?? [])
       // Use the previous rule version, so that the next frame is evaluated.
@@ -259,16 +258,28 @@ public final class FilterController {
         guard table.shares.hasRoom(for: holder), table.find(one.key, .egress) == nil,
           table.find(one.key, .ingress) == nil
         else { continue }
-        let flags: UInt64 =
-          stamp | Flag.passes(.egress) | Flag.passes(.ingress)
-          | (one.isOpenedHere ? Flag.openedHere : 0)
-        let new = ConntrackEntry(one.key, as: one.key, flags: flags, receiver: .zero)
-        if let entered = table.insert(new, for: holder) {
+        for new in Self.entries(of: one, stamp: stamp) {
+          guard let entered = table.insert(new, for: holder) else { break }
           table.mark(entered.slot, ConntrackEntry.Mark.answered)
         }
       }
     }
     running = [:]
+  }
+
+  /// The evaluation of the next frame fills in a replica's MAC address.
+  private static func entries(of one: ExistingConnection, stamp: UInt64) -> [ConntrackEntry] {
+    typealias Flag = ConntrackEntry.Flag
+    let flags: UInt64 = stamp | Flag.passes(.egress) | (one.isOpenedHere ? Flag.openedHere : 0)
+    guard let replica: SocketAddress = one.replica else {
+      return [
+        ConntrackEntry(one.key, as: one.key, flags: flags | Flag.passes(.ingress), receiver: .zero)
+      ]
+    }
+    let real = ConnectionKey(local: one.key.local, remote: replica, transport: one.key.transport)
+    let forth = ConntrackEntry(
+      one.key, as: real, flags: flags | Flag.openedHere | Flag.translated, receiver: .zero)
+    return [forth.inverse, forth]
   }
 
   /// Converts an IPv6 connection to its key with 32-bit addresses. Returns nil if that is

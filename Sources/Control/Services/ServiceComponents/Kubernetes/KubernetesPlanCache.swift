@@ -30,7 +30,8 @@ struct KubernetesPlanCache {
     let node = KubernetesServicePlan.Node(
       replacesProxy: new.replacesProxy, zone: new.node?.zone,
       addresses: Set(localAddresses.compactMap(\.ipv4)), ipv6Addresses: Set(others),
-      prefix: view.prefix, overlayPrefixes: view.hostPrefixes)
+      prefix: view.prefix, podRange: view.allocationRange,
+      weavePods: new.node?.weavePods ?? [:])
     if node != self.node || gateway != self.gateway
       || placeholders.addresses.count > IPv4PlaceholdersForIPv6.countMax
     {
@@ -66,8 +67,9 @@ struct KubernetesPlanCache {
       service.ipv6?.ports = ports.map { drainingUnavailable($0) }
     }
     // A pod's host may not announce it, for example if it runs an older version.
-    let station: (IPv4Address) -> MACAddress? = { [containerEntries, objects, gateway] in
-      containerEntries[$0]?.member.mac ?? (objects.hasPod(at: $0) ? nil : gateway)
+    let station: (IPv4Address) -> MACAddress? = { [containerEntries, objects, gateway, node] in
+      containerEntries[$0]?.member.mac
+        ?? (objects.hasPod(at: $0) ? node.weavePods["\($0)"] : gateway)
     }
     var plan = KubernetesServicePlan(service, on: node, station: station)
     plan.addIPv6(&placeholders, station: station)

@@ -19,8 +19,10 @@ struct KubernetesServicePlan {
     var ipv6Addresses: Set<IPv6Address> = []
     /// The IPv6 prefix of pod addresses, or nil without IPv6.
     var prefix: ContainerIPv6Prefix?
-    /// The node's addresses on the overlay, with the subnets of its pods.
-    var overlayPrefixes: [IPv4Prefix] = []
+    /// The subnet of the pods.
+    var podRange: IPv4Prefix?
+    /// See `KubernetesState.Node.weavePods`.
+    var weavePods: [String: MACAddress] = [:]
   }
 
   private static let defaultAffinitySeconds: Int = 10_800
@@ -63,7 +65,7 @@ struct KubernetesServicePlan {
     else { return }
     var seen: Node = node
     seen.addresses = node.ipv6Addresses.contains(given.clusterIP) ? [part.clusterIP] : []
-    seen.overlayPrefixes = []
+    seen.podRange = nil
     let plan = KubernetesServicePlan(part, on: seen, station: station)
     let hasNode: Bool = given.sources.contains { node.ipv6Addresses.contains(where: $0.contains) }
     func meanings(_ all: [IPv4Address]) -> [IPv4Address: IPv6Address] {
@@ -108,8 +110,7 @@ struct KubernetesServicePlan {
       replicas.append(Frontend.Replica(one, mac: mac, weight: 0))
     }
     // Pods send to their own subnet without the gateway.
-    let isOnLink: Bool =
-      address == service.clusterIP && node.overlayPrefixes.contains { $0.contains(address) }
+    let isOnLink: Bool = address == service.clusterIP && node.podRange?.contains(address) == true
     frontends.append(
       Frontend(
         SocketAddress(address, port: port.port), isUDP: port.transport == .udp, choice: .random,
