@@ -38,7 +38,7 @@ recorded_encryption() { system get configmap weft-network -o 'jsonpath={.data.en
 # key_states: the last word of each Node's key.
 key_states() {
   kube get nodes -o json |
-    jq -r '[.items[].metadata.annotations["weft.key"] // "none" | split(" ")[-1]] | join(" ")'
+    jq -r '.items | map(.metadata.annotations["weft.key"] // "none" | split(" ")[-1]) | join(" ")'
 }
 
 # begin_lan NODE...: machines for kubelets on a switch, and the images.
