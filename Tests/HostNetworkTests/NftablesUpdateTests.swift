@@ -104,7 +104,7 @@ extension KernelTests {
         let (upgraded, fresh) = (made[0], made[1])
         try upgraded.execute("nft -f \(fixture.path)")
         let released = try listing(upgraded, family).map(Self.withRoutedClients)
-          .map(Self.withRuleForEachTarget)
+          .map(Self.withRuleForEachTarget).map { Self.withIdentitySNAT($0, family) }
         let set = try #require(rules.hostFrontends.last?.clientSets.first)
         let client = "element \(family) weft \(set) '{ \(isIPv6 ? "2001:db8::9" : "192.0.2.9") }'"
         try upgraded.execute("nft add \(client)")
@@ -143,6 +143,21 @@ extension KernelTests {
           toLocal,
           with: "iifname != \"weft0\" fib saddr type != local ct status ! dnat "
             + "\(family) daddr \(subnet) return \(toLocal)")
+      }
+      return text.split(separator: " ").map(String.init)
+    }
+
+    /// Since 0.8.0, no later table can masquerade a source that is to be kept.
+    private static func withIdentitySNAT(_ words: [String], _ family: String) -> [String] {
+      var text = words.joined(separator: " ")
+      let keep = "snat to \(family) saddr"
+      if words.dropFirst().first == "to_pods" {
+        text.replace("accept", with: "ct status ! dnat \(keep) accept")
+        text.replace("ct status dnat \(keep) ct status ! dnat \(keep) accept", with: keep)
+      } else if words.dropFirst().first == "sources" {
+        for set in ["@local_addresses", "@local_ports"] {
+          text.replace("\(set) return", with: "\(set) \(keep)")
+        }
       }
       return text.split(separator: " ").map(String.init)
     }

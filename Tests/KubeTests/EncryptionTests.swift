@@ -27,6 +27,15 @@ private func outcome(
   return "\(next) \(choice.mode(under: next, among: nodes(states)))"
 }
 
+private func obstacle(
+  _ choice: EncryptionChoice, _ encryption: NetworkRecord.Encryption, _ states: String,
+  weave: Bool = false
+) -> String? {
+  var record = NetworkRecord(range: RangeChooser.defaultRange, isDivided: true)
+  (record.encryption, record.hasWeavePassword) = (encryption, weave)
+  return choice.obstacle(under: record, among: nodes(states))
+}
+
 @Suite struct EncryptionChoiceTests {
   @Test func onlyANewClusterIsEncryptedUnasked() {
     #expect(outcome(EncryptionChoice(), nil, "new") == "on required")
@@ -39,7 +48,18 @@ private func outcome(
   @Test func secretTakesPrecedence() {
     let choice = EncryptionChoice(wanted: true, hasSecret: true)
     #expect(outcome(choice, nil, "new") == "off none")
-    #expect(outcome(choice, .on, "required") == "off none")
+    #expect(obstacle(choice, .off, "open open") == nil)
+    #expect(obstacle(choice, .off, "required open")?.contains("delete the Secret") == true)
+  }
+
+  @Test func aMissingPasswordNeverOpensTheCluster() {
+    let lost = EncryptionChoice(wanted: true, hadSecret: true)
+    #expect(obstacle(lost, .starting, "open open")?.contains("restore the Secret") == true)
+    #expect(obstacle(lost, .on, "required open") == nil)
+    let (new, moved) = (EncryptionChoice(), EncryptionChoice(hasWeavePassword: true))
+    #expect(obstacle(new, .starting, "active open new", weave: true)?.hasSuffix("node n1") == true)
+    #expect(obstacle(moved, .starting, "active open new", weave: true) == nil)
+    #expect(obstacle(new, .starting, "active open new") == nil)
   }
 
   @Test func keysAreOptionalUntilANodeRequiresThem() {

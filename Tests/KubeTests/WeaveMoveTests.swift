@@ -67,11 +67,12 @@ import Testing
   @Test func conflistKeepsTheNetworksNameAndChainedPlugins() throws {
     let own = try #require(
       CNIList(Data(#"{"name":"weft","plugins":[{"type":"weft-cni"},{"type":"portmap"}]}"#.utf8)))
-    let weave = CNIList(
-      Data(#"{"plugins":[{"type":"weave-net"},{"type":"portmap"},{"type":"istio-cni"}]}"#.utf8))
+    let plugins = #"[{"type":"weave-net"},{"type":"portmap"},{"type":"istio-cni"}]"#
+    let weave = CNIList(Data(#"{"cniVersion":"0.3.0","plugins":\#(plugins)}"#.utf8))
     let later = own.replacing(own.replacingWeave(weave, hasPortmap: true), hasPortmap: true)
     #expect(later.programs == ["weft-cni", "portmap", "istio-cni"])
     #expect(later.document["name"].string == "weave")
+    #expect(later.document["cniVersion"].string == "0.3.0")
   }
 
   @Test func containerWithoutAPodStopsTheMove() throws {

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # From Kubernetes 1.30: keeps each Weft pod to its own Node; see docs/how-to/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 2050007996
+# 'make manifests' renders this from charts/weft. Checksum of both: 2347742032
 ---
 # Source: weft/templates/admission.yaml
 # Roles cannot tell one node's pod from another's, so any node could publish keys for all.
@@ -23,6 +23,8 @@ spec:
     - expression: >-
         object.metadata.?annotations == oldObject.metadata.?annotations
         && object.metadata.?labels == oldObject.metadata.?labels
+        && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
+        && object.metadata.?finalizers == oldObject.metadata.?finalizers
         && object.status.?addresses == oldObject.status.?addresses
       message: >-
         Weft's pod may change only its own Node's metadata and addresses; if this is its own Node,

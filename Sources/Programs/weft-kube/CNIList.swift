@@ -46,7 +46,12 @@ struct CNIList: Equatable {
       }
     }
     result.plugins = chain
-    if installed?.document["name"] == Self.weaveName { result.document["name"] = Self.weaveName }
+    guard let installed, installed.document["name"] == Self.weaveName else { return result }
+    result.document["name"] = Self.weaveName
+    // The runtime and the chained plugins of such a node may know no newer version.
+    if let version: String = installed.document["cniVersion"].string {
+      result.document["cniVersion"] = .text(version)
+    }
     return result
   }
 

@@ -12,6 +12,7 @@ struct ClusterNode: Equatable {
   var otherAddresses: [UnderlayAddress] = []
   /// Whether the node's OS and architecture match the DaemonSet's selector.
   var canRunWeft: Bool = true
+  var runsCRIO: Bool = false
   /// Differs after the Node is deleted and registered again.
   var uid: String?
   /// When the Node was registered, in RFC 3339.
@@ -77,6 +78,9 @@ extension ClusterNode: WatchableResource {
     }
 
     struct Status: Decodable {
+      struct System: Decodable { let containerRuntimeVersion: String? }
+
+      let nodeInfo: System?
       let addresses: [Entry]?
       let conditions: [Entry]?
     }
@@ -106,6 +110,7 @@ extension ClusterNode: WatchableResource {
     canRunWeft =
       labels["kubernetes.io/os"] == "linux"
       && ["amd64", "arm64"].contains(labels["kubernetes.io/arch"] ?? "")
+    runsCRIO = object.status?.nodeInfo?.containerRuntimeVersion?.hasPrefix("cri-o:") == true
     let condition = object.status?.conditions?.first { $0.type == "NetworkUnavailable" }
     verdict = condition?.reason.flatMap(NodeNetworkCondition.Verdict.init)
     uid = object.metadata.uid

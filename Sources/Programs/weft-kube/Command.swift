@@ -69,6 +69,10 @@ enum Command {
     if try settings.replacesWeave() {
       // `WeaveReplacement` writes the configuration, once it has the router's settings.
       try setup.claimCredentials()
+      // The file outlasts a reboot, after which the node's interface and peers may differ.
+      if WeaveInheritance.read()?.stage ?? .done == .done {
+        try SystemCalls.remove(settings.daemonFile)
+      }
     } else if let obstacle: KubeError = weaveNet(beside: installation) {
       // The kubelet shows the message of a failed init container, and keeps trying.
       let event = PodEvent(warning: "WeaveNetRunning", obstacle.description)

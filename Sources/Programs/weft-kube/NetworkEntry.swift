@@ -52,6 +52,12 @@ struct NetworkEntry {
           "the hosts in WEFT_PEERS are not Nodes, and so cannot publish keys: create a Secret "
             + "with a token or a password, or set WEFT_ENCRYPTION=false"))
     }
+    record.hasWeavePassword =
+      record.encryption == .starting
+      && (choice.hasWeavePassword || record.hasWeavePassword && !isNew)
+    if let obstacle: String = choice.obstacle(under: record, among: nodes.values) {
+      return .refused(KubeError(obstacle))
+    }
     if record != stored.record, try !registry.replace(stored, by: record) { return .overtaken }
     if own.mark?.range != range {
       try registry.setMark(NetworkMark(range: range, hasRing: own.hasUnmarkedRouter), of: node)

@@ -19,6 +19,8 @@ struct NetworkRecord: Equatable {
   /// False only if no node can have a ring of `range`.
   var isDivided: Bool
   var encryption: Encryption = .off
+  /// Whether hosts without a key need Weave Net's password while the encryption is `starting`.
+  var hasWeavePassword: Bool = false
   /// The ranges before changes of `WEFT_RANGE`, oldest first.
   private(set) var formerRanges: [IPv4Prefix] = []
   /// Raised by each write. Two writes that changed nothing would both succeed.
@@ -41,6 +43,7 @@ struct NetworkRecord: Equatable {
     let former: [Substring] = data["former-ranges"]?.split(separator: ",") ?? []
     formerRanges = former.compactMap { IPv4Prefix(String($0)) }
     encryption = data["encryption"].map { Encryption(rawValue: $0) ?? .on } ?? .off
+    hasWeavePassword = data["weave-password"] == "true"
     generation = data["generation"].flatMap { UInt32($0) } ?? 0
   }
 
@@ -48,7 +51,7 @@ struct NetworkRecord: Equatable {
     [
       "range": "\(range)", "divided": "\(isDivided)", "generation": "\(generation)",
       "former-ranges": formerRanges.map(\.description).joined(separator: ","),
-      "encryption": encryption.rawValue,
+      "encryption": encryption.rawValue, "weave-password": "\(hasWeavePassword)",
     ]
   }
 

@@ -46,9 +46,12 @@ struct NodeSetup {
     let hasSecret: Bool = try takeSecret()
     let hasOtherPeers: Bool = try !settings.otherPeers().isEmpty
     let isMoving: Bool = nodes.values.contains { $0.weave != nil }
+    let former: ClosedMeshRecord? = ClosedMeshRecord.read()
     let choice = EncryptionChoice(
       wanted: try settings.encryption() ?? (isMoving && !hasOtherPeers ? true : nil),
-      hasSecret: hasSecret, hadKey: ClosedMeshRecord.read()?.membersFile != nil)
+      hasSecret: hasSecret, hadKey: former?.membersFile != nil,
+      hadSecret: former?.passwordFile?.hasPrefix("\(settings.secretDirectory)/") == true,
+      hasWeavePassword: Files.exists(WeaveInheritance.passwordPath))
     let chooser: RangeChooser = persisting { [server] () throws(KubeError) in
       try RangeChooser(asking: server)
     }

@@ -20,6 +20,8 @@ spec:
     - expression: >-
         object.metadata.?annotations == oldObject.metadata.?annotations
         && object.metadata.?labels == oldObject.metadata.?labels
+        && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
+        && object.metadata.?finalizers == oldObject.metadata.?finalizers
         && object.status.?addresses == oldObject.status.?addresses
       message: >-
         Weft's pod may change only its own Node's metadata and addresses; if this is its own Node,

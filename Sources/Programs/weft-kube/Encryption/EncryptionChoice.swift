@@ -18,6 +18,26 @@ struct EncryptionChoice {
   var hasSecret: Bool = false
   /// Whether this node's weftd last ran with a key of this kind.
   var hadKey: Bool = false
+  /// Whether this node's weftd last ran with the Secret's password.
+  var hadSecret: Bool = false
+  var hasWeavePassword: Bool = false
+
+  /// Returns why a node must not start under `record`, because it would split or open the cluster.
+  func obstacle(under record: NetworkRecord, among nodes: some Collection<ClusterNode>) -> String? {
+    if hasSecret, Self.isRequired(among: nodes) {
+      return "this cluster uses the keys of its Nodes, and would refuse a node with the Secret "
+        + "weft: delete the Secret, and create it only after encryption has been turned off"
+    }
+    guard record.encryption == .starting else { return nil }
+    if hadSecret {
+      return "this node last ran with the password in the Secret weft, and would now accept any "
+        + "host: restore the Secret, or set WEFT_ENCRYPTION=false first"
+    }
+    guard record.hasWeavePassword, !hasWeavePassword else { return nil }
+    let behind: [String] = Self.stragglers(among: nodes)
+    return "this node does not know Weave Net's password, and joins once all nodes have a key"
+      + (behind.isEmpty ? "" : ": move or delete \(ClusterNode.title(of: behind))")
+  }
 
   /// Returns what the record must say. `recorded` is nil if the cluster has never had a network.
   func encryption(

@@ -39,7 +39,7 @@ struct NodeMove {
   }
 
   /// Throws if the move cannot succeed. Changes nothing.
-  func plan(for surveyed: WeaveMigrationState) throws(KubeError) -> Plan {
+  func plan(for surveyed: WeaveMigrationState, on own: ClusterNode) throws(KubeError) -> Plan {
     guard let process: String = WeaveRouter.findProcess() else {
       throw KubeError("Weave Net's router is not running: see the logs of its pod")
     }
@@ -50,6 +50,11 @@ struct NodeMove {
     let store: String = "\(settings.storeDirectory)/weft.db"
     guard !Files.exists(store) else {
       throw KubeError("Weft has run here before: delete \(store) on the node")
+    }
+    guard !own.runsCRIO || surveyed.containers.isEmpty else {
+      throw KubeError(
+        "CRI-O would need Weave Net's router to delete the pods that it has started: drain this "
+          + "node, and keep DaemonSets with a pod network off it for the move")
     }
     _ = try CNIResultCache(settings).identify(surveyed)
     let router = WeaveRouter(process: process)
@@ -163,7 +168,15 @@ struct NodeMove {
     guard connections.contains(where: { $0.state == .established }) else {
       return "weftd has connected to no other node"
     }
-    return status.allocation?.phase == .ready ? nil : "weftd has not learned the address ring"
+    guard let allocation: AllocationReport = status.allocation, allocation.phase == .ready else {
+      return "weftd has not learned the address ring"
+    }
+    // The router's addresses would be withheld until every owner confirms their takeover.
+    let router: PeerName? = WeaveInheritance.read()?.router
+    return allocation.shares.first { !$0.isReachable && $0.owner.name != router }.map {
+      "the peer \($0.owner) owns addresses, and is unreachable: start it, or if it is gone for "
+        + "good, run 'weave --local rmpeer \($0.owner.name)' in one pod of Weave Net"
+    }
   }
 
   // MARK: Outcomes

@@ -24,9 +24,17 @@ struct WeaveDaemonSet {
     if spec["template"]["spec"]["nodeSelector"][WeaveNodeState.label] == .null {
       while try labelNodes() { SystemCalls.sleep(Self.settlingTime) }
       let selector: JSONValue = .object([WeaveNodeState.label: .text(WeaveNodeState.running)])
+      var pod: [String: JSONValue] = ["nodeSelector": selector]
+      // A node that goes back must not depend on the registry.
+      for list in ["containers", "initContainers"] {
+        let changes: [JSONValue] = spec["template"]["spec"][list].elements
+          .filter { $0["imagePullPolicy"] == .text("Always") }
+          .map { .object(["name": $0["name"], "imagePullPolicy": .text("IfNotPresent")]) }
+        if !changes.isEmpty { pod[list] = .list(changes) }
+      }
       let change: [String: JSONValue] = [
         "updateStrategy": .object(["type": .text("OnDelete"), "rollingUpdate": .null]),
-        "template": .object(["spec": .object(["nodeSelector": selector])]),
+        "template": .object(["spec": .object(pod)]),
       ]
       try server.patch(Self.path, ["spec": change])
       Log.info("the DaemonSet weave-net now runs on nodes with the label \(WeaveNodeState.label)")

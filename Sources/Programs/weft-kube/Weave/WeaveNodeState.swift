@@ -32,7 +32,7 @@ struct WeaveNodeState: Equatable {
       return PodEvent(
         warning: "MoveStopped",
         "node \(failed.name) has gone back to Weave Net: \(failed.state.failure ?? ""). Correct "
-          + "that, and run 'helm upgrade' to go on")
+          + "that, and run 'helm upgrade --reuse-values' to go on")
     }
     let absent: [String] = states.filter { $0.state.pods == nil }.map(\.name)
     guard absent.isEmpty else {

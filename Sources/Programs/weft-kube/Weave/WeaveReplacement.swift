@@ -95,13 +95,13 @@ struct WeaveReplacement {
     while watch.advance(at: .now) {}
     _ = watch.takeChanges()
     guard let nodes: [String: ClusterNode] = watch.objects, watch.isWatching else { return nil }
-    guard let state: WeaveNodeState = nodes[node]?.weave else {
+    guard let own: ClusterNode = nodes[node], let state: WeaveNodeState = own.weave else {
       report(
         hasWeave
           ? PodEvent(
             warning: "MoveWaiting",
             "this node has Weave Net, but not the label \(WeaveNodeState.label): check that the "
-              + "DaemonSet is kube-system/weave-net, and run 'helm upgrade'")
+              + "DaemonSet is kube-system/weave-net, and run 'helm upgrade --reuse-values'")
           : PodEvent(progress: "MoveQueued", "this node joins once all have left Weave Net"))
       return nil
     }
@@ -111,7 +111,7 @@ struct WeaveReplacement {
         watch = ResourceWatcher(server)
         return nil
       }
-      let plan: NodeMove.Plan = try prepare(publishedAs: state)
+      let plan: NodeMove.Plan = try prepare(own, publishedAs: state)
       guard let obstacle = WeaveNodeState.obstacle(to: node, among: nodes) else { return plan }
       report(obstacle)
     } catch {
@@ -122,7 +122,7 @@ struct WeaveReplacement {
 
   /// Checks all that can be known before the router stops, and publishes the node's pods.
   private mutating func prepare(
-    publishedAs state: WeaveNodeState
+    _ own: ClusterNode, publishedAs state: WeaveNodeState
   ) throws(KubeError) -> NodeMove.Plan {
     let ports: [String] = Files.entries(of: "/sys/class/net/\(WeaveNetCheck.bridge)/brif").sorted()
     let surveyed: WeaveMigrationState
@@ -145,7 +145,7 @@ struct WeaveReplacement {
     }
     // The first publication lets other nodes move, and so waits for the checks.
     if state.pods != nil { try publish() }
-    let plan: NodeMove.Plan = try move.plan(for: surveyed)
+    let plan: NodeMove.Plan = try move.plan(for: surveyed, on: own)
     if state.pods == nil { try publish() }
     return plan
   }

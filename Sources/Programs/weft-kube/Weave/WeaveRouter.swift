@@ -77,12 +77,23 @@ struct WeaveRouter {
       throw KubeError("Weave Net has peers in KUBE_PEERS: name them in WEFT_PEERS")
     }
     let staysWithoutKeys: Bool = try settings.encryption() == false || hasOtherPeers
-    if password != nil, staysWithoutKeys, !Files.exists("\(settings.secretDirectory)/password") {
+    let secretPath: String = "\(settings.secretDirectory)/password"
+    if password != nil, staysWithoutKeys, !Files.exists(secretPath) {
       throw KubeError(
         "new nodes will need Weave Net's password, because of WEFT_PEERS or WEFT_ENCRYPTION: copy "
           + "it to the key password of the Secret weft")
     }
-    let trusted: [String] = flag("trusted-subnets")?.split(separator: ",").map(String.init) ?? []
+    let secret: [UInt8]? = try? Files.read(secretPath, limit: Self.lengthMax)
+    let known: String? = secret.map { String(decoding: $0, as: UTF8.self) }
+    let hasSecret: Bool = known != nil || Files.exists("\(settings.secretDirectory)/token")
+    guard !hasSecret || password.map({ known == $0 || known == "\($0)\n" }) == true else {
+      throw KubeError(
+        "the Secret weft does not hold the password of Weave Net's routers, which would refuse "
+          + "this node: delete or correct the Secret")
+    }
+    // A router without a password ignores the flag.
+    let subnets: String? = password == nil ? nil : flag("trusted-subnets")
+    let trusted: [String] = subnets?.split(separator: ",").map(String.init) ?? []
     return WeaveInheritance(router: name, range: range, mtu: mtu, trustedSubnets: trusted)
   }
 }

@@ -324,13 +324,15 @@ extension FirewallRules {
   /// traffic translated by this table continues to the normal rules.
   private var toPods: [NFTRule] {
     guard !localPods.isEmpty else { return [] }
-    guard servers == nil else { return [NFTRule(.wasDNATed, Self.keep), NFTRule(.accept)] }
+    guard servers == nil else { return [NFTRule(Self.keep)] }
     let ours = hostFrontends + redirections.map { $0.entrance(at: nil) }
-    return ours.entered(towards: Set(localPods)).map { $0.then(.return) } + [NFTRule(.accept)]
+    return ours.entered(towards: Set(localPods)).map { $0.then(.return) }
+      + [NFTRule(.wasNotDNATed, Self.keep), NFTRule(.accept)]
   }
 
-  /// An identity SNAT, which stops later chains from masquerading the connection.
-  private static let keep: NFTStatement = .snat(.field(.source))
+  /// An identity SNAT, which stops later chains from masquerading the connection, such as the one
+  /// that Weave Net leaves behind.
+  static let keep: NFTStatement = .snat(.field(.source))
   private static let toPod: NFTStatement = .lookup([.destination], in: "pods")
   private static let toServer = NFTRule(
     .toOverlay, .lookup([.destination, .destination], in: "servers"),

@@ -333,10 +333,10 @@ extension [ServiceFrontend] {
     guard replaceProxy else { return [] }
     let start: NFTRule = .fromOutside.then(all: Self.translated)
     return [
-      start.then(.lookup(.originalSocket, in: "local_addresses"), .return),
+      start.then(.lookup(.originalSocket, in: "local_addresses"), FirewallRules.keep),
       start.then(
         .lookup(.originalSocket, in: "proxied_addresses", negated: true),
-        .lookup(.originalPort, in: "local_ports"), .return),
+        .lookup(.originalPort, in: "local_ports"), FirewallRules.keep),
     ]
   }
 }
