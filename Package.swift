@@ -416,14 +416,15 @@ let upperLayers: [Target] = [
   module(
     "MeshComponents",
     [
-      "Components", "Config", "Forwarding", "HostNetwork", "Inet", "Membership", "Mesh", "MeshAPI",
-      "Presence", "Routing", "Sealing", "Store", "Telemetry", "Transport", "Wire", logging,
+      "APICore", "Components", "Config", "Forwarding", "HostNetwork", "Inet", "Membership", "Mesh",
+      "MeshAPI", "Presence", "Routing", "Sealing", "Store", "Telemetry", "Transport", "Wire",
+      logging,
     ]),
   module(
     "ForwardingComponents",
     [
-      "Components", "Config", "Forwarding", "ForwardingAPI", "HostNetwork", "Inet", "Mesh",
-      "Routing", logging,
+      "APICore", "Components", "Config", "Forwarding", "ForwardingAPI", "HostNetwork", "Inet",
+      "Mesh", "Routing", "Wire", logging,
     ]),
   module(
     "HostComponents",

@@ -15,6 +15,7 @@ extension IdleEngine {
   package var frameLengthMax: Int { 3840 }
   package func clearLearnEventFD() {}
   package func takeLearnEvents(_ body: (MACLearnEvent) -> Void) {}
+  package func takeGroupEvents(_ body: (GroupEvent) -> Void) {}
   package func takeControlFrames(_ body: (ControlFrame) -> Void) {}
   package func order(_ orders: [ControlFrameRequest]) -> Bool { true }
   package func setSecurityAssociations(

@@ -84,6 +84,11 @@ extension IdleHost {
   package func testFrameSender(of pair: HostVethPair) throws(HostNetworkError) -> TestFrameSender? {
     nil
   }
+  package func groups(of link: Link) throws(HostNetworkError) -> Set<UnderlayAddress> { [] }
+  package func groups(
+    of interface: ContainerInterface
+  ) throws(HostNetworkError) -> Set<UnderlayAddress> { [] }
+  package func neighbourTables() -> [NeighbourTableUsage] { [] }
   package func openARPListener(on link: Link) throws(HostNetworkError) -> any ARPListener {
     throw absent
   }

@@ -266,14 +266,14 @@ struct WaitPolicyTests {
   @Test func onlyAWorkerWithoutAnIdleMomentIsOverloaded() {
     var worker = SimulatedWorker(mode: .spin)
     let steps: [(frames: Int, ticks: UInt64)] = [
-      (0, 0), (600, 0), (1, WaitTime.period), (0, 0), (64, 9 * WaitTime.period),
+      (0, 0), (600, 0), (1, WaitTime.period), (1, WaitTime.window), (0, 0), (64, WaitTime.verdict),
     ]
     let states = steps.map {
       worker.now += $0.ticks
       worker.iterate(frames: $0.frames)
       return worker.policy.overloadPeriod != nil
     }
-    #expect(states == [false, false, true, false, false])
+    #expect(states == [false, false, false, true, false, false])
   }
 
   @Test func slicesAreShortUntilASecondAfterALastingOverload() {
@@ -281,7 +281,7 @@ struct WaitPolicyTests {
     worker.warmUp()
     worker.state.mayHaveWork = true
     for _ in 0..<10_000 { worker.receive(count: 64) }
-    #expect(worker.policy.overloadPeriod != nil && !worker.policy.wantsShortSlices(at: worker.now))
+    #expect(worker.policy.overloadPeriod == nil && !worker.policy.wantsShortSlices(at: worker.now))
     for _ in 0..<70_000 { worker.receive(count: 64) }
     let states = [0, WaitTime.verdict / 2, WaitTime.verdict].map {
       worker.policy.wantsShortSlices(at: worker.now + $0)

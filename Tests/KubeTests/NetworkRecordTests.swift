@@ -157,6 +157,7 @@ private final class FakeRegistry: NetworkRegistry {
     let data = [
       "range": "10.8.0.0/16", "divided": "true", "generation": "7",
       "former-ranges": "10.32.0.0/12,10.9.0.0/16", "encryption": "starting",
+      "weave-password": "true",
     ]
     #expect(try NetworkRecord(data: data)?.data == data)
     #expect(throws: KubeError.self) { try NetworkRecord(data: ["range": "10.8.0.1"]) }

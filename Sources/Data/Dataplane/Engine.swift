@@ -155,6 +155,10 @@ public final class Engine: Sendable {
     for host in hosts { host.takeControlFrames(body) }
   }
 
+  public func takeGroupEvents(_ body: (GroupEvent) -> Void) {
+    for host in hosts { host.takeGroupEvents(body) }
+  }
+
   /// Queues control frames for the first worker to send in order. Returns false if its queue is
   /// full.
   ///

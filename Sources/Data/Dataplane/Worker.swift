@@ -81,7 +81,8 @@ public struct Worker: ~Copyable {
     decrypt = DecryptStage(keys: keys)
     learnEvents = LearnEventSender(ring: channels.learnEvents.producerHalf())
     output = OutputStage(
-      worker: index, keys: keys, loops: FloodLoopDetector(entries: tables.recentFloods.words))
+      worker: index, keys: keys, loops: FloodLoopDetector(entries: tables.recentFloods.words),
+      snooper: GroupSnooper(ring: channels.groupEvents.producerHalf(), eventFD: learnEventFD))
     heartbeats = HeartbeatStage(channels)
     tracer = Tracer(traceControl: channels.trace, worker: index)
     commands = channels.commands.consumerHalf()

@@ -24,6 +24,7 @@ final class WorkerHandle: Sendable {
     var core: Int
     var commands: ProducerRing<WorkerCommand>
     var learnEvents: ConsumerRing<MACLearnEvent>
+    var groupEvents: ConsumerRing<GroupEvent>
     var controlFrames: ConsumerRing<ControlFrame>
     var controlRequests: ProducerRing<ControlFrameRequest>
     /// The number of commands sent to the worker.
@@ -59,7 +60,7 @@ final class WorkerHandle: Sendable {
     state = Lock(
       State(
         core: core, commands: channels.commandEnd(), learnEvents: channels.learnConsumer(),
-        controlFrames: channels.controlFrameEnd(),
+        groupEvents: channels.groupEventEnd(), controlFrames: channels.controlFrameEnd(),
         controlRequests: channels.controlRequestProducer()))
     thread = try WorkerThread(
       worker: channels.makeWorker(
@@ -82,7 +83,8 @@ final class WorkerHandle: Sendable {
   var hasUnfinishedWork: Bool {
     channels.counters.value(at: WorkerCounter.held.rawValue) > 0
       || state.withLock {
-        $0.controlFrames.refreshedReadyCount() + $0.learnEvents.refreshedReadyCount() > 0
+        $0.controlFrames.refreshedReadyCount() + $0.learnEvents.refreshedReadyCount()
+          + $0.groupEvents.refreshedReadyCount() > 0
       }
   }
 
@@ -165,6 +167,13 @@ final class WorkerHandle: Sendable {
     state.withLock { state in
       while let learnEvent = state.learnEvents.next() { body(learnEvent) }
       state.learnEvents.release()
+    }
+  }
+
+  func takeGroupEvents(_ body: (GroupEvent) -> Void) {
+    state.withLock { state in
+      while let event = state.groupEvents.next() { body(event) }
+      state.groupEvents.release()
     }
   }
 

@@ -20,6 +20,7 @@ public final class WorkerResources: Sendable {
   private let counterMemory: MappedMemory
   private let meterMemory: AtomicWordsMapping
   let learnEvents: RingMemory<MACLearnEvent>
+  let groupEvents: RingMemory<GroupEvent>
   let commands: RingMemory<WorkerCommand>
   let controlFrames: RingMemory<ControlFrame>
   let controlRequests: RingMemory<ControlFrameRequest>
@@ -28,7 +29,7 @@ public final class WorkerResources: Sendable {
   /// Where in `counterMemory` the counters of ports begin.
   private let firstPortWord: Int
 
-  /// The capacity of the MAC learning event ring.
+  /// The capacity of the rings for MAC learning events and for group events.
   static var learnEventCapacity: UInt32 { 4096 }
   static var commandCapacity: UInt32 { 256 }
   /// Twice the heartbeats and probes of a thousand neighbours.
@@ -38,6 +39,7 @@ public final class WorkerResources: Sendable {
   public init(frameCount: Int) throws(MemoryError) {
     frames = try MappedMemory(length: frameCount * 4096, name: "weft-frames")
     learnEvents = try RingMemory(capacity: WorkerResources.learnEventCapacity, name: "weft-hints")
+    groupEvents = try RingMemory(capacity: WorkerResources.learnEventCapacity, name: "weft-groups")
     commands = try RingMemory(capacity: WorkerResources.commandCapacity, name: "weft-commands")
     controlFrames = try RingMemory(capacity: WorkerResources.controlCapacity, name: "weft-reports")
     controlRequests = try RingMemory(capacity: WorkerResources.controlCapacity, name: "weft-orders")
@@ -99,6 +101,9 @@ public final class WorkerResources: Sendable {
 
   /// Returns the consumer end of the MAC learning ring. Call only once.
   public func learnConsumer() -> ConsumerRing<MACLearnEvent> { learnEvents.consumerHalf() }
+
+  /// Returns the consumer end of the ring of group events. Call only once.
+  public func groupEventEnd() -> ConsumerRing<GroupEvent> { groupEvents.consumerHalf() }
 
   /// Returns the consumer end of the ring of received control frames. Call only once.
   public func controlFrameEnd() -> ConsumerRing<ControlFrame> { controlFrames.consumerHalf() }

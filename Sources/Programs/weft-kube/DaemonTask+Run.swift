@@ -13,7 +13,8 @@ extension DaemonTask {
     // Libraries may print warnings first.
     let lines: [Substring] = output.split(separator: "\n")
     guard isSuccess, let last: Substring = lines.last else {
-      throw KubeError("weftd's task \(name) has failed: \(lines.joined(separator: "; "))")
+      let cause: String = lines.isEmpty ? "it was ended" : lines.joined(separator: "; ")
+      throw KubeError("weftd's task \(name) has failed: \(cause)")
     }
     do { return try JSONCoding.decode(Output.self, from: Data(last.utf8)) } catch {
       throw KubeError("cannot parse weftd's output: use weft-kube and weftd of one version")

@@ -14,6 +14,7 @@ struct StatusCommand: ParsableCommand {
   /// A part of the status that is printed on its own.
   enum Topic: String, ExpressibleByArgument, CaseIterable {
     case macs
+    case groups
     case peers
     case connections
     case paths
@@ -37,6 +38,9 @@ struct StatusCommand: ParsableCommand {
       accounted for. Drop reasons with a zero count appear only in the JSON.
 
       'macs' lists each known MAC address, its location and when it was last seen.
+
+      'groups' lists each multicast group with its listeners on this host and the other hosts that \
+      have one, and then the ports and hosts that get all groups.
 
       'connections' shows how each peer is reached, or why it is not. A right arrow marks an \
       outbound connection. STATE is one of:
@@ -75,6 +79,7 @@ struct StatusCommand: ParsableCommand {
         weft status --verbose
         weft status --all-hosts
         weft status macs
+        weft status groups
         weft status paths
         weft status connections
         weft status connections --json | jq '.[] | select(.state != "established")'
@@ -104,13 +109,15 @@ struct StatusCommand: ParsableCommand {
     let isTerminal: Bool = StandardOutput.isTerminal
     switch topic {
     case .macs: try show(API.listMACs) { TextReport.text($0, names: names) }
+    case .groups: try show(API.listGroups) { TextReport.text($0, names: names) }
     case .peers: try show(API.listPeers, as: WeaveCompatibleRenderer.peers)
     case .connections: try show(API.listConnections) { TextReport.text($0) }
     case .paths: try show(API.listPaths) { TextReport.text(ofPaths: $0) }
     case .targets: try show(API.listTargets, as: WeaveCompatibleRenderer.targets)
     case .ipam: try show(API.allocation) { TextReport.text($0, hasHeader: isTerminal) }
     case .dns: try show(API.names) { TextReport.text($0, hasHeader: isTerminal) }
-    case nil where hosts.allHosts: try showAll(API.status, as: \.overview)
+    case nil where hosts.allHosts && connection.json: try showAll(API.status) { _ in "" }
+    case nil where hosts.allHosts: try showOverview()
     case nil where isTerminal && !verbose:
       try show(API.status) { TextReport.summary($0.consideringOwnLine) }
     case nil: try show(API.status) { TextReport.text($0.consideringOwnLine, names: names) }
@@ -120,6 +127,21 @@ struct StatusCommand: ParsableCommand {
   private var names: DisplayNames {
     guard !hosts.allHosts, !WeaveCompatibility.isUsed else { return DisplayNames() }
     return .ofInterfaces(connection.daemon.client, host: hosts.host)
+  }
+
+  /// Asks for the whole status only where a version before 0.8.0 has no brief one.
+  private func showOverview() throws {
+    var answer: ClusterAnswer<BriefStatusReport> = try connection.daemon.ask(API.briefStatus, ())
+    let older: [String] = answer.hosts.filter { $0.failure == .notServed }.map { "\($0.name)" }
+    let whole: [HostAnswer<StatusReport>] =
+      older.isEmpty ? [] : try connection.daemon.ask(API.status, (), hosts: older).hosts
+    for host in whole {
+      guard let index = answer.hosts.firstIndex(where: { $0.name == host.name }) else { continue }
+      answer.hosts[index].response = host.response?.brief
+      answer.hosts[index].failure = host.failure
+    }
+    try connection.show(answer, as: \.overview)
+    try answer.requireAllHosts()
   }
 
   private func showAll<Output>(
@@ -135,8 +157,8 @@ struct StatusCommand: ParsableCommand {
     _ request: APIRequest<Void, Output>, as render: (Output) -> String
   ) throws {
     guard !hosts.allHosts else { return try showAll(request) { $0.sections(render) } }
-    guard WeaveCompatibility.isUsed, !connection.json, hosts.isLocal, topic != .macs,
-      topic != .paths
+    guard WeaveCompatibility.isUsed, !connection.json, hosts.isLocal,
+      ![.macs, .paths, .groups].contains(topic)
     else {
       let output: Output = try connection.daemon.withHost(hosts.host) {
         client throws(APIClientError) in

@@ -96,6 +96,8 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
   case queueTooLong
   /// A frame from a kernel-bypass underlay lacks the tag of the underlay's VLAN.
   case otherVLAN
+  /// A local port has sent an IGMP or MLD report that is truncated or has a wrong checksum.
+  case groupReportMalformed
 
   /// A human-readable explanation.
   public var sentence: String {
@@ -104,7 +106,7 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
     case .sourceNotStation: "the source MAC address is multicast or all zeros"
     case .samePort: "the destination is on the ingress port"
     case .splitHorizon: "split horizon: source and destination are both remote endpoints"
-    case .nobodyToFloodTo: "no other port to flood to"
+    case .nobodyToFloodTo: "no other port or host wants the flood"
     case .outerNotUDP: "the outer packet is not UDP over IP"
     case .outerMalformed: "invalid length in the outer headers"
     case .outerChecksumWrong: "bad checksum in the outer headers"
@@ -133,6 +135,7 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
     case .faultInjected: "dropped by fault injection on the ingress port"
     case .linkLocal: "link-local control frame, such as STP or LLDP"
     case .otherVLAN: "untagged, or of another VLAN than underlay.vlan"
+    case .groupReportMalformed: "an IGMP or MLD report is truncated or has a wrong checksum"
     case .nestedTag: "tagged frame inside a VLAN"
     case .macSpoofed: "an isolated container used a MAC address that is not its own"
     case .addressSpoofed: "an isolated container used an IP address that is not its own"

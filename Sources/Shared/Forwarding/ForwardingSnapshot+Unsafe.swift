@@ -41,6 +41,7 @@ public struct SnapshotRoot: BitwiseCopyable, Sendable {
   public var isolationParameters: IsolationParameters
   /// Policies and frontends. All zero if there are none.
   public var filter: FilterTables
+  public var floods: FloodTable
 
   /// Byte offsets of the fields, verified by a test. Used because key paths are heap objects.
   public enum Offset {
@@ -112,6 +113,9 @@ public struct ForwardingSnapshot: BitwiseCopyable {
     unsafe PagedArrayReader(
       base: base, header: field(SnapshotRoot.Offset.floodPorts), accessChecker: accessChecker)
   }
+
+  @inlinable
+  public var floods: FloodTable { unsafe root.pointee.floods }
 
   // MARK: Isolation
 

@@ -48,6 +48,7 @@ public struct SnapshotWriter: ~Copyable {
     var patterns: PagedArrayWriter<BitPattern> = PagedArrayWriter()
     var terms = IsolationParameters()
     var filter: FilterTables?
+    var floods: AtomicWordsMapping?
   }
 
   /// Publishes an empty snapshot as generation 1. `seed` is the secret hash seed.
@@ -145,12 +146,27 @@ public struct SnapshotWriter: ~Copyable {
   public mutating func setFilter(
     _ new: (image: AtomicWordsMapping, connections: AtomicWordsMapping)?
   ) {
-    let pending = arena.pending
-    memory.externalMemory = memory.externalMemory.map { ($0.memory, min($0.end, pending)) }
+    let floods: AtomicWordsMapping? = isolation.floods
+    retireExternalMemory { $0 !== floods }
     isolation.filter = new.map {
       FilterTables(words: $0.image.words, connections: ConntrackTable($0.connections.words))
     }
     if let new { memory.externalMemory += [(new.image, .max), (new.connections, .max)] }
+  }
+
+  /// Sets the memory of the `FloodTable`; with nil, floods go to everybody.
+  public mutating func setFloodTable(_ new: AtomicWordsMapping?) {
+    let former: AtomicWordsMapping? = isolation.floods
+    retireExternalMemory { $0 === former }
+    isolation.floods = new
+    if let new { memory.externalMemory.append((new, .max)) }
+  }
+
+  private mutating func retireExternalMemory(where isReplaced: (AtomicWordsMapping) -> Bool) {
+    let pending: UInt64 = arena.pending
+    memory.externalMemory = memory.externalMemory.map {
+      ($0.memory, isReplaced($0.memory) ? min($0.end, pending) : $0.end)
+    }
   }
 
   // MARK: Mesh
@@ -261,6 +277,7 @@ public struct SnapshotWriter: ~Copyable {
       unsafe root.pointee.isolationParameters = isolation.terms
     }
     if let filter = isolation.filter { unsafe root.pointee.filter = filter }
+    if let floods = isolation.floods { unsafe root.pointee.floods = FloodTable(floods.words) }
     unsafe cintrinsics_store_release_64(memory.publication, UInt64(page.number))
     arena.advance()
   }

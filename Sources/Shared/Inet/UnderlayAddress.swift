@@ -113,3 +113,16 @@ extension UnderlayAddress: LosslessStringConvertible, Codable, Comparable {
     try encodeText(self, encoder)
   }
 }
+
+extension UnderlayAddress {
+  public var isMulticast: Bool { ipv4?.isMulticast ?? mapped.isMulticast }
+
+  /// Whether this is a multicast group beyond the link's scope, which a switch may deliver to its
+  /// listeners alone (RFC 4541, section 2.1.2).
+  public var isSnoopedGroup: Bool {
+    guard let address: IPv4Address = ipv4 else {
+      return mapped.isMulticast && (mapped.high >> 48) & 15 > 2
+    }
+    return address.isMulticast && address.bits >> 8 != 0xE0_0000
+  }
+}

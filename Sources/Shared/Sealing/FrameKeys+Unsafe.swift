@@ -102,6 +102,9 @@ public final class FrameKeys: @unchecked Sendable {
 
   // MARK: For the workers
 
+  /// Counts a frame in `KeyUsageCounters.flooded`.
+  public func countFlood(for place: UInt16) { slot(at: place)?.recordFlood() }
+
   /// Encrypts the batch's pending packets in place and writes their sequence numbers and tags, plus
   /// SPI and IV for ESP.
   ///

@@ -171,6 +171,8 @@ public struct KeyUsageCounters: Sendable, Equatable {
   public var sealed: UInt64 = 0
   /// Those of `sealed` that were long, or segments of a GSO packet.
   public var sealedLong: UInt64 = 0
+  /// The broadcast and multicast frames among those that were encrypted.
+  public var flooded: UInt64 = 0
   /// Packets decrypted successfully.
   public var opened: UInt64 = 0
   /// Packets that failed authentication.
@@ -185,6 +187,7 @@ public struct KeyUsageCounters: Sendable, Equatable {
   public mutating func add(_ other: KeyUsageCounters) {
     sealed &+= other.sealed
     sealedLong &+= other.sealedLong
+    flooded &+= other.flooded
     opened &+= other.opened
     notAuthentic &+= other.notAuthentic
     replayed &+= other.replayed

@@ -65,7 +65,7 @@ struct KeySlot: BitwiseCopyable {
 
   /// The words that workers write.
   private enum CounterField: Int {
-    case nextNumber, sealedShort, sealedLong, opened, notAuthentic, replayed, newest
+    case nextNumber, sealedShort, sealedLong, opened, notAuthentic, replayed, newest, flooded
   }
 
   /// The memory that holds the key, its salt and its counters.
@@ -203,6 +203,8 @@ struct KeySlot: BitwiseCopyable {
     add(long, to: .sealedLong, sequence)
   }
 
+  func recordFlood() { add(1, to: .flooded, PacketSequence(lane: 0)) }
+
   /// Adds decryption results to the counters and raises `newest`.
   @inline(__always)
   func record(_ tally: DecryptionCounts, of sequence: PacketSequence) {
@@ -229,6 +231,7 @@ struct KeySlot: BitwiseCopyable {
     let attributes = attributes
     var counts = KeyUsageCounters()
     guard attributes.isInUse else { return counts }
+    counts.flooded = value(.flooded, PacketSequence(lane: 0))
     for index in 0..<PacketSequence.count {
       let sequence = PacketSequence(index: UInt8(index))
       let long: UInt64 = value(.sealedLong, sequence)

@@ -145,6 +145,10 @@ final class SimulatedEngine: IdleEngine, @unchecked Sendable {
     for worker in workers { worker.takeLearnEvents().forEach(body) }
   }
 
+  func takeGroupEvents(_ body: (GroupEvent) -> Void) {
+    for worker in workers { worker.takeGroupEvents(body) }
+  }
+
   func takeControlFrames(_ body: (ControlFrame) -> Void) {
     for worker in workers { worker.takeControlFrames().forEach(body) }
   }

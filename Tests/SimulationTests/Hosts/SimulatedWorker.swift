@@ -20,6 +20,7 @@ final class SimulatedWorker {
   private var worker: Worker
   private var commands: ProducerRing<WorkerCommand>
   private var learnEvents: ConsumerRing<MACLearnEvent>
+  private var groupEvents: ConsumerRing<GroupEvent>
   private var controlFrames: ConsumerRing<ControlFrame>
   private var controlRequests: ProducerRing<ControlFrameRequest>
   /// Sorted by port index, which is also the queue's slot.
@@ -38,6 +39,7 @@ final class SimulatedWorker {
       wakeEvents: Array(repeating: -1, count: handOver?.workerCount ?? 1))
     commands = channels.commandEnd()
     learnEvents = channels.learnConsumer()
+    groupEvents = channels.groupEventEnd()
     controlFrames = channels.controlFrameEnd()
     controlRequests = channels.controlRequestProducer()
   }
@@ -111,6 +113,11 @@ final class SimulatedWorker {
     while let learnEvent = learnEvents.next() { taken.append(learnEvent) }
     learnEvents.release()
     return taken
+  }
+
+  func takeGroupEvents(_ body: (GroupEvent) -> Void) {
+    while let event = groupEvents.next() { body(event) }
+    groupEvents.release()
   }
 
   func takeControlFrames() -> [ControlFrame] {

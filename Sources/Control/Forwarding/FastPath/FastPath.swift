@@ -251,6 +251,7 @@ extension FastPath {
 
   package func clearLearnEventFD() { engine.clearLearnEventFD() }
   package func takeLearnEvents(_ body: (MACLearnEvent) -> Void) { engine.takeLearnEvents(body) }
+  package func takeGroupEvents(_ body: (GroupEvent) -> Void) { engine.takeGroupEvents(body) }
   package func takeControlFrames(_ body: (ControlFrame) -> Void) { engine.takeControlFrames(body) }
   package func takeTrace(_ body: (TraceRecord) -> Void) { engine.takeTrace(body) }
   package func order(_ orders: [ControlFrameRequest]) -> Bool { engine.order(orders) }

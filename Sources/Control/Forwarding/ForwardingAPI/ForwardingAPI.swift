@@ -10,4 +10,8 @@ extension API {
   package static let listMACs = APIRequest<Void, [MACReport]>(
     .get, "/status/macs", input: .empty, output: .json, traits: [.readOnly],
     summary: "Lists the learned MAC addresses, as `weft status macs --json` does.")
+
+  package static let listGroups = APIRequest<Void, MulticastReport>(
+    .get, "/status/groups", input: .empty, output: .json, traits: [.readOnly],
+    summary: "Lists the multicast groups with their listeners.")
 }

@@ -40,6 +40,8 @@ package final class ForwardingController: Component {
   private var pinned = PinnedMACs()
   private var isolation = IsolationRules()
   private var grants: [GrantRules] = []
+  /// The floods that the neighbours want.
+  private var interests: [PeerName: FloodInterest] = [:]
   /// Whether any peer's relayed frames are verified with an end-to-end key.
   private var hasKeyedPeers: Bool = false
 
@@ -135,6 +137,10 @@ package final class ForwardingController: Component {
     case .vlans(let table): model.setVLANs(table)
     case .endpoints(let routes): track(routes, at: now)
     case .meshState(let meshState): track(meshState, at: now)
+    case .floodRules(let rules): model.setFloodRules(rules)
+    case .floodInterest(let peer, let bytes):
+      interests[peer] = bytes.flatMap { FloodInterest(bytes: $0) }
+      applyInterest(of: peer)
     case .grants(let rules):
       grants = rules
       applyIsolation()
@@ -157,6 +163,14 @@ package final class ForwardingController: Component {
       outbox.send(.peers(.mesh(.relayedTraffic(takeActivePeers(among: names, at: now)))))
     }
   }
+
+  private func applyInterest(of peer: PeerName) {
+    guard let index: EndpointIndex = peers[peer] else { return }
+    model.setInterest(mesh?.floodRelays.contains(peer) == true ? nil : interests[peer], of: index)
+  }
+
+  /// Call when the mesh ends without closing its sessions one by one.
+  package func forgetInterests() { interests = [:] }
 
   private func applyIsolation() {
     var rules: IsolationRules = isolation
@@ -218,9 +232,9 @@ package final class ForwardingController: Component {
   }
 
   /// Inserts containers' MAC addresses directly during a MAC flood, which would crowd their
-  /// learning events out of the rings, and for peers with keys, which query silent addresses too.
+  /// learning events out of the rings, and for peers that query silent addresses.
   private func learnAssignedMACs(_ ports: [PortIndex], at now: MeshInstant) {
-    guard hasKeyedPeers || !model.crowded.isEmpty else { return }
+    guard hasKeyedPeers || !interests.isEmpty || !model.crowded.isEmpty else { return }
     for port in ports {
       guard let mac = containersByPort[port], model.location(of: mac) == nil, model.learns(at: port)
       else { continue }
@@ -237,7 +251,7 @@ package final class ForwardingController: Component {
       }
     }
     model.sweep(nowSeconds: now.seconds)
-    if hasKeyedPeers { learnAssignedMACs(Array(containersByPort.keys), at: now) }
+    learnAssignedMACs(Array(containersByPort.keys), at: now)
   }
 
   /// Recycles the indices of removed endpoints after their grace period.
@@ -354,6 +368,7 @@ package final class ForwardingController: Component {
     for peer in meshState.peers {
       guard let index = peers[peer.name] else { continue }
       model.setEndToEnd(peer.endToEnd, of: index)
+      applyInterest(of: peer.name)
       model.setPeer(
         index, shortID: peer.shortID, path: peer.path,
         broadcast: peer.broadcast.compactMap { peers[$0] })
@@ -387,6 +402,20 @@ extension ForwardingController {
 
   /// Pages that are free for further snapshots.
   var freePageCount: Int { model.freePageCount }
+
+  /// The groups that each neighbour has listeners for.
+  package var remoteGroups: [PeerName: [UnderlayAddress]] { interests.mapValues(\.groups) }
+
+  /// The neighbours that get every group of this host.
+  package var unfilteredPeers: [PeerName: UnfilteredReason] {
+    (mesh?.flood ?? []).reduce(into: [:]) { all, peer in
+      if mesh?.floodRelays.contains(peer) == true {
+        all[peer] = .relay
+      } else if interests[peer]?.wantsAllGroups != false {
+        all[peer] = interests[peer] == nil ? .olderHost : .requested
+      }
+    }
+  }
 
   /// Whether the peer has a forwarding table entry.
   package func knows(_ peer: PeerName) -> Bool { peers[peer] != nil }

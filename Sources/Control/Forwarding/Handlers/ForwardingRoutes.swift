@@ -5,6 +5,7 @@ import ForwardingAPI
 
 extension RequestContext {
   static let forwardingRoutes: [APIRoute<Self>] = [
-    .on(API.listMACs) { context, _ in await context.control.macReports() }
+    .on(API.listMACs) { context, _ in await context.control.macReports() },
+    .on(API.listGroups) { context, _ in await context.control.multicastReport() },
   ]
 }

@@ -18,11 +18,16 @@ struct WorkerLoads {
   private var lostCount: UInt64?
   /// One bit for each recent sample, set if a worker was overloaded.
   private var overloads: UInt16 = 0
+  /// The seconds for which `floodLimited` drops are still reported.
+  private var floodSecondsLeft: Int = 0
   private var lastOverload: (workers: [Int], lostPercent: UInt64) = ([], 0)
 
   /// `countLost` is called only while a worker is busy, since it has to ask every port.
   mutating func measure(_ workers: [WorkerStatus], countLost: () -> UInt64) {
     (earlier, later) = (later + workers.dropFirst(later.count), workers)
+    let limited: Int = WorkerCounter.index(of: .floodLimited)
+    let hasLimited: Bool = workers.indices.contains { increase(of: limited, at: $0) > 0 }
+    floodSecondsLeft = hasLimited ? 60 : max(0, floodSecondsLeft - 1)
     let busy: [Int] = workers.indices.filter { percent(of: $0) >= Self.busyPercent }
     let before: UInt64? = lostCount
     (lostCount, overloads) = (busy.isEmpty ? nil : countLost(), overloads << 1)
@@ -49,6 +54,14 @@ struct WorkerLoads {
   }
 
   func problems(_ scaling: WorkerScalingStatus) -> [Problem] {
+    let floods: String =
+      "broadcasts or multicast have overloaded a worker in the last minute, and some were dropped: "
+      + "find the sender with 'weft top', and who gets them with 'weft status groups'"
+    return overloadProblems(scaling)
+      + Problem.present([.floodsLimited: floodSecondsLeft > 0 ? floods : nil])
+  }
+
+  private func overloadProblems(_ scaling: WorkerScalingStatus) -> [Problem] {
     guard overloads.nonzeroBitCount >= Self.overloadCountMin else { return [] }
     let (workers, lostPercent) = lastOverload
     let subject: String =

@@ -13,6 +13,10 @@ package indirect enum ForwardingRequest {
   /// Replaces the static VTEPs and their paths.
   case endpoints([StaticVTEPRoute])
   case meshState(MeshTableState)
+  /// Replaces the floods that the ports want; with nil, every flood goes to everybody.
+  case floodRules(FloodRules?)
+  /// A neighbour's encoded `FloodInterest`; nil once it no longer holds.
+  case floodInterest(PeerName, [UInt8]?)
   /// Replaces what limited hosts may send and receive.
   case grants([GrantRules])
   /// The established connections of a container that is about to get its first filter.
@@ -31,4 +35,15 @@ package indirect enum ForwardingRequest {
   case readersWanted
   /// Requests a `MeshInput.relayedTraffic` reply about these peers.
   case trafficWanted([PeerName])
+}
+
+package indirect enum ListenerRequest {
+  /// Whether the interface behind a port is promiscuous or takes all multicast.
+  case takesAllFloods(PortIndex, Bool)
+  /// The groups that the kernel has joined on the interface behind a port.
+  case kernelGroups(PortIndex, Set<UnderlayAddress>)
+  /// The mesh has started, and needs this host's `FloodInterest`.
+  case interestWanted
+  /// Computes the rules once for all changes in the queue.
+  case rulesDue
 }

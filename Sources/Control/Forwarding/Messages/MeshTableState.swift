@@ -87,6 +87,8 @@ package struct MeshTableState {
   package var peers: [Peer]
   /// The neighbours that receive locally originated floods.
   package var flood: [PeerName]
+  /// The neighbours that pass those floods on, and so get all.
+  package var floodRelays: Set<PeerName> = []
 
   package init(
     name: PeerName, shortID: ShortID? = nil, vxlanPort: UInt16, sleevePort: UInt16,

@@ -34,6 +34,8 @@ package indirect enum HostPortRequest {
   case askFor([IPv4Address])
   /// Sends Ethernet frames into the switch, as far as there is room.
   case transmit([[UInt8]])
+  /// Requests `ListenerRequest.kernelGroups` for weft0.
+  case groupsWanted
 }
 
 package indirect enum HostAddressRequest {
@@ -48,6 +50,8 @@ package indirect enum HostAddressRequest {
 package indirect enum AttachmentsRequest {
   /// Rechecks the interfaces of these containers.
   case recheck([PortIndex])
+  /// Requests `ListenerRequest.kernelGroups` for a container.
+  case groupsWanted(PortIndex)
   /// The label `weft.bandwidth` of a container has changed; nil if it was removed.
   case limit(PortIndex, Bandwidth?)
   /// ARP packets on the overlay claimed these addresses.

@@ -14,6 +14,15 @@ package final class OverlaySchema: SectionSchema {
       The MTU of newly attached container interfaces. VXLAN adds 50 bytes; a packet that then \
       exceeds the underlay's MTU is fragmented, or rejected if it must not be fragmented.
       """)
+
+  package enum Flooding: String, CaseIterable, Sendable { case selective, all }
+
+  package let flooding: Setting<Flooding> = Setting(
+    "flooding", .choice(), default: .selective, reload: .always,
+    help: """
+      Who gets multicast, broadcasts and ARP requests. `selective`: the containers and hosts that \
+      want them. `all`: this host and its containers get all, and send theirs to every host.
+      """)
 }
 
 package final class AttachmentsSchema: SectionSchema {

@@ -76,6 +76,9 @@ package protocol HostNetworking: Sendable {
   func take(_ address: IPv4Prefix, from link: Link) throws(HostNetworkError)
   /// Returns a sender of self-test frames from the host end, or nil if unsupported.
   func testFrameSender(of pair: HostVethPair) throws(HostNetworkError) -> TestFrameSender?
+  /// Returns the multicast groups that a host interface has joined.
+  func groups(of link: Link) throws(HostNetworkError) -> Set<UnderlayAddress>
+  func neighbourTables() -> [NeighbourTableUsage]
   /// Opens an ARP listener on an interface.
   func openARPListener(on link: Link) throws(HostNetworkError) -> any ARPListener
 
@@ -117,6 +120,8 @@ package protocol HostNetworking: Sendable {
   ) throws(HostNetworkError)
   /// Sends gratuitous ARP for the container's addresses.
   func announce(_ interface: ContainerInterface) throws(HostNetworkError)
+  /// Returns the multicast groups that the container's kernel has joined on the interface.
+  func groups(of interface: ContainerInterface) throws(HostNetworkError) -> Set<UnderlayAddress>
   /// Returns a container's established TCP and UDP connections.
   func runningConnections(
     of interface: ContainerInterface
@@ -399,6 +404,16 @@ package final class KernelHost: HostNetworking {
   package func testFrameSender(of pair: HostVethPair) throws(HostNetworkError) -> TestFrameSender? {
     try TestFrameSender(of: pair)
   }
+
+  package func groups(of link: Link) throws(HostNetworkError) -> Set<UnderlayAddress> {
+    try JoinedGroups.read(of: link.index)
+  }
+
+  package func groups(
+    of interface: ContainerInterface
+  ) throws(HostNetworkError) -> Set<UnderlayAddress> { try interface.joinedGroups() }
+
+  package func neighbourTables() -> [NeighbourTableUsage] { NeighbourTableUsage.read() }
 
   package func openARPListener(
     on link: Link

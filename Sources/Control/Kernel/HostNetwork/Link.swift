@@ -39,6 +39,8 @@ package struct Link: Equatable, Sendable {
   package var hasQdisc: Bool = false
   /// Whether the driver takes GSO packets of more than 64 KiB.
   package var supportsBigTCP: Bool = false
+  /// Whether the interface is promiscuous or takes all multicast, as for a sniffer or a router.
+  package var takesAllFloods: Bool = false
   /// The attached XDP program, if any.
   package var program: AttachedProgram?
 
@@ -61,6 +63,7 @@ package struct Link: Equatable, Sendable {
     isLoopback = header.ifi_flags & UInt32(IFF_LOOPBACK) != 0
     isARPOff = header.ifi_flags & UInt32(IFF_NOARP) != 0
     isEthernet = Int(header.ifi_type) == CLINUX_ARPHRD_ETHER
+    takesAllFloods = header.ifi_flags & UInt32(IFF_ALLMULTI) != 0
     for attribute in attributes { try take(attribute, call: call) }
   }
 
@@ -84,6 +87,7 @@ package struct Link: Equatable, Sendable {
     case IFLA_LINK: peerIndex = attribute.interfaceIndex
     case IFLA_LINK_NETNSID: peerNamespace = attribute.int32.flatMap { $0 >= 0 ? $0 : nil }
     case IFLA_TSO_MAX_SIZE: supportsBigTCP = attribute.uint32 ?? 0 > 65_536
+    case IFLA_PROMISCUITY, IFLA_ALLMULTI: if attribute.uint32 ?? 0 > 0 { takesAllFloods = true }
     case IFLA_MASTER: masterIndex = attribute.interfaceIndex
     case IFLA_QDISC: hasQdisc = !["noqueue", "noop"].contains(attribute.text)
     case IFLA_LINKINFO:

@@ -158,6 +158,8 @@ public struct MeshForwardingState: Sendable, Equatable {
   public var peers: [Peer]
   /// The neighbours that receive locally originated floods, sorted by name.
   public var broadcast: [PeerName]
+  /// The neighbours that pass those floods on to other peers.
+  public var floodRelays: Set<PeerName> = []
 
   public init(
     shortID: ShortID?, neighbours: [Neighbour], peers: [Peer], broadcast: [PeerName]

@@ -43,6 +43,8 @@ public enum MeshInput: Sendable {
   case relayedTraffic([PeerName])
   /// Whether the underlay can send from ports without a socket, as NAT traversal's search does.
   case canSearchPorts(Bool)
+  /// Replaces the floods that this host wants, which the neighbours are told.
+  case floodInterest([UInt8])
   /// The MTU of container interfaces changed.
   case overlayMTU(Int)
   /// A link's receive key is close to its usage limit.
@@ -120,6 +122,8 @@ public enum MeshEffect: Sendable, Equatable {
   case peersFound([PeerName])
   /// These peers were removed from the topology; drop their state.
   case peersForgotten([PeerName])
+  /// A neighbour has said which floods it wants; nil once that no longer holds.
+  case floodInterest(PeerName, [UInt8]?)
   /// Deliver a gossip message to its channel's owner.
   case gossipDelivered(GossipMessage)
   /// The channel's owner must send the state that the recipients lack, by `MeshInput.sendGossip`.

@@ -15,7 +15,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     }
 
     package let level: Level
-    /// `name`, `service`, `subnet`, `policy`, `host`, `mtu`, `port` or `traffic`.
+    /// `name`, `service`, `subnet`, `policy`, `host`, `mtu`, `port`, `group` or `traffic`.
     package let topic: String
     /// The result and the suggested fix.
     package let sentence: String
@@ -53,6 +53,13 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
   ) {
     let finding = Finding(level: level, topic: topic, sentence: sentence, code: code)
     if !findings.contains(finding) { findings.append(finding) }
+  }
+
+  /// Adds some findings of another diagnosis.
+  package mutating func include(_ other: Self, topics: [String], levels: [Finding.Level]) {
+    findings += other.findings.filter {
+      topics.contains($0.topic) && levels.contains($0.level) && !findings.contains($0)
+    }
   }
 
   /// Adds the new findings of the host of one end.

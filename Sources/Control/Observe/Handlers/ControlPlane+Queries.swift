@@ -36,6 +36,9 @@ extension ControlPlane {
   /// Whether every peer needs a key or a password.
   package var isMeshAuthenticated: Bool { dispatcher.peers?.requiresEncryption == true }
 
+  /// `metrics.peer_limit`.
+  package var metricsPeerCountMax: Int? { dispatcher.options.config.metrics.peerCountMax }
+
   package var peerAccess: PeerAccess { dispatcher.options.config.api.peerAccess }
 
   /// A limited host lists only itself.

@@ -33,7 +33,8 @@ extension Dispatcher {
     problems += Problem.present([
       .hostPortFailed: hostPort.report, .ipv6Disabled: hostPort.ipv6Problem,
     ])
-    problems += addressProblems
+    problems += hostPort.problems + addressProblems
+    problems += listeners.problems { listener(at: $0).title() }
     problems += containers.problems + clients.problems(name: clientName(at:))
     let mesh: MeshSummaryReport? = meshSummary()
     problems += members?.problems ?? memberList?.problems ?? []
@@ -76,6 +77,7 @@ extension Dispatcher {
     if let subnets = firewall?.gatewaySubnets, !subnets.isEmpty { report.gateways = subnets }
     report.frames.received += report.fastPath?.carried ?? 0
     report.frames.sent += report.fastPath?.carried ?? 0
+    report.multicastGroups = groupCount
     report.nat = peers?.natReport
     report.filter = tables.filterReport
     report.add(tables.quotaProblems)

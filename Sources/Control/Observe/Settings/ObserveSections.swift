@@ -11,6 +11,13 @@ package final class MetricsSchema: SectionSchema {
   package let address: Setting<SocketAddress> = Setting(
     "address", .listenAddress(examplePort: 6782), default: loopback(port: 6782),
     help: "The listen address. Every client can see container names and addresses.")
+
+  package let peerCountMax: Setting<Int?> = Setting(
+    "peer_limit", .integer(0...4096), unset: "no limit", reload: .always,
+    help: """
+      The most peers that have series of their own, which are 9 for each. Peers without a direct \
+      path come first.
+      """)
 }
 
 package final class FlowsSchema: SectionSchema {

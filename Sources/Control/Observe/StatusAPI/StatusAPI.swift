@@ -11,6 +11,10 @@ extension API {
     .get, "/status", input: .empty, output: .json, traits: [.weave, .readOnly],
     summary: "Returns the daemon's status.")
 
+  package static let briefStatus = APIRequest<Void, BriefStatusReport>(
+    .get, "/status/brief", input: .empty, output: .json, traits: [.readOnly],
+    summary: "Returns the problems and a few counts, as `weft status --all-hosts` shows them.")
+
   package static let report = APIRequest<[String], String>(
     .get, "/report", input: .values(of: "format"), output: .text, traits: [.weave, .readOnly],
     summary: "Returns Weave's report as JSON, or rendered by the Go template in `format`.")

@@ -54,6 +54,8 @@ package struct StatusReport: Codable, Sendable, Equatable, ProblemReporting {
   package var docker: Bool?
   /// The subnets into which this host routes for other machines; nil if there are none.
   package var gateways: [IPv4Prefix]?
+  /// The multicast groups with a listener here or on a neighbour. Nil from versions before 0.8.
+  package var multicastGroups: Int?
   package var losses: ResourceLossReport
   package var frames: FrameAccountingReport
   /// All drop reasons, including those with a zero count.
@@ -87,6 +89,13 @@ package struct StatusReport: Codable, Sendable, Equatable, ProblemReporting {
     self.drops = drops
   }
 
+  package var brief: BriefStatusReport {
+    BriefStatusReport(
+      version: version, uptimeSeconds: uptimeSeconds, problems: problems,
+      containers: ports.count { $0.kind == .container }, overlayMTU: overlayMTU,
+      connections: mesh?.connections ?? [:])
+  }
+
   private enum CodingKeys: String, CodingKey {
     case version, problems, underlay, workers, ports, endpoints, macs, budget, mesh, nat, datapath
     case allocation, names, losses, frames, drops, tables, filter, cluster, docker, gateways
@@ -94,8 +103,26 @@ package struct StatusReport: Codable, Sendable, Equatable, ProblemReporting {
     case workerMoves = "worker_moves"
     case queueMoves = "queue_moves"
     case fastPath = "fast_path"
+    case multicastGroups = "multicast_groups"
     case problemDetails = "problem_details"
     case hostName = "host_name"
+    case uptimeSeconds = "uptime_seconds"
+    case overlayMTU = "overlay_mtu"
+  }
+}
+
+/// The response to `GET /status/brief`, whose size does not grow with the cluster.
+package struct BriefStatusReport: Codable, Sendable, Equatable {
+  package var version: String
+  package var uptimeSeconds: UInt64
+  package var problems: [String]
+  package var containers: Int
+  package var overlayMTU: UInt32
+  /// Non-zero connection counts by state.
+  package var connections: [String: Int]
+
+  private enum CodingKeys: String, CodingKey {
+    case version, problems, containers, connections
     case uptimeSeconds = "uptime_seconds"
     case overlayMTU = "overlay_mtu"
   }

@@ -63,6 +63,13 @@ extension TextReport {
 
   private static func forwarding(_ status: StatusReport) -> [(String, String)] {
     datapath(status.datapath, ports: status.ports) + workerCount(status) + clients(status.ports)
+      + multicast(status)
+  }
+
+  private static func multicast(_ status: StatusReport) -> [(String, String)] {
+    guard let count: Int = status.multicastGroups, count > 0 else { return [] }
+    let groups: String = count == 1 ? "1 group has" : "\(count) groups have"
+    return [("Multicast", "\(groups) listeners; 'weft status groups' lists them")]
   }
 
   /// The line about the memif and DPDK ports, if there are any.

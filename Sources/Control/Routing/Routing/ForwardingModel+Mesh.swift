@@ -175,6 +175,7 @@ extension ForwardingModel {
   /// Removes a peer from all flood lists before its index can be reused.
   mutating func unlist(_ peer: EndpointIndex) {
     mesh.flood.remove(peer)
+    floods.interests[peer] = nil
     mesh.peerCount -= 1
     mesh.listedCount -= endpoints[Int(peer.number)].broadcast.count
     endpoints[Int(peer.number)].broadcast = []

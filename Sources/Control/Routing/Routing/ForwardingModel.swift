@@ -74,6 +74,7 @@ public struct ForwardingModel: ~Copyable {
   /// Sources of removed endpoints that are still in the snapshot.
   var leftoverSources: [VTEPSourceKey] = []
   var mesh = DesiredMeshState()
+  var floods = DesiredFloodState()
   /// Port isolation rules not yet written to the snapshot.
   var pendingGuards: CompiledIsolationRules?
 
@@ -142,6 +143,7 @@ public struct ForwardingModel: ~Copyable {
     writer.reclaim()
     writeGuards()
     compileFilter()
+    writeFloodTable()
     writeFlood()
     writeEndpoints()
     writeMesh()
@@ -176,13 +178,17 @@ public struct ForwardingModel: ~Copyable {
     return ports.count / numbersPerPage + endpoints.count / numbersPerPage + 2
   }
 
+  var floodPorts: [PortIndex] { ports.filter(\.value).keys.sorted { $0.number < $1.number } }
+
+  var floodEndpoints: [EndpointIndex] {
+    endpoints.indices.map { EndpointIndex(UInt16($0)) }.filter {
+      exists($0) && (endpoints[Int($0.number)].source != nil || mesh.flood.contains($0))
+    }
+  }
+
   private mutating func writeFlood() {
     guard isFloodPending, hasReservedPages(floodPageCount) else { return }
     isChanged = true
-    let floodPorts = ports.filter(\.value).keys.sorted { $0.number < $1.number }
-    let floodEndpoints = endpoints.indices.map { EndpointIndex(UInt16($0)) }.filter {
-      exists($0) && (endpoints[Int($0.number)].source != nil || mesh.flood.contains($0))
-    }
     isFloodPending = !writer.setFlood(ports: floodPorts, endpoints: floodEndpoints)
   }
 }

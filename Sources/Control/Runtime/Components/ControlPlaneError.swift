@@ -91,15 +91,6 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   }
 }
 
-extension [String] {
-  /// The first eight elements joined with commas, plus a count of the rest. Nil if empty.
-  package var abridged: String? {
-    let shown: ArraySlice<String> = prefix(8)
-    let rest: String = count > shown.count ? " and \(count - shown.count) more" : ""
-    return isEmpty ? nil : shown.joined(separator: ", ") + rest
-  }
-}
-
 extension ControlPlaneError: ServiceErrorConvertible {
   package var serviceError: ServiceError {
     if case .request(let request) = self { return ServiceError(request) }

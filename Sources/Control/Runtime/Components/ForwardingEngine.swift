@@ -22,6 +22,7 @@ package protocol ForwardingEngine: Sendable {
 
   func clearLearnEventFD()
   func takeLearnEvents(_ body: (MACLearnEvent) -> Void)
+  func takeGroupEvents(_ body: (GroupEvent) -> Void)
   /// Drains the heartbeats and MTU probes received from neighbours.
   func takeControlFrames(_ body: (ControlFrame) -> Void)
   /// Queues control frames for neighbours, in order. Returns false if the queue is full.

@@ -28,6 +28,7 @@ package indirect enum Message {
   case failClosed(FailClosedRequest)
   case replicator(ReplicatorRequest)
   case firewall(FirewallRequest)
+  case listeners(ListenerRequest)
   case tables(ForwardingRequest)
   /// For `ViewExchange`: replaces a part of the views, by recipient; nil stands for all.
   case views(ViewPart, [PeerName?: [UInt8]])

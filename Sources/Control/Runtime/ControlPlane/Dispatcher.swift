@@ -52,6 +52,7 @@ final class Dispatcher {
   let clients: ClientMonitor
   let vlans: VLANController
   let isolation: IsolationController
+  let listeners: ListenerController
   let endpoints: VTEPController
   /// Nil without a mesh in the configuration.
   private(set) var peers: MeshController? { didSet { listComponents() } }
@@ -96,6 +97,7 @@ final class Dispatcher {
     containers = AttachmentController(options, random: random, dependencies)
     vlans = VLANController(dependencies)
     isolation = IsolationController(options)
+    listeners = ListenerController(options, dependencies)
     endpoints = VTEPController(dependencies)
     queries = QueryInbox(isLimited: options.isLimited)
     views = ViewExchange(isLimited: options.isLimited)
@@ -150,8 +152,8 @@ final class Dispatcher {
   private var deliveryOrder: [(any Component)?] {
     guard !isRetired else { return [peers, tables] }
     var order: [(any Component)?] = [
-      underlay, hostPort, hostAddresses, containers, clients, vlans, isolation, endpoints, peers,
-      members, memberList, queries, views, addresses, networks, names,
+      underlay, hostPort, hostAddresses, containers, clients, vlans, isolation, listeners,
+      endpoints, peers, members, memberList, queries, views, addresses, networks, names,
     ]
     for component in cluster.deliveryOrder { order.append(component) }
     return order + [firewall, secondaryInterfaces, reconciler, tables]
@@ -189,6 +191,7 @@ final class Dispatcher {
     case .onVLAN(let port, let member):
       vlans.add(member, at: port, &outbox)
       secondaryInterfaces.vlanAttachmentChanged()
+    case .listeners(let request): listeners.handle(request, at: now, &outbox)
     case .isolationDue: isolation.updateRules(&outbox)
     case .blockedSubnets(let subnets): isolation.block(subnets, &outbox)
     case .isolatedSubnets(let subnets): isolation.isolate(subnets, &outbox)
@@ -431,6 +434,7 @@ final class Dispatcher {
   func leaveMesh() {
     peers?.end()
     (peers, members, memberList) = (nil, nil, nil)
+    tables.forgetInterests()
   }
 
   /// Stops what `retire` left running, without modifying the host.

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import CIntrinsics
 internal import Forwarding
 internal import Inet
 internal import Tables
@@ -29,12 +28,14 @@ extension OutputStage {
       io.counters.add(-1, .held)
       io.drop(unresolved.removeFirst().frame, .nobodyToFloodTo)
     }
-    let deadline: UInt64 = (simulatedTicks ?? cintrinsics_ticks()) &+ UnresolvedFrames.timeoutTicks
+    let deadline: UInt64 = ticks &+ UnresolvedFrames.timeoutTicks
     unresolved.append(.init(frame: copy, origin: ingress.origin, deadline: deadline))
     io.counters.add(1, .held)
+    let wanted: MACAddress = io.memory.mac(in: frame, at: 0)
+    guard recentFloods.record(SnapshotTableKey.station(wanted), at: ticks).hasTurn else { return }
     sendQuery(
-      to: MACQuery.requestGroup, from: io.memory.mac(in: frame, at: 6),
-      about: io.memory.mac(in: frame, at: 0), &io, snapshot: snapshot)
+      to: MACQuery.requestGroup, from: io.memory.mac(in: frame, at: 6), about: wanted,
+      among: FloodRecipients(allEndpointsOf: snapshot), &io, snapshot: snapshot)
   }
 
   /// Replies to a peer's request for a local address. The caller keeps the frame.
@@ -47,16 +48,17 @@ extension OutputStage {
     else { return }
     let wanted: MACAddress = io.memory.mac(in: frame, at: EthernetHeader.length)
     guard let location = snapshot.location(of: wanted), !location.isEndpoint else { return }
-    sendQuery(to: MACQuery.replyGroup, from: wanted, about: wanted, &io, snapshot: snapshot)
+    sendQuery(
+      to: MACQuery.replyGroup, from: wanted, about: wanted,
+      among: FloodRecipients(allEndpointsOf: snapshot), &io, snapshot: snapshot)
   }
 
-  private mutating func sendQuery(
-    to group: UInt64, from source: MACAddress, about wanted: MACAddress,
+  mutating func sendQuery(
+    to group: UInt64, from source: MACAddress, about wanted: MACAddress, among all: FloodRecipients,
     _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
-    let neighbours = snapshot.floodEndpoints
-    for index in 0..<neighbours.count {
-      let neighbour = EndpointIndex(neighbours[index])
+    var neighbours: FloodRecipients = all
+    while let neighbour: EndpointIndex = neighbours.next(snapshot)?.endpoint {
       guard snapshot.record(of: Location(neighbour))?.name != PeerName.unknown.bits,
         let query: Frame = io.memory.allocateFrame(length: MACQuery.length)
       else { continue }
@@ -74,7 +76,7 @@ extension OutputStage {
   /// Sends the queued frames whose destinations have been learned, and drops the expired frames.
   @inline(never)
   mutating func sendResolved(_ io: inout StageResources, snapshot: ForwardingSnapshot) {
-    let now: UInt64 = simulatedTicks ?? cintrinsics_ticks()
+    let now: UInt64 = ticks
     guard unresolved.isDue(in: snapshot.generation, at: now) else { return }
     io.counters.begin()
     for _ in 0..<unresolved.count {
@@ -101,7 +103,7 @@ extension OutputStage {
 
 extension FrameMemory {
   @inline(__always)
-  fileprivate func mac(in frame: Frame, at offset: Int) -> MACAddress {
+  func mac(in frame: Frame, at offset: Int) -> MACAddress {
     MACAddress(bits: word(of: frame, at: offset).byteSwapped >> 16)
   }
 

@@ -214,6 +214,15 @@ extension ForwardingSnapshot {
     return found.station == 0 ? nil : found
   }
 
+  /// Returns the network address that an isolated port has for one of its addresses.
+  func subnet(of address: UInt32, at port: PortIndex) -> UInt32? {
+    guard let own: PortIsolation = self.guard(of: port) else { return nil }
+    for place in own.addresses.places(of: patterns.count) where patterns[place].value == address {
+      return address & UInt32(truncatingIfNeeded: patterns[place].mask)
+    }
+    return nil
+  }
+
   /// Returns whether an address is in one of the port's subnets or outside all isolated subnets.
   func isNear(_ address: UInt32, to own: PortIsolation) -> Bool {
     matches(UInt64(address), own.addresses)

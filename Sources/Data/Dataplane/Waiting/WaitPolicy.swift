@@ -78,7 +78,8 @@ struct WaitPolicy {
   /// Whether other threads want the worker's core.
   var sharesCore: Bool { contention.isShared }
 
-  /// The start of the current `WaitTime.period`, if the worker has not been idle for a whole one.
+  /// The start of the current `WaitTime.period`, if the worker has not been idle for a whole
+  /// `WaitTime.window`. A shorter load is a burst, which the queues absorb.
   var overloadPeriod: UInt64? { isOverloaded ? periodStartTicks : nil }
 
   /// Whether the worker should ask for short time slices, as it does in a lasting overload.
@@ -130,9 +131,9 @@ struct WaitPolicy {
     emptyPolls = 0
     framesSinceIdle &+= iteration.frameCount
     if now &- periodStartTicks >= WaitTime.period, framesSinceIdle >= Self.overloadFramesMin {
-      isOverloaded = true
+      isOverloaded = now &- idleTicks >= WaitTime.window
       periodStartTicks = now
-      if now &- idleTicks >= WaitTime.window { shortSlicesEndTicks = now &+ WaitTime.verdict }
+      if isOverloaded { shortSlicesEndTicks = now &+ WaitTime.verdict }
     }
     if iteration.arrivals.hasStream { streamEndTicks = now &+ WaitTime.slice }
     // A control frame predicts no further frame.

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ForwardingAPI
 import HostAPI
 import MeshAPI
 import Queries
@@ -60,7 +59,7 @@ extension ClusterAnswer<[AttachmentReport]> {
   }
 }
 
-extension ClusterAnswer<StatusReport> {
+extension ClusterAnswer<BriefStatusReport> {
   /// The problems of all hosts, then one line for each host.
   var overview: String {
     var problems: String = ""
@@ -69,19 +68,18 @@ extension ClusterAnswer<StatusReport> {
       ("MTU", .right), ("CONNECTIONS", .left),
     ])
     for host in hosts {
-      guard let status: StatusReport = host.response else {
+      guard let status: BriefStatusReport = host.response else {
         table.append([host.title, host.failure?.reason.rawValue ?? ""])
         continue
       }
       for text in status.problems {
         problems += "Problem on \(host.title): \(TerminalSanitiser.line(text))\n"
       }
-      let connections: [String] = (status.mesh?.connections ?? [:]).filter { $0.value > 0 }
+      let connections: [String] = status.connections.filter { $0.value > 0 }
         .sorted { $0.key < $1.key }.map { "\($0.value) \($0.key)" }
       table.append([
         host.title, status.problems.isEmpty ? "ok" : "PROBLEM", status.version,
-        TextReport.duration(status.uptimeSeconds),
-        "\(status.ports.count { $0.kind == .container })",
+        TextReport.duration(status.uptimeSeconds), "\(status.containers)",
         "\(status.overlayMTU)", connections.joined(separator: ", "),
       ])
     }

@@ -18,6 +18,7 @@ struct WhyCommand: ParsableCommand {
       EXAMPLES
         weft why web db 5432
         weft why web 10.32.0.7 icmp
+        weft why camera 239.1.1.1 5004/udp
 
       EXIT CODES
         0     no problem found
@@ -29,7 +30,7 @@ struct WhyCommand: ParsableCommand {
   @Argument(help: "The source: an address, a container, a host, or a pod as namespace/name.")
   var from: String
 
-  @Argument(help: "The destination: an address, container, pod, host or service.")
+  @Argument(help: "The destination: an address, container, pod, host, service or group.")
   var to: String
 
   @Argument(help: "The destination port, like 80, 53/udp, 9/sctp or icmp.")
@@ -42,7 +43,10 @@ struct WhyCommand: ParsableCommand {
     try ArgumentParsers.check(question.numbers)
     var diagnosis: ConnectivityDiagnosis = try connection.daemon.withClient {
       client throws(APIClientError) in
-      try ClusterDiagnosis(question, daemon: client).run()
+      guard var group = GroupDiagnosis(question, daemon: client) else {
+        return try ClusterDiagnosis(question, daemon: client).run()
+      }
+      return try group.run()
     }
     if let sentence = ResolverCheck(connection.daemon.client)?.sentence(client: from, server: to) {
       diagnosis.add(.note, "name", sentence)

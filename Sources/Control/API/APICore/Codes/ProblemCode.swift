@@ -40,6 +40,9 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case tunnelSocketStuck = "tunnel_socket_stuck"
   case foreignTCProgram = "foreign_tc_program"
   case bigTCPPunted = "big_tcp_punted"
+  case floodsLimited = "floods_limited"
+  case groupLimitReached = "group_limit_reached"
+  case neighbourTableFull = "neighbour_table_full"
   case macQuotaReached = "mac_quota_reached"
   case conntrackQuotaReached = "conntrack_quota_reached"
   case filterMemory = "filter_memory"
@@ -47,6 +50,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   // Mesh and membership.
   case meshInconsistent = "mesh_inconsistent"
   case meshOpen = "mesh_open"
+  case connectionLimitReached = "connection_limit_reached"
   case peerPathBlocked = "peer_path_blocked"
   case sourcePortsAvoided = "source_ports_avoided"
   case offloadAvoided = "offload_avoided"

@@ -21,6 +21,7 @@ struct WeaveAPI: Sendable {
       let report = WeaveRouterReport(mesh, status: status, macs: [], now: api.now())
       return .text(WeaveCompatibleRenderer.status(report, version: status.version))
     },
+    .on(API.briefStatus) { api, _ in await api.service.status().brief },
     .custom(API.listConnections) { api, _, wantsJSON in
       let mesh: MeshReport = try await api.mesh()
       if wantsJSON {

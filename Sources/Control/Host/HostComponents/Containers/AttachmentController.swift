@@ -113,6 +113,12 @@ package final class AttachmentController: Component {
   ) {
     switch request {
     case .recheck(let ports): reconcile(at: ports, at: now, &outbox)
+    case .groupsWanted(let port):
+      // If the namespace cannot be entered, the answers to the queries must suffice.
+      guard
+        let groups = attachments[port].flatMap({ try? dependencies.host.groups(of: $0.interface) })
+      else { break }
+      outbox.send(.listeners(.kernelGroups(port, groups)))
     case .limit(let port, let bandwidth):
       attachments[port]?.bandwidth = bandwidth
       attachments[port]?.limit(dependencies)
@@ -316,6 +322,7 @@ package final class AttachmentController: Component {
       ?? unrecorded
     attachment.disableOffloads(dependencies)
     attachment.track(presence.containerEnd.mac, &outbox)
+    outbox.send(.listeners(.takesAllFloods(attachment.port, presence.containerEnd.takesAllFloods)))
     if problem != attachment.problem {
       attachment.problem = problem
       if problem == nil { attachment.lead(to: resolver, dependencies) }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
 internal import Config
 internal import Forwarding
@@ -37,6 +38,7 @@ package final class HostPortController: Component {
   private var problem: String?
   /// The ARP socket on weft0; nil while weft0 is missing or the socket cannot be opened.
   private var listener: (any ARPListener)?
+  private var neighbourTables = NeighbourTableWatch()
 
   package init(
     _ options: ControlPlaneOptions, random: any RandomNumberGenerator & Sendable,
@@ -78,13 +80,19 @@ package final class HostPortController: Component {
       listen()
       let claims = listener?.claims(waitingFor: 0) ?? []
       if !claims.isEmpty { outbox.send(.containers(.claims(claims))) }
+    case .minute: neighbourTables.record(dependencies.host.neighbourTables())
     default: break
     }
   }
 
   package func handle(_ request: HostPortRequest, _ outbox: inout EventOutbox) {
     switch request {
-    case .transmit(let frames): for frame in frames { try? listener?.send(frame) }
+    case .transmit(let frames):
+      listen()
+      for frame in frames { try? listener?.send(frame) }
+    case .groupsWanted:
+      guard let groups = pair.flatMap({ try? dependencies.host.groups(of: $0.host) }) else { break }
+      outbox.send(.listeners(.kernelGroups(.host, groups)))
     case .askFor(let addresses): for address in addresses { try? listener?.sendQuery(address) }
     }
   }
@@ -104,6 +112,8 @@ package final class HostPortController: Component {
   /// Restores the port if its veth pair or BPF program is gone.
   private func track(_ outbox: inout EventOutbox) {
     let found = pair.flatMap { (try? dependencies.host.link(at: $0.switchEnd.index)) ?? nil }
+    let own: Link? = pair.flatMap { (try? dependencies.host.link(at: $0.host.index)) ?? nil }
+    outbox.send(.listeners(.takesAllFloods(.host, own?.takesAllFloods == true)))
     let status = dependencies.engine.status(of: .host)
     if let found, let status, status.hasProgram(xdp: found.program?.identifier) { return }
     guard status == nil else {
@@ -148,6 +158,7 @@ package final class HostPortController: Component {
     problem = nil
     outbox.emit(.portOpened(.host, receivesFloods: true))
     outbox.emit(.hostMAC(mac))
+    outbox.send(.listeners(.takesAllFloods(.host, found.host.takesAllFloods)))
     outbox.sendOncePublished(.hostAddresses(.linkReady(found.host)))
   }
 
@@ -208,6 +219,10 @@ extension HostPortController {
     return
       "IPv6 is disabled for containers: it needs an MTU of \(ContainerIPv6Prefix.mtuMin), and the "
       + "overlay has \(overlayMTU); raise overlay.mtu or remove ipam.ipv6_prefix"
+  }
+
+  package var problems: [Problem] {
+    neighbourTables.problems(dependencies.host.neighbourTables()).coded(.neighbourTableFull)
   }
 
   package var interfaceName: String { pair?.host.name ?? "" }

@@ -30,6 +30,8 @@ struct MeshConnection: Sendable {
     var isMeasured: Bool = false
     /// Whether the session is measured and leaves the local network of either end.
     var isDistant: Bool = false
+    /// Whether the peer has said which floods it wants.
+    var hasToldInterest: Bool = false
     /// The receive timeout of the TCP session.
     var silenceMax: Duration = MeshTiming.silence
 

@@ -63,6 +63,8 @@ extension SessionMachine {
     case AddressReflection.reportSubTag:
       return receiveReflection(payload.dropFirst(2), on: session, &context)
     case PathMessage.subTag: return receivePathMessage(payload.dropFirst(2), on: session, &context)
+    case Self.floodInterestSubTag:
+      return receiveFloodInterest(payload.dropFirst(2), on: session, &context)
     case SessionUpgrade.subTag: return receiveUpgrade(payload.dropFirst(2), on: session, &context)
     case SessionUpgrade.refusalSubTag:
       return receiveRefusal(payload.dropFirst(2), on: session, &context)

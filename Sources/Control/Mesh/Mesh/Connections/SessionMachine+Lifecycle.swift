@@ -7,6 +7,7 @@ import Sealing
 extension SessionMachine {
   /// The size up to which a partial message does not trigger the global buffer check.
   private static let unfinishedLengthUsual = 64 << 10
+  private static let fullPeerCountMax: Int = 4096
 
   mutating func accept(
     _ session: SessionIdentifier, remote: UnderlaySocketAddress, local: UnderlaySocketAddress,
@@ -50,6 +51,13 @@ extension SessionMachine {
         problem += "; does the peer have a password? This host has none"
       }
     }
+    if let peering = connection.peering, !peering.isEstablished,
+      let limit: Int = peering.features.reachedLimit
+    {
+      problem = "the peer has reached its mesh.connection_limit of \(limit)"
+      if fullPeers.count >= Self.fullPeerCountMax { fullPeers = [:] }
+      fullPeers[peering.features.name] = limit
+    }
     if connection.hasOtherPassword { problem += "; \(MeshConnection.otherPasswordAdvice)" }
     end(session, SessionCloseReason(refusal: .closed, problem: problem, isClosed: true), &context)
   }
@@ -85,7 +93,12 @@ extension SessionMachine {
     if context.options.hasFrameStreams { features.extensions.append(HandshakeFeatureFlag.stream) }
     if context.options.outlivesDaemon { features.extensions.append(HandshakeFeatureFlag.restart) }
     if context.options.hasFastHeartbeats, context.options.hasDigests {
-      features.extensions.append(HandshakeFeatureFlag.quiet)
+      features.extensions += [HandshakeFeatureFlag.quiet, HandshakeFeatureFlag.standby]
+    }
+    if context.options.hasFastHeartbeats { features.extensions.append(HandshakeFeatureFlag.floods) }
+    if isFull(context.options) {
+      features.extensions.append(
+        "\(HandshakeFeatureFlag.full)\(context.options.connectionCountMax)")
     }
     if let prefix = context.options.prefix {
       features.extensions.append("\(HandshakeFeatureFlag.prefix)\(prefix)")
@@ -208,6 +221,9 @@ extension SessionMachine {
       context.probes.removeAll { $0.route == nil && $0.connectionUID == peering.uid }
       if var fallback: TCPFallback = peering.fallback { closeStream(of: &fallback, &context) }
       context.counts.overlays.add(peering.overlay.counts)
+      if peering.hasToldInterest {
+        context.ownerEffects.append(.floodInterest(peering.features.name, nil))
+      }
       (sessionOfPeer[peering.features.name], inboundHosts[peering.features.name]) = (nil, nil)
     } else {
       context.counts.refusals[ending.refusal.rawValue, default: 0] += 1

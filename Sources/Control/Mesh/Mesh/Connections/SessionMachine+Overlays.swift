@@ -151,6 +151,7 @@ extension SessionMachine {
   ) {
     guard let peering = connections[session]?.peering, !peering.isEstablished else { return }
     connections[session]?.establish()
+    fullPeers[peering.features.name] = nil
     outputs.append(.established(peering.features.name))
     context.record(
       .peers, .info, "connection established",

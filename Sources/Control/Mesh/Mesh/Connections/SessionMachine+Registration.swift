@@ -40,6 +40,7 @@ extension SessionMachine {
     if connection.passwords != context.options.passwords { syncPasswords(session, &context) }
     offerUpgrade(on: session, &context)
     scheduleRenewal(of: session, context)
+    sendFloodInterest(on: session, &context)
   }
 
   static let selfProblem: String = "this is ourselves: remove the target"
@@ -109,6 +110,14 @@ extension SessionMachine {
     overlayOptions.rests =
       isDistant && offersFallback && !context.options.needsVXLAN
       && !features.extensions.contains(HandshakeFeatureFlag.vxlan)
+    if overlayOptions.isQuiet, !overlayOptions.rests,
+      features.extensions.contains(HandshakeFeatureFlag.standby)
+    {
+      let carriesESP: Bool =
+        context.options.needsVXLAN || features.extensions.contains(HandshakeFeatureFlag.vxlan)
+        || overlayOptions.terms?.suite != .aes256gcm
+      overlayOptions.standby = overlayOptions.key == nil ? .sleeve : carriesESP ? nil : .fastdp
+    }
     // Only sleeve tells the data plane on which link a frame has arrived.
     let overlays: [OverlayKind] =
       connection.isLimited || context.options.isLimited ? [.sleeve] : context.options.overlays
@@ -161,12 +170,11 @@ extension SessionMachine {
   ) throws(SessionCloseReason) {
     let name = peering.features.name
     guard let rival = sessionOfPeer[name], let other = connections[rival]?.peering else {
-      let countMax = context.options.connectionCountMax
-      guard countMax <= 0 || sessionOfPeer.count < countMax else {
-        throw SessionCloseReason(
-          refusal: .limit, problem: "the limit of \(countMax) connections is reached")
-      }
-      return
+      guard isFull(context.options) else { return }
+      let countMax: Int = context.options.connectionCountMax
+      throw SessionCloseReason(
+        refusal: .limit,
+        problem: "the limit of \(countMax) connections is reached (mesh.connection_limit)")
     }
     let duplicate = "another connection with \(name) is kept"
     // The peer's end of the rival has closed unnoticed, as when the peer's address changes.

@@ -47,6 +47,10 @@ struct SessionMachine: Sendable {
   /// Key exchange messages held until the data plane installs the keys: at most one offer and one
   /// confirmation per link.
   var heldKeyControls: [(session: SessionIdentifier, payload: [UInt8])] = []
+  /// The floods that this host wants; nil until known.
+  var floodInterest: [UInt8]?
+  /// The connection limits of the peers that have last refused a session for that reason.
+  var fullPeers: [PeerName: Int] = [:]
   /// Whether any peer has more than sparse traffic.
   var isHostBusy: Bool = false
   /// A lower bound on each connection's next deadline.
@@ -55,6 +59,10 @@ struct SessionMachine: Sendable {
   private(set) var deadline: MeshInstant?
 
   var probeIntervals: ProbeIntervals { ProbeIntervals(neighbourCount: sessionOfPeer.count) }
+
+  func isFull(_ options: MeshStateMachine.Options) -> Bool {
+    options.connectionCountMax > 0 && sessionOfPeer.count >= options.connectionCountMax
+  }
 
   func connection(with name: PeerName) -> MeshConnection? {
     sessionOfPeer[name].flatMap { connections[$0] }

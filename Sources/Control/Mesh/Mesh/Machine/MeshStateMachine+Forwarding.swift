@@ -68,6 +68,8 @@ extension MeshStateMachine {
     }
     var renewed = MeshForwardingState(
       shortID: shortID, neighbours: neighbours, peers: peers, broadcast: own)
+    // A peer's next hop is also its ancestor in this host's broadcast tree.
+    renewed.floodRelays = Set(gossip.routes.established.unicast.filter { $0 != $1 }.values)
     renewed.limitedHosts = gossip.topology.limited
     if !renewed.limitedHosts.isEmpty {
       renewed.peersOutsideTrees = Set(

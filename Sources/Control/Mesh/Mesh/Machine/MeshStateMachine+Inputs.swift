@@ -56,6 +56,7 @@ extension MeshStateMachine {
       dialling.replan()
     case .addresses(let addresses, let networks): paths.setAddresses(addresses, networks: networks)
     case .sources(let sources): paths.sourcesChanged(sources, view)
+    case .floodInterest(let bytes): sessions.setFloodInterest(bytes, &context)
     case .canSearchPorts(let can): paths.setCanSearchPorts(can)
 
     case .passwords(let passwords): setPasswords(passwords)

@@ -60,6 +60,7 @@ extension MeshStateMachine {
   }
 
   mutating func admit(_ features: HandshakeFeatures, on session: SessionIdentifier) {
+    makeRoom(for: features.name, on: session)
     sessions.admit(features, on: session, &context)
     // The peer must see the connection in our description before an overlay establishes it.
     dispatch()

@@ -2,6 +2,7 @@
 
 import Inet
 import Sealing
+import Telemetry
 
 /// One peer's mesh protocol. Passes each input to the state machine that it concerns, and the
 /// outputs of that machine to the others.
@@ -29,6 +30,8 @@ public struct MeshStateMachine: Sendable {
   var relayed = EndToEndMachine()
   var gate = LimitedHostGate()
   var tunnels = TunnelMachine()
+  /// Limits how often a connection is given up for a new peer.
+  var evictionBudget = TokenBucket(countMax: 8, pause: .seconds(1))
 
   public init(_ options: Options, random: any RandomNumberGenerator & Sendable) {
     context = MeshContext(options: options, random: random)

@@ -63,9 +63,14 @@ public struct HandshakeFeatures: Sendable, Equatable {
   }
 
   /// The number of the peer's workers; nil if the peer does not support lanes.
-  var workerCount: Int? {
-    let flag: String? = extensions.first { $0.hasPrefix(HandshakeFeatureFlag.lanes) }
-    return flag.flatMap { UInt16($0.dropFirst(HandshakeFeatureFlag.lanes.count)) }.map { Int($0) }
+  var workerCount: Int? { number(after: HandshakeFeatureFlag.lanes) }
+
+  /// The peer's connection limit, if it had been reached when the handshake began.
+  var reachedLimit: Int? { number(after: HandshakeFeatureFlag.full) }
+
+  private func number(after prefix: String) -> Int? {
+    let flag: String? = extensions.first { $0.hasPrefix(prefix) }
+    return flag.flatMap { UInt16($0.dropFirst(prefix.count)) }.map { Int($0) }
   }
 
   var answersSurveys: Bool { extensions.contains(HandshakeFeatureFlag.survey) }
@@ -136,6 +141,12 @@ enum HandshakeFeatureFlag {
   static let restart: String = "restart"
   /// The sender understands IPv6 addresses in topology updates.
   static let ipv6: String = "ipv6"
+  /// The sender reads which floods a neighbour wants.
+  static let floods: String = "floods"
+  /// The sender slows the heartbeats of a standby overlay on request. Both ends must set it.
+  static let standby: String = "standby"
+  /// The sender has reached its connection limit, which follows.
+  static let full: String = "full="
 }
 
 /// A missing or invalid handshake feature.

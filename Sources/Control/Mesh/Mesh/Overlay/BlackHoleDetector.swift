@@ -4,7 +4,7 @@
 /// error (RFC 8899, section 4.3).
 ///
 /// Long frames pay for a probe of the current MTU. Each repetition of that probe is followed by
-/// shorter ones, whose arrival tells a black hole from an outage or from random loss.
+/// shorter ones, each the control of a `ControlledTrial`.
 struct BlackHoleDetector: Sendable {
   enum Step: Equatable {
     case probe
@@ -20,19 +20,20 @@ struct BlackHoleDetector: Sendable {
   /// probes must have been acknowledged.
   private static let firstTimeout: Duration = .milliseconds(500)
   private static let retryTimeout: Duration = .milliseconds(150)
-  /// The lost probes, and the shorter ones that must have arrived, for a verdict.
-  private static let evidenceMin: (lost: Int, arrived: Int) = (6, 4)
+  private static let thresholds = ControlledTrial.Thresholds(missCount: 4)
+  /// The lost probes that a verdict needs, whether or not their controls have arrived.
+  private static let probeCountMin: Int = 6
   private static let probeCountMax: Int = 12
 
   /// Nil unless a check is in progress.
   private(set) var deadline: MeshInstant?
   private var startedAt: MeshInstant?
   private var probeCount: Int = 0
-  /// The number of acknowledgements for each shorter length.
-  private var arrivals: [Int: Int] = [:]
+  /// By the length of the control.
+  private var trials: [Int: ControlledTrial] = [:]
 
   /// The lengths to probe after the current probe.
-  var shorterLengths: [Int] { deadline != nil && probeCount > 1 ? arrivals.keys.sorted(by: >) : [] }
+  var shorterLengths: [Int] { deadline != nil && probeCount > 1 ? trials.keys.sorted(by: >) : [] }
 
   /// Begins a check unless the last one is recent.
   mutating func begin(shorterLengths: [Int], now: MeshInstant) {
@@ -40,19 +41,22 @@ struct BlackHoleDetector: Sendable {
       return
     }
     (deadline, startedAt, probeCount) = (now, now, 0)
-    arrivals = Dictionary(shorterLengths.map { ($0, 0) }) { $1 }
+    var trial = ControlledTrial(Self.thresholds)
+    trial.recordProbe()
+    trials = Dictionary(shorterLengths.map { ($0, trial) }) { $1 }
   }
 
   mutating func end() { deadline = nil }
 
-  mutating func recordArrival(of length: Int) { arrivals[length]? += 1 }
+  mutating func recordArrival(of length: Int) { trials[length]?.recordControl() }
 
   /// Call at `deadline`.
   mutating func step(now: MeshInstant) -> Step {
     deadline = nil
     // A length that has arrived at all is not too long, so shorter ones prove nothing more.
-    if probeCount >= Self.evidenceMin.lost, let length = arrivals.filter({ $1 > 0 }).keys.max(),
-      arrivals[length, default: 0] >= Self.evidenceMin.arrived
+    if probeCount >= Self.probeCountMin,
+      let length = trials.filter({ $1.missCount > 0 }).keys.max(),
+      trials[length]?.judge() == true
     {
       return .found(length)
     }

@@ -38,7 +38,7 @@ struct FastdpLink: Sendable {
   let index: UInt8
   /// Why VXLAN is disabled on this connection; nil if VXLAN is enabled.
   private(set) var refusal: String?
-  private(set) var heartbeatMonitor: HeartbeatMonitor
+  var heartbeatMonitor: HeartbeatMonitor
   private(set) var remote: UnderlaySocketAddress
   let localPort: UInt16
   var probeIntervals = ProbeIntervals()
@@ -206,7 +206,8 @@ struct FastdpLink: Sendable {
       options.rests && !heartbeatMonitor.isAcknowledged ? HeartbeatMonitor.silenceMax : nil
     heartbeatMonitor.beat(now: now, isAligned: probeIntervals.isLargeMesh)
     let pause: Duration? =
-      options.isQuiet && heartbeatMonitor.isAcknowledged ? probeIntervals.longHeartbeat : nil
+      options.isQuiet && heartbeatMonitor.isAcknowledged && !heartbeatMonitor.sendsSlowly
+      ? probeIntervals.longHeartbeat : nil
     return [.probe(heartbeatProbe(isShort: heartbeatSizes.takeShort(pause: pause, now: now)))]
   }
 

@@ -15,6 +15,8 @@ struct HeartbeatMonitor: Sendable {
   static let pauseSlow = Duration.seconds(10)
   /// The steady-state heartbeat interval for Weft peers.
   static let weftInterval = Duration.seconds(2)
+  /// The heartbeat interval of a standby overlay.
+  static let standbyInterval: Duration = .seconds(30)
   /// The default heartbeat timeout.
   static let silenceMax = Duration.seconds(60)
   /// The heartbeat timeout for Weft peers, after the first heartbeat.
@@ -36,6 +38,9 @@ struct HeartbeatMonitor: Sendable {
   private let peerInterval: Duration
   /// Replaces the steady-state interval of our heartbeats while it is set.
   var longPause: Duration?
+  /// Whether the peer has allowed slow heartbeats, and whether this end has.
+  private(set) var sendsSlowly: Bool = false
+  private(set) var allowsSlow: Bool = false
   private(set) var evidence = PathEvidence.Heartbeats()
   /// Why the link is down; meaningless while it works.
   private(set) var problem = DownReason.unproven
@@ -69,7 +74,8 @@ struct HeartbeatMonitor: Sendable {
   }
 
   private var timeout: Duration {
-    hasFastHeartbeats ? peerInterval + Self.weftGrace : Self.silenceMax
+    guard !allowsSlow else { return Self.standbyInterval * 2 + Self.weftGrace }
+    return hasFastHeartbeats ? peerInterval + Self.weftGrace : Self.silenceMax
   }
 
   var nextDeadline: MeshInstant? { beatAt.earlier(expiry) }
@@ -115,6 +121,23 @@ struct HeartbeatMonitor: Sendable {
     evidence.timeoutAt = evidence.timeoutAt.map { min($0, now.advanced(by: Self.weftGrace)) }
   }
 
+  /// Waits longer for the peer's heartbeats, so that one may be lost.
+  mutating func allowSlow(now: MeshInstant) {
+    allowsSlow = true
+    evidence.timeoutAt = now.advanced(by: timeout)
+  }
+
+  /// Ends `allowSlow`. The link times out at `deadline` unless a heartbeat arrives.
+  mutating func expectUsual(by deadline: MeshInstant) {
+    allowsSlow = false
+    evidence.timeoutAt = evidence.timeoutAt.map { min($0, deadline) }
+  }
+
+  mutating func setSendsSlowly(_ isSlow: Bool, now: MeshInstant) {
+    if sendsSlowly, !isSlow { resume(now: now) }
+    sendsSlowly = isSlow
+  }
+
   /// Ends a long pause between our heartbeats.
   mutating func resume(now: MeshInstant) {
     beatAt = beatAt.map { _ in now.advanced(by: Self.pauseFirst) }
@@ -149,6 +172,7 @@ struct HeartbeatMonitor: Sendable {
   }
 
   private var pause: Duration {
-    longPause ?? (hasFastHeartbeats ? Self.weftInterval : Self.pauseSlow)
+    guard !sendsSlowly || !isAcknowledged else { return Self.standbyInterval }
+    return longPause ?? (hasFastHeartbeats ? Self.weftInterval : Self.pauseSlow)
   }
 }

@@ -8,6 +8,8 @@ public enum OverlayKind: String, Sendable, Hashable, CaseIterable {
   case fastdp
   /// Weave Net's UDP encapsulation on the mesh port, optionally encrypted.
   case sleeve
+
+  var other: OverlayKind { self == .fastdp ? .sleeve : .fastdp }
 }
 
 /// A heartbeat or probe received from a neighbour, recognised by its all-zero Ethernet header.
@@ -111,6 +113,10 @@ enum OverlayControlMessageType {
   static let sleeveSecurity: UInt8 = 0x81
   /// Weft, both overlays: the sender has switched to the given key ID.
   static let keyConfirmed: UInt8 = 0x82
+  /// Weft, the standby overlay: heartbeats may be slow, because the other overlay works.
+  static let slowHeartbeats: UInt8 = 0xA2
+  /// Weft, the standby overlay: heartbeats are needed at the usual rate again.
+  static let usualHeartbeats: UInt8 = 0xA3
   /// Weft, sleeve: probes from the lanes' source ports arrive.
   static let lanePortsOpen: UInt8 = 0xA0
   /// Weft, sleeve: probes from the lanes' source ports have stopped arriving.

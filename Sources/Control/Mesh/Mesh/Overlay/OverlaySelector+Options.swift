@@ -28,6 +28,8 @@ extension OverlaySelector {
     public var isQuiet: Bool = false
     /// Whether an idle link sends only keepalives, and keeps VXLAN silent while sleeve works.
     public var rests: Bool = false
+    /// The overlay that carries no frames while the other works, and may then be probed rarely.
+    public var standby: OverlayKind?
     /// Whether both peers have short IDs, which VXLAN requires.
     public var hasShortIDs = true
     /// The peer's data plane worker count; nil unless both ends accept parallel senders (lanes).

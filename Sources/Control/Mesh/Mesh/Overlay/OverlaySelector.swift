@@ -26,6 +26,8 @@ public struct OverlaySelector: Sendable {
   private(set) var stream: FrameStreamUse = .unused
   private var isStarted = false
   private var hasFailed = false
+  /// The earliest time at which the standby overlay may become slow again.
+  private var slowAt = MeshInstant(nanoseconds: 0)
 
   /// Sets up the overlays that both ends support. Each is indexed by its position in the common
   /// list; a Weave Net peer must never see a higher index.
@@ -122,9 +124,8 @@ public struct OverlaySelector: Sendable {
   /// Whether the peer's heartbeats on the best overlay are late.
   func isOverdue(at now: MeshInstant) -> Bool {
     guard stream == .unused else { return stream == .reopening }
-    let monitor: HeartbeatMonitor? =
-      best == .fastdp ? fastdp?.heartbeatMonitor : sleeve?.heartbeatMonitor
-    return [.late, .expired].contains(monitor?.state(at: now))
+    let watched: OverlayKind = self[best]?.allowsSlow == true ? best.other : best
+    return [.late, .expired].contains(self[watched]?.state(at: now))
   }
 
   public var counts: Counts {
@@ -197,7 +198,13 @@ public struct OverlaySelector: Sendable {
   public mutating func receiveControl(_ payload: [UInt8], now: MeshInstant) -> [OverlayEffect] {
     guard !hasFailed else { return [] }
     var effects: [OverlayEffect]?
-    if payload.count >= 2 {
+    if payload.count >= 2, let kind = options.standby, payload[0] == index(of: kind),
+      payload[1] == OverlayControlMessageType.slowHeartbeats
+        || payload[1] == OverlayControlMessageType.usualHeartbeats
+    {
+      self[kind]?.setSendsSlowly(payload[1] == OverlayControlMessageType.slowHeartbeats, now: now)
+      effects = []
+    } else if payload.count >= 2 {
       switch payload[0] {
       case fastdp?.index: effects = fastdp?.receiveControl(payload.dropFirst(), now: now)
       case sleeve?.index: effects = sleeve?.receiveControl(payload.dropFirst(), now: now)
@@ -256,13 +263,52 @@ public struct OverlaySelector: Sendable {
 
   public mutating func advance(now: MeshInstant) -> [OverlayEffect] {
     guard isStarted, !hasFailed else { return [] }
-    let effects = (fastdp?.advance(now: now) ?? []) + (sleeve?.advance(now: now) ?? [])
+    var effects: [OverlayEffect] = paceStandby(now: now)
+    effects += (fastdp?.advance(now: now) ?? []) + (sleeve?.advance(now: now) ?? [])
     let choice = choose(now: now)
     return hasFailed ? choice : effects + choice
   }
 }
 
 extension OverlaySelector {
+  private subscript(kind: OverlayKind) -> HeartbeatMonitor? {
+    get { kind == .fastdp ? fastdp?.heartbeatMonitor : sleeve?.heartbeatMonitor }
+    set {
+      guard let monitor: HeartbeatMonitor = newValue else { return }
+      if kind == .fastdp {
+        fastdp?.heartbeatMonitor = monitor
+      } else {
+        sleeve?.heartbeatMonitor = monitor
+      }
+    }
+  }
+
+  private func index(of kind: OverlayKind) -> UInt8? {
+    kind == .fastdp ? fastdp?.index : sleeve?.index
+  }
+
+  /// Lets the peer send few heartbeats on the standby overlay while those of the other overlay are
+  /// on time. If they are late, both overlays time out together unless the peer answers.
+  private mutating func paceStandby(now: MeshInstant) -> [OverlayEffect] {
+    guard let kind: OverlayKind = options.standby, let index: UInt8 = index(of: kind),
+      let standby: HeartbeatMonitor = self[kind], let active: HeartbeatMonitor = self[kind.other],
+      let fastdp, let sleeve
+    else { return [] }
+    // Frames take ESP while sleeve's MTU is lower.
+    let isUnused: Bool = kind == .sleeve || sleeve.mtu + 14 >= fastdp.frameLengthMax
+    let mayBeSlow: Bool =
+      sleeve.probeIntervals.slowsStandby && isUnused && standby.isWorking && stream == .unused
+      && active.state(at: now) < .late
+    guard mayBeSlow != standby.allowsSlow, !mayBeSlow || now >= slowAt else { return [] }
+    guard !mayBeSlow else {
+      self[kind]?.allowSlow(now: now)
+      return [.control([index, OverlayControlMessageType.slowHeartbeats])]
+    }
+    slowAt = now.advanced(by: HeartbeatMonitor.standbyInterval)
+    self[kind]?.expectUsual(by: max(active.expiry ?? now, now.advanced(by: .seconds(3))))
+    return [.control([index, OverlayControlMessageType.usualHeartbeats])]
+  }
+
   private mutating func sharePathMTU() {
     if let probed: Int = sleeve?.pathMTU { fastdp?.confirmReport(probedMTU: probed) }
   }
@@ -298,8 +344,7 @@ extension OverlaySelector {
   /// Returns a user-facing explanation of why an overlay is down.
   private func problem(of kind: OverlayKind) -> String {
     if kind == .fastdp, let refusal = fastdp?.refusal { return refusal }
-    let heartbeatMonitor = kind == .fastdp ? fastdp?.heartbeatMonitor : sleeve?.heartbeatMonitor
-    return switch heartbeatMonitor?.problem {
+    return switch self[kind]?.problem {
     case .unproven, nil: "\(kind.rawValue) is not confirmed in both directions yet"
     case .silence(let time):
       "nothing received over \(kind.rawValue) for \(time.components.seconds) s"

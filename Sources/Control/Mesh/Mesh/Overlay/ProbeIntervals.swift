@@ -19,6 +19,8 @@ struct ProbeIntervals: Sendable, Equatable {
   var fragmentationTest: Duration {
     min(pause(each: 40, within: 300 ... .max), Self.fragmentationTestMax)
   }
+  /// Whether the heartbeats of standby overlays are worth slowing.
+  var slowsStandby: Bool { neighbourCount > 4 }
   /// Whether to align heartbeats across links and skip fragmentation probes on standby links.
   var isLargeMesh: Bool { neighbourCount > 8 }
 

@@ -36,7 +36,7 @@ struct SleeveLink: Sendable {
 
   /// This overlay's index in control messages.
   let index: UInt8
-  private(set) var heartbeatMonitor: HeartbeatMonitor
+  var heartbeatMonitor: HeartbeatMonitor
   /// The remote UDP address. The accepting end learns it from the first heartbeat.
   private(set) var remote: UnderlaySocketAddress?
   var security: LinkKeySet? { keyRotation?.security ?? sharedSecurity }

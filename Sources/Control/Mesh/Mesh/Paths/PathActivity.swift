@@ -9,6 +9,8 @@ public struct PeerPacketCounts: Sendable {
   public var sent: UInt64
   /// The long sleeve datagrams among `sent`.
   public var sentLong: UInt64 = 0
+  /// The broadcast and multicast frames in `sent`.
+  public var flooded: UInt64 = 0
   public var received: UInt64
   /// The sequence numbers that have not arrived on the links from the peer.
   public var missed: UInt64
@@ -56,7 +58,7 @@ struct PingPauses: Sendable {
 struct PathActivity: Sendable {
   enum Level: Comparable, Sendable {
     case idle
-    /// Single frames, such as a container's broadcasts. One ping checks the path.
+    /// Single frames, such as ARP requests. One ping checks the path.
     case sparse
     /// Frames in consecutive seconds.
     case light
@@ -86,6 +88,7 @@ struct PathActivity: Sendable {
   private var longFramesEnd: MeshInstant?
   private var loadEnd: MeshInstant?
   private var receivedCount: UInt64 = 0
+  private var floodCount: UInt64 = 0
   /// The end of a burst: enough pings in a short time to tell loss from chance.
   private var burstEnd: MeshInstant?
   private var burstBudget = TokenBucket(countMax: 3, pause: .seconds(600))
@@ -127,6 +130,10 @@ struct PathActivity: Sendable {
     // The peer sends about as many probes as this host.
     let receivesBulk: Bool = counts.received >= receivedCount &+ frames.probeCount &+ Self.loadRate
     (isHeard, receivedCount) = (counts.received != receivedCount, counts.received)
+    // Announcements go to every peer, and would keep all paths under watch. A stream is traffic.
+    let floodRate: UInt64 = counts.flooded - min(floodCount, counts.flooded)
+    floodCount = counts.flooded
+    if floodRate < Self.bulkRate { frames.probeCount &+= floodRate }
     let formerRate: UInt64 = frames.rate
     frames.record(counts.sent)
     longFrames.record(counts.sentLong)

@@ -116,7 +116,8 @@ extension PathMachine {
   private func routeStatus(of peer: MeshForwardingState.Peer, _ mesh: MeshView) -> MeshPathStatus {
     let own: MeshConnection? = mesh.sessionOfPeer[peer.name].flatMap { mesh.connections[$0] }
     let advice: String =
-      own.map { udpAdvice(for: $0, mesh) } ?? publicAddressAdvice(for: peer.name, mesh)
+      own.map { udpAdvice(for: $0, mesh) } ?? mesh.limitAdvice(for: peer.name)
+      ?? publicAddressAdvice(for: peer.name, mesh)
       ?? (mesh.options.hasDiscovery
         ? "open or forward TCP and UDP \(mesh.options.port) to either host"
         : "discovery is off: run 'weft connect' with that host's address")

@@ -2,32 +2,30 @@
 
 /// Finds out whether datagrams with ECN bits reach a peer, as QUIC does (RFC 9000, section 13.4.2).
 ///
-/// As in `PortSurvey`, a lost probe counts only if the control behind it, which is Not-ECT, is
-/// echoed.
+/// The control of the `ControlledTrial` is Not-ECT.
 struct ECNSurvey: Sendable {
-  enum State: Sendable { case unknown, passes, fails }
-
   /// ECT(1), ECT(0) and CE. A container can send each of them.
   private static let fields: ClosedRange<UInt8> = 1...3
-  private static let missCountMax: Int = 16
   private static let patience: Duration = .milliseconds(50)
   private static let pauseUnderLoad: Duration = .seconds(3)
   private static let pause: Duration = .seconds(30)
 
-  private(set) var state: State = .unknown
+  private var trial = ControlledTrial(ControlledTrial.Thresholds(missCount: 16))
   private(set) var deadline: MeshInstant?
   /// The values of the ECN field whose probes have not been echoed.
   private var awaited: [UInt8] = []
-  private var missCount: Int = 0
   private var checkedAt: MeshInstant?
   /// The value that was checked last. A route that passes gets one value in each check.
   private var lastField: UInt8 = fields.upperBound
 
+  var state: ControlledTrial.Verdict { trial.verdict }
+
   /// Call about once a second under traffic.
   mutating func takeRound(isLoaded: Bool, now: MeshInstant) -> [SurveyProbe] {
     let pause: Duration = isLoaded ? Self.pauseUnderLoad : Self.pause
-    if let checkedAt, checkedAt.duration(to: now) < pause, missCount == 0 { return [] }
+    if let checkedAt, checkedAt.duration(to: now) < pause, trial.missCount == 0 { return [] }
     checkedAt = now
+    trial.recordProbe()
     if state != .passes {
       awaited = Array(Self.fields)
     } else if awaited.isEmpty {
@@ -45,22 +43,13 @@ struct ECNSurvey: Sendable {
 
   mutating func receiveEcho(of field: UInt8, now: MeshInstant) {
     guard !awaited.isEmpty else { return }
-    guard field != 0 else { return recordMiss(now: now) }
-    awaited.removeAll { $0 == field }
-    if awaited.isEmpty { conclude(.passes) }
-  }
-
-  private mutating func recordMiss(now: MeshInstant) {
-    guard state != .fails else { return }
-    missCount += 1
-    deadline = now.advanced(by: Self.patience)
-    if missCount >= Self.missCountMax { conclude(.fails) }
-  }
-
-  private mutating func conclude(_ result: State) {
-    state = result
-    awaited = []
-    missCount = 0
-    deadline = nil
+    if field != 0 {
+      awaited.removeAll { $0 == field }
+      if awaited.isEmpty { trial.recordAnswer() }
+    } else if trial.recordControl() {
+      deadline = now.advanced(by: Self.patience)
+      if trial.judge() { awaited = [] }
+    }
+    if awaited.isEmpty { deadline = nil }
   }
 }

@@ -2,33 +2,24 @@
 
 /// Finds the source ports whose datagrams do not reach a peer, as on one bad path among several.
 ///
-/// A port that misses an echo is a suspect. Each further probe of it is followed at once by a
-/// control from a port that works, and counts as a miss only if the control is echoed. Loss that
-/// hits all ports alike, at whatever rate, therefore causes n misses in a row with a probability
-/// below 2⁻ⁿ. Only echoes start such trials, so an outage costs and changes nothing.
+/// Each port has a `ControlledTrial`, whose controls come from ports that work. Only echoes start
+/// such trials, so an outage costs and changes nothing.
 struct PortSurvey: Sendable {
   private struct Port {
-    enum State { case unknown, working, avoided }
-
-    var state: State
-    /// Whether no echo has come since the last probe.
-    var isAwaited: Bool = false
-    var missCount: Int = 0
-    /// While the port is avoided: its echoes in a row, and the rounds since the last one.
-    var echoCount: Int = 0
+    var trial: ControlledTrial
+    /// While the port is avoided: the rounds since its last echo.
     var silentRounds: Int = 0
 
-    var isSuspect: Bool { isAwaited && state != .avoided }
-    var isAnswering: Bool { !isAwaited && state == .working }
+    var isWorking: Bool { trial.verdict == .passes }
+    var isAvoided: Bool { trial.verdict == .fails }
   }
 
   /// The lanes that a round probes, in turn.
   static let roundLength: Int = 12
   private static let lanes: Range<Int> = 0..<Int(SurveyProbe.meshPort)
-  private static let missCountMax: Int = 16
+  private static let thresholds = ControlledTrial.Thresholds(missCount: 16, recoveryCount: 3)
   /// The misses of one port after which all are probed, since a path serves several.
   private static let alarmMissCount: Int = 4
-  private static let recoveryEchoCount: Int = 3
   /// The rounds that an avoided port must stay silent to be reported. A port whose own flow had
   /// filled a fair queue answers again by then.
   private static let confirmationRounds: Int = 2
@@ -58,23 +49,24 @@ struct PortSurvey: Sendable {
   /// If `isOpen`, all ports count as working until they fail.
   init(isOpen: Bool) {
     self.isOpen = isOpen
-    ports = Array(repeating: Port(state: isOpen ? .working : .unknown), count: Self.lanes.count + 1)
+    let trial = ControlledTrial(Self.thresholds, verdict: isOpen ? .passes : .unknown)
+    ports = Array(repeating: Port(trial: trial), count: Self.lanes.count + 1)
   }
 
   /// One bit for each lane.
   var avoidedLanes: UInt64 {
-    isOpen ? Self.lanes.reduce(0) { ports[$1].state == .avoided ? $0 | 1 << $1 : $0 } : 0
+    isOpen ? Self.lanes.reduce(0) { ports[$1].isAvoided ? $0 | 1 << $1 : $0 } : 0
   }
 
-  var avoidsMeshPort: Bool { isOpen && ports.last?.state == .avoided }
+  var avoidsMeshPort: Bool { isOpen && ports.last?.isAvoided == true }
 
   /// The number of avoided ports that are silent even without traffic.
   var deadCount: Int {
-    ports.count { isOpen && $0.state == .avoided && $0.silentRounds >= Self.confirmationRounds }
+    ports.count { isOpen && $0.isAvoided && $0.silentRounds >= Self.confirmationRounds }
   }
 
   var deadline: MeshInstant? {
-    sweepCount > 0 || ports.contains(where: \.isSuspect) ? trialsAt : nil
+    sweepCount > 0 || ports.contains(where: \.trial.isSuspect) ? trialsAt : nil
   }
 
   /// Forgets everything but the backoff.
@@ -90,18 +82,15 @@ struct PortSurvey: Sendable {
   mutating func takeRound(budget: Int) -> [SurveyProbe] {
     if isSilent {
       replyPort = nil
-      for index in ports.indices where ports[index].state == .working {
-        (ports[index].isAwaited, ports[index].missCount) = (false, 0)
+      for index in ports.indices where ports[index].isWorking {
+        ports[index].trial.abandon()
       }
     }
     if sweepCount == 0, !hasWorkingLane, !beginOpening() { return [] }
     (controls, trialsAt, isSilent) = ([], nil, true)
     var subjects: Set<Int> = [Int(SurveyProbe.meshPort)]
-    for index in ports.indices where ports[index].state == .avoided {
-      if ports[index].isAwaited {
-        ports[index].echoCount = 0
-        ports[index].silentRounds += 1
-      }
+    for index in ports.indices where ports[index].isAvoided {
+      if ports[index].trial.isAwaited { ports[index].silentRounds += 1 }
       if ports[index].silentRounds < Self.confirmationRounds { subjects.insert(index) }
     }
     let usual: Int = min(Self.roundLength, budget / 2)
@@ -113,15 +102,15 @@ struct PortSurvey: Sendable {
   mutating func takeTrials(budget: Int) -> [SurveyProbe] {
     defer { (controls, trialsAt) = ([], nil) }
     judge()
-    let suspects: [Int] = ports.indices.filter { ports[$0].isSuspect }
-    if !isAlarmed, suspects.contains(where: { ports[$0].missCount >= Self.alarmMissCount }) {
+    let suspects: [Int] = ports.indices.filter { ports[$0].trial.isSuspect }
+    if !isAlarmed, suspects.contains(where: { ports[$0].trial.missCount >= Self.alarmMissCount }) {
       isAlarmed = true
       if isOpen { sweepCount = Self.lanes.count }
     }
     var probes: [SurveyProbe] = takeLanes(count: min(sweepCount, budget)).map { probe($0) }
     guard hasWorkingLane, !controls.isEmpty else { return probes }
     for suspect in suspects {
-      let count: Int = isAlarmed || ports[suspect].missCount > 0 ? 6 : 2
+      let count: Int = isAlarmed || ports[suspect].trial.missCount > 0 ? 6 : 2
       for trial in 0..<count where probes.count < budget {
         let port: UInt8 = controls[(suspect + trial) % controls.count]
         var control = SurveyProbe(subject: port, replyPort: replyPort ?? port)
@@ -134,7 +123,7 @@ struct PortSurvey: Sendable {
     return probes
   }
 
-  private var hasWorkingLane: Bool { ports[Self.lanes].contains { $0.state == .working } }
+  private var hasWorkingLane: Bool { ports[Self.lanes].contains { $0.isWorking } }
 
   /// Returns false while backing off.
   private mutating func beginOpening() -> Bool {
@@ -154,7 +143,7 @@ struct PortSurvey: Sendable {
   }
 
   private mutating func probe(_ index: Int) -> SurveyProbe {
-    ports[index].isAwaited = true
+    ports[index].trial.recordProbe()
     return SurveyProbe(subject: UInt8(index), replyPort: replyPort ?? UInt8(index))
   }
 
@@ -162,35 +151,27 @@ struct PortSurvey: Sendable {
 
   mutating func receive(_ echo: SurveyProbe, now: MeshInstant) {
     let index = Int(echo.subject)
-    if ports[index].isAwaited { ports[index].echoCount += 1 }
-    (ports[index].isAwaited, ports[index].silentRounds) = (false, 0)
-    if ports[index].state != .avoided || ports[index].echoCount >= Self.recoveryEchoCount {
-      ports[index] = Port(state: .working)
-      if !controls.contains(echo.subject) { controls.append(echo.subject) }
-    }
-    if let suspect: UInt8 = echo.suspect, ports[Int(suspect)].isSuspect {
-      ports[Int(suspect)].missCount += 1
-    }
+    ports[index].trial.recordAnswer()
+    ports[index].silentRounds = 0
+    if ports[index].isWorking, !controls.contains(echo.subject) { controls.append(echo.subject) }
+    if let suspect: UInt8 = echo.suspect { ports[Int(suspect)].trial.recordControl() }
     if replyPort == nil || echo.replyPort == SurveyProbe.meshPort { replyPort = echo.replyPort }
     (isSilent, trialsAt) = (false, trialsAt ?? now.advanced(by: Self.patience))
     openIfJudged()
   }
 
   private mutating func judge() {
-    let missCount: Int = ports.reduce(0) { $0 + $1.missCount }
+    let missCount: Int = ports.reduce(0) { $0 + $1.trial.missCount }
     // A firewall that admits only the mesh port needs no trials of each lane.
-    if missCount >= Self.missCountMax, !ports[Self.lanes].contains(where: \.isAnswering) {
-      return close()
-    }
-    for index in ports.indices where ports[index].missCount >= Self.missCountMax {
-      ports[index] = Port(state: .avoided)
-    }
-    if sweepCount == 0, ports.allSatisfy({ $0.missCount == 0 }) { isAlarmed = false }
+    let isAnswering: Bool = ports[Self.lanes].contains { $0.isWorking && !$0.trial.isAwaited }
+    if missCount >= Self.thresholds.missCount, !isAnswering { return close() }
+    for index in ports.indices { ports[index].trial.judge() }
+    if sweepCount == 0, ports.allSatisfy({ $0.trial.missCount == 0 }) { isAlarmed = false }
     openIfJudged()
   }
 
   private mutating func openIfJudged() {
-    guard !isOpen, ports.allSatisfy({ $0.state != .unknown }) else { return }
+    guard !isOpen, ports.allSatisfy({ $0.trial.verdict != .unknown }) else { return }
     (isOpen, opening) = (true, (0, 0))
   }
 }

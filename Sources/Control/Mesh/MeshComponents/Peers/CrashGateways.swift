@@ -95,6 +95,7 @@ struct CrashGateways {
       all.peers[index].broadcast +=
         clients[name] ?? clients.filter { $0.value.contains(name) }.keys.sorted()
     }
+    all.floodRelays.formUnion(routes.values.map(\.gateway))
     all.peers += routes.sorted { $0.key < $1.key }.map {
       MeshForwardingState.Peer(name: $0, shortID: $1.shortID, nextHop: $1.gateway, broadcast: [])
     }

@@ -183,6 +183,7 @@ struct LinkKeyInstaller {
       let counts: KeyUsageCounters = dependencies.engine.counts(ofKey: place.number)
       sums[place.peer]?.sent &+= counts.sealed
       if place.link?.overlay == .sleeve { sums[place.peer]?.sentLong &+= counts.sealedLong }
+      sums[place.peer]?.flooded &+= counts.flooded
       sums[place.peer]?.received &+= counts.opened
       guard place.link?.overlay == .sleeve, counts.opened > 0 else { continue }
       sums[place.peer]?.missed &+= counts.newestNumber - min(counts.opened, counts.newestNumber)

@@ -98,6 +98,7 @@ package final class MeshController: Component {
     let facts: UnderlayProperties = writer.facts
     take(.addresses(facts.addresses, networks: facts.networks), at: now, &outbox)
     discoverNAT64(&outbox)
+    outbox.send(.listeners(.interestWanted))
     let wanted: [String] = addressBook.open(stored, peers: peers, options: options, &outbox)
     connect(wanted, isReplacing: false, at: now, &outbox)
   }
@@ -352,6 +353,7 @@ package final class MeshController: Component {
       case .gossipDelivered(let message): outbox.emit(.gossipDelivered(message))
       case .stateWanted(let channel, let audience):
         outbox.emit(.stateWanted(channel, by: audience))
+      case .floodInterest(let peer, let bytes): outbox.send(.tables(.floodInterest(peer, bytes)))
       case .digestWanted(let channel): outbox.emit(.digestWanted(channel))
       case .peersFound(let peers): tracker.report(found: peers, &outbox)
       case .peersForgotten(let peers): tracker.report(departed: peers, machine, &outbox)
@@ -471,6 +473,7 @@ package final class MeshController: Component {
       + machine.ecnProblems.coded(.ecnAvoided)
       + Problem.present([
         .peerDaemonStopped: tracker.restarting.problem, .routeLoop: writer.routes.loopProblem,
+        .connectionLimitReached: machine.limitProblem,
         .sourcePortsAvoided: machine.portProblem,
         .offloadAvoided: machine.segmentationProblem { writer.paths.interface(to: $0) },
       ])

@@ -101,6 +101,7 @@ struct MeshTableWriter {
     let forwarding: MeshForwardingState = forwarding(machine, tracker)
     var meshState: MeshTableState = paths.meshState(
       of: forwarding, name: name, otherPorts: otherPorts(of: forwarding.neighbours))
+    meshState.floodRelays = forwarding.floodRelays
     meshState.actAsGateway(to: Set(tracker.crashGateways.clients.keys))
     meshState.keepStations(behind: tracker.restarting.awaitedPeers)
     if machine.hasIdentity { paths.addEndToEnd(to: &meshState) { machine.endToEnd(with: $0) } }

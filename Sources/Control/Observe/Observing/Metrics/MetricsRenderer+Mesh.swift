@@ -41,7 +41,24 @@ extension MetricsRenderer {
     gauge(
       "weft_invitation_remaining_seconds", "Time until an open reusable invitation expires.",
       expiries.sorted { $0.key < $1.key }.map { Sample($0.value, [("id", $0.key)]) })
-    let paths: [PeerPathReport] = mesh.paths ?? []
+    let kinds = Dictionary(grouping: mesh.paths ?? [], by: \.path.kind.rawValue)
+    gauge(
+      "weft_peer_paths", "Other hosts, by how frames reach them.",
+      kinds.sorted { $0.key < $1.key }.map { Sample(UInt64($1.count), [("path", $0)]) })
+  }
+
+  /// Writes the series that each peer has, for at most `countMax` peers.
+  mutating func writePeers(
+    _ all: [PeerPathReport], _ connections: [ConnectionReport], countMax: Int?
+  ) {
+    let ranked: [PeerPathReport] =
+      all.filter { $0.path.kind != .direct } + all.filter { $0.path.kind == .direct }
+    let omitted = Set<PeerName?>(ranked.dropFirst(countMax ?? ranked.count).map(\.peer.name))
+    writePaths(all.filter { !omitted.contains($0.peer.name) })
+    writeSecurity(of: connections.filter { !omitted.contains($0.peer?.name) })
+  }
+
+  private mutating func writePaths(_ paths: [PeerPathReport]) {
     gauge(
       "weft_peer_path_info", "How frames reach the peer.",
       paths.map {
@@ -93,7 +110,7 @@ extension MetricsRenderer {
     }
   }
 
-  mutating func writeSecurity(of connections: [ConnectionReport]) {
+  private mutating func writeSecurity(of connections: [ConnectionReport]) {
     let secured = connections.compactMap(EncryptedPeerConnection.init)
     gauge(
       "weft_connection_cipher_info", "Cipher used for traffic to and from the peer.",

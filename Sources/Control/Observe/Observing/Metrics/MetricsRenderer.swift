@@ -23,7 +23,7 @@ struct MetricsRenderer {
   static func text(
     _ status: StatusReport, _ connections: [ConnectionReport], gossip: MeshReport.Counts? = nil,
     services: [KubernetesServiceReport] = [], flows: FlowCounts? = nil,
-    refusals: [RefusalCode: UInt64] = [:]
+    refusals: [RefusalCode: UInt64] = [:], peerCountMax: Int? = nil
   ) -> String {
     var metrics = MetricsRenderer()
     metrics.write(status)
@@ -41,7 +41,7 @@ struct MetricsRenderer {
     if let kubernetes = status.cluster?.kubernetes { metrics.write(kubernetes, services) }
     if let gossip { metrics.write(gossip) }
     if let mesh = status.mesh { metrics.write(mesh, connections) }
-    metrics.writeSecurity(of: connections)
+    metrics.writePeers(status.mesh?.paths ?? [], connections, countMax: peerCountMax)
     if let allocation = status.allocation { metrics.write(allocation) }
     if let names = status.names { metrics.write(names) }
     if let flows { metrics.write(flows) }
@@ -360,7 +360,8 @@ extension APIRoute where Service: ControlService {
       let text: String = MetricsRenderer.text(
         status, connections, gossip: mesh?.counts,
         services: await observed?.control.kubernetesServices() ?? [],
-        flows: await observed?.recorder.counts, refusals: service.refusalCounter.counts)
+        flows: await observed?.recorder.counts, refusals: service.refusalCounter.counts,
+        peerCountMax: await observed?.control.metricsPeerCountMax)
       return Data(text.utf8)
     }
   }

@@ -27,6 +27,7 @@ struct RemoteAccessPolicy {
     API.listFlows.metadata, API.summarizeFlows.metadata, API.startRecording.metadata,
     API.diagnose.metadata, API.testPolicies.metadata, API.checkHost.metadata,
     API.pageSnapshot.metadata, API.listPaths.metadata, API.listContainers.metadata,
+    API.listGroups.metadata, API.briefStatus.metadata,
   ]
   private static let captureRequests: [RequestMetadata] = [
     API.startCapture.metadata, API.capture.metadata, API.stopCapture.metadata,
