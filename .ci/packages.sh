@@ -39,6 +39,7 @@ soak_packages=(
   libc-ares-dev lintian nebula nginx-light pebble polkitd qemu-system-{arm,x86} redis-server
   rpmlint systemd-container unbound wireguard-go wireguard-tools wrk
   ansible-core python3-jsonschema etcd-server postgresql python3-psycopg2 python3-redis
+  avahi-daemon cyclonedds-tools
 )
 
 # What the soak takes from conda-forge. The sysroot has the glibc of RHEL 9.

@@ -19,7 +19,8 @@ struct AccountingTests {
     ![
       .nobodyToFloodTo, .nextHopUnresolved, .portGone, .faultInjected, .handOverRingFull,
       .controlRingFull, .piecesMissing, .keyMissing, .descriptorInvalid, .linkDown,
-      .congestionWithoutECN, .floodLimited, .notGranted, .queueTooLong, .otherVLAN,
+      .congestionWithoutECN, .floodLimited, .groupReportMalformed, .notGranted, .queueTooLong,
+      .otherVLAN,
     ].contains($0)
   }
 

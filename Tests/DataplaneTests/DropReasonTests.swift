@@ -39,6 +39,7 @@ struct DropReasonTests {
     case .congestionWithoutECN: (try RelayedStreamTests().provoked(), 1)
     case .queueTooLong: (try CongestionTests.provoked(), 1)
     case .floodLimited: try FloodLimiterTests.provoked()
+    case .groupReportMalformed: (try GroupSnoopingTests.provoked(), 1)
     case .notGranted: (try GrantTests.provoked(), 3)
     case .nestedTag: (try VLANSwitchTests.provoked(), 1)
     case .outerNotUDP, .outerMalformed, .outerChecksumWrong, .outerFragment, .networkFlagMissing,

@@ -23,7 +23,8 @@ import Testing
     [
       .portGone, .nextHopUnresolved, .nobodyToFloodTo, .faultInjected, .handOverRingFull,
       .piecesMissing, .controlRingFull, .keyMissing, .descriptorInvalid, .linkDown,
-      .congestionWithoutECN, .floodLimited, .notGranted, .queueTooLong, .nestedTag, .otherVLAN,
+      .congestionWithoutECN, .floodLimited, .groupReportMalformed, .notGranted, .queueTooLong,
+      .nestedTag, .otherVLAN,
     ] + IsolateTests.reasons + FilterBed.reasons
 
   private static let expectedReasons = DropReason.allCases.filter { !absentReasons.contains($0) }

@@ -59,7 +59,7 @@ struct Journal {
       .keyUsed, .sleeveTraffic,
       .keysRead, .passwords, .passwordsDropped, .identity, .congested, .silentLinksWanted,
       .onlyFamily, .nat64, .addresses, .sources, .traffic, .relayedTraffic, .underlayTraffic,
-      .canSearchPorts:
+      .canSearchPorts, .floodInterest:
       "\(input)"
     }
   }
@@ -68,6 +68,7 @@ struct Journal {
     switch effect {
     case .dial(let link, let address): "dial \(number(link)) \(address)"
     case .send(let link, let bytes): "send \(bytes.count) B on \(number(link))"
+    case .floodInterest(let peer, _): "floods of \(peer)"
     case .bridge(let link, _, _): "bridge \(number(link))"
     case .close(let link): "close \(number(link))"
     case .probe(let probe): "\(probe.overlay) of \(probe.frameLength) B to \(probe.peer)"
@@ -123,13 +124,14 @@ struct Journal {
       .keyUsed, .sleeveTraffic, .keysRead, .passwords, .passwordsDropped, .identity, .congested,
       .refuse, .refuseUnicast, .digest,
       .silentLinksWanted, .addresses, .sources, .traffic, .relayedTraffic, .underlayTraffic,
-      .canSearchPorts:
+      .canSearchPorts, .floodInterest:
       mix(5 << 32)
     }
   }
 
   private mutating func mix(_ effect: MeshEffect) {
     switch effect {
+    case .floodInterest(let peer, _): mix(peer.bits)
     case .dial(let link, let address):
       mix(link.number)
       mix(UInt64(address.address.digest))

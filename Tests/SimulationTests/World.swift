@@ -261,7 +261,7 @@ final class World {
     switch effect {
     case .dial(let link, let address): dial(number, link, address)
     case .send(let link, let bytes): send(bytes, on: link, from: number)
-    case .bridge: break
+    case .bridge, .floodInterest: break
     case .close(let link): close(link, at: number)
     case .probe(let probe): send(probe, from: number)
     case .forwardingChanged:

@@ -14,6 +14,7 @@
 // - SharedMemory/ measures complete daemons with memif and vhost-user ports.
 // - Daemon/ measures services, DNS, address allocation and restarts.
 // - Applications/ measures Redis and nginx on a cluster with default settings.
+// - Floods/ measures multicast, ARP and the idle cost of a mesh.
 // - Search/ finds lossless rates.
 // - Tester/ sends, counts and reflects traffic on real machines.
 // - Cluster/ measures TCP between two hosts of a running cluster.

@@ -196,6 +196,22 @@ import Testing
     #expect(network.hosts[1]?.dials.count == 2)
   }
 
+  @Test(arguments: testSeeds())
+  func twoPartsAtTheLimitRejoin(seed: UInt64) {
+    var network = MachineNetwork(seed: seed)
+    for number: UInt8 in 1...8 { network.add(number) { $0.connectionCountMax = 3 } }
+    network.setCut(true, 5, 1)
+    for number: UInt8 in 2...8 { network.connect(number, to: number <= 5 ? 1 : 5) }
+    network.run(for: .seconds(30))
+    #expect(network.isFullMesh([1, 2, 3, 4]) && network.isFullMesh([5, 6, 7, 8]))
+    network.setCut(false, 5, 1)
+    network.run(for: .seconds(200))
+    #expect(network.hosts.values.allSatisfy { $0.machine.forwarding.peers.count == 7 })
+    let closed = network.report(1).counts.refusals["limit"]
+    network.run(for: .seconds(600))
+    #expect(network.report(1).counts.refusals["limit"] == closed)
+  }
+
   @Test func connectionsBeyondTheLimitAreRefused() throws {
     var network = MachineNetwork(seed: testSeed(10))
     for number: UInt8 in 1...4 {

@@ -78,7 +78,7 @@ struct MachineBench {
           if let answer = tally?.take(effect) { inputs.append(answer) }
         case .probe(let probe): probes.append(probe)
         case .keysAwaited: inputs.append(.keysRead(except: keysWithoutRoom))
-        case .forwardingChanged, .bridge: break
+        case .forwardingChanged, .bridge, .floodInterest: break
         }
       }
     }

@@ -288,7 +288,7 @@ struct MachineNetwork {
       hosts[number]?.keysReadAt = now.advanced(by: keyDelay)
       emit(number, .keysRead(except: []), after: keyDelay)
     case .peersForgotten(let names): hosts[number]?.forgotten += names
-    case .peersFound, .gossipDelivered, .stateWanted, .digestWanted: break
+    case .peersFound, .gossipDelivered, .stateWanted, .digestWanted, .floodInterest: break
     case .bridge(let link, _, _):
       emit(number, .bridged(link, Self.address(number, port: 1)), after: Self.latency)
     case .authentication(let outcome): hosts[number]?.outcomes.append(outcome)

@@ -22,7 +22,10 @@ extension HostWorld {
 
   /// Adds and starts hosts, each with the next three as peers. `password` enables encryption and
   /// `isAllocating` IPAM.
-  func join(_ count: Int, password: String? = nil, isAllocating: Bool = false) {
+  func join(
+    _ count: Int, password: String? = nil, isAllocating: Bool = false,
+    configure: (inout ControlPlaneOptions) -> Void = { _ in }
+  ) {
     for number in 0..<count {
       add { options in
         var mesh = Configuration.Mesh(nickname: options.hostName)
@@ -33,6 +36,7 @@ extension HostWorld {
         options.mesh = mesh
         if isAllocating { options.allocation = Self.allocation(hosts: count) }
         options.names = DNSOptions()
+        configure(&options)
       }
     }
     for machine in machines { after(milliseconds(below: 2000)) { $0.start(machine) } }

@@ -28,6 +28,8 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
   var containers: Set<Int> = []
   /// The containers whose namespace has the path that a runtime gives it.
   var runtimePaths: [String: Int] = [:]
+  /// The multicast groups of each container.
+  var groups: [Int: Set<IPv4Address>] = [:]
   /// Keyed by the host end's interface index.
   private var pairs: [Int32: Pair] = [:]
   private var ownPair: HostVethPair?
@@ -141,6 +143,11 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
       ContainerLinkState.LinkDetails(
         hostEnd: try pair.hostEnd.link, containerEnd: try pair.containerEnd.link,
         addresses: pair.record.addresses))
+  }
+
+  func groups(of interface: ContainerInterface) throws(HostNetworkError) -> Set<UnderlayAddress> {
+    let joined = container(behind: interface.hostEndIndex.rawValue).flatMap { groups[$0] }
+    return Set((joined ?? []).map { UnderlayAddress($0) })
   }
 
   func announce(_ interface: ContainerInterface) throws(HostNetworkError) {

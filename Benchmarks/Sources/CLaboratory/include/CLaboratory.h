@@ -35,6 +35,16 @@ int64_t claboratory_send(int descriptor, uint64_t offset, uint64_t until);
 /// Returns the bytes sent.
 int64_t claboratory_send_paced(int descriptor, uint64_t count, uint64_t interval);
 
+/// Sends `count` UDP datagrams of 200 bytes to port 5004 of an IPv4 address, in bursts of 32 that
+/// are `interval` nanoseconds apart. Returns 0 or a negated errno.
+int claboratory_send_datagrams(uint32_t address, uint32_t count, uint64_t interval);
+
+/// Returns a socket that is bound to UDP port 5004 and has joined an IPv4 group, or a negated errno.
+int claboratory_join(uint32_t group);
+
+/// Returns the number of datagrams that arrive until `count` have, or none has for a second.
+uint32_t claboratory_count_datagrams(int descriptor, uint32_t count);
+
 /// Returns a process's CPU time in nanoseconds, with that of its threads that have ended.
 int64_t claboratory_process_time(int process);
 

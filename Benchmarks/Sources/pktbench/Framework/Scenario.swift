@@ -74,6 +74,6 @@ enum Scenarios {
     StreamScenario.self, SleeveScenario.self, EncryptedScenario.self, LatencyScenario.self,
     LossScenario.self, IdleScenario.self, IdlePortsScenario.self, FilterOverheadScenario.self,
     DNSScenario.self, IPAMScenario.self, RestartGapScenario.self, ApplicationScenario.self,
-    CostScenario.self, FullNetworkScenario.self, ScalingScenario.self,
+    CostScenario.self, FullNetworkScenario.self, ScalingScenario.self, FloodScenario.self,
   ]
 }

@@ -102,6 +102,10 @@ extension NetlinkSocket {
     try request(message, call: "RTM_NEWNEIGH", subject: "\(mac)")
   }
 
+  mutating func receivedPackets(_ name: String) throws(HostNetworkError) -> UInt64 {
+    try statistic(0, of: name)
+  }
+
   /// Returns the interface's `tx_dropped` counter.
   mutating func transmitDropped(_ name: String) throws(HostNetworkError) -> UInt64 {
     try statistic(7, of: name)

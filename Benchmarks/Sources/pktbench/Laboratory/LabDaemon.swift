@@ -44,13 +44,15 @@ final class LabDaemon: Sendable {
   private let run: ScenarioRun
 
   /// Creates a cluster's root key, and returns the path of a token with which both hosts join.
-  static func makeCluster(in directory: String) throws -> String {
-    let tunnel: Tunnel = .ofBench
+  static func makeCluster(
+    in directory: String,
+    dialling: (IPv4Address, IPv4Address) = (Tunnel.ofBench.local, Tunnel.ofBench.remote)
+  ) throws -> String {
     let script: String = """
       umask 077
       "$0" init --offline --root-key "$1/root.key"
       "$0" invite --bootstrap --root-key "$1/root.key" \
-        --address \(tunnel.local) --address \(tunnel.remote) >"$1/token"
+        --address \(dialling.0) --address \(dialling.1) >"$1/token"
       """
     let client: String = try DaemonPair.path(of: "weft")
     try LabNamespace("cluster").output(of: ["sh", "-ec", script, client, directory])
@@ -99,6 +101,28 @@ final class LabDaemon: Sendable {
     }
     try self.init(
       program, in: directory, on: side.host, affinity: options.choosesWorkers ? cores : [], run)
+  }
+
+  /// Starts a host of a mesh with keys and default settings. `number` makes its name unique.
+  convenience init(
+    _ program: String?, number: Int, tokenFile: String, on host: LabNamespace, in run: ScenarioRun
+  ) throws {
+    let directory = URL(filePath: try run.makeDirectory())
+    let text: String = """
+      [underlay]
+      interface = "port1"
+      [api]
+      socket = "\(directory.path)/weft.sock"
+      [mesh]
+      name = "\(PeerName(bits: 0x0200_0000_0001 + UInt64(number)))"
+      nickname = "host\(number)"
+      token_file = "\(tokenFile)"
+      keys_directory = "\(directory.path)/keys"
+
+      """
+    try Data(text.utf8).write(to: directory.appending(path: "weft.toml"))
+    try self.init(
+      program ?? DaemonPair.path(of: "weftd"), in: directory, on: host, affinity: [], run)
   }
 
   /// Restarts a stopped daemon with the same executable and files.

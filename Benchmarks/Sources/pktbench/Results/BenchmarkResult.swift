@@ -14,6 +14,7 @@ struct BenchmarkResult: Codable, Equatable, Sendable {
     case requestsPerSecond = "requests/s"
     case percentOfCore = "% of a core"
     case percentOfRate = "% of the rate"
+    case packets
     case mebibytes = "MiB"
     case milliseconds = "ms"
     case microseconds = "µs"

@@ -13,7 +13,7 @@ package enum UnfilteredReason: String, Codable, Sendable {
     switch self {
     case .configured: "overlay.flooding is \"all\""
     case .notIsolated: "it is not isolated"
-    case .promiscuous: "it is promiscuous, or takes all multicast"
+    case .promiscuous: "it is promiscuous, takes all multicast, or is a sandbox"
     case .client: "it is a memif client or a guest"
     case .router: "it is a multicast router"
     case .tooManyGroups: "it has too many groups"

@@ -20,12 +20,15 @@ package final class ListenerController: Component {
     /// Whether reports may have been missed when the port next opens.
     var needsSurvey: Bool
     var takesAllFloods: Bool = false
-    /// Whether the port has sent a query or a PIM message.
+    /// The seconds until `takesAllFloods` ends, so that a port cannot change it at a high rate.
+    var fallSeconds: Int?
+    /// Whether the port has sent a query or a PIM message, or its kernel routes multicast.
     var isRouter: Bool = false
   }
 
   /// The Query Interval of RFC 3376. These queries only find the joins that were missed.
   private static let querySeconds: Int = 125
+  private static let fallSeconds: Int = 3
   /// The least time between two messages to the neighbours.
   private static let announcementPause: Duration = .milliseconds(20)
 
@@ -36,8 +39,6 @@ package final class ListenerController: Component {
   private var isolation = IsolationRules()
   private var hostAddresses: [IPv4Prefix] = []
   private var hostMAC: MACAddress?
-  /// The ports whose groups are being checked.
-  private var checking: Set<PortIndex> = []
   private var seconds: Int = 0
   /// Whether a `ListenerRequest.rulesDue` is queued.
   private var isDue: Bool = false
@@ -84,16 +85,24 @@ package final class ListenerController: Component {
   {
     switch request {
     case .takesAllFloods(let port, let takesAll):
-      guard ports[port]?.takesAllFloods == !takesAll else { return }
-      ports[port]?.takesAllFloods = takesAll
+      guard let state: Port = ports[port] else { return }
+      let isFalling: Bool = state.takesAllFloods && !takesAll
+      ports[port]?.fallSeconds = isFalling ? state.fallSeconds ?? Self.fallSeconds : nil
+      guard takesAll, !state.takesAllFloods else { return }
+      ports[port]?.takesAllFloods = true
     case .kernelGroups(let port, let groups):
-      for group in groups where group.isSnoopedGroup { ports[port]?.groups.join(group) }
+      guard var state: Port = ports[port] else { return }
+      var isNews: Bool = groups.contains(.any) && !state.isRouter
+      if isNews { state.isRouter = true }
+      for group in groups where group.isSnoopedGroup && state.groups.join(group) { isNews = true }
+      ports[port] = state
+      guard isNews else { return }
     case .interestWanted:
       isAnnounced = interest == nil
       return announce(at: now, &outbox)
     case .rulesDue:
       isDue = false
-      return publish(at: now, &outbox)
+      return publish(&outbox)
     }
     invalidate(&outbox)
   }
@@ -112,9 +121,7 @@ package final class ListenerController: Component {
       var isNews: Bool?
       switch event.kind {
       case .joined: isNews = ports[event.port]?.groups.join(event.group)
-      case .left:
-        ports[event.port]?.groups.leave(event.group)
-        checking.insert(event.port)
+      case .left: ports[event.port]?.groups.leave(event.group)
       case .router:
         isNews = ports[event.port]?.isRouter == false
         ports[event.port]?.isRouter = true
@@ -131,29 +138,42 @@ package final class ListenerController: Component {
     for port in ports.keys.sorted(by: { $0.number < $1.number }) { survey(port, &outbox) }
   }
 
-  /// The kernel's list covers a container whose firewall drops queries, and the queries a sandbox
-  /// with a network stack of its own. weft0 cannot hear the queries, which it sends.
   private func survey(_ port: PortIndex, _ outbox: inout EventOutbox) {
-    guard port != .host else {
-      ports[port]?.groups = PortGroups()
-      return outbox.send(.hostPort(.groupsWanted))
-    }
-    ports[port]?.groups.beginSurvey()
-    checking.insert(port)
-    outbox.send(.containers(.groupsWanted(port)))
+    // weft0 cannot hear the queries, which it sends.
+    ports[port]?.groups.beginSurvey(isQueried: port != .host)
+    readKernelGroups(of: port, &outbox)
+  }
+
+  /// The kernel's list covers a container whose firewall drops IGMP, and the queries a sandbox with
+  /// a network stack of its own.
+  private func readKernelGroups(of port: PortIndex, _ outbox: inout EventOutbox) {
+    outbox.send(port == .host ? .hostPort(.groupsWanted) : .containers(.groupsWanted(port)))
   }
 
   /// Sends the queries that are due. Returns whether the rules may have changed.
   private func tick(_ outbox: inout EventOutbox) -> Bool {
     seconds += 1
-    let isPeriodic: Bool = seconds.isMultiple(of: Self.querySeconds)
-    guard isPeriodic || !checking.isEmpty else { return false }
-    var queries: Set<UnderlayAddress?> = isPeriodic ? [nil] : []
-    if checking.remove(.host) != nil || isPeriodic { survey(.host, &outbox) }
-    for port in checking { queries.formUnion(ports[port]?.groups.tick() ?? []) }
-    checking = checking.filter { ports[$0]?.groups.isChecking == true }
-    for (port, state) in ports where isPeriodic && state.groups.hasOverflowed {
-      survey(port, &outbox)
+    var queries: Set<UnderlayAddress?> = seconds.isMultiple(of: Self.querySeconds) ? [nil] : []
+    var hasChanged: Bool = false
+    for (index, port) in ports {
+      if (seconds + Int(index.number)).isMultiple(of: Self.querySeconds) {
+        if port.groups.hasOverflowed {
+          survey(index, &outbox)
+        } else {
+          readKernelGroups(of: index, &outbox)
+        }
+        ports[index]?.groups.renewBudget()
+        if port.groups.hasOverflowed { hasChanged = true }
+      }
+      if let left: Int = port.fallSeconds {
+        ports[index]?.fallSeconds = left > 1 ? left - 1 : nil
+        ports[index]?.takesAllFloods = left > 1
+        hasChanged = true
+      }
+      guard port.groups.isChecking, let asked = ports[index]?.groups.tick() else { continue }
+      if asked.contains(where: { $0 != nil }) { readKernelGroups(of: index, &outbox) }
+      queries.formUnion(asked)
+      hasChanged = true
     }
     var groups: [UnderlayAddress] = queries.compactMap(\.self).sorted()
     if queries.contains(nil) {
@@ -163,7 +183,7 @@ package final class ListenerController: Component {
     if let hostMAC, !groups.isEmpty, ports.contains(where: { $0 != .host && isSnooped($0, $1) }) {
       outbox.send(.hostPort(.transmit(groups.map { GroupQuery.frame(for: $0, from: hostMAC) })))
     }
-    return true
+    return hasChanged
   }
 
   // MARK: Rules
@@ -182,7 +202,7 @@ package final class ListenerController: Component {
     exemption(of: index, port) == nil
   }
 
-  private func publish(at now: MeshInstant, _ outbox: inout EventOutbox) {
+  private func publish(_ outbox: inout EventOutbox) {
     var rules = FloodRules()
     rules.filtersIPv6 = dependencies.prefix != nil
     for (index, port) in ports {
@@ -196,8 +216,8 @@ package final class ListenerController: Component {
     }
     outbox.send(.tables(.floodRules(isSelective ? rules : nil)))
     let current: FloodInterest = interest(under: rules)
+    // `Event.due` announces it, after the messages that may still change it.
     if current != interest { (interest, isAnnounced) = (current, false) }
-    announce(at: now, &outbox)
   }
 
   private func interest(under rules: FloodRules) -> FloodInterest {

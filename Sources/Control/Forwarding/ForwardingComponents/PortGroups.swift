@@ -9,6 +9,9 @@ internal import Inet
 struct PortGroups: Equatable {
   /// A port with more groups gets all.
   static let countMax: Int = 256
+  /// Each new group causes a message to every neighbour. A port with more between two calls of
+  /// `renewBudget` gets all groups.
+  private static let joinCountMax: Int = 2 * countMax
   /// A check sends a query in each of its first two seconds, and then waits for the answers.
   private static let checkSeconds: Int = 4
   private static let lastQuerySecond: Int = 3
@@ -18,6 +21,7 @@ struct PortGroups: Equatable {
   private var leaving: [UnderlayAddress: Int] = [:]
   /// The seconds until `joined` is complete.
   private var surveySeconds: Int = 0
+  private var joinCount: Int = 0
   /// Whether the port has exceeded its limit of groups or of reports.
   private(set) var hasOverflowed: Bool = false
 
@@ -29,8 +33,9 @@ struct PortGroups: Equatable {
   @discardableResult
   mutating func join(_ group: UnderlayAddress) -> Bool {
     leaving[group] = nil
-    guard !joined.contains(group) else { return false }
-    guard joined.count < Self.countMax else { return overflow() }
+    guard !joined.contains(group), !hasOverflowed else { return false }
+    guard joined.count < Self.countMax, joinCount < Self.joinCountMax else { return overflow() }
+    joinCount += 1
     return joined.insert(group).inserted
   }
 
@@ -40,14 +45,16 @@ struct PortGroups: Equatable {
 
   /// Returns whether that is news.
   mutating func overflow() -> Bool {
-    defer { hasOverflowed = true }
+    defer { (hasOverflowed, joined, leaving) = (true, [], [:]) }
     return !hasOverflowed
   }
 
-  /// Asks the port for all its groups. Until they are known, the port gets every group.
-  mutating func beginSurvey() {
+  mutating func renewBudget() { joinCount = 0 }
+
+  /// Asks the port for all its groups. Until the queries are answered, the port gets every group.
+  mutating func beginSurvey(isQueried: Bool = true) {
     if hasOverflowed { self = PortGroups() }
-    surveySeconds = Self.checkSeconds
+    if isQueried { surveySeconds = Self.checkSeconds }
   }
 
   /// Call every second. Returns the groups to query; nil stands for all.

@@ -7,7 +7,8 @@ internal import Inet
 enum JoinedGroups {
   private static let lengthMax: Int = 1 << 20
 
-  /// Reads the calling thread's namespace.
+  /// Reads the calling thread's namespace. `UnderlayAddress.any` stands for a multicast router,
+  /// which the interface's flags show only from Linux 6.1.
   static func read(of index: InterfaceIndex) throws(HostNetworkError) -> Set<UnderlayAddress> {
     func table(_ name: String) throws(HostNetworkError) -> String {
       do { return try kernelText(at: "/proc/thread-self/net/\(name)", limit: lengthMax) } catch {
@@ -16,7 +17,11 @@ enum JoinedGroups {
         return ""
       }
     }
-    return parse(igmp: try table("igmp"), igmp6: try table("igmp6"), of: index)
+    var groups = parse(igmp: try table("igmp"), igmp6: try table("igmp6"), of: index)
+    for name in ["ip_mr_vif", "ip6_mr_vif"] where try table(name).split(separator: "\n").count > 1 {
+      groups.insert(.any)
+    }
+    return groups
   }
 
   static func parse(igmp: String, igmp6: String, of index: InterfaceIndex) -> Set<UnderlayAddress> {

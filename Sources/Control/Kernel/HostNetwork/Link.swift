@@ -39,8 +39,10 @@ package struct Link: Equatable, Sendable {
   package var hasQdisc: Bool = false
   /// Whether the driver takes GSO packets of more than 64 KiB.
   package var supportsBigTCP: Bool = false
-  /// Whether the interface is promiscuous or takes all multicast, as for a sniffer or a router.
-  package var takesAllFloods: Bool = false
+  /// How many users have made the interface promiscuous. All macvlans on a veth count as one.
+  package var promiscuity: Int = 0
+  /// Whether the interface takes all multicast, as for a multicast router.
+  package var takesAllGroups: Bool = false
   /// The attached XDP program, if any.
   package var program: AttachedProgram?
 
@@ -63,8 +65,13 @@ package struct Link: Equatable, Sendable {
     isLoopback = header.ifi_flags & UInt32(IFF_LOOPBACK) != 0
     isARPOff = header.ifi_flags & UInt32(IFF_NOARP) != 0
     isEthernet = Int(header.ifi_type) == CLINUX_ARPHRD_ETHER
-    takesAllFloods = header.ifi_flags & UInt32(IFF_ALLMULTI) != 0
+    takesAllGroups = header.ifi_flags & UInt32(IFF_ALLMULTI) != 0
     for attribute in attributes { try take(attribute, call: call) }
+  }
+
+  /// Whether a sniffer or a router wants the floods of others, apart from a macvlan of Weft's.
+  package func takesAllFloods(hasMacvlan: Bool = false) -> Bool {
+    takesAllGroups || promiscuity > (hasMacvlan ? 1 : 0)
   }
 
   /// Whether `name` is the link's name or one of its altnames.
@@ -87,7 +94,8 @@ package struct Link: Equatable, Sendable {
     case IFLA_LINK: peerIndex = attribute.interfaceIndex
     case IFLA_LINK_NETNSID: peerNamespace = attribute.int32.flatMap { $0 >= 0 ? $0 : nil }
     case IFLA_TSO_MAX_SIZE: supportsBigTCP = attribute.uint32 ?? 0 > 65_536
-    case IFLA_PROMISCUITY, IFLA_ALLMULTI: if attribute.uint32 ?? 0 > 0 { takesAllFloods = true }
+    case IFLA_PROMISCUITY: promiscuity = Int(attribute.uint32 ?? 0)
+    case IFLA_ALLMULTI: takesAllGroups = attribute.uint32 ?? 0 > 0
     case IFLA_MASTER: masterIndex = attribute.interfaceIndex
     case IFLA_QDISC: hasQdisc = !["noqueue", "noop"].contains(attribute.text)
     case IFLA_LINKINFO:

@@ -117,7 +117,7 @@ extension OutputStage {
   ) -> Bool {
     let now: UInt64 = ticks
     return !recentFloods.record(UInt64(sender) << 32 | UInt64(target), at: now).isFirst
-      && recentFloods.record(UInt64(origin.bits), at: now).hasTurn
+      && recentFloods.takeTurn(UInt64(origin.bits), at: now)
   }
 
   /// Asks the selective hosts for a destination that stays unknown. Returns true once they have

@@ -322,7 +322,10 @@ package final class AttachmentController: Component {
       ?? unrecorded
     attachment.disableOffloads(dependencies)
     attachment.track(presence.containerEnd.mac, &outbox)
-    outbox.send(.listeners(.takesAllFloods(attachment.port, presence.containerEnd.takesAllFloods)))
+    // A sandbox such as gVisor takes the addresses away, and sends no membership reports.
+    let takesAll: Bool =
+      presence.containerEnd.takesAllFloods() || !findings.missingAddresses.isEmpty
+    outbox.send(.listeners(.takesAllFloods(attachment.port, takesAll)))
     if problem != attachment.problem {
       attachment.problem = problem
       if problem == nil { attachment.lead(to: resolver, dependencies) }

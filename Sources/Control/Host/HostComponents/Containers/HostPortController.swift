@@ -31,6 +31,8 @@ package final class HostPortController: Component {
   private var faults: PortFaultInjection
   /// The MAC address that full members expect of a limited host; nil on any other host.
   private let fixedMAC: MACAddress?
+  /// Whether the name server has a macvlan on weft0.
+  private let hasResolver: Bool
   private var overlayMTU = 0
   /// The weft0 veth pair; nil until it is set up and after its deletion.
   private var pair: HostVethPair?
@@ -47,6 +49,7 @@ package final class HostPortController: Component {
     self.dependencies = dependencies
     self.random = random
     fixedMAC = options.isLimited ? MACAddress.zero.withPrefix(options.macPrefix) : nil
+    hasResolver = options.names != nil && options.mesh != nil
     faults = PortFaultInjection(options.config.faults, dependencies)
   }
 
@@ -113,7 +116,7 @@ package final class HostPortController: Component {
   private func track(_ outbox: inout EventOutbox) {
     let found = pair.flatMap { (try? dependencies.host.link(at: $0.switchEnd.index)) ?? nil }
     let own: Link? = pair.flatMap { (try? dependencies.host.link(at: $0.host.index)) ?? nil }
-    outbox.send(.listeners(.takesAllFloods(.host, own?.takesAllFloods == true)))
+    if let own { reportFlags(of: own, &outbox) }
     let status = dependencies.engine.status(of: .host)
     if let found, let status, status.hasProgram(xdp: found.program?.identifier) { return }
     guard status == nil else {
@@ -158,8 +161,12 @@ package final class HostPortController: Component {
     problem = nil
     outbox.emit(.portOpened(.host, receivesFloods: true))
     outbox.emit(.hostMAC(mac))
-    outbox.send(.listeners(.takesAllFloods(.host, found.host.takesAllFloods)))
+    reportFlags(of: found.host, &outbox)
     outbox.sendOncePublished(.hostAddresses(.linkReady(found.host)))
+  }
+
+  private func reportFlags(of link: Link, _ outbox: inout EventOutbox) {
+    outbox.send(.listeners(.takesAllFloods(.host, link.takesAllFloods(hasMacvlan: hasResolver))))
   }
 
   private func applyFaults() {

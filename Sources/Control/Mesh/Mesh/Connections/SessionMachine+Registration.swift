@@ -12,8 +12,11 @@ extension SessionMachine {
   }
 
   /// Registers a session as a connection, or closes it on failure. Call `start` next.
+  ///
+  /// `spare` is closed to make room, once the peer has proved acceptable.
   mutating func admit(
-    _ features: HandshakeFeatures, on session: SessionIdentifier, _ context: inout MeshContext
+    _ features: HandshakeFeatures, on session: SessionIdentifier,
+    replacing spare: SessionIdentifier?, _ context: inout MeshContext
   ) {
     guard let connection = connections[session], connection.peering == nil else { return }
     do throws(SessionCloseReason) {
@@ -22,6 +25,11 @@ extension SessionMachine {
         throw SessionCloseReason(refusal: .credential, problem: problem)
       }
       let peering = try prepare(features, connection, &context)
+      if let spare {
+        let problem: String =
+          "mesh.connection_limit is reached, and \(features.name) needs the connection to join"
+        end(spare, SessionCloseReason(refusal: .limit, problem: problem), &context)
+      }
       try makeRoom(for: peering, &context)
       if let peer = connection.credential {
         context.ownerEffects.append(.authentication(.accepted(peer)))

@@ -170,6 +170,9 @@ struct DialMachine: Sendable {
     if mesh.options.connectionCountMax > 0 {
       state.room = max(0, mesh.options.connectionCountMax - mesh.sessionOfPeer.count)
     }
+    if state.room == 0, mesh.sessionOfPeer.keys.contains(where: { mesh.relayCount(to: $0) > 0 }) {
+      state.routed = Set(mesh.forwarding.peers.map(\.name))
+    }
     if context.isPaced {
       state.pacer = discoveryPacer
       state.localAddress = mesh.forwarding.neighbours.first?.local.address

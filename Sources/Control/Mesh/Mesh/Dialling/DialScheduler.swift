@@ -15,6 +15,9 @@ struct DialScheduler: Sendable {
     var onlyFamily: AddressFamily?
     /// How many more connections the limit allows.
     var room = Int.max
+    /// Set if there is no room, but a connection could be given up: the peers that have a route.
+    /// The other targets are still dialled, one at a time, so that the parts of a mesh rejoin.
+    var routed: Set<PeerName>?
     /// Limits the dials of discovered addresses; nil in a small mesh.
     var pacer: DiscoveryPacer?
     /// Our address in a large mesh. Higher ones are dialled first, so that dials seldom cross.
@@ -153,11 +156,11 @@ struct DialScheduler: Sendable {
   /// `dialing(_:_:)` for each.
   mutating func plan(_ view: MeshState, now: MeshInstant) -> [UnderlaySocketAddress] {
     renew(view, now: now)
-    var room = min(view.room, Self.dialingCountMax) - dialingCount
+    var room: Int = dialingCountMax(view) - dialingCount
     var due: [ScheduledDial] = []
     for (address, candidate) in candidates {
       guard case .waiting(let until?) = candidate.phase, until <= now,
-        !isConnected(candidate, view)
+        isWanted(candidate, view)
       else { continue }
       due.append(
         ScheduledDial(
@@ -172,10 +175,10 @@ struct DialScheduler: Sendable {
 
   /// Returns when to call `plan`, or nil if no attempt can be scheduled.
   func nextDeadline(_ view: MeshState) -> MeshInstant? {
-    guard view.room > dialingCount, dialingCount < Self.dialingCountMax else { return nil }
+    guard dialingCount < dialingCountMax(view) else { return nil }
     var next: MeshInstant?
     for candidate in candidates.values {
-      guard case .waiting(let until?) = candidate.phase, !isConnected(candidate, view) else {
+      guard case .waiting(let until?) = candidate.phase, isWanted(candidate, view) else {
         continue
       }
       let resumesAt: MeshInstant? = candidate.isUrgent(at: until) ? nil : view.pacer?.resumesAt
@@ -259,6 +262,14 @@ struct DialScheduler: Sendable {
   /// a duplicate.
   private func isConnected(_ candidate: Candidate, _ view: MeshState) -> Bool {
     candidate.peer.map { view.connected[$0] != nil } ?? false
+  }
+
+  private func isWanted(_ candidate: Candidate, _ view: MeshState) -> Bool {
+    !isConnected(candidate, view) && candidate.peer.flatMap { view.routed?.contains($0) } != true
+  }
+
+  private func dialingCountMax(_ view: MeshState) -> Int {
+    view.routed == nil ? min(view.room, Self.dialingCountMax) : 1
   }
 
   // MARK: Dial results

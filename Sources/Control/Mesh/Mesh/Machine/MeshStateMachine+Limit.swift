@@ -5,38 +5,24 @@ import Telemetry
 
 // Lets hosts join a mesh whose members have reached their connection limit.
 extension MeshStateMachine {
-  /// Gives up a connection that a relay can replace, if a peer has no other way into the mesh. The
-  /// former neighbour then has room for that peer too.
-  mutating func makeRoom(for name: PeerName, on session: SessionIdentifier) {
+  /// Returns a connection to give up for a peer that has no other way into the mesh. The former
+  /// neighbour then has room for that peer too.
+  ///
+  /// A relay can replace that connection. It is the least busy, and of those the best connected.
+  mutating func spareSession(for name: PeerName) -> SessionIdentifier? {
     guard sessions.isFull(context.options), sessions.sessionOfPeer[name] == nil,
-      sessions.connections[session]?.isOutbound == false,
-      gossip.routes.established.unicast[name] == nil,
-      let spare: SessionIdentifier = spareNeighbour().flatMap({ sessions.sessionOfPeer[$0] }),
-      evictionBudget.take(now: context.now)
-    else { return }
-    let problem: String =
-      "mesh.connection_limit is reached, and \(name) needs the connection to join"
-    sessions.end(spare, SessionCloseReason(refusal: .limit, problem: problem), &context)
-    dispatch()
-  }
-
-  /// Returns a neighbour that another neighbour can relay to: the least busy, and of those the best
-  /// connected.
-  private mutating func spareNeighbour() -> PeerName? {
+      gossip.routes.established.unicast[name] == nil
+    else { return nil }
     let mesh: MeshView = view
-    func canRelay(_ relay: PeerName) -> Bool {
-      mesh.defaultHop(to: relay) == relay && mesh.topology.peers[relay]?.declinesToRelay == false
-        && !mesh.topology.limited.contains(relay)
-    }
     var best: (name: PeerName, rank: (Int, Int, UInt64))?
-    for name in sessions.sessionOfPeer.keys.sorted() where !mesh.topology.limited.contains(name) {
-      let relayCount: Int =
-        mesh.topology.peers[name]?.connections.count { $0.isEstablished && canRelay($0.peer) } ?? 0
-      let isIdle: Bool = paths.tables[name]?.activity.level ?? .idle == .idle
+    for neighbour in sessions.sessionOfPeer.keys.sorted() {
+      let relayCount: Int = mesh.relayCount(to: neighbour)
+      let isIdle: Bool = paths.tables[neighbour]?.activity.level ?? .idle == .idle
       let rank: (Int, Int, UInt64) = (isIdle ? 1 : 0, relayCount, context.random.next())
-      if relayCount > 0, best.map({ $0.rank < rank }) ?? true { best = (name, rank) }
+      if relayCount > 0, best.map({ $0.rank < rank }) ?? true { best = (neighbour, rank) }
     }
-    return best?.name
+    guard let best, evictionBudget.take(now: context.now) else { return nil }
+    return sessions.sessionOfPeer[best.name]
   }
 
   /// Says which hosts are relayed because of a connection limit, if any.
@@ -54,6 +40,15 @@ extension MeshStateMachine {
 }
 
 extension MeshView {
+  /// Returns how many neighbours could relay to a neighbour.
+  func relayCount(to name: PeerName) -> Int {
+    guard !topology.limited.contains(name) else { return 0 }
+    return (topology.peers[name]?.connections ?? []).count {
+      $0.isEstablished && sessionOfPeer[$0.peer] != nil && defaultHop(to: $0.peer) == $0.peer
+        && topology.peers[$0.peer]?.declinesToRelay == false && !topology.limited.contains($0.peer)
+    }
+  }
+
   /// Returns nil unless a connection limit keeps a peer from being a neighbour.
   func limitAdvice(for name: PeerName) -> String? {
     guard sessionOfPeer[name] == nil else { return nil }

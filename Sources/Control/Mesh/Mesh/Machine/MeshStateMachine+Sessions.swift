@@ -60,8 +60,8 @@ extension MeshStateMachine {
   }
 
   mutating func admit(_ features: HandshakeFeatures, on session: SessionIdentifier) {
-    makeRoom(for: features.name, on: session)
-    sessions.admit(features, on: session, &context)
+    let spare: SessionIdentifier? = spareSession(for: features.name)
+    sessions.admit(features, on: session, replacing: spare, &context)
     // The peer must see the connection in our description before an overlay establishes it.
     dispatch()
     sessions.start(session, &context)
