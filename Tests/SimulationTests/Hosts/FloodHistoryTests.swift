@@ -100,6 +100,8 @@ private final class FloodHistory {
       try add(like: former)
     case 3:
       let machine = hosts[chance(hosts.count)]
+      // A container whose names were not stored yet would stay closed under a policy.
+      world.pass(.milliseconds(200))
       world.kill(machine, isDark: false)
       toggle(Self.groups[0], at: place)
       world.pass(world.milliseconds(below: 3000))

@@ -189,7 +189,10 @@ struct DialMachine: Sendable {
       state.onlyFamily = mesh.options.onlyFamily
     }
     state.inboundHosts = Set(mesh.sessions.inboundHosts.values)
-    if mesh.options.hasDiscovery, state.room > 0 {
+    // A peer at its limit closes the connection at once. The backoffs must outlast that.
+    let mayHaveRoom: Bool =
+      state.room > 0 || mesh.connections.values.contains { $0.peering?.isEstablished == false }
+    if mesh.options.hasDiscovery, mayHaveRoom {
       let found = (discoveredAddresses ?? [])
         .filter { mesh.sessionOfPeer[$0.peer] == nil && !mesh.isRemoved($0.peer) }.map(\.address)
       state.discovered = Set(found).union(

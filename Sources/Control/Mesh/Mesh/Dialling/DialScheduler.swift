@@ -265,7 +265,8 @@ struct DialScheduler: Sendable {
   }
 
   private func isWanted(_ candidate: Candidate, _ view: MeshState) -> Bool {
-    !isConnected(candidate, view) && candidate.peer.flatMap { view.routed?.contains($0) } != true
+    guard let routed: Set<PeerName> = view.routed else { return !isConnected(candidate, view) }
+    return candidate.isUserMade && candidate.peer.map(routed.contains) != true
   }
 
   private func dialingCountMax(_ view: MeshState) -> Int {
