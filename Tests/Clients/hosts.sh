@@ -385,11 +385,11 @@ make_lan() {
 # add_to_lan NAME NUMBER
 add_to_lan() {
   make_machine "$1"
-  connect_to_lan "$@"
+  connect_to_switch "$@"
 }
 
-# connect_to_lan MACHINE NUMBER
-connect_to_lan() {
+# connect_to_switch MACHINE NUMBER
+connect_to_switch() {
   nsenter --target "${first[switch]}" --net \
     ip link add "to-$1" up master wire type veth peer eth0 netns "${first[$1]}"
   plug "$1" "$2"

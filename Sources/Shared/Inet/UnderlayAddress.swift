@@ -121,7 +121,9 @@ extension UnderlayAddress {
   /// listeners alone (RFC 4541, section 2.1.2).
   public var isSnoopedGroup: Bool {
     guard let address: IPv4Address = ipv4 else {
-      return mapped.isMulticast && (mapped.high >> 48) & 15 > 2
+      // Every interface that forwards joins the routers' group of its site.
+      let isOfRouters: Bool = mapped.high == 0xFF05 << 48 && mapped.low == 2
+      return mapped.isMulticast && (mapped.high >> 48) & 15 > 2 && !isOfRouters
     }
     return address.isMulticast && address.bits >> 8 != 0xE0_0000
   }

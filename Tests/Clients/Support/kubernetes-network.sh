@@ -51,7 +51,7 @@ begin_lan() {
   on switch sysctl -qe net.bridge.bridge-nf-call-iptables=0
   for node; do
     add_machine "$node"
-    connect_to_lan "$node" "${address[$node]##*.}"
+    connect_to_switch "$node" "${address[$node]##*.}"
   done
   make_box_image
   make_weft_image

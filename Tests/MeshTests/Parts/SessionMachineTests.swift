@@ -20,7 +20,8 @@ import Testing
     for end in [0, 1, 0, 1] {
       for case .send(_, let bytes) in contexts[1 - end].effects.takeAll() {
         for case .features(let map) in machines[end].receive(bytes, on: session, &contexts[end]) {
-          machines[end].admit(try HandshakeFeatures(map), on: session, replacing: nil, &contexts[end])
+          machines[end].admit(
+            try HandshakeFeatures(map), on: session, replacing: nil, &contexts[end])
         }
       }
     }

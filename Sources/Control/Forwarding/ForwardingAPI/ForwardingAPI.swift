@@ -13,5 +13,7 @@ extension API {
 
   package static let listGroups = APIRequest<Void, MulticastReport>(
     .get, "/status/groups", input: .empty, output: .json, traits: [.readOnly],
-    summary: "Lists the multicast groups with their listeners.")
+    summary:
+      "Lists the multicast `groups` with their `listeners`, and those that get every group as "
+      + "`unfiltered`, with a `reason`. Each is a local `port` with its `address`, or a `peer`.")
 }

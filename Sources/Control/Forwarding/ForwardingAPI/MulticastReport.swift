@@ -19,7 +19,7 @@ package enum UnfilteredReason: String, Codable, Sendable {
     case .tooManyGroups: "it has too many groups"
     case .unknown: "its groups are being queried"
     case .relay: "it relays to other hosts"
-    case .requested: "one of its ports gets all"
+    case .requested: "one of its ports gets all, or its overlay.flooding is \"all\""
     case .olderHost: "it runs Weave Net or Weft before 0.8.0"
     }
   }
@@ -66,9 +66,16 @@ package struct MulticastReport: Codable, Sendable, Equatable {
   package var groups: [Group]
   /// The ports and neighbours that get every group.
   package var unfiltered: [Listener]
+  /// False without an IPv6 prefix, when IPv6 groups reach everybody.
+  package var filtersIPv6: Bool
 
-  package init(groups: [Group], unfiltered: [Listener]) {
-    (self.groups, self.unfiltered) = (groups, unfiltered)
+  private enum CodingKeys: String, CodingKey {
+    case groups, unfiltered
+    case filtersIPv6 = "filters_ipv6"
+  }
+
+  package init(groups: [Group], unfiltered: [Listener], filtersIPv6: Bool) {
+    (self.groups, self.unfiltered, self.filtersIPv6) = (groups, unfiltered, filtersIPv6)
   }
 }
 

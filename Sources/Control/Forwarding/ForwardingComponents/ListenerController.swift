@@ -53,6 +53,8 @@ package final class ListenerController: Component {
     isSelective = options.config.overlay.flooding == .selective
   }
 
+  package var filtersIPv6: Bool { dependencies.prefix != nil }
+
   package var deadline: MeshInstant? { isAnnounced ? nil : nextAnnouncement }
 
   // MARK: Events
@@ -94,7 +96,9 @@ package final class ListenerController: Component {
       guard var state: Port = ports[port] else { return }
       var isNews: Bool = groups.contains(.any) && !state.isRouter
       if isNews { state.isRouter = true }
-      for group in groups where group.isSnoopedGroup && state.groups.join(group) { isNews = true }
+      for group in groups where group.isSnoopedGroup && (filtersIPv6 || !group.isIPv6) {
+        if state.groups.join(group) { isNews = true }
+      }
       ports[port] = state
       guard isNews else { return }
     case .interestWanted:
@@ -177,8 +181,7 @@ package final class ListenerController: Component {
     }
     var groups: [UnderlayAddress] = queries.compactMap(\.self).sorted()
     if queries.contains(nil) {
-      groups +=
-        [.any] + (dependencies.prefix == nil ? [] : [UnderlayAddress(IPv6Address.unspecified)])
+      groups += [.any] + (filtersIPv6 ? [UnderlayAddress(IPv6Address.unspecified)] : [])
     }
     if let hostMAC, !groups.isEmpty, ports.contains(where: { $0 != .host && isSnooped($0, $1) }) {
       outbox.send(.hostPort(.transmit(groups.map { GroupQuery.frame(for: $0, from: hostMAC) })))
@@ -204,7 +207,7 @@ package final class ListenerController: Component {
 
   private func publish(_ outbox: inout EventOutbox) {
     var rules = FloodRules()
-    rules.filtersIPv6 = dependencies.prefix != nil
+    rules.filtersIPv6 = filtersIPv6
     for (index, port) in ports {
       var entry = FloodRules.Port()
       entry.identity = port.takesAllFloods ? nil : isolation.ports[index]

@@ -25,7 +25,8 @@ extension NetlinkSocket {
     to address: UnderlayAddress
   ) throws(HostNetworkError) -> SocketRoute? {
     guard let route = try underlayRoute(to: address),
-      route.kind == .unicast || route.kind == .local, let index = route.outInterface,
+      route.kind == .unicast || route.kind == .local || address.isMulticast,
+      let index = route.outInterface,
       let sourceAddress = route.preferredSource, let link = try link(at: index)
     else { return nil }
     return SocketRoute(

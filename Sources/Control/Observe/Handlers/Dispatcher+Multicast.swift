@@ -31,7 +31,7 @@ extension Dispatcher {
     }
     return MulticastReport(
       groups: members.sorted { $0.key < $1.key }.map { .init(address: $0, listeners: $1) },
-      unfiltered: unfiltered)
+      unfiltered: unfiltered, filtersIPv6: listeners.filtersIPv6)
   }
 
   /// The number of groups that have a listener here or on a neighbour.

@@ -104,6 +104,7 @@ struct ConnectionPath {
   private func route(from own: End, to other: End, called title: String) -> Finding? {
     let route: LocalNetwork.Route =
       own.isLocal ? local.route(from: own.container, to: other.address) : .unknown
+    guard !other.address.isMulticast else { return groupRoute(route, from: own, to: other.address) }
     guard !own.isThisHost else { return hostRoute(route, to: other, called: title) }
     guard own.isContainer, route != .local else { return nil }
     if case .other(let interface, _) = route, !isOnOverlay(other) {
@@ -129,6 +130,24 @@ struct ConnectionPath {
         .problem, "\(own.title) has no route to \(other.address) on the overlay; see `ip route`"
       )
     default: return (.ok, "\(title) is in the subnet of \(own.title), \(shared.subnet)")
+    }
+  }
+
+  private func groupRoute(
+    _ route: LocalNetwork.Route, from own: End, to group: UnderlayAddress
+  ) -> Finding? {
+    let interface: String = own.interfaces.first?.interface ?? "weft0"
+    let command: String =
+      group.isIPv6
+      ? "ip -6 route add multicast \(group) dev \(interface) table local"
+      : "ip route add \(group) dev \(interface)"
+    let advice: String = "unless the program chooses \(interface) itself, run `\(command)` there"
+    return switch route {
+    case .unknown, .local: nil
+    case .overlay: (.ok, "\(own.title) sends to \(group) through \(interface)")
+    case .missing: (.problem, "\(own.title) has no route to \(group); \(advice)")
+    case .other(let name, _):
+      (.problem, "\(own.title) sends to \(group) through \(name), outside the overlay; \(advice)")
     }
   }
 

@@ -26,9 +26,18 @@ struct GroupDiagnosis {
 
   mutating func run() throws(APIClientError) -> ConnectivityDiagnosis {
     let report: MulticastReport = try daemon.call(API.listGroups, ())
-    try checkSender()
-    guard group.isSnoopedGroup else {
-      diagnosis.add(.ok, "group", "\(group) is link-local, and reaches the sender's whole subnet")
+    if (try? question.numbers())?.transport == 6 {
+      diagnosis.add(.problem, "port", "TCP cannot use multicast; for UDP, add /udp to the port")
+      return diagnosis
+    }
+    let hasAddress: Bool = report.filtersIPv6 || !group.isIPv6
+    if hasAddress { try checkSender() }
+    guard group.isSnoopedGroup, hasAddress else {
+      diagnosis.add(
+        .note, "group",
+        "\(group) goes to all containers of the sender's subnet, whether or not they have joined; "
+          + "to check a receiver's policy, run `weft why \(question.from) RECEIVER \(question.port)`"
+      )
       return diagnosis
     }
     let known: [MulticastReport.Listener] = members(in: report)
@@ -53,15 +62,16 @@ struct GroupDiagnosis {
   private mutating func recordListeners(
     _ known: [MulticastReport.Listener], besides unfiltered: [MulticastReport.Listener]
   ) {
-    if let list: String = known.map({ $0.title() }).abridged {
+    let names: DisplayNames = .ofInterfaces(daemon, host: nil)
+    if let list: String = known.map({ $0.title(names) }).abridged {
       diagnosis.add(.ok, "group", "\(group) has listeners: \(list)")
     } else {
       diagnosis.add(
         unfiltered.isEmpty ? .problem : .note, "group",
-        "no container has joined \(group) on a Weft interface; in the receiver, `ip maddress` shows "
+        "nobody has joined \(group) on a Weft interface; in the receiver, `ip maddress` shows "
           + "the interface that it has joined on, and its firewall must let IGMP and MLD out")
     }
-    if let list: String = unfiltered.map({ $0.title() }).abridged {
+    if let list: String = unfiltered.map({ $0.title(names) }).abridged {
       diagnosis.add(.note, "group", "these get every group, and may have listeners: \(list)")
     }
   }
@@ -69,7 +79,14 @@ struct GroupDiagnosis {
   /// An egress rule must allow the group's address, whoever listens.
   private mutating func checkSender() throws(APIClientError) {
     let own: ConnectivityDiagnosis = try ClusterDiagnosis(question, daemon: daemon).run()
-    diagnosis.include(own, topics: ["name", "subnet", "policy"], levels: [.problem, .note])
+    diagnosis.include(own, topics: ["name", "subnet"], levels: [.problem, .note])
+    guard let test = try? ClusterDiagnosis.verdicts(for: question, daemon: daemon).results.first,
+      !test.verdict.egress.admits
+    else { return }
+    diagnosis.add(
+      .problem, "policy",
+      "refused at \(question.from): \(test.verdict.egress.rule ?? ""); add an egress rule with an "
+        + "ipBlock that contains \(group), at port \(question.port)")
   }
 
   private mutating func checkListener(at address: IPv4Address) throws(APIClientError) {
