@@ -44,9 +44,21 @@ extension OutputStage {
   mutating func flood(
     _ frame: Frame, _ ingress: Ingress, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
-    let origin: Location = ingress.origin
     let kind: FloodKind =
       snapshot.floods.isEmpty ? .other : FloodKind(io.memory.bytes(of: frame), snapshot)
+    // The compiler makes a copy without the table's iterators for floods to everybody.
+    guard case .other = kind else {
+      return flood(frame, of: kind, ingress, &io, snapshot: snapshot)
+    }
+    flood(frame, of: .other, ingress, &io, snapshot: snapshot)
+  }
+
+  @inline(__always)
+  private mutating func flood(
+    _ frame: Frame, of kind: FloodKind, _ ingress: Ingress, _ io: inout StageResources,
+    snapshot: ForwardingSnapshot
+  ) {
+    let origin: Location = ingress.origin
     if !origin.isEndpoint, consume(frame, kind, ingress, &io, snapshot: snapshot) { return }
     if snapshot.hasLimitedHosts {
       if let name: UInt64 = snapshot.limitedHost(at: origin) {
@@ -81,7 +93,12 @@ extension OutputStage {
           floodEndToEnd(frame, ingress, &io, snapshot: snapshot)
         }
       }
-      var endpoints: FloodRecipients = endpoints(for: kind, frame, from: origin, &io, snapshot)
+      var endpoints: FloodRecipients =
+        if case .other = kind {
+          FloodRecipients(allEndpointsOf: snapshot)
+        } else {
+          endpoints(for: kind, frame, from: origin, &io, snapshot)
+        }
       while let next: Location = endpoints.next(snapshot) {
         if isResolving, snapshot.answersQueries(next) { continue }
         if let receiver = waiting {

@@ -9,7 +9,7 @@ internal import Wire
 extension OutputStage {
   private typealias Key = FloodTable.Key
 
-  /// Passes a local port's IGMP and MLD to the snooper. Returns true if that has consumed the frame.
+  /// Passes a local port's IGMP and MLD to the snooper. Returns true if the frame is consumed.
   @inline(__always)
   mutating func consume(
     _ frame: Frame, _ kind: FloodKind, _ ingress: Ingress, _ io: inout StageResources,
