@@ -199,7 +199,7 @@ extension RealHosts {
         #expect(try diagnosis(of: "vm3").contains("vm3 has no client"))
         _ = try attempt(client.namespace.command(echoes))
         let status = try a.order("status -v")
-        #expect(status.contains("disconnected: vm3") && status.contains(/linkDown +vm3/))
+        #expect(status.contains("disconnected: vm3") && status.contains(/linkDown .*\(vm3\)/))
         try eventually("the name has ended") {
           try !b.sendQuery(["dns-lookup", "vm3"]).output.contains(guest.stack.address)
         }

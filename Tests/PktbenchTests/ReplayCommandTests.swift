@@ -116,7 +116,7 @@ import Testing
         frames: 3 received, 0 copied, 0 sent, 3 dropped, 0 held
           1 frameTooShort: shorter than an Ethernet header
           1 samePort: the destination is on the ingress port
-          1 nobodyToFloodTo: no other port to flood to
+          1 nobodyToFloodTo: no other port or host wants the flood
         balanced: yes
 
         """)

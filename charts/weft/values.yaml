@@ -16,7 +16,7 @@ settings: {}
 # For a dual-stack cluster: a network like fd00:1::/96 for the pods' addresses of IPv6, or auto.
 ipv6Prefix: ""
 
-# Whether traffic between nodes is encrypted, with keys that the nodes publish on their Node objects.
+# Whether traffic between nodes is encrypted, with keys that are published on the Node objects.
 # With auto, a new cluster is encrypted, and an existing one stays as it is.
 encryption: auto
 
@@ -29,7 +29,7 @@ admissionPolicy: true
 # True: Weft takes the running pods over from Weave Net, node by node.
 fromWeave: false
 
-# For a mesh with hosts that are not nodes: the Secret with a `token` from `weft invite --bootstrap`,
+# For a mesh with hosts that are not nodes: a Secret with a `token` from `weft invite --bootstrap`,
 # or with `password` and `accepted`. If it exists, it takes the place of the Nodes' keys.
 passwordSecret: weft
 

@@ -2,7 +2,7 @@
 
 import Inet
 
-/// Settles the range and the encryption in the record and marks a Node, before the node's weftd starts.
+/// Settles the range and the encryption in the record and marks a Node, before weftd starts.
 struct NetworkEntry {
   enum Outcome: Equatable {
     case entered(range: IPv4Prefix, keys: EncryptionChoice.Mode)

@@ -142,7 +142,7 @@ struct NodeSetup {
   private func write(protection: String) throws(KubeError) {
     try SystemCalls.replace(settings.daemonFile, with: Data(file.text.utf8), mode: 0o644)
     Log.info(
-      "wrote \(settings.daemonFile): peer \(cluster.peer(of: own.name).name), \(nodes.count) nodes, "
-        + protection)
+      "wrote \(settings.daemonFile): peer \(cluster.peer(of: own.name).name), "
+        + "\(nodes.count) nodes, \(protection)")
   }
 }

@@ -173,12 +173,12 @@ let mistakeTable: [(String, [String])] = [
     good("[overlay]\ndatapath = \"af_xdp\""),
     [
       "4: overlay.datapath: is not a known key; did you mean datapath, above the first [section]?; "
-        + "accepted: mtu"
+        + "accepted: mtu and flooding"
     ]
   ),
   (
     good("[overlay]\n\"m\\u001btu\" = 1"),
-    ["4: overlay.\"m\\u{1B}tu\": is not a known key; did you mean mtu?; accepted: mtu"]
+    ["4: overlay.\"m\\u{1B}tu\": is not a known key; did you mean mtu?; accepted: mtu and flooding"]
   ),
 ]
 

@@ -25,7 +25,8 @@ import Testing
   func anEmptySectionThatEnablesAFeatureWaitsForARestart(_ names: [String]) throws {
     var running = Configuration()
     let file = try Configuration.parse(text: "[\(names[0])]", file: "x.toml")
-    #expect(running.adopt(file) == ConfigurationChanges(waiting: names))
+    let taken = names[0] == "metrics" ? ["metrics.peer_limit"] : []
+    #expect(running.adopt(file) == ConfigurationChanges(taken: taken, waiting: names))
     #expect(running != file)
   }
 
@@ -85,14 +86,16 @@ import Testing
     let changes = running.adopt(file)
     #expect(
       changes.taken == [
-        "log_level", "datapath", "underlay.copy_dscp", "overlay.mtu", "api.peer_access",
+        "log_level", "datapath", "underlay.copy_dscp", "overlay.mtu", "overlay.flooding",
+        "api.peer_access",
         "attachments.on_stop",
         "attachments.lease_seconds", "mesh.peers",
         "mesh.password_file",
         "mesh.accepted_password_files", "mesh.rekey_seconds", "ipam.takeover_hours",
         "discovery.networks", "firewall.publish_for_peers",
         "isolation.attachments", "isolation.subnets", "isolation.ipv6_prefixes",
-        "isolation.other_ether_types", "isolation.ether_types", "flows.enabled", "flows.file",
+        "isolation.other_ether_types", "isolation.ether_types", "metrics.peer_limit",
+        "flows.enabled", "flows.file",
         "flows.file_mib", "flows.files_kept", "vtep", "fault",
       ])
     #expect(
@@ -150,6 +153,7 @@ private let changedFiles = [
   ("workers.idle", "idle = \"spin\"", "idle = \"adaptive\""),
   ("workers.frames", "frames = 4096", "frames = 8192"),
   ("overlay.mtu", "mtu = 1376\n", ""),
+  ("overlay.flooding", "flooding = \"all\"\n", ""),
   ("api.socket", "other.sock", "else.sock"),
   ("attachments.lease_seconds", "lease_seconds = 90", "lease_seconds = 30"),
   ("attachments.on_stop", "on_stop = \"keep\"", "on_stop = \"remove\""),
@@ -203,6 +207,7 @@ private let changedFiles = [
   ("isolation.other_ether_types", "\"drop\"", "\"pass\""),
   ("isolation.ether_types", "0x88f7", "0x88f8"),
   ("metrics.address", "0.0.0.0:6782", "0.0.0.0:6781"),
+  ("metrics.peer_limit", "peer_limit = 40", "peer_limit = 41"),
   ("flows.enabled", "true # always", "false"), ("flows.file", "weft/seen", "weft/other"),
   ("flows.file_mib", "file_mib = 17", "file_mib = 18"),
   ("flows.files_kept", "files_kept = 7", "files_kept = 8"),

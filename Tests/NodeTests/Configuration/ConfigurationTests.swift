@@ -115,7 +115,7 @@ import Testing
       fileOfNode,
     ].joined()
     for key in keys { #expect(files.contains("\(key.name) = "), "\(key.dottedName)") }
-    #expect(keys.count == 149)
+    #expect(keys.count == 151)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -275,6 +275,7 @@ let completeFile = """
 
   [overlay]
   mtu = 1376
+  flooding = "all"
 
   [api]
   socket = "/run/other.sock"
@@ -351,6 +352,7 @@ let completeFile = """
 
   [metrics]
   address = "0.0.0.0:6782"
+  peer_limit = 40
 
   [flows]
   enabled = true # always

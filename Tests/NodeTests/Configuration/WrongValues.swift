@@ -159,6 +159,7 @@ let wrongValuesByKey: [String: [WrongValue]] = [
     .init("\"unix:/run/weft.sock\"", "is not an absolute path"),
   ],
   "attachments.lease_seconds": numbers(10...86_400, unit: "s"),
+  "overlay.flooding": words("all"), "metrics.peer_limit": numbers(0...4096, unit: "peers"),
   "attachments.on_stop": words("keep") + [
     .init("\"keeep\"", "\"keeep\" is not an accepted value; did you mean \"keep\"?")
   ],

@@ -39,7 +39,7 @@ int64_t claboratory_send_paced(int descriptor, uint64_t count, uint64_t interval
 /// are `interval` nanoseconds apart. Returns 0 or a negated errno.
 int claboratory_send_datagrams(uint32_t address, uint32_t count, uint64_t interval);
 
-/// Returns a socket that is bound to UDP port 5004 and has joined an IPv4 group, or a negated errno.
+/// Returns a socket at UDP port 5004 that has joined an IPv4 group, or a negated errno.
 int claboratory_join(uint32_t group);
 
 /// Returns the number of datagrams that arrive until `count` have, or none has for a second.

@@ -53,7 +53,7 @@ package enum DaemonTasks {
   /// Takes the path of a host's file `membership`. The output is nil if that is damaged.
   package static let certifiedName = DaemonTask<String, PeerName?>(
     name: "certified-name", failure: "cannot read the certificate:")
-  /// Takes the path of a `mesh.key_file`, creates the file if necessary, and returns the public key.
+  /// Takes the path of a `mesh.key_file`, creates a missing file, and returns the public key.
   package static let publicKey = DaemonTask<String, [UInt8]>(
     name: "public-key", failure: "cannot make a key:")
 

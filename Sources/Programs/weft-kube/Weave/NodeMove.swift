@@ -12,8 +12,8 @@ import StatusAPI
 
 /// Moves this node's pods from Weave Net to Weft, or back.
 ///
-/// weftd has a peer name of its own, and takes the router's addresses over only after a trial. Until
-/// then the mesh's division of the range is unchanged, so the router can return with its database.
+/// weftd has a peer name of its own, and takes the router's addresses over only after a trial.
+/// Until then the division of the range is unchanged, so the router can return with its database.
 struct NodeMove {
   struct Plan {
     let inheritance: WeaveInheritance

@@ -36,7 +36,7 @@ struct GroupDiagnosis {
       diagnosis.add(
         .note, "group",
         "\(group) goes to all containers of the sender's subnet, whether or not they have joined; "
-          + "to check a receiver's policy, run `weft why \(question.from) RECEIVER \(question.port)`"
+          + "to check a policy, run `weft why \(question.from) RECEIVER \(question.port)`"
       )
       return diagnosis
     }

@@ -13,8 +13,8 @@ struct ExistingConnectionScanner {
   /// Whether scanning is enabled. It is off for the first second: the inherited conntrack table
   /// covers existing containers, and scanning hundreds would delay startup.
   var isAsking: Bool = false
-  /// Whether the first filtered containers may come from Weave Net. Its bridge has undone the DNAT of
-  /// kube-proxy in their replies, which Weft must do from now on.
+  /// Whether the first filtered containers may come from Weave Net. Its bridge has undone the DNAT
+  /// of kube-proxy in their replies, which Weft must do from now on.
   var adoptsPods: Bool = false
   private var filteredPorts: Set<PortIndex> = []
 

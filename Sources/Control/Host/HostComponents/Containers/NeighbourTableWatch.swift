@@ -18,8 +18,8 @@ struct NeighbourTableWatch {
     zip(samples.first ?? [], current).filter { $0.overflowCount < $1.overflowCount }.map {
       _, table in
       "the kernel's neighbour table, which all containers share, has overflowed, so packets to new "
-        + "addresses were dropped: run 'sysctl \(table.setting)=\(max(16_384, table.entryCount * 4))'"
-        + ", and keep that setting in /etc/sysctl.d"
+        + "addresses were dropped: run 'sysctl \(table.setting)="
+        + "\(max(16_384, table.entryCount * 4))', and keep that setting in /etc/sysctl.d"
     }
   }
 }
