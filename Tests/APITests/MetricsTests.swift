@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Components
 import ControlPlane
 import Forwarding
@@ -133,6 +134,22 @@ import Testing
     #expect(value("sealed_packets_total") == 70 && value("opened_packets_total") == 80)
     #expect(value("refused_packets_total", ["reason": "not_authentic"]) == 9)
     #expect(value("refused_packets_total", ["reason": "replayed"]) == 11)
+  }
+
+  @Test(arguments: [(nil, 3), (5, 3), (1, 1), (0, 0)] as [(Int?, Int)])
+  func peerLimitKeepsTheIndirectPeersAndAllTotals(limit: Int?, shown: Int) throws {
+    var status = Self.status
+    status.mesh?.paths = zip(10..., [PathReport.Kind.direct, .direct, .relayed]).map {
+      PeerPathReport(
+        peer: PeerReference(name: Samples.name($0), nickname: ""), path: PathReport(kind: $1))
+    }
+    let form = try PrometheusForm(
+      MetricsRenderer.text(status, Self.connections, peerCountMax: limit))
+    let peers = form.samples("weft_peer_path_info").map { $0.labels["peer"] }
+    #expect(peers.count == shown)
+    #expect(peers.contains("02:00:00:00:00:0c") == (shown > 0))
+    #expect(form.samples("weft_connection_cipher_info").isEmpty == (shown < 3))
+    #expect(form.value("weft_peer_paths", ["path": "direct"]) == 2)
   }
 
   @Test func withoutAMeshNothingIsSaidOfOne() throws {

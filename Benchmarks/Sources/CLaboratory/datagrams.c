@@ -25,11 +25,13 @@ int claboratory_send_datagrams(uint32_t address, uint32_t count, uint64_t interv
   static const char payload[LENGTH];
   const struct sockaddr_in to = socket_address(address);
   const int descriptor = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-  if (descriptor < 0) return -errno;
+  if (descriptor < 0)
+    return -errno;
   for (uint32_t sent = 1; sent <= count; sent++) {
     if (sendto(descriptor, payload, LENGTH, 0, (const struct sockaddr*)&to, sizeof to) < 0)
       return fail(descriptor);
-    if (sent % BURST == 0) usleep(interval / 1000);
+    if (sent % BURST == 0)
+      usleep(interval / 1000);
   }
   close(descriptor);
   return 0;
@@ -41,7 +43,8 @@ int claboratory_join(uint32_t group) {
   const struct timeval timeout = {.tv_sec = 1};
   const int room = 16 << 20;
   const int descriptor = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-  if (descriptor < 0) return -errno;
+  if (descriptor < 0)
+    return -errno;
   if (bind(descriptor, (const struct sockaddr*)&any, sizeof any) < 0 ||
       setsockopt(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, &room, sizeof room) < 0 ||
       setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) < 0 ||
@@ -53,6 +56,7 @@ int claboratory_join(uint32_t group) {
 uint32_t claboratory_count_datagrams(int descriptor, uint32_t count) {
   char payload[LENGTH];
   uint32_t received = 0;
-  while (received < count && recv(descriptor, payload, LENGTH, 0) >= 0) received++;
+  while (received < count && recv(descriptor, payload, LENGTH, 0) >= 0)
+    received++;
   return received;
 }

@@ -201,7 +201,7 @@ private let changedFiles = [
   ("firewall.keep_source", "keep_source = true", "keep_source = false"),
   ("firewall.publish_for_peers", "publish_for_peers = false", "publish_for_peers = true"),
   ("firewall.enabled", "enabled = false", "enabled = true"),
-  ("isolation.attachments", "\"all\"", "\"off\""),
+  ("isolation.attachments", "attachments = \"all\"", "attachments = \"off\""),
   ("isolation.subnets", "172.20.", "172.21."),
   ("isolation.ipv6_prefixes", "fd00:1::", "fd00:2::"),
   ("isolation.other_ether_types", "\"drop\"", "\"pass\""),

@@ -139,10 +139,11 @@ import Testing
         firewall.publish_for_peers = false
         isolation = { attachments = 'all', subnets = ['172.20.0.0/16'], other_ether_types = 'drop',\
          ipv6_prefixes = ['FD00:0001:0::/64'], ether_types = ['0x88F7'] }
-        metrics = { address = "0.0.0.0:6782" }
+        metrics = { address = "0.0.0.0:6782", peer_limit = 4_0 }
         flows = { enabled = true, file = "/var/log/weft/seen", file_mib = 17, files_kept = 7 }
         ui = { address = "127.0.0.1:8080" }
         overlay.mtu = +1376
+        overlay.flooding = 'all'
         vtep = [ { address = "192.0.2.2", vni = 42 },
           { address = "192.0.2.3", vni = 0b101011, port = 99 } ]
         attachments = { on_stop = "keep", lease_seconds = 90, xdp = "native" }

@@ -51,7 +51,8 @@ struct FloodRecipients: BitwiseCopyable {
       : Location(EndpointIndex(snapshot.floodEndpoints[place &- 1]))
   }
 
-  @inline(never)
+  /// Inlined, because a call would keep the iterator in memory for every source.
+  @inline(__always)
   private mutating func nextInTable(_ table: FloodTable) -> Location? {
     while true {
       if place < end {

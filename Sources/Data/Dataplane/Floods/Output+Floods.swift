@@ -40,17 +40,32 @@ extension OutputStage {
   ///
   /// The last recipient gets the original. Every copy, even a failed one, counts as `copied` and
   /// then as sent or dropped.
-  @inline(never)
+  @inline(__always)
   mutating func flood(
     _ frame: Frame, _ ingress: Ingress, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
-    let kind: FloodKind =
-      snapshot.floods.isEmpty ? .other : FloodKind(io.memory.bytes(of: frame), snapshot)
-    // The compiler makes a copy without the table's iterators for floods to everybody.
-    guard case .other = kind else {
-      return flood(frame, of: kind, ingress, &io, snapshot: snapshot)
+    if snapshot.floods.isEmpty {
+      floodToAll(frame, ingress, &io, snapshot: snapshot)
+    } else {
+      floodSelectively(frame, ingress, &io, snapshot: snapshot)
     }
+  }
+
+  /// The constant kind lets the compiler remove the table's iterators.
+  @inline(never)
+  private mutating func floodToAll(
+    _ frame: Frame, _ ingress: Ingress, _ io: inout StageResources, snapshot: ForwardingSnapshot
+  ) {
     flood(frame, of: .other, ingress, &io, snapshot: snapshot)
+  }
+
+  @inline(never)
+  private mutating func floodSelectively(
+    _ frame: Frame, _ ingress: Ingress, _ io: inout StageResources, snapshot: ForwardingSnapshot
+  ) {
+    let kind = FloodKind(io.memory.bytes(of: frame), snapshot)
+    if case .other = kind { return floodToAll(frame, ingress, &io, snapshot: snapshot) }
+    flood(frame, of: kind, ingress, &io, snapshot: snapshot)
   }
 
   @inline(__always)
