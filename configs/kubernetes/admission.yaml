@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # From Kubernetes 1.30: keeps each Weft pod to its own Node; see docs/how-to/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 2347742032
+# 'make manifests' renders this from charts/weft. Checksum of both: 3307912502
 ---
 # Source: weft/templates/admission.yaml
 # Roles cannot tell one node's pod from another's, so any node could publish keys for all.

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Takes Weft off all nodes, whose pods lose their network; see docs/how-to/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 3396620752
+# 'make manifests' renders this from charts/weft. Checksum of both: 694274949
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1

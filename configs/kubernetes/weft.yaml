@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Weft as the network of a cluster's pods; see docs/how-to/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 3546606255
+# 'make manifests' renders this from charts/weft. Checksum of both: 3819869460
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
