@@ -122,6 +122,15 @@ struct RelayedStreamTests {
     try bench.check()
   }
 
+  /// A relay would drop a marked envelope before a hop without ECN.
+  @Test func aFramesOwnMarkStaysInsideItsEnvelope() throws {
+    let sent = try bench.pass([withTrafficClass(3, segments()[0])])
+    let envelopes = try bench.deliveries(sent.map { withTrafficClass(0, $0) })[2] ?? []
+    #expect(sent.map { $0[15] } == [2] && envelopes.map { $0.frame[7] >> 6 } == [2])
+    #expect(try delivered(envelopes.map(\.frame)).map { $0[15] } == [3])
+    try bench.check()
+  }
+
   /// Returns a switch that has dropped one Not-ECT frame whose envelope the relay has marked.
   func provoked() throws -> MemorySwitch {
     var marked = try envelope(segments()[0])

@@ -20,6 +20,9 @@ struct EnvelopeLabel: BitwiseCopyable {
     let chosen: Lane = io.lanes.lane(for: frame, plan, in: io.memory)
     (lane, isShared) = (chosen.number, plan.isShared(chosen))
     trafficClass = io.memory.outerClass(of: frame, copying: record.envelopeClassMask)
+    // The frame keeps its own mark, and a relay may have to drop a marked envelope. So CE becomes
+    // ECT(0), as in RFC 3168, section 9.1.1.
+    if trafficClass & ecnMask == ecnMask { trafficClass &-= 1 }
   }
 
   @inline(__always)

@@ -43,6 +43,9 @@ struct PathProber: Sendable {
   private var addressRoundsLeft: Int = 0
   /// Whether there is too little traffic to compare paths.
   private var isIdle: Bool = true
+  /// Whether the peer's ping can stand in for the next own ping. With a short pause, the head start
+  /// of `PathMonitor.postpone` would make each ping cause another at once.
+  private var takesTurns: Bool = true
   private var queuedProbes: [OverlayProbe] = []
   /// The pings on routes without a path.
   private var pendingPings: [(sequence: UInt32, route: PathRoute, sentAt: MeshInstant)] = []
@@ -167,6 +170,7 @@ struct PathProber: Sendable {
     _ pauses: PingPauses, patience: Duration, underlayMTU: Int, overlayMTU: Int, now: MeshInstant
   ) {
     isIdle = pauses.unused == nil
+    takesTurns = isIdle && pauses.used ?? Self.keepalivePause >= .seconds(1)
     let needsKeepalive: Bool = sessionRoute == nil || usedRoute != sessionRoute
     let kept: PathRoute? = needsKeepalive ? path?.route : nil
     removePaths { path in
@@ -262,7 +266,7 @@ struct PathProber: Sendable {
     else { return }
     send(PathProbe(kind: .pong, value: route.remote.port, sequence: probe.sequence), on: route)
     if let index: Int = paths.firstIndex(where: { $0.route == route && $0.isAnswering }) {
-      if isIdle { paths[index].monitor.postpone(pause: Self.keepalivePause, now: now) }
+      if takesTurns { paths[index].monitor.postpone(pause: Self.keepalivePause, now: now) }
       return
     }
     // A source address can be forged, so only the answer to our own ping makes a path.
