@@ -12,7 +12,7 @@ import Testing
 
 /// Containers come, move, join groups and take floating addresses, while daemons restart.
 @Suite struct FloodHistoryTests {
-  @Test(arguments: HostWorldRun.seeds(usually: 4, inSoak: 200))
+  @Test(arguments: HostWorldRun.seeds(usually: 4, inSoak: 200, known: [67]))
   func floodsReachWhoWantsThemAndNobodyWhoIsNotAllowed(run: HostWorldRun) {
     let cluster = LimitedCluster(seed: run.seed)
     do {

@@ -65,7 +65,10 @@ package final class ListenerController: Component {
     case .second: guard tick(&outbox) else { return }
     case .minute: guard [blocks.tick(), subnets.tick()].contains(true) else { return }
     case .due: return announce(at: now, &outbox)
-    case .attachedContainer(let port, nil): ports[port] = nil
+    case .attachedContainer(let port, nil):
+      // The port's last reports must not count for the next container with its index.
+      _ = takeGroupEvents(&outbox)
+      ports[port] = nil
     case .attachedContainer(let port, let container?):
       ports[port, default: Port(needsSurvey: !isConfigured)].container = container
     case .portOpened(let port, true):
