@@ -43,8 +43,8 @@ struct PathProber: Sendable {
   private var addressRoundsLeft: Int = 0
   /// Whether there is too little traffic to compare paths.
   private var isIdle: Bool = true
-  /// Whether the peer's ping can stand in for the next own ping. With a short pause, the head start
-  /// of `PathMonitor.postpone` would make each ping cause another at once.
+  /// Whether a ping from the peer restarts this host's ping timer, so that the two ends alternate.
+  /// The timer restarts 500 ms early, so with a shorter interval each ping would trigger another.
   private var takesTurns: Bool = true
   private var queuedProbes: [OverlayProbe] = []
   /// The pings on routes without a path.
