@@ -177,6 +177,11 @@ public final class Engine: Sendable {
   /// Removes a key. No snapshot in use may still refer to it.
   public func removeKey(_ place: UInt16) { keys.remove(place) }
 
+  /// Gives a key up for another daemon; see `FrameKeys.release`.
+  public func releaseKey(_ key: FrameKey, at place: UInt16) -> FrameKey? {
+    keys.release(key, at: place)
+  }
+
   /// Returns the usage counters of a key.
   public func counts(ofKey place: UInt16) -> KeyUsageCounters { keys.counts(of: place) }
 

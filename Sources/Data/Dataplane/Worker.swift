@@ -265,6 +265,7 @@ public struct Worker: ~Copyable {
       case .reclaimQueue: _ = io.memory.reclaim(from: command.slot)
       case .setFaults: io.ports.applyFaults(command.slot)
       case .startPuntPath: puntPath = io.ports.puntPath
+      case .pausePuntPath: puntPath = nil
       case .startTrace: tracer.arm()
       case .stopTrace: tracer.disarm()
       case .watch: io.watcher.track()

@@ -515,7 +515,8 @@ private final class DaemonLockHolder {
     if isHeld { return }
     failure?.awaitExit()
     ports = predecessor?.requestPorts(at: socket, logger: logger)
-    retired = try predecessor?.relieve(at: socket, canOverlap: canOverlap, ports: ports)
+    retired = try predecessor?.relieve(
+      at: socket, canOverlap: canOverlap, ports: ports, logger: logger)
     if predecessor != nil, let watchdogPeriod { Watchdog.armForTakeover(period: watchdogPeriod) }
     let found: DaemonLock?
     do { found = try DaemonLock() } catch { throw DaemonError(.unavailable, "\(error)") }

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import FoundationEssentials
+internal import APICore
 internal import Components
 internal import Forwarding
+internal import Glibc
 internal import HostNetwork
 internal import Inet
+internal import Sealing
 
 /// The messages between the old and the new daemon during an upgrade (docs/how-to/install.md).
 ///
@@ -16,8 +19,12 @@ enum HandoverMessage: String {
   case stop
   /// New to old: like `stop`, but the old daemon may keep forwarding during the switch.
   case retire
-  /// Old to new: the store and listen ports are free. Followed by the peers as `LOCATION=NAME`.
+  /// Old to new: the store and listen ports are free. Followed by the peers as `LOCATION=NAME`,
+  /// and by `links` if the old daemon has encrypted links to pass on.
   case retired
+  /// New to old, just before `switched`: asks for those links. The reply passes a
+  /// `FrameKeyArchive`, whose attachment has the links as JSON.
+  case links
   /// New to old: the new BPF programs now receive all frames.
   case switched
   /// Old to new: the mesh sessions are closed.
@@ -78,20 +85,40 @@ extension DescriptorPassingSocket {
   }
 
   /// Sends `retired` with the mapping from forwarding locations to peers.
-  func sendRetired(with peers: [Location: PeerName]) {
+  func sendRetired(with peers: [Location: PeerName], offersLinks: Bool) {
     let pairs: [String] = peers.prefix(4096).map { " \($0.key.bits)=\($0.value)" }
-    send(HandoverMessage.retired.rawValue + pairs.joined())
+    let offer: String = offersLinks ? " \(HandoverMessage.links.rawValue)" : ""
+    send(HandoverMessage.retired.rawValue + pairs.joined() + offer)
   }
 
-  /// Waits for `retired` and returns its peer mapping; nil if it does not arrive.
-  func awaitRetired(seconds: Int32) -> [Location: PeerName]? {
+  /// Waits for `retired` and returns its contents; nil if it does not arrive.
+  func awaitRetired(seconds: Int32) -> (peers: [Location: PeerName], offersLinks: Bool)? {
     let words: [Substring] = receive(seconds: seconds)?.text.split(separator: " ") ?? []
     guard words.first == HandoverMessage.retired.rawValue[...] else { return nil }
     var peers: [Location: PeerName] = [:]
     for pair in words.dropFirst().map({ $0.split(separator: "=") }) where pair.count == 2 {
       if let bits = UInt32(pair[0]) { peers[Location(bits: bits)] = PeerName(String(pair[1])) }
     }
-    return peers
+    return (peers, words.contains(HandoverMessage.links.rawValue[...]))
+  }
+
+  /// Replies to `links`, without a descriptor if the archive cannot be written.
+  func send(_ handed: HandedLinks) {
+    let word: String = HandoverMessage.links.rawValue
+    let archive: FrameKeyArchive? = (try? JSONCoding.compact(handed.links)).map {
+      FrameKeyArchive(keys: handed.keys, attachment: Array($0))
+    }
+    if archive?.write(to: { send(word, descriptors: [$0]) }) != true { send(word) }
+  }
+
+  /// Returns nil if the old daemon does not pass its links in time.
+  func requestLinks(seconds: Int32) -> HandedLinks? {
+    guard sendMessage(.links), let reply: Message = receive(seconds: seconds) else { return nil }
+    defer { for descriptor in reply.descriptors { close(descriptor) } }
+    guard let archive = reply.descriptors.first.flatMap(FrameKeyArchive.init(taking:)),
+      let links = try? JSONCoding.decode([HandedLinks.Link].self, from: Data(archive.attachment))
+    else { return nil }
+    return HandedLinks(links: links, keys: archive.keys)
   }
 
   /// Passes the DNS sockets, followed by the namespace descriptor. The text has the socket count

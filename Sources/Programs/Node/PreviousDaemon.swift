@@ -116,7 +116,7 @@ package struct PreviousDaemon: Sendable {
   /// Returns the old daemon if it keeps forwarding during the switch, which requires `canOverlap`.
   /// An older version without a handover socket is stopped with SIGTERM.
   func relieve(
-    at socket: String, canOverlap: Bool, ports: IncomingPorts?
+    at socket: String, canOverlap: Bool, ports: IncomingPorts?, logger: Logger
   ) throws(DaemonError) -> (any DrainingDaemon)? {
     if ports?.hasStandby != true { SystemdNotifier.notify("MAINPID=\(getpid())") }
     let connection: DescriptorPassingSocket? = DescriptorPassingSocket.connect(
@@ -125,8 +125,9 @@ package struct PreviousDaemon: Sendable {
     if let connection, connection.peer == process,
       connection.sendMessage(canOverlap ? .retire : .stop)
     {
-      if let peers = connection.awaitRetired(seconds: Int32(Self.stopSecondsMax)) {
-        return DrainingDaemonClient(connection: connection, peers: peers)
+      if let (peers, offersLinks) = connection.awaitRetired(seconds: Int32(Self.stopSecondsMax)) {
+        return DrainingDaemonClient(
+          connection: connection, peers: peers, offersLinks: offersLinks, logger: logger)
       }
       ports?.inherited.prefetch()
       if ports?.hasStandby == true { return nil }
@@ -155,6 +156,14 @@ private struct DrainingDaemonClient: DrainingDaemon {
   let connection: DescriptorPassingSocket
   /// The peer that each location denotes in the old daemon's BPF maps.
   let peers: [Location: PeerName]
+  let offersLinks: Bool
+  let logger: Logger
+
+  func takeLinks() -> HandedLinks {
+    if let links = connection.requestLinks(seconds: Self.responseSecondsMax) { return links }
+    logger.warning("the old weftd has passed no keys; encrypted traffic waits for new sessions")
+    return HandedLinks()
+  }
 
   func endSessions() {
     if connection.sendMessage(.switched) {

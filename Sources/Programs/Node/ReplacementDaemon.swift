@@ -117,12 +117,17 @@ struct ReplacementDaemon: Sendable {
     _ control: ControlPlane, _ discovery: DiscoveryService, interim: InterimAPI
   ) async -> Bool {
     defer { connection.shutDown() }
-    connection.sendRetired(with: await control.peerLocations)
-    let hasSwitched: Bool = await receiveMessage(interim) == .switched
+    connection.sendRetired(
+      with: await control.peerLocations, offersLinks: await control.hasLinksToHandOver)
+    var word: HandoverMessage? = await receiveMessage(interim, control)
+    if word == .links { word = await receiveMessage(interim, control) }
+    let hasSwitched: Bool = word == .switched
     if hasSwitched {
       await control.endSessions()
       connection.sendMessage(.closed)
-      if await receiveMessage(interim) == .names, let sockets = await control.yieldNameSockets() {
+      if await receiveMessage(interim, control) == .names,
+        let sockets = await control.yieldNameSockets()
+      {
         connection.send(sockets)
         for descriptor in sockets.descriptors { close(descriptor) }
       }
@@ -136,13 +141,21 @@ struct ReplacementDaemon: Sendable {
   }
 
   /// Waits for the next message. Kills a hung daemon, whose lock would block any other weftd.
-  private func receiveMessage(_ interim: InterimAPI) async -> HandoverMessage? {
+  ///
+  /// Answers `links` before the interim API has shut down, because frames wait for that answer.
+  private func receiveMessage(
+    _ interim: InterimAPI, _ control: ControlPlane
+  ) async -> HandoverMessage? {
     let end: ContinuousClock.Instant = .now + .seconds(Self.stepSecondsMax - 1)
     let problem: String =
       "an upgrade is waiting for the new weftd, process \(connection.peer ?? 0), which is killed "
       + "after \(Self.stepSecondsMax) s without progress; see its log, and retry changes later"
     let word: HandoverMessage? = await interim.serve(explaining: problem) {
-      await onThread { connection.receiveMessage(seconds: Self.stepSecondsMax) }
+      let word: HandoverMessage? = await onThread {
+        connection.receiveMessage(seconds: Self.stepSecondsMax)
+      }
+      if word == .links { connection.send(await control.releaseLinks()) }
+      return word
     }
     // A daemon that exited closes the connection before the timeout.
     if word == nil, ContinuousClock.now > end, let process = connection.peer, process > 0 {

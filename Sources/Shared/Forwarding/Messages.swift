@@ -138,6 +138,8 @@ public struct WorkerCommand: BitwiseCopyable, Sendable, Equatable {
     case setFaults
     /// Start reading the punt sockets.
     case startPuntPath
+    /// Leave punted frames in their queues until `startPuntPath`.
+    case pausePuntPath
     /// Start the staged trace request.
     case startTrace
     case stopTrace

@@ -30,7 +30,13 @@ public final class FrameKey: Sendable, Hashable {
   let secret: SecretBytes
   /// The first 4 bytes of the nonces; not used by `secretbox`.
   let salt: SecretBytes
+  /// For a key that another data plane has used: the first number that is free to send or to accept,
+  /// for each `PacketSequence`.
+  let firstNumbers: [UInt64]?
   private let installed = Atomic<Bool>(false)
+
+  /// Whether the key comes from another daemon, so that its sequence numbers did not start at 0.
+  public var isContinued: Bool { firstNumbers != nil }
 
   /// Whether a data plane has ever had this key.
   public var wasInstalled: Bool { installed.load(ordering: .relaxed) }
@@ -47,6 +53,7 @@ public final class FrameKey: Sendable, Hashable {
     identifier = 0
     secret = key.secret.subkey(isSenderOutbound: isSenderOutbound)
     salt = SecretBytes([0, 0, 0, 0])
+    firstNumbers = nil
   }
 
   /// Derives a 32-byte key and a 4-byte nonce salt from the session key, using HKDF-SHA256 (RFC
@@ -61,6 +68,17 @@ public final class FrameKey: Sendable, Hashable {
     self.isEncrypting = isEncrypting
     self.identifier = identifier
     (secret, salt) = base.secret.derived(salt: nonce, info: info)
+    firstNumbers = nil
+  }
+
+  /// Creates a sleeve key that goes on where another data plane has stopped.
+  init(
+    continuing suite: CipherSuite, isEncrypting: Bool, identifier: UInt32, secret: SecretBytes,
+    salt: SecretBytes, firstNumbers: [UInt64]
+  ) {
+    (self.suite, layout, self.isEncrypting) = (suite, .sleeve, isEncrypting)
+    (self.identifier, self.secret, self.salt) = (identifier, secret, salt)
+    self.firstNumbers = firstNumbers
   }
 
   public static func == (left: FrameKey, right: FrameKey) -> Bool { left === right }

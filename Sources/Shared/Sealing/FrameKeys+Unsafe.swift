@@ -90,6 +90,20 @@ public final class FrameKeys: @unchecked Sendable {
     freeSlots.withLock { $0.returned.append(place) }
   }
 
+  /// Returns a copy of the sleeve key at `place` for another data plane, which goes on from the
+  /// present sequence numbers. Returns nil if the slot holds no such key.
+  ///
+  /// A transmit key encrypts nothing here afterwards, even if workers are using it. A receive key
+  /// goes on working, so release it once no more packets arrive here.
+  public func release(_ key: FrameKey, at place: UInt16) -> FrameKey? {
+    guard key.layout == .sleeve, key.suite != .secretbox, let slot: KeySlot = slot(at: place),
+      slot.attributes == KeyAttributes(key)
+    else { return nil }
+    return FrameKey(
+      continuing: key.suite, isEncrypting: key.isEncrypting, identifier: key.identifier,
+      secret: key.secret, salt: key.salt, firstNumbers: PacketSequence.all.map(slot.release))
+  }
+
   /// Returns a key's counters, or zeros for an unused index.
   public func counts(of place: UInt16) -> KeyUsageCounters {
     slot(at: place)?.counts ?? KeyUsageCounters()

@@ -86,6 +86,7 @@ struct PacketSequence: BitwiseCopyable, Equatable {
   let index: UInt8
 
   static var count: Int { EncryptedPacketLayout.laneCount + 1 }
+  static var all: [PacketSequence] { (0..<count).map { PacketSequence(index: UInt8($0)) } }
   static var fragmentable: PacketSequence { PacketSequence(index: .max) }
 
   @inline(__always)

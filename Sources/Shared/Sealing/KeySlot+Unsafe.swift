@@ -137,7 +137,28 @@ struct KeySlot: BitwiseCopyable {
     unsafe cintrinsics_store_relaxed_64(
       word(.nextNumber, PacketSequence(lane: 0)), firstNumbers.unfragmentable)
     unsafe cintrinsics_store_relaxed_64(word(.nextNumber, .fragmentable), firstNumbers.fragmentable)
+    for (sequence, first) in zip(PacketSequence.all, key.firstNumbers ?? []) where first > 0 {
+      unsafe cintrinsics_store_relaxed_64(word(.nextNumber, sequence), first)
+      guard !key.isEncrypting else { continue }
+      window(of: sequence).reject(below: first)
+      unsafe cintrinsics_store_relaxed_64(word(.newest, sequence), first - 1)
+    }
     publish(KeyAttributes(key))
+  }
+
+  /// Returns the first number that has been neither sent nor accepted. For a transmit key, uses up
+  /// that number and all later ones in the same atomic step.
+  func release(_ sequence: PacketSequence) -> UInt64 {
+    var next: UInt64 = value(.nextNumber, sequence)
+    guard attributes.seals else {
+      return value(.opened, sequence) > 0 ? newest(of: sequence) + 1 : next
+    }
+    while true {
+      let found: UInt64 = unsafe cintrinsics_compare_exchange_relaxed_64(
+        word(.nextNumber, sequence), next, attributes.numberLimit)
+      guard found != next else { return next }
+      next = found
+    }
   }
 
   /// Unpublishes the key and zeroes the slot.
@@ -183,12 +204,17 @@ struct KeySlot: BitwiseCopyable {
   /// Records a sequence number in the replay window. Returns false for a replay.
   @inline(__always)
   func accept(_ number: UInt64, of sequence: PacketSequence) -> Bool {
+    window(of: sequence).accept(number)
+  }
+
+  @inline(__always)
+  private func window(of sequence: PacketSequence) -> SharedReplayWindow {
     guard sequence.index == 0 || sequence == .fragmentable else {
       let offset: Int = Int(sequence.index) &* SharedReplayWindow.shortLength
-      return unsafe SharedReplayWindow(at: laneWindows + offset, isShort: true).accept(number)
+      return unsafe SharedReplayWindow(at: laneWindows + offset, isShort: true)
     }
     let offset: Int = sequence == .fragmentable ? SharedReplayWindow.length : 0
-    return unsafe SharedReplayWindow(at: windows + offset, isShort: false).accept(number)
+    return unsafe SharedReplayWindow(at: windows + offset, isShort: false)
   }
 
   /// The highest accepted sequence number.

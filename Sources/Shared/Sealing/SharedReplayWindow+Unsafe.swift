@@ -34,6 +34,16 @@ struct SharedReplayWindow: BitwiseCopyable {
     unsafe bitmaps = memory.assumingMemoryBound(to: UInt64.self)
   }
 
+  /// Marks all lower numbers as seen. Call before the window is shared.
+  func reject(below limit: UInt64) {
+    let end: UInt64 = min(limit, Self.numberLimit)
+    let groupCount: UInt64 = (end + 15) >> 4
+    for group in groupCount - min(groupCount, 1 << order)..<groupCount {
+      let seen: UInt64 = 1 << min(end - group << 4, 16) - 1
+      unsafe bitmaps[Int(group & (1 << order - 1))] = (group >> order + 1) << 16 | seen
+    }
+  }
+
   /// Records a sequence number. Returns true to exactly one caller if it is new and not too old.
   @inline(__always)
   func accept(_ number: UInt64) -> Bool {

@@ -5,6 +5,7 @@ package import Components
 import Dispatch
 package import Forwarding
 package import Inet
+package import Sealing
 import Synchronization
 
 // Keeps the kernel forwarding across a daemon restart (docs/how-to/install.md).
@@ -65,6 +66,14 @@ extension FastPath {
   package func releaseMemifPort(_ port: PortIndex) -> ReleasedMemifPort? {
     engine.releaseMemifPort(port)
   }
+
+  package func releaseKey(_ key: FrameKey, at place: UInt16) -> FrameKey? {
+    engine.releaseKey(key, at: place)
+  }
+
+  package func setPuntPathPaused(_ isPaused: Bool) { engine.setPuntPathPaused(isPaused) }
+
+  package func drain() { engine.drain() }
 
   package func retire() {
     terms.withLock { $0.isRetired = true }

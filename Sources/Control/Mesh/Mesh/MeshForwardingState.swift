@@ -64,7 +64,8 @@ public struct MeshForwardingState: Sendable, Equatable {
     public var fastdp: Link?
     /// The sleeve link; nil if not negotiated or disabled.
     public var sleeve: Link?
-    /// A link through NAT that replaces `sleeve` while its heartbeats fail; nil otherwise.
+    /// A link that carries the frames in place of `sleeve`: one through NAT while the heartbeats of
+    /// `sleeve` fail, or the previous session's during a handover. Nil otherwise.
     public var directPath: Link?
     /// The active overlay; nil until the connection is established.
     public var chosen: OverlayKind?
@@ -176,6 +177,10 @@ public struct LinkLanes: Sendable, Equatable {
   public var remoteWorkerCount: Int
   /// Whether a peer that answers no surveys reports that the lanes' source ports reach it.
   public var arePortsOpen: Bool
+
+  public init(remoteWorkerCount: Int, arePortsOpen: Bool) {
+    (self.remoteWorkerCount, self.arePortsOpen) = (remoteWorkerCount, arePortsOpen)
+  }
 }
 
 /// The current frame keys of one link.
@@ -187,4 +192,8 @@ public struct LinkKeySet: Sendable, Equatable {
   public var openings: [FrameKey]
   /// When the transmit key was installed.
   public var renewedAt: MeshInstant
+
+  public init(suite: CipherSuite, sealing: FrameKey? = nil, openings: [FrameKey], renewedAt: MeshInstant) {
+    (self.suite, self.sealing, self.openings, self.renewedAt) = (suite, sealing, openings, renewedAt)
+  }
 }

@@ -5,10 +5,15 @@ package import Inet
 
 /// The old daemon during a handover. It keeps forwarding and serving DNS until relieved.
 ///
-/// Both methods block until the daemon responds or exits.
+/// The methods block until the daemon responds or exits.
 package protocol DrainingDaemon: Sendable {
   /// The peer at each location. The old BPF maps name only peers that have a fast path tunnel.
   var peers: [Location: PeerName] { get }
+  /// Whether the old daemon has encrypted links to pass on.
+  var offersLinks: Bool { get }
+  /// Makes the old daemon forward its last frames and give up its keys. Call only if `offersLinks`,
+  /// and once this daemon's BPF programs receive all frames.
+  func takeLinks() -> HandedLinks
   /// Makes the old daemon close its mesh sessions.
   func endSessions()
   /// Makes the old daemon stop serving DNS and returns its sockets, if it had any.

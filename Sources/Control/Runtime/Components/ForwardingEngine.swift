@@ -31,6 +31,12 @@ package protocol ForwardingEngine: Sendable {
   func addKey(_ key: FrameKey) -> UInt16?
   /// Frees a key slot. No snapshot in use may refer to it.
   func removeKey(_ place: UInt16)
+  /// Gives up the key in a slot, and returns a copy with which another daemon can go on.
+  func releaseKey(_ key: FrameKey, at place: UInt16) -> FrameKey?
+  /// Makes the workers leave punted frames in their queues, or read those queues again.
+  func setPuntPathPaused(_ isPaused: Bool)
+  /// Waits briefly until the workers have forwarded the frames in their queues.
+  func drain()
   /// Returns a key's packet counters.
   func counts(ofKey place: UInt16) -> KeyUsageCounters
   func openPort(_ request: PortRequest) throws(EngineFailure)
@@ -82,6 +88,9 @@ extension ForwardingEngine {
   package var kernelTable: (any FastPathTable)? { nil }
   package var captureLostCount: UInt64 { 0 }
 
+  package func releaseKey(_ key: FrameKey, at place: UInt16) -> FrameKey? { nil }
+  package func setPuntPathPaused(_ isPaused: Bool) {}
+  package func drain() {}
   package func takeDriverMessages() -> [String] { [] }
   package func useLanePorts(_ use: LanePortUse, port: PortIndex) {}
   package func releaseMemifPort(_ port: PortIndex) -> ReleasedMemifPort? { nil }

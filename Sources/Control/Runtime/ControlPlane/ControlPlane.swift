@@ -290,6 +290,11 @@ package actor ControlPlane {
     await closeStore()
   }
 
+  package var hasLinksToHandOver: Bool { dispatcher.peers?.hasLinksToHandOver == true }
+
+  /// Gives up the encrypted links once the new daemon's BPF programs receive all frames.
+  package func releaseLinks() -> HandedLinks { dispatcher.peers?.releaseLinks() ?? HandedLinks() }
+
   /// Closes the mesh sessions once the new daemon's BPF programs receive all frames.
   package func endSessions() { dispatcher.leaveMesh() }
 

@@ -336,7 +336,7 @@ final class Dispatcher {
     }
     if let table = dependencies.engine.kernelTable, table.inheritance != nil {
       send(.tables(.stationsInherited(table.inheritedStations)))
-      table.takeOver()
+      takeOver(table, from: predecessor)
     }
     // Peers would treat a second session under our name as a name collision.
     predecessor?.endSessions()
@@ -344,6 +344,20 @@ final class Dispatcher {
     // Release the neighbour entries that the old daemon requested.
     send(.event(.minute))
     adoptDeclarations()
+  }
+
+  /// Switches the ports to this daemon's programs. Punted frames wait until the old workers have
+  /// sent the earlier ones, and until the old daemon's keys are installed.
+  private func takeOver(_ table: any FastPathTable, from predecessor: (any DrainingDaemon)?) {
+    guard let predecessor, predecessor.offersLinks, options.mesh?.isEncrypted == true else {
+      return table.takeOver()
+    }
+    dependencies.engine.setPuntPathPaused(true)
+    table.takeOver()
+    let links: HandedLinks = predecessor.takeLinks()
+    run { peers?.inherit(links, at: dependencies.clock(), &$0) }
+    dependencies.engine.setPuntPathPaused(false)
+    run { peers?.advanceContinuedLinks(to: dependencies.clock(), &$0) }
   }
 
   /// Opens the mesh sockets without dialling any peer.

@@ -160,6 +160,7 @@ extension SessionMachine {
         refusal: .limit, problem: "no SPI is left for another encrypted connection")
     }
     var terms = EncryptionParameters(seed: context.randomSeed(), identifierPrefix: prefix)
+    terms.lastSleeveIdentifier = context.options.keyIdentifiersInUse[features.name] ?? 0
     terms.canUseESP = context.options.canUseESP
     terms.rekeyInterval = max(context.options.rekeyInterval, MeshTiming.rekeyIntervalMin)
     do throws(OverlayError) {

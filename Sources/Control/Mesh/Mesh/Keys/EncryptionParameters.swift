@@ -19,6 +19,8 @@ public struct EncryptionParameters: Sendable {
   /// The KDF context prefix for sleeve keys. It binds both suite lists, so a tampered negotiation
   /// yields mismatched keys.
   var info: [UInt8] = []
+  /// The identifier after which those of our sleeve keys begin.
+  var lastSleeveIdentifier: UInt32 = 0
   /// The secret from which nonces are derived.
   let seed: SessionKey
   /// The upper 16 bits of this connection's SPIs; non-zero and unique on this host.

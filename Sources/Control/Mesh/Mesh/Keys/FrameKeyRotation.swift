@@ -192,7 +192,9 @@ struct FrameKeyRotation: Sendable {
 
   /// The next key ID. ESP SPIs start at a random value, as other hosts may share our address.
   private var identifier: UInt32 {
-    guard layout == .esp else { return UInt32(1 + offerCount % 127) }
+    guard layout == .esp else {
+      return UInt32(1 + (UInt64(terms.lastSleeveIdentifier) + offerCount) % 127)
+    }
     let start = UInt16(bigEndianBytes: terms.seed.authenticator(of: [layout.rawValue]).prefix(2))
     let low = start &+ UInt16(truncatingIfNeeded: offerCount)
     return UInt32(terms.identifierPrefix) << 16 | UInt32(low)

@@ -28,6 +28,8 @@ extension MeshStateMachine {
     public var canUseESP = CipherSuite.aes256gcm.isAvailable
     /// The lifetime of a frame key.
     public var rekeyInterval = EncryptionParameters.rekeyInterval
+    /// The identifier of a sleeve receive key that outlasts its session, by peer.
+    var keyIdentifiersInUse: [PeerName: UInt32] = [:]
     /// Whether to offer periodic new handshakes on sessions with host keys (feature `renewal`).
     public var renewsSessions: Bool = true
     /// Whether peers learned from the topology are dialled.

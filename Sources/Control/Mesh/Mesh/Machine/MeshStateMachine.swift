@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Inet
+public import Inet
 import Sealing
 import Telemetry
 
@@ -62,6 +62,11 @@ public struct MeshStateMachine: Sendable {
   /// Sets the lifetime of frame keys for future connections.
   public mutating func setRekeyInterval(_ interval: Duration) {
     context.options.rekeyInterval = interval
+  }
+
+  /// Makes future sessions with these peers number their sleeve keys after the given identifiers.
+  public mutating func avoidKeyIdentifiers(_ identifiers: [PeerName: UInt32]) {
+    context.options.keyIdentifiersInUse = identifiers
   }
 
   /// Processes one input and returns the effects to perform, in order.

@@ -59,6 +59,9 @@ struct LinkKeyInstaller {
         for key in (security?.openings ?? []) + [security?.sealing].compactMap(\.self) {
           wanted[key] = link
         }
+        if overlay == .sleeve, let key = neighbour.directPath?.security?.sealing {
+          wanted[key] = link
+        }
       }
     }
     var relayed: [FrameKey: PeerName] = [:]
@@ -94,6 +97,11 @@ struct LinkKeyInstaller {
     keySlots[key] = InstalledKey(peer: peer, link: link, number: number)
     wait?.begin()
     return true
+  }
+
+  /// Gives up an installed key, and returns its copy for a new daemon.
+  func release(_ key: FrameKey) -> FrameKey? {
+    keySlots[key].flatMap { dependencies.engine.releaseKey(key, at: $0.number) }
   }
 
   // MARK: Key announcement
@@ -179,13 +187,13 @@ struct LinkKeyInstaller {
     var sums: [PeerName: PeerPacketCounts] = peers.reduce(into: [:]) {
       $0[$1] = PeerPacketCounts(sent: 0, received: 0)
     }
-    for place in keySlots.values where peers.contains(place.peer) {
+    for (key, place) in keySlots where peers.contains(place.peer) {
       let counts: KeyUsageCounters = dependencies.engine.counts(ofKey: place.number)
       sums[place.peer]?.sent &+= counts.sealed
       if place.link?.overlay == .sleeve { sums[place.peer]?.sentLong &+= counts.sealedLong }
       sums[place.peer]?.flooded &+= counts.flooded
       sums[place.peer]?.received &+= counts.opened
-      guard place.link?.overlay == .sleeve, counts.opened > 0 else { continue }
+      guard place.link?.overlay == .sleeve, counts.opened > 0, !key.isContinued else { continue }
       sums[place.peer]?.missed &+= counts.newestNumber - min(counts.opened, counts.newestNumber)
     }
     return sums

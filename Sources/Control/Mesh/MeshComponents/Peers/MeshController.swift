@@ -89,6 +89,13 @@ package final class MeshController: Component {
     tracker.reportInherited(&outbox)
   }
 
+  /// Continues the old daemon's encrypted links until they have new sessions.
+  package func inherit(_ links: HandedLinks, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    tracker.continued.inherit(
+      links.neighbours(of: options.name ?? .unknown, port: options.port, at: now), at: now)
+    syncForwarding(&outbox)
+  }
+
   /// Dials the stored peer targets, or the configured ones if the configuration has changed.
   package func begin(
     after stored: StoredPeerTargets, peers: SavedPeers, at now: MeshInstant,
@@ -114,6 +121,16 @@ package final class MeshController: Component {
     transport.stopListening()
     addressBook.close()
     writer.send(tracker.announceUpgrade(machine, &outbox), machine)
+  }
+
+  package var hasLinksToHandOver: Bool { !tracker.continuable(machine).isEmpty }
+
+  /// Forwards the last frames, and gives up the keys of the links that a new daemon can continue.
+  package func releaseLinks() -> HandedLinks {
+    dependencies.engine.drain()
+    return HandedLinks(
+      of: tracker.continuable(machine), owner: options.name ?? .unknown,
+      release: writer.keys.release)
   }
 
   package func end() { transport.stop() }
@@ -143,7 +160,7 @@ package final class MeshController: Component {
   // MARK: Events
 
   package var deadline: MeshInstant? {
-    [machine.nextDeadline, targets.deadline, writer.keys.deadline, tracker.restarting.deadline]
+    [machine.nextDeadline, targets.deadline, writer.keys.deadline, tracker.deadline]
       .compactMap(\.self)
       .min()
   }
@@ -170,7 +187,7 @@ package final class MeshController: Component {
     case .gossipDelivered(let message)
     where message.channel == GracefulRestartMessage.upgradeChannel:
       if message.way == .unicast {
-        tracker.expectUpgrade(of: message.source, in: machine.forwarding)
+        expectUpgrade(of: message.source)
       }
     case .underlay(let facts): track(facts, at: now, &outbox)
     case .overlayAddresses(let prefixes): writer.routes.setOverlayAddresses(prefixes.map(\.address))
@@ -246,10 +263,22 @@ package final class MeshController: Component {
       if hasEnded { syncForwarding(&outbox) }
       if !probes.isEmpty { outbox.sendOncePublished(.peers(.probes(probes))) }
     }
+    advanceContinuedLinks(to: now, &outbox)
     guard let deadline = machine.nextDeadline, deadline <= now else { return }
     // Process queued heartbeats first, so that a late timer does not cause false timeouts.
     takeControlFrames(at: now, &outbox)
     take(.deadline, at: now, &outbox)
+  }
+
+  package func advanceContinuedLinks(to now: MeshInstant, _ outbox: inout EventOutbox) {
+    let (hasEnded, beacons) = tracker.continued.advance(to: now)
+    if hasEnded { syncForwarding(&outbox) }
+    if !beacons.isEmpty { outbox.sendOncePublished(.peers(.probes(beacons))) }
+  }
+
+  private func expectUpgrade(of peer: PeerName) {
+    tracker.expectUpgrade(of: peer, machine)
+    machine.avoidKeyIdentifiers(tracker.continued.keyIdentifiers)
   }
 
   /// Retries pending key work and rekeys links that are running out of nonces.
@@ -412,7 +441,8 @@ package final class MeshController: Component {
       if case .heartbeat(let number, _) = frame.content,
         let signal = GracefulRestartMessage(rawValue: number)
       {
-        if signal == .upgrade { tracker.expectUpgrade(of: frame.peer, in: machine.forwarding) }
+        if signal == .upgrade { expectUpgrade(of: frame.peer) }
+        if signal == .beacon { tracker.continued.recordBeacon(from: frame.peer) }
         if tracker.restarting.handle(signal, from: frame.peer, at: now) { syncForwarding(&outbox) }
         // A beacon shows that the peer's daemon is running, but it may have no target to dial.
         if signal == .beacon, tracker.restarting.contains(frame.peer) {
@@ -432,6 +462,7 @@ package final class MeshController: Component {
   /// Propagates the forwarding state to the presence table, the underlay and the data plane.
   private func syncForwarding(_ outbox: inout EventOutbox) {
     tracker.track(machine, options: options, at: dependencies.clock(), &outbox)
+    machine.avoidKeyIdentifiers(tracker.continued.keyIdentifiers)
     let neighbours: [MeshForwardingState.Neighbour] = writer.forwarding(machine, tracker).neighbours
     tracker.reportEnded(besides: neighbours, machine, &outbox)
     writer.prepareLinks(to: neighbours, machine, &outbox)

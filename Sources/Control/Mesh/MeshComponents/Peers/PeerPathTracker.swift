@@ -12,6 +12,7 @@ internal import Presence
 struct PeerPathTracker {
   private let logger: Logger
   var restarting: RestartingNeighbours
+  var continued = ContinuedLinks()
   private(set) var crashGateways = CrashGateways()
   /// Peers that the state machine does not know, but that were reported as restarting.
   private var absent: Set<PeerName> = []
@@ -30,7 +31,17 @@ struct PeerPathTracker {
   }
 
   func added(to forwarding: MeshForwardingState) -> MeshForwardingState {
-    crashGateways.added(to: restarting.added(to: forwarding))
+    continued.added(to: crashGateways.added(to: restarting.added(to: forwarding)))
+  }
+
+  var deadline: MeshInstant? { [restarting.deadline, continued.deadline].compactMap(\.self).min() }
+
+  /// The neighbours whose encrypted links a new daemon can continue.
+  func continuable(_ machine: MeshStateMachine) -> [MeshForwardingState.Neighbour] {
+    let limited: [PeerName: UInt64] = machine.viewPeers
+    return machine.forwarding.neighbours.filter {
+      limited[$0.name] == nil && ContinuedLinks.canContinue($0, in: machine.forwarding)
+    }
   }
 
   // MARK: Presence
@@ -80,6 +91,9 @@ struct PeerPathTracker {
     _ outbox: inout EventOutbox
   ) {
     restarting.track(machine.forwarding, at: now)
+    continued.track(machine.forwarding, at: now) {
+      machine.isRemoved($0) || machine.forwarding.limitedHosts.contains($0)
+    }
     if machine.hasIdentity { restarting.dropPaths { Self.isForbidden($0, machine, options) } }
     reportPaths(machine, options: options, &outbox)
   }
@@ -156,12 +170,14 @@ struct PeerPathTracker {
     }
   }
 
-  mutating func expectUpgrade(of peer: PeerName, in known: MeshForwardingState) {
+  mutating func expectUpgrade(of peer: PeerName, _ machine: MeshStateMachine) {
+    let known: MeshForwardingState = machine.forwarding
     guard
       let one = known.neighbours.first(where: { $0.name == peer })
         ?? known.directLinks[peer]?.neighbour,
       restarting.expectUpgrade(of: one)
     else { return }
+    if continuable(machine).contains(one) { continued.expectUpgrade(of: one) }
     logger.info("peer is upgrading", metadata: ["peer": "\(peer)"])
   }
 
