@@ -3,6 +3,7 @@
 import Components
 import Inet
 import Sealing
+import TestSupport
 import Testing
 
 @testable import Mesh
@@ -84,6 +85,21 @@ import Testing
 
   @Test mutating func aRemovedHostLosesItsLink() {
     #expect(track(alone, isRemoved: true) == [])
+  }
+
+  @Test mutating func aRefusedSessionLeavesNoLink() {
+    links.forgetAnnouncements()
+    #expect(track(alone) == [])
+  }
+
+  @Test mutating func aRelayIsUsedUntilABeaconArrives() {
+    var relayed = alone
+    relayed.peers = [.init(name: Self.peer, shortID: nil, nextHop: Self.own, broadcast: [])]
+    track(relayed)
+    #expect(links.added(to: relayed).peers[0].nextHop == Self.own)
+    links.recordBeacon(from: Self.peer)
+    #expect(links.added(to: relayed).peers[0].nextHop == Self.peer)
+    #expect(links.neighbours(missingIn: relayed) == old.neighbours)
   }
 
   @Test mutating func anotherCipherEndsTheOldLink() throws {

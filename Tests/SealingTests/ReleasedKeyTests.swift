@@ -20,7 +20,8 @@ import Testing
   }
 
   private func receiveKey(_ kind: PacketKind) throws -> FrameKey {
-    kind.key(isEncrypting: false, identifier: 5, session: try sessionKey(Array(0..<32)), nonce: 0x40)
+    kind.key(
+      isEncrypting: false, identifier: 5, session: try sessionKey(Array(0..<32)), nonce: 0x40)
   }
 
   @Test(arguments: kinds)
@@ -35,7 +36,8 @@ import Testing
     let successor = FrameKeys()
     let place = try #require(successor.add(try passed([released])[0]))
     for (isFragmentable, number) in [(false, 2), (true, 1)] {
-      let packet = successor.seal(kind.packet([9]), key: place, isFragmentable: isFragmentable).packet
+      let packet = successor.seal(kind.packet([9]), key: place, isFragmentable: isFragmentable)
+        .packet
       #expect(packet[13] == number && ends.open(packet).outcome == .done)
     }
   }

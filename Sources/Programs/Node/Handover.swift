@@ -59,7 +59,9 @@ extension DescriptorPassingSocket {
 
   /// Returns nil on timeout, disconnection or an unknown message.
   func receiveMessage(seconds: Int32) -> HandoverMessage? {
-    receive(seconds: seconds).flatMap { HandoverMessage(rawValue: $0.text) }
+    guard let message: Message = receive(seconds: seconds) else { return nil }
+    for descriptor in message.descriptors { close(descriptor) }
+    return HandoverMessage(rawValue: message.text)
   }
 
   /// Sends the list in base64 parts, one for each `containers` request. A new daemon that hangs

@@ -152,6 +152,8 @@ package struct PreviousDaemon: Sendable {
 /// destroyed.
 private struct DrainingDaemonClient: DrainingDaemon {
   private static let responseSecondsMax: Int32 = 10
+  /// Punted frames wait as long as the links do.
+  private static let linksSecondsMax: Int32 = 2
 
   let connection: DescriptorPassingSocket
   /// The peer that each location denotes in the old daemon's BPF maps.
@@ -160,13 +162,15 @@ private struct DrainingDaemonClient: DrainingDaemon {
   let logger: Logger
 
   func takeLinks() -> HandedLinks {
-    if let links = connection.requestLinks(seconds: Self.responseSecondsMax) { return links }
+    if let links = connection.requestLinks(seconds: Self.linksSecondsMax) { return links }
     logger.warning("the old weftd has passed no keys; encrypted traffic waits for new sessions")
     return HandedLinks()
   }
 
   func endSessions() {
-    if connection.sendMessage(.switched) {
+    guard connection.sendMessage(.switched) else { return }
+    // Links that have come too late precede the reply.
+    if connection.receiveMessage(seconds: Self.responseSecondsMax) == .links {
       _ = connection.receiveMessage(seconds: Self.responseSecondsMax)
     }
   }

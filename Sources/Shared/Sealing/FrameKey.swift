@@ -30,8 +30,8 @@ public final class FrameKey: Sendable, Hashable {
   let secret: SecretBytes
   /// The first 4 bytes of the nonces; not used by `secretbox`.
   let salt: SecretBytes
-  /// For a key that another data plane has used: the first number that is free to send or to accept,
-  /// for each `PacketSequence`.
+  /// For a key that another data plane has used: the first number that is free to send or to
+  /// accept, for each `PacketSequence`.
   let firstNumbers: [UInt64]?
   private let installed = Atomic<Bool>(false)
 

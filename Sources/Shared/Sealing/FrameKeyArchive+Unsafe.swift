@@ -92,7 +92,9 @@ public struct FrameKeyArchive: Sendable {
 
     mutating func words(_ count: Int) -> [UInt64]? {
       guard let bytes: [UInt8] = bytes(8 * count) else { return nil }
-      return (0..<count).map { bytes[8 * $0..<8 * $0 + 8].reversed().reduce(0) { $0 << 8 | UInt64($1) } }
+      return (0..<count).map {
+        bytes[8 * $0..<8 * $0 + 8].reversed().reduce(0) { $0 << 8 | UInt64($1) }
+      }
     }
 
     mutating func secret(_ count: Int) -> SecretBytes? {

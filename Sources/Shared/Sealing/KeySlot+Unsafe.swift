@@ -258,7 +258,7 @@ struct KeySlot: BitwiseCopyable {
     var counts = KeyUsageCounters()
     guard attributes.isInUse else { return counts }
     counts.flooded = value(.flooded, PacketSequence(lane: 0))
-    for index in 0..<PacketSequence.count {
+    for index in 0..<(attributes.isESP ? 1 : PacketSequence.count) {
       let sequence = PacketSequence(index: UInt8(index))
       let long: UInt64 = value(.sealedLong, sequence)
       counts.sealed &+= value(.sealedShort, sequence) &+ long

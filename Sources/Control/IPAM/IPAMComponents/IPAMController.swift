@@ -330,7 +330,7 @@ package final class IPAMController: Component {
   package func nickname(of peer: PeerName) -> String { book.allocator.main.nickname(of: peer) }
 
   /// Whether the allocation range has been divided among the hosts.
-  package var hasRing: Bool { book.allocator.main.hasRing }
+  package var hasRing: Bool { book.allocator.hasRing }
 
   /// Whether an ephemeral host has ever borrowed an address in this cluster.
   package var hasLent: Bool { !loans.exchange.loans.isEmpty }

@@ -14,6 +14,15 @@ public indirect enum GobType: Sendable, Hashable {
   case sequence(name: String = "", element: GobType)
   case map(name: String = "", key: GobType, element: GobType)
 
+  /// Leaves out the fields, which an encoder would hash again for each level of nesting.
+  public func hash(into hasher: inout Hasher) {
+    switch self {
+    case .structure(let name, _): hasher.combine(name)
+    case .sequence(_, let element), .map(_, _, let element): hasher.combine(element)
+    default: hasher.combine(builtInNumber)
+    }
+  }
+
   /// The predefined gob type ID, or nil for a type that the stream must define.
   var builtInNumber: Int64? {
     switch self {

@@ -13,3 +13,12 @@ struct CopyOnWrite<Value: Sendable>: Sendable {
     _modify { yield &storage[0] }
   }
 }
+
+extension Dictionary {
+  /// Passes a value to `body` in place. The subscript would move a large value out and back in.
+  @discardableResult
+  mutating func update<Result>(_ key: Key, _ body: (inout Value) -> Result) -> Result? {
+    guard let index: Index = index(forKey: key) else { return nil }
+    return body(&values[index])
+  }
+}

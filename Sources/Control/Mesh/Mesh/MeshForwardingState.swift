@@ -193,7 +193,11 @@ public struct LinkKeySet: Sendable, Equatable {
   /// When the transmit key was installed.
   public var renewedAt: MeshInstant
 
-  public init(suite: CipherSuite, sealing: FrameKey? = nil, openings: [FrameKey], renewedAt: MeshInstant) {
-    (self.suite, self.sealing, self.openings, self.renewedAt) = (suite, sealing, openings, renewedAt)
+  public init(
+    suite: CipherSuite, sealing: FrameKey? = nil, openings: [FrameKey], renewedAt: MeshInstant
+  ) {
+    (self.suite, self.sealing, self.openings, self.renewedAt) = (
+      suite, sealing, openings, renewedAt
+    )
   }
 }

@@ -26,6 +26,8 @@ public struct MeshInstant: Hashable, Comparable, Sendable, BitwiseCopyable {
 extension Duration {
   /// The duration in nanoseconds, saturating at about 292 years.
   package var nanoseconds: Int64 {
+    // `components` divides 128 bits. Up to 9 s, 64 bits suffice.
+    if let short = Int64(exactly: self.attoseconds) { return short / 1_000_000_000 }
     let (seconds, attoseconds) = components
     let whole = seconds.multipliedReportingOverflow(by: 1_000_000_000)
     let sum = whole.partialValue.addingReportingOverflow(attoseconds / 1_000_000_000)
@@ -79,7 +81,7 @@ extension Optional<MeshInstant> {
   func isDue(_ now: MeshInstant) -> Bool { map { $0 <= now } ?? false }
 
   /// Returns the earlier deadline, treating nil as never.
-  func earlier(_ other: MeshInstant?) -> MeshInstant? {
+  package func earlier(_ other: MeshInstant?) -> MeshInstant? {
     guard let own = self, let other else { return self ?? other }
     return Swift.min(own, other)
   }

@@ -34,8 +34,8 @@ public struct KernelThread: Hashable, Sendable {
   public var runTime: UInt64 { clinux_thread_time(identifier) }
 
   public var isRunnable: Bool {
-    let fields: [Substring]? = Files.text("/proc/self/task/\(identifier)/stat", limit: 64)?
-      .split(separator: " ")
-    return fields?.dropFirst(2).first == "R"
+    let text: String = Files.text("/proc/self/task/\(identifier)/stat", limit: 64) ?? ""
+    return text.utf8.split(separator: UInt8(ascii: " "), maxSplits: 2).dropFirst(2).first?.first
+      == UInt8(ascii: "R")
   }
 }

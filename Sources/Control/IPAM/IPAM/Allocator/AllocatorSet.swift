@@ -59,6 +59,9 @@ public struct AllocatorSet: Sendable {
   /// The allocator of the allocation range.
   public var main: AddressAllocator { members[0].allocator }
 
+  /// `main.hasRing`, without a copy of the allocator.
+  public var hasRing: Bool { members[0].allocator.hasRing }
+
   public var all: [AddressAllocator] { members.map(\.allocator) }
 
   public var rings: [SubnetRingID] { members.compactMap(\.ring) }

@@ -25,6 +25,8 @@ struct BorrowerAudit: Sendable {
 
   /// Returns the peers to ask for a statement now.
   mutating func takeDue(_ hosts: PresenceTable, _ view: LoanView, at now: Duration) -> [PeerName] {
+    guard !confirmed.isEmpty || !doubted.isEmpty || !askedAt.isEmpty || !hosts.ephemeral.isEmpty
+    else { return [] }
     confirmed = confirmed.filter(hosts.isPresent)
     doubted = doubted.filter { hosts.isPresent($0) || view.borrowers.contains($0) }
     askedAt = askedAt.filter { now - $1 < Self.retryInterval }

@@ -12,7 +12,9 @@ struct MeshConnection: Sendable {
     @CopyOnWrite private(set) var features: HandshakeFeatures
     /// The connection UID, identical at both ends.
     let uid: UInt64
-    @CopyOnWrite var overlay: OverlaySelector
+    @CopyOnWrite private(set) var overlay: OverlaySelector
+    /// Spares the timers a copy of `overlay`.
+    private(set) var overlaySummary = OverlaySelector.Summary()
     /// Password rotation state; nil if unsupported on this connection.
     @CopyOnWrite var reauthentication: Reauthentication?
     @CopyOnWrite var upgrade = SessionUpgrade()
@@ -46,10 +48,9 @@ struct MeshConnection: Sendable {
       at probeIntervals: ProbeIntervals, now: MeshInstant,
       _ work: (inout OverlaySelector, MeshInstant) -> [OverlayEffect]
     ) -> (effects: [OverlayEffect], isNew: Bool) {
-      overlay.setProbeIntervals(probeIntervals)
-      let before = (overlay.fastdpLink, overlay.sleeveLink, overlay.chosen)
-      let effects = work(&overlay, now)
-      return (effects, before != (overlay.fastdpLink, overlay.sleeveLink, overlay.chosen))
+      var summary: OverlaySelector.Summary = overlaySummary
+      defer { overlaySummary = summary }
+      return overlay.update(at: probeIntervals, now: now, &summary, work)
     }
   }
 
@@ -124,8 +125,8 @@ struct MeshConnection: Sendable {
     let own: MeshInstant = min(
       silenceDeadline, peering.heartbeatAt,
       peering.upgrade.deadline.earlier(peering.fallback?.nextDeadline) ?? silenceDeadline)
-    return peering.overlay.nextDeadline.earlier(peering.reauthentication?.nextDeadline).earlier(own)
-      .earlier(reflection.queryAt).earlier(peering.upgrade.renewsAt) ?? own
+    return peering.overlaySummary.nextDeadline.earlier(peering.reauthentication?.nextDeadline)
+      .earlier(own).earlier(reflection.queryAt).earlier(peering.upgrade.renewsAt) ?? own
   }
 
   /// Counts received bytes towards the 8-byte header: magic, two versions and the encryption flag.
@@ -159,9 +160,11 @@ struct MeshConnection: Sendable {
   }
 
   /// Records a control frame as proof of liveness if it is a heartbeat with this connection's UID.
-  mutating func seen(_ special: OverlayControlFrame, now: MeshInstant) {
-    guard case .heartbeat(let uid, _) = special.content, uid == peering?.uid else { return }
-    seenAt = now
+  /// Returns false if the link is trusted, and the frame comes from another address.
+  mutating func admit(_ special: OverlayControlFrame, now: MeshInstant) -> Bool {
+    if special.source.address != remote.address, trustedAddress != nil { return false }
+    if case .heartbeat(let uid, _) = special.content, uid == peering?.uid { seenAt = now }
+    return true
   }
 }
 

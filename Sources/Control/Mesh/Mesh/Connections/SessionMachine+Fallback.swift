@@ -6,13 +6,23 @@ import Inet
 extension SessionMachine {
   private subscript(fallbackOf session: SessionIdentifier) -> TCPFallback? {
     get { connections[session]?.peering?.fallback }
-    set { connections[session]?.peering?.fallback = newValue }
+    set { connections.update(session) { $0.peering?.fallback = newValue } }
   }
 
   /// Matches a session's stream to the state of its overlays, and runs the stream's timers.
   mutating func maintainFallback(of session: SessionIdentifier, _ context: inout MeshContext) {
-    guard var fallback: TCPFallback = self[fallbackOf: session] else { return }
-    let latest: PathEvidence.Heartbeats? = connections[session]?.peering?.overlay.latestHeartbeats
+    advanceFallback(of: session, &context)
+    deadlineChanged(of: session)
+  }
+
+  /// Like `maintainFallback`, for a caller that records the session's deadline itself.
+  mutating func advanceFallback(of session: SessionIdentifier, _ context: inout MeshContext) {
+    let state: (fallback: TCPFallback?, overlay: OverlaySelector.Summary?, isOutbound: Bool)? =
+      connections.update(session) {
+        ($0.peering?.fallback, $0.peering?.overlaySummary, $0.isOutbound)
+      }
+    guard let state, var fallback: TCPFallback = state.fallback else { return }
+    let latest: PathEvidence.Heartbeats? = state.overlay?.latestHeartbeats
     if fallback.requests.update(latest: latest, grace: context.overloadBackoff, now: context.now) {
       send(.heartbeatsWanted, on: session, &context)
       if fallback.requests.needsReceipt, let number: Int = sendQuery(on: session, &context) {
@@ -27,16 +37,15 @@ extension SessionMachine {
       outputs.append(.demandChanged(peering.features.name))
     }
     if fallback.advance(now: context.now) { closeStream(of: &fallback, &context) }
-    if connections[session]?.isOutbound == false, fallback.takeOffer(now: context.now) {
+    if !state.isOutbound, fallback.takeOffer(now: context.now) {
       let hello: [UInt8] =
         fallback.hello ?? TCPFallback.magic + context.randomSeed().prefix(TCPFallback.tokenLength)
       fallback.hello = hello
       send(.offer, hello.suffix(TCPFallback.tokenLength), on: session, &context)
     }
     self[fallbackOf: session] = fallback
-    deadlineChanged(of: session)
     let use: FrameStreamUse = fallback.use
-    guard use != connections[session]?.peering?.overlay.stream else { return }
+    guard use != state.overlay?.stream else { return }
     outputs.append(.traversalChanged)
     withOverlay(of: session, &context) { $0.setStream(use, now: $1) }
   }

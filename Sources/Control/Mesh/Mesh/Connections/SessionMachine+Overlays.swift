@@ -29,10 +29,10 @@ extension SessionMachine {
     guard let session = sessionOfPeer[special.peer] else {
       return context.counts.unknownDatagrams += 1
     }
-    if let trusted = connections[session]?.trustedAddress, trusted != special.source.address {
+    let now: MeshInstant = context.now
+    guard connections.update(session, { $0.admit(special, now: now) }) != false else {
       return context.counts.overlays.foreignSpecials += 1
     }
-    connections[session]?.seen(special, now: context.now)
     withOverlay(of: session, &context) { $0.receive(special, now: $1) }
   }
 
@@ -104,12 +104,13 @@ extension SessionMachine {
     _ work: (inout OverlaySelector, MeshInstant) -> [OverlayEffect]
   ) {
     let intervals: ProbeIntervals = probeIntervals
+    let now: MeshInstant = context.now
     guard
-      let wanted = connections[session]?.peering?.updateOverlay(
-        at: intervals, now: context.now, work)
+      let wanted = connections.update(
+        session, { $0.peering?.updateOverlay(at: intervals, now: now, work) }) ?? nil
     else { return }
     for effect in wanted.effects { execute(effect, on: session, &context) }
-    maintainFallback(of: session, &context)
+    advanceFallback(of: session, &context)
     if wanted.isNew {
       reflect(on: session, &context)
       if let name = connections[session]?.peering?.features.name {

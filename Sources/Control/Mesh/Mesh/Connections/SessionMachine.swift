@@ -78,7 +78,7 @@ struct SessionMachine: Sendable {
   /// Records a connection's new deadline. The global deadline only moves earlier here, so that only
   /// the timer input scans all connections.
   mutating func deadlineChanged(of session: SessionIdentifier) {
-    guard let next: MeshInstant = connections[session]?.nextDeadline else { return }
+    guard let next: MeshInstant = connections.update(session, { $0.nextDeadline }) else { return }
     deadlines[session] = next
     deadline = deadline.earlier(next)
   }
@@ -87,7 +87,7 @@ struct SessionMachine: Sendable {
     let due: [SessionIdentifier] = deadlines.compactMap { $0.value <= context.now ? $0.key : nil }
     for session in due.sorted(by: { $0.number < $1.number }) {
       advance(session, &context)
-      deadlines[session] = connections[session]?.nextDeadline
+      deadlines[session] = connections.update(session) { $0.nextDeadline }
     }
     deadline = deadlines.values.min()
   }
@@ -111,16 +111,16 @@ struct SessionMachine: Sendable {
       let seconds = UInt8(clamping: pause.components.seconds)
       send(.heartbeat, peering.isQuiet ? [seconds] : [], on: session, &context)
     }
-    if peering.overlay.nextDeadline.isDue(context.now) {
+    // These are read first, because a connection that is still in use here would be copied.
+    let isFallbackDue: Bool = peering.fallback?.nextDeadline.isDue(context.now) == true
+    let isProofDue: Bool = peering.reauthentication?.nextDeadline.isDue(context.now) == true
+    let isQueryDue: Bool = connection.reflection.queryAt.isDue(context.now)
+    if peering.overlaySummary.nextDeadline.isDue(context.now) {
       withOverlay(of: session, &context) { $0.advance(now: $1) }
     }
-    if peering.fallback?.nextDeadline.isDue(context.now) == true {
-      maintainFallback(of: session, &context)
-    }
-    if peering.reauthentication?.nextDeadline.isDue(context.now) == true {
-      withReauthentication(of: session, &context) { $0.advance(now: $1) }
-    }
-    if connection.reflection.queryAt.isDue(context.now) { queryReflection(on: session, &context) }
+    if isFallbackDue { maintainFallback(of: session, &context) }
+    if isProofDue { withReauthentication(of: session, &context) { $0.advance(now: $1) } }
+    if isQueryDue { queryReflection(on: session, &context) }
   }
 
   private mutating func endSilent(_ session: SessionIdentifier, _ context: inout MeshContext) {

@@ -36,7 +36,7 @@ struct FrameKeyRotation: Sendable {
 
   private let layout: FrameKey.Layout
   private let suite: CipherSuite
-  private let terms: EncryptionParameters
+  @CopyOnWrite private var terms: EncryptionParameters
   private let own: PeerName
   private let remote: PeerName
   /// The last three session keys, newest first. Offers in flight may refer to an older one.
@@ -65,7 +65,7 @@ struct FrameKeyRotation: Sendable {
   ) {
     self.suite = suite
     self.layout = layout
-    self.terms = terms
+    _terms = CopyOnWrite(wrappedValue: terms)
     self.own = own
     self.remote = remote
     bases = [BaseKey(key: base, generation: 0)]

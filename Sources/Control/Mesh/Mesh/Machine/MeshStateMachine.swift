@@ -43,6 +43,7 @@ public struct MeshStateMachine: Sendable {
     dialling = DialMachine(port: options.port)
     forwarding = MeshForwardingState(shortID: shortID, neighbours: [], peers: [], broadcast: [])
     gossip.renewLimitedHosts(&context)
+    nextDeadline = earliestDeadline
   }
 
   var view: MeshView {
@@ -52,8 +53,11 @@ public struct MeshStateMachine: Sendable {
       forwarding: forwarding, hasDiscoveryBacklog: dialling.hasDiscoveryBacklog(context))
   }
 
-  /// When to deliver `MeshInput.deadline`, if at all.
-  public var nextDeadline: MeshInstant? {
+  /// When to deliver `MeshInput.deadline`, if at all. Stored, so that reading it from a class's
+  /// property does not copy the machine.
+  public private(set) var nextDeadline: MeshInstant?
+
+  private var earliestDeadline: MeshInstant? {
     sessions.deadline.earlier(gossip.deadline).earlier(dialling.deadline)
       .earlier(nameConflicts.deadline).earlier(paths.deadline).earlier(relayed.deadline)
       .earlier(tunnels.deadline).earlier(surveys.deadline)
@@ -90,12 +94,13 @@ public struct MeshStateMachine: Sendable {
       context.effects.append(.probe(surveys.prepare(probe)))
       paths.countProbe(probe)
     }
+    nextDeadline = earliestDeadline
     return context.effects.takeAll() + context.ownerEffects.takeAll()
   }
 
   /// Runs all expired timers.
   mutating func advance() {
-    if let due = nextDeadline, due <= context.now {
+    if let due = earliestDeadline, due <= context.now {
       context.overload.record(lateness: due.duration(to: context.now))
     }
     gossip.setBackoff(context.overloadBackoff)

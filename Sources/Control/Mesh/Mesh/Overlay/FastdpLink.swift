@@ -19,7 +19,7 @@ struct FastdpLink: Sendable {
   /// How long an ICMP report applies. Each full-size heartbeat that does not fit renews it.
   private static let reportLifetime: Duration = HeartbeatMonitor.pauseSlow + .seconds(2)
 
-  private let options: OverlaySelector.Options
+  @CopyOnWrite private var options: OverlaySelector.Options
   private var underlayMTU: Int
   private var overlayMTU: Int
   private var peerFrameLengthMax: Int?
@@ -45,7 +45,7 @@ struct FastdpLink: Sendable {
   var counts = OverlaySelector.Counts()
 
   init(_ options: OverlaySelector.Options, index: UInt8) {
-    self.options = options.withoutKey
+    _options = CopyOnWrite(wrappedValue: options.withoutKey)
     self.index = index
     underlayMTU = options.underlayMTU
     overlayMTU = options.overlayMTU

@@ -13,10 +13,12 @@ public struct OverlaySelector: Sendable {
   /// The overlay names that we advertise, in order of preference.
   public static let advertised = OverlayKind.allCases.map(\.rawValue)
 
-  private var options: Options
+  @CopyOnWrite private var options: Options
   private var fastdp: FastdpLink?
   private var sleeve: SleeveLink?
   private var invalidControlCount: UInt64 = 0
+  /// The links after the last `update`.
+  @CopyOnWrite private var reported: Links?
 
   public let isEncrypted: Bool
   /// The active overlay; nil until one works.
@@ -38,8 +40,8 @@ public struct OverlaySelector: Sendable {
     remoteOverlays: [String]?
   ) throws(OverlayError) {
     guard let remoteOverlays else { throw .notAdvertised }
-    self.options = options.withoutKey
     isEncrypted = options.key != nil
+    _options = CopyOnWrite(wrappedValue: options.withoutKey)
     let own = OverlayKind.allCases.filter(ownOverlays.contains)
     let common = own.filter { remoteOverlays.contains($0.rawValue) }
     if let index = common.firstIndex(of: .fastdp) {
@@ -140,7 +142,39 @@ public struct OverlaySelector: Sendable {
     return (fastdp?.nextDeadline).earlier(sleeve?.nextDeadline)
   }
 
+  /// What a session needs after each input.
+  struct Summary: Sendable {
+    var nextDeadline: MeshInstant?
+    var latestHeartbeats: PathEvidence.Heartbeats?
+    var stream: FrameStreamUse = .unused
+  }
+
+  /// What the data plane needs.
+  private struct Links: Equatable {
+    var fastdp: MeshForwardingState.Neighbour.Link?
+    var sleeve: MeshForwardingState.Neighbour.Link?
+    var chosen: OverlayKind?
+  }
+
   // MARK: Inputs
+
+  /// Runs `work` and renews `summary`. `isNew` is true if the data plane needs an update.
+  mutating func update(
+    at probeIntervals: ProbeIntervals, now: MeshInstant, _ summary: inout Summary,
+    _ work: (inout OverlaySelector, MeshInstant) -> [OverlayEffect]
+  ) -> (effects: [OverlayEffect], isNew: Bool) {
+    setProbeIntervals(probeIntervals)
+    if reported == nil { reported = links }
+    let effects: [OverlayEffect] = work(&self, now)
+    summary = Summary(
+      nextDeadline: nextDeadline, latestHeartbeats: latestHeartbeats, stream: stream)
+    let current: Links = links
+    guard current != reported else { return (effects, false) }
+    reported = current
+    return (effects, true)
+  }
+
+  private var links: Links { Links(fastdp: fastdpLink, sleeve: sleeveLink, chosen: chosen) }
 
   /// Sets the probe intervals, effective from the next probe.
   mutating func setProbeIntervals(_ probeIntervals: ProbeIntervals) {
@@ -291,13 +325,13 @@ extension OverlaySelector {
   /// on time. If they are late, both overlays time out together unless the peer answers.
   private mutating func paceStandby(now: MeshInstant) -> [OverlayEffect] {
     guard let kind: OverlayKind = options.standby, let index: UInt8 = index(of: kind),
-      let standby: HeartbeatMonitor = self[kind], let active: HeartbeatMonitor = self[kind.other],
-      let fastdp, let sleeve
+      let standby: HeartbeatMonitor = self[kind], let active: HeartbeatMonitor = self[kind.other]
     else { return [] }
     // Frames take ESP while sleeve's MTU is lower.
-    let isUnused: Bool = kind == .sleeve || sleeve.mtu + 14 >= fastdp.frameLengthMax
+    let isUnused: Bool = kind == .sleeve || (sleeve?.mtu ?? 0) + 14 >= fastdp?.frameLengthMax ?? 0
     let mayBeSlow: Bool =
-      sleeve.probeIntervals.slowsStandby && isUnused && standby.isWorking && stream == .unused
+      sleeve?.probeIntervals.slowsStandby == true && isUnused && standby.isWorking
+      && stream == .unused
       && active.state(at: now) < .late
     guard mayBeSlow != standby.allowsSlow, !mayBeSlow || now >= slowAt else { return [] }
     guard !mayBeSlow else {
@@ -316,7 +350,8 @@ extension OverlaySelector {
   /// Chooses the best overlay that works.
   private mutating func choose(isReasonStale: Bool = false, now: MeshInstant) -> [OverlayEffect] {
     sharePathMTU()
-    fastdp?.setSpare(options.rests && sleeve?.heartbeatMonitor.isWorking == true, now: now)
+    let isSpare: Bool = options.rests && sleeve?.heartbeatMonitor.isWorking == true
+    fastdp?.setSpare(isSpare, now: now)
     let isFastdpWorking = stream == .unused && fastdp?.isWorking == true
     let isSleeveWorking = stream != .unused || sleeve?.heartbeatMonitor.isWorking == true
     guard let best: OverlayKind = isFastdpWorking ? .fastdp : isSleeveWorking ? .sleeve : nil else {

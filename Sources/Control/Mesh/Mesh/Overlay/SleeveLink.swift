@@ -17,7 +17,7 @@ struct SleeveLink: Sendable {
   /// The lane probes a second that the rounds of all links share, so that heartbeats keep room.
   private static let laneProbeRate: Int = 256
 
-  private let options: OverlaySelector.Options
+  @CopyOnWrite private var options: OverlaySelector.Options
   private var search: PathMTUSearch
   private var fragmentation = FragmentDeliveryProber()
   private var lanePorts = LanePortMonitor()
@@ -57,7 +57,7 @@ struct SleeveLink: Sendable {
   var counts = OverlaySelector.Counts()
 
   init(_ options: OverlaySelector.Options, index: UInt8) {
-    self.options = options.withoutKey
+    _options = CopyOnWrite(wrappedValue: options.withoutKey)
     self.index = index
     heartbeatMonitor = HeartbeatMonitor(
       hasFastHeartbeats: options.hasFastHeartbeats, rests: options.rests)

@@ -100,22 +100,29 @@ extension PathMachine {
 
   /// Keeps a probe from counting as traffic.
   mutating func countProbe(_ probe: OverlayProbe) {
-    tables[probe.peer]?.activity.countProbe(isLong: probe.isLong)
+    tables.update(probe.peer) { $0.activity.countProbe(isLong: probe.isLong) }
   }
 
   mutating func recordTraffic(_ counts: [PeerName: PeerPacketCounts], _ mesh: MeshView) {
-    for (name, count) in counts {
-      let hasFrames: Bool = tables[name]?.activity.record(count, now: mesh.now) == true
-      if tables[name]?.frameLoss.record(count) == true { reportLostFrames(to: name, mesh) }
-      direct.peers[name]?.finder.recordSecond(hasFrames: hasFrames, now: mesh.now)
-      if hasFrames || tables[name]?.failureEnd != nil { deadlines[name] = mesh.now }
-    }
-    for name in counts.keys.sorted() {
+    (busyCount, activePeers) = (0, [])
+    var isSteady: Bool = false
+    for name in tables.keys.sorted() {
+      guard let second = tables.update(name, { $0.recordTraffic(counts[name], now: mesh.now) })
+      else { continue }
+      if second.level > .sparse { busyCount += 1 }
+      isSteady = isSteady || second.level == .steady
+      guard counts[name] != nil else { continue }
+      if second.hasFrames { activePeers.insert(name) }
+      if second.hasLostFrames { reportLostFrames(to: name, mesh) }
+      direct.peers.update(name) {
+        $0.finder.recordSecond(hasFrames: second.hasFrames, now: mesh.now)
+      }
+      if second.hasFrames || second.hasFailed { deadlines[name] = mesh.now }
+      guard second.level > .idle else { continue }
       reportLongFrames(to: name)
       reportLoad(to: name, mesh)
     }
-    busyCount = tables.values.count { $0.activity.level > .sparse }
-    if hasSteadyTraffic != tables.values.contains(where: { $0.activity.level == .steady }) {
+    if hasSteadyTraffic != isSteady {
       hasSteadyTraffic.toggle()
       outputs.append(.busy(hasSteadyTraffic))
     }

@@ -24,14 +24,14 @@ extension PathMachine {
 
   /// The round-trip time of the path to each peer, as far as it is known.
   func roundTrips(_ mesh: MeshView) -> [PeerName: Duration] {
-    mesh.forwarding.peers.reduce(into: [:]) { all, peer in
-      let table: PathTable? = tables[peer.name]
-      let quality: PathQuality? = table.flatMap { table in
-        guard table.choice.relay != nil else { return table.straightMonitor?.quality }
-        return relayCandidates(to: peer.name, table, mesh).first { $0.kind == table.choice.kind }?
-          .quality
-      }
-      all[peer.name] = quality?.roundTrip ?? echoes.roundTrip(to: peer.name)
+    mesh.forwarding.peers.reduce(into: Dictionary(minimumCapacity: tables.count)) { all, peer in
+      let measured: Duration? =
+        straightRoundTrips[peer.name]
+        ?? tables[peer.name].flatMap { table in
+          relayCandidates(to: peer.name, table, mesh).first { $0.kind == table.choice.kind }?
+            .quality?.roundTrip
+        }
+      all[peer.name] = measured ?? echoes.roundTrip(to: peer.name)
     }
   }
 

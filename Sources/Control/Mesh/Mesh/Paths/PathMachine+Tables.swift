@@ -40,7 +40,7 @@ extension PathMachine {
   /// Sends the probes that are due, and chooses a path. Apply the outputs, then call `publish`.
   mutating func advancePaths(to name: PeerName, _ mesh: MeshView, _ context: inout MeshContext) {
     guard var table: PathTable = tables.removeValue(forKey: name) else {
-      deadlines[name] = nil
+      (deadlines[name], straightRoundTrips[name]) = (nil, nil)
       silentPeers.remove(name)
       return
     }
@@ -62,6 +62,8 @@ extension PathMachine {
       context.probes += output
     }
     tables[name] = table
+    straightRoundTrips[name] =
+      table.choice.relay == nil ? .some(table.straightMonitor?.quality?.roundTrip) : .none
     // The new path and its ping rate take effect in a second pass.
     deadlines[name] = hasChanged ? mesh.now : deadline.earlier(table.deadline)
     if table.isSilent { silentPeers.insert(name) } else { silentPeers.remove(name) }

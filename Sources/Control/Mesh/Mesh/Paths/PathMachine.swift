@@ -24,13 +24,18 @@ struct PathMachine: Sendable {
   var outputs: [Output] = []
   var tables: [PeerName: PathTable] = [:]
   /// When each table next needs `advancePaths`.
-  var deadlines: [PeerName: MeshInstant] = [:]
+  var deadlines = Deadlines<PeerName>()
+  /// The round trip of each table's straight path, as of its last `advancePaths`. A table whose
+  /// choice is a relay has no entry.
+  var straightRoundTrips: [PeerName: Duration?] = [:]
   /// The networks that the underlay interface is directly connected to.
   var networks: [UnderlayPrefix] = []
   /// The source address of the kernel's route to each remote address.
   var sources: [UnderlayAddress: UnderlayAddress] = [:]
   /// The peers whose table `isSilent`.
   var silentPeers: Set<PeerName> = []
+  /// The peers to which frames were sent in the last counted second.
+  var activePeers: Set<PeerName> = []
   /// The number of peers with more than sparse traffic.
   var busyCount: Int = 0
   var hasSteadyTraffic: Bool = false
@@ -42,10 +47,10 @@ struct PathMachine: Sendable {
   /// Measures round-trip times to the peers without pings.
   var echoes = PeerEchoes()
 
-  var deadline: MeshInstant? { echoes.dueAt.earlier(deadlines.values.min()) }
+  var deadline: MeshInstant? { echoes.dueAt.earlier(deadlines.earliest) }
 
   func hasWork(at now: MeshInstant) -> Bool {
-    direct.isStale || deadlines.values.contains { $0 <= now }
+    direct.isStale || deadlines.earliest.isDue(now)
   }
 
   /// Call when the set of peers or this host's addresses may have changed.
@@ -61,7 +66,7 @@ struct PathMachine: Sendable {
       reconcileDirectPeers(mesh)
       reconcileTables(mesh)
     }
-    return deadlines.compactMap { $0.value <= mesh.now ? $0.key : nil }.sorted()
+    return deadlines.due(at: mesh.now)
   }
 
   /// Changes a table, which is then advanced at the end of the input.
@@ -69,8 +74,6 @@ struct PathMachine: Sendable {
     _ name: PeerName, now: MeshInstant,
     _ change: (inout PathTable, MeshInstant) -> Void = { _, _ in }
   ) {
-    guard var table: PathTable = tables.removeValue(forKey: name) else { return }
-    change(&table, now)
-    (tables[name], deadlines[name]) = (table, now)
+    if tables.update(name, { change(&$0, now) }) != nil { deadlines[name] = now }
   }
 }

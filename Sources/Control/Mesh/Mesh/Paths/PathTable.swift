@@ -69,6 +69,22 @@ struct PathTable: Sendable {
     choice.route != nil && choice.route == prober.sessionRoute ? session : nil
   }
 
+  /// What the counts of one second say.
+  struct Second {
+    var hasFrames: Bool = false
+    var hasLostFrames: Bool = false
+    var hasFailed: Bool = false
+    var level: PathActivity.Level = .idle
+  }
+
+  mutating func recordTraffic(_ counts: PeerPacketCounts?, now: MeshInstant) -> Second {
+    guard let counts else { return Second(level: activity.level) }
+    let hasFrames: Bool = activity.record(counts, now: now)
+    return Second(
+      hasFrames: hasFrames, hasLostFrames: frameLoss.record(counts), hasFailed: failureEnd != nil,
+      level: activity.level)
+  }
+
   /// Ignores a report that may still be about the former path.
   mutating func recordLostFrames(now: MeshInstant) {
     guard activity.level == .steady,

@@ -12,13 +12,13 @@ struct SurveyMachine: Sendable {
   /// The peers to which datagrams with ECN bits are known to pass.
   private var peersWithECN: Set<PeerName> = []
   private(set) var falseMarks = FalseMarkDetector()
-  private var deadlines: [PeerName: MeshInstant] = [:]
+  private var deadlines = Deadlines<PeerName>()
   private var responders: [PeerName: SurveyResponder] = [:]
   private var underlay = UnderlayActivity()
   /// Counts the rounds of unencrypted links, which take turns.
   private var turn: Int = 0
 
-  var deadline: MeshInstant? { deadlines.values.min() }
+  var deadline: MeshInstant? { deadlines.earliest }
 
   var ecnFindings: ECNFindings {
     var found = ECNFindings()
@@ -36,8 +36,8 @@ struct SurveyMachine: Sendable {
   mutating func recordTraffic(_ paths: PathMachine, _ mesh: MeshView, _ context: inout MeshContext)
   {
     forgetOutdated(paths, mesh)
-    let active = paths.tables.filter { links[$0] != nil || $1.activity.hasFrames }
-    for (name, table) in active.sorted(by: { $0.key < $1.key }) {
+    for name in paths.activePeers.union(links.keys).sorted() {
+      guard let table: PathTable = paths.tables[name] else { continue }
       let isUsed: Bool = table.choice.route != nil
       // The session's route may have failed only for the mesh port.
       let hasFailed: Bool = table.prober[table.prober.sessionRoute]?.monitor.state.isWorking != true
@@ -86,7 +86,7 @@ struct SurveyMachine: Sendable {
 
   mutating func advance(_ context: inout MeshContext) {
     let now: MeshInstant = context.now
-    for name in deadlines.filter({ $1 <= now }).keys.sorted() {
+    for name in deadlines.due(at: now) {
       guard let target: SurveyTarget = links[name]?.target else { continue }
       update(name, target, &context) { $0.advance(budget: $1, now: now) }
     }

@@ -60,7 +60,8 @@ struct ContinuedLinks {
   /// Continues the links of this host's old daemon.
   mutating func inherit(_ neighbours: [MeshForwardingState.Neighbour], at now: MeshInstant) {
     for one in neighbours {
-      links[one.name] = Link(neighbour: one, phase: .carrying(until: now.advanced(by: Self.timeout)))
+      links[one.name] = Link(
+        neighbour: one, phase: .carrying(until: now.advanced(by: Self.timeout)))
       deadline = now
     }
   }
@@ -69,7 +70,14 @@ struct ContinuedLinks {
     links[neighbour.name] = Link(neighbour: neighbour, phase: .announced)
   }
 
-  mutating func recordBeacon(from peer: PeerName) { links[peer]?.isConfirmed = true }
+  mutating func forgetAnnouncements() { links = links.filter { $1.phase != .announced } }
+
+  /// Returns whether the beacon has confirmed a link.
+  @discardableResult
+  mutating func recordBeacon(from peer: PeerName) -> Bool {
+    defer { links[peer]?.isConfirmed = true }
+    return links[peer]?.isConfirmed == false
+  }
 
   /// Moves each link to the phase that the state of its sessions calls for.
   mutating func track(
@@ -100,8 +108,9 @@ struct ContinuedLinks {
     }
   }
 
-  private static func canHoldBothKeys(_ session: MeshForwardingState.Neighbour, _ link: Link) -> Bool
-  {
+  private static func canHoldBothKeys(
+    _ session: MeshForwardingState.Neighbour, _ link: Link
+  ) -> Bool {
     guard let new: LinkKeySet = session.sleeve?.security, let old: FrameKey = link.receiveKey else {
       return false
     }
@@ -138,6 +147,13 @@ struct ContinuedLinks {
 
   // MARK: Output
 
+  /// The links that carry frames without any session, as when both ends are upgraded at once.
+  func neighbours(missingIn forwarding: MeshForwardingState) -> [MeshForwardingState.Neighbour] {
+    links.values.filter { link in
+      link.isCarrying && !forwarding.neighbours.contains { $0.name == link.neighbour.name }
+    }.map(\.neighbour)
+  }
+
   /// Returns the state machine's forwarding state with the continued links added.
   func added(to forwarding: MeshForwardingState) -> MeshForwardingState {
     var all: MeshForwardingState = forwarding
@@ -155,6 +171,8 @@ struct ContinuedLinks {
         all.neighbours.append(old)
       }
       if let index: Int = all.peers.firstIndex(where: { $0.name == name }) {
+        // A relay is the safer way to a peer that may have dropped the keys.
+        guard link.isConfirmed || all.peers[index].nextHop ?? name == name else { continue }
         all.peers[index].nextHop = name
       } else {
         all.peers.append(

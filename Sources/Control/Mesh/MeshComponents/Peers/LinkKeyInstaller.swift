@@ -27,6 +27,8 @@ struct LinkKeyInstaller {
   private var pastCounts: [MeshTableState.Link.Name: KeyUsageCounters] = [:]
   /// The number of packets that each key had decrypted at the last `takeBusyNeighbours`.
   private var openedCounts: [FrameKey: UInt64] = [:]
+  /// The newest receive key of each link.
+  private(set) var newestReceiveKeys: [(link: MeshTableState.Link.Name, key: FrameKey)] = []
   /// The barrier for a pending key announcement, if any.
   private var wait: KeyInstallBarrier?
   /// When to call `readers(published:oldest:at:)` again. If nil, after the next snapshot.
@@ -51,11 +53,14 @@ struct LinkKeyInstaller {
   ) {
     var wanted: [FrameKey: MeshTableState.Link.Name] = [:]
     var links: Set<MeshTableState.Link.Name> = []
+    newestReceiveKeys = []
     for neighbour in neighbours {
       for overlay in neighbour.overlays {
         let link = MeshTableState.Link.Name(peer: neighbour.name, overlay: Overlay(overlay))
-        links.insert(link)
         let security = neighbour.link(by: overlay)?.security
+        if links.insert(link).inserted, let key: FrameKey = security?.openings.first {
+          newestReceiveKeys.append((link, key))
+        }
         for key in (security?.openings ?? []) + [security?.sealing].compactMap(\.self) {
           wanted[key] = link
         }
@@ -169,17 +174,17 @@ struct LinkKeyInstaller {
   mutating func takeBusyNeighbours(among neighbours: [MeshForwardingState.Neighbour]) -> [PeerName]
   {
     let former: [FrameKey: UInt64] = openedCounts
-    openedCounts = [:]
-    return neighbours.filter { neighbour in
+    openedCounts = Dictionary(minimumCapacity: former.count)
+    return neighbours.indices.compactMap { index in
       var count: UInt64 = 0
-      for key in neighbour.sleeve?.security?.openings ?? [] {
+      for key in neighbours[index].sleeve?.security?.openings ?? [] {
         guard let place: InstalledKey = keySlots[key] else { continue }
         let opened: UInt64 = dependencies.engine.counts(ofKey: place.number).opened
         openedCounts[key] = opened
         count &+= opened &- (former[key] ?? opened)
       }
-      return count >= 100
-    }.map(\.name)
+      return count >= 100 ? neighbours[index].name : nil
+    }
   }
 
   /// Sums the packets of each peer's current keys, on links and end to end.
@@ -187,14 +192,19 @@ struct LinkKeyInstaller {
     var sums: [PeerName: PeerPacketCounts] = peers.reduce(into: [:]) {
       $0[$1] = PeerPacketCounts(sent: 0, received: 0)
     }
-    for (key, place) in keySlots where peers.contains(place.peer) {
+    for (key, place) in keySlots {
+      guard let index = sums.index(forKey: place.peer) else { continue }
       let counts: KeyUsageCounters = dependencies.engine.counts(ofKey: place.number)
-      sums[place.peer]?.sent &+= counts.sealed
-      if place.link?.overlay == .sleeve { sums[place.peer]?.sentLong &+= counts.sealedLong }
-      sums[place.peer]?.flooded &+= counts.flooded
-      sums[place.peer]?.received &+= counts.opened
-      guard place.link?.overlay == .sleeve, counts.opened > 0, !key.isContinued else { continue }
-      sums[place.peer]?.missed &+= counts.newestNumber - min(counts.opened, counts.newestNumber)
+      let isSleeve: Bool = place.link?.overlay == .sleeve
+      var sum: PeerPacketCounts = sums.values[index]
+      sum.sent &+= counts.sealed
+      if isSleeve { sum.sentLong &+= counts.sealedLong }
+      sum.flooded &+= counts.flooded
+      sum.received &+= counts.opened
+      if isSleeve, counts.opened > 0, !key.isContinued {
+        sum.missed &+= counts.newestNumber - min(counts.opened, counts.newestNumber)
+      }
+      sums.values[index] = sum
     }
     return sums
   }

@@ -123,14 +123,19 @@ package final class MeshController: Component {
     writer.send(tracker.announceUpgrade(machine, &outbox), machine)
   }
 
-  package var hasLinksToHandOver: Bool { !tracker.continuable(machine).isEmpty }
+  package var hasLinksToHandOver: Bool { !linksToHandOver.isEmpty }
+
+  private var linksToHandOver: [MeshForwardingState.Neighbour] {
+    tracker.continuable(machine) + tracker.continued.neighbours(missingIn: machine.forwarding)
+  }
 
   /// Forwards the last frames, and gives up the keys of the links that a new daemon can continue.
   package func releaseLinks() -> HandedLinks {
     dependencies.engine.drain()
+    // A datagram that is accepted from now on could be replayed to the new daemon.
+    dependencies.engine.setPuntPathPaused(true)
     return HandedLinks(
-      of: tracker.continuable(machine), owner: options.name ?? .unknown,
-      release: writer.keys.release)
+      of: linksToHandOver, owner: options.name ?? .unknown, release: writer.keys.release)
   }
 
   package func end() { transport.stop() }
@@ -160,9 +165,8 @@ package final class MeshController: Component {
   // MARK: Events
 
   package var deadline: MeshInstant? {
-    [machine.nextDeadline, targets.deadline, writer.keys.deadline, tracker.deadline]
-      .compactMap(\.self)
-      .min()
+    machine.nextDeadline.earlier(targets.deadline).earlier(writer.keys.deadline)
+      .earlier(tracker.deadline)
   }
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
@@ -211,7 +215,7 @@ package final class MeshController: Component {
     case .mesh(.identity(let identity)):
       take(.identity(identity), at: now, &outbox)
       transport.setLimitsBySource(identity != nil)
-      if !tracker.restarting.neighbours.isEmpty { syncForwarding(&outbox) }
+      if tracker.deadline != nil { syncForwarding(&outbox) }
     case .mesh(.received(let session, let bytes)) where !machine.isRegistered(session):
       take(.received(session, bytes), at: now, &outbox)
       if machine.isRegistered(session) { transport.handshakeSucceeded(on: session) }
@@ -284,13 +288,8 @@ package final class MeshController: Component {
   /// Retries pending key work and rekeys links that are running out of nonces.
   private func recheck(at now: MeshInstant, _ outbox: inout EventOutbox) {
     if writer.keys.areReadersWanted { outbox.sendOncePublished(.tables(.readersWanted)) }
-    for neighbour in machine.forwarding.neighbours where neighbour.isEncrypted {
-      for overlay in neighbour.overlays {
-        guard let key = neighbour.link(by: overlay)?.security?.openings.first,
-          writer.keys.needsRekey(key)
-        else { continue }
-        take(.keyUsed(neighbour.name, overlay), at: now, &outbox)
-      }
+    for (link, key) in writer.keys.newestReceiveKeys where writer.keys.needsRekey(key) {
+      take(.keyUsed(link.peer, OverlayKind(link.overlay)), at: now, &outbox)
     }
     if writer.keys.areMissing { syncForwarding(&outbox) }
   }
@@ -359,6 +358,11 @@ package final class MeshController: Component {
   private func take(
     _ input: MeshInput, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
+    switch input {
+    // A session that ends now has been refused, and its keys must end with it.
+    case .identity, .passwords, .passwordsDropped: tracker.continued.forgetAnnouncements()
+    default: break
+    }
     let effects = machine.handle(input, now: now)
     if case .received(let link, let bytes) = input { transport.consumed(bytes.count, on: link) }
     var probes: [OverlayProbe] = []
@@ -442,7 +446,9 @@ package final class MeshController: Component {
         let signal = GracefulRestartMessage(rawValue: number)
       {
         if signal == .upgrade { expectUpgrade(of: frame.peer) }
-        if signal == .beacon { tracker.continued.recordBeacon(from: frame.peer) }
+        if signal == .beacon, tracker.continued.recordBeacon(from: frame.peer) {
+          syncForwarding(&outbox)
+        }
         if tracker.restarting.handle(signal, from: frame.peer, at: now) { syncForwarding(&outbox) }
         // A beacon shows that the peer's daemon is running, but it may have no target to dial.
         if signal == .beacon, tracker.restarting.contains(frame.peer) {

@@ -49,6 +49,7 @@ struct PeerAddressBook {
 
   /// Call every second.
   mutating func track(_ machine: MeshStateMachine) {
+    guard !machine.hasIdentity else { return }
     remembered?.track(machine.neighbourAddresses, connectedTargets: machine.connectedTargets)
   }
 

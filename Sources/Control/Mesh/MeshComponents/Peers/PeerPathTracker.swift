@@ -34,7 +34,7 @@ struct PeerPathTracker {
     continued.added(to: crashGateways.added(to: restarting.added(to: forwarding)))
   }
 
-  var deadline: MeshInstant? { [restarting.deadline, continued.deadline].compactMap(\.self).min() }
+  var deadline: MeshInstant? { restarting.deadline.earlier(continued.deadline) }
 
   /// The neighbours whose encrypted links a new daemon can continue.
   func continuable(_ machine: MeshStateMachine) -> [MeshForwardingState.Neighbour] {

@@ -41,7 +41,7 @@ struct TrafficSampler {
   }
 
   mutating func reportDistances(_ machine: MeshStateMachine, _ outbox: inout EventOutbox) {
-    var new: [PeerName: PeerDistance] = [:]
+    var new = [PeerName: PeerDistance](minimumCapacity: distances.count)
     for (name, time) in machine.roundTrips {
       new[name] = PeerDistance(roundTrip: time, former: distances[name])
     }
