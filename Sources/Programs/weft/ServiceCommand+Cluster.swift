@@ -23,14 +23,6 @@ extension ServiceCommand {
         """)
     var replica: [String] = []
 
-    @Option(help: "round-robin (the default), random, maglev or affinity.")
-    var balance: String?
-
-    @Flag(
-      inversion: .prefixedNo,
-      help: "Prefer replicas on the client's host, then those with the shortest round trip.")
-    var nearby: Bool?
-
     @Option(
       help: """
         Publish a service port on a host port: 8080:80, or none. wg0:8080:80 or 10.8.0.1:8080:80 \
@@ -38,22 +30,7 @@ extension ServiceCommand {
         """)
     var publish: [String] = []
 
-    @Option(
-      help: "Publish on every host (ingress, the default) or only on hosts with replicas (host).")
-    var mode: String?
-
-    @Option(help: "The health check: tcp[:PORT], http[:PORT][/PATH] or none.")
-    var check: String?
-
-    @Option(help: "Seconds between health checks (default: 2).")
-    var interval: UInt16?
-
-    @Option(help: "Consecutive failed checks before a replica is excluded (default: 2).")
-    var failures: UInt16?
-
-    @Option(help: "Reset connections to replicas that are gone (the default), or also failing.")
-    var reset: String?
-
+    @OptionGroup var options: ServiceOptionFlags
     @OptionGroup var connection: APIClientOptions
 
     /// Applies the options to `before` and sends the result to weftd.
@@ -64,15 +41,9 @@ extension ServiceCommand {
       if !publish.isEmpty {
         service.publish = publish == ["none"] ? [] : try publish.map { try read($0, "publish") }
       }
-      if let balance { service.balance = try read(balance, "balance") }
-      if let nearby { service.nearby = nearby ? true : nil }
-      if let reset {
-        service.reset = try read(reset, "reset") == BalancedService.Reset.failing ? .failing : nil
+      for (option, text) in options.given where !option.set(&service, text) {
+        throw invalid(text, option.name)
       }
-      if let mode { service.mode = try read(mode, "mode") }
-      if let check { service.check = check == "none" ? nil : .some(try read(check, "check")) }
-      service.interval = interval ?? service.interval
-      service.failures = failures ?? service.failures
       try ArgumentParsers.check(service.validate)
       try connection.show(
         isNew ? API.addBalancedService : API.replaceBalancedService, service,
@@ -82,12 +53,14 @@ extension ServiceCommand {
     private func read<Value: RawRepresentable<String>>(
       _ text: String, _ field: String
     ) throws -> Value {
-      guard let value = Value(rawValue: text) else {
-        let shown = text.unicodeScalars.map { $0.escaped(asASCII: true) }.joined()
-        throw ValidationError(
-          "invalid value '\(shown)' for \(field): use \(BalancedService.accepted(field))")
-      }
+      guard let value = Value(rawValue: text) else { throw invalid(text, field) }
       return value
+    }
+
+    private func invalid(_ text: String, _ field: String) -> ValidationError {
+      let shown = text.unicodeScalars.map { $0.escaped(asASCII: true) }.joined()
+      return ValidationError(
+        "invalid value '\(shown)' for \(field): use \(BalancedService.accepted(field))")
     }
   }
 

@@ -51,11 +51,11 @@ struct DeclarationReader {
     var service = BalancedService(name: name)
     service.address = section.address ?? .defaultSubnet
     (service.ports, service.publish) = (section.port ?? [], section.publish ?? [])
-    (service.replicas, service.balance) = (section.replica ?? [], section.balance)
-    (service.mode, service.check) = (section.mode, HealthCheck(rawValue: section.check))
-    (service.interval, service.failures) = (section.interval, section.failures)
-    service.nearby = section.nearby ? true : nil
-    service.reset = section.reset == .failing ? .failing : nil
+    service.replicas = section.replica ?? []
+    for option in BalancedService.options {
+      // The key's syntax has checked the value.
+      if let value = section.storage.values[option.name] { _ = option.set(&service, "\(value)") }
+    }
     do {
       try service.validate()
       try service.forRecordOfFiles.validate()

@@ -49,29 +49,29 @@ final class ServiceSchema: DeclarationSchema {
   let network: Setting<String?> = Setting(
     "network", .text(acceptedNetwork, parse: parseNetworkName), unset: "none",
     help: "Takes the virtual IP from a named network, in place of `address`.")
-  let balance: Setting<BalancedService.Algorithm> = Setting(
-    "balance", .choice(), default: .roundRobin, help: "How a connection gets its replica.")
-  let nearby: Setting<Bool> = Setting(
-    "nearby", .flag, default: false, help: "Whether to prefer the nearest replicas.")
   let publish: Setting<[PortMapping]?> = Setting(
     "publish", ports("a host's port and the service's, like \"8080:80\" or \"wg0:8080:80\""),
     unset: "none", help: "The ports that the cluster's hosts open, whatever `hosts` says.")
-  let mode: Setting<BalancedService.Mode> = Setting(
-    "mode", .choice(), default: .ingress,
-    help: "Whether every host publishes, or only those with replicas.")
-  let check: Setting<String> = Setting(
-    "check",
-    .text("\"tcp[:PORT]\", \"http[:PORT][/PATH]\" or \"none\"") {
-      $0 == "none" || HealthCheck(rawValue: $0) != nil ? .good($0) : .bad("is not a health check")
-    }, default: "none", help: "The replicas' health check.")
-  let interval: Setting<UInt16> = Setting(
-    "interval", .integer(1...3600, unit: "seconds"), default: 2, help: "The time between checks.")
-  let failures: Setting<UInt16> = Setting(
-    "failures", .integer(1...100), default: 2,
-    help: "How many checks in a row must fail to exclude a replica.")
-  let reset: Setting<BalancedService.Reset> = Setting(
-    "reset", .choice(), default: .gone, help: "The replicas whose connections are reset.")
+  let options: [any AnySetting] = BalancedService.options.map(\.setting)
   let hosts: Setting<[HostPattern]> = hostsSetting
+}
+
+extension ServiceOption {
+  fileprivate var setting: any AnySetting {
+    switch syntax {
+    case .flag: return Setting(name, .flag, default: false, help: help)
+    case .number(let range, let unit):
+      return Setting(name, .integer(range, unit: unit), default: Int(defaultValue) ?? 0, help: help)
+    case .choice(let words):
+      return Setting(name, .choice(of: words.map { ($0, $0) }), default: defaultValue, help: help)
+    case .text(let forms, let noun):
+      let text = SettingValueSyntax<String>.text(listed(forms.map { SafeQuoting.text($0) }, "or")) {
+        var service = BalancedService(name: "")
+        return self.set(&service, $0) ? .good($0) : .bad("is not \(noun)")
+      }
+      return Setting(name, text, default: defaultValue, help: help)
+    }
+  }
 }
 
 final class ExportSchema: DeclarationSchema {

@@ -58,7 +58,39 @@ package struct BalancedService: StrictRequest {
   /// The maximum length of each list field.
   private static let countMax: Int = 64
 
-  package static let fields: [(name: String, accepted: String)] = [
+  /// The options with one value. Each is a flag of `weft service create` and `update`, a key of
+  /// `[[service]]` and a field of the API.
+  package static let options: [ServiceOption] = [
+    .choice("balance", \.balance, help: "How a connection gets its replica."),
+    .flag(
+      "nearby", \.nearby,
+      help: "Prefer replicas on the client's host, then those with the shortest round trip."),
+    .choice(
+      "mode", \.mode, help: "Whether every host publishes (ingress), or only those with replicas."),
+    ServiceOption(
+      name: "check", syntax: .text(["tcp[:PORT]", "http[:PORT][/PATH]", "none"], "a health check"),
+      accepted: "tcp or http/PATH, and with a port like tcp:81 if the service has no TCP port",
+      defaultValue: "none", help: "The replicas' health check."
+    ) { service, text in
+      service.check = HealthCheck(rawValue: text)
+      return service.check != nil || text == "none"
+    },
+    .number("interval", \.interval, 1...3600, unit: "seconds", help: "The time between checks."),
+    .number(
+      "failures", \.failures, 1...100,
+      help: "How many checks in a row must fail to exclude a replica."),
+    .choice("reset", \.resetRule, help: "The replicas whose connections are reset."),
+  ]
+
+  private var resetRule: Reset {
+    get { reset ?? .gone }
+    set { reset = newValue == .gone ? nil : newValue }
+  }
+
+  package static let fields: [(name: String, accepted: String)] =
+    otherFields + options.map { ($0.name, $0.accepted) }
+
+  private static let otherFields: [(name: String, accepted: String)] = [
     ("name", PortForwardRequest.accepted("name")),
     ("address", "one in the subnet of its replicas like 10.32.9.1/12, or net:10.40.0.0/24"),
     (
@@ -67,19 +99,12 @@ package struct BalancedService: StrictRequest {
         + "7000-7099 counts as one, and cannot be mapped to other ports"
     ),
     ("replicas", "up to \(countMax) like web, app=web,tier=a or 10.32.0.7, with a weight web@3"),
-    ("balance", "round-robin, random, maglev or affinity"),
-    ("nearby", "true or false"),
-    ("reset", "gone or failing"),
     (
       "publish",
       "up to \(countMax) distinct host ports, each mapped to a service port, like 8080:80, or "
         + "after an interface or address, like wg0:8080:80 or [fd00::1]:8080:80; a range is "
         + "7000-7099 or wg0:7000-7099:7000-7099, but not at a loopback address"
     ),
-    ("mode", "ingress or host"),
-    ("check", "tcp or http/PATH, and with a port like tcp:81 if the service has no TCP port"),
-    ("interval", "1 to 3600 seconds"),
-    ("failures", "1 to 100"),
   ]
 
   package init(name: String) { self.name = name }

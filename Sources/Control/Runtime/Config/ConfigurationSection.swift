@@ -3,7 +3,7 @@
 import Sealing
 import TOML
 
-/// The declaration of a section: each stored property of type `Setting` is one key.
+/// The declaration of a section: each stored property is a `Setting`, or a list of them.
 package protocol SectionSchema: AnyObject, Sendable {
   var header: SectionHeader { get }
 }
@@ -11,7 +11,9 @@ package protocol SectionSchema: AnyObject, Sendable {
 extension SectionSchema {
   /// The keys in declaration order.
   var settings: [any AnySetting] {
-    Mirror(reflecting: self).children.compactMap { $0.value as? any AnySetting }
+    Mirror(reflecting: self).children.flatMap {
+      ($0.value as? any AnySetting).map { [$0] } ?? $0.value as? [any AnySetting] ?? []
+    }
   }
 }
 
