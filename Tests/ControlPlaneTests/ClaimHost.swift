@@ -67,8 +67,23 @@ final class ClaimHost {
 
   func change(_ body: (Dispatcher, inout EventOutbox) throws -> Void) throws {
     try dispatcher.run { try body(dispatcher, &$0) }
-    while case let effects = dispatcher.takeEffects(), !effects.isEmpty {
-      for effect in effects { try run(effect) }
+    while true {
+      if allocates { try allocateHostAddresses() }
+      let effects: [Effect] = dispatcher.takeEffects()
+      guard !effects.isEmpty else { return }
+      for effect in effects { run(effect) }
+    }
+  }
+
+  private func allocateHostAddresses() throws {
+    let claims =
+      dispatcher.cluster.balancer.hostAddressClaims
+      + dispatcher.cluster.imports.hostAddressClaims
+    for subnet in claims.compactMap(\.requiredSubnet)
+    where dispatcher.hostAddresses.isAllocating(in: subnet) {
+      let own = IPv4Prefix(IPv4Address(bits: subnet.address.bits + 1), clamping: subnet.length)
+      try dispatcher.addOwnAddresses([own], isPinned: false)
+      dispatcher.provide(.success(own), to: .host, in: subnet)
     }
   }
 
@@ -93,16 +108,12 @@ final class ClaimHost {
     try change { $1.emit(.gossipDelivered(message)) }
   }
 
-  private func run(_ effect: Effect) throws {
+  private func run(_ effect: Effect) {
     switch effect {
     case .save(let all, _): for case .record(let key, let json) in all { disk.records[key] = json }
     case .enforce(let wanted):
       rules = wanted
       dispatcher.pass(.enforced(FirewallSyncResult()))
-    case .allocateHostAddress(let subnet) where allocates:
-      let own = IPv4Prefix(IPv4Address(bits: subnet.address.bits + 1), clamping: subnet.length)
-      try dispatcher.run { try dispatcher.hostAddresses.add([own], isPinned: false, &$0) }
-      dispatcher.hostAddresses.finishAllocation(in: subnet, error: nil)
     default: break
     }
   }

@@ -70,7 +70,7 @@ private struct Owner {
     }
     request?.scope = PortScope(rawValue: scope)
     return Owner { host, exists in
-      try host.change { $0.cluster.portForwards.set(exists ? request : nil, called: name, &$1) }
+      try host.change { $0.cluster.portForwards.set([name: exists ? request : nil], &$1) }
     }
   }
 
@@ -205,7 +205,10 @@ private struct Owner {
     try host.wait(3)
     #expect(publishedPorts.isEmpty && host.addresses.isEmpty)
     let service = try host.dispatcher.cluster.balancer.service(called: "web").service
-    try host.change { dispatcher, _ in try dispatcher.replace(service, mayDiffer: true) }
+    try host.change { dispatcher, _ in
+      let updated = try dispatcher.cluster.balancer.replacement(service, mayDiffer: true)
+      try dispatcher.write(.service, [updated.name: ReplicatedRecord.body(updated.forRecord)])
+    }
     #expect(publishedPorts == [8080])
   }
 

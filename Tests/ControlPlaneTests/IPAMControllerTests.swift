@@ -49,31 +49,36 @@ import Testing
       state: .attached)
   }
 
-  /// Completes all pending writes and returns the responses by request ID.
-  private func settle(_ dispatcher: Dispatcher) -> [UInt64: String] {
-    var answers: [UInt64: String] = [:]
-    var effects = dispatcher.takeEffects()
-    while !effects.isEmpty {
-      for effect in effects {
-        switch effect {
-        case .save(_, isAwaited: true):
-          dispatcher.run { dispatcher.addresses?.saveFinished(problem: nil, at: clock.now, &$0) }
-        case .grant(let number, .success(let grant)): answers[number] = "\(grant.address)"
-        case .grant(let number, .failure(let error)): answers[number] = "\(error)"
-        default: break
-        }
+  /// Completes all pending writes.
+  private func settle(_ dispatcher: Dispatcher) {
+    while case let effects = dispatcher.takeEffects(), !effects.isEmpty {
+      for case .save(_, isAwaited: true) in effects {
+        dispatcher.run { dispatcher.addresses?.saveFinished(problem: nil, at: clock.now, &$0) }
       }
-      effects = dispatcher.takeEffects()
     }
-    return answers
+  }
+
+  @discardableResult
+  private func place(
+    _ wanted: AddressArgument = .defaultSubnet, for holder: String, timeout: Duration? = nil,
+    isLenient: Bool = false, _ dispatcher: Dispatcher
+  ) -> AddressOrder {
+    let order = AddressOrder(
+      wanted, for: Owner(holder), client: .request, timeout: timeout, isLenient: isLenient)
+    dispatcher.run { dispatcher.place(order, &$0) }
+    return order
+  }
+
+  private func answer(to order: AddressOrder) -> String? {
+    do { return try order.result?.get().address.description } catch { return "\(error)" }
   }
 
   private func obtain(
     _ wanted: AddressArgument = .defaultSubnet, for holder: String, _ dispatcher: Dispatcher
   ) throws -> String? {
-    let number = try dispatcher.nextAllocationID()
-    try dispatcher.withAddresses { $0.order(number, wanted, for: holder, at: $1, &$2) }
-    return settle(dispatcher)[number]
+    let order: AddressOrder = place(wanted, for: holder, dispatcher)
+    settle(dispatcher)
+    return answer(to: order)
   }
 
   @Test func addressOfAServiceIsKeptByWhoeverMightGiveItOut() throws {
@@ -90,7 +95,7 @@ import Testing
   private func runOnce(
     _ name: String, isKept: Bool = false, _ dispatcher: Dispatcher
   ) throws -> UInt32 {
-    let holder = "/run/netns/\(try dispatcher.nextAllocationID())"
+    let holder = "/run/netns/\(dispatcher.roundCount)"
     dispatcher.addresses?.expect(ContainerStartRequest(owner: holder, container: nil, name: name))
     let text = try obtain(
       .subnet(try #require(IPv4Prefix("10.40.0.0/29"))), for: holder, dispatcher)
@@ -99,8 +104,8 @@ import Testing
     try dispatcher.withAddresses {
       $0.assign(isKept ? [own] : [], to: name, areAll: true, at: $1, &$2)
     }
-    _ = try dispatcher.release(nil, of: holder)
-    _ = settle(dispatcher)
+    dispatcher.release(nil, of: Owner(holder))
+    settle(dispatcher)
     return prefix.address.bits & 0xFF
   }
 
@@ -131,13 +136,10 @@ import Testing
   }
   @Test func nobodySeesAnAddressBeforeItIsWrittenDown() throws {
     let dispatcher = try dispatcher(try options())
-    let number = try dispatcher.nextAllocationID()
-    try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
-    for effect in dispatcher.takeEffects() {
-      if case .grant = effect { Issue.record("it is not durable") }
-    }
+    let order = place(for: path, dispatcher)
+    #expect(order.result == nil, "it is not durable")
     dispatcher.run { dispatcher.addresses?.saveFinished(problem: nil, at: clock.now, &$0) }
-    #expect(settle(dispatcher)[number] == "10.32.0.1/12")
+    #expect(answer(to: order) == "10.32.0.1/12")
   }
 
   @Test func nobodyHearsOfAVersionBeforeItIsWrittenDown() throws {
@@ -184,9 +186,9 @@ import Testing
     dispatcher.pass(.attached(try report("10.32.0.1/12")))
     #expect(dispatcher.allocationReport()?.phase == .idle, "typing one divides nothing")
     #expect(try obtain(for: "other", dispatcher) == "10.32.0.2/12")
-    #expect(dispatcher.addresses?.addresses(of: path).map(\.description) == ["10.32.0.1/12"])
+    #expect(dispatcher.addresses?.addresses(of: Owner(path)).map(\.description) == ["10.32.0.1/12"])
     dispatcher.pass(.attached(try report()))
-    #expect(dispatcher.addresses?.addresses(of: path) == [], "somebody took it off")
+    #expect(dispatcher.addresses?.addresses(of: Owner(path)) == [], "somebody took it off")
   }
 
   @Test func typedAddressOfAContainerThatHasGoneIsTheNextOnes() throws {
@@ -206,8 +208,7 @@ import Testing
 
   @Test func claimThatWaitsEndsWithItsContainer() throws {
     let dispatcher = try dispatcher(try options(start: .consensus(peerCount: 3)))
-    let number = try dispatcher.nextAllocationID()
-    try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: "somebody", at: $1, &$2) }
+    place(for: "somebody", dispatcher)
     dispatcher.pass(.attached(try report("10.32.0.5/12")))
     #expect(dispatcher.allocationReport()?.waiting.count == 2)
     dispatcher.pass(.detached(try report("10.32.0.5/12"), isWanted: true))
@@ -234,33 +235,50 @@ import Testing
 
   @Test func requestThatIsGivenUpLeavesNothing() throws {
     let dispatcher = try dispatcher(try options())
-    let number = try dispatcher.nextAllocationID()
-    try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
-    _ = dispatcher.cancel(number)
-    #expect(settle(dispatcher)[number] == nil)
+    let order = place(for: path, dispatcher)
+    dispatcher.withdraw(order)
+    settle(dispatcher)
+    #expect(answer(to: order)?.contains("still being stored") == true)
     #expect(dispatcher.addresses?.holders == [])
   }
 
   @Test func whoWaitsIsToldWhatFor() throws {
     let dispatcher = try dispatcher(try options(start: .consensus(peerCount: 3)))
-    let number = try dispatcher.nextAllocationID()
-    try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
-    #expect(settle(dispatcher).isEmpty)
+    let order = place(for: path, timeout: .seconds(2), dispatcher)
+    settle(dispatcher)
+    #expect(order.result == nil)
     #expect(dispatcher.allocationReport()?.waiting.map(\.holder) == [path])
-    #expect(dispatcher.cancel(number).contains("1 of 2"))
+    clock.advance(by: .seconds(2))
+    #expect(dispatcher.deadline.map { $0 <= clock.now } == true)
+    dispatcher.pass(.due)
+    #expect(answer(to: order)?.contains("1 of 2") == true)
+  }
+
+  @Test func onlyALenientOrderGetsAFixedAddressWithoutARing() throws {
+    let dispatcher = try dispatcher(try options(start: .consensus(peerCount: 3)))
+    let wanted = try #require(AddressArgument("10.32.0.5/12"))
+    #expect(answer(to: place(wanted, for: "one", isLenient: true, dispatcher)) == "10.32.0.5/12")
+    #expect(place(wanted, for: "two", dispatcher).result == nil)
+  }
+
+  @Test func waitingRequestsLeaveRoomForTheReconcilers() throws {
+    let dispatcher = try dispatcher(try options(start: .consensus(peerCount: 3)))
+    for number in 0..<200 { place(for: "h\(number)", dispatcher) }
+    #expect(answer(to: place(for: "last", dispatcher))?.contains("200 other requests") == true)
+    let order = AddressOrder(.defaultSubnet, for: .host, client: .reconciler, timeout: nil)
+    dispatcher.run { dispatcher.place(order, &$0) }
+    #expect(order.result == nil)
   }
 
   @Test func withoutAMeshTheMessageSaysWhatToAdd() throws {
     let dispatcher = try dispatcher(.plain)
-    let error = #expect(throws: ControlPlaneError.self) { try dispatcher.nextAllocationID() }
-    #expect(error?.description.contains("[mesh]") == true)
+    #expect(answer(to: place(for: path, dispatcher))?.contains("[mesh]") == true)
   }
 
   @Test func savedRowsAreReadForEver() throws {
     // The store's version 1 format is released and must not change.
     let dispatcher = try dispatcher(try options())
-    let number = try dispatcher.nextAllocationID()
-    try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
+    place(for: path, dispatcher)
     var rows: [String: String] = [:]
     for effect in dispatcher.takeEffects() {
       guard case .save(let changes, _) = effect else { continue }

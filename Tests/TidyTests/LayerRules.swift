@@ -39,6 +39,7 @@ enum LayerRules {
           "ControlPlane", "Components", "HostComponents", "MeshComponents", "IPAMComponents",
           "DNSComponents", "PolicyComponents", "ServiceComponents", "ForwardingComponents",
           "Replication", "HealthChecks", "HTTP", "HTTPServer", "ContainerComponents",
+          "DeclarationComponents",
 
           "MeshAPI", "IPAMAPI", "DNSAPI", "HostAPI", "ServiceAPI", "ContainerRuntimeAPI",
           "ForwardingAPI", "StatusAPI", "KubernetesAPI",

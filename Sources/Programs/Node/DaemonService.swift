@@ -119,7 +119,9 @@ struct DaemonService: ObservedService {
   func security() async -> [PeerName: EncryptionReport] { await control.securityReports() }
   func allocation() async -> AllocationReport? { await control.allocationReport() }
   func holders() async -> [AddressOwnerReport] { await control.holderReports() }
-  func addresses(of holder: String) async -> [IPv4Prefix] { await control.addresses(of: holder) }
+  func addresses(of holder: String) async -> [IPv4Prefix] {
+    await control.addresses(of: Owner(holder))
+  }
   func namesOverview() async -> DNSStatusReport? { await control.namesOverview() }
   func forget(_ request: ForgetRequest) async throws { try await control.forget(request.targets) }
   func prime() async throws { try await control.prime() }
@@ -129,15 +131,15 @@ struct DaemonService: ObservedService {
   }
 
   func allocate(_ subnet: IPv4Prefix?, for holder: String) async throws -> IPv4Prefix {
-    try await control.allocate(subnet, for: holder)
+    try await control.allocate(subnet, for: Owner(holder))
   }
 
   func claim(_ address: IPv4Prefix, for holder: String) async throws {
-    try await control.claim(address, holder: holder)
+    try await control.claim(address, holder: Owner(holder))
   }
 
   func release(_ address: IPv4Address?, of holder: String) async throws -> [IPv4Prefix] {
-    try await control.release(address, of: holder)
+    try await control.release(address, of: Owner(holder))
   }
 
   func takeOver(_ peer: String) async throws -> RangeTakeoverReport {

@@ -74,7 +74,7 @@ private struct TwoHosts {
   /// Claims `address`, or allocates any. Returns nil unless that succeeds at once.
   mutating func request(_ address: String? = nil, on host: Int) -> IPv4Prefix? {
     lastRequest += 1
-    let (number, holder) = (lastRequest, "c\(lastRequest)")
+    let (number, holder) = (lastRequest, Owner("c\(lastRequest)"))
     if let address {
       hosts[host].claim(.of(address), for: holder, request: number, at: .zero)
     } else {

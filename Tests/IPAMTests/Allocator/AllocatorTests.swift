@@ -42,12 +42,12 @@ private struct Lone {
     return nil
   }
 
-  mutating func allocate(_ holder: String, _ subnet: String? = nil) -> String {
+  mutating func allocate(_ holder: Owner, _ subnet: String? = nil) -> String {
     let result = result { $0.allocate(subnet.map { .of($0) }, for: holder, request: $1, at: .zero) }
     return describe(result)
   }
 
-  mutating func claim(_ holder: String, _ address: String) -> String {
+  mutating func claim(_ holder: Owner, _ address: String) -> String {
     describe(result { $0.claim(.of(address), for: holder, request: $1, at: .zero) })
   }
 

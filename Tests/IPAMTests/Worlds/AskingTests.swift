@@ -147,7 +147,7 @@ import Testing
 
   @Test func theAddressOfAServiceEndsUpWithOneHostAfterATakeoverByMistake() throws {
     var world = try threeHosts(owners: [0, 1])
-    let (address, holder) = (IPv4Prefix.of("10.32.0.5/26"), Owner.service("web").description)
+    let (address, holder) = (IPv4Prefix.of("10.32.0.5/26"), Owner.service("web"))
     try world.claim(0, holder, address)
     try world.crash(0)
     let now = world.now

@@ -40,7 +40,7 @@ struct Host {
 /// A client that requested an address.
 struct Caller: Hashable {
   let host: Int
-  let holder: String
+  let holder: Owner
 }
 
 /// A simulated mesh of address allocators that throws as soon as an address is allocated twice.
@@ -264,8 +264,7 @@ struct World {
   // MARK: Requests
 
   @discardableResult
-  mutating func allocate(_ host: Int, _ holder: String, subnet: IPv4Prefix? = nil) throws -> UInt64
-  {
+  mutating func allocate(_ host: Int, _ holder: Owner, subnet: IPv4Prefix? = nil) throws -> UInt64 {
     let (request, now) = (nextRequest, now)
     nextRequest += 1
     callers[request] = Caller(host: host, holder: holder)
@@ -275,7 +274,7 @@ struct World {
   }
 
   @discardableResult
-  mutating func claim(_ host: Int, _ holder: String, _ address: IPv4Prefix) throws -> UInt64 {
+  mutating func claim(_ host: Int, _ holder: Owner, _ address: IPv4Prefix) throws -> UInt64 {
     let (request, now) = (nextRequest, now)
     nextRequest += 1
     callers[request] = Caller(host: host, holder: holder)

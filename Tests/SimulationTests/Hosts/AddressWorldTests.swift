@@ -67,24 +67,21 @@ private final class AddressStory {
     default:
       let own = given.filter { $0.value.host == machine.number }.keys.sorted()
       guard let address = own.randomElement(using: &world.random) else { return }
-      _ = try? daemon.dispatcher.release(
-        address, of: given.removeValue(forKey: address)?.holder ?? "")
+      let owner = Owner(given.removeValue(forKey: address)?.holder ?? "")
+      daemon.dispatcher.release(address, of: owner)
       world.settle(machine)
     }
   }
 
   private func sendQuery(_ machine: HostWorld.Machine) {
-    guard let daemon = machine.daemon, let number = try? daemon.dispatcher.nextAllocationID() else {
+    guard let daemon = machine.daemon, daemon.dispatcher.addresses != nil else {
       return world.fail("host \(machine.number) gives out no addresses")
     }
     holderCount += 1
     let owner = (host: machine.number, holder: "h\(holderCount)")
-    daemon.callers[number] = { [unowned self] address in
+    daemon.order(.defaultSubnet, for: owner.holder) { [unowned self] address in
       guard let other = given.updateValue(owner, forKey: address) else { return }
       world.fail("\(address) is given to \(owner), and \(other) has it")
-    }
-    try? daemon.dispatcher.withAddresses {
-      $0.order(number, .defaultSubnet, for: owner.holder, at: $1, &$2)
     }
     world.settle(machine)
   }
@@ -94,8 +91,8 @@ private final class AddressStory {
     world.start(machine)
     if let name = machine.options.mesh?.name { started.insert(name) }
     for (address, owner) in given where owner.host == machine.number {
-      let held = machine.daemon?.dispatcher.addresses?.addresses(of: owner.holder).map(\.address)
-      if held != [address] { world.fail("\(owner) has lost \(address)") }
+      let held = machine.daemon?.dispatcher.addresses?.addresses(of: Owner(owner.holder))
+      if held?.map(\.address) != [address] { world.fail("\(owner) has lost \(address)") }
     }
   }
 

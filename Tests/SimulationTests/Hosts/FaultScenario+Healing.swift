@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
+import Components
 import IPAM
 import IPAMAPI
 import IPAMComponents
@@ -75,25 +76,24 @@ extension FaultScenario {
     var given: [(machine: Machine, holder: String)] = []
     var used = Set(present.map(\.address))
     func release(_ one: (machine: Machine, holder: String)) {
-      let released = try? one.machine.daemon?.dispatcher.release(nil, of: one.holder)
+      let released = one.machine.daemon?.dispatcher.addresses?.addresses(of: Owner(one.holder))
+      one.machine.daemon?.dispatcher.release(nil, of: Owner(one.holder))
       used.subtract(released?.map(\.address) ?? [])
       world.settle(one.machine)
     }
     func sendQuery(_ machine: Machine) {
-      guard let daemon = machine.daemon, let number = try? daemon.dispatcher.nextAllocationID()
+      guard let daemon = machine.daemon, daemon.dispatcher.addresses != nil
       else { return world.fail("host \(machine.number) gives out no addresses") }
-      given.append((machine, "h\(number)"))
-      daemon.callers[number] = { [world] address in
+      let holder: String = "h\(given.count)"
+      given.append((machine, holder))
+      let order = daemon.order(.defaultSubnet, for: holder) { [world] address in
         if !used.insert(address).inserted { world.fail("\(address) is given twice") }
-      }
-      try? daemon.dispatcher.withAddresses {
-        $0.order(number, .defaultSubnet, for: "h\(number)", at: $1, &$2)
       }
       world.settle(machine)
       wait(
         "host \(machine.number) gets none of \(freeCount) free addresses:"
-          + " \(daemon.dispatcher.cancel(number))", seconds: 2
-      ) { daemon.callers[number] == nil }
+          + " \(daemon.cancel(order))", seconds: 2
+      ) { order.result != nil }
     }
     while world.problem == nil, freeCount > 0 {
       sendQuery(world.machines[chance(world.machines.count)])

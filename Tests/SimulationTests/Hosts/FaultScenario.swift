@@ -196,20 +196,17 @@ final class FaultScenario {
       return change(name, isRemoval: isRemoval, on: machine) { daemon, number in
         if isRemoval { return try daemon.dispatcher.write(.service, [name: ""]) }
         service.interval = UInt16(number)
-        try daemon.dispatcher.replace(service, mayDiffer: true)
+        try daemon.dispatcher.update(service)
       }
     }
-    guard let order = try? daemon.dispatcher.nextAllocationID() else { return }
-    daemon.callers[order] = { [unowned self] address in
+    guard daemon.dispatcher.addresses != nil else { return }
+    daemon.order(.defaultSubnet, for: "\(Owner.service(name))") { [unowned self] address in
       guard judge.listing(of: machine)[name] == nil, let prefix = IPv4Prefix(address, length: 27)
       else { return }
       change(name, isRemoval: false, on: machine) { daemon, number in
         service.interval = UInt16(number)
         try daemon.dispatcher.create(service, at: prefix)
       }
-    }
-    try? daemon.dispatcher.withAddresses {
-      $0.order(order, .defaultSubnet, for: AddressOwnerReport.service(name), at: $1, &$2)
     }
     world.settle(machine)
   }

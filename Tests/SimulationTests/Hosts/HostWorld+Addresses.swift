@@ -24,23 +24,15 @@ extension HostWorld {
   /// Requests an address asynchronously.
   func findAddress(for container: Int, on machine: Machine, of daemon: Daemon) {
     containers[container].isExpected = true
-    do {
-      let number = try daemon.dispatcher.nextAllocationID()
-      daemon.controlRequests[number] = container
-      try daemon.dispatcher.withAddresses {
-        $0.order(number, .defaultSubnet, for: SimulatedHost.path(of: container), at: $1, &$2)
-      }
-    } catch {
-      fail("container \(container) cannot ask host \(machine.number) for an address: \(error)")
-    }
+    let order = daemon.dispatcher.order(.defaultSubnet, for: SimulatedHost.path(of: container))
+    daemon.controlRequests.append((order, container))
     settle(machine)
   }
 
   /// Performs a control plane effect.
   func run(_ effect: Effect, on machine: Machine, of daemon: Daemon) {
     switch effect {
-    case .lookUp, .lookUpTarget, .watchPathMTU, .enforce, .check, .answerChecks: break
-    case .allocateHostAddress, .allocateService, .allocateImport, .exchangeARP: break
+    case .lookUp, .lookUpTarget, .watchPathMTU, .enforce, .check, .answerChecks, .exchangeARP: break
     case .changeUnderlayPort(let change):
       change()
       machine.daemon?.dispatcher.send(.underlay(.portChanged))
@@ -63,19 +55,33 @@ extension HostWorld {
         }
         settle(machine)
       }
-    case .grant(let number, .success(let grant)):
-      daemon.callers.removeValue(forKey: number)?(grant.address.address)
-      guard let container = daemon.controlRequests.removeValue(forKey: number) else { return }
+    }
+  }
+
+  /// Passes on the results of the test's orders. A handler may cause further results.
+  func deliverGrants(on machine: Machine, of daemon: Daemon) {
+    while let index = daemon.callers.firstIndex(where: { $0.order.result != nil }) {
+      let (order, then) = daemon.callers.remove(at: index)
+      if let prefix: IPv4Prefix = address(of: order) { then(prefix.address) }
+    }
+    while let index = daemon.controlRequests.firstIndex(where: { $0.order.result != nil }) {
+      let (order, container) = daemon.controlRequests.remove(at: index)
+      guard let prefix: IPv4Prefix = address(of: order) else { continue }
       containers[container].isExpected = false
-      containers[container].address = grant.address.address
+      containers[container].address = prefix.address
       if let twin = containers.first(where: {
-        $0.number != container && $0.host != nil && $0.address == grant.address.address
+        $0.number != container && $0.host != nil && $0.address == prefix.address
       }) {
-        return fail(
-          "\(grant.address) is given to container \(container), and \(twin.number) has it")
+        return fail("\(prefix) is given to container \(container), and \(twin.number) has it")
       }
-      attach(container, with: grant.address, isAllocated: true, to: machine, of: daemon)
-    case .grant(let number, .failure(let error)): fail("request \(number) has no address: \(error)")
+      attach(container, with: prefix, isAllocated: true, to: machine, of: daemon)
+    }
+  }
+
+  private func address(of order: AddressOrder) -> IPv4Prefix? {
+    do { return try order.result?.get().address } catch {
+      fail("\(order.owner) gets no address: \(error)")
+      return nil
     }
   }
 
@@ -90,6 +96,25 @@ extension HostWorld {
       daemon.dispatcher.run { finish(members, &$0) }
       world.settle(machine)
     }
+  }
+}
+
+extension HostWorld.Daemon {
+  @discardableResult
+  func order(
+    _ wanted: AddressArgument, for holder: String, then: @escaping (IPv4Address) -> Void
+  ) -> AddressOrder {
+    let order: AddressOrder = dispatcher.order(wanted, for: holder)
+    callers.append((order, then))
+    return order
+  }
+
+  /// Returns what the order was waiting for.
+  @discardableResult
+  func cancel(_ order: AddressOrder) -> String {
+    callers.removeAll { $0.order === order }
+    dispatcher.withdraw(order)
+    return "\(order.result as Any)"
   }
 }
 

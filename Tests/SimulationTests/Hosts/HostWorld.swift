@@ -48,10 +48,10 @@ final class HostWorld {
     /// The time of the next scheduled `due` event.
     var deadlineAt: MeshInstant?
     var isBreathDue = false
-    /// Containers waiting for an address, by request ID.
-    var controlRequests: [UInt64: Int] = [:]
-    /// Completion handlers of other allocation requests.
-    var callers: [UInt64: (IPv4Address) -> Void] = [:]
+    /// The containers that wait for an address.
+    var controlRequests: [(order: AddressOrder, container: Int)] = []
+    /// The other orders of the test, with their completion handlers.
+    var callers: [(order: AddressOrder, then: (IPv4Address) -> Void)] = []
     /// The engine's `newsCount` when the control plane was last notified.
     var newsCount: UInt64 = 0
     var writer = SimulatedWriter()
@@ -210,7 +210,7 @@ final class HostWorld {
     runIteration(machine)
     if let daemon = machine.daemon {
       ledger.recordEnd(of: daemon.engine)
-      for container in daemon.controlRequests.values { containers[container].isExpected = false }
+      for (_, container) in daemon.controlRequests { containers[container].isExpected = false }
     }
     machine.isDark = isDark
     cutSessions(of: machine)
@@ -239,6 +239,7 @@ final class HostWorld {
     guard let daemon = machine.daemon else { return }
     daemon.turnCount += 1
     for effect in daemon.dispatcher.takeEffects() { run(effect, on: machine, of: daemon) }
+    deliverGrants(on: machine, of: daemon)
     if let error = log.firstError { fail(error) }
     afterTurn?(machine)
     if let deadline = daemon.dispatcher.deadline,

@@ -93,25 +93,20 @@ private final class SubnetStory {
 
   private func allocate(on machine: HostWorld.Machine, of daemon: HostWorld.Daemon) {
     guard daemon.callers.count < 2, given.values.count(where: { $0.host == machine.number }) < 8,
-      let number = try? daemon.dispatcher.nextAllocationID()
+      daemon.dispatcher.addresses != nil
     else { return }
     holderCount += 1
     let owner = (host: machine.number, holder: "h\(holderCount)")
-    daemon.callers[number] = { [unowned self] address in
+    daemon.order(.subnet(subnet), for: owner.holder) { [unowned self] address in
       guard let other = given.updateValue(owner, forKey: address) else { return }
       world.fail("\(address) is given to \(owner), and \(other) has it")
-    }
-    try? daemon.dispatcher.withAddresses {
-      $0.order(number, .subnet(subnet), for: owner.holder, at: $1, &$2)
     }
   }
 
   func removeNetwork(on machine: HostWorld.Machine) {
     guard let dispatcher = machine.daemon?.dispatcher else { return }
     given = given.filter { $0.value.host != machine.number }
-    for one in dispatcher.addresses?.holders ?? [] {
-      _ = try? dispatcher.release(nil, of: one.holder)
-    }
+    for one in dispatcher.addresses?.holders ?? [] { dispatcher.release(nil, of: one.owner) }
     dispatcher.run { dispatcher.networks?.setPodmanSubnet(nil, of: "mail", at: world.now, &$0) }
     world.settle(machine)
   }

@@ -95,7 +95,7 @@ private struct RingStory {
   func obstacle(to name: String, on machine: HostWorld.Machine) throws -> String? {
     var obstacle: String?
     for _ in 0..<100 {
-      obstacle = try machine.daemon?.dispatcher.advanceProposal(of: subnet, for: name).get()
+      obstacle = try machine.daemon?.dispatcher.propose(subnet, for: name)
       world.settle(machine)
       guard obstacle != nil else { break }
       world.pass(.milliseconds(40))
@@ -121,10 +121,8 @@ private struct RingStory {
     let usual = try #require(machine.options.allocation).settings.defaultSubnet
     var addresses: Set<IPv4Address> = []
     for _ in 0..<count {
-      let number: UInt64 = try daemon.dispatcher.nextAllocationID()
-      daemon.callers[number] = { addresses.insert($0) }
-      try daemon.dispatcher.withAddresses {
-        $0.order(number, .subnet(subnet ?? usual), for: "h\(number)", at: $1, &$2)
+      daemon.order(.subnet(subnet ?? usual), for: "h\(world.random.next())") {
+        addresses.insert($0)
       }
     }
     world.settle(machine)

@@ -89,7 +89,7 @@ import Testing
     let address = try #require(IPv4Address("10.32.0.9"))
     send([.stop(container: run("db", ip: address))])
     withoutWeftd([])
-    #expect(dispatcher?.addresses?.holder(of: address) == "\(Owner.stoppedContainers)")
+    #expect(dispatcher?.addresses?.holder(of: address) == .stoppedContainers)
     withoutWeftd([.remove(container: 0)])
     #expect(dispatcher?.addresses?.holder(of: address) == nil)
   }

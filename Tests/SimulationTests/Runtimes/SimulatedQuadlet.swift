@@ -38,12 +38,9 @@ struct SimulatedQuadlet {
     let fullID: String = SimulatedDocker.fullID(1_000_000 + world.containers.count)
     let path = "/run/netns/netns-\(world.containers.count)"
     var granted: IPv4Address?
-    let number: UInt64 = try daemon.dispatcher.nextAllocationID()
-    daemon.callers[number] = { granted = $0 }
-    try daemon.dispatcher.withAddresses { [subnet] in
-      $0.expect(ContainerStartRequest(owner: path, container: fullID, name: Self.name))
-      $0.order(number, .subnet(subnet), for: path, at: $1, &$2)
-    }
+    daemon.dispatcher.addresses?
+      .expect(ContainerStartRequest(owner: path, container: fullID, name: Self.name))
+    daemon.order(.subnet(subnet), for: path) { granted = $0 }
     world.settle(machine)
     world.wait("podman's address") { granted != nil }
     guard let address = granted else { return }

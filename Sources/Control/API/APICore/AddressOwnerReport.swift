@@ -29,14 +29,4 @@ package struct AddressOwnerReport: Codable, Sendable, Equatable {
     interface == APIDefaults.interfaceName || DockerName.container(linkedBy: netns) != nil
       ? netns : "\(netns) \(interface)"
   }
-
-  /// Returns the owner ID of the Docker endpoint with this MAC address.
-  package static func docker(_ mac: MACAddress) -> String { Owner.dockerEndpoint(mac).description }
-
-  package static func service(_ name: String) -> String { Owner.service(name).description }
-
-  /// Returns the ID under which an allocation is stored, resolving the anonymous owner.
-  package static func holder(_ holder: String, of address: IPv4Prefix) -> String {
-    holder == nameless ? address.address.description : holder
-  }
 }

@@ -11,7 +11,6 @@ final class Agenda {
   /// Most timers belong to a container, which its short ID names.
   enum Timer: Hashable {
     case audit, listeners
-    case order(UInt64)
     case inspection(String)
     case restart(String)
     case drain(String)
@@ -21,12 +20,10 @@ final class Agenda {
 
   /// Slightly shorter than Docker's timeout for a driver.
   static let orderTimeout: Duration = .seconds(20)
-  private static let orderCountMax: Int = 4096
 
   private let host: any ContainerHost
   private var timers: [Timer: (due: MeshInstant, serial: Int, action: () -> Void)] = [:]
   private var timerCount: Int = 0
-  private var orders: [UInt64: Reply<IPv4Prefix>] = [:]
   private var ready: [() -> Void] = []
   /// May be early, if a timer was cancelled.
   private(set) var deadline: MeshInstant?
@@ -71,26 +68,10 @@ final class Agenda {
     _ wanted: AddressArgument, for owner: Owner, timeout: Duration = orderTimeout,
     _ reply: @escaping Reply<IPv4Prefix>
   ) {
-    do throws(ControlPlaneError) {
-      guard orders.count < Self.orderCountMax else {
-        throw .addressAwaited("\(orders.count) other requests are already waiting")
-      }
-      let number: UInt64 = try host.order(wanted, for: owner)
-      orders[number] = reply
-      set(.order(number), after: timeout) { [unowned self] in
-        guard orders.removeValue(forKey: number) != nil else { return }
-        reply(.failure(ControlPlaneError.addressAwaited(host.cancel(order: number)).serviceError))
-      }
-    } catch {
-      reply(.failure(error.serviceError))
+    let order = AddressOrder(wanted, for: owner, client: .reconciler, timeout: timeout)
+    order.onResult = { [unowned self] result in
+      ready.append { reply(result.map(\.address).mapError(\.serviceError)) }
     }
-  }
-
-  /// Returns false for an order of someone else.
-  func takeGrant(_ number: UInt64, _ result: Result<AddressGrant, ControlPlaneError>) -> Bool {
-    guard let reply = orders.removeValue(forKey: number) else { return false }
-    cancel(.order(number))
-    ready.append { reply(result.map(\.address).mapError(\.serviceError)) }
-    return true
+    host.place(order)
   }
 }

@@ -33,10 +33,7 @@ package protocol ContainerHost: AnyObject {
   /// Whether this host owns a free address in `range` that no stopped container has reserved.
   func hasSpareAddress(in range: IPv4Prefix) -> Bool
   func expect(_ request: ContainerStartRequest)
-  /// Returns the number with which the result goes to `ContainerReconciler.takeGrant`.
-  func order(_ wanted: AddressArgument, for owner: Owner) throws(ControlPlaneError) -> UInt64
-  /// Returns what the order was waiting for.
-  func cancel(order number: UInt64) -> String
+  func place(_ order: AddressOrder)
   /// Releases one address of the owner, or all.
   func release(_ address: IPv4Address?, of owner: Owner)
   /// Records addresses in the history. If `areAll`, the container's other reservations end.

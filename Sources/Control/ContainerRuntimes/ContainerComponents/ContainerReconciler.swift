@@ -47,13 +47,6 @@ package final class ContainerReconciler: Component {
     }
   }
 
-  /// Returns false unless the reconciler has ordered this address.
-  package func takeGrant(
-    _ number: UInt64, _ result: Result<AddressGrant, ControlPlaneError>
-  ) -> Bool {
-    agenda.takeGrant(number, result)
-  }
-
   package var hasWork: Bool { agenda.hasWork || hasLostInterface }
 
   package func advance() {

@@ -9,7 +9,7 @@ import Inet
 extension ControlPlane {
   /// Like `release`, but succeeds if IPAM is disabled or the release is not yet persisted.
   func takeBack(_ address: IPv4Address?, of owner: Owner) async throws {
-    do { _ = try await release(address, of: "\(owner)") } catch {
+    do { _ = try await release(address, of: owner) } catch {
       guard error.serviceError.kind == .notFound || error.serviceError.isDone else { throw error }
     }
   }

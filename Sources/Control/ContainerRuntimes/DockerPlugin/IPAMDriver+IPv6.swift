@@ -56,7 +56,7 @@ extension IPAMDriver {
       return DockerPluginResponse.Address(
         Address: "\(typed ?? subnet?.network ?? prefix.base)/\(subnet?.length ?? 96)")
     }
-    guard let own: IPv4Prefix = await control.addresses(of: "\(Owner.dockerEndpoint(mac))").last
+    guard let own: IPv4Prefix = await control.addresses(of: .dockerEndpoint(mac)).last
     else {
       throw ServiceError(.invalidRequest, "a Weft network needs IPv4: omit --ipv4=false")
     }

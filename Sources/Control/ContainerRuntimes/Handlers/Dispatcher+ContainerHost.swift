@@ -70,29 +70,16 @@ extension Dispatcher.ReconcilerHost: ContainerHost {
   var history: AddressHistory { ipam?.addressHistory ?? AddressHistory() }
   var owners: [Owner] { ipam?.holders.map(\.owner) ?? [] }
 
-  func owner(of address: IPv4Address) -> Owner? { ipam?.holder(of: address).map { Owner($0) } }
-  func addresses(of owner: Owner) -> [IPv4Prefix] { ipam?.addresses(of: "\(owner)") ?? [] }
+  func owner(of address: IPv4Address) -> Owner? { ipam?.holder(of: address) }
+  func addresses(of owner: Owner) -> [IPv4Prefix] { ipam?.addresses(of: owner) ?? [] }
   func isFree(_ address: IPv4Address) -> Bool { ipam?.isFree(address) == true }
   func hasSpareAddress(in range: IPv4Prefix) -> Bool { ipam?.hasSpareAddress(in: range) == true }
   func expect(_ request: ContainerStartRequest) { ipam?.expect(request) }
   func takeDisplaced() -> [String] { ipam?.takeDisplaced(at: now, &outbox) ?? [] }
-
-  func order(_ wanted: AddressArgument, for owner: Owner) throws(ControlPlaneError) -> UInt64 {
-    guard let dispatcher else { throw .stopping }
-    try IPAMController.check(holder: "\(owner)")
-    try dispatcher.checkNotRemoved()
-    try dispatcher.members?.checkMayCreateRing()
-    let number: UInt64 = try dispatcher.nextAllocationID()
-    ipam?.order(number, wanted, for: "\(owner)", at: now, &outbox)
-    return number
-  }
-
-  func cancel(order number: UInt64) -> String {
-    ipam?.cancel(number, at: now, &outbox) ?? "the request has timed out"
-  }
+  func place(_ order: AddressOrder) { dispatcher?.place(order, &outbox) }
 
   func release(_ address: IPv4Address?, of owner: Owner) {
-    _ = ipam?.release(address, of: "\(owner)", at: now, &outbox)
+    ipam?.release(address, of: owner, at: now, &outbox)
   }
 
   func assign(_ addresses: [ContainerAddress], to id: String, areAll: Bool) {

@@ -285,11 +285,11 @@ package final class DNSController: Component, ClaimSource {
     return try local.add(request, isCommon: isCommon, &outbox)
   }
 
-  package func setExternal(
-    _ records: [(name: String, address: IPv4Address)], exist: Bool, _ outbox: inout EventOutbox
+  package func set(
+    _ requests: [DNSRecordRequest], exist: Bool, _ outbox: inout EventOutbox
   ) -> [ControlPlaneError?] {
     defer { settle(&outbox) }
-    return local.setExternal(records, exist: exist)
+    return local.set(requests, exist: exist)
   }
 
   package func remove(
@@ -317,6 +317,13 @@ package final class DNSController: Component, ClaimSource {
 
   /// All records, including tombstones.
   var entries: [GossipedDNSRecord] { local.registry.entries }
+
+  /// Returns this host's records of an external machine.
+  package func entries(
+    of name: String, at addresses: [IPv4Address]
+  ) throws(ControlPlaneError) -> [GossipedDNSRecord] {
+    local.entries(of: try hostnames([name])[0], at: addresses, for: "\(Owner.external)")
+  }
 
   /// This host's records for external machines and for itself.
   package var entriesOfMachines: [GossipedDNSRecord] {

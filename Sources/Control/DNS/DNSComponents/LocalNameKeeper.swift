@@ -242,35 +242,45 @@ final class LocalNameKeeper {
     } catch {
       throw .name(error)
     }
-    return registry.entries(of: hostname).filter {
+    return entries(of: hostname, at: addresses, for: container)
+  }
+
+  func entries(
+    of hostname: String, at addresses: [IPv4Address], for container: String
+  ) -> [GossipedDNSRecord] {
+    registry.entries(of: hostname).filter {
       $0.container == container && addresses.contains($0.address) && $0.origin == registry.name
     }
   }
 
-  /// Adds or removes many names of external machines with one update. Returns each one's error.
-  func setExternal(
-    _ records: [(name: String, address: IPv4Address)], exist: Bool
-  ) -> [ControlPlaneError?] {
-    let container: String = GossipedDNSRecord.outsideContainer
-    let now: Int64 = wallClock
-    let fullNames: [Result<String, ControlPlaneError>] = records.map { record in
-      Result { () throws(ControlPlaneError) in try hostnames([record.name])[0] }
+  /// Adds or removes many names of external machines or of this host with one update. Returns each
+  /// one's error. A request without addresses stands for all of its owner's.
+  func set(_ requests: [DNSRecordRequest], exist: Bool) -> [ControlPlaneError?] {
+    var errors: [ControlPlaneError?] = requests.map { _ in nil }
+    var records: [(index: Int, hostname: String, owner: String, address: IPv4Address?)] = []
+    for (index, request) in requests.enumerated() {
+      let owner: String = container(called: request.container)
+      var addresses: [IPv4Address?] = request.addresses
+      if addresses.isEmpty { addresses = exist ? namedContainers.addresses(of: owner) : [nil] }
+      do {
+        let hostname: String = try hostnames([request.hostname ?? ""])[0]
+        records += addresses.map { (index, hostname, owner, $0) }
+      } catch { errors[index] = error }
     }
+    let now: Int64 = wallClock
     withheld.restore(to: &registry)
-    return registry.batch { registry in
-      zip(fullNames, records.map(\.address)).map { (name, address) -> ControlPlaneError? in
-        switch name {
-        case .failure(let error): return error
-        case .success(let hostname) where exist:
-          do throws(NameRegistryError) { try registry.add(hostname, address, for: container) } catch
-          { return .name(error) }
-        case .success(let hostname):
-          registry.remove(
-            container: container, hostname: hostname, address: address, wallClock: now)
+    registry.batch { registry in
+      for (index, hostname, owner, address) in records where errors[index] == nil {
+        guard exist, let address else {
+          registry.remove(container: owner, hostname: hostname, address: address, wallClock: now)
+          continue
         }
-        return nil
+        do throws(NameRegistryError) { try registry.add(hostname, address, for: owner) } catch {
+          errors[index] = .name(error)
+        }
       }
     }
+    return errors
   }
 
   /// Sets a name's balancing policy, unless nil, and the weights of its addresses on all hosts.

@@ -3,6 +3,7 @@
 internal import HostAPI
 internal import Config
 package import Components
+internal import DeclarationComponents
 internal import DNS
 package import DNSAPI
 internal import DNSComponents
@@ -35,15 +36,21 @@ extension ControlPlane {
   package func addNames(
     _ request: DNSRecordRequest, isCommon: Bool = true
   ) async throws(ControlPlaneError) -> [DNSEntryReport] {
-    try await changeAndSave { dispatcher, _ throws(ControlPlaneError) in
-      try dispatcher.addNames(request, isCommon: isCommon)
+    guard request.container == nil, let name = request.hostname, !request.addresses.isEmpty else {
+      return try await changeAndSave { dispatcher, _ throws(ControlPlaneError) in
+        try dispatcher.addNames(request, isCommon: isCommon)
+      }
     }
+    try await perform(.name(request))
+    let added = try dispatcher.requireNames().entries(of: name, at: request.addresses)
+    try await waitUntilSaved()
+    return added.map { DNSEntryReport($0, origin: dispatcher.reference(to: $0.origin)) }
   }
 
   /// Removes the local DNS records that match the request and returns their count.
   package func removeNames(_ request: DNSRecordRequest) async throws(ControlPlaneError) -> Int {
     try await changeAndSave { dispatcher, outbox throws(ControlPlaneError) in
-      try dispatcher.checkUndeclared(removing: request)
+      try dispatcher.declarations.checkUndeclared(removing: request)
       return try dispatcher.requireNames().remove(request, &outbox)
     }
   }

@@ -89,6 +89,10 @@ package struct DeclaredService: Codable, Equatable, Sendable {
   package let definition: BalancedService
   package let address: DeclaredAddress
 
+  package init(definition: BalancedService, address: DeclaredAddress) {
+    (self.definition, self.address) = (definition, address)
+  }
+
   package var name: String { definition.name }
 
   package func service(at prefix: IPv4Prefix) -> BalancedService {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Components
-internal import DNSAPI
+internal import DeclarationComponents
 package import HostAPI
 internal import HostComponents
 internal import IPAMAPI
@@ -14,60 +14,17 @@ extension ControlPlane {
   package func expose(_ request: ExposeHostRequest) async throws(ControlPlaneError) -> [IPv4Prefix]
   {
     if let hostname = request.hostname { try dispatcher.checkNames([hostname]) }
-    try dispatcher.checkUndeclared(request)
-    let exposed: [IPv4Prefix] = try await takeHostAddresses(request.addresses, isPinned: true)
-    try change { dispatcher, outbox in
-      if let isOn = request.masquerade {
-        dispatcher.firewall?.setMasquerade(isOn, of: exposed, &outbox)
-      }
-      if request.isGateway { dispatcher.firewall?.setGateway(true, of: exposed, &outbox) }
-    }
-    if let hostname = request.hostname {
-      let name = DNSRecordRequest(
-        hostname: hostname, container: AddressOwnerReport.host, addresses: exposed.map(\.address))
-      _ = try change { dispatcher, _ throws(ControlPlaneError) in try dispatcher.addNames(name) }
-    }
+    try dispatcher.declarations.checkUndeclared(request)
+    let exposed: [IPv4Prefix] = try await perform(.hostAddresses(request))
     try await waitForFirewall(isUrgent: request.isGateway || request.masquerade != nil)
     try await waitUntilSaved()
     return exposed
   }
 
-  /// Runs `Effect.allocateHostAddress`.
-  func allocateHostAddress(in subnet: IPv4Prefix) async {
-    var failure: ControlPlaneError?
-    do { _ = try await takeHostAddresses([.subnet(subnet)], isPinned: false) } catch {
-      failure = error
-    }
-    changeUnlessStopping { dispatcher, _ in
-      dispatcher.hostAddresses.finishAllocation(in: subnet, error: failure)
-    }
-  }
-
-  /// Allocates addresses for `HostAddressController.add`; without arguments, one in the default
-  /// subnet.
-  func takeHostAddresses(
-    _ arguments: [AddressArgument], isPinned: Bool
-  ) async throws(ControlPlaneError) -> [IPv4Prefix] {
-    let wanted: (addresses: [IPv4Prefix], subnets: [IPv4Prefix?])
-    do { wanted = try AddressListValidator.sorted(arguments) } catch { throw .request(error) }
-    let taken: [IPv4Prefix] = try await use(
-      wanted.addresses, wanted.subnets, for: AddressOwnerReport.host,
-      timeout: .seconds(AttachRequest.defaultWaitSeconds)
-    ) { (addresses, found) throws(ControlPlaneError) in
-      try self.change { dispatcher, outbox throws(ControlPlaneError) in
-        try dispatcher.checkFreeForHost(addresses)
-        try dispatcher.hostAddresses.add(addresses, isPinned: isPinned, &outbox)
-      }
-      return AddressListValidator.arranged(wanted.addresses, found, as: arguments)
-    }
-    try change { dispatcher, _ throws(ControlPlaneError) in try dispatcher.nameImports() }
-    return taken
-  }
-
   /// Removes the given overlay addresses from the host, or if empty all that nothing depends on.
   /// Returns those removed. The addresses that then remain no longer route for other machines.
   package func hide(_ given: [IPv4Prefix]) async throws(ControlPlaneError) -> [IPv4Prefix] {
-    try dispatcher.checkUndeclared(hiding: given)
+    try dispatcher.declarations.checkUndeclared(hiding: given)
     let hidden: [IPv4Prefix] = try change { dispatcher, outbox throws(ControlPlaneError) in
       guard given.isEmpty else { return try dispatcher.hostAddresses.remove(given, &outbox) }
       dispatcher.firewall?.setGateway(false, of: dispatcher.hostAddresses.addresses, &outbox)

@@ -16,127 +16,42 @@ internal import Mesh
 // Address allocation requests. A request that needs another host suspends without blocking the
 // actor.
 extension ControlPlane {
-  /// How long a claim for a specific address waits for the peer that owns its range.
-  private static let claimTimeout = Duration.seconds(2)
-  /// How many allocated addresses may turn out to be in use before a request fails.
-  private static let conflictRetryCountMax = 64
-  /// Each waiting request holds an API connection, so this stays below the API's connection limit.
-  private static let waitingCountMax = 200
-
-  /// Allocates or claims an address. A nil `timeout` waits indefinitely.
-  ///
-  /// With a timeout, a claim in the allocation range fails at once unless the owning peer can be
-  /// expected to respond.
-  private func obtain(
-    _ argument: AddressArgument, for holder: String, timeout: Duration?
-  ) async throws(ControlPlaneError) -> AddressGrant {
-    if isStopping { throw .stopping }
-    try IPAMController.check(holder: holder)
-    try dispatcher.checkNotRemoved()
-    try dispatcher.members?.checkMayCreateRing()
-    guard grants.count < Self.waitingCountMax else {
-      throw .addressAwaited("\(grants.count) other requests are already waiting")
+  /// Places an order and waits for its result. Cancellation leaks no address.
+  private func obtain(_ order: AddressOrder) async throws(ControlPlaneError) -> IPv4Prefix {
+    try change { $0.place(order, &$1) }
+    // An order that is withdrawn says what it was waiting for.
+    try? await wait(for: "an address", timeout: nil) { _ in order.result != nil }
+    if order.result == nil || Task.isCancelled {
+      try change { dispatcher, _ in dispatcher.withdraw(order) }
     }
-    let number: UInt64 = try dispatcher.nextAllocationID()
-    grants.updateValue(nil, forKey: number)
-    defer { grants[number] = nil }
-    try change { $0.addresses?.order(number, argument, for: holder, at: dependencies.clock(), &$1) }
-    if result(of: number) == nil, timeout == nil || canBeGranted(number, argument) {
-      // After a timeout, the allocator gives the reason.
-      try? await wait(for: "an address", timeout: timeout) { _ in self.result(of: number) != nil }
-    }
-    if let result = result(of: number) { return try result.get() }
-    throw .addressAwaited(try change { dispatcher, _ in dispatcher.cancel(number) })
+    let grant: AddressGrant? = try order.result?.get()
+    guard let grant, !Task.isCancelled else { throw .addressAwaited("the client disconnected") }
+    return grant.address
   }
 
-  private func result(of number: UInt64) -> Result<AddressGrant, ControlPlaneError>? {
-    grants[number] ?? nil
-  }
-
-  /// False for a claim in the allocation range that waits for neither a peer nor the disk.
-  private func canBeGranted(_ number: UInt64, _ argument: AddressArgument) -> Bool {
-    guard case .address(let prefix) = argument, !needsConsent(for: prefix.address),
-      let addresses = dispatcher.addresses
-    else { return true }
-    return addresses.awaitsPeer(number, at: dependencies.clock()) || addresses.isSaving
-  }
-
-  /// Claims `addresses` and allocates one address from each subnet. Rolls back if any fails.
-  private func obtain(
-    _ addresses: [IPv4Prefix], _ subnets: [IPv4Prefix?], for holder: String, timeout: Duration
-  ) async throws(ControlPlaneError) -> [AddressGrant] {
-    var grants: [AddressGrant] = []
-    do throws(ControlPlaneError) {
-      for prefix in addresses {
-        grants.append(try await claim(prefix, for: holder, timeout: timeout))
-      }
-      for subnet in subnets {
-        let argument = subnet.map { AddressArgument.subnet($0) } ?? .defaultSubnet
-        grants.append(try await obtain(argument, for: holder, timeout: timeout))
-      }
-      return grants
-    } catch {
-      giveBack(grants, of: holder)
-      throw error
-    }
-  }
-
-  /// Claims a user-specified address.
-  ///
-  /// If the owning peer is unreachable or holds a possibly stale lease, the address is used anyway
-  /// and only ARP detects conflicts. `IPAMController` retries the claim while a container has the
-  /// address, and reports this in the status. If the address `needsConsent`, there is no such
-  /// exception: the claim may wait for `timeout`, and must succeed.
-  private func claim(
-    _ prefix: IPv4Prefix, for holder: String, timeout: Duration
-  ) async throws(ControlPlaneError) -> AddressGrant {
-    if needsConsent(for: prefix.address) {
-      return try await obtain(.address(prefix), for: holder, timeout: timeout)
-    }
-    let typed = AddressGrant(address: prefix, isNew: false)
-    guard dispatcher.addresses?.hasRing == true else { return typed }
-    do throws(ControlPlaneError) {
-      return try await obtain(.address(prefix), for: holder, timeout: Self.claimTimeout)
-    } catch {
-      guard IPAMController.isUsable(despite: error) else { throw error }
-      return typed
-    }
-  }
-
-  private func needsConsent(for address: IPv4Address) -> Bool {
-    dispatcher.addresses?.needsConsent(for: address) == true
-  }
-
-  private func giveBack(_ grants: [AddressGrant], of holder: String) {
-    for grant in grants where grant.isNew {
-      changeUnlessStopping {
-        _ = $0.addresses?.release(grant.address.address, of: holder, at: dependencies.clock(), &$1)
-      }
-    }
-  }
-
-  /// Obtains addresses and calls `body` with all of them and with the dynamically allocated subset.
+  /// Claims `addresses`, allocates one address from each subnet, and calls `body` with all of them
+  /// and with the allocated subset.
   ///
   /// Retries if an allocated address turns out to be in use. Releases new addresses on failure.
   func use<Value: Sendable>(
-    _ addresses: [IPv4Prefix], _ subnets: [IPv4Prefix?], for holder: String, timeout: Duration,
+    _ addresses: [IPv4Prefix], _ subnets: [IPv4Prefix?], for holder: Owner, timeout: Duration,
     _ body: ([IPv4Prefix], [IPv4Prefix]) async throws(ControlPlaneError) -> Value
   ) async throws(ControlPlaneError) -> Value {
     for trial in 0... {
-      let grants = try await obtain(addresses, subnets, for: holder, timeout: timeout)
-      let all = grants.map(\.address)
-      let found = Array(all.dropFirst(addresses.count))
+      let orders: [AddressOrder] = AddressArgument.list(addresses, subnets).map {
+        AddressOrder($0, for: holder, client: .request, timeout: timeout, isLenient: true)
+      }
+      var all: [IPv4Prefix] = []
       do throws(ControlPlaneError) {
-        return try await body(all, found)
+        for order in orders { all.append(try await obtain(order)) }
+        return try await body(all, Array(all.dropFirst(addresses.count)))
       } catch {
-        giveBack(grants, of: holder)
-        guard case .addressTaken(let claim, _) = error, trial < Self.conflictRetryCountMax,
-          let taken = found.first(where: { $0.address == claim.address })
-        else { throw error }
-        try change {
-          $0.addresses?.setAside(
-            taken, of: holder, usedBy: claim.mac, at: dependencies.clock(), &$1)
+        let mayRetry: Bool = try change { dispatcher, _ in
+          for order in orders.prefix(all.count) { dispatcher.withdraw(order) }
+          return trial < AddressOrder.conflictCountMax
+            && orders.contains { dispatcher.setAside($0, after: error) }
         }
+        if !mayRetry { throw error }
       }
     }
     throw .stopping
@@ -148,68 +63,52 @@ extension ControlPlane {
   ///
   /// Waits indefinitely. Cancellation leaks no address.
   package func allocate(
-    _ subnet: IPv4Prefix?, for holder: String
+    _ subnet: IPv4Prefix?, for holder: Owner
   ) async throws(ControlPlaneError) -> IPv4Prefix {
     let argument = subnet.map { AddressArgument.subnet($0) } ?? .defaultSubnet
-    return try await finish(obtain(argument, for: holder, timeout: nil), for: holder)
+    return try await obtain(AddressOrder(argument, for: holder, client: .request, timeout: nil))
   }
 
   /// Claims a specific address, which the holder may already be using. An address outside
   /// `allocationRanges` is only recorded.
-  package func claim(
-    _ address: IPv4Prefix, holder: String
-  ) async throws(ControlPlaneError) {
-    let argument = AddressArgument.address(address)
-    _ = try await finish(obtain(argument, for: holder, timeout: nil), for: holder)
-  }
-
-  /// Returns the granted address, or releases it and throws if the task was cancelled.
-  private func finish(
-    _ grant: AddressGrant, for holder: String
-  ) throws(ControlPlaneError) -> IPv4Prefix {
-    guard Task.isCancelled else { return grant.address }
-    giveBack([grant], of: AddressOwnerReport.holder(holder, of: grant.address))
-    throw .addressAwaited("the client disconnected")
+  package func claim(_ address: IPv4Prefix, holder: Owner) async throws(ControlPlaneError) {
+    _ = try await obtain(
+      AddressOrder(.address(address), for: holder, client: .request, timeout: nil))
   }
 
   /// Releases one address, or all of the holder's if nil. Returns them once the change is durable.
   package func release(
-    _ address: IPv4Address?, of holder: String
+    _ address: IPv4Address?, of holder: Owner
   ) async throws(ControlPlaneError) -> [IPv4Prefix] {
-    let number = try dispatcher.nextAllocationID()
-    guard dispatcher.addresses?.isHeld(address, by: holder) == true else { return [] }
-    grants.updateValue(nil, forKey: number)
-    defer { grants[number] = nil }
-    let released: [IPv4Prefix]? = try change {
-      $0.addresses?.release(address, of: holder, telling: number, at: dependencies.clock(), &$1)
+    let (released, receipt) = try change { dispatcher, outbox throws(ControlPlaneError) in
+      let receipt = AddressOrder(.defaultSubnet, for: holder, client: .request, timeout: nil)
+      let released: [IPv4Prefix] = try dispatcher.requireAddresses()
+        .release(
+          address, of: holder, receipt: receipt, at: dispatcher.dependencies.clock(), &outbox)
+      return (released, receipt)
     }
+    guard !released.isEmpty else { return [] }
     let failureCount: Int = storeState.failedCheckCount
     try await wait(for: "the store", timeout: nil) { _ in
-      self.result(of: number) != nil || self.storeState.failedCheckCount != failureCount
+      receipt.result != nil || self.storeState.failedCheckCount != failureCount
     }
-    guard try result(of: number)?.get() != nil else {
+    guard receipt.result != nil else {
       throw .notSaved(storeState.failure?.description ?? "a write has failed")
     }
-    return released ?? []
-  }
-
-  /// Starts the election of the IPAM ring, unless the ring exists.
-  func establishRing() throws(ControlPlaneError) {
-    try dispatcher.members?.checkMayCreateRing()
-    try change { $0.addresses?.establish(at: dependencies.clock(), &$1) }
+    return released
   }
 
   /// Waits until the IPAM ring has been established.
   package func prime() async throws(ControlPlaneError) {
     _ = try dispatcher.requireAddresses()
-    try establishRing()
+    try change { dispatcher, _ throws(ControlPlaneError) in try dispatcher.establishRing() }
     try await wait(for: "the address ring", timeout: nil) { $0.addresses?.hasRing != false }
   }
 
   /// Creates the IPAM ring without an election, unless this host or a reachable peer has one.
   package func divideRange() async throws(ControlPlaneError) {
     _ = try dispatcher.requireAddresses()
-    try establishRing()
+    try change { dispatcher, _ throws(ControlPlaneError) in try dispatcher.establishRing() }
     if dispatcher.options.expectsPeers {
       // A timeout is the usual outcome.
       try? await wait(for: "a peer's address ring", timeout: IPAMController.ringQueryTime) {
@@ -253,18 +152,49 @@ extension ControlPlane {
   /// The allocation range and the subnets of the named networks outside of it.
   package var allocationRanges: [IPv4Prefix] { dispatcher.allocationRanges }
 
-  package func addresses(of holder: String) -> [IPv4Prefix] {
+  package func addresses(of holder: Owner) -> [IPv4Prefix] {
     dispatcher.addresses?.addresses(of: holder) ?? []
   }
 
   package func holderReports() -> [AddressOwnerReport] { dispatcher.addresses?.holders ?? [] }
 }
 
-// Address requests. Allocations complete asynchronously through `Effect.grant`.
 extension Dispatcher {
-  /// Returns a new allocation request ID. Throws if IPAM is disabled.
-  func nextAllocationID() throws(ControlPlaneError) -> UInt64 {
-    try requireAddresses().nextNumber()
+  /// Passes an order to the allocator. Without IPAM, only a lenient order gets its fixed address.
+  func place(_ order: AddressOrder, _ outbox: inout EventOutbox) {
+    var refusal: ControlPlaneError?
+    do throws(ControlPlaneError) {
+      try checkNotRemoved()
+      try checkMayCreateRing()
+    } catch { refusal = error }
+    if let addresses {
+      addresses.place(order, unless: refusal, at: dependencies.clock(), &outbox)
+    } else if order.isLenient, let prefix: IPv4Prefix = order.wanted.certain {
+      order.finish(.success(AddressGrant(address: prefix, isNew: false)))
+    } else {
+      order.finish(.failure(refusal ?? .noAllocation(options.allocationBlocker)))
+    }
+  }
+
+  func withdraw(_ order: AddressOrder) {
+    run { addresses?.withdraw(order, at: dependencies.clock(), &$0) }
+  }
+
+  /// Keeps the allocator from offering an address again for which another station has answered.
+  /// Returns false unless the error is about the address that the allocator chose for this order.
+  func setAside(_ order: AddressOrder, after error: ControlPlaneError) -> Bool {
+    guard case .addressTaken(let claim, _) = error, case .success(let grant) = order.result,
+      order.wanted.certain == nil, grant.address.address == claim.address
+    else { return false }
+    let now: MeshInstant = dependencies.clock()
+    run { addresses?.setAside(grant.address, of: order.owner, usedBy: claim.mac, at: now, &$0) }
+    return true
+  }
+
+  /// Starts the election of the IPAM ring, unless the ring exists.
+  func establishRing() throws(ControlPlaneError) {
+    try checkMayCreateRing()
+    run { addresses?.establish(at: dependencies.clock(), &$0) }
   }
 
   /// The cluster has given the addresses of a removed host to its members.
@@ -286,19 +216,9 @@ extension Dispatcher {
     return addresses
   }
 
-  /// Cancels an allocation request and returns the reason why it was waiting.
-  func cancel(_ number: UInt64) -> String {
-    run { addresses?.cancel(number, at: dependencies.clock(), &$0) } ?? "weftd is stopping"
-  }
-
-  /// Releases one address, or all of the holder's if nil, and returns those released.
-  func release(
-    _ address: IPv4Address?, of holder: String, telling number: UInt64? = nil
-  ) throws(ControlPlaneError) -> [IPv4Prefix] {
-    try run { outbox throws(ControlPlaneError) in
-      try requireAddresses()
-        .release(address, of: holder, telling: number, at: dependencies.clock(), &outbox)
-    }
+  /// Releases one address, or all of the holder's if nil.
+  func release(_ address: IPv4Address?, of holder: Owner) {
+    _ = run { addresses?.release(address, of: holder, at: dependencies.clock(), &$0) }
   }
 
   /// Checks that the containers currently holding the requested addresses still exist.
@@ -313,9 +233,8 @@ extension Dispatcher {
     let ports = containers.ports.filter { containers.all[$0]?.vlan == nil }
     for port in ports { try containers.all.checkChangeable(port) }
     for port in ports { _ = try detach([], at: port) }
-    for holder in addresses?.holders.map(\.holder) ?? []
-    where holder != AddressOwnerReport.host && !Owner(holder).isService {
-      _ = try release(nil, of: holder)
+    for holder in addresses?.holders.map(\.owner) ?? [] where holder != .host && !holder.isService {
+      release(nil, of: holder)
     }
   }
 
@@ -331,17 +250,16 @@ extension Dispatcher {
     return reference(to: heir)
   }
 
-  /// Returns the IPAM owner ID for the interface that a request refers to.
-  func holder(of request: AttachRequest.Validated) -> String {
+  /// Returns the owner of the interface that a request refers to.
+  func holder(of request: AttachRequest.Validated) -> Owner {
     let path = request.namespace.networkNamespacePath
     let namespace = try? dependencies.container(of: request)
     let port = namespace.flatMap { containers.all.port(in: $0, interface: request.interface) }
-    if let report = port.flatMap(containers.report(of:)) {
-      return addresses?.holder(of: report)
-        ?? AddressOwnerReport.attachment(netns: report.netns, interface: report.interface)
+    if let report = port.flatMap(containers.report(of:)), let addresses {
+      return addresses.holder(of: report)
     }
-    return AddressOwnerReport.attachment(
-      netns: path, interface: request.interface ?? AttachSpecification.defaultInterfaceName)
+    let interface: String = request.interface ?? AttachSpecification.defaultInterfaceName
+    return Owner(AddressOwnerReport.attachment(netns: path, interface: interface))
   }
 
   // MARK: Reports

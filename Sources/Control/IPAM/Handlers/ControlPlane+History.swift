@@ -13,7 +13,7 @@ extension ControlPlane {
   package func expect(_ request: ContainerStartRequest) { dispatcher.addresses?.expect(request) }
 
   package func owner(of address: IPv4Address) -> Owner? {
-    dispatcher.addresses?.holder(of: address).map { Owner($0) }
+    dispatcher.addresses?.holder(of: address)
   }
 
   /// One report for each address that a stopped container will get back.

@@ -16,13 +16,13 @@ final class AddressBook {
   private var savedClosed: Set<IPv4Address>
   var pendingWrites = AllocatorWriteBarrier()
   /// The claims that have not been answered, by request ID.
-  var claims: [UInt64: (address: IPv4Address, holder: String)] = [:]
+  var claims: [UInt64: (address: IPv4Address, holder: Owner)] = [:]
 
   init(_ allocator: AllocatorSet, history: AddressHistory, closed: Set<IPv4Address>) {
     (self.allocator, self.history, savedClosed) = (allocator, history, closed)
     usage = UsageAudit(name: allocator.main.name, closed: closed)
     // An earlier version may have allocated addresses without a history.
-    for held in allocator.held where history.entries[held.prefix.address]?.holder != held.holder {
+    for held in allocator.held where history.entries[held.prefix.address]?.owner != held.holder {
       self.history.recordAllocation(held.prefix, to: held.holder, wasRequested: true)
     }
     rankAddresses()

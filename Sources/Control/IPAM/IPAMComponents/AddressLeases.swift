@@ -4,7 +4,7 @@ internal import IPAMAPI
 internal import Components
 package import HostAPI
 package import IPAM
-internal import Inet
+package import Inet
 package import Mesh
 
 /// Tracks the addresses of attachments and the host, and when those of exited containers are
@@ -14,8 +14,7 @@ package import Mesh
 package struct AddressLeases {
   /// The addresses of one interface.
   struct Lease: Equatable {
-    /// The IPAM owner ID.
-    let holder: String
+    let holder: Owner
     var addresses: [IPv4Prefix]
     /// Whether this is the vhost-user port of a guest, which can arrive by live migration.
     var isGuest: Bool = false
@@ -23,7 +22,7 @@ package struct AddressLeases {
 
   /// An address whose owner is gone, with the time at which it is released.
   private struct PendingRelease {
-    let holder: String
+    let holder: Owner
     /// When the address is to be released.
     var end: MeshInstant
   }
@@ -39,30 +38,30 @@ package struct AddressLeases {
 
   /// Schedules the saved container addresses for release, unless their owners reappear.
   package init(_ held: [AllocatedAddress], at now: MeshInstant) {
-    for address in held where Owner(address.holder).isLeased {
+    for address in held where address.holder.isLeased {
       pendingReleases[address.prefix.address] = Self.pendingRelease(of: address.holder, at: now)
     }
   }
 
   /// A Docker container attached by weftd keeps its addresses until Docker removes it.
-  private static func pendingRelease(of holder: String, at now: MeshInstant) -> PendingRelease {
-    let isLinked: Bool = Owner(holder).linkedContainer != nil
+  private static func pendingRelease(of holder: Owner, at now: MeshInstant) -> PendingRelease {
+    let isLinked: Bool = holder.linkedContainer != nil
     return PendingRelease(
       holder: holder, end: isLinked ? MeshInstant(nanoseconds: .max) : now.advanced(by: grace))
   }
 
   /// Cancels the pending release of an address that has already been released.
-  mutating func forget(_ address: IPv4Address, of holder: String) {
+  mutating func forget(_ address: IPv4Address, of holder: Owner) {
     if isGone(holder, from: address) { pendingReleases[address] = nil }
   }
 
-  /// Returns an attachment's IPAM owner ID, which survives an interface rename.
+  /// Returns an attachment's owner, which survives an interface rename.
   ///
   /// Docker endpoints use the MAC address, because Docker allocates before the container exists.
-  package func holder(of report: AttachmentReport) -> String {
-    if DockerEndpoint.isBehind(report) { return AddressOwnerReport.docker(report.mac) }
+  package func holder(of report: AttachmentReport) -> Owner {
+    if DockerEndpoint.isBehind(report) { return .dockerEndpoint(report.mac) }
     return present[report.hostInterface]?.holder
-      ?? AddressOwnerReport.attachment(netns: report.netns, interface: report.interface)
+      ?? Owner(AddressOwnerReport.attachment(netns: report.netns, interface: report.interface))
   }
 
   /// The active leases, sorted by host interface name.
@@ -94,7 +93,7 @@ package struct AddressLeases {
   }
 
   /// Extends a returning owner's grace periods to cover the longest possible attach.
-  mutating func expect(_ holder: String, at now: MeshInstant) {
+  mutating func expect(_ holder: Owner, at now: MeshInstant) {
     let wait = Duration.seconds(AttachRequest.waitSecondsMax) + Self.grace
     for (address, pendingRelease) in pendingReleases where pendingRelease.holder == holder {
       pendingReleases[address]?.end = max(pendingRelease.end, now.advanced(by: wait))
@@ -103,12 +102,12 @@ package struct AddressLeases {
 
   /// Releases the address of a new Docker container unless the container starts soon. Until then,
   /// no other container gets the address even if the subnet is full.
-  mutating func awaitStart(at address: IPv4Address, of holder: String, at now: MeshInstant) {
+  mutating func awaitStart(at address: IPv4Address, of holder: Owner, at now: MeshInstant) {
     pendingReleases[address] = PendingRelease(holder: holder, end: now.advanced(by: .seconds(5)))
   }
 
   /// Ends the grace period of an address that `holder` claims. Returns the previous owner, if any.
-  mutating func dismiss(_ address: IPv4Address, for holder: String) -> String? {
+  mutating func dismiss(_ address: IPv4Address, for holder: Owner) -> Owner? {
     guard let pendingRelease = pendingReleases[address], pendingRelease.holder != holder else {
       return nil
     }
@@ -117,28 +116,28 @@ package struct AddressLeases {
   }
 
   /// Whether the holder's address is only awaiting release.
-  func isGone(_ holder: String, from address: IPv4Address) -> Bool {
+  func isGone(_ holder: Owner, from address: IPv4Address) -> Bool {
     pendingReleases[address]?.holder == holder
   }
 
   /// Ends all grace periods and returns the addresses to release.
-  mutating func dismissAll() -> [(address: IPv4Address, holder: String)] {
+  mutating func dismissAll() -> [(address: IPv4Address, holder: Owner)] {
     defer { pendingReleases = [:] }
     return pendingReleases.map { ($0.key, $0.value.holder) }
   }
 
-  /// Withholds an address found in use without an allocation. Returns its placeholder owner ID.
+  /// Withholds an address found in use without an allocation. Returns its placeholder owner.
   mutating func setAside(
     _ address: IPv4Address, usedBy station: MACAddress, at now: MeshInstant
-  ) -> String {
-    let holder: String = Owner.station(station).description
+  ) -> Owner {
+    let holder: Owner = .station(station)
     pendingReleases[address] = PendingRelease(
       holder: holder, end: now.advanced(by: Self.quarantineTime))
     return holder
   }
 
   /// Removes and returns the addresses whose grace period has ended.
-  mutating func due(at now: MeshInstant) -> [(address: IPv4Address, holder: String)] {
+  mutating func due(at now: MeshInstant) -> [(address: IPv4Address, holder: Owner)] {
     guard !pendingReleases.isEmpty else { return [] }
     let due = pendingReleases.filter { $0.value.end <= now }
     for address in due.keys { pendingReleases[address] = nil }

@@ -14,7 +14,7 @@ extension AllocationReport {
       activeCount: report.activeCount,
       waiting: report.waiting.map { waiting in
         PendingRequest(
-          holder: waiting.holder, wanted: waiting.wanted, isClaim: waiting.isClaim,
+          holder: "\(waiting.holder)", wanted: waiting.wanted, isClaim: waiting.isClaim,
           seconds: UInt64(clamping: waiting.time.components.seconds), reason: waiting.explanation)
       })
     if !report.loans.isEmpty {

@@ -63,7 +63,10 @@ package final class IPAMController: Component {
   // MARK: Events
 
   package var deadline: MeshInstant? {
-    book.allocator.deadline.map { MeshInstant(nanoseconds: UInt64(clamping: $0.nanoseconds)) }
+    let own = book.allocator.deadline.map {
+      MeshInstant(nanoseconds: UInt64(clamping: $0.nanoseconds))
+    }
+    return [own, orders.deadline].compactMap(\.self).min()
   }
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
@@ -82,6 +85,7 @@ package final class IPAMController: Component {
       book.allocator.withEach {
         if let due = $0.deadline, due <= now.time { $0.tick(at: now.time) }
       }
+      for number in orders.overdue(at: now) { cancel(number, at: now, &outbox) }
     default: if isHandled == (false, false, false, false) { return }
     }
     services.claimFree(at: now)
@@ -113,7 +117,7 @@ package final class IPAMController: Component {
       case .sendGossip(let payload, let channel, let audience):
         outbox.send(.peers(.sendGossip(channel, payload, to: audience)))
       case .answer(let number, let result):
-        if let new = orders.finish(number, result, &outbox) { interfaces.recordGrant(new, at: now) }
+        if let new = orders.finish(number, result) { interfaces.recordGrant(new, at: now) }
       }
     }
     if let changes = book.history.takeChangedContainers() {
@@ -126,52 +130,53 @@ package final class IPAMController: Component {
 
   // MARK: Addresses
 
-  /// Returns a new request ID.
-  package func nextNumber() -> UInt64 { orders.nextNumber() }
-
-  /// Starts allocating or claiming an address. The result is an `Effect.grant` with ID `number`.
-  package func order(
-    _ number: UInt64, _ wanted: AddressArgument, for holder: String, at now: MeshInstant,
+  /// Starts allocating or claiming an address. `refusal` says why this host may not do that.
+  package func place(
+    _ order: AddressOrder, unless refusal: ControlPlaneError?, at now: MeshInstant,
     _ outbox: inout EventOutbox
   ) {
-    switch wanted {
-    case .address(let prefix): interfaces.claim(prefix, for: holder, number, at: now)
-    case .subnet(let subnet): interfaces.allocate(in: subnet, for: holder, number, at: now)
+    if !hasRing, let grant = orders.fallback(of: order) { return order.finish(.success(grant)) }
+    if let refusal { return order.finish(.failure(refusal)) }
+    do { try orders.check(order) } catch { return orders.fail(order, with: error) }
+    switch order.wanted {
+    case .address(let prefix): interfaces.claim(prefix, for: order, at: now)
+    case .subnet(let subnet): interfaces.allocate(in: subnet, for: order, at: now)
     case .defaultSubnet:
-      let subnet: IPv4Prefix = book.allocator.main.settings.defaultSubnet
-      interfaces.allocate(in: subnet, for: holder, number, at: now)
+      interfaces.allocate(in: book.allocator.main.settings.defaultSubnet, for: order, at: now)
+    }
+    settle(at: now, &outbox)
+    orders.shortenWait(of: order, at: now)
+  }
+
+  /// Cancels an order, or gives back the address if the order has added one to its owner.
+  package func withdraw(_ order: AddressOrder, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    if case .success(let grant) = order.result, grant.isNew {
+      let address: IPv4Address = grant.address.address
+      release(address, of: order.owner.resolved(at: address), at: now, &outbox)
+    }
+    if let number: UInt64 = orders.number(of: order) { cancel(number, at: now, &outbox) }
+  }
+
+  private func cancel(_ number: UInt64, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    if let unseen: AllocatedAddress = orders.cancel(number, at: now) {
+      interfaces.release(unseen.prefix.address, of: unseen.holder, at: now)
     }
     settle(at: now, &outbox)
   }
 
-  /// Whether a request is waiting for a reachable peer's response.
-  package func awaitsPeer(_ number: UInt64, at now: MeshInstant) -> Bool {
-    if case .peer = orders.status(of: number, at: now)?.reason { true } else { false }
-  }
-
-  /// Cancels a request and returns the reason why it was waiting, or nil if it is unknown.
-  package func cancel(
-    _ number: UInt64, at now: MeshInstant, _ outbox: inout EventOutbox
-  ) -> String? {
-    guard let (reason, unseen) = orders.cancel(number, at: now) else { return nil }
-    if let unseen { interfaces.release(unseen.prefix.address, of: unseen.holder, at: now) }
-    settle(at: now, &outbox)
-    return reason
-  }
-
   /// Releases one address, or all of the holder's if nil, and returns those released.
   ///
-  /// If there are any and `number` is given, an `Effect.grant` follows once the change is durable.
+  /// If there are any, the `receipt` gets its result once the change is durable.
+  @discardableResult
   package func release(
-    _ address: IPv4Address?, of holder: String, telling number: UInt64? = nil,
-    at now: MeshInstant, _ outbox: inout EventOutbox
+    _ address: IPv4Address?, of holder: Owner, receipt: AddressOrder? = nil, at now: MeshInstant,
+    _ outbox: inout EventOutbox
   ) -> [IPv4Prefix] {
     let released = addresses(of: holder).filter { address == nil || $0.address == address }
-    if let number, !released.isEmpty { orders.open(number, for: holder) }
     for prefix in released { interfaces.release(prefix.address, of: holder, at: now) }
-    if let number, let first = released.first {
+    if let receipt, let first = released.first {
       book.collect()
-      book.pendingWrites.add(.answer(number, .success(first)))
+      book.pendingWrites.add(.answer(orders.open(receipt, at: now), .success(first)))
     }
     settle(at: now, &outbox)
     return released
@@ -179,7 +184,7 @@ package final class IPAMController: Component {
 
   /// Withholds an allocated address that turned out to be in use.
   package func setAside(
-    _ prefix: IPv4Prefix, of holder: String, usedBy station: MACAddress, at now: MeshInstant,
+    _ prefix: IPv4Prefix, of holder: Owner, usedBy station: MACAddress, at now: MeshInstant,
     _ outbox: inout EventOutbox
   ) {
     interfaces.release(prefix.address, of: holder, at: now)
@@ -241,9 +246,7 @@ package final class IPAMController: Component {
   package func handOver(
     at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> PeerName? {
-    for one in holders where one.owner.isService {
-      _ = release(nil, of: one.holder, at: now, &outbox)
-    }
+    for one in holders where one.owner.isService { release(nil, of: one.owner, at: now, &outbox) }
     interfaces.endGracePeriods(at: now)
     if let held = book.allocator.held.first {
       throw .refused(
@@ -319,7 +322,7 @@ package final class IPAMController: Component {
     book.allocator.hasSpareAddress(in: range)
   }
 
-  package func holder(of address: IPv4Address) -> String? { book.allocator.holder(of: address) }
+  package func holder(of address: IPv4Address) -> Owner? { book.allocator.holder(of: address) }
 
   package var containerAddresses: [ContainerAddress] {
     book.history.containers
@@ -355,17 +358,14 @@ package final class IPAMController: Component {
   /// Whether a store write is in progress.
   package var isSaving: Bool { book.pendingWrites.isWriting }
 
-  /// Returns an attachment's IPAM owner ID.
-  package func holder(of report: AttachmentReport) -> String {
-    interfaces.leases.holder(of: report)
-  }
+  package func holder(of report: AttachmentReport) -> Owner { interfaces.leases.holder(of: report) }
 
-  package func addresses(of holder: String) -> [IPv4Prefix] { book.allocator.addresses(of: holder) }
+  package func addresses(of holder: Owner) -> [IPv4Prefix] { book.allocator.addresses(of: holder) }
 
   /// The local allocations, grouped and sorted by owner.
   package var holders: [AddressOwnerReport] {
     Dictionary(grouping: book.allocator.held, by: \.holder).map {
-      AddressOwnerReport(holder: $0.key, addresses: $0.value.map(\.prefix))
+      AddressOwnerReport(holder: "\($0.key)", addresses: $0.value.map(\.prefix))
     }.sorted { $0.holder < $1.holder }
   }
 
@@ -382,35 +382,6 @@ package final class IPAMController: Component {
 
   // MARK: Checks
 
-  /// Throws if an owner ID is empty or too long to store.
-  package static func check(holder: String) throws(ControlPlaneError) {
-    guard 1...StoreChange.holderLengthMax ~= holder.utf8.count else {
-      throw .request(
-        RequestValidationError(
-          "the address owner's name is \(holder.utf8.count) bytes long",
-          accepted: "1 to \(StoreChange.holderLengthMax) bytes"))
-    }
-  }
-
-  /// Whether a user-specified address may be used although its claim failed with this error.
-  package static func isUsable(despite error: ControlPlaneError) -> Bool {
-    switch error {
-    case .addressAwaited, .address(.owned(_, _)), .address(.unreachable(_, _)): true
-    default: false
-    }
-  }
-
-  /// Whether an address is usable only after a successful claim: in a subnet outside the allocation
-  /// range, and where a loan decides.
-  package func needsConsent(for address: IPv4Address) -> Bool {
-    outsideSubnets.contains { $0.contains(address) } || book.allocator.isLost(address)
-  }
-
-  /// Whether the holder has the given address or, if nil, any address.
-  package func isHeld(_ address: IPv4Address?, by holder: String) -> Bool {
-    addresses(of: holder).contains { address == nil || $0.address == address }
-  }
-
   /// Throws if this host's loans would pass to a host that ignores them.
   package func checkHeir() throws(ControlPlaneError) {
     guard let heir: String = book.allocator.all.compactMap(\.outdatedHeir).first else { return }
@@ -423,11 +394,10 @@ package final class IPAMController: Component {
   /// Throws if any address is held by an owner other than the host or a service.
   package func checkOnlyHostHolds() throws(ControlPlaneError) {
     let held = book.allocator.held.first {
-      $0.holder != AddressOwnerReport.host
+      $0.holder != .host && !$0.holder.isService
         && !interfaces.leases.isGone($0.holder, from: $0.prefix.address)
-        && !Owner($0.holder).isService
     }
-    if let other: String = held?.holder {
+    if let other: Owner = held?.holder {
       throw .refused(
         .inUse,
         "\(other) still holds addresses on this host; detach it, or release them with DELETE "

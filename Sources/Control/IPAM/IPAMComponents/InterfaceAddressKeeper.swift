@@ -23,7 +23,7 @@ struct InterfaceAddressKeeper {
   /// The subnets in which the host keeps its addresses allocated although weft0 lacks them.
   private var colliding: [IPv4Prefix] = []
   /// The holders of the addresses in the last `Event.addressesLost`.
-  private var lost: [IPv4Address: String] = [:]
+  private var lost: [IPv4Address: Owner] = [:]
   private var nextGuestClaim: MeshInstant
 
   init(_ book: AddressBook, _ orders: AddressOrders, at now: MeshInstant) {
@@ -42,7 +42,7 @@ struct InterfaceAddressKeeper {
         isGuest: report.dpdk?.isVhost == true)
       track(lease, behind: report.hostInterface, at: now)
     case .detached(let report, let isWanted):
-      let holder: String = leases.holder(of: report)
+      let holder: Owner = leases.holder(of: report)
       // Docker releases its own addresses shortly afterwards.
       let gone: [IPv4Address] = leases.recordEnd(
         behind: report.hostInterface, isWanted: isWanted && !report.isDockerEndpoint, at: now)
@@ -51,8 +51,7 @@ struct InterfaceAddressKeeper {
       let withdrawn: [IPv4Prefix] = hostAddresses.filter { held in
         lost[held.address] != nil || colliding.contains { $0.contains(held.address) }
       }
-      let lease = AddressLeases.Lease(
-        holder: AddressOwnerReport.host, addresses: prefixes + withdrawn)
+      let lease = AddressLeases.Lease(holder: .host, addresses: prefixes + withdrawn)
       track(lease, behind: "weft0", at: now)
     case .second:
       for (address, holder) in leases.due(at: now) { release(address, of: holder, at: now) }
@@ -63,7 +62,7 @@ struct InterfaceAddressKeeper {
     return true
   }
 
-  private var hostAddresses: [IPv4Prefix] { book.allocator.addresses(of: AddressOwnerReport.host) }
+  private var hostAddresses: [IPv4Prefix] { book.allocator.addresses(of: .host) }
 
   /// Releases the addresses that an interface no longer has, and claims its static ones.
   private mutating func track(
@@ -109,22 +108,21 @@ struct InterfaceAddressKeeper {
   // MARK: Requests
 
   /// Starts a client's request for a specific address.
-  mutating func claim(_ prefix: IPv4Prefix, for holder: String, _ id: UInt64, at now: MeshInstant) {
-    open(id, for: holder, at: now)
-    endGracePeriod(of: prefix.address, for: holder, at: now)
-    orders.claim(prefix, for: holder, number: id, at: now)
+  mutating func claim(_ prefix: IPv4Prefix, for order: AddressOrder, at now: MeshInstant) {
+    let id: UInt64 = open(order, at: now)
+    endGracePeriod(of: prefix.address, for: order.owner, at: now)
+    orders.claim(prefix, for: order.owner, number: id, at: now)
   }
 
   /// Starts a client's request for any address of a subnet.
-  mutating func allocate(
-    in subnet: IPv4Prefix, for holder: String, _ id: UInt64, at now: MeshInstant
-  ) {
+  mutating func allocate(in subnet: IPv4Prefix, for order: AddressOrder, at now: MeshInstant) {
+    let holder: Owner = order.owner
     // A container that starts again must not get back an address that it has lost.
     for address in book.allocator.addresses(of: holder).map(\.address)
     where book.isLost(address) && leases.isGone(holder, from: address) {
       release(address, of: holder, at: now)
     }
-    open(id, for: holder, at: now)
+    let id: UInt64 = open(order, at: now)
     let last: IPv4Address? = book.history.lastAddress(of: holder, in: subnet)
     if let last { endGracePeriod(of: last, for: holder, at: now) }
     book.allocator.allocate(subnet, for: holder, preferring: last, request: id, at: now.time)
@@ -136,14 +134,14 @@ struct InterfaceAddressKeeper {
     }
   }
 
-  private mutating func open(_ id: UInt64, for holder: String, at now: MeshInstant) {
+  private mutating func open(_ order: AddressOrder, at now: MeshInstant) -> UInt64 {
     beginClaiming(at: now)
-    leases.expect(holder, at: now)
-    orders.open(id, for: holder)
+    leases.expect(order.owner, at: now)
+    return orders.open(order, at: now)
   }
 
   private mutating func endGracePeriod(
-    of address: IPv4Address, for holder: String, at now: MeshInstant
+    of address: IPv4Address, for holder: Owner, at now: MeshInstant
   ) {
     if let gone = leases.dismiss(address, for: holder) { release(address, of: gone, at: now) }
   }
@@ -153,11 +151,11 @@ struct InterfaceAddressKeeper {
   }
 
   mutating func recordGrant(_ granted: AllocatedAddress, at now: MeshInstant) {
-    guard Owner(granted.holder).isReservation else { return }
+    guard granted.holder.isReservation else { return }
     leases.awaitStart(at: granted.prefix.address, of: granted.holder, at: now)
   }
 
-  mutating func release(_ address: IPv4Address, of holder: String, at now: MeshInstant) {
+  mutating func release(_ address: IPv4Address, of holder: Owner, at now: MeshInstant) {
     leases.forget(address, of: holder)
     orders.release(address, of: holder, at: now)
   }
@@ -172,9 +170,9 @@ struct InterfaceAddressKeeper {
 
   /// Has the interfaces closed whose addresses another host may use, and the others reopened.
   mutating func announceLost(isResuming: Bool, _ outbox: inout EventOutbox) {
-    var found: [IPv4Address: String] = [:]
+    var found: [IPv4Address: Owner] = [:]
     if book.usage.isActive {
-      let host = AddressLeases.Lease(holder: AddressOwnerReport.host, addresses: hostAddresses)
+      let host = AddressLeases.Lease(holder: .host, addresses: hostAddresses)
       let containers = leases.present.values.filter { $0.holder != host.holder }
       let duplicates: Set<IPv4Address> = book.usage.admit(
         containers.flatMap(\.addresses).map(\.address), book.allocator, isResuming: isResuming)
@@ -191,7 +189,7 @@ struct InterfaceAddressKeeper {
 
   var problems: [Problem] {
     let users: [String] = lost.sorted { $0.key < $1.key }
-      .map { "\($0) (\(ContainerNamespace.label($1)))" }
+      .map { "\($0) (\(ContainerNamespace.label("\($1)")))" }
     let text: String? = users.abridged.map {
       "traffic of \($0) is dropped, because another host may use the address since one of the "
         + "hosts was away; restart the container to give it a new address"

@@ -21,7 +21,7 @@ struct ServiceAddressKeeper {
   /// Nil stands for a service that was removed.
   mutating func update(_ changes: [String: IPv4Prefix?], at now: MeshInstant) {
     for (name, prefix) in changes {
-      let holder: String = AddressOwnerReport.service(name)
+      let holder: Owner = .service(name)
       if let old = addresses[name], old != prefix, book.allocator.holder(of: old.address) == holder
       {
         orders.release(old.address, of: holder, at: now)
@@ -33,17 +33,17 @@ struct ServiceAddressKeeper {
   func claimFree(at now: MeshInstant) {
     for (name, prefix) in addresses
     where book.allocator.isFree(prefix.address) && !orders.isClaiming(prefix.address) {
-      orders.claim(prefix, for: AddressOwnerReport.service(name), at: now)
+      orders.claim(prefix, for: .service(name), at: now)
     }
   }
 
   /// A retired host may bring back a service whose address has been given out meanwhile.
   var problems: [Problem] {
     addresses.compactMap { name, prefix in
-      guard let holder = book.allocator.holder(of: prefix.address), !Owner(holder).isService,
+      guard let holder = book.allocator.holder(of: prefix.address), !holder.isService,
         book.allocator.wasLent(prefix.address)
       else { return nil }
-      return "the service \(name) and \(ContainerNamespace.label(holder)) both have "
+      return "the service \(name) and \(ContainerNamespace.label("\(holder)")) both have "
         + "\(prefix.address); remove the service, and create it again"
     }.sorted().coded(.addressDuplicated)
   }

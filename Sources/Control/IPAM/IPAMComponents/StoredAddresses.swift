@@ -12,7 +12,7 @@ package import Store
 extension StoreChange {
   package init(_ change: AllocatorStateChange) {
     switch change {
-    case .held(let prefix, let holder): self = .held(prefix, holder: holder)
+    case .held(let prefix, let holder): self = .held(prefix, holder: "\(holder)")
     case .released(let address): self = .released(address)
     case .ring(let change):
       // Encoding should not fail. If it does, the next start rejects the empty row instead of
@@ -64,7 +64,8 @@ extension SavedAllocatorState {
       }
     }
     for held in stored.held {
-      self.held[held.address.address] = IPAM.AllocatedAddress(held.address, holder: held.holder)
+      let owner = Owner(held.holder)
+      self.held[held.address.address] = IPAM.AllocatedAddress(held.address, holder: owner)
     }
   }
 }

@@ -12,8 +12,8 @@ package struct AddressHistory: Sendable {
   /// The field names are stored.
   package struct Entry: Codable, Equatable, Sendable {
     package fileprivate(set) var prefix: IPv4Prefix
-    /// The last IPAM owner ID.
-    package fileprivate(set) var holder: String
+    /// `owner` as it is stored.
+    fileprivate var holder: String
     /// The container's name at the allocation or, if later, before its last renaming.
     package fileprivate(set) var name: String?
     /// The name at the container's removal, if that differs from `name`.
@@ -43,14 +43,17 @@ package struct AddressHistory: Sendable {
 
     package var image: String? { container == nil ? finalImage : container?.image }
 
-    package var isOfDockerNetwork: Bool { OwnerKind(holder) == .dockerNetwork }
+    /// The last owner of the address.
+    package var owner: Owner { Owner(holder) }
+
+    package var isOfDockerNetwork: Bool { OwnerKind(owner) == .dockerNetwork }
 
     fileprivate var keys: [Key] {
       let optional: [Key?] = [
         container.map { .container($0.id) }, currentName.map(Key.name), mark.map(Key.mark),
         formerMark.map(Key.formerMark),
       ]
-      return optional.compactMap(\.self) + [.holder(holder)]
+      return optional.compactMap(\.self) + [.holder(owner)]
     }
 
     /// The address of a container that cannot get it back is the first reserved one to yield.
@@ -62,10 +65,10 @@ package struct AddressHistory: Sendable {
 
     /// A container that was renamed does not leave its address to one with its former name.
     fileprivate func belongs(to starting: ContainerStartRequest) -> Bool {
-      guard OwnerKind(holder) == OwnerKind(starting.owner) else { return false }
+      guard OwnerKind(owner) == OwnerKind(Owner(starting.owner)) else { return false }
       if let container, starting.container?.hasPrefix(container.id) == true { return true }
       // A fixed MAC address shows a replacement.
-      if holder == starting.owner, Owner(holder).isDockerEndpoint,
+      if holder == starting.owner, owner.isDockerEndpoint,
         container == nil || name == starting.name
       {
         return true
@@ -81,15 +84,14 @@ package struct AddressHistory: Sendable {
     case name(String)
     case mark(IPv4Address)
     case formerMark(IPv4Address)
-    case holder(String)
+    case holder(Owner)
   }
 
   /// A name identifies an interface only among the owners of one kind.
   private enum OwnerKind {
     case dockerNetwork, dockerProxy, plugin
 
-    init(_ holder: String) {
-      let owner = Owner(holder)
+    init(_ owner: Owner) {
       self =
         !owner.isNamespace ? .dockerNetwork : owner.linkedContainer == nil ? .plugin : .dockerProxy
     }
@@ -101,10 +103,10 @@ package struct AddressHistory: Sendable {
   package private(set) var entries: [IPv4Address: Entry] = [:]
   private var index: [Key: Set<IPv4Address>] = [:]
   private var lastSequence: UInt64 = 0
-  /// The containers that are about to ask for addresses, by IPAM owner ID.
-  private var starting: [String: ContainerStartRequest] = [:]
+  /// The containers that are about to ask for addresses.
+  private var starting: [Owner: ContainerStartRequest] = [:]
   /// The keys of `starting` that the next `trim` removes.
-  private var expiring: Set<String> = []
+  private var expiring: Set<Owner> = []
   /// The addresses whose `formerMark` the next `trim` removes.
   private var expiringMarks: [IPv4Address] = []
   private var changed: Set<IPv4Address> = []
@@ -163,17 +165,17 @@ package struct AddressHistory: Sendable {
 
   package mutating func expect(_ request: ContainerStartRequest) {
     guard starting.count < Self.countMax else { return }
-    starting[request.owner] = request
-    expiring.remove(request.owner)
+    starting[Owner(request.owner)] = request
+    expiring.remove(Owner(request.owner))
   }
 
   /// False for `weft attach --netns` and Weave Net's API, whose addresses are reused at once.
-  package func isTracked(_ holder: String) -> Bool {
-    starting[holder] != nil || Owner(holder).hasStableAddress
+  package func isTracked(_ holder: Owner) -> Bool {
+    starting[holder] != nil || holder.hasStableAddress
   }
 
   /// Returns the address in `range` of the same owner or container, or of the one that it replaces.
-  package func lastAddress(of holder: String, in range: IPv4Prefix) -> IPv4Address? {
+  package func lastAddress(of holder: Owner, in range: IPv4Prefix) -> IPv4Address? {
     guard isTracked(holder) else { return nil }
     let request: ContainerStartRequest? = starting[holder]
     let keys: [Key] = [
@@ -182,24 +184,22 @@ package struct AddressHistory: Sendable {
     ]
     let own: [Entry] = keys.flatMap(entries(with:)).filter { entry in
       range.contains(entry.prefix.address) && entry.prefix.length <= range.length
-        && (request.map(entry.belongs) ?? (entry.holder == holder))
+        && (request.map(entry.belongs) ?? (entry.owner == holder))
     }
     return Self.latest(of: own)?.prefix.address
   }
 
-  /// `wasRequested` means that the holder has asked for this very address.
-  package mutating func recordAllocation(
-    _ prefix: IPv4Prefix, to holder: String, wasRequested: Bool
-  ) {
-    let owner = Owner(holder)
-    var entry = Entry(prefix: prefix, holder: holder, name: starting[holder]?.name)
+  /// `wasRequested` means that the owner has asked for this very address.
+  package mutating func recordAllocation(_ prefix: IPv4Prefix, to owner: Owner, wasRequested: Bool)
+  {
+    var entry = Entry(prefix: prefix, holder: "\(owner)", name: starting[owner]?.name)
     if let old = entries[prefix.address] {
       // Docker says only later which container has asked.
       let isDockers: Bool = owner.isDockerEndpoint || owner == .stoppedContainers
-      if starting[holder].map(old.belongs) ?? (old.holder == holder || wasRequested && isDockers) {
+      if starting[owner].map(old.belongs) ?? (old.owner == owner || wasRequested && isDockers) {
         entry = old
-        (entry.prefix, entry.holder) = (prefix, holder)
-        if let name = starting[holder]?.name {
+        (entry.prefix, entry.holder) = (prefix, "\(owner)")
+        if let name = starting[owner]?.name {
           (entry.name, entry.finalName) = (name, nil)
           if owner.isDockerEndpoint { entry.container?.name = name }
         }
@@ -208,7 +208,7 @@ package struct AddressHistory: Sendable {
       }
     }
     if owner.isReservation { entry.isMarked = true }
-    if entries[prefix.address] != nil || isTracked(holder) { putLast(entry) }
+    if entries[prefix.address] != nil || isTracked(owner) { putLast(entry) }
   }
 
   package mutating func recordRelease(of address: IPv4Address) {

@@ -130,7 +130,7 @@ extension ControlPlane {
       !enrolment.host.isEphemeral,
       !enrolment.isMember || enrolment.roster.rootHolder == enrolment.host
     else { return }
-    let holder: String = "weft:join"
+    let holder: Owner = .other("weft:join")
     guard (try? await allocate(nil, for: holder)) != nil else { return }
     _ = try? await release(nil, of: holder)
     guard let allocation = allocationReport() else { return }

@@ -4,6 +4,7 @@ internal import Inet
 internal import Replication
 package import APICore
 package import Components
+internal import DeclarationComponents
 internal import IPAMComponents
 internal import MeshComponents
 internal import Store

@@ -4,6 +4,7 @@ internal import ServiceComponents
 package import Claims
 internal import Components
 internal import Config
+internal import DeclarationComponents
 package import HostAPI
 internal import HostComponents
 internal import HostNetwork
@@ -39,6 +40,8 @@ package struct LocalNetwork: Sendable {
   /// The names of the runtimes' networks, by bridge interface.
   fileprivate let networkNames: [String: String]
   fileprivate let conflicts: [ClaimConflict]
+  /// Why what this host's files declare under a name is not in effect.
+  package let unappliedDeclarations: [String: [String]]
 
   /// Returns the conflicts that a service has lost.
   package func conflicts(ofService name: String) -> [ClaimConflict] {
@@ -285,6 +288,7 @@ extension ControlPlane {
       }, rules: dispatcher.firewall?.currentRules ?? FirewallRules(),
       multihomed: dispatcher.secondaryInterfaces.multihomedContainers,
       networkNames: dispatcher.secondaryInterfaces.networkNames,
-      conflicts: dispatcher.cluster.claimPlan.conflicts.filter { !$0.isWithinGroup })
+      conflicts: dispatcher.cluster.claimPlan.conflicts.filter { !$0.isWithinGroup },
+      unappliedDeclarations: dispatcher.declarations.unappliedByName)
   }
 }

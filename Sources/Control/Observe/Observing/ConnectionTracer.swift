@@ -53,6 +53,10 @@ struct ConnectionTracer {
   mutating func trace(
     from: String, to: String, port: UInt16, forwarder: ConnectionPath.End? = nil
   ) async throws(ControlPlaneError) {
+    let label = String(to.lowercased().prefix { $0 != "." })
+    for sentence in local.unappliedDeclarations[label] ?? [] {
+      diagnosis.add(.note, "files", sentence)
+    }
     var service: BalancedServiceReport?
     let isExtraHost: Bool = labels.addresses(called: from).contains {
       labels.isExtraHost(to, of: $0)

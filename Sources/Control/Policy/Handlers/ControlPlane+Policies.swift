@@ -2,6 +2,7 @@
 
 internal import APICore
 package import Components
+internal import DeclarationComponents
 internal import DNSComponents
 internal import Forwarding
 internal import HostAPI
@@ -31,7 +32,9 @@ extension ControlPlane {
     _ policies: [NetworkPolicy], reportOnly: Bool = false
   ) async throws(ControlPlaneError) -> [PolicyReport] {
     try await activateReplication()
-    for policy in policies { try dispatcher.checkUndeclared("policy", policy.fullName) }
+    for policy in policies {
+      try dispatcher.declarations.checkUndeclared("policy", policy.fullName)
+    }
     do { try dispatcher.cluster.policies.checkRoom(for: policies) } catch { throw .request(error) }
     let bodies = Dictionary(policies.map { ($0.fullName, ReplicatedRecord.body($0)) }) { $1 }
     let names: Set<String> = Set(bodies.keys)
@@ -55,7 +58,7 @@ extension ControlPlane {
   ) async throws(ControlPlaneError) -> PolicyReport {
     let sources: [PolicyReport.Source] = reportOnly ? [.reportOnly] : [.weft, .reportOnly]
     let all = sources.flatMap { dispatcher.cluster.policies.reports(of: $0, called: [name]) }
-    if all.isEmpty { try dispatcher.checkUndeclared("policy", name) }
+    if all.isEmpty { try dispatcher.declarations.checkUndeclared("policy", name) }
     guard let found = all.first else { throw .noPolicy(name) }
     try await changeAndSave { dispatcher, _ throws(ControlPlaneError) in
       try dispatcher.write(found.source == .weft ? .policy : .reportOnly, [name: ""])
@@ -115,7 +118,7 @@ extension ControlPlane {
 extension Dispatcher {
   var clusterProblems: [Problem] {
     cluster.problems(at: dependencies.clock(), hasFirewall: firewall != nil) + privatePortProblems
-      + outdatedHostProblems + declarationProblems
+      + outdatedHostProblems + intents.problems
       + cluster.imports.problems(title: hostName(of:))
   }
 

@@ -13,7 +13,7 @@ package indirect enum ReplicatorRequest {
   case health(ReplicaHealth)
   /// Replaces what the runtime knows of the container at these ports.
   case declared([PortIndex], ContainerDeclaration?)
-  /// The virtual IP allocated to the service with this ID by `Effect.allocateService`.
+  /// The virtual IP allocated to the service with this ID after `Message.addressWanted`.
   case serviceAllocated(String, Result<IPv4Prefix, ControlPlaneError>)
   /// New bodies for this host's `ImportRecord`s, by record name.
   case importsChanged([String: String])

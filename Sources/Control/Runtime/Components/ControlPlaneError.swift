@@ -48,7 +48,7 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   case noMembership
   /// A wait timed out or was cancelled. The earlier steps of the request stay in effect.
   case gaveUp(waitingFor: String)
-  /// A declaration waits for what the string names.
+  /// An intent waits for what the string names.
   case pending(String)
   case stopping
 

@@ -65,6 +65,18 @@ package indirect enum Message {
   case soleEgress(PortIndex, Bool)
   /// For `LoadBalancerController`: the addresses of this Kubernetes node's interfaces.
   case localAddresses(Set<UnderlayAddress>)
+  /// For `IntentReconciler`: asks for an address in a subnet that no other station uses.
+  case addressWanted(by: AddressUser, in: IPv4Prefix)
+}
+
+/// What a component needs an address for.
+package enum AddressUser: Sendable {
+  /// The result goes to `HostAddressController.finishAllocation`.
+  case host
+  /// The result arrives as `ReplicatorRequest.serviceAllocated`.
+  case labelService(String)
+  /// The result goes to `ImportController.finishAllocation`.
+  case `import`(String)
 }
 
 /// Potentially blocking work, which `ControlPlane` runs off its queue.
@@ -83,21 +95,13 @@ package indirect enum Effect {
   case writeKeyFiles(KeyFileWrite)
   /// Follows the earlier writes. The outcome goes to `MembershipController.finish`.
   case readKeyFiles(KeyFileRead)
-  /// Completes the address allocation request with this ID.
-  case grant(UInt64, Result<AddressGrant, ControlPlaneError>)
   /// Installs firewall rules. The result arrives as `Event.enforced`.
   case enforce(FirewallRules)
   /// Probes the replica with this key. The result goes to `HealthChecker.checkFinished`.
   case check(String, HealthProbe)
   /// Serves health check responses. Bind failures go to `NodeHealthController.setTakenPorts`.
   case answerChecks([UInt16: HealthResponse])
-  /// Allocates an address in a subnet for `HostAddressController.add`.
-  case allocateHostAddress(in: IPv4Prefix)
-  /// Allocates the address of a service that labels declare.
-  case allocateService(String, in: IPv4Prefix)
-  /// Allocates the address of an import. The result goes to `ImportController.finishAllocation`.
-  case allocateImport(String, in: IPv4Prefix)
-  /// Resolves the target of a declared import. The result goes to `Dispatcher.finishLookup`.
+  /// Resolves the target of an import. The result goes to `IntentReconciler.finishLookup`.
   case lookUpTarget(String)
   /// Sends ARP packets through weft0. Those about the addresses go to `ImportController.receive`.
   case exchangeARP([ARPMessage], listeningFor: Set<IPv4Address>)

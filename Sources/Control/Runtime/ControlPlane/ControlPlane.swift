@@ -54,8 +54,6 @@ package actor ControlPlane {
   /// Whether the host has left its cluster with `weft reset`.
   package internal(set) var isReset: Bool = false
   let waiters = WaitQueue()
-  /// The allocator's requests that a handler waits for, by ID, with their results once known.
-  var grants: [UInt64: Result<AddressGrant, ControlPlaneError>?] = [:]
   var ports = ConfiguredPortReconciler()
   /// The deadline for podman to finish creating each network, after which it counts as removed.
   var unstoredPodmanNetworks: [String: MeshInstant] = [:]
@@ -153,7 +151,7 @@ package actor ControlPlane {
   /// An address in a named network is taken to be Weft's own, and any other that of `weft expose`.
   private func assumeGateways() {
     let named: [IPv4Prefix] = dispatcher.networks?.claimedSubnets ?? []
-    let stored: [IPv4Prefix] = dispatcher.addresses?.addresses(of: AddressOwnerReport.host) ?? []
+    let stored: [IPv4Prefix] = dispatcher.addresses?.addresses(of: .host) ?? []
     let exposed: [IPv4Prefix] = stored.filter { one in
       !named.contains { $0.length == one.length && $0.contains(one.address) }
     }
@@ -163,7 +161,7 @@ package actor ControlPlane {
   /// Keeps the addresses of an exposed host whose store has lost them, so that they are not
   /// allocated again.
   private func recoverHostAddresses() {
-    guard dispatcher.addresses?.addresses(of: AddressOwnerReport.host).isEmpty == true,
+    guard dispatcher.addresses?.addresses(of: .host).isEmpty == true,
       dispatcher.hostPort.wasReused, packetFilter?.hasTable == true
     else { return }
     dispatcher.run { dispatcher.hostAddresses.restore(dispatcher.hostPort.prefixes, &$0) }
@@ -471,13 +469,8 @@ package actor ControlPlane {
       listening.health?.serve(answers) { [weak self] taken in
         self?.enqueue { $0.dispatcher.cluster.health.setTakenPorts(taken) }
       }
-    case .allocateHostAddress(let subnet): Task { await allocateHostAddress(in: subnet) }
-    case .allocateService(let id, let subnet): Task { await allocate(service: id, in: subnet) }
-    case .allocateImport(let owner, let subnet): Task { await allocate(import: owner, in: subnet) }
     case .lookUpTarget(let host): Task { await lookUpTarget(host) }
     case .exchangeARP(let messages, let addresses): exchangeARP(messages, listeningFor: addresses)
-    case .grant(let number, let result):
-      if grants[number] != nil { grants[number] = result }
     }
   }
 

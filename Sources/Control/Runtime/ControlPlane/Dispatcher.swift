@@ -6,6 +6,7 @@ internal import Components
 internal import Config
 internal import ContainerComponents
 internal import DNSComponents
+internal import DeclarationComponents
 internal import Forwarding
 internal import ForwardingComponents
 internal import HostComponents
@@ -37,6 +38,7 @@ final class Dispatcher {
   private(set) var roundCount: Int = 0
   private(set) var presence: PresenceTable
   private let savedPeers: SavedPeers
+  private let savedDeclarations: [AppliedDeclaration]
   private var effects: [Effect] = []
   /// Whether a new daemon has taken over and only the mesh sessions are kept alive.
   private var isRetired: Bool = false
@@ -75,7 +77,7 @@ final class Dispatcher {
   let reconciler: ContainerReconciler
   let containerHost: ReconcilerHost
   let tables: ForwardingController
-  let declarations: DeclarationProgress
+  private(set) lazy var intents = IntentReconciler(self, saved: savedDeclarations)
   /// Tells which ports the processes of the host use; nil if Weft does not manage the firewall.
   let packetFilter: (any PacketFilter)?
 
@@ -91,7 +93,7 @@ final class Dispatcher {
     self.dependencies = dependencies
     savedPeers = saved.peers
     presence = PresenceTable(isOnLimitedHost: options.isLimited)
-    declarations = DeclarationProgress(saved: Array(saved.declarations.values))
+    savedDeclarations = Array(saved.declarations.values)
     underlay = UnderlayController(options, dependencies)
     hostPort = HostPortController(options, random: random, dependencies)
     containers = AttachmentController(options, random: random, dependencies)
@@ -130,7 +132,7 @@ final class Dispatcher {
     }
     cluster = ClusterComponents(options, saved: saved, dependencies)
     clients = ClientMonitor(inherited: cluster.replicator.announcedOutages, dependencies)
-    let stored: [IPv4Prefix] = addresses?.addresses(of: AddressOwnerReport.host) ?? []
+    let stored: [IPv4Prefix] = addresses?.addresses(of: .host) ?? []
     var leases: HostAddressLeases = saved.hostAddressLeases
     leases.merge(
       announced: cluster.replicator.exposedOnDemand,
@@ -156,7 +158,7 @@ final class Dispatcher {
       endpoints, peers, members, memberList, queries, views, addresses, networks, names,
     ]
     for component in cluster.deliveryOrder { order.append(component) }
-    return order + [firewall, secondaryInterfaces, reconciler, tables]
+    return order + [firewall, secondaryInterfaces, intents, reconciler, tables]
   }
 
   private func listComponents() {
@@ -172,10 +174,6 @@ final class Dispatcher {
     case .presence(let input):
       guard let change: PresenceChange = presence.apply(input, at: now.time) else { break }
       deliver(.event(.presence(change)), at: now, &outbox)
-    case .effect(.grant(let number, let result)) where declarations.grants[number] != nil:
-      declarations.grants[number] = result
-      declarations.schedule(from: now)
-    case .effect(.grant(let number, let result)) where reconciler.takeGrant(number, result): break
     case .effect(let effect): effects.append(effect)
     case .peers(let request): peers?.handle(request, at: now, &outbox)
     case .tables(let request): tables.handle(request, at: now, &outbox)
@@ -183,8 +181,7 @@ final class Dispatcher {
     case .underlay(let request): underlay.handle(request, &outbox)
     case .hostPort(let request): hostPort.handle(request, &outbox)
     case .hostAddresses(let request): hostAddresses.handle(request, &outbox)
-    case .hostAddressFreed(let address):
-      _ = addresses?.release(address, of: AddressOwnerReport.host, at: now, &outbox)
+    case .hostAddressFreed(let address): addresses?.release(address, of: .host, at: now, &outbox)
     case .containers(let request): containers.handle(request, at: now, &outbox)
     case .views(let part, let all): views.replace(part, by: all, &outbox)
     case .viewPeers(let uids): views.setPeers(uids, &outbox)
@@ -218,6 +215,8 @@ final class Dispatcher {
     case .soleEgress(let port, let isSoleEgress):
       cluster.sources.setSoleEgress(isSoleEgress, at: port, &outbox)
     case .localAddresses(let addresses): cluster.balancer.setLocalAddresses(addresses, &outbox)
+    case .addressWanted(let user, let subnet):
+      intents.requestAddress(for: user, in: subnet, at: now)
     case .firewall(let request): firewall?.handle(request, &outbox)
     }
   }
@@ -225,14 +224,12 @@ final class Dispatcher {
   private var channels: Set<GossipChannel> { Set(components.flatMap { type(of: $0).channels }) }
 
   /// The earliest time at which a component needs `Event.due`.
-  var deadline: MeshInstant? {
-    (components.map { $0.deadline } + [declarations.deadline]).compactMap(\.self).min()
-  }
+  var deadline: MeshInstant? { components.compactMap { $0.deadline }.min() }
 
   /// Delivers a message, and all messages that result from it.
   func send(_ message: Message) {
     run { $0.send(message) }
-    if case .event(let event) = message { advanceDeclarations(after: event) }
+    if case .event(let event) = message, !isRetired { intents.advance(after: event) }
   }
 
   /// Calls into components and then delivers their messages, even if `body` throws.
@@ -343,7 +340,7 @@ final class Dispatcher {
     joinMesh(after: targets)
     // Release the neighbour entries that the old daemon requested.
     send(.event(.minute))
-    adoptDeclarations()
+    intents.adoptDeclarations()
   }
 
   /// Switches the ports to this daemon's programs. Punted frames wait until the old workers have
@@ -413,7 +410,7 @@ final class Dispatcher {
     outbox.emit(.faults(wanted.config.faults))
     outbox.emit(.configured(wanted))
     deliverAll(&outbox)
-    adoptDeclarations()
+    intents.adoptDeclarations()
   }
 
   /// Releases exclusive resources to the new daemon.
@@ -421,7 +418,6 @@ final class Dispatcher {
   /// Workers, mesh sessions and the DNS server continue with their current state.
   func retire(keepsMemif: Bool) {
     isRetired = true
-    declarations.isEnded = true
     listComponents()
     run { peers?.retire(&$0) }
     dependencies.engine.kernelTable?.retire()

@@ -2,6 +2,7 @@
 
 internal import Components
 internal import ContainerComponents
+internal import DeclarationComponents
 internal import ServiceComponents
 internal import DNSComponents
 package import HostAPI
@@ -73,13 +74,13 @@ extension WeaveDatabase {
     guard let range, !ring.isEmpty else { return [] }
     let leases = AddressLeases([], at: MeshInstant(nanoseconds: 0))
     // For a duplicate address, the later entry wins.
-    var held: [(IPv4Prefix, String)] = reserved.map {
-      ($0, Owner($1) == .weaveHost ? AddressOwnerReport.host : $1)
+    var held: [(IPv4Prefix, Owner)] = reserved.map {
+      ($0, Owner($1) == .weaveHost ? .host : Owner($1))
     }
-    held += exposed.map { ($0, AddressOwnerReport.host) }
+    held += exposed.map { ($0, .host) }
     for report in containers { held += report.addresses.map { ($0, leases.holder(of: report)) } }
     return ring.map { StoreChange(.ring($0)) }
-      + held.filter { range.contains($0.0.address) }.map { .held($0, holder: $1) }
+      + held.filter { range.contains($0.0.address) }.map { .held($0, holder: "\($1)") }
   }
 }
 
@@ -93,7 +94,7 @@ extension ControlPlane.SavedState {
     let leases = AddressLeases([], at: MeshInstant(nanoseconds: 0))
     var changes: [StoreChange] = exposed.map { .held($0, holder: AddressOwnerReport.host) }
     for pod in pods {
-      changes += pod.addresses.map { .held($0, holder: leases.holder(of: pod)) }
+      changes += pod.addresses.map { .held($0, holder: "\(leases.holder(of: pod))") }
       changes.append(
         StoreChange(.labels, "\(pod.mac)", ContainerIdentity(labels: [:], pod: pod.pod)))
     }

@@ -1,15 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Claims
 package import Components
+internal import Config
+internal import DeclarationComponents
 internal import Dispatch
 internal import HostComponents
 internal import HostNetwork
-internal import IPAMAPI
-internal import IPAMComponents
-internal import HostAPI
 internal import Inet
-internal import Logging
 internal import Mesh
 internal import Replication
 package import ServiceAPI
@@ -26,22 +23,9 @@ extension ControlPlane {
   package func set(_ request: ImportRequest) async throws(ControlPlaneError) -> ImportReport {
     _ = try dispatcher.requireFirewall()
     try dispatcher.checkNotRemoved()
-    try dispatcher.checkUndeclared(forward: request.name)
+    try dispatcher.declarations.checkUndeclared(forward: request.name)
     try await activateReplication()
-    guard dispatcher.addresses != nil else {
-      throw .noAllocation(dispatcher.options.allocationBlocker)
-    }
-    try dispatcher.checkNames([request.name])
-    let target: IPv4Address = try await address(ofMachine: request.host)
-    try dispatcher.checkExternal(target)
-    var resolved: ImportRequest = request
-    resolved.host = "\(target)"
-    try change { dispatcher, _ throws(ControlPlaneError) in
-      var record: ImportRecord = try dispatcher.cluster.imports.record(for: resolved)
-      record.isDeclared = nil
-      try dispatcher.cluster.admit([record.claim])
-      try dispatcher.write(.import, [record.recordName: ReplicatedRecord.body(record)])
-    }
+    try await perform(.declarable(.import(request)))
     // After a timeout, the report shows the import as waiting.
     try? await wait(for: "the addresses of an import", timeout: Self.importTimeout) {
       !$0.cluster.imports.isPending(request)
@@ -58,33 +42,13 @@ extension ControlPlane {
     _ name: String, on host: String?
   ) async throws(ControlPlaneError) -> ImportReport {
     let record: ImportRecord = try dispatcher.cluster.imports.record(called: name, on: host)
-    try dispatcher.checkUndeclared(forward: name, on: record.host)
+    try dispatcher.declarations.checkUndeclared(forward: name, on: record.host)
     let report: ImportReport = dispatcher.cluster.imports.report(of: record)
     try await changeAndSave { dispatcher, _ throws(ControlPlaneError) in
       try dispatcher.write(.import, [record.recordName: ""])
     }
     try await waitForFirewall()
     return report
-  }
-
-  func allocate(import owner: String, in subnet: IPv4Prefix) async {
-    let holder: String = AddressOwnerReport.service(owner)
-    do throws(ControlPlaneError) {
-      try await use([], [subnet], for: holder, timeout: .seconds(AttachRequest.defaultWaitSeconds))
-      {
-        (addresses, _) throws(ControlPlaneError) in
-        try self.change { dispatcher, outbox throws(ControlPlaneError) in
-          try dispatcher.checkUnused([addresses[0].address])
-          let isWanted: Bool = dispatcher.cluster.imports.finishAllocation(
-            for: owner, .success(addresses[0]), &outbox)
-          if !isWanted { _ = try dispatcher.release(addresses[0].address, of: holder) }
-        }
-      }
-    } catch {
-      changeUnlessStopping {
-        _ = $0.cluster.imports.finishAllocation(for: owner, .failure(error), &$1)
-      }
-    }
   }
 
   /// Sends ARP packets through weft0, whose socket is open while `addresses` is not empty.
@@ -106,12 +70,5 @@ extension ControlPlane {
     } catch {
       imports.setSocketProblem(error.description)
     }
-  }
-}
-
-extension Dispatcher {
-  func checkExternal(_ target: IPv4Address) throws(ControlPlaneError) {
-    guard allocationRanges.contains(where: { $0.contains(target) }) else { return }
-    throw .request(ImportRequest.invalid("target", "\(target) is an address of the overlay"))
   }
 }

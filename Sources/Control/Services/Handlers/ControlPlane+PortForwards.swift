@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Claims
-internal import DNSComponents
 package import Components
-internal import DNSAPI
+internal import Config
+internal import DeclarationComponents
 internal import HostAPI
 internal import HostComponents
 internal import HostNetwork
-internal import IPAMAPI
 internal import Inet
 package import ServiceAPI
 internal import ServiceComponents
@@ -21,33 +20,16 @@ extension ControlPlane {
   package func add(
     _ request: PortForwardRequest
   ) async throws(ControlPlaneError) -> PortForwardReport {
-    try dispatcher.checkUndeclared(forward: request.name)
-    let service = try await resolved(request)
-    _ = try dispatcher.requireFirewall()
-    try dispatcher.check(service)
-    if service.scope == nil {
-      try dispatcher.checkUnbound(service.ports, isUDP: service.transport == .udp)
-    }
-    if dispatcher.hostAddresses.addresses.isEmpty {
-      _ = try await takeHostAddresses([], isPinned: false)
-    }
-    try change { dispatcher, outbox throws(ControlPlaneError) in
-      try dispatcher.check(service)
-      dispatcher.cluster.portForwards.set(service, called: service.name, &outbox)
-    }
-    try change { dispatcher, _ throws(ControlPlaneError) in try dispatcher.nameImports() }
-    return try await installed(service.name)
+    try dispatcher.declarations.checkUndeclared(forward: request.name)
+    try await perform(.declarable(.forward(request)))
+    return try await installed(request.name)
   }
 
   /// Redirects a service's new connections to another target. Existing connections are unaffected.
   package func bind(
     _ name: String, to target: PortForwardDestination
   ) async throws(ControlPlaneError) -> PortForwardReport {
-    try dispatcher.checkUndeclared(forward: name)
-    var request = try service(called: name).service
-    request.target = target
-    let target = try await resolved(request).target
-    // The service may have been removed during name resolution.
+    try dispatcher.declarations.checkUndeclared(forward: name)
     var service = try service(called: name).service
     guard max(service.ports.count, target.ports.count) == 1 || service.ports == target.ports else {
       throw .request(
@@ -56,20 +38,15 @@ extension ControlPlane {
           accepted: "\(target.host):\(service.target.ports)"))
     }
     service.target = target
-    try change { $0.cluster.portForwards.set(service, called: name, &$1) }
+    try await perform(.declarable(.forward(service)), exists: true)
     return try await installed(name)
   }
 
   /// Removes an export or import and returns it.
   package func removeService(_ name: String) async throws(ControlPlaneError) -> PortForwardReport {
-    try dispatcher.checkUndeclared(forward: name)
+    try dispatcher.declarations.checkUndeclared(forward: name)
     let report = try service(called: name)
-    try change { dispatcher, outbox throws(ControlPlaneError) in
-      dispatcher.cluster.portForwards.set(nil, called: name, &outbox)
-      guard report.service.direction == .import else { return }
-      _ = try dispatcher.names?.remove(
-        DNSRecordRequest(hostname: name, container: AddressOwnerReport.host), &outbox)
-    }
+    try change { dispatcher, _ in dispatcher.intents.remove(report.service) }
     try await waitForFirewall(isUrgent: true)
     try await waitUntilSaved()
     return report
@@ -85,34 +62,6 @@ extension ControlPlane {
     try await waitUntilSaved()
     try dispatcher.firewall?.checkWorks(for: name)
     return try service(called: name)
-  }
-
-  /// Resolves an import's target once. An export keeps the name and follows DNS changes.
-  private func resolved(
-    _ request: PortForwardRequest
-  ) async throws(ControlPlaneError) -> PortForwardRequest {
-    let name = request.target.host
-    guard IPv4Address(name) == nil else { return request }
-    guard request.direction == .import else {
-      try dispatcher.checkNames([name])
-      return request
-    }
-    var service = request
-    service.target.host = "\(try await address(ofMachine: name))"
-    return service
-  }
-
-  /// Returns the address of an import's target, from the host's resolver if necessary.
-  func address(ofMachine name: String) async throws(ControlPlaneError) -> IPv4Address {
-    if let address = IPv4Address(name) { return address }
-    let addresses = await onThread { [host = dependencies.host] in host.addresses(ofName: name) }
-    guard let address = addresses.compactMap(\.ipv4).first(where: \.isUnicast) else {
-      throw .request(
-        RequestValidationError(
-          "\(name) does not resolve to the address of another machine", field: "target",
-          accepted: PortForwardDestination.accepted))
-    }
-    return address
   }
 }
 
@@ -157,17 +106,5 @@ extension Dispatcher {
     throw .refused(
       .portTaken,
       "another process is using port \(port) on this host (see `ss -lntup`); choose another port")
-  }
-
-  /// Registers each import's name in DNS with the host's overlay addresses.
-  func nameImports() throws(ControlPlaneError) {
-    for name in cluster.portForwards.importNames where names != nil {
-      _ = try addNames(DNSRecordRequest(hostname: name, container: AddressOwnerReport.host))
-    }
-  }
-
-  fileprivate func check(_ service: PortForwardRequest) throws(ControlPlaneError) {
-    try cluster.portForwards.check(service)
-    try cluster.admit(service.claims(on: options.peerName))
   }
 }

@@ -2,17 +2,14 @@
 
 internal import DNSComponents
 internal import DNS
-internal import Claims
 package import Components
+internal import DeclarationComponents
 internal import Config
 internal import HostAPI
 internal import HostComponents
 internal import HostNetwork
-internal import IPAM
-internal import IPAMAPI
 internal import IPAMComponents
 internal import Inet
-internal import Logging
 internal import Replication
 package import ServiceAPI
 internal import ServiceComponents
@@ -42,20 +39,9 @@ extension ControlPlane {
     _ service: BalancedService, isNew: Bool
   ) async throws(ControlPlaneError) -> BalancedServiceReport {
     try await activateReplication()
-    try dispatcher.checkUndeclared("service", service.name)
-    if !isNew { _ = try balancedService(service.name) }
-    try dispatcher.check(service)
-    // A range leaves out the ports that are in use.
-    for one in service.publish where one.scope == nil && !one.isRange {
-      try dispatcher.checkUnbound(one.ports, isUDP: one.isUDP)
-    }
-    if isNew, (try? balancedService(service.name)) == nil {
-      try await create(service)
-    } else {
-      try change { dispatcher, _ throws(ControlPlaneError) in
-        try dispatcher.replace(service, mayDiffer: !isNew)
-      }
-    }
+    try dispatcher.declarations.checkUndeclared("service", service.name)
+    let declared = DeclaredService(definition: service, address: .given(service.address))
+    try await perform(.declarable(.service(declared)), exists: !isNew)
     await waitForHostAddress(toPublish: try balancedService(service.name).service)
     try await waitForFirewall()
     try await waitUntilSaved()
@@ -71,32 +57,11 @@ extension ControlPlane {
     }
   }
 
-  private func create(_ service: BalancedService) async throws(ControlPlaneError) {
-    var wanted: (addresses: [IPv4Prefix], subnets: [IPv4Prefix?])
-    do { wanted = try AddressListValidator.sorted([service.address]) } catch {
-      throw .request(error)
-    }
-    if service.address == .defaultSubnet, let settings = dispatcher.options.allocation?.settings,
-      let subnet: IPv4Prefix = try dispatcher.cluster.balancer.subnet(
-        for: service, defaultSubnet: settings.defaultSubnet, ranges: allocationRanges)
-    {
-      wanted.subnets = [subnet]
-    }
-    try await use(
-      wanted.addresses, wanted.subnets, for: AddressOwnerReport.service(service.name),
-      timeout: .seconds(AttachRequest.defaultWaitSeconds)
-    ) { (addresses, _) throws(ControlPlaneError) in
-      try self.change { dispatcher, _ throws(ControlPlaneError) in
-        try dispatcher.create(service, at: addresses[0])
-      }
-    }
-  }
-
   /// Removes a load-balanced service and returns it.
   package func removeBalanced(
     _ name: String
   ) async throws(ControlPlaneError) -> BalancedServiceReport {
-    try dispatcher.checkUndeclared("service", name)
+    try dispatcher.declarations.checkUndeclared("service", name)
     let report = try balancedService(name)
     guard report.published == nil else {
       throw .refused(
@@ -108,21 +73,6 @@ extension ControlPlane {
     try await waitForFirewall()
     try await waitUntilSaved()
     return report
-  }
-
-  func allocate(service id: String, in subnet: IPv4Prefix) async {
-    let holder: String = AddressOwnerReport.service(id)
-    do throws(ControlPlaneError) {
-      try await use([], [subnet], for: holder, timeout: .seconds(AttachRequest.defaultWaitSeconds))
-      {
-        (addresses, _) throws(ControlPlaneError) in
-        try self.change { dispatcher, _ throws(ControlPlaneError) in
-          try dispatcher.assign(addresses[0], toLabelService: id)
-        }
-      }
-    } catch {
-      changeUnlessStopping { $1.send(.replicator(.serviceAllocated(id, .failure(error)))) }
-    }
   }
 }
 
@@ -165,42 +115,6 @@ extension Dispatcher {
     return effects.compactMap(\.self).map {
       "\($0) at \(hosts), with Weft before 0.6.0; upgrade there"
     }.coded(.peerOutdated)
-  }
-
-  /// Throws if the service exceeds a limit, or wants what another owner has.
-  func check(_ service: BalancedService) throws(ControlPlaneError) {
-    try cluster.balancer.checkEntries(of: service)
-    try cluster.admit(service.claims)
-  }
-
-  /// Releases the address if another host has announced the service meanwhile, or if the replica
-  /// has stopped.
-  fileprivate func assign(_ prefix: IPv4Prefix, toLabelService id: String) throws(ControlPlaneError)
-  {
-    if (try? cluster.balancer.service(called: id)) == nil { try checkUnused([prefix.address]) }
-    send(.replicator(.serviceAllocated(id, .success(prefix))))
-    if (try? cluster.balancer.service(called: id))?.service.prefix != prefix {
-      _ = try release(prefix.address, of: AddressOwnerReport.service(id))
-    }
-  }
-
-  /// Creates a service at its allocated address.
-  func create(_ service: BalancedService, at prefix: IPv4Prefix) throws(ControlPlaneError) {
-    var made: BalancedService = service
-    made.address = .address(prefix)
-    // A concurrent request may have created the service during allocation.
-    if (try? cluster.balancer.service(called: made.name)) != nil {
-      return try replace(made, mayDiffer: false)
-    }
-    try checkUnused([prefix.address])
-    try check(made)
-    try write(.service, [made.name: ReplicatedRecord.body(made.forRecord)])
-  }
-
-  /// Updates an existing service (see `LoadBalancerController.replacement`).
-  func replace(_ service: BalancedService, mayDiffer: Bool) throws(ControlPlaneError) {
-    let next: BalancedService = try cluster.balancer.replacement(service, mayDiffer: mayDiffer)
-    try write(.service, [next.name: ReplicatedRecord.body(next.forRecord)])
   }
 
   /// Throws if an address is used locally or an ARP probe for it is answered.

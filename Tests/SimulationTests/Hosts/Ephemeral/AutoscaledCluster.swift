@@ -129,9 +129,7 @@ final class AutoscaledCluster {
 
   /// Shuts an ephemeral host down for good.
   func depart(_ machine: Machine) throws {
-    for number in machine.daemon?.callers.keys.sorted() ?? [] {
-      _ = machine.daemon?.dispatcher.cancel(number)
-    }
+    for (order, _) in machine.daemon?.callers ?? [] { machine.daemon?.cancel(order) }
     world.emit(.retiring, to: machine)
     world.pass(.milliseconds(20))
     try request(on: machine) { $0.members?.sayFarewell(&$1) }
@@ -191,11 +189,7 @@ final class AutoscaledCluster {
     _ wanted: AddressArgument, for holder: String, on machine: Machine,
     then: @escaping (IPv4Address) -> Void
   ) throws {
-    try request(on: machine) { dispatcher, outbox in
-      let number: UInt64 = try dispatcher.nextAllocationID()
-      machine.daemon?.callers[number] = then
-      dispatcher.addresses?.order(number, wanted, for: holder, at: world.now, &outbox)
-    }
+    try request(on: machine) { _, _ in machine.daemon?.order(wanted, for: holder, then: then) }
   }
 
   @discardableResult

@@ -6,10 +6,12 @@ import IPAM
 import Inet
 import ServiceAPI
 import TOML
+import TestSupport
 import Testing
 
 @testable import Components
 @testable import ControlPlane
+@testable import DeclarationComponents
 @testable import Replication
 
 /// Services that the files of ephemeral hosts declare.
@@ -31,7 +33,7 @@ import Testing
       cluster.world.kill(lender, isDark: false)
       try cluster.start(lender)
       cluster.world.pass(.seconds(620))
-      #expect(lender.allocators?.holder(of: address.address) == Owner.service("web").description)
+      #expect(lender.allocators?.holder(of: address.address) == .service("web"))
       let host: HostWorld.Machine = try cluster.add()
       #expect(try cluster.declare("web", on: host) == address)
       try cluster.reload(host, with: "")
@@ -91,8 +93,9 @@ import Testing
 
   private static func web(port: Int) -> String { "[[service]]\nname = 'web'\nport = \(port)" }
 
-  @Test func theOldestOfTooManyPlaceholdersEnds() {
-    let progress = DeclarationProgress(saved: [])
+  @Test func theOldestOfTooManyPlaceholdersEnds() throws {
+    let cluster = try FileCluster(seed: testSeed(), folders: [[:]])
+    let progress: IntentLedger = try cluster.host(0).declarations
     #expect(progress.keepPlaceholders(["old"], evicts: true) == ["old"])
     progress.seconds += 1
     let newer = Set((0..<256).map { "new\($0)" })
@@ -109,7 +112,9 @@ import Testing
 
 extension HostWorld.Machine {
   fileprivate var web: BalancedService? { daemon?.dispatcher.services["web"] }
-  fileprivate var obstacle: String { daemon?.dispatcher.unappliedDeclarations.first ?? "" }
+  fileprivate var obstacle: String {
+    daemon?.dispatcher.declarations.unapplied.sentences.first ?? ""
+  }
 }
 
 extension AutoscaledCluster {

@@ -144,7 +144,7 @@ import Testing
       cluster.world.pass(.seconds(1))
       cluster.world.kill(host, isDark: true)
       try cluster.waitForEndOfLoans(to: host, at: lender)
-      #expect(lender.allocators?.holder(of: service) == Owner.service("web").description)
+      #expect(lender.allocators?.holder(of: service) == .service("web"))
       let users: [Machine] = [lender, try cluster.add()]
       let rest: [IPv4Prefix] = try (0..<11).map {
         try cluster.obtain(for: "c\($0)", on: users[$0 % 2])
@@ -177,7 +177,7 @@ import Testing
       cluster.world.pass(.seconds(8))
       #expect(lender.knowsLoan(to: old))
       #expect(try cluster.obtain(for: "box", on: cluster.add(token, named: old.name)) != used)
-      #expect(lender.allocators?.holder(of: service) == Owner.service("web").description)
+      #expect(lender.allocators?.holder(of: service) == .service("web"))
     }
   }
 
@@ -198,7 +198,7 @@ import Testing
       try cluster.runContainer(on: host)
       try cluster.wait(10, "the hosts accept the subnet") {
         defer { cluster.world.settle(host) }
-        return try host.daemon?.dispatcher.advanceProposal(of: subnet, for: "mail").get() == nil
+        return try host.daemon?.dispatcher.propose(subnet, for: "mail") == nil
       }
       try cluster.request(on: host) {
         _ = try $0.networks?.claim("mail", at: subnet, at: cluster.world.now, &$1)

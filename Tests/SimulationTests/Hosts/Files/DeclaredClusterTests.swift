@@ -10,6 +10,7 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
+@testable import DeclarationComponents
 @testable import Replication
 
 @Suite struct DeclaredClusterTests {
@@ -27,10 +28,10 @@ import Testing
     let address: IPv4Prefix = try #require(observer.services["web"]?.prefix)
     try cluster.change(1, to: web(81))
     #expect(observer.services["web"]?.ports.first?.port == 81)
-    #expect(observer.declarationProblems.map(\.code) == [.serviceConflict])
+    #expect(observer.intents.problems.map(\.code) == [.serviceConflict])
     try cluster.change(1, to: [:])
     #expect(observer.services["web"]?.ports.first?.port == 80)
-    #expect(observer.services["web"]?.prefix == address && observer.declarationProblems.isEmpty)
+    #expect(observer.services["web"]?.prefix == address && observer.intents.problems.isEmpty)
     try cluster.change(0, to: [:])
     #expect(observer.services["web"] == nil && cluster.world.problem == nil)
   }
@@ -54,7 +55,7 @@ import Testing
     cluster.addContainers()
     for host in try (0..<3).map(cluster.host) {
       #expect(try host.admits(from: 1, to: 0) && !host.admits(from: 2, to: 0))
-      #expect(host.declarationProblems.map(\.code) == [.policyDiffers])
+      #expect(host.intents.problems.map(\.code) == [.policyDiffers])
     }
     try cluster.change(1, to: Self.policy)
     try cluster.change(0, to: [:])
@@ -93,7 +94,7 @@ import Testing
     cluster.world.start(machine)
     cluster.settle()
     try cluster.change(0, to: [:])
-    #expect(try cluster.host(0).drift.isEmpty)
+    #expect(try cluster.host(0).declarations.drift.isEmpty)
   }
 
   @Test func equalFilesAreSentByOneHost() throws {
@@ -102,7 +103,7 @@ import Testing
     let view: ClusterView = try cluster.host(2).cluster.replicator.currentView
     #expect(view.hostEntries.count { $0.hostRecord.files?.content != nil } == 1)
     #expect(view.files.policies.map(\.hosts.count) == [3])
-    #expect(try cluster.host(2).declarationProblems.isEmpty)
+    #expect(try cluster.host(2).intents.problems.isEmpty)
   }
 
   @Test func whatCommandsMadeIsDriftUntilAFileDeclaresIt() throws {
@@ -112,11 +113,13 @@ import Testing
       hostname: "nas", addresses: [try #require(IPv4Address("192.0.2.7"))])
     _ = try host.addNames(name)
     try cluster.change(0, to: web(80))
-    #expect(host.drift.map(\.description) == ["name nas at 192.0.2.7"])
+    #expect(host.declarations.drift.map(\.description) == ["name nas at 192.0.2.7"])
     try cluster.change(
       0, to: ["a.toml": "\n[[name]]\nname = 'NAS.weave.local'\naddress = '192.0.2.7'"])
-    #expect(host.drift.isEmpty)
-    let error = #expect(throws: ControlPlaneError.self) { try host.checkUndeclared(removing: name) }
+    #expect(host.declarations.drift.isEmpty)
+    let error = #expect(throws: ControlPlaneError.self) {
+      try host.declarations.checkUndeclared(removing: name)
+    }
     #expect(error?.description.contains("a.toml:2") == true)
   }
 
@@ -127,18 +130,18 @@ import Testing
     #expect(try cluster.host(0).outline.count { $0.hasSuffix(#"ok ["host0", "host1"]"#) } == 21)
   }
 
-  @Test func namesAndExportsAreAppliedTogether() throws {
+  @Test func namesExportsAndImportsAreAppliedTogether() throws {
     let rounds: [Int] = try [20, 200].map { count in
       let cluster = try FileCluster(seed: testSeed(), folders: [["a.toml": "[[expose]]"]])
       let texts: [String] = (1...count).map {
         "[[name]]\nname = 'n\($0)'\naddress = '192.0.2.7'\n[[export]]\nname = 'e\($0)'\n"
-          + "target = 'n1:\($0)'\n"
+          + "target = 'n1:\($0)'\n[[import]]\nname = 'i\($0)'\ntarget = '192.0.2.8:\($0 + 1000)'\n"
       }
       let (host, machine) = (try cluster.host(0), cluster.world.machines[0])
       try cluster.deliver(["a.toml": "[[expose]]", "b.toml": texts.joined()], to: machine)
       let before: Int = host.roundCount
       cluster.reload(machine)
-      #expect(host.unappliedDeclarations.isEmpty)
+      #expect(host.declarations.unapplied.sentences.isEmpty)
       return host.roundCount - before
     }
     #expect(rounds[0] == rounds[1])

@@ -18,6 +18,7 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
+@testable import DeclarationComponents
 @testable import Replication
 
 /// Simulated hosts named `host0`, `host1` and so on, which get files and no commands.
@@ -154,6 +155,6 @@ extension Dispatcher {
     lines += cluster.replicator.currentView.files.policies.map {
       "\($0.hosts) \(ReplicatedRecord.body($0.policy))"
     }
-    return Set(lines + drift.map { "drift \($0)" } + declarationProblems.map { "\($0)" })
+    return Set(lines + declarations.drift.map { "drift \($0)" } + intents.problems.map { "\($0)" })
   }
 }

@@ -14,6 +14,7 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
+@testable import DeclarationComponents
 @testable import Replication
 
 /// Hosts whose files differ from those of the running cluster.
@@ -68,8 +69,8 @@ import Testing
     #expect(kind.versions(in: cluster) == [2])
     #expect(try cluster.host(0).isUnhindered)
     for host in try [1, 2].map(cluster.host) {
-      #expect(host.hasFailedDeclarations)
-      let problem = host.declarationProblems.first { $0.code == .declarationNotApplied }
+      #expect(host.declarations.unapplied.hasFailed)
+      let problem = host.intents.problems.first { $0.code == .declarationNotApplied }
       #expect("\(problem as Any)".contains("host0"))
     }
     try cluster.change(0, to: [:])
@@ -105,11 +106,11 @@ import Testing
     let cluster = try FileCluster(seed: testSeed(), folders: [service.files(1), service.files(1)])
     try cluster.restart(1) { try cluster.change(0, to: service.files(2)) }
     #expect(service.versions(in: cluster) == [2])
-    let reason: String = try #require(try cluster.host(1).unappliedDeclarations.first)
+    let reason: String = try #require(try cluster.host(1).declarations.unapplied.sentences.first)
     #expect(reason.contains("the definition of host0 in a.toml:1 applies"))
     try cluster.restart(1) { try cluster.deliver(service.files(3), to: cluster.world.machines[1]) }
     #expect(service.versions(in: cluster) == [3])
-    #expect(try cluster.host(0).hasFailedDeclarations && cluster.world.problem == nil)
+    #expect(try cluster.host(0).declarations.unapplied.hasFailed && cluster.world.problem == nil)
   }
 
   @Test(arguments: [Kind.service, .name, .importForNetworks, .importOfOnePort])
@@ -136,8 +137,10 @@ import Testing
 }
 
 extension Dispatcher {
-  /// Unlike `unappliedDeclarations`, ignores the addresses of imports, which are not simulated.
-  fileprivate var isUnhindered: Bool { declarations.obstacles.isEmpty && !hasFailedDeclarations }
+  /// Unlike `IntentLedger.unapplied`, ignores imports that wait for their addresses.
+  fileprivate var isUnhindered: Bool {
+    declarations.obstacles.isEmpty && !declarations.unapplied.hasFailed
+  }
 }
 
 extension FileCluster {

@@ -116,18 +116,14 @@ final class SimulatedNode {
 
   /// Requests an address, which arrives in `pods`.
   func startPod() {
-    guard let daemon = machine.daemon, daemon.callers.count < 3,
-      let number = try? daemon.dispatcher.nextAllocationID()
+    guard let daemon = machine.daemon, daemon.callers.count < 3, daemon.dispatcher.addresses != nil
     else { return }
     podCount += 1
     let holder = "pod\(podCount)"
-    daemon.callers[number] = { [unowned self] address in
+    daemon.order(.defaultSubnet, for: holder) { [unowned self] address in
       if pods.updateValue(holder, forKey: address) != nil {
         world.fail("\(name) gives \(address) out twice")
       }
-    }
-    try? daemon.dispatcher.withAddresses {
-      $0.order(number, .defaultSubnet, for: holder, at: $1, &$2)
     }
     world.settle(machine)
   }
@@ -138,7 +134,7 @@ final class SimulatedNode {
   }
 
   private func release(_ holders: [String]) {
-    for holder in holders { _ = try? machine.daemon?.dispatcher.release(nil, of: holder) }
+    for holder in holders { machine.daemon?.dispatcher.release(nil, of: Owner(holder)) }
     world.settle(machine)
   }
 

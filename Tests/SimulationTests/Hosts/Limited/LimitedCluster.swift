@@ -161,14 +161,8 @@ final class LimitedCluster {
 
   private func addProxy() throws {
     var address: IPv4Address?
-    try request(on: vps) { dispatcher, _ in
-      let number: UInt64 = try dispatcher.nextAllocationID()
-      vps.daemon?.callers[number] = { address = $0 }
-      try dispatcher.withAddresses {
-        $0.order(
-          number, .subnet(Self.web), for: SimulatedHost.path(of: world.containers.count), at: $1,
-          &$2)
-      }
+    let path: String = SimulatedHost.path(of: world.containers.count)
+    try request(on: vps) { _, _ in vps.daemon?.order(.subnet(Self.web), for: path) { address = $0 }
     }
     try wait(30, "vps allocates an address") { address != nil }
     proxy = try attach("proxy", in: Self.web, at: address, on: vps)

@@ -127,7 +127,7 @@ package final class HostAddressController: Component {
       lease(subnet, isRestricted: isRestricted, &outbox)
       if let earlier = allocations[subnet], earlier.secondsToRetry ?? 1 > 0 { continue }
       allocations[subnet, default: Allocation()].secondsToRetry = nil
-      outbox.perform(.allocateHostAddress(in: subnet))
+      outbox.send(.addressWanted(by: .host, in: subnet))
     }
   }
 
@@ -137,7 +137,7 @@ package final class HostAddressController: Component {
     leases.set(HostAddressLease(isRestricted: isRestricted || wasRestricted), in: subnet, &outbox)
   }
 
-  /// Takes the result of `Effect.allocateHostAddress`; nil for success.
+  /// Takes the result of `Message.addressWanted`; nil for success.
   package func finishAllocation(in subnet: IPv4Prefix, error: ControlPlaneError?) {
     if let error, error != allocations[subnet]?.lastError {
       dependencies.logger.warning("not exposed", metadata: ["problem": "\(error)"])
@@ -165,7 +165,7 @@ package final class HostAddressController: Component {
       giveBack([old], &outbox)
       lease(old.subnet, isRestricted: former.isRestricted, &outbox)
       allocations[old.subnet] = Allocation()
-      outbox.perform(.allocateHostAddress(in: old.subnet))
+      outbox.send(.addressWanted(by: .host, in: old.subnet))
     }
   }
 

@@ -118,8 +118,6 @@ public struct AddressAllocator: Sendable {
   /// Whether `usable` and `free` are up to date.
   var isSpaceCurrent = false
 
-  /// The anonymous holder ID. Each address allocated for it becomes its own holder ID.
-  public static let nameless: String = Owner.anonymous.description
   /// The interval between retries of unanswered messages.
   static let retryInterval = Duration.seconds(5)
   /// How long peers have to claim their addresses in the replacement of a lost ring.

@@ -17,8 +17,8 @@ extension AddressAllocator {
   }
 
   private mutating func allocate(from subnet: IPv4Prefix, _ request: AddressRequest) -> Outcome {
-    let holder: String = request.holder
-    let isNamed = holder != Self.nameless
+    let holder: Owner = request.holder
+    let isNamed = holder != .anonymous
     if isNamed, let known = allocations.address(of: holder, in: subnet) {
       return .done(.success(known))
     }
@@ -37,7 +37,7 @@ extension AddressAllocator {
       address = reserved
     }
     let prefix = IPv4Prefix(IPv4Address(bits: address), clamping: subnet.length)
-    hold(prefix, for: isNamed ? holder : prefix.address.description)
+    hold(prefix, for: holder.resolved(at: prefix.address))
     if isBorrower { borrowReserve(in: subnet) }
     return .done(.success(prefix))
   }
@@ -79,7 +79,7 @@ extension AddressAllocator {
     let address = prefix.address.bits
     let known = allocations[address]
     if let known, known.holder != request.holder {
-      return .done(.failure(.held(prefix.address, holder: known.holder)))
+      return .done(.failure(.held(prefix.address, holder: "\(known.holder)")))
     }
     if known == nil, withheld.contains(address) {
       return .done(.failure(.held(prefix.address, holder: "another host (see `weft hosts`)")))
@@ -219,7 +219,7 @@ extension AddressAllocator {
 
   // MARK: Space
 
-  private mutating func hold(_ prefix: IPv4Prefix, for holder: String) {
+  private mutating func hold(_ prefix: IPv4Prefix, for holder: Owner) {
     allocations.insert(AllocatedAddress(prefix, holder: holder))
     free.remove(AddressRange(single: prefix.address.bits))
     outbox.saves.append(.held(prefix, holder: holder))

@@ -164,7 +164,7 @@ extension AddressAllocator {
       lost)
     for held in contested.flatMap({ allocations.ranges(in: $0) }) {
       for address in held.start..<held.end
-      where allocations[address].map({ Owner($0.holder).isService }) == true {
+      where allocations[address].map({ $0.holder.isService }) == true {
         drop(address)
       }
     }

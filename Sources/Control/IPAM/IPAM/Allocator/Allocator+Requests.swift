@@ -12,7 +12,7 @@ struct AddressRequest: Sendable {
   /// The request ID, chosen by the caller.
   let number: UInt64
   /// The ID of the container or other owner.
-  let holder: String
+  let holder: Owner
   let wanted: RequestedAddress
   /// When the request was submitted, in the allocator's monotonic time.
   let since: Duration
@@ -96,7 +96,7 @@ extension AddressAllocator {
   /// After `preferred` comes the lowest unused address, then the least recently used one, then
   /// space from a peer. A reserved address is allocated only if no reachable host has another.
   public mutating func allocate(
-    _ subnet: IPv4Prefix?, for holder: String, preferring preferred: IPv4Address? = nil,
+    _ subnet: IPv4Prefix?, for holder: Owner, preferring preferred: IPv4Address? = nil,
     request: UInt64, at now: Duration
   ) {
     advance(to: now)
@@ -117,7 +117,7 @@ extension AddressAllocator {
   /// Claims a specific address, which the holder may already be using. Addresses outside the
   /// allocation range are only recorded.
   public mutating func claim(
-    _ address: IPv4Prefix, for holder: String, request: UInt64, at now: Duration
+    _ address: IPv4Prefix, for holder: Owner, request: UInt64, at now: Duration
   ) {
     advance(to: now)
     submit(AddressRequest(number: request, holder: holder, wanted: .one(address), since: now))
@@ -132,7 +132,7 @@ extension AddressAllocator {
   /// Releases an address. Returns false if it is not allocated to `holder`.
   @discardableResult
   public mutating func release(
-    _ address: IPv4Address, of holder: String, at now: Duration
+    _ address: IPv4Address, of holder: Owner, at now: Duration
   ) -> Bool {
     advance(to: now)
     guard allocations[address.bits]?.holder == holder else { return false }
@@ -154,7 +154,7 @@ extension AddressAllocator {
   }
 
   /// Returns the addresses allocated to a holder, sorted.
-  public func addresses(of holder: String) -> [IPv4Prefix] { allocations.addresses(of: holder) }
+  public func addresses(of holder: Owner) -> [IPv4Prefix] { allocations.addresses(of: holder) }
 
   // MARK: Answering
 

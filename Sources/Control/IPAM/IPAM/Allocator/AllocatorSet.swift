@@ -125,7 +125,7 @@ public struct AllocatorSet: Sendable {
 
   /// See `AddressAllocator.allocate`.
   public mutating func allocate(
-    _ subnet: IPv4Prefix?, for holder: String, preferring preferred: IPv4Address? = nil,
+    _ subnet: IPv4Prefix?, for holder: Owner, preferring preferred: IPv4Address? = nil,
     request: UInt64, at now: Duration
   ) {
     let index: Int? = subnet.flatMap { subnet in
@@ -137,13 +137,13 @@ public struct AllocatorSet: Sendable {
 
   /// See `AddressAllocator.claim`.
   public mutating func claim(
-    _ prefix: IPv4Prefix, for holder: String, request: UInt64, at now: Duration
+    _ prefix: IPv4Prefix, for holder: Owner, request: UInt64, at now: Duration
   ) {
     members[index(of: prefix.address)].allocator
       .claim(prefix, for: holder, request: request, at: now)
   }
 
-  public mutating func release(_ address: IPv4Address, of holder: String, at now: Duration) {
+  public mutating func release(_ address: IPv4Address, of holder: Owner, at now: Duration) {
     members[index(of: address)].allocator.release(address, of: holder, at: now)
   }
 
@@ -173,7 +173,7 @@ public struct AllocatorSet: Sendable {
       != nil
   }
 
-  public func holder(of address: IPv4Address) -> String? {
+  public func holder(of address: IPv4Address) -> Owner? {
     members[index(of: address)].allocator.allocations[address.bits]?.holder
   }
 
@@ -210,7 +210,7 @@ public struct AllocatorSet: Sendable {
   }
 
   /// Returns the addresses allocated to a holder, sorted.
-  public func addresses(of holder: String) -> [IPv4Prefix] {
+  public func addresses(of holder: Owner) -> [IPv4Prefix] {
     members.flatMap { $0.allocator.addresses(of: holder) }.sorted { $0.address < $1.address }
   }
 

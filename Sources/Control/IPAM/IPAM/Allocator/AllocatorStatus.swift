@@ -54,7 +54,7 @@ public struct AllocatorStatus: Sendable, Equatable {
   public struct PendingRequest: Sendable, Equatable {
     public var request: UInt64
     /// The container or other owner that requested the address.
-    public var holder: String
+    public var holder: Owner
     /// The claimed address, or the subnet to allocate from.
     public var wanted: IPv4Prefix
     /// Whether a specific address is requested.

@@ -3,10 +3,10 @@
 public import Inet
 
 /// A change to the allocator's persistent state. Consecutive changes form one transaction.
-public enum AllocatorStateChange: Hashable, Sendable, Codable {
+public enum AllocatorStateChange: Hashable, Sendable {
   case ring(PersistedRingChange)
   /// An address was allocated to a container or other owner.
-  case held(IPv4Prefix, holder: String)
+  case held(IPv4Prefix, holder: Owner)
   case released(IPv4Address)
 }
 
@@ -41,7 +41,7 @@ public enum PersistedRingRow: Hashable, Sendable, Codable {
 }
 
 /// The allocator's persistent state.
-public struct SavedAllocatorState: Sendable, Equatable, Codable {
+public struct SavedAllocatorState: Sendable, Equatable {
   /// The ring state, keyed by `PersistedRingChange.key`.
   public var rows: [String: PersistedRingRow] = [:]
   public var held: [IPv4Address: AllocatedAddress] = [:]

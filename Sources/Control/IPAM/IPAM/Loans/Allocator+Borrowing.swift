@@ -65,7 +65,7 @@ extension AddressAllocator {
     guard !hasLeft else { return [] }
     var wanted: [PeerName: [AddressRange]] = [:]
     for one in held where isLost(one.range.start) {
-      if Owner(one.holder).isService {
+      if one.holder.isService {
         drop(one.range.start)
       } else if let keeper = keeper(of: one.range.start) {
         wanted[keeper, default: []].append(one.range)

@@ -3,13 +3,13 @@
 public import Inet
 
 /// An allocated IPv4 address and its owner.
-public struct AllocatedAddress: Hashable, Sendable, Codable {
+public struct AllocatedAddress: Hashable, Sendable {
   /// The address with its subnet's prefix length.
   public var prefix: IPv4Prefix
   /// The ID of the container or other owner.
-  public var holder: String
+  public var holder: Owner
 
-  public init(_ prefix: IPv4Prefix, holder: String) {
+  public init(_ prefix: IPv4Prefix, holder: Owner) {
     self.prefix = prefix
     self.holder = holder
   }
@@ -17,14 +17,14 @@ public struct AllocatedAddress: Hashable, Sendable, Codable {
   var range: AddressRange { AddressRange(single: prefix.address.bits) }
 
   /// Whether this is a network's gateway or auxiliary address.
-  var isOfNetwork: Bool { if case .dockerNetwork = Owner(holder) { true } else { false } }
+  var isOfNetwork: Bool { if case .dockerNetwork = holder { true } else { false } }
 }
 
 /// This host's allocated addresses, including those outside the allocation range.
 struct AllocationTable: Sendable {
   private var byAddress: [UInt32: AllocatedAddress] = [:]
   /// The addresses of each holder, in ascending order.
-  private var byHolder: [String: [UInt32]] = [:]
+  private var byHolder: [Owner: [UInt32]] = [:]
   /// The number of allocations in each subnet, except /31 and /32.
   private var countBySubnet: [IPv4Prefix: Int] = [:]
   /// The cluster's allocation range. Set it before the first `insert`.
@@ -55,7 +55,7 @@ struct AllocationTable: Sendable {
 
   mutating func remove(_ address: UInt32) {
     guard let held = byAddress.removeValue(forKey: address) else { return }
-    let holder: String = held.holder
+    let holder: Owner = held.holder
     count(-1, in: held.prefix)
     if allocationRange.contains(address) { activeCount -= 1 }
     byHolder[holder]?.removeAll { $0 == address }
@@ -82,12 +82,12 @@ struct AllocationTable: Sendable {
   }
 
   /// Returns a holder's addresses, sorted.
-  func addresses(of holder: String) -> [IPv4Prefix] {
+  func addresses(of holder: Owner) -> [IPv4Prefix] {
     (byHolder[holder] ?? []).compactMap { byAddress[$0]?.prefix }
   }
 
   /// Returns a holder's lowest address in a subnet.
-  func address(of holder: String, in subnet: IPv4Prefix) -> IPv4Prefix? {
+  func address(of holder: Owner, in subnet: IPv4Prefix) -> IPv4Prefix? {
     addresses(of: holder).first { $0.length == subnet.length && subnet.contains($0.address) }
   }
 
@@ -99,5 +99,12 @@ struct AllocationTable: Sendable {
       ? (range.start..<range.end).filter { byAddress[$0] != nil }
       : byAddress.keys.filter(range.contains)
     return held.map { AddressRange(single: $0) }.joined()
+  }
+}
+
+extension Owner {
+  /// The owner under which an address is stored: for `anonymous`, the address itself.
+  public func resolved(at address: IPv4Address) -> Owner {
+    self == .anonymous ? .other("\(address)") : self
   }
 }

@@ -209,7 +209,7 @@ struct LabelServiceRegistry {
     case nil: allocations[id] = .pending(earlierError: nil)
     case .pending, .failed: return nil
     }
-    outbox.perform(.allocateService(id, in: declaredService.subnet))
+    outbox.send(.addressWanted(by: .labelService(id), in: declaredService.subnet))
     return nil
   }
 

@@ -85,7 +85,7 @@ struct ImportAddressKeeper {
     case .pending, .failed: return nil
     case nil:
       allocations[id] = .pending
-      outbox.perform(.allocateImport(Self.owner(of: id), in: subnet))
+      outbox.send(.addressWanted(by: .import(Self.owner(of: id)), in: subnet))
       return nil
     }
   }

@@ -83,7 +83,7 @@ package final class ImportController: Component, ClaimSource {
     reconcile(&outbox)
   }
 
-  /// Takes the result of `Effect.allocateImport`. Returns false if the address must be released.
+  /// Takes the result of `Message.addressWanted`. Returns false if the address must be released.
   package func finishAllocation(
     for owner: String, _ result: Result<IPv4Prefix, ControlPlaneError>, _ outbox: inout EventOutbox
   ) -> Bool {

@@ -151,12 +151,7 @@ extension PortForwardController {
     try published.checkLimit(adding: record)
   }
 
-  /// Sets a service, or removes it if nil.
-  package func set(_ service: PortForwardRequest?, called name: String, _ outbox: inout EventOutbox)
-  {
-    set([name: service], &outbox)
-  }
-
+  /// Sets services by name. Nil removes one.
   package func set(_ services: [String: PortForwardRequest?], _ outbox: inout EventOutbox) {
     var changes: [StoreChange] = []
     for (name, service) in services {

@@ -1,48 +1,48 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import APICore
-internal import Components
+package import Components
 internal import Config
 internal import DNS
-internal import DNSAPI
-internal import DNSComponents
-internal import HostAPI
+package import DNSAPI
+package import HostAPI
 internal import IPAM
-internal import IPAMAPI
-internal import Inet
+package import Inet
 internal import Replication
 
 // Refuses the commands that would change what a file declares.
-extension Dispatcher {
+extension IntentLedger {
   /// For a service or policy, which the files of any host may declare.
-  func checkUndeclared(_ kind: String, _ name: String) throws(ControlPlaneError) {
+  package func checkUndeclared(_ kind: String, _ name: String) throws(ControlPlaneError) {
     let subject = DeclarationSubject(kind, name)
-    if let own: Declaration = declarations.bySubject[subject] { throw refusal(toChange: own) }
-    guard let (host, place) = cluster.replicator.currentView.files.declarer(of: subject) else {
+    if let own: Declaration = bySubject[subject] { throw refusal(toChange: own) }
+    guard let (peer, place) = host.view.files.declarer(of: subject) else {
       return
     }
-    throw refusal(toChange: subject, at: "\(place) on \(title(of: host))")
+    throw refusal(toChange: subject, at: "\(place) on \(host.title(of: peer))")
   }
 
-  /// For an export or import of `host`, or of this host for nil.
-  func checkUndeclared(forward name: String, on host: PeerName? = nil) throws(ControlPlaneError) {
+  /// For an export or import of `peer`, or of this host for nil.
+  package func checkUndeclared(
+    forward name: String, on peer: PeerName? = nil
+  ) throws(ControlPlaneError) {
     for subject in ["export", "import"].map({ DeclarationSubject($0, name) }) {
-      if let host, host != options.peerName {
-        let files: ClusterFiles = cluster.replicator.currentView.files
+      if let peer, peer != host.options.peerName {
+        let files: ClusterFiles = host.view.files
         // Nobody can edit the files of a lost host.
-        guard files.reachable.contains(host), let place = files.files(of: host).place(of: subject)
+        guard files.reachable.contains(peer), let place = files.files(of: peer).place(of: subject)
         else { continue }
-        throw refusal(toChange: subject, at: "\(place) on \(title(of: host))")
+        throw refusal(toChange: subject, at: "\(place) on \(host.title(of: peer))")
       }
-      if let own: Declaration = declarations.bySubject[subject] { throw refusal(toChange: own) }
+      if let own: Declaration = bySubject[subject] { throw refusal(toChange: own) }
     }
   }
 
   /// Container runtimes ask for the same addresses, so only a contradiction is refused.
-  func checkUndeclared(_ request: ExposeHostRequest) throws(ControlPlaneError) {
+  package func checkUndeclared(_ request: ExposeHostRequest) throws(ControlPlaneError) {
     let arguments: [AddressArgument] =
       request.addresses.isEmpty ? [.defaultSubnet] : request.addresses
-    let usual: IPv4Prefix? = options.allocation?.settings.defaultSubnet
+    let usual: IPv4Prefix? = host.options.allocation?.settings.defaultSubnet
     for (one, exposed, prefix) in declaredHostAddresses
     where request.masquerade == !exposed.masquerades {
       if arguments.contains(where: { $0.means(prefix, defaultSubnet: usual) }) {
@@ -52,21 +52,21 @@ extension Dispatcher {
   }
 
   /// An empty list stands for all addresses of the host.
-  func checkUndeclared(hiding prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
+  package func checkUndeclared(hiding prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
     for (one, _, held) in declaredHostAddresses
     where prefixes.isEmpty || prefixes.contains(where: { $0.address == held.address }) {
       throw refusal(toChange: one)
     }
   }
 
-  func checkUndeclared(removing request: DNSRecordRequest) throws(ControlPlaneError) {
-    let container: String? = request.container.flatMap { names?.container(called: $0) }
+  package func checkUndeclared(removing request: DNSRecordRequest) throws(ControlPlaneError) {
+    let container: String? = request.container.flatMap { host.nameRegistry?.container(called: $0) }
     let hostname: String? = request.hostname.map(declaredForm)
     func matches(_ name: String, _ address: IPv4Address, of owner: String) -> Bool {
       container ?? owner == owner && hostname ?? name == name
         && (request.addresses.isEmpty || request.addresses.contains(address))
     }
-    for one in declarations.wanted {
+    for one in wanted {
       guard case .name(let name, let address) = one.content else { continue }
       if matches(name, address, of: GossipedDNSRecord.outsideContainer) {
         throw refusal(toChange: one)

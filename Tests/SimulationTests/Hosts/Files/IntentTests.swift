@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import APICore
+import Components
+import Config
+import HostAPI
+import IPAMAPI
+import IPAMComponents
+import Inet
+import Replication
+import ServiceAPI
+import TestSupport
+import Testing
+
+@testable import ControlPlane
+@testable import DeclarationComponents
+
+@Suite struct IntentTests {
+  private func web(_ name: String = "web", publish: String? = nil) throws -> Intent.Content {
+    var service = BalancedService(name: name)
+    service.ports = [try #require(PortMapping(rawValue: "80"))]
+    service.publish = [publish].compactMap { $0.flatMap(PortMapping.init) }
+    return .service(service)
+  }
+
+  @Test func aCommandThatFailsLeavesNoAddress() throws {
+    let cluster = try FileCluster(seed: testSeed(), folders: [[:]])
+    let wanted: [AddressArgument] = ["net:10.33.0.0/24", "net:192.0.2.0/24"].compactMap {
+      AddressArgument($0)
+    }
+    #expect(throws: ControlPlaneError.self) {
+      try cluster.command(.hostAddresses(ExposeHostRequest(addresses: wanted)), on: 0)
+    }
+    #expect(try cluster.host(0).ownAddresses.isEmpty && cluster.host(0).addresses?.holders == [])
+  }
+
+  @Test func ofTwoCommandsThatWaitWithOnePortTheSecondIsRefused() throws {
+    let cluster = try FileCluster(seed: testSeed(), folders: [[:]])
+    let host: Dispatcher = try cluster.host(0)
+    _ = host.intents.submit(try web("first", publish: "8000:80"))
+    let error = #expect(throws: ControlPlaneError.self) {
+      try cluster.command(try web("second", publish: "8000:80"), on: 0)
+    }
+    #expect(error?.serviceError.code == .portTaken && host.services.map(\.name) == ["first"])
+    #expect(host.addresses?.addresses(of: .service("second")) == [])
+  }
+
+  @Test func aWithdrawnCommandHasNoEffect() throws {
+    let cluster = try FileCluster(seed: testSeed(), folders: [[:]])
+    let host: Dispatcher = try cluster.host(0)
+    let intent = host.intents.submit(try web())
+    #expect(intent.outcome == nil)
+    host.intents.withdraw(intent)
+    cluster.settle()
+    #expect(host.services["web"] == nil && host.addresses?.holders == [])
+  }
+
+  @Test func aCommandWithoutTheOtherHostsTimesOutWithTheReason() throws {
+    let cluster = try FileCluster(seed: testSeed(), folders: [[:], [:], [:]])
+    for machine in cluster.world.machines.dropFirst() { cluster.world.kill(machine, isDark: true) }
+    for content in [try web(), .declarable(.network(NetworkRequest(name: "shop", subnet: nil)))] {
+      let error = #expect(throws: ControlPlaneError.self) { try cluster.command(content, on: 0) }
+      #expect(error?.serviceError.code == .addressPending)
+    }
+    #expect(try cluster.host(0).allocationReport()?.waiting.isEmpty == true)
+  }
+
+  @Test func eachDeclarationHasAState() throws {
+    func service(_ name: String, _ keys: String) -> String {
+      "[[service]]\nname = '\(name)'\n\(keys)\n"
+    }
+    let cluster = try FileCluster(
+      seed: testSeed(), folders: [["a.toml": service("a", "port = 1")], [:]])
+    let text: String =
+      service("a", "port = 2") + service("b", "port = 1") + service("c", "port = 1\nnetwork = 'x'")
+      + "[[import]]\nname = 'd'\ntarget = '10.32.0.9'"
+    try cluster.deliver(["a.toml": text], to: cluster.world.machines[1])
+    cluster.reload(cluster.world.machines[1])
+    cluster.world.pass(.seconds(15))
+    let ledger: IntentLedger = try cluster.host(1).declarations
+    let states: [String] = ledger.states.sorted { $0.key.name < $1.key.name }.map {
+      String("\($0.value)".prefix { $0 != "(" })
+    }
+    #expect(states == ["overruled", "inEffect", "waiting", "withoutEffect"])
+    #expect(ledger.unapplied.sentences.count == 3 && ledger.unapplied.hasFailed)
+    #expect(ledger.problems.count { $0.code == .declarationNotApplied } == 3)
+    #expect(ledger.unappliedByName["c"]?.first?.contains("the network x") == true)
+  }
+}
