@@ -46,9 +46,9 @@ import Testing
       }
     }
 
-    func monitor() throws -> ConfigurationDriftMonitor {
+    func monitor(isFallback: Bool = false) throws -> ConfigurationDriftMonitor {
       ConfigurationDriftMonitor(
-        running: try read(), clock: { self.now.withLock { $0 } },
+        running: try read(), isFallback: isFallback, clock: { self.now.withLock { $0 } },
         read: { () throws(DaemonError) in try self.read() })
     }
   }
@@ -86,6 +86,31 @@ import Testing
     #expect(problems.map(\.code) == [.configurationInvalid])
     #expect("\(problems)".contains(place) && !"\(problems)".contains("hunter2"))
     try host.write("# corrected")
+    #expect(await monitor.current().isEmpty)
+  }
+
+  @Test func aFallbackIsReportedUntilTheFilesAreValid() async throws {
+    let host = try Host()
+    let monitor = try host.monitor(isFallback: true)
+    try host.write("=")
+    #expect(await monitor.current().map(\.code) == [.configurationInvalid, .configurationFallback])
+    try host.write("")
+    #expect(await monitor.current().isEmpty)
+    try host.write("=")
+    #expect(await monitor.current().map(\.code) == [.configurationInvalid])
+  }
+
+  @Test func aPolicyThatAdmitsAllByOmissionIsReportedWhileItIsInEffect() async throws {
+    let host = try Host()
+    try FileManager.default.createDirectory(
+      atPath: "\(host.directory)/weft.d", withIntermediateDirectories: false)
+    let policy: String = "metadata: {name: db}\nspec:\n  ingress:\n  - from:"
+    try host.write(password: policy, to: "weft.d/db.yaml")
+    let monitor = try host.monitor()
+    #expect(await monitor.current().map(\.code) == [.configurationWarning])
+    try host.write(password: policy + " [{podSelector: {}}]", to: "weft.d/db.yaml")
+    #expect(await monitor.current().map(\.code) == [.reloadNeeded, .configurationWarning])
+    await monitor.record(try host.read())
     #expect(await monitor.current().isEmpty)
   }
 

@@ -52,8 +52,9 @@ write_files:
 runcmd:
   - set -e
   - curl -fsSL RELEASE_URL/install.sh | sh
-  # On some systems, an image's enabled unit starts before write_files.
+  # On some systems, an image's enabled unit starts before write_files. Its files must not return.
   - systemctl stop weft
+  - rm -f /var/lib/weft/last-valid.json
   - /etc/weft/fetch-files
   - systemctl enable --now weft
   - weft wait --timeout 300

@@ -90,7 +90,8 @@ struct AuxiliaryServers {
       fastPathBlocker: found.fastPathBlocker,
       pageAccess: configuration.ui.ifPresent.map { WebUIAccess(at: $0.address, random: &random) },
       hostProblems: found.hostProblems, doctor: found.doctor, docker: dockerWatcher,
-      outages: outages, limitLog: limitLog, closedMesh: found.closedMesh, drift: found.drift,
+      outages: outages, limitLog: limitLog, closedMesh: found.closedMesh,
+      lastValid: found.lastValid, drift: found.drift,
       reloads: reloads)
     for case (let key, let address?, let isReadOnly) in [
       ("api.address", configuration.api.address, false),

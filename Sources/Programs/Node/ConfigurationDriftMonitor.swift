@@ -32,12 +32,16 @@ actor ConfigurationDriftMonitor {
   private let read: @Sendable () throws(DaemonError) -> Configuration
   private var running: Configuration
   private var last: Comparison?
+  /// Whether the daemon has started with its last valid files, and has not seen valid ones since.
+  private var isFallback: Bool
 
   init(
-    running: Configuration, clock: @escaping @Sendable () -> ContinuousClock.Instant,
+    running: Configuration, isFallback: Bool = false,
+    clock: @escaping @Sendable () -> ContinuousClock.Instant,
     read: @escaping @Sendable () throws(DaemonError) -> Configuration
   ) {
     self.running = running
+    self.isFallback = isFallback
     self.clock = clock
     self.read = read
   }
@@ -68,23 +72,24 @@ actor ConfigurationDriftMonitor {
 
   private func currentStamps() -> Stamps {
     let mesh: Configuration.Mesh = running.mesh
-    let folder: String = ConfigurationFiles.folder(of: running.file)
+    let folders: [String] =
+      [ConfigurationFiles.folder(of: running.file)]
+      + ConfigurationFiles.folders(besideTargetOf: running.file)
     let hostKey: String? = mesh.keysPath.map { "\($0)/\(KeyFiles.hostKey)" }
-    var paths: [String] = [folder, mesh.passwordFile, mesh.tokenFile, hostKey].compactMap(\.self)
+    var paths: [String] = folders + [mesh.passwordFile, mesh.tokenFile, hostKey].compactMap(\.self)
     paths += mesh.acceptedPasswordFiles
-    paths += Files.entries(of: folder).map { "\(folder)/\($0)" }
+    paths += folders.flatMap { folder in Files.entries(of: folder).map { "\(folder)/\($0)" } }
     return Stamps(
       mainText: try? TOMLFile.text(running.file), files: paths.map { try? Files.status(of: $0) },
       keyLoss: running.keyLoss)
   }
 
   private func compare() -> [Problem] {
-    if let loss: String = running.keyLoss { return [Problem(.configurationInvalid, loss)] }
+    if let loss: String = running.keyLoss { return invalid(loss) }
     let file: Configuration
-    do { file = try read() } catch { return [problem(for: error)] }
-    if let message: String = running.truncation(in: file) {
-      return [Problem(.configurationInvalid, message)]
-    }
+    do { file = try read() } catch { return invalid(message(for: error)) }
+    if let message: String = running.truncation(in: file) { return invalid(message) }
+    isFallback = false
     var reloaded: Configuration = running
     let changes: ConfigurationChanges = reloaded.adopt(file)
     var restart: String = "restart weftd"
@@ -93,10 +98,26 @@ actor ConfigurationDriftMonitor {
         " (to keep containers attached, set attachments.on_stop = \"keep\" and reload first)"
     }
     if running.fixedKeys(changedIn: file).isEmpty { restart = "run 'weft reload' or \(restart)" }
-    return Problem.present([
+    let differences: [Problem] = Problem.present([
       .restartNeeded: message(about: changes.waiting, remedy: restart),
       .reloadNeeded: message(about: changes.taken, remedy: "run 'weft reload'"),
     ])
+    // A skipped file comes and goes without a reload.
+    return differences + hazards(of: differences.isEmpty ? file : running)
+  }
+
+  private func hazards(of configuration: Configuration) -> [Problem] {
+    configuration.remarks.filter { $0.weight == .hazard }.map(\.description).prefix(8)
+      .coded(.configurationWarning)
+  }
+
+  private func invalid(_ message: String) -> [Problem] {
+    let fallback: String =
+      "weftd has started with its last valid files, so later changes are not in effect: correct "
+      + "\(running.file) and its folder, and run 'weft reload'"
+    return [Problem(.configurationInvalid, message)]
+      + Problem.present([.configurationFallback: isFallback ? fallback : nil])
+      + hazards(of: running)
   }
 
   private func message(about keys: [String], remedy: String) -> String? {
@@ -105,14 +126,11 @@ actor ConfigurationDriftMonitor {
       + "in effect: \(remedy), or undo them"
   }
 
-  private func problem(for error: DaemonError) -> Problem {
-    let summary: String = "weftd keeps its running configuration, but would not start again"
-    guard let first: ConfigurationIssue = error.issues.first else {
-      return Problem(.configurationInvalid, "\(summary): \(error)")
-    }
+  private func message(for error: DaemonError) -> String {
+    let summary: String = "weftd keeps its running configuration, but cannot start from its files"
+    guard let first: ConfigurationIssue = error.issues.first else { return "\(summary): \(error)" }
     if first.line == nil, first.key.isEmpty {
-      return Problem(
-        .configurationInvalid, "\(summary): \(first.file) \(first.message); restore it")
+      return "\(summary): \(first.file) \(first.message); restore it"
     }
     var places: [String] = error.issues.prefix(8).map { (issue: ConfigurationIssue) -> String in
       guard let line: Int = issue.line else { return issue.key.isEmpty ? issue.file : issue.key }
@@ -120,9 +138,7 @@ actor ConfigurationDriftMonitor {
       return issue.key.isEmpty ? place : "\(place) (\(issue.key))"
     }
     if error.issues.count > places.count { places.append("and elsewhere") }
-    return Problem(
-      .configurationInvalid,
-      "\(summary): \(running.file) is invalid at \(places.joined(separator: ", ")); correct what "
-        + "`weftd --check \(running.file)` reports, and reload weftd")
+    return "\(summary): \(running.file) is invalid at \(places.joined(separator: ", ")); correct "
+      + "what `weftd --check \(running.file)` reports, and reload weftd"
   }
 }

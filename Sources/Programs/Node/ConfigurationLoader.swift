@@ -30,10 +30,10 @@ package struct ConfigurationLoader: Sendable {
   ///
   /// UDP port conflicts are ignored for `ports`, which this daemon already uses, and for all ports
   /// if another daemon is running (`isServed`). Missing interfaces and addresses are errors unless
-  /// `waits` is true.
+  /// `waits` is true. A `copy` is read in place of the files.
   package func read(
-    whileServing ports: Set<UInt16> = [], isServed: Bool = false, waits: Bool = true,
-    running: Configuration? = nil
+    copy: ConfigurationCopy? = nil, whileServing ports: Set<UInt16> = [], isServed: Bool = false,
+    waits: Bool = true, running: Configuration? = nil
   ) throws(DaemonError) -> Configuration {
     let machine: SystemInfo
     do { machine = try SystemInfo() } catch { throw DaemonError(.failed, error.description) }
@@ -45,8 +45,9 @@ package struct ConfigurationLoader: Sendable {
     let configuration: Configuration
     do {
       configuration = try Configuration.load(
-        path: path, against: facts, environment: ProcessInfo.processInfo.environment, waits: waits,
-        running: running, chooseUnderlay: { AutomaticUnderlay($0).interface(on: machine) },
+        path: path, copy: copy, against: facts, environment: ProcessInfo.processInfo.environment,
+        waits: waits, running: running,
+        chooseUnderlay: { AutomaticUnderlay($0).interface(on: machine) },
         clusterSettings: { try KeyDirectory($0)?.check(configuredName: $0.name).values ?? [:] })
     } catch {
       throw DaemonError(invalid: error)

@@ -38,6 +38,10 @@ package struct Daemon: Sendable {
   private let configuration: Configuration
   private let file: ConfigurationLoader
   private let closedMesh: ClosedMeshGuard
+  private let lastValid: LastValidFilesKeeper?
+  /// Whether `configuration` is the copy of the last valid files.
+  private let isFallback: Bool
+  private let hostNames: HostNameTracker
   private let workers: WorkerPlan
   /// The cores of the workers that run from the start.
   private let cores: [Int]
@@ -52,10 +56,16 @@ package struct Daemon: Sendable {
   /// `file` is reread on SIGHUP, and `threshold` controls the level of `logger`.
   package init(
     configuration: Configuration, file: ConfigurationLoader, machine: SystemInfo, logger: Logger,
-    threshold: LogThreshold
+    threshold: LogThreshold, isFallback: Bool = false
   ) {
+    var configuration: Configuration = configuration
+    // After a failed handover, the current host name becomes the nickname.
+    configuration.changedHostName = nil
     self.configuration = configuration
     self.file = file
+    self.isFallback = isFallback
+    lastValid = LastValidFilesKeeper(configurationPath: file.path, logger: logger)
+    hostNames = HostNameTracker(configuration) { SystemInfo.hostName }
     closedMesh = ClosedMeshGuard(configurationPath: file.path, storePath: configuration.storePath)
     self.logger = logger
     self.threshold = threshold
@@ -116,24 +126,28 @@ package struct Daemon: Sendable {
       try HostDiagnostics.findings(inDaemonWith: file, workerCores: cores)
     }
     found.drift = driftMonitor()
+    found.lastValid = lastValid
     found.inheritedList = predecessor?.containerList(at: configuration.api.socket, logger: logger)
     let control = try await startControlPlane(&found, claim)
     Task { [inherited = claim.inherited] in await onThread { inherited.closeUnclaimed() } }
     closedMesh.record(configuration, logger: logger)
+    await recordForNextStart(configuration)
     logger.notice(
       "workers",
       metadata: [
         "count": "\(cores.count)", "cores": "\(coreList)", "ceiling": "\(workers.countMax)",
       ])
     AutomaticUnderlay(configuration).record(on: file.machineAtStart, logger: logger)
+    let followedNames: HostNameTracker? = await control.hasCertifiedNickname ? nil : hostNames
     let reloads = ReloadCoordinator(
       running: configuration, hostName: await control.nickname,
       obstacle: SuccessorProcess.obstacle(isRolling: isRolling),
-      failure: failure.map { _ in FailedHandover.reason },
+      failure: failure.map { _ in FailedHandover.reason }, hostNames: followedNames,
+      nicknames: { await control.clusterNicknames },
       risk: { await control.portsToHandOver.flatMap(handoverRisk) },
       startSuccessor: { try SuccessorProcess.start(with: file, beside: configuration.api.socket) })
     let side = AuxiliaryServers(configuration, control, found, reloads: reloads, logger: logger)
-    await reloads.begin(with: reloader(side.service))
+    await reloads.begin(with: reloader(side.service, names: followedNames))
     found.inheritedList = nil
     var server = ControlServer(
       side.service, socketPath: configuration.api.socket, logger: logger
@@ -150,6 +164,7 @@ package struct Daemon: Sendable {
     var runner = ServiceRunner(
       services: [server.run, { await reloads.serveHangups() }] + side.all,
       shutdown: side.shutdown)
+    runner.services.append { await reloads.followHostName() }
     var watch: HandoverListener?
     do {
       try server.prepare()
@@ -285,11 +300,14 @@ package struct Daemon: Sendable {
       + " container; raise the limit (LimitNOFILE= in its unit, ulimit -n)"
   }
 
-  private func reloader(_ service: DaemonService) -> ConfigurationReloader {
+  private func reloader(_ service: DaemonService, names: HostNameTracker?) -> ConfigurationReloader
+  {
     ConfigurationReloader(
       logger: logger, threshold: threshold,
       read: { [file] (running) throws(DaemonError) in
-        try file.read(whileServing: running.udpPorts, running: running)
+        var next: Configuration = try file.read(whileServing: running.udpPorts, running: running)
+        next.changedHostName = names?.changedName(for: next, running: running)
+        return next
       },
       apply: { wanted in
         await onThread { closedMesh.record(wanted, logger: logger) }
@@ -297,11 +315,19 @@ package struct Daemon: Sendable {
         await service.recorder.configure(wanted.flows)
         await service.discovery.configure(networks: wanted.discovery.networks)
         if wanted.api.peerAccess == .off { await service.discovery.publisher.dismissWatchers() }
+        if await !service.control.isReset { await recordForNextStart(wanted) }
       }, drift: service.drift)
   }
 
+  private func recordForNextStart(_ running: Configuration) async {
+    await onThread {
+      lastValid?.record(running)
+      hostNames.record(running, logger: logger)
+    }
+  }
+
   private func driftMonitor() -> ConfigurationDriftMonitor {
-    ConfigurationDriftMonitor(running: configuration, clock: { .now }) {
+    ConfigurationDriftMonitor(running: configuration, isFallback: isFallback, clock: { .now }) {
       [file, closedMesh, configuration] () throws(DaemonError) -> Configuration in
       let next: Configuration = try file.read(isServed: true, running: configuration)
       try closedMesh.check(next)
@@ -330,6 +356,7 @@ package struct Daemon: Sendable {
     var drift: ConfigurationDriftMonitor?
     var doctor: HostCheckRunner?
     var closedMesh: ClosedMeshGuard?
+    var lastValid: LastValidFilesKeeper?
   }
 
   /// Returns the forwarding engine, with the kernel fast path if it is enabled and supported.
@@ -537,7 +564,7 @@ extension Daemon {
   /// The control plane's options, with a derived peer name if the file has none.
   private func controlOptions(_ configuration: Configuration) -> ControlPlaneOptions {
     var options = ControlPlaneOptions(
-      configuration, hostName: SystemInfo.hostName, routes: routes)
+      configuration, hostName: hostNames.nameAtStart, routes: routes)
     if let mesh = options.mesh, mesh.name == nil {
       var random = SystemRandomNumberGenerator()
       options.mesh?.name = DefaultPeerName.derive(bridge: Daemon.bridgeAddress, random: &random)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import APIServer
 internal import Components
 internal import Config
@@ -61,6 +62,7 @@ struct DaemonService: ObservedService {
   let outages: AuxiliaryServerErrors
   let limitLog: RecentlyLimitedClients
   let closedMesh: ClosedMeshGuard?
+  let lastValid: LastValidFilesKeeper?
   let drift: ConfigurationDriftMonitor?
   let reloads: ReloadCoordinator
   let refusalCounter = RefusalCounter()
@@ -71,6 +73,8 @@ struct DaemonService: ObservedService {
     }
     var report: ReloadReport = try await reloads.reload(isDryRun: isDryRun)
     report.drift = await control.drift().map { "\($0.kind) \($0.name)" }
+    let problems: [Problem] = await control.statusReport().problemDetails ?? []
+    report.warnings += problems.filter { $0.code == .tokenMismatch }.map(\.message)
     return report
   }
 
@@ -94,6 +98,8 @@ struct DaemonService: ObservedService {
     } else if let drift {
       // A reset removes the keys that the file names.
       report.add(await drift.current())
+      report.add(await reloads.problems())
+      report.add(await control.policiesWithoutNamespace.prefix(8).coded(.configurationWarning))
     }
     report.add(await control.containerProblems + discovery.problems)
     report.docker = docker != nil
@@ -110,6 +116,7 @@ struct DaemonService: ObservedService {
       }
     }
     closedMesh?.forget()
+    await onThread { lastValid?.forget() }
     return heir
   }
 

@@ -9,6 +9,8 @@ package enum ExitCode: Int32, Sendable {
   case usage = 64
   /// A host resource is unavailable, for example because another weftd is running.
   case unavailable = 69
+  /// With `--fall-back`: a token or another secret cannot be read yet.
+  case temporary = 75
   /// Root privileges are required.
   case permission = 77
   /// The configuration is invalid or does not match the host.

@@ -27,15 +27,15 @@ enum FileCheck {
       switch group {
       case .whole(let main): (files, isFragment) = (ConfigurationFiles(path: main), false)
       case .folder(let folder): files.read(folder: folder)
-      case .file(let file): files.read(file, as: ConfigurationFile.Format(ofName: file) ?? .toml)
+      case .file(let file): files.read(file, as: ConfigurationFile.Format(ofName: file))
       }
       report.files += files.files.map(\.path)
       let issues: [ConfigurationIssue] = Configuration.issues(in: files, isFragment: isFragment)
       for issue in issues {
         let found = FileCheckReport.Finding(file: issue.file, line: issue.line, message: "\(issue)")
-        if issue.weight == .remark { report.warnings += [found] } else { report.errors += [found] }
+        if issue.weight.isWarning { report.warnings += [found] } else { report.errors += [found] }
       }
-      if files.files.isEmpty, issues.allSatisfy({ $0.weight == .remark }) {
+      if files.files.isEmpty, issues.allSatisfy(\.weight.isWarning) {
         let message: String = "\(path): has no files named *.toml, *.yaml or *.yml"
         report.errors.append(FileCheckReport.Finding(file: path, line: nil, message: message))
       }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
 internal import Config
 internal import Glibc
@@ -10,7 +11,13 @@ internal import Logging
 /// Runs the reloads of SIGHUP and of `weft reload` one at a time. For the latter, it starts a new
 /// daemon if a key needs that.
 actor ReloadCoordinator {
+  private static let hostNameInterval: Duration = .seconds(2)
+
   private let hostName: String
+  /// Nil if the host's certificate fixes its name.
+  private var hostNames: HostNameTracker?
+  /// Returns the nicknames of all hosts, if they are known.
+  private let nicknames: @Sendable () async -> [String]?
   /// Why this daemon cannot be replaced; nil if it can.
   private let obstacle: String?
   /// Returns a warning about a handover at this time, if there is one.
@@ -26,11 +33,15 @@ actor ReloadCoordinator {
   /// `failure` tells why an earlier handover has failed.
   init(
     running: Configuration, hostName: String, obstacle: String?, failure: String? = nil,
+    hostNames: HostNameTracker? = nil,
+    nicknames: @escaping @Sendable () async -> [String]? = { nil },
     risk: @escaping @Sendable () async -> String? = { nil },
     startSuccessor: @escaping @Sendable () throws -> SuccessorProcess
   ) {
     self.running = running
     self.hostName = hostName
+    self.hostNames = hostNames
+    self.nicknames = nicknames
     self.obstacle = obstacle
     self.failure = failure
     self.risk = risk
@@ -57,6 +68,35 @@ actor ReloadCoordinator {
   func serveHangups() async {
     let hangups = await SignalStream(SIGHUP)
     for await _ in hangups.events { try? await inTurn { await self.reloadInPlace() } }
+  }
+
+  /// Applies the sections for a host name that comes after the start, as by DHCP.
+  func followHostName() async {
+    while (try? await Task.sleep(for: Self.hostNameInterval)) != nil {
+      try? await inTurn { await self.adoptHostName() }
+    }
+  }
+
+  func adoptHostName() async {
+    guard successor == nil, let reloader, let renamed = hostNames?.follow(running) else { return }
+    reloader.logger.notice(
+      "the host name has changed", metadata: ["name": "\(renamed.changedHostName ?? hostName)"])
+    var next: Configuration = running
+    await reloader.adopt(renamed, into: &next)
+    running = next
+  }
+
+  /// What the running configuration's `hosts` do not select as they should.
+  func problems() async -> [Problem] {
+    let unmatched: [String] = await unmatchedSections(of: running)
+    return (hostNames?.problems(of: running) ?? [])
+      + unmatched.prefix(8).coded(.configurationWarning)
+  }
+
+  private func unmatchedSections(of file: Configuration) async -> [String] {
+    guard file.limitsHosts, let others: [String] = await nicknames() else { return [] }
+    let own: String = file.mesh.nickname.isEmpty ? hostName : file.mesh.nickname
+    return file.sections(matchingNoneOf: others + [file.changedHostName ?? own])
   }
 
   func reload(isDryRun: Bool) async throws -> ReloadReport {
@@ -93,6 +133,7 @@ actor ReloadCoordinator {
       return report
     }
     var report = ReloadReport(from: running, to: file, hostName: hostName, obstacle: obstacle)
+    report.warnings += await unmatchedSections(of: file).prefix(100)
     if report.needsHandover, let warning: String = await risk() { report.warnings.append(warning) }
     guard !isDryRun, report.errors.isEmpty else { return report }
     failure = nil

@@ -46,7 +46,9 @@ struct PolicyCommand: ParsableCommand {
         for file in files {
           let bytes = try FileIO.input(file, limit: PolicyFileParser.lengthMax)
           let known = Set(policies.map(\.fullName))
-          let more = try PolicyFileParser.read(bytes, name: file)
+          let more = try PolicyFileParser.read(bytes, name: file) {
+            StandardError.write(TerminalSanitiser.line("weft: warning: \($0)"))
+          }
           for one in more where known.contains(one.fullName) {
             throw RequestValidationError(
               "\(file): \(one.fullName) is in an earlier file", accepted: "each its own name")

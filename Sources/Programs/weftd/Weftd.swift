@@ -53,6 +53,7 @@ struct Weftd: ParsableCommand {
         1   internal or system error
         64  usage error
         69  another weftd is running, or api.socket cannot be created
+        75  with --fall-back: a token, password or key file cannot be read yet
         77  not root
         78  the configuration is invalid or does not match this host; weftd waits for a
             missing interface or address, as at boot, unless it is replacing another weftd
@@ -84,6 +85,9 @@ struct Weftd: ParsableCommand {
   @Flag(
     help: "For a DaemonSet: replace any running weftd and, once replaced, stand by until SIGTERM.")
   var rolling: Bool = false
+
+  @Flag(help: "For weft.service: if the files are invalid, start with the last valid ones.")
+  var fallBack: Bool = false
 
   /// A `SuccessorProcess.Stage`, if the running weftd has started this process for a reload.
   @Option(help: .private)
@@ -128,12 +132,18 @@ struct Weftd: ParsableCommand {
     if rolling, config == nil || replace != nil {
       throw ValidationError("--rolling needs --config FILE and cannot be combined with --replace")
     }
+    if fallBack, config != FallbackStart.configurationPath || replace != nil || rolling {
+      throw ValidationError(
+        "--fall-back needs --config \(FallbackStart.configurationPath) and cannot be combined with "
+          + "--replace or --rolling")
+    }
   }
 
   func run() throws {
     do {
       if let check {
-        let (configuration, _, machine) = try load(check, waits: false)
+        let (file, machine) = try loader(of: check)
+        let configuration: Configuration = try file.read(isServed: DaemonLock.isTaken, waits: false)
         logError(configuration.remarks.map(\.description))
         logError(
           try DPDKHostCheck(configuration, on: machine, isServed: DaemonLock.isTaken).remarks())
@@ -159,21 +169,33 @@ struct Weftd: ParsableCommand {
     SystemdNotifier.log(lines.map { "weftd: \(TerminalSanitiser.line($0))\n" }.joined())
   }
 
-  private func load(
-    _ path: String, waits: Bool
-  ) throws(DaemonError) -> (Configuration, ConfigurationLoader, SystemInfo) {
+  private func loader(of path: String) throws(DaemonError) -> (ConfigurationLoader, SystemInfo) {
     let machine: SystemInfo
     do { machine = try SystemInfo() } catch { throw DaemonError(.failed, error.description) }
-    let file = ConfigurationLoader(path: path, machine: machine)
-    return (try file.read(isServed: DaemonLock.isTaken, waits: waits), file, machine)
+    return (ConfigurationLoader(path: path, machine: machine), machine)
+  }
+
+  private func configurationToServe(
+    _ file: ConfigurationLoader
+  ) throws(DaemonError) -> (Configuration, isFallback: Bool) {
+    guard fallBack else {
+      // Do not replace a working daemon with one that would wait for a mistyped interface.
+      let isSuccessor: Bool = replace != nil || rolling && DaemonLock.isTaken
+      return (try file.read(isServed: DaemonLock.isTaken, waits: !isSuccessor), false)
+    }
+    let start = try FallbackStart(file, isServed: DaemonLock.isTaken)
+    if let refusal: DaemonError = start.refusal {
+      logError(refusal.description.split(separator: "\n").map(String.init))
+      logError(["starting with the last valid files"])
+    }
+    return (start.configuration, start.refusal != nil)
   }
 
   private func serve(_ path: String) throws {
     SystemInfo.blockSIGHUP()
     SystemInfo.raiseOpenFileLimit()
-    // Do not replace a working daemon with one that would wait for a mistyped interface.
-    let isSuccessor: Bool = replace != nil || rolling && DaemonLock.isTaken
-    let (configuration, file, machine) = try load(path, waits: !isSuccessor)
+    let (file, machine) = try loader(of: path)
+    let (configuration, isFallback) = try configurationToServe(file)
     guard SystemInfo.isRoot else {
       throw DaemonError(
         .permission, "creating interfaces and loading BPF programs requires root; start it as root")
@@ -188,7 +210,7 @@ struct Weftd: ParsableCommand {
     }
     let daemon = Daemon(
       configuration: configuration, file: file, machine: machine, logger: logger,
-      threshold: threshold)
+      threshold: threshold, isFallback: isFallback)
     daemon.leaveCoresToWorkers(machine)
     let predecessor: PreviousDaemon? =
       try rolling

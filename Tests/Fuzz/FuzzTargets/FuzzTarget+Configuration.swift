@@ -9,9 +9,14 @@ import MeshAPI
 extension FuzzTarget {
   static func toml(_ bytes: [UInt8]) throws {
     let text = String(decoding: bytes, as: UTF8.self)
+    let outline = TOMLOutline(text)
+    let lineCount: Int = bytes.count { $0 == UInt8(ascii: "\n") } + 1
+    try hold(
+      outline.assignments.allSatisfy { $0.lines.upperBound <= lineCount }, "its lines exist")
     var parser = TOMLParser(text)
     do {
       let root = try parser.parse()
+      try hold(!outline.hasSyntaxError, "the outline of a valid file has no error")
       try spellAgain(root)
     } catch let error as TOMLSyntaxError {
       try check(error, in: text)

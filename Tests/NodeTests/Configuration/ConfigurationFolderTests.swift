@@ -88,6 +88,47 @@ import Testing
     #expect(errors("").map { $0.contains("is not read") } == [true])
   }
 
+  @Test(arguments: ["weft.toml", "edge.toml"])
+  func aFolderBesideTheTargetOfALinkIsNamedUntilItIsRead(target: String) throws {
+    try manager.createDirectory(atPath: "\(root)/git/weft.d", withIntermediateDirectories: true)
+    try manager.moveItem(atPath: "\(root)/weft.toml", toPath: "\(root)/git/\(target)")
+    try manager.createSymbolicLink(
+      atPath: "\(root)/weft.toml", withDestinationPath: "git/\(target)")
+    #expect(try load().remarks.isEmpty)
+    try write("log_level = 'debug'", to: "git/weft.d/a.toml")
+    let remarks: [ConfigurationIssue] = try load().remarks
+    #expect(remarks.map(\.weight) == [.hazard] && remarks[0].file.hasSuffix("/git/weft.d"))
+    try manager.createSymbolicLink(
+      atPath: "\(root)/weft.d/b.toml", withDestinationPath: "../git/weft.d/a.toml")
+    #expect(try load().remarks.isEmpty)
+    try manager.removeItem(atPath: "\(root)/weft.d")
+    try manager.createSymbolicLink(atPath: "\(root)/weft.d", withDestinationPath: "git/weft.d")
+    #expect(try load().remarks.isEmpty)
+  }
+
+  @Test(arguments: [
+    "# a = b\n\nmetadata: {name: db}\nspec: {podSelector: {}}",
+    "---\nmetadata: {name: db}\nspec: {podSelector: {}}",
+    #"{"metadata": {"name": "db"}, "spec": {"podSelector": {}}}"#,
+    "# a: b\n[[service]]\nname = 'web'\nport = '80:80'",
+    "service = [{name = 'web', port = '80:80'}]",
+  ])
+  func aTemporaryCopyIsJudgedByItsContent(text: String) throws {
+    for name in ["source", "weft.d/a.yaml20270104-6787-5on04g"] {
+      try write(text, to: name)
+      #expect(errors(name) == [])
+      try write(text.replacing("name", with: "nmae"), to: name)
+      #expect(errors(name).contains { $0.contains("nmae") })
+    }
+  }
+
+  @Test func aPolicyOfANamespaceOrWithAnEmptyListIsValidWithWarnings() throws {
+    try write(
+      "metadata: {name: db, namespace: shop}\nspec:\n  ingress:\n  - from:", to: "weft.d/db.yaml")
+    let report: FileCheckReport = FileCheck.report(on: [root])
+    #expect(report.errors.isEmpty && report.warnings.map(\.line) == [1, 4])
+  }
+
   @Test func tooManyFilesAreRefusedUnread() throws {
     for index in 0...ConfigurationFiles.countMax { try write("=", to: "weft.d/\(index).toml") }
     #expect(errors("") == ["weft.d: has 4097 files; accepted: at most 4096"])

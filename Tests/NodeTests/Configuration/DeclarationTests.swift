@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import TestSupport
 import Testing
 
 @testable import Config
@@ -63,6 +64,73 @@ import Testing
       "export = [{name='a', target='b:1', hosts='x*'}, {name='a', target='c:1', hosts='y'}]"
     #expect(mistakes(in: text + "\n[mesh]").isEmpty)
     #expect(mistakes(in: text).first?.contains("needs a mesh") == true)
+  }
+
+  @Test func aQualifiedHostHasTheSectionsOfItsShortNameUnlessTheyConflict() throws {
+    let config: Configuration = try parse(
+      """
+      export = [
+        {name='a', target='x:1', hosts='office'}, {name='a', target='y:2', hosts='*.example.com'},
+        {name='b', target='x:3', hosts='office'}, {name='c', target='y:3', hosts='*.example.com'},
+        {name='d', target='x:4', hosts='*ice'}, {name='e', target='x:5', hosts='example'},
+      ]
+      [mesh]
+      """)
+    func names(on host: String) -> [String] { config.declarations(on: host).map(\.subject.name) }
+    #expect(names(on: "Office.example.org") == ["a", "b", "d"])
+    #expect(names(on: "office.example.com") == ["a", "c", "d"])
+    #expect(names(on: "other.example.com") == ["a", "c"])
+    let unmatched: [String] = config.sections(matchingNoneOf: ["Office.example.com"])
+    #expect(unmatched.count == 1 && unmatched[0].hasPrefix("x.toml:4: the export e applies on no"))
+    #expect(config.sections(matchingNoneOf: ["example"]).count == 5)
+  }
+
+  @Test func theIndexFindsTheOverlapsThatComparingAllPatternsFinds() {
+    var random = SeededGenerator(seed: testSeed())
+    let lists: [[HostPattern]] = (0..<120).map { _ in
+      let length: Int = .random(in: 1...5, using: &random)
+      return [
+        HostPattern(String((0..<length).compactMap { _ in "aab*".randomElement(using: &random) }))
+      ]
+    }
+    let index = HostPatternIndex(lists)
+    for one in lists.indices {
+      for other in lists.indices {
+        let found: Int? = index.overlap(with: one) { $0 == other }
+        #expect(
+          (found != nil) == lists[one][0].overlaps(lists[other][0]), "\(lists[one]) \(lists[other])"
+        )
+      }
+    }
+  }
+
+  @Test(arguments: ["edge-N", "edge-N-*", "*.site-N", "edge-*-N"])
+  func aHostsSectionIsComparedWithFewOthers(form: String) {
+    let index = HostPatternIndex(
+      (0..<2000).map { [HostPattern(form.replacing("N", with: "\($0)"))] })
+    var count: Int = 0
+    for position in 0..<2000 {
+      let found: Int? = index.overlap(with: position) {
+        count += 1
+        return $0 != position
+      }
+      #expect(found == nil)
+    }
+    #expect(count <= 2 * 2000)
+  }
+
+  @Test(arguments: [
+    ("service = [{name='a', port=1, hosts='x'}, {name='a', port=1, hosts='y'}]", 0),
+    ("service = [{name='a', port=1, hosts='x'}, {name='a', port=2, hosts='y'}]", 1),
+    ("service = [{name='a', port=1, hosts='x'}, {name='a', port=1, hosts='*x'}]", 1),
+    ("service = [{name='a', port=1, publish='1:1'}]\nexport = [{name='b', target='c:1'}]", 1),
+    (
+      "export = [{name='a', target='c:1-9', hosts='x'}, {name='b', target='c:2', hosts='y'}, "
+        + "{name='c', target='c:3', hosts='y'}, {name='d', target='c:9', hosts='x*'}]", 1
+    ),
+  ])
+  func sectionsConflictByTheirHostsOrOnAllHosts(_ text: String, _ count: Int) {
+    #expect(mistakes(in: text + "\n[mesh]").count == count)
   }
 
   @Test func everyBadPolicyIsReportedAtItsLine() {

@@ -6,7 +6,6 @@ package enum TOMLString {
   package static func quoted(_ text: String) -> String {
     let parts: [String] = text.unicodeScalars.map { scalar in
       let plain = String(scalar)
-      // `weft launch` reads its file back with a parser that takes any quote for a delimiter.
       if plain != "\"", plain != "\\", TerminalSanitiser.line(plain) == plain { return plain }
       let digits = String(0x1_0000_0000 + UInt64(scalar.value), radix: 16)
       return scalar.value > 0xFFFF ? "\\U\(digits.suffix(8))" : "\\u\(digits.suffix(4))"

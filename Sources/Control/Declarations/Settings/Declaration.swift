@@ -5,6 +5,7 @@ package import IPAMAPI
 package import Inet
 package import Policy
 package import ServiceAPI
+import TOML
 
 /// Something that a host's files declare, as the request that the matching command would send.
 package struct Declaration: Sendable {
@@ -28,10 +29,13 @@ package struct Declaration: Sendable {
   let line: Int
   let hosts: [HostPattern]
 
+  /// Whether `hosts` matches the nickname, or its part before the first dot.
   package func applies(toHost nickname: String) -> Bool {
-    let lower: String = nickname.lowercased()
-    return hosts.contains { $0.matches(lower) }
+    let name = MatchedName(nickname)
+    return matches(name.whole) || matches(name.short)
   }
+
+  func matches(_ name: String) -> Bool { hosts.contains { $0.matches(name) } }
 }
 
 /// Identifies a declaration on one host, or what a command has made in its place.
@@ -111,9 +115,35 @@ package struct DeclarationChange: Equatable, Sendable {
 
 extension Configuration {
   /// Returns the declarations whose `hosts` match the nickname, which defaults to `hostName`.
+  ///
+  /// Where a section for the short name conflicts with one for the whole name, the latter applies.
   package func declarations(on hostName: String) -> [Declaration] {
     let nickname: String = self.mesh.nickname.isEmpty ? hostName : self.mesh.nickname
-    return declarations.filter { $0.applies(toHost: nickname) }
+    let name = MatchedName(changedHostName ?? nickname)
+    let byWholeName: [Declaration] = declarations.filter { $0.matches(name.whole) }
+    guard name.short != name.whole else { return byWholeName }
+    let byShortName: [Declaration] = DeclarationConflicts.compatible(
+      declarations.filter { $0.matches(name.short) && !$0.matches(name.whole) }, with: byWholeName)
+    return (byWholeName + byShortName).sorted { $0.line < $1.line }
+  }
+
+  /// Whether the host name decides what this host's files declare.
+  package var dependsOnHostName: Bool { self.mesh.nickname.isEmpty && limitsHosts }
+
+  /// Whether any section has `hosts`.
+  package var limitsHosts: Bool { declarations.contains { $0.hosts != [.all] } }
+
+  /// Returns a sentence for each section whose `hosts` matches none of the nicknames.
+  package func sections(matchingNoneOf nicknames: [String]) -> [String] {
+    let names: Set<String> = Set(nicknames.map(MatchedName.init).flatMap { [$0.whole, $0.short] })
+    let patterns: Set<HostPattern> = Set(declarations.flatMap(\.hosts)).filter {
+      $0.hasStar ? names.contains(where: $0.matches) : names.contains(String($0.start))
+    }
+    return declarations.filter { patterns.isDisjoint(with: $0.hosts) }.map {
+      let hosts: [String] = $0.hosts.map { SafeQuoting.text($0.description) }
+      return "\($0.place): the \($0.subject) applies on no host, because none is called "
+        + "\(hosts.abridged ?? ""); see `weft hosts`"
+    }
   }
 
   /// Returns what `file` changes for a host, sorted by kind and name.

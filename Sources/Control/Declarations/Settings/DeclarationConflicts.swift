@@ -8,7 +8,7 @@ import TOML
 /// Finds the declarations that cannot hold together, whatever else the cluster has.
 enum DeclarationConflicts {
   /// What a declaration needs for itself: a name, or a range of addresses or ports.
-  private struct Demand {
+  private struct Demand: Equatable {
     /// Only demands of the same space can conflict.
     let space: String
     var range: ClosedRange<UInt32> = 0...0
@@ -18,41 +18,96 @@ enum DeclarationConflicts {
     let text: String
   }
 
-  static func check(_ all: [Declaration], into issues: inout ConfigurationIssueCollector) {
-    checkLimits(all, into: &issues)
-    var spaces: [String: [(demand: Demand, index: Int)]] = [:]
-    for (index, one) in all.enumerated() {
-      for demand in demands(of: one) { spaces[demand.space, default: []].append((demand, index)) }
-    }
-    var reported: Set<Int> = []
-    for (_, entries) in spaces.filter({ $1.count > 1 }).sorted(by: { $0.key < $1.key }) {
-      var open: [(demand: Demand, index: Int)] = []
-      for (demand, index) in entries.sorted(by: {
-        $0.demand.range.lowerBound < $1.demand.range.lowerBound
-      }) {
-        open.removeAll { $0.demand.range.upperBound < demand.range.lowerBound }
-        let rival: Int? = open.first {
-          $0.index != index && $0.demand.scope.overlaps(demand.scope)
-            && conflict(
-              all[$0.index], all[index],
-              isClusterWide: $0.demand.isClusterWide || demand.isClusterWide)
-        }?.index
-        guard let rival else {
-          open.append((demand, index))
-          continue
-        }
-        guard reported.insert(max(rival, index)).inserted else { continue }
-        report(all[max(rival, index)], after: all[min(rival, index)], over: demand, into: &issues)
-      }
+  /// A demand, with the position of its declaration.
+  private struct Entry {
+    let demand: Demand
+    let index: Int
+
+    func collides(with other: Entry) -> Bool {
+      index != other.index && demand.range.overlaps(other.demand.range)
+        && demand.scope.overlaps(other.demand.scope)
     }
   }
 
-  private static func conflict(
-    _ one: Declaration, _ other: Declaration, isClusterWide: Bool
-  ) -> Bool {
-    let isShared: Bool = one.content == other.content && one.subject.kind != "expose"
-    return isClusterWide && !isShared
-      || one.hosts.contains { other.hosts.contains(where: $0.overlaps) }
+  static func check(_ all: [Declaration], into issues: inout ConfigurationIssueCollector) {
+    checkLimits(all, into: &issues)
+    var reported: Set<Int> = []
+    for (entry, rival) in groups(of: all).flatMap({ conflicts(in: $0, of: all) }) {
+      let later: Int = max(entry.index, rival.index)
+      guard reported.insert(later).inserted else { continue }
+      let first: Int = min(entry.index, rival.index)
+      report(all[later], after: all[first], over: entry.demand, into: &issues)
+    }
+  }
+
+  /// Returns those of `candidates` that one host can have beside all of `fixed`.
+  static func compatible(_ candidates: [Declaration], with fixed: [Declaration]) -> [Declaration] {
+    guard !candidates.isEmpty, !fixed.isEmpty else { return candidates }
+    var excluded: Set<Int> = []
+    for group in groups(of: fixed + candidates) {
+      let held: [Entry] = group.filter { $0.index < fixed.count }
+      for entry in group where entry.index >= fixed.count && held.contains(where: entry.collides) {
+        excluded.insert(entry.index - fixed.count)
+      }
+    }
+    return candidates.indices.filter { !excluded.contains($0) }.map { candidates[$0] }
+  }
+
+  /// Splits the demands so that only those of one group can collide. Omits groups of one.
+  private static func groups(of all: [Declaration]) -> [[Entry]] {
+    var spaces: [String: [Entry]] = [:]
+    for (index, one) in all.enumerated() {
+      for demand in demands(of: one) {
+        spaces[demand.space, default: []].append(Entry(demand: demand, index: index))
+      }
+    }
+    var groups: [[Entry]] = []
+    for (_, entries) in spaces.filter({ $1.count > 1 }).sorted(by: { $0.key < $1.key }) {
+      var end: UInt32?
+      for entry in entries.sorted(by: { $0.demand.range.lowerBound < $1.demand.range.lowerBound }) {
+        if end.map({ $0 < entry.demand.range.lowerBound }) ?? true { groups.append([]) }
+        groups[groups.count - 1].append(entry)
+        end = max(end ?? 0, entry.demand.range.upperBound)
+      }
+    }
+    return groups.filter { $0.count > 1 }
+  }
+
+  /// Pairs each entry that loses with an earlier one that has not lost.
+  private static func conflicts(
+    in group: [Entry], of all: [Declaration]
+  ) -> [(entry: Entry, rival: Entry)] {
+    /// Hosts may repeat a service or network, if they all define it alike.
+    func isShared(_ one: Entry, _ other: Entry) -> Bool {
+      all[one.index].content == all[other.index].content && all[one.index].subject.kind != "expose"
+    }
+    let patterns = HostPatternIndex(group.map { all[$0.index].hosts })
+    var isAccepted = [Bool](repeating: false, count: group.count)
+    // Has each shared demand once.
+    var clusterWide: [Entry] = []
+    var local: [Entry] = []
+    var conflicts: [(entry: Entry, rival: Entry)] = []
+    for (position, entry) in group.enumerated() {
+      var rival: Entry? = clusterWide.first { $0.collides(with: entry) && !isShared($0, entry) }
+      if rival == nil, entry.demand.isClusterWide { rival = local.first(where: entry.collides) }
+      if rival == nil {
+        let found: Int? = patterns.overlap(with: position) {
+          isAccepted[$0] && group[$0].collides(with: entry)
+        }
+        rival = found.map { group[$0] }
+      }
+      if let rival {
+        conflicts.append((entry, rival))
+        continue
+      }
+      isAccepted[position] = true
+      if !entry.demand.isClusterWide {
+        local.append(entry)
+      } else if !clusterWide.contains(where: { $0.demand == entry.demand && isShared($0, entry) }) {
+        clusterWide.append(entry)
+      }
+    }
+    return conflicts
   }
 
   private static func report(

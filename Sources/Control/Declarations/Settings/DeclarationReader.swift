@@ -117,23 +117,35 @@ struct DeclarationReader {
 
   mutating func add(policiesOf file: ConfigurationFile) {
     guard declarations.count <= Self.countMax, policyCost <= Self.policyCostMax else { return }
-    let (policies, faults) = PolicyFileParser.parse(Array(file.text.utf8), cost: &policyCost)
+    let contents = PolicyFileParser.parse(Array(file.text.utf8), cost: &policyCost)
     guard policyCost <= Self.policyCostMax else {
       return issues.add(
         line: file.firstLine, key: "", "the policy files are too large together",
         accepted: "\(Self.policyCostMax) values in all, including expanded aliases")
     }
-    for fault in faults {
+    for fault in contents.faults {
       issues.add(
         line: file.firstLine + fault.line - 1, key: "", fault.message, accepted: fault.accepted)
     }
+    for warning in contents.warnings {
+      issues.add(
+        line: file.firstLine + warning.line - 1, key: "", warning.message,
+        accepted: warning.accepted, weight: .hazard)
+    }
     // A file that was cut short while it was written must not open what it closed.
-    if policies.isEmpty, faults.isEmpty {
+    if contents.policies.isEmpty, contents.faults.isEmpty {
       issues.add(
         line: file.firstLine, key: "", "the file has no policy",
         accepted: "a NetworkPolicy; to end a policy, delete its file")
     }
-    for (policy, line) in policies {
+    for (policy, line) in contents.policies {
+      // The status judges by the namespaces that the cluster has.
+      if policy.namespace != NetworkPolicy.defaultNamespace {
+        issues.add(
+          line: file.firstLine + line - 1, key: "",
+          "\(policy.fullName) governs only the Kubernetes pods of its namespace, and no container",
+          accepted: "no metadata.namespace", weight: .remark)
+      }
       append(.policy(policy), line: file.firstLine + line - 1, hosts: [.all])
       if max(policy.rules(.ingress).count, policy.rules(.egress).count)
         > NetworkPolicy.ruleCountMax, let last = declarations.last
@@ -261,7 +273,7 @@ extension ConfigurationReader {
     for section in imports { reader.add(section) }
     for section in names { reader.add(section) }
     for section in addresses { reader.add(section) }
-    for file in policyFiles { reader.add(policiesOf: file) }
+    for file in files where file.format == .yaml { reader.add(policiesOf: file) }
     defer { issues = reader.issues }
     return reader.finish()
   }

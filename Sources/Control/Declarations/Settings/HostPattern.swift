@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// A host's nickname in lower case, in which `*` stands for any text.
-struct HostPattern: Hashable, Sendable {
+struct HostPattern: Hashable, Sendable, CustomStringConvertible {
   static let all = HostPattern("*")
 
   /// The texts around the stars; never empty.
@@ -11,11 +11,15 @@ struct HostPattern: Hashable, Sendable {
     parts = text.lowercased().split(separator: "*" as Character, omittingEmptySubsequences: false)
   }
 
-  private var start: Substring { parts[0] }
-  private var end: Substring { parts[parts.count - 1] }
+  /// The text before the first star, or all of it.
+  var start: Substring { parts[0] }
+  /// The text after the last star, or all of it.
+  var end: Substring { parts[parts.count - 1] }
+  var hasStar: Bool { parts.count > 1 }
+  var description: String { parts.joined(separator: "*") }
 
   func matches(_ name: String) -> Bool {
-    guard parts.count > 1 else { return name == start }
+    guard hasStar else { return name == start }
     guard name.hasPrefix(start) else { return false }
     var rest: Substring = name.dropFirst(start.count)
     for part in parts.dropFirst().dropLast() where !part.isEmpty {
@@ -27,9 +31,21 @@ struct HostPattern: Hashable, Sendable {
 
   /// Whether some nickname matches both patterns.
   func overlaps(_ other: HostPattern) -> Bool {
-    if parts.count == 1 { return other.matches(String(start)) }
-    if other.parts.count == 1 { return matches(String(other.start)) }
+    if !hasStar { return other.matches(String(start)) }
+    if !other.hasStar { return matches(String(other.start)) }
     return (start.hasPrefix(other.start) || other.start.hasPrefix(start))
       && (end.hasSuffix(other.end) || other.end.hasSuffix(end))
+  }
+}
+
+/// The two forms by which `hosts` can name a host, in lower case.
+struct MatchedName {
+  let whole: String
+  /// The part before the first dot, as `hostname -s` prints it.
+  let short: String
+
+  init(_ nickname: String) {
+    whole = nickname.lowercased()
+    short = String(whole.prefix { $0 != "." })
   }
 }

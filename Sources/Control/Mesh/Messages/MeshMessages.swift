@@ -10,6 +10,8 @@ package indirect enum MeshRequest {
   case nameAnswered(String, [UnderlayAddress])
   /// An address, route or carrier appeared, so unreachable peers are worth retrying.
   case reachable
+  /// Replaces the peers from `mesh.token_file` that are dialled beside the configured ones.
+  case tokenPeers([String])
   /// Whether the underlay's BPF program has the current security associations.
   case encryptedPacketsKnown(Bool)
   /// Snapshot generations: the published one (nil while changes are pending) and the oldest in use.

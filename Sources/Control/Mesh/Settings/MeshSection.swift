@@ -123,8 +123,8 @@ package final class MeshSchema: SectionSchema {
     help: """
       The file with a token from `weft invite`, with which this host joins a cluster. The token \
       supplies peers, and defaults for the settings that all hosts share. Once the host has \
-      joined, the file may be deleted. Only an ephemeral host uses it again, when the cluster \
-      refuses its former token.
+      joined, the file may be deleted. The host dials the addresses of a new token, and an \
+      ephemeral host applies with that token when the cluster refuses its former one.
       """)
 
   package let keyFile: Setting<String?> = Setting(

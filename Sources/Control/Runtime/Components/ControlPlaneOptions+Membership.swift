@@ -44,6 +44,7 @@ extension ControlPlaneOptions {
     }
     guard enrolment.host.isLimited else { return }
     config.mesh.nickname = enrolment.host.nickname
+    config.changedHostName = nil
     allocation?.isAlone = true
     allocation?.settings.start = .seed([enrolment.host.name])
   }

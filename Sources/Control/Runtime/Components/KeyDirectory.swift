@@ -115,17 +115,7 @@ package struct KeyDirectory: Sendable {
     return try parse(configuredToken, Token.init(text:))
   }
 
-  /// Returns a status message if the token from `mesh.token_file` is of another cluster.
-  package func problem(of token: Token?, for enrolment: Enrolment) -> String? {
-    guard let configuredToken, let token, token.roster.cluster != enrolment.roster.cluster
-    else { return nil }
-    return "the token in \(configuredToken.path) is for cluster "
-      + "\(fingerprint(of: token.roster.cluster)), but this host is still in cluster "
-      + "\(fingerprint(of: enrolment.roster.cluster)): to change clusters, run 'weft reset --force'"
-      + " and restart weftd; to stay, delete that file and reload"
-  }
-
-  /// A host that has joined ignores tokens, so a new shared token does not readmit a removed host.
+  /// A host that has joined keeps its certificate, so a new token does not readmit a removed host.
   ///
   /// A certificate for another `name` stems from the trial start of a machine image, and yields to
   /// a token if it is disposable.

@@ -11,13 +11,17 @@ extension Configuration {
   /// it may appear later. `clusterSettings` validates the host's keys, and returns TOML values by
   /// dotted key, which replace the defaults. `chooseUnderlay` resolves `interface = "auto"`.
   /// `running` is the configuration of the daemon that reads its files again.
+  ///
+  /// The files and settings of `copy` stand in for those at `path`.
   package static func load(
-    path: String, against machine: MachineFacts? = nil, environment: [String: String] = [:],
-    waits: Bool = false, running: Configuration? = nil,
+    path: String, copy: ConfigurationCopy? = nil, against machine: MachineFacts? = nil,
+    environment: [String: String] = [:], waits: Bool = false, running: Configuration? = nil,
     chooseUnderlay: (Configuration) -> String? = { _ in nil },
     clusterSettings: (Mesh) throws -> [String: String] = { _ in [:] }
   ) throws(ConfigurationErrors) -> Configuration {
-    var (configuration, issues) = read(ConfigurationFiles(path: path), clusterSettings)
+    let reader: ConfigurationReader =
+      try copy?.reader() ?? ConfigurationReader(ConfigurationFiles(path: path), isFragment: false)
+    var (configuration, issues) = read(reader, clusterSettings)
     try configuration.checkRangeIsKept(from: running)
     if let machine {
       // An interface of that name keeps its meaning.
@@ -66,7 +70,7 @@ extension Configuration {
   package static func parse(
     _ files: ConfigurationFiles, against machine: MachineFacts? = nil
   ) throws(ConfigurationErrors) -> Configuration {
-    var (configuration, issues) = read(files)
+    var (configuration, issues) = read(ConfigurationReader(files, isFragment: false))
     if let machine { configuration.check(against: machine, into: &issues) }
     if let errors = issues.errors() { throw errors }
     return configuration
@@ -86,10 +90,9 @@ extension Configuration {
   }
 
   private static func read(
-    _ files: ConfigurationFiles,
+    _ unread: ConfigurationReader,
     _ clusterSettings: (Mesh) throws -> [String: String] = { _ in [:] }
   ) -> (Configuration, ConfigurationIssueCollector) {
-    let unread = ConfigurationReader(files, isFragment: false)
     var reader: ConfigurationReader = unread
     var configuration: Configuration = reader.read()
     if let mesh = configuration.mesh.ifPresent, mesh.keysPath != nil {

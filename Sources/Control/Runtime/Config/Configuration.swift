@@ -65,6 +65,10 @@ package struct Configuration: Sendable {
   package var listedMembership: ListedMembership?
   /// Warnings that do not prevent a start.
   package var remarks: [ConfigurationIssue] = []
+  /// The files that the repeated sections and policies were read from.
+  package var files: [ConfigurationFile] = []
+  /// Replaces the nickname as the name that `hosts` matches, once the host has been renamed.
+  package var changedHostName: String?
   /// The number of the first line in the file that names each VTEP address.
   var vtepLines: [UnderlayAddress: Int] = [:]
   private var sections: [String: SectionStorage] = [:]
@@ -163,6 +167,9 @@ extension Configuration {
     changes.replace(&faults, with: file.faults, of: schema.fault)
     changes.taken += changedDeclarationKinds(in: file)
     declarations = file.declarations
+    files = file.files
+    remarks = file.remarks
+    changedHostName = file.changedHostName
     return changes
   }
 }

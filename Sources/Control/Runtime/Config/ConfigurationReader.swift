@@ -8,7 +8,7 @@ import TOML
 /// result may be used only if there are no errors.
 struct ConfigurationReader {
   var issues: ConfigurationIssueCollector
-  let policyFiles: [ConfigurationFile]
+  let files: [ConfigurationFile]
   /// Whether files are missing, so that what they might declare must not be asked for.
   let isFragment: Bool
   var rootTable: [String: TOMLNode]
@@ -18,13 +18,14 @@ struct ConfigurationReader {
     let (root, isComplete) = files.merged(into: &issues)
     self.issues = issues
     self.isFragment = isFragment || !isComplete
-    policyFiles = files.files.filter { $0.format == .yaml }
+    self.files = files.files
     rootTable = root
   }
 
   mutating func read() -> Configuration {
     var result = Configuration()
     result.sources = issues.sources
+    result.files = files
     reportUnknownKeys(of: section(""), in: "")
     for (header, settings) in ConfigurationSchema.sections where header.kind != .repeated {
       result[section: header.name] = parse(settings, of: header, in: section(header.name))

@@ -83,7 +83,8 @@ package enum ConfigurationReference {
     `*.yaml` or `*.yml`. Sections in double brackets add up, and any other key may be set only once.
     Hidden files, `*.disabled` and backups such as `*~` or `*.dpkg-old` are skipped. A subfolder,
     `*.json`, `*.yaml.txt` or a misnamed policy is an error; other files cause a warning.
-    `weftd` does not start if it cannot read a file or the folder.
+    A file or folder that cannot be read is an error. If the main file is a link, its folder is
+    still the one beside the link.
 
     Parsing is strict: an unknown key, a quoted number or a value with a unit is an error. All
     errors are reported at once, each with its line and the accepted values:

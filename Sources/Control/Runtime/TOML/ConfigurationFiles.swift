@@ -15,6 +15,16 @@ package struct ConfigurationFile: Equatable, Sendable {
       default: return nil
       }
     }
+
+    /// The format of a file whose name does not tell, judged by its first line with content.
+    package init(ofText text: String) {
+      let lines = text.split(separator: "\n").lazy.map { $0.drop(while: \.isWhitespace) }
+      let first: Substring = lines.first { !$0.isEmpty && !$0.hasPrefix("#") } ?? ""
+      let isYAML: Bool =
+        ["---", "%YAML", "{"].contains(where: first.hasPrefix)
+        || !first.hasPrefix("[") && first.first { "=:".contains($0) } == ":"
+      self = isYAML ? .yaml : .toml
+    }
   }
 
   package let path: String
@@ -50,11 +60,23 @@ package struct ConfigurationFiles: Sendable {
     self.init(named: path)
     read(path, as: .toml)
     read(folder: Self.folder(of: path))
+    for folder in Self.folders(besideTargetOf: path) { reportUnread(folder) }
   }
 
   /// The folder is named after its file: `weft.d` for `weft.toml`.
   package static func folder(of path: String) -> String {
     (path.lowercased().hasSuffix(".toml") ? String(path.dropLast(5)) : path) + ".d"
+  }
+
+  /// If `path` is a link, the places where its target may have a folder, which is not read.
+  package static func folders(besideTargetOf path: String) -> [String] {
+    guard (try? FileManager.default.destinationOfSymbolicLink(atPath: path)) != nil else {
+      return []
+    }
+    let target: URL = URL(filePath: path).resolvingSymlinksInPath()
+    let namesake: URL = target.deletingLastPathComponent()
+      .appending(path: URL(filePath: path).lastPathComponent)
+    return Set([folder(of: target.path), folder(of: namesake.path)]).sorted()
   }
 
   package mutating func add(_ path: String, text: String, as format: ConfigurationFile.Format) {
@@ -63,11 +85,12 @@ package struct ConfigurationFiles: Sendable {
     files.append(ConfigurationFile(path: path, format: format, text: text, firstLine: firstLine))
   }
 
-  package mutating func read(_ path: String, as format: ConfigurationFile.Format) {
+  /// Without a `format`, the file's content decides.
+  package mutating func read(_ path: String, as format: ConfigurationFile.Format?) {
     let text: String
     do { text = try TOMLFile.text(path) } catch { return issues += error.issues }
     if text.allSatisfy(\.isWhitespace) { report(path, "is empty", accepted: "", .remark) }
-    add(path, text: text, as: format)
+    add(path, text: text, as: format ?? ConfigurationFile.Format(ofText: text))
   }
 
   /// Reads the files in the order of their names. Only a folder that does not exist counts as
@@ -88,7 +111,7 @@ package struct ConfigurationFiles: Sendable {
         report(
           path, "is not read",
           accepted: "files named *.toml, *.yaml or *.yml, or *.disabled for what is to be skipped",
-          Self.mayHoldPolicies(path) ? .mistake : .remark)
+          Self.mayHoldPolicies(path) ? .mistake : .hazard)
         continue
       }
       read(path, as: format)
@@ -116,13 +139,26 @@ package struct ConfigurationFiles: Sendable {
       }
     }
     for issue in found { collector.add(issue) }
-    return (merger.root, found.allSatisfy { $0.weight == .remark })
+    return (merger.root, found.allSatisfy(\.weight.isWarning))
   }
 
   package static func isIgnored(_ name: String) -> Bool {
     let ending: Substring = name.split(separator: ".").dropFirst().last ?? ""
     return name.hasPrefix(".") || name == "README" || ignoredEndings.contains(where: name.hasSuffix)
       || ignoredMarks.contains { ending.hasPrefix($0) }
+  }
+
+  /// Warns if a folder has a file whose text is not among the files that were read.
+  private mutating func reportUnread(_ folder: String) {
+    let own: String = Self.folder(of: sources.mainFile)
+    guard URL(filePath: own).resolvingSymlinksInPath().path != folder else { return }
+    var other = ConfigurationFiles(named: folder)
+    other.read(folder: folder)
+    let texts: Set<String> = Set(files.map(\.text))
+    guard other.files.contains(where: { !texts.contains($0.text) }) else { return }
+    report(
+      folder, "is not read, although \(sources.mainFile) is a link to a file beside it",
+      accepted: "a link at \(own) to that folder", .hazard)
   }
 
   /// Skipping such a file or subfolder with a mere warning could open containers.

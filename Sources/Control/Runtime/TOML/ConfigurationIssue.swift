@@ -10,6 +10,11 @@ package struct ConfigurationIssue: Equatable, Sendable {
     case absence
     /// A warning about a valid file.
     case remark
+    /// A warning that the status shows too: something has no effect, or admits everybody by
+    /// omission. The message must quote no value that could be a secret.
+    case hazard
+
+    package var isWarning: Bool { self == .remark || self == .hazard }
   }
 
   /// The configuration file's path, as given by the caller.
@@ -78,7 +83,7 @@ package struct ConfigurationIssueCollector {
 
   /// Records an issue, or only counts it once the limit is reached. Remarks leave room for errors.
   mutating func add(_ issue: ConfigurationIssue) {
-    if issue.weight == .remark, found.count >= Self.countMax / 2 { return }
+    if issue.weight.isWarning, found.count >= Self.countMax / 2 { return }
     if found.count < Self.countMax { found.append(issue) } else { omittedCount += 1 }
   }
 

@@ -29,14 +29,39 @@ package enum SafeQuoting {
     var result = ""
     for (index, scalar) in text.unicodeScalars.enumerated() {
       guard index < lengthMax else { return result + "…" }
-      switch scalar.properties.generalCategory {
-      case .control, .format, .lineSeparator, .paragraphSeparator, .privateUse, .unassigned:
+      if isInvisible(scalar) {
         result += scalar.escaped(asASCII: true)
-      case .spaceSeparator where scalar != " ": result += scalar.escaped(asASCII: true)
-      default:
+      } else {
         result += scalar == "\"" ? "\\\"" : String(scalar)
       }
     }
     return result
+  }
+
+  /// Returns the whole `text` as a string that the parser reads back.
+  static func literal(_ text: String) -> String {
+    var result: String = "\""
+    for scalar in text.unicodeScalars {
+      if isInvisible(scalar) {
+        let digits = String(0x1_0000_0000 + UInt64(scalar.value), radix: 16)
+        result += scalar.value > 0xFFFF ? "\\U\(digits.suffix(8))" : "\\u\(digits.suffix(4))"
+      } else {
+        result += scalar == "\"" || scalar == "\\" ? "\\\(scalar)" : String(scalar)
+      }
+    }
+    return result + "\""
+  }
+
+  /// Returns the whole key as the parser reads it back.
+  package static func literal(key: String) -> String {
+    key.utf8.allSatisfy(isBare) && !key.isEmpty ? key : literal(key)
+  }
+
+  private static func isInvisible(_ scalar: Unicode.Scalar) -> Bool {
+    switch scalar.properties.generalCategory {
+    case .control, .format, .lineSeparator, .paragraphSeparator, .privateUse, .unassigned: true
+    case .spaceSeparator: scalar != " "
+    default: false
+    }
   }
 }

@@ -33,14 +33,27 @@ package struct TOMLNode: Equatable, Sendable {
 
   /// A plain value or a list of them in TOML's syntax, without spaces; nil for other values.
   package var written: String? {
+    if case .array(let elements) = content, elements.contains(where: \.isTable) { return nil }
+    return isTable ? nil : inline
+  }
+
+  /// Any value in TOML's syntax, on one line. A date becomes a text, since its value is unknown.
+  package var inline: String {
     switch content {
-    case .text(let text): "\"\(SafeQuoting.plain(text, lengthMax: .max))\""
+    case .text(let text): SafeQuoting.literal(text)
     case .integer(let number): "\(number)"
+    case .decimal(let number): "\(number)"
     case .boolean(let flag): "\(flag)"
-    case .array(let elements) where !elements.contains(where: \.isTable):
-      "[\(elements.compactMap(\.written).joined(separator: ","))]"
-    default: nil
+    case .dateTime: SafeQuoting.literal("a date or time")
+    case .array(let elements): "[\(elements.map(\.inline).joined(separator: ","))]"
+    case .table(let members): Self.inlineTable(members.mapValues(\.inline))
     }
+  }
+
+  /// `members` has its values in TOML's syntax.
+  package static func inlineTable(_ members: [String: String]) -> String {
+    let pairs: [String] = members.map { "\(SafeQuoting.literal(key: $0)) = \($1)" }
+    return pairs.isEmpty ? "{}" : "{ \(pairs.sorted().joined(separator: ", ")) }"
   }
 
   /// Returns this table with the members of `other` that it lacks.

@@ -44,13 +44,9 @@ struct TOMLParser {
   /// Reads the rest of `[a.b]` or `[[a.b]]`, and returns the section that it opens.
   private mutating func header(_ root: TOMLTableBuilder) throws(TOMLSyntaxError) -> TOMLTableBuilder
   {
-    let isRepeated = take("[")
     let start = line
-    skipBlank()
-    var parts = try keys()
+    var (parts, isRepeated) = try headerKeys()
     let name = parts.popLast() ?? ""
-    try expect("]", "to close the section's name")
-    if isRepeated { try expect("]", "as this section began with two") }
     var section = root
     for part in parts {
       section = try unlessTaken(section.entered(by: part, line: start), part, in: section)
@@ -60,13 +56,28 @@ struct TOMLParser {
       : try unlessTaken(section.opened(by: name, line: start), name, in: section)
   }
 
+  /// Reads a header after its first bracket.
+  mutating func headerKeys() throws(TOMLSyntaxError) -> (parts: [String], isRepeated: Bool) {
+    let isRepeated = take("[")
+    skipBlank()
+    let parts = try keys()
+    try expect("]", "to close the section's name")
+    if isRepeated { try expect("]", "as this section began with two") }
+    return (parts, isRepeated)
+  }
+
+  /// Reads `a.b =` and the blanks after it.
+  mutating func assignedKeys() throws(TOMLSyntaxError) -> [String] {
+    let parts = try keys()
+    try expect("=", "after the key")
+    skipBlank()
+    return parts
+  }
+
   /// Reads `a.b = value`.
   mutating func pair(in table: TOMLTableBuilder) throws(TOMLSyntaxError) {
     let start = line
-    var parts = try keys()
-    skipBlank()
-    try expect("=", "after the key")
-    skipBlank()
+    var parts = try assignedKeys()
     let value = TOMLNode(line: start, content: try content())
     var section = table
     let name = parts.popLast() ?? ""
@@ -164,7 +175,7 @@ extension TOMLParser {
     }
   }
 
-  private mutating func endOfLine() throws(TOMLSyntaxError) {
+  mutating func endOfLine() throws(TOMLSyntaxError) {
     try skipComment()
     guard peek == nil || takeNewline() else {
       throw failure("expected the end of the line, found \(found)")

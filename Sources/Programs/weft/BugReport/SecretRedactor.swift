@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
+import TOML
 
 /// Removes secrets from the text of a bug report.
 ///
@@ -22,8 +23,8 @@ struct SecretRedactor {
   init(_ file: GeneratedConfigFile) {
     var found: [String] = ["WEFT_PASSWORD", "WEAVE_PASSWORD", "WEFT_TOKEN"]
       .compactMap { LaunchOptions.variable($0) }
-    for (key, _) in file.values where Self.isSensitive(key) {
-      found += file.texts(of: key).map {
+    for (key, value) in file.settings where Self.isSensitive(key) {
+      found += value.texts.map {
         Self.isPath($0, for: key) ? FileIO.tail($0, length: 8192) ?? "" : $0
       }
     }
@@ -34,12 +35,13 @@ struct SecretRedactor {
 
   /// The configuration as dotted keys, without comments and without values that may be secrets.
   var configuration: String {
-    file.values.map { key, value in
-      let isInlineTable: Bool = value.contains("{")
+    file.settings.map { key, value in
+      // A table that could not be parsed may have any key.
+      let isInlineTable: Bool = value.inline.contains("{")
       let isSafe: Bool =
         !Self.isSensitive(key) || key == "mesh.rekey_seconds"
-        || file.texts(of: key).allSatisfy { Self.isPath($0, for: key) }
-      return "\(key) = \(isSafe && !isInlineTable ? value : Self.mark)\n"
+        || value.texts.allSatisfy { Self.isPath($0, for: key) }
+      return "\(key) = \(isSafe && !isInlineTable ? value.inline : Self.mark)\n"
     }.joined()
   }
 

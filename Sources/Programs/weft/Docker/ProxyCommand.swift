@@ -4,6 +4,8 @@ import APICore
 import ArgumentParser
 import DockerClient
 import DockerProxy
+import HostAPI
+import TOML
 
 struct ProxyCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -43,7 +45,7 @@ struct ProxyCommand: ParsableCommand {
 
   func run() throws {
     if standby { return try StandbyLauncher(configuredAt: config).serve() }
-    guard let file = try GeneratedConfigFile.read(config) else {
+    guard let file = try settingsFile() else {
       throw LaunchFailure(
         "there is no \(config): run \(InstalledHost.current.startCommand), or give --config")
     }
@@ -61,16 +63,27 @@ struct ProxyCommand: ParsableCommand {
       throw LaunchFailure("\(error)")
     }
   }
+
+  /// Under systemd, files that were cut short give way to the last valid ones, as for weftd.
+  private func settingsFile() throws -> GeneratedConfigFile? {
+    let file: GeneratedConfigFile? = try GeneratedConfigFile.read(config)
+    guard file?.isIntact != true, config == GeneratedConfigFile.path,
+      LaunchOptions.variable("INVOCATION_ID") != nil, let copy = LastValidFiles.read()
+    else { return file }
+    return GeneratedConfigFile(text: copy.settings)
+  }
 }
 
 extension GeneratedConfigFile {
   static let defaultEngineSocket: String = "/run/docker.sock"
 
-  /// Whether the file has a `[docker]` section.
-  var hasDocker: Bool {
-    folder.sections.contains("docker") || values.contains { $0.key.hasPrefix("docker.") }
-      || text.split(whereSeparator: \.isNewline).contains { $0.hasPrefix("[docker]") }
+  /// Whether the file has content, and it and its folder can be parsed.
+  fileprivate var isIntact: Bool {
+    !text.allSatisfy(\.isWhitespace) && !outline.hasSyntaxError && folder.isComplete
   }
+
+  /// Whether the file has a `[docker]` section.
+  var hasDocker: Bool { folder.sections.contains("docker") || outline.hasSection("docker") }
 
   /// The name by which Docker knows Weft's drivers.
   var dockerDriver: String {

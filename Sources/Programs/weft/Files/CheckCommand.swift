@@ -12,18 +12,22 @@ struct CheckCommand: ParsableCommand {
       and does not look at interfaces, cores, tokens or keys; 'weftd --check' does.
 
       weft.toml and the files in weft.d are checked together, whichever of them you name. Any \
-      other file is checked by itself.
+      other file is checked by itself, as TOML or as policies according to its name or, like a \
+      tool's temporary copy, its content.
+
+      Warnings name what has no effect, or admits everybody by omission. They fail the check only \
+      with --strict.
 
       EXAMPLES
         weft check
-        weft check fleet/ db-policy.yaml
+        weft check --strict fleet/ db-policy.yaml
         weft check --schema > weft.schema.json
 
       EXIT CODES
         0     the files are valid
         64    usage error
         69    weftd is not installed
-        78    a file is invalid or cannot be read
+        78    a file is invalid or cannot be read; with --strict, also after a warning
       """)
 
   @Argument(
@@ -31,6 +35,9 @@ struct CheckCommand: ParsableCommand {
       "Files or folders (default: \(GeneratedConfigFile.path)).", valueName: "path"),
     completion: .file())
   var paths: [String] = []
+
+  @Flag(help: "Fail after a warning too.")
+  var strict: Bool = false
 
   @Flag(help: "Print JSON instead of text.")
   var json: Bool = false
@@ -48,6 +55,7 @@ struct CheckCommand: ParsableCommand {
     }
     let report: FileCheckReport = try DaemonTasks.checkFiles.run(
       paths.isEmpty ? [GeneratedConfigFile.path] : paths)
+    let hasPassed: Bool = report.errors.isEmpty && (!strict || report.warnings.isEmpty)
     if json {
       print(try JSONCoding.pretty(report))
     } else {
@@ -55,8 +63,8 @@ struct CheckCommand: ParsableCommand {
         StandardError.write(TerminalSanitiser.line(line))
       }
       let count: Int = report.files.count
-      if report.errors.isEmpty { print("\(count) \(count == 1 ? "file is" : "files are") valid.") }
+      if hasPassed { print("\(count) \(count == 1 ? "file is" : "files are") valid.") }
     }
-    guard report.errors.isEmpty else { throw ExitCode(LaunchFailure.Code.configuration.rawValue) }
+    guard hasPassed else { throw ExitCode(LaunchFailure.Code.configuration.rawValue) }
   }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
 import HostAPI
 import StatusAPI
@@ -12,7 +13,8 @@ struct WaitCommand: ParsableCommand {
     discussion: """
       Waits until weftd answers, the underlay is up, the cluster has admitted this host, and an \
       address could be allocated; /readyz tests the same. What the files declare then has up to \
-      \(declarationSeconds) s to take effect, and is otherwise named in a warning.
+      \(declarationSeconds) s to take effect, and is otherwise named in a warning. So are a \
+      token that the host does not follow, and a start with the last valid files.
 
       EXAMPLES
         weft wait && docker compose up -d
@@ -37,7 +39,10 @@ struct WaitCommand: ParsableCommand {
     }
     poller.deadline = min(poller.deadline, .now + .seconds(Self.declarationSeconds))
     let progress: ReloadProgress? = try? poller.poll(API.reloadProgress) { $0.pending.isEmpty }
-    for line in progress?.pending ?? [] {
+    let ignored: [Problem] = (status.problemDetails ?? []).filter {
+      [.tokenMismatch, .configurationFallback].contains($0.code)
+    }
+    for line in (progress?.pending ?? []) + ignored.map(\.message) {
       StandardError.write(TerminalSanitiser.line("weft: warning: \(line)"))
     }
   }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import FoundationEssentials
 import Glibc
 import Posix
+import StatusAPI
 
 /// Starts and stops weftd, through systemd if available and otherwise directly.
 struct DaemonLauncher {
@@ -131,7 +133,11 @@ struct DaemonLauncher {
   private func start(by systemctl: ChildProgram) throws {
     let since = Int(Date().timeIntervalSince1970)
     let outcome = try systemctl.run(["start", Self.unit])
-    if outcome.isSuccess, Self.wait(seconds: Self.secondsMax, until: client.isServed) { return }
+    if outcome.isSuccess, Self.wait(seconds: Self.secondsMax, until: client.isServed) {
+      // A command starts the files that the user sees, or nothing.
+      let problems: [Problem] = (try? client.call(API.status))?.problemDetails ?? []
+      if !problems.contains(where: { $0.code == .configurationFallback }) { return }
+    }
     // Otherwise systemd would keep restarting the unit after we report failure.
     try? order("stop")
     let journal = ChildProgram("journalctl")

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import TOML
+
 extension GeneratedConfigFile {
   var usesKeys: Bool { !(texts(of: "mesh.keys_directory") + texts(of: "mesh.token_file")).isEmpty }
 
@@ -19,30 +21,49 @@ extension GeneratedConfigFile {
     if lines.last == "" { lines.removeLast() }
     if !isEdited { lines.removeLast() }
     if isPackageDefault { lines.insert(Self.heading[...], at: 0) }
-    let parts: [Substring] = key.split(separator: ".")
-    let header: String = parts.count == 2 ? "[\(parts[0])]" : ""
-    let name: Substring = parts.last ?? ""
-    var (kept, section, isInList): ([Substring], String, Bool) = ([], "", false)
-    for line in lines {
-      let bare: String = Self.bare(line)
-      if isInList || section == header && bare.hasPrefix("\(name)=") {
-        isInList = (isInList || bare.hasPrefix("\(name)=[")) && !bare.hasSuffix("]")
-        continue
-      }
-      if bare.hasPrefix("[") { section = bare }
-      kept.append(line)
-    }
-    if let value {
-      let assignment: Substring = "\(name) = \(value)"
-      if header.isEmpty {
-        kept.insert(assignment, at: kept.firstIndex { !Self.bare($0).isEmpty } ?? kept.count)
-      } else if let index = kept.firstIndex(where: { Self.bare($0) == header }) {
-        kept.insert(assignment, at: index + 1)
-      } else {
-        kept += [header[...], assignment, ""]
-      }
-    }
-    let body: String = kept.map { "\($0)\n" }.joined()
+    let path: [String] = key.split(separator: ".").map(String.init)
+    let body: String = Self.assign(value, to: path, in: lines).map { "\($0)\n" }.joined()
     return GeneratedConfigFile(text: isEdited ? body : Self.marked(body), folder: folder)
   }
+
+  /// Writes the key in the style that its section has: a header, dotted keys or an inline table.
+  private static func assign(
+    _ value: String?, to path: [String], in lines: [Substring]
+  ) -> [Substring] {
+    let section = Array(path.dropLast())
+    let name: String = path.last ?? ""
+    var lines: [Substring] = lines
+    var outline = TOMLOutline(lines.joined(separator: "\n"))
+    if let table = outline.assignments.first(where: { $0.path == section }),
+      case .table(let nodes) = table.value.content
+    {
+      var members: [String: String] = nodes.mapValues(\.inline)
+      members[name] = value
+      lines[table.indices] = ["\(section.joined()) = \(TOMLNode.inlineTable(members))"]
+      return lines
+    }
+    for old in outline.assignments.reversed() where old.path == path {
+      lines.removeSubrange(old.indices)
+    }
+    guard let value else { return lines }
+    outline = TOMLOutline(lines.joined(separator: "\n"))
+    if section.isEmpty {
+      let starts: [Int] = outline.assignments.map(\.lines.lowerBound) + outline.headers.map(\.line)
+      lines.insert("\(name) = \(value)", at: starts.min().map { $0 - 1 } ?? lines.count)
+    } else if let header = outline.headers.first(where: { $0.path == section }) {
+      lines.insert("\(name) = \(value)", at: header.line)
+    } else if let sibling = outline.assignments.last(where: {
+      $0.section.isEmpty && $0.key.starts(with: section)
+    }) {
+      lines.insert("\(path.joined(separator: ".")) = \(value)", at: sibling.lines.upperBound)
+    } else {
+      lines += ["[\(section.joined())]", "\(name) = \(value)", ""]
+    }
+    return lines
+  }
+}
+
+extension TOMLOutline.Assignment {
+  /// The lines, counted from 0.
+  fileprivate var indices: Range<Int> { lines.lowerBound - 1..<lines.upperBound }
 }

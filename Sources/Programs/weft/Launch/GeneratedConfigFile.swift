@@ -32,10 +32,12 @@ struct GeneratedConfigFile: Equatable {
   private static let mark: String = "# Checksum, by which 'weft launch' knows an edited file: "
 
   let text: String
-  var folder = FolderSettings()
+  let outline: TOMLOutline
+  var folder: FolderSettings
 
   init(text: String, folder: FolderSettings = FolderSettings()) {
     self.text = text
+    outline = TOMLOutline(text)
     self.folder = folder
   }
 
@@ -49,7 +51,7 @@ struct GeneratedConfigFile: Equatable {
       if !section.isEmpty { body += "[\(section)]\n" }
       body += entries.filter { $0.section == section }.map { "\($0.line)\n" }.joined() + "\n"
     }
-    text = Self.marked(body)
+    self.init(text: Self.marked(body))
   }
 
   /// Returns nil if the file does not exist.
@@ -78,52 +80,19 @@ struct GeneratedConfigFile: Equatable {
   /// The value of `mesh.peers`.
   var peers: [PeerTarget] { texts(of: "mesh.peers").compactMap { PeerTarget($0) } }
 
-  /// The keys of the file and of its folder.
-  var values: [(key: String, value: String)] { ownValues + folder.values.sorted(by: <) }
-
-  /// The dotted keys, like `mesh.port`, with their raw values. Supports only a TOML subset: one key
-  /// per line, and multi-line arrays.
-  var ownValues: [(key: String, value: String)] {
-    var found: [(key: String, value: String)] = []
-    var section = ""
-    for whole in text.split(whereSeparator: \.isNewline) {
-      let line = Self.bare(whole)
-      if let open = found.last?.value, open.hasPrefix("["), !open.hasSuffix("]") {
-        found[found.count - 1].value += line
-      } else if line.hasPrefix("[") {
-        section = line.filter { !"[]".contains($0) } + "."
-      } else if let sign = line.firstIndex(of: "=") {
-        found.append((section + line[..<sign], String(line[sign...].dropFirst())))
-      }
-    }
-    return found
+  /// The dotted keys of the file and of its folder, like `mesh.port`.
+  var settings: [(key: String, value: TOMLNode)] {
+    outline.leaves + folder.values.sorted { $0.key < $1.key }
   }
+
+  /// The `settings`, with their values in TOML's syntax.
+  var values: [(key: String, value: String)] { settings.map { ($0, $1.inline) } }
+
+  /// The `values` without those of the folder.
+  var ownValues: [(key: String, value: String)] { outline.leaves.map { ($0, $1.inline) } }
 
   /// Returns a key's value or array elements, unquoted.
-  func texts(of key: String) -> [String] {
-    guard let value = values.first(where: { $0.key == key })?.value else { return [] }
-    let items =
-      value.hasPrefix("[") ? value.dropFirst().dropLast().split(separator: ",") : [value[...]]
-    return items.map {
-      String($0.first == "\"" || $0.first == "'" ? $0.dropFirst().dropLast() : $0)
-    }
-  }
-
-  /// Strips the comment and unquoted whitespace from a line.
-  static func bare(_ line: Substring) -> String {
-    var bare = ""
-    var quote: Character?
-    for character in line {
-      if quote == nil, character == "#" { break }
-      if quote != nil || !character.isWhitespace { bare.append(character) }
-      if character == quote {
-        quote = nil
-      } else if quote == nil, "\"'".contains(character) {
-        quote = character
-      }
-    }
-    return bare
-  }
+  func texts(of key: String) -> [String] { settings.first { $0.key == key }?.value.texts ?? [] }
 
   /// Appends the checksum line. The algorithm is that of cksum(1), so that scripts can generate it.
   static func marked(_ body: String) -> String {
@@ -134,5 +103,16 @@ struct GeneratedConfigFile: Equatable {
       for _ in 0..<8 { sum = sum >> 31 == 1 ? sum << 1 ^ 0x04C1_1DB7 : sum << 1 }
     }
     return "\(body)\(mark)\(~sum)\n"
+  }
+}
+
+extension TOMLNode {
+  /// The value or the elements of a list, unquoted.
+  var texts: [String] {
+    switch content {
+    case .text(let text): [text]
+    case .array(let elements): elements.flatMap(\.texts)
+    default: [inline]
+    }
   }
 }

@@ -100,7 +100,11 @@ final class AutoscaledCluster {
     let contacts: [Contact] = permanent.map {
       Contact($0.options.enrolment?.host, address: "\($0.address):6783")
     }
-    return root.invite(terms, contacts: contacts, random: &world.random)
+    return invite(terms, contacts: contacts)
+  }
+
+  func invite(_ terms: Ticket.Terms, contacts: [Contact]) -> Token {
+    root.invite(terms, contacts: contacts, random: &world.random)
   }
 
   func add(_ token: Token? = nil, named name: PeerName? = nil) throws -> Machine {

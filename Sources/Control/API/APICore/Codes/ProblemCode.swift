@@ -28,6 +28,8 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case restartNeeded = "restart_needed"
   case reloadNeeded = "reload_needed"
   case configurationInvalid = "configuration_invalid"
+  case configurationFallback = "configuration_fallback"
+  case configurationWarning = "configuration_warning"
   case storeFailed = "store_failed"
   case removalsLost = "removals_lost"
   case listenerFailed = "listener_failed"

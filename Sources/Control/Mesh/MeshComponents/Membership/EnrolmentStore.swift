@@ -19,7 +19,8 @@ struct EnrolmentStore {
   var directory: KeyDirectory?
   /// While this is set, any file may be stale.
   var failure: String?
-  private(set) var tokenProblem: String?
+  /// From the last read.
+  private(set) var token = ConfiguredToken()
   /// Counts the writes that were ordered.
   private(set) var version: Int = 0
   /// The last version whose write has ended, even in failure.
@@ -32,8 +33,6 @@ struct EnrolmentStore {
   /// Whether the outcome of the last read is still to come.
   private(set) var isReading: Bool = false
   private var versionAtRead: Int = 0
-  /// Why the token file was last unreadable, so that this is logged once.
-  private var readFailure: String?
   private let logger: Logger
 
   init(_ options: Configuration.Mesh, logger: Logger) {
@@ -117,7 +116,7 @@ struct EnrolmentStore {
     readCount += 1
     isReading = directory != nil
     versionAtRead = version
-    guard let directory else { return tokenProblem = nil }
+    guard let directory else { return token = ConfiguredToken() }
     outbox.perform(.readKeyFiles(KeyFileRead(number: readCount, for: applicant, in: directory)))
   }
 
@@ -130,10 +129,9 @@ struct EnrolmentStore {
   /// Whether a write may have crossed the last read.
   var hasChangedSinceRead: Bool { version != versionAtRead }
 
-  mutating func check(_ token: Token?, against enrolment: Enrolment?) {
-    let former: String? = tokenProblem
-    tokenProblem = enrolment.flatMap { directory?.problem(of: token, for: $0) }
-    if let tokenProblem, tokenProblem != former { warn(tokenProblem) }
+  mutating func record(_ new: ConfiguredToken) {
+    if let problem: String = new.problem, problem != token.problem { warn(problem) }
+    token = new
   }
 
   /// Stores and returns an ephemeral host's application with a new token, if the file has one.
@@ -141,19 +139,12 @@ struct EnrolmentStore {
     _ enrolment: Enrolment, with file: Result<Token?, MembershipError>, now: Int,
     _ outbox: inout EventOutbox
   ) -> Enrolment? {
-    do {
-      guard let token: Token = try file.get(),
-        let renewed: Enrolment = enrolment.renewed(with: token, now: now)
-      else { return nil }
-      logger.notice("joining with a new token", metadata: ["invitation": "\(token.ticket.id)"])
-      readFailure = nil
-      save([.all], of: renewed, &outbox)
-      return renewed
-    } catch {
-      if readFailure != error.description { warn(error.description) }
-      readFailure = error.description
-      return nil
-    }
+    guard let token: Token = try? file.get(),
+      let renewed: Enrolment = enrolment.renewed(with: token, now: now)
+    else { return nil }
+    logger.notice("joining with a new token", metadata: ["invitation": "\(token.ticket.id)"])
+    save([.all], of: renewed, &outbox)
+    return renewed
   }
 
   private func warn(_ problem: String) {

@@ -20,6 +20,7 @@ package final class MembershipController: Component {
   private let dependencies: Dependencies
   private let name: PeerName
   private var options: Configuration.Mesh
+  private var clusterSettings: [String: String]
   private var random: any RandomNumberGenerator & Sendable
   private var enrolment: Enrolment?
   private var gossip: RosterGossip?
@@ -45,6 +46,7 @@ package final class MembershipController: Component {
     self.dependencies = dependencies
     self.name = name
     self.options = options.config.mesh
+    clusterSettings = options.clusterSettings
     self.random = random
     self.awaitsRing = awaitsRing
     enrolment = options.enrolment
@@ -116,7 +118,9 @@ package final class MembershipController: Component {
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
-    case .configured(let wanted): adopt(wanted.config.mesh, &outbox)
+    case .configured(let wanted):
+      clusterSettings = wanted.clusterSettings
+      adopt(wanted.config.mesh, &outbox)
     case .authentication(let outcome): handle(outcome, &outbox)
     case .gossipDelivered(let message) where Self.channels.contains(message.channel):
       receive(message, &outbox)
@@ -148,6 +152,9 @@ package final class MembershipController: Component {
     store.tick(enrolment, &outbox)
     if inquiry.ask(enrolment, in: presence, at: now.time, &outbox) { sendEphemeralViews(&outbox) }
     retireDueHosts(at: now, &outbox)
+    // A replaced token may have the address of a member that has moved.
+    let isTokenDue: Bool = now.seconds % (reachesPermanentMember ? 60 : 10) == 0
+    if isTokenDue, options.tokenFile != nil, !store.isReading { store.read(&outbox) }
     if isEphemeral, !reachesPermanentMember {
       if standing.needsToken, !store.isReading { store.read(&outbox) }
       // This host's term may be running.
@@ -259,7 +266,20 @@ package final class MembershipController: Component {
     if isEphemeral, !reachesPermanentMember, standing.needsToken {
       renew(with: outcome.token, &outbox)
     }
-    store.check(try? outcome.token.get(), against: enrolment)
+    consider(outcome.token, &outbox)
+  }
+
+  /// Dials the addresses in `mesh.token_file`.
+  private func consider(_ file: Result<Token?, MembershipError>, _ outbox: inout EventOutbox) {
+    guard let enrolment else { return }
+    let former: ConfiguredToken = store.token
+    store.record(
+      ConfiguredToken(
+        file, at: options.tokenFile ?? "", beside: enrolment, settings: clusterSettings))
+    if store.token.contacts != former.contacts { dial(&outbox) }
+    guard !store.token.peers.isEmpty || !former.peers.isEmpty else { return }
+    let peers: [PeerTarget] = store.token.peers.filter { !options.peers.contains($0) }
+    outbox.send(.peers(.tokenPeers(peers.map(\.description))))
   }
 
   /// Applies anew if `mesh.token_file` has a successor of the token that the cluster refuses.
@@ -481,7 +501,11 @@ package final class MembershipController: Component {
   // MARK: Addresses of members
 
   private func dial(isRepeating: Bool = false, _ outbox: inout EventOutbox) {
-    let contacts: [Contact] = enrolment?.contacts ?? []
+    let known: [Contact] = enrolment?.contacts ?? []
+    let offered: [Contact] = store.token.contacts.filter {
+      !known.contains($0) && enrolment?.roster.isRevoked($0.name) == false
+    }
+    let contacts: [Contact] = offered + known
     for input in dialer.inputs(for: contacts, in: presence, isRepeating: isRepeating) {
       outbox.send(.peers(.mesh(input)))
     }
@@ -593,11 +617,20 @@ package final class MembershipController: Component {
     return report
   }
 
+  /// Set if this host needs a new token, and would not see one.
+  private var credentialProblem: String? {
+    guard standing.needsToken, let path: String = options.tokenFile,
+      path.hasPrefix("/run/credentials/")
+    else { return nil }
+    return "\(path) is a copy that systemd makes when the unit starts: after you have replaced "
+      + "the token, run 'systemctl restart weft'"
+  }
+
   package var problems: [Problem] {
     let now: Duration = dependencies.clock().time
     let absence: String? = enrolment.flatMap { directory.absenceProblem($0, in: presence, at: now) }
     let own: [Problem] = Problem.present([
-      .keysNotStored: store.problem, .tokenMismatch: store.tokenProblem,
+      .keysNotStored: store.problem, .tokenMismatch: store.token.problem ?? credentialProblem,
       .memberAbsent: standing.refusal == nil ? absence : nil,
       .memberOutdated: enrolment.flatMap { standing.outdatedProblem($0.roster, directory) },
       .hostRetired: standing.departureNotice,

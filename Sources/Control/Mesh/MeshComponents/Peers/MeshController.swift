@@ -22,6 +22,8 @@ package final class MeshController: Component {
   private var options: Configuration.Mesh
   private var machine: MeshStateMachine
   private var targets: PeerTargets
+  /// The targets that only `mesh.token_file` names. They are not persisted.
+  private var tokenPeers: [String] = []
   private var isDiscoveringNAT64: Bool = false
   private var nat64AgeSeconds: Int = 0
   private var addressBook = PeerAddressBook()
@@ -155,10 +157,18 @@ package final class MeshController: Component {
     recordTargets(at: now, &outbox)
   }
 
+  private func setTokenPeers(_ wanted: [String], at now: MeshInstant, _ outbox: inout EventOutbox) {
+    let dropped: [String] = tokenPeers.filter { !wanted.contains($0) }
+    let added: [String] = wanted.filter { !targets.texts.contains($0) }
+    tokenPeers = wanted.filter { tokenPeers.contains($0) || added.contains($0) }
+    if !dropped.isEmpty { take(targets.drop(dropped), at: now, &outbox) }
+    if !added.isEmpty { take(targets.aim(at: added, isReplacing: false), at: now, &outbox) }
+  }
+
   /// Persists the peer targets if they changed.
   private func recordTargets(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    addressBook.record(
-      StoredPeerTargets(configured: options.targets, wanted: targets.texts), &outbox)
+    let wanted: [String] = targets.texts.filter { !tokenPeers.contains($0) }
+    addressBook.record(StoredPeerTargets(configured: options.targets, wanted: wanted), &outbox)
     if let input = addressBook.sync(machine, &outbox) { take(input, at: now, &outbox) }
   }
 
@@ -237,6 +247,7 @@ package final class MeshController: Component {
       discoverNAT64(&outbox)
       // Redial now instead of waiting out the backoff.
       if !targets.texts.isEmpty { connect(targets.texts, isReplacing: false, at: now, &outbox) }
+    case .tokenPeers(let wanted): setTokenPeers(wanted, at: now, &outbox)
     case .encryptedPacketsKnown(let areKnown): writer.keys.recordIdentifiers(areTold: areKnown)
     case .readers where writer.hasUnpublishedKeys:
       // That snapshot may still name a retired key, which must not be zeroed while in use.
@@ -320,6 +331,7 @@ package final class MeshController: Component {
     let before = options
     options.reload(from: wanted)
     if wanted.targets != before.targets {
+      tokenPeers = []
       connect(wanted.targets, isReplacing: true, at: now, &outbox)
     }
     machine.setRekeyInterval(.seconds(wanted.rekeySeconds))
