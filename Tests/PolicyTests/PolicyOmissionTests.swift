@@ -35,6 +35,7 @@ import Testing
     "ingress: [{from: [{podSelector: {}}, {namespaceSelector: {}}]}]",
     "policyTypes: [Egress]\negress: []", "policyTypes: [Ingress]\negress: []",
     "podSelector: {matchLabels: {app: db}, matchExpressions: []}",
+    "ingress: [{from: [{ipBlock: {cidr: 10.0.0.0/8}, podSelector: null}]}]",
   ])
   func theUsualWaysToSayAllOrNoneGetNoWarning(spec: String) throws {
     #expect(try warnings(spec) == [])

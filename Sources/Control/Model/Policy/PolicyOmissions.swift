@@ -49,7 +49,8 @@ struct PolicyOmissions {
     }
     for (index, peer) in rule[peersKey].elements.enumerated() {
       let place: String = "\(path).\(peersKey)[\(index)]"
-      checkSelector("podSelector", of: peer, at: place)
+      // Generators write `podSelector: null` beside a block.
+      if peer["ipBlock"] == .null { checkSelector("podSelector", of: peer, at: place) }
       if peer["namespaceSelector"] != .null {
         checkSelector("namespaceSelector", of: peer, at: place)
       }

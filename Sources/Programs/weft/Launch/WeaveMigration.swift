@@ -133,7 +133,9 @@ struct WeaveMigration {
   /// configuration.
   static func giveBack(file: String?) throws {
     try DaemonTasks.giveBackToWeave.run(.init(path: journalPath, configuration: file))
-    for path in [ClosedMeshRecord.defaultPath, journalPath] { Files.remove(path) }
+    for path in [ClosedMeshRecord.defaultPath, LastValidFiles.defaultPath, journalPath] {
+      Files.remove(path)
+    }
   }
 
   /// Runs the steps that need a running daemon. Their failure does not trigger a rollback.

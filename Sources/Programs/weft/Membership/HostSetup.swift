@@ -152,7 +152,11 @@ struct HostSetup {
       } else {
         try? FileManager.default.removeItem(atPath: ClosedMeshRecord.defaultPath)
       }
-      if status != nil, !service.client.isServed() { try service.start() }
+      if !service.client.isServed() {
+        // The unit must not fall back to the configuration that was just undone.
+        if isInstalled { Files.remove(LastValidFiles.defaultPath) }
+        if status != nil { try service.start() }
+      }
       throw error
     }
     for case let backup? in backups { try? FileManager.default.removeItem(atPath: backup) }

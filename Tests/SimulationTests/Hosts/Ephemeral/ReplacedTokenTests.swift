@@ -45,6 +45,27 @@ import Testing
     }
   }
 
+  @Test func aForgottenAddressOfTheTokenStaysForgotten() {
+    AutoscaledCluster.run("ReplacedTokenTests") { cluster in
+      let host: Machine = cluster.permanent[0]
+      let file: PrivateFile = try addTokenFile(to: host, in: cluster)
+      let address: String = "192.0.2.250:6783"
+      let token: Token = cluster.invite(Ticket.Terms(), contacts: [Contact(nil, address: address)])
+      try file.write(Array(token.text.utf8))
+      func isDialled() -> Bool {
+        host.daemon?.dispatcher.meshReport()?.targets.contains(address) == true
+      }
+      try cluster.wait(65, "the address is dialled", until: isDialled)
+      let dispatcher: Dispatcher = try #require(host.daemon?.dispatcher)
+      dispatcher.run {
+        dispatcher.peers?.forget([address], at: dispatcher.dependencies.clock(), &$0)
+      }
+      cluster.world.settle(host)
+      cluster.world.pass(.seconds(65))
+      try cluster.check(!isDialled(), "the address stays forgotten")
+    }
+  }
+
   @Test func whatATokenCannotChangeIsReported() {
     AutoscaledCluster.run("ReplacedTokenTests") { cluster in
       let host: Machine = cluster.permanent[0]

@@ -39,7 +39,9 @@ struct ConfiguredToken {
         + "reload"
       return
     }
-    peers = token.contacts.filter { $0.socketAddress == nil }.compactMap { PeerTarget($0.address) }
+    peers = token.contacts
+      .filter { $0.socketAddress == nil && !enrolment.roster.isRevoked($0.name) }
+      .compactMap { PeerTarget($0.address) }
     guard !enrolment.isFrom(token) else { return }
     contacts = token.contacts.filter { $0.socketAddress != nil && $0.name != enrolment.host.name }
     // A host that has not joined takes the whole token at its next reload.

@@ -24,6 +24,8 @@ package final class MeshController: Component {
   private var targets: PeerTargets
   /// The targets that only `mesh.token_file` names. They are not persisted.
   private var tokenPeers: [String] = []
+  /// The token's last list. Its next read must not undo `weft forget`.
+  private var offeredPeers: [String] = []
   private var isDiscoveringNAT64: Bool = false
   private var nat64AgeSeconds: Int = 0
   private var addressBook = PeerAddressBook()
@@ -159,7 +161,10 @@ package final class MeshController: Component {
 
   private func setTokenPeers(_ wanted: [String], at now: MeshInstant, _ outbox: inout EventOutbox) {
     let dropped: [String] = tokenPeers.filter { !wanted.contains($0) }
-    let added: [String] = wanted.filter { !targets.texts.contains($0) }
+    let added: [String] = wanted.filter {
+      !offeredPeers.contains($0) && !targets.texts.contains($0)
+    }
+    offeredPeers = wanted
     tokenPeers = wanted.filter { tokenPeers.contains($0) || added.contains($0) }
     if !dropped.isEmpty { take(targets.drop(dropped), at: now, &outbox) }
     if !added.isEmpty { take(targets.aim(at: added, isReplacing: false), at: now, &outbox) }
@@ -331,7 +336,7 @@ package final class MeshController: Component {
     let before = options
     options.reload(from: wanted)
     if wanted.targets != before.targets {
-      tokenPeers = []
+      (tokenPeers, offeredPeers) = ([], [])
       connect(wanted.targets, isReplacing: true, at: now, &outbox)
     }
     machine.setRekeyInterval(.seconds(wanted.rekeySeconds))
