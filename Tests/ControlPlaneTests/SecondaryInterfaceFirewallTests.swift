@@ -30,7 +30,7 @@ import Testing
     var error: HostNetworkError?
     var lacksSocketMatch = false
 
-    func generation() -> UInt64? { transactions }
+    func generation() -> UInt64 { transactions }
     func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) { transactions += 1 }
     func servers() -> [UnderlayAddress: Bool] { [:] }
     func refusals() -> [RefusedPacket: Duration] { refused }
@@ -52,6 +52,7 @@ import Testing
 
   final class HostTables: HostEndNetfilter {
     var firewall = HostEndFirewall()
+    private var kept: HostEndFirewall?
     var error: HostNetworkError?
     var attemptCount = 0
     var unblockedPorts: Set<String>?
@@ -61,13 +62,13 @@ import Testing
     func install(_ new: HostEndFirewall) throws(HostNetworkError) {
       attemptCount += 1
       if let error { throw error }
-      firewall = new
+      (firewall, kept) = (new, new)
     }
 
     func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) {}
     func refusals() -> [RefusedPacket: Duration] { refused }
     func isolatedPorts() -> Set<IsolatedPorts> { attempts }
-    func isIntact() -> Bool { !firewall.isEmpty }
+    func repair() { firewall = kept ?? firewall }
     func filteredNamespaces() -> [NamespaceReference] { firewall.filteredNamespaces }
     func runningBridgePorts() -> Set<String> { ["veth1"] }
     func blockBridgePorts(except running: Set<String>?) { unblockedPorts = running }
@@ -76,14 +77,15 @@ import Testing
   final class Fallback: DNSFallbackHost {
     var files = ["/etc/resolv.conf": "nameserver 192.0.2.53"]
     var table: DNSFallback?
+    private var kept: DNSFallback?
 
     var clients: [String]? { table?.clients.map(\.address.description).sorted() }
 
     func resolverFile(at path: String) -> [UInt8]? { files[path].map { Array($0.utf8) } }
     func hasTable() -> Bool { table != nil }
-    func install(_ new: DNSFallback?) { table = new }
+    func install(_ new: DNSFallback?) { (table, kept) = (new, new) }
     func sendHeartbeat() {}
-    func isIntact() -> Bool { table != nil }
+    func repair() { table = kept }
   }
 
   final class Machine: IdleHost, @unchecked Sendable {

@@ -11,6 +11,10 @@ extension KernelTests {
   @Suite struct NftablesTests {
     private static let subnet = IPv4Prefix(IPv4Address(bits: 0x0A20_0001), clamping: 12)
 
+    private static func commands(adding chains: [NFTChain]) -> [NFTCommand] {
+      Array(NFTUpdate(chains: [], sets: [], to: NFTContents(chains: chains)).transactions.joined())
+    }
+
     private func commit(
       _ commands: [NFTCommand], _ family: NFTFamily, in host: TestNamespace
     ) throws {
@@ -22,10 +26,11 @@ extension KernelTests {
 
     private func enforce(in host: TestNamespace) throws -> FirewallSyncResult {
       try host.run { () throws(HostNetworkError) in
-        var (keeper, rules) = (RuleReconciler(isIPv6: false), FirewallRules())
+        var (reconciler, keeper) = (RuleReconciler(isIPv6: false), NftablesKeeper())
+        var rules = FirewallRules()
         rules.exposures = [.init(Self.subnet, masquerades: true)]
         rules.nameServer = .init(port: 53, addresses: [])
-        return keeper.enforce(rules)
+        return reconciler.enforce(rules, with: &keeper)
       }
     }
 
@@ -45,7 +50,7 @@ extension KernelTests {
       ]
       let chain = NFTChain("c", .filter(.input, priority: -5, dropsByDefault: true), rules: rules)
       try withNamespaces { made in
-        let chains = NFTCommand.add([chain, NFTChain("d", rules: [])])
+        let chains = Self.commands(adding: [chain, NFTChain("d", rules: [])])
         try commit([.addSet(set), .addElements(set, elements)] + chains, family, in: made[0])
         try made[1].execute(
           """
@@ -101,7 +106,7 @@ extension KernelTests {
       let ports = (1...6000).map { NFTValue.port($0) }
       let rule = NFTRule(.match(.transport, .tcp), .matchAny(.destinationPort, ports))
       try withNamespaces(1) { made in
-        try commit(NFTCommand.add([NFTChain("c", rules: [rule])]), .ip, in: made[0])
+        try commit(Self.commands(adding: [NFTChain("c", rules: [rule])]), .ip, in: made[0])
         #expect(try made[0].execute("nft list ruleset | tr -cd , | wc -c").hasPrefix("5999"))
       }
     }
@@ -149,7 +154,7 @@ extension KernelTests {
         }
         let rule = NFTRule(.ipVersion(.ip), .lookup([.destination], in: "blocked"), .drop)
         let chain = NFTChain("in", .filter(.input, priority: 0), rules: [rule])
-        try commit(NFTCommand.add([chain]), .inet, in: host)
+        try commit(Self.commands(adding: [chain]), .inet, in: host)
         #expect(try enforce(in: host) == FirewallSyncResult())
         let set = NFTSet("blocked", key: [.destination], ipVersion: .ip)
         try commit(

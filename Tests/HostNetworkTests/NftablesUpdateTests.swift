@@ -38,25 +38,23 @@ extension KernelTests {
       return rules
     }
 
-    private func apply(_ change: NftablesUpdate, in host: TestNamespace) throws {
+    private static let table: NFTTable = FirewallRules.table(isIPv6: false)
+
+    private func apply(_ update: NFTUpdate, in host: TestNamespace) throws {
+      try host.commit(update.transactions, to: Self.table)
+    }
+
+    /// Writes the rules as a newly started daemon does.
+    private func takeOver(with rules: FirewallRules, in host: TestNamespace) throws {
       try host.run { () throws(HostNetworkError) in
-        var netlink = try NetlinkSocket(family: .netfilter)
-        for commands in change.transactions {
-          try netlink.commit(commands, to: FirewallRules.table(isIPv6: false))
-        }
+        var keeper = NftablesKeeper()
+        var socket = try NetlinkSocket(family: .netfilter)
+        try keeper.keep(rules.contents, in: Self.table, &socket)
       }
     }
 
-    /// Returns the chains and sets of the weft table as nft(8) lists them, split into words.
     private func listing(_ host: TestNamespace, _ family: String = "ip") throws -> Set<[String]> {
-      let parts = try host.execute("nft list table \(family) weft").components(
-        separatedBy: "\n\t}\n")
-      return Set(
-        parts.map { part in
-          let words = part.replacing("table \(family) weft {", with: "")
-            .split { $0.isWhitespace || $0 == "," }.map(String.init)
-          return words.first == "chain" ? words : words.sorted()
-        })
+      try host.listing(of: "\(family) weft")
     }
 
     /// Returns rules of every kind. `hasServers` selects the variant of the pod rules.
@@ -110,8 +108,8 @@ extension KernelTests {
         try upgraded.execute("nft add \(client)")
         for host in made {
           let findings = try host.run { () throws(HostNetworkError) in
-            var keeper = RuleReconciler(isIPv6: isIPv6)
-            return [keeper.enforce(rules), keeper.enforce(rules)]
+            var (reconciler, keeper) = (RuleReconciler(isIPv6: isIPv6), NftablesKeeper())
+            return (0..<2).map { _ in reconciler.enforce(rules, with: &keeper) }
           }
           #expect(findings == [FirewallSyncResult(), FirewallSyncResult()])
         }
@@ -180,15 +178,16 @@ extension KernelTests {
       try withNamespaces { made in
         let (changed, fresh) = (made[0], made[1])
         var old = Self.rules(turn: 0, count: 0)
-        try apply(NftablesUpdate(replacingBy: old), in: changed)
+        try takeOver(with: old, in: changed)
         for turn in 1...8 {
           let new = Self.rules(turn: turn, count: turn == 8 ? 0 : 24)
-          let found = try changed.run { () throws(HostNetworkError) in try NftablesSnapshot() }
-          #expect(found.entryCount == old.entryCount)
-          let change =
-            turn % 3 == 0 ? NftablesUpdate(from: found, to: new) : .init(from: old, to: new)
-          try apply(change, in: changed)
-          try apply(NftablesUpdate(replacingBy: new), in: fresh)
+          if turn % 3 == 0 {
+            try takeOver(with: new, in: changed)
+          } else {
+            try apply(NFTUpdate(from: old.contents, to: new.contents), in: changed)
+          }
+          try fresh.execute("nft flush ruleset")
+          try takeOver(with: new, in: fresh)
           #expect(try listing(changed).symmetricDifference(listing(fresh)) == [], "\(turn)")
           old = new
         }
@@ -198,19 +197,18 @@ extension KernelTests {
     @Test func changeNamesOneEntranceAndClientsOutlastANewDaemon() throws {
       try withNamespaces(1) { made in
         let (host, old) = (made[0], Self.rules(turn: 1, count: 1000))
-        let first = NftablesUpdate(from: Self.rules(turn: 1, count: 0), to: old)
+        let first = NFTUpdate(from: Self.rules(turn: 1, count: 0).contents, to: old.contents)
         #expect(first.transactions.count > 1)
-        try apply(NftablesUpdate(replacingBy: Self.rules(turn: 1, count: 0)), in: host)
+        try takeOver(with: Self.rules(turn: 1, count: 0), in: host)
         try apply(first, in: host)
         let set = try #require(old.hostFrontends.flatMap(\.clientSets).first)
         try host.execute("nft add element ip weft \(set) '{ 192.0.2.9 }'")
         var new = old
         new.hostFrontends[2].targets[.init(Self.address(99), port: 80)] = 1
-        let change = NftablesUpdate(from: old, to: new)
+        let change = NFTUpdate(from: old.contents, to: new.contents)
         #expect(change.transactions.joined().count < 12)
         try apply(change, in: host)
-        let found = try host.run { () throws(HostNetworkError) in try NftablesSnapshot() }
-        try apply(NftablesUpdate(from: found, to: new), in: host)
+        try takeOver(with: new, in: host)
         #expect(try host.execute("nft list set ip weft \(set)").contains("192.0.2.9"))
       }
     }

@@ -42,8 +42,8 @@ private struct PublishingHost {
     }
     for isIPv6 in [false, true] {
       let result = try host.run { [rules] () throws(HostNetworkError) in
-        var reconciler = RuleReconciler(isIPv6: isIPv6)
-        return reconciler.enforce(rules.share(ofIPv6: isIPv6))
+        var (reconciler, keeper) = (RuleReconciler(isIPv6: isIPv6), NftablesKeeper())
+        return reconciler.enforce(rules.share(ofIPv6: isIPv6), with: &keeper)
       }
       #expect(result == FirewallSyncResult())
     }
@@ -208,8 +208,8 @@ extension KernelTests {
         try bed.host.execute(
           "nft 'add chain raw WEFT-REPLIES { type filter hook input priority 0; }'")
         let result = try bed.host.run { [rules = bed.rules] () throws(HostNetworkError) in
-          var reconciler = RuleReconciler(isIPv6: false)
-          return reconciler.enforce(rules.share(ofIPv6: false))
+          var (reconciler, keeper) = (RuleReconciler(isIPv6: false), NftablesKeeper())
+          return reconciler.enforce(rules.share(ofIPv6: false), with: &keeper)
         }
         #expect(result.failure == nil)
         #expect(result.blockers.first?.hasPrefix("cannot update the chain WEFT-REPLIES") == true)

@@ -32,7 +32,9 @@ import Testing
     _ policy: String, _ rules: [NFTRule], more: [NFTRule] = []
   ) throws -> ThirdPartyRuleset {
     let base = NFTChain.Kind.filter(.input, priority: 0, dropsByDefault: policy == "drop")
-    let chains = NFTCommand.add([NFTChain("in", base, rules: rules), NFTChain("more", rules: more)])
+    let contents = NFTContents(
+      chains: [NFTChain("in", base, rules: rules), NFTChain("more", rules: more)])
+    let chains = NFTUpdate(from: NFTContents(), to: contents).transactions[0]
     let batch = try NFTBatch([.addTable] + chains, in: NFTTable(.inet, "wall"))
     return try ThirdPartyRuleset(messages: NetlinkReply.parse(batch.bytes, call: "test"))
   }

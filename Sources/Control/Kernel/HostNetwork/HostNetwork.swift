@@ -26,8 +26,8 @@
 // - `IPsecPolicy`, `IPsecMonitor`, `PrecedingTCProgram`: third-party configuration that Weft would
 //   bypass or that runs before it.
 // - `FirewallRules`, `ServiceFrontend`, `PublishedPort`: Weft's nftables table. `PacketFilter`
-//   writes it with `NftablesUpdate`, verifies it with `NftablesSnapshot`, and deletes each stale
-//   `ConntrackFlow`.
+//   enforces it, and deletes each stale `ConntrackFlow`.
+// - `NftablesKeeper`, `NftablesSnapshot`: writing and repairing all of Weft's tables.
 // - `SimulatedPacket`, `ThirdPartyRuleset`, `ThirdPartyFirewalls`: analysis of other firewalls.
 // - `ContainerFirewall`, `ContainerNetfilter`: the table for a container's secondary interfaces.
 //   `HostEndFirewall`, `HostEndNetfilter`: the same rules at the host's end of these interfaces.

@@ -83,12 +83,12 @@ package struct NFTBatch {
       messages(.newElements, set: [.text(2, set.name)], encode(elements, of: set))
     case .deleteElements(let set, let elements):
       messages(.deleteElements, set: [.text(2, set.name)], encode(elements, of: set))
-    case .addRule(let rule, let chain, let before, let comment):
+    case .addRule(let rule, let chain, let before):
       expressions = []
       for statement in rule.statements { compile(statement) }
       var attributes: [NFTOutgoingAttribute] = [.text(2, chain), .nested(4, expressions)]
       if let before { attributes.append(.bytes(6, before.networkBytes())) }
-      if let comment { attributes.append(.userData(7, [Array(comment.utf8) + [0]])) }
+      if let comment = rule.comment { attributes.append(.userData(7, [Array(comment.utf8) + [0]])) }
       message(.newRule, flags: Self.create | (before == nil ? Self.append : 0), attributes)
     case .deleteRule(let handle, let chain):
       message(.deleteRule, [.text(2, chain), .bytes(3, handle.networkBytes())])

@@ -5,6 +5,7 @@ package import Inet
 /// A rule or a part of one. The kernel evaluates statements until one does not match.
 package struct NFTRule: Equatable, Sendable {
   private(set) var statements: [NFTStatement]
+  private(set) var comment: String?
 
   package init(_ statements: NFTStatement?...) { self.statements = statements.compactMap(\.self) }
 
@@ -18,6 +19,12 @@ package struct NFTRule: Equatable, Sendable {
   package func then(all other: NFTRule) -> NFTRule {
     var rule: NFTRule = self
     rule.statements += other.statements
+    return rule
+  }
+
+  package func commented(_ comment: String) -> NFTRule {
+    var rule: NFTRule = self
+    rule.comment = comment
     return rule
   }
 }
@@ -75,7 +82,7 @@ package enum NFTStatement: Equatable, Sendable {
   }
 }
 
-package enum NFTVerdict: Equatable, Sendable {
+package enum NFTVerdict: Hashable, Sendable {
   case accept, drop, `return`
   case jump(String)
   case goto(String)

@@ -6,6 +6,7 @@
 // Reading order:
 // - `NFTTable`, `NFTChain`, `NFTSet`, `NFTCommand`: objects, and changes to them.
 // - `NFTRule`, `NFTStatement`, `NFTField`, `NFTValue`: what a rule matches and does.
+// - `NFTContents`, `NFTUpdate`: what a table should hold, and the commands that get it there.
 // - `NFTBatch`: commands encoded as one atomic transaction.
 
 package enum NFTFamily: UInt8, Sendable {
@@ -91,7 +92,7 @@ package struct NFTSet: Hashable, Sendable {
   }
 }
 
-package struct NFTElement: Equatable, Sendable {
+package struct NFTElement: Hashable, Sendable {
   /// One value for each field of the set's key.
   let key: [NFTValue]
   /// What the key maps to; nil unless the set's kind is `.map`.
@@ -119,15 +120,9 @@ package enum NFTCommand: Equatable, Sendable {
   case addElements(NFTSet, [NFTElement])
   case deleteElements(NFTSet, [NFTElement])
   /// Appends the rule, or inserts it before the rule that has the handle `before`.
-  case addRule(NFTRule, chain: String, before: UInt64? = nil, comment: String? = nil)
+  case addRule(NFTRule, chain: String, before: UInt64? = nil)
   case deleteRule(handle: UInt64, chain: String)
 
   /// Deletes the table if it exists.
   package static let removeTable: [NFTCommand] = [.addTable, .deleteTable]
-
-  /// Adds all chains before their rules, so that the chains can jump to each other.
-  package static func add(_ chains: [NFTChain]) -> [NFTCommand] {
-    chains.map { .addChain($0.name, $0.kind) }
-      + chains.flatMap { chain in chain.rules.map { NFTCommand.addRule($0, chain: chain.name) } }
-  }
 }

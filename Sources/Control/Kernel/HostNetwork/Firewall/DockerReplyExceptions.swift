@@ -76,7 +76,7 @@ struct DockerReplyExceptions {
       commands += [
         .addRule(NFTRule(.match(.destination, gateway), .return), chain: Self.ownChain),
         .addRule(
-          NFTRule(.match(.destination, subnet), .accept), chain: Self.ownChain, comment: text),
+          NFTRule(.match(.destination, subnet), .accept).commented(text), chain: Self.ownChain),
       ]
     }
     let next: UInt64? = present.first(where: isDockersDrop)?.handle

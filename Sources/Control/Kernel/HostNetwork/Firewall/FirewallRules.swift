@@ -191,27 +191,27 @@ extension FirewallRules {
 
   static func table(isIPv6: Bool) -> NFTTable { NFTTable(isIPv6 ? .ip6 : .ip, "weft") }
 
-  /// A named nftables set of addresses.
-  struct AddressSet {
-    let name: String
-    let addresses: Set<IPv4Address>
-    /// Whether each address is paired with itself, so that a rule can test source = destination.
-    var isOfPairs: Bool = false
-
-    var declaration: NFTSet { NFTSet(name, key: isOfPairs ? [.source, .destination] : [.source]) }
-
-    func element(_ address: IPv4Address) -> NFTElement {
-      NFTElement(Array(repeating: .address(address), count: isOfPairs ? 2 : 1))
-    }
+  var contents: NFTContents {
+    guard !isEmpty else { return NFTContents() }
+    var contents = NFTContents(chains: chains)
+    contents.sets = addressSets
+    for set in ServiceFrontend.SetKind.allCases.flatMap(\.sets) { contents.sets[set] = [] }
+    for frontend in hostFrontends { contents.parts[frontend.key.name] = frontend }
+    return contents
   }
 
   /// The fixed list of sets that do not belong to service frontends.
-  var addressSets: [AddressSet] {
-    [
-      AddressSet(name: "pods", addresses: Set(localPods)),
-      AddressSet(name: "servers", addresses: servers?.all ?? [], isOfPairs: true),
-      AddressSet(name: "local_servers", addresses: servers?.local ?? []),
-      AddressSet(name: HostAccess.setName, addresses: access.localContainers),
+  private var addressSets: [NFTSet: Set<NFTElement>] {
+    func elements(_ addresses: some Sequence<IPv4Address>) -> Set<NFTElement> {
+      Set(addresses.map { NFTElement([.address($0)]) })
+    }
+    // Each server is paired with itself, so that a rule can test source = destination.
+    let pairs: [NFTElement] = servers?.all.map { NFTElement([.address($0), .address($0)]) } ?? []
+    return [
+      NFTSet("pods", key: [.source]): elements(localPods),
+      NFTSet("servers", key: [.source, .destination]): Set(pairs),
+      NFTSet("local_servers", key: [.source]): elements(servers?.local ?? []),
+      NFTSet(HostAccess.setName, key: [.source]): elements(access.localContainers),
     ]
   }
 
@@ -309,12 +309,6 @@ extension FirewallRules {
       NFTChain("loopback_frontends", .nat(.output, priority: -100), rules: [dispatch]),
       NFTChain("loopback_replies", .filter(.input, priority: 201), rules: [reply]),
     ]
-  }
-
-  /// The total number of rules and set elements.
-  var entryCount: Int {
-    chains.reduce(0) { $0 + $1.rules.count } + addressSets.reduce(0) { $0 + $1.addresses.count }
-      + hostFrontends.reduce(0) { $0 + $1.chain.rules.count + $1.roles.count }
   }
 
   /// Preserves the source of external connections to local pods. Otherwise they would appear to

@@ -6,10 +6,9 @@ internal import Nftables
 
 /// Syncs the table `inet weft_host`, IP forwarding and the host's route to the resolver.
 struct HostRuleReconciler {
-  /// The installed chains, and the table's digest.
-  private var written: (chains: [NFTChain], digest: Int)?
-  /// The ruleset generation at which `written` was last verified.
-  private var generation: UInt64?
+  private var keeper = NftablesKeeper()
+  /// The chains that were last requested with success.
+  private var written: [NFTChain]?
 
   /// Returns a status message if the host is left unprotected or cannot forward.
   ///
@@ -46,30 +45,17 @@ struct HostRuleReconciler {
 
   private mutating func write(_ chains: [NFTChain]) throws(HostNetworkError) {
     var filter = try NetlinkSocket(family: .netfilter)
-    let current: UInt64? = try filter.nftablesGeneration()
-    defer { generation = current }
-    if let written, written.chains == chains, current == generation || written.digest == digest {
-      return
-    }
+    if try keeper.isIntact(HostRules.table, &filter), chains == written { return }
     written = nil
-    func replace(by supported: [NFTChain]) throws(HostNetworkError) {
-      let additions: [NFTCommand] = supported.isEmpty ? [] : [.addTable] + NFTCommand.add(supported)
-      try filter.commit(NFTCommand.removeTable + additions, to: HostRules.table)
-      // Another program may already have flushed the table. The next sync then writes it again.
-      guard let found = try? NftablesSnapshot(of: HostRules.table),
-        found.entryCount == supported.reduce(0, { $0 + $1.rules.count })
-      else { return }
-      written = (chains, found.digest)
-    }
     do throws(HostNetworkError) {
-      try replace(by: chains)
+      try keeper.keep(NFTContents(chains: chains), in: HostRules.table, &filter)
     } catch .system(let error) where [ENOENT, EOPNOTSUPP].contains(error.errno) {
       // A kernel without NAT masquerades no container, so it needs no NAT chain.
-      try replace(by: chains.filter { if case .nat = $0.kind { false } else { true } })
+      let supported: [NFTChain] = chains.filter { if case .nat = $0.kind { false } else { true } }
+      try keeper.keep(NFTContents(chains: supported), in: HostRules.table, &filter)
     }
+    written = chains
   }
-
-  private var digest: Int? { (try? NftablesSnapshot(of: HostRules.table))?.digest }
 }
 
 extension IPv4Address {

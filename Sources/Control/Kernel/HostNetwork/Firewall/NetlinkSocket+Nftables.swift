@@ -17,8 +17,8 @@ struct NftablesQuery {
   let kind: Kind
   /// The table to dump; nil for all.
   var table: NFTTable?
-  /// The name of the set whose elements to dump.
-  var set: String?
+  /// The set whose elements, or the chain whose rules, to dump.
+  var parent: String?
   /// The dump fails if its replies have more bytes.
   var lengthMax: Int = .max
 
@@ -49,9 +49,8 @@ struct NftablesQuery {
     else { return nil }
     let attributes = try reply.attributes(after: NetfilterHeader.self, call: call)
     let owner = NFTTable(family, attributes[type: 1]?.text ?? "")
-    guard table == nil || table == owner, set == nil || set == attributes[type: 2]?.text else {
-      return nil
-    }
+    guard table == nil || table == owner, parent == nil || parent == attributes[type: 2]?.text
+    else { return nil }
     return NftablesObject(table: owner, attributes: attributes)
   }
 }
@@ -88,7 +87,7 @@ extension NetlinkSocket {
   }
 
   /// A number that increases with each transaction in the socket's namespace.
-  mutating func nftablesGeneration() throws(HostNetworkError) -> UInt64? {
+  mutating func nftablesGeneration() throws(HostNetworkError) -> UInt64 {
     let call: String = "NFT_MSG_GETGEN"
     var number: UInt64?
     try request(
@@ -96,7 +95,12 @@ extension NetlinkSocket {
     ) { (reply) throws(HostNetworkError) in
       number = try reply.attributes(after: NetfilterHeader.self, call: call)[type: 1]?.bigEndian
     }
+    guard let number else { throw .noReply(call: call) }
     return number
+  }
+
+  mutating func hasTable(_ table: NFTTable) throws(HostNetworkError) -> Bool {
+    try !dump(NftablesQuery(kind: .table, table: table)) { $0.table }.isEmpty
   }
 
   /// The kernel marks a dump as interrupted after a transaction in any table, so the dump is
@@ -109,7 +113,7 @@ extension NetlinkSocket {
     let header = NetfilterHeader(family: query.table?.family.rawValue ?? 0)
     var message = NetlinkRequestBuilder(type: Int(query.kind.rawValue) + 1, header: header)
     if let table = query.table { message.append(1, name: table.name) }
-    if let set = query.set { message.append(2, name: set) }
+    if let parent = query.parent { message.append(2, name: parent) }
     var (attempt, length): (UInt32, Int) = (0, 0)
     func entry(in reply: NetlinkReply) throws(HostNetworkError) -> (key: Int?, value: Value?)? {
       if reply.sequence != attempt { (attempt, length) = (reply.sequence, 0) }
@@ -126,7 +130,7 @@ extension NFTCommand {
     switch self {
     case .addTable, .deleteTable: nil
     case .addChain(let name, _), .flushChain(let name), .deleteChain(let name): "the chain \(name)"
-    case .addRule(_, let chain, _, _), .deleteRule(_, let chain): "a rule of the chain \(chain)"
+    case .addRule(_, let chain, _), .deleteRule(_, let chain): "a rule of the chain \(chain)"
     case .flushSet(let name), .deleteSet(let name): "the set \(name)"
     case .addSet(let set), .addElements(let set, _), .deleteElements(let set, _):
       "the set \(set.name)"

@@ -36,9 +36,15 @@ package struct FirewallSyncResult: Equatable, Sendable {
 ///
 /// It runs on its own queue, because a sync can take 100 ms on a host with many rules.
 package final class KernelPacketFilter: PacketFilter {
+  private struct Reconcilers {
+    var ipv4 = RuleReconciler(isIPv6: false)
+    var ipv6 = RuleReconciler(isIPv6: true)
+    /// Shared, so that a change for one family causes no audit of the other.
+    var keeper = NftablesKeeper()
+  }
+
   private let queue = DispatchQueue(label: "weft.firewall")
-  private let reconcilers: Mutex<(ipv4: RuleReconciler, ipv6: RuleReconciler)> = Mutex(
-    (RuleReconciler(isIPv6: false), RuleReconciler(isIPv6: true)))
+  private let reconcilers: Mutex<Reconcilers> = Mutex(Reconcilers())
   private let host: Mutex<HostRuleReconciler> = Mutex(HostRuleReconciler())
   /// Whether the last sync requested only `HostRules`.
   private let wasIdle: Atomic<Bool> = Atomic(false)
@@ -52,11 +58,11 @@ package final class KernelPacketFilter: PacketFilter {
     for one in IPForwarding.both where one.isEnabledByWeft { try? one.removeMark() }
     filter.protect(HostRules())
     guard var netlink = try? NetlinkSocket(family: .netfilter) else { return }
-    for family in [NFTFamily.inet, .bridge] {
-      try? netlink.commit(NFTCommand.removeTable, to: NFTTable(family, "weft_secondary"))
-    }
-    try? netlink.commit(NFTCommand.removeTable, to: StartingPortTable.table)
-    try? netlink.commit(NFTCommand.removeTable, to: DNSFallback.table)
+    let tables: [NFTTable] = [
+      PublishedPortTable.table, BridgePortTable.table, StartingPortTable.table, DNSFallback.table,
+    ]
+    var keeper = NftablesKeeper()
+    for table in tables { try? keeper.keep(NFTContents(), in: table, &netlink) }
   }
 
   package func protect(_ rules: HostRules) {
@@ -66,8 +72,7 @@ package final class KernelPacketFilter: PacketFilter {
 
   package var hasTable: Bool {
     guard var netlink = try? NetlinkSocket(family: .netfilter) else { return false }
-    let query = NftablesQuery(kind: .table, table: FirewallRules.table(isIPv6: false))
-    return (try? netlink.dump(query) { $0.table })?.isEmpty == false
+    return (try? netlink.hasTable(FirewallRules.table(isIPv6: false))) == true
   }
 
   package func enforce(
@@ -91,16 +96,15 @@ package final class KernelPacketFilter: PacketFilter {
   }
 
   private static func enforce(
-    _ rules: FirewallRules, _ reconcilers: inout (ipv4: RuleReconciler, ipv6: RuleReconciler)
+    _ rules: FirewallRules, _ reconcilers: inout Reconcilers
   ) -> FirewallSyncResult {
     // Sync IPv6 once even without a prefix, to remove a previous daemon's table.
     var other = FirewallSyncResult()
     if rules.prefix != nil || !reconcilers.ipv6.isClear {
-      other = reconcilers.ipv6.enforce(rules.share(ofIPv6: true))
-      reconcilers.ipv4.ignoreGenerations(reconcilers.ipv6.ownGenerations)
+      other = reconcilers.ipv6.enforce(rules.share(ofIPv6: true), with: &reconcilers.keeper)
     }
-    var findings: FirewallSyncResult = reconcilers.ipv4.enforce(rules.share(ofIPv6: false))
-    reconcilers.ipv6.ignoreGenerations(reconcilers.ipv4.ownGenerations)
+    var findings: FirewallSyncResult = reconcilers.ipv4.enforce(
+      rules.share(ofIPv6: false), with: &reconcilers.keeper)
     findings.wasChanged = findings.wasChanged || other.wasChanged
     findings.blockers += other.blockers.filter { !findings.blockers.contains($0) }
     if findings.failure == nil, let failure = other.failure {

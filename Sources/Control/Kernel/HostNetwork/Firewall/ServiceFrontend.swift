@@ -2,7 +2,7 @@
 
 package import APICore
 package import Inet
-internal import Nftables
+package import Nftables
 
 /// A service address and port implemented in nftables, for the host and external clients.
 package struct ServiceFrontend: Equatable, Sendable {
@@ -145,7 +145,7 @@ extension ServiceFrontend.Key {
 
 // Each frontend is a chain, reached by one verdict map lookup, plus some set elements. It can
 // therefore be updated independently of the others.
-extension ServiceFrontend {
+extension ServiceFrontend: NFTPart {
   /// The sets that classify frontends. Each exists once for service addresses and once for host
   /// ports.
   enum SetKind: String, CaseIterable {
@@ -167,11 +167,8 @@ extension ServiceFrontend {
     }
   }
 
-  /// The name prefix of session affinity sets.
-  static let clientsPrefix: String = "clients_"
-
   /// The sets that contain this frontend.
-  var roles: Set<SetKind> {
+  private var roles: Set<SetKind> {
     guard !key.isRange else { return [] }
     var roles: Set<SetKind> = [.entrance]
     // The kernel already rejects connections to a host port without a listener.
@@ -187,7 +184,17 @@ extension ServiceFrontend {
     return Set((Array(targets.keys) + Array((localTargets ?? [:]).keys)).compactMap(affinitySet))
   }
 
-  var chain: NFTChain {
+  package var sets: [NFTSet: Set<NFTElement>] {
+    var sets: [NFTSet: Set<NFTElement>] = [:]
+    for name in clientSets { sets[NFTSet(name, key: [.source], kind: .dynamic)] = [] }
+    for role in roles {
+      let element = NFTElement(key.values, verdict: role == .entrance ? .jump(key.name) : nil)
+      sets[role.set(hasAddress: key.address != nil)] = [element]
+    }
+    return sets
+  }
+
+  package var chain: NFTChain {
     var rules: [NFTRule] = otherClients.map { NFTRule($0, .return) }
     if !excludedPorts.isEmpty {
       rules.append(
@@ -219,7 +226,7 @@ extension ServiceFrontend {
   }
 
   private func affinitySet(of target: SocketAddress) -> String? {
-    affinity.map { "\(Self.clientsPrefix)\($0.group.name)_\(target.address)_\(target.port)" }
+    affinity.map { "clients_\($0.group.name)_\(target.address)_\(target.port)" }
   }
 
   /// Returns weighted DNAT rules. Each takes its share of the connections that earlier rules left.

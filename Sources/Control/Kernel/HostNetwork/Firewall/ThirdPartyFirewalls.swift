@@ -74,7 +74,7 @@ package struct ThirdPartyFirewalls {
     let deletions: [NFTCommand] = ours.map { .deleteRule(handle: $0.handle, chain: chain) }
     return deletions
       + wanted.map {
-        .addRule($0.match.then(.accept), chain: chain, before: next, comment: comment)
+        .addRule($0.match.then(.accept).commented(comment), chain: chain, before: next)
       }
   }
 

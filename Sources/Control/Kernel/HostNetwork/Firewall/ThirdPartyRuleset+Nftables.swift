@@ -74,10 +74,8 @@ extension ChainRule {
   static func read(chain: String, of table: NFTTable) throws(HostNetworkError) -> [ChainRule] {
     var netlink = try NetlinkSocket(family: .netfilter)
     var decoder = try NftablesRuleDecoder(table, interfaceName: { _ in nil }, dump: { _ in [] })
-    let objects: [NftablesObject] = try netlink.dump(NftablesQuery(kind: .rule, table: table)) {
-      $0[type: 2]?.text == chain ? $0 : nil
-    }
-    return objects.flatMap { decoder.rules(of: $0) }
+    let query = NftablesQuery(kind: .rule, table: table, parent: chain)
+    return try netlink.dump(query) { $0 }.flatMap { decoder.rules(of: $0) }
   }
 }
 
@@ -326,7 +324,8 @@ private struct NftablesRuleDecoder {
   }
 
   private func read(_ set: String) -> [Element]? {
-    let query = NftablesQuery(kind: .elements, table: table, set: set, lengthMax: Self.setLengthMax)
+    let query = NftablesQuery(
+      kind: .elements, table: table, parent: set, lengthMax: Self.setLengthMax)
     guard let flags = setFlags[set], let parts = try? dump(query) else { return nil }
     var (elements, keys): ([Element], [UInt128]) = ([], [])
     for item in parts.flatMap({ $0[type: 3]?.children ?? [] }) {

@@ -13,7 +13,9 @@ internal import Nftables
 struct BridgePortTable {
   static let table = NFTTable(.bridge, "weft_secondary")
   /// The set of `IsolatedPorts`.
-  static let attemptSet: String = "isolated_attempts"
+  static let attemptSet = NFTSet(
+    "isolated_attempts", key: attemptKey, kind: .dynamic, capacity: 1024)
+  private static let attemptKey: [NFTField] = [.inputInterface, .outputInterface]
 
   private typealias Container = HostEndFirewall.Container
 
@@ -113,12 +115,11 @@ struct BridgePortTable {
     guard port.sharedBridge != nil, let address = port.addresses.compactMap(\.ipv4).first else {
       return []
     }
-    let key: [NFTField] = [.inputInterface, .outputInterface]
-    builder.addDynamicSet(Self.attemptSet, key: key, capacity: 1024)
+    builder.add(Self.attemptSet)
     return [
       NFTRule(
         .match(.etherType, .number(0x0806)), .match(.arpTarget, .address(address)),
-        .updateTuple(set: Self.attemptSet, key, seconds: Self.attemptSeconds))
+        .updateTuple(set: Self.attemptSet.name, Self.attemptKey, seconds: Self.attemptSeconds))
     ]
   }
 
@@ -217,7 +218,7 @@ struct BridgePortTable {
         let reply: [NFTField] = [direction.peer, isUDP ? .sourcePort : .transport]
         let seconds: Int = isUDP ? Self.udpRequestSeconds : Self.requestSeconds
         let match = NFTRule(.ipVersion(version), .matchAny(.transport, [.udp], negated: !isUDP))
-        builder.addDynamicSet(own, key: request, ipVersion: version)
+        builder.add(NFTSet(own, key: request, kind: .dynamic, ipVersion: version))
         requests.append(match.then(.updateTuple(set: own, request, seconds: seconds)))
         replies.append(
           match.then(

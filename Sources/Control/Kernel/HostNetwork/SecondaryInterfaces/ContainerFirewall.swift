@@ -66,7 +66,7 @@ package struct ContainerFirewall: Equatable, Sendable {
 /// share the wait.
 package protocol ContainerNetfilter: AnyObject {
   /// A number that changes with every nftables transaction in the namespace.
-  func generation() throws(HostNetworkError) -> UInt64?
+  func generation() throws(HostNetworkError) -> UInt64
   /// Replaces Weft's table atomically; an empty firewall removes the table.
   func install(_ firewall: ContainerFirewall) throws(HostNetworkError)
   /// Extends a set of the installed table, in one transaction.

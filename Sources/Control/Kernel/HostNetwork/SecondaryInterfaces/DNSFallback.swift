@@ -50,23 +50,13 @@ package struct DNSFallback: Equatable, Sendable {
     self.filter = filter
   }
 
-  /// Returns the commands that turn `old` into this table; nil unless only the clients and the
-  /// filter differ.
-  func changes(since old: DNSFallback) -> [NFTCommand]? {
-    guard (address, resolvers, upstream) == (old.address, old.resolvers, old.upstream) else {
-      return nil
-    }
-    let gone: [NFTElement] = old.clients.subtracting(clients).map(\.element)
-    return (gone.isEmpty ? [] : [.deleteElements(Self.clientSet, gone)])
-      + Self.add(clients.subtracting(old.clients)) + filter.changes(since: old.filter)
+  var contents: NFTContents {
+    var contents = NFTContents(chains: chains)
+    contents.sets = [Self.clientSet: Set(clients.map(\.element)), Self.heartbeatSet: []]
+    return contents
   }
 
-  var commands: [NFTCommand] {
-    [.addTable, .addSet(Self.clientSet), .addSet(Self.heartbeatSet)] + Self.add(clients)
-      + NFTCommand.add(chains)
-  }
-
-  var chains: [NFTChain] {
+  private var chains: [NFTChain] {
     let query = NFTRule(.match(.destination, .address(address)))
     // NAT sees only the first packet, and a connection may be older than its client's policy.
     let revoked: NFTRule = query.then(
@@ -120,10 +110,6 @@ package struct DNSFallback: Equatable, Sendable {
     return NFTChain("heartbeats", .filter(.output, priority: -310), rules: [rule])
   }
 
-  private static func add(_ clients: Set<Client>) -> [NFTCommand] {
-    clients.isEmpty ? [] : [.addElements(clientSet, clients.map(\.element))]
-  }
-
   private func translate(
     _ query: NFTRule, to server: IPv4Address, if condition: NFTStatement? = nil
   ) -> NFTChain {
@@ -162,6 +148,6 @@ package protocol DNSFallbackHost: AnyObject {
   func install(_ fallback: DNSFallback?) throws(HostNetworkError)
   /// Tells the table that weftd is running, for a few seconds.
   func sendHeartbeat()
-  /// Returns false if rules were added or removed since `install`.
-  func isIntact() throws(HostNetworkError) -> Bool
+  /// Restores the table if others have changed it since `install`.
+  func repair() throws(HostNetworkError)
 }

@@ -97,17 +97,6 @@ package struct DNSQuestionFilter: Equatable, Sendable {
     chains = [Self.fixedChains, suffixes, inDomain, known, [entry]].flatMap(\.self)
   }
 
-  /// Returns the commands that rewrite the chains which differ from those of `old`.
-  func changes(since old: DNSQuestionFilter) -> [NFTCommand] {
-    guard self != old else { return [] }
-    let before: [String: NFTChain] = Dictionary(old.chains.map { ($0.name, $0) }) { $1 }
-    let changed: [NFTChain] = chains.filter { before[$0.name] != $0 }
-    let gone: [String] = Set(before.keys).subtracting(chains.map(\.name)).sorted()
-    let outdated: [String] = changed.map(\.name).filter { before[$0] != nil } + gone
-    let removal: [NFTCommand] = outdated.map { .flushChain($0) } + gone.map { .deleteChain($0) }
-    return removal + NFTCommand.add(changed)
-  }
-
   /// Returns a chain for each layout, and the chain `name`, which selects among them.
   private static func chains(_ name: String, rules: (_ start: Int) -> [NFTRule]) -> [NFTChain] {
     let selection: [NFTRule] = layouts.map { $0.packet.then(.jump("\(name)_\($0.start)")) }

@@ -84,8 +84,8 @@ package protocol HostEndNetfilter: AnyObject {
   func install(_ firewall: HostEndFirewall) throws(HostNetworkError)
   /// Extends a set, if the bridge table has it.
   func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) throws(HostNetworkError)
-  /// Returns false if rules were added or removed since `install`.
-  func isIntact() throws(HostNetworkError) -> Bool
+  /// Restores the tables that others have changed since they were written.
+  func repair() throws(HostNetworkError)
   /// Returns what the tables have refused, and how long ago.
   func refusals() throws(HostNetworkError) -> [RefusedPacket: Duration]
   /// Returns the recent attempts on bridges that containers share on purpose.

@@ -6,6 +6,9 @@ internal import Posix
 internal import Synchronization
 
 /// An nftables connection to the network namespace of the thread that created it.
+///
+/// No contents are remembered, since there are many containers. `ContainerTableEnforcer` installs
+/// the table again after any foreign transaction.
 final class KernelContainerNetfilter: ContainerNetfilter, Sendable {
   private static let table = NFTTable(.inet, "weft_container")
 
@@ -17,13 +20,14 @@ final class KernelContainerNetfilter: ContainerNetfilter, Sendable {
     routeSocket = Mutex(try NetlinkSocket())
   }
 
-  func generation() throws(HostNetworkError) -> UInt64? {
+  func generation() throws(HostNetworkError) -> UInt64 {
     try socket.withLock { (socket) throws(HostNetworkError) in try socket.nftablesGeneration() }
   }
 
   func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) throws(HostNetworkError) {
+    var keeper = NftablesKeeper()
     try socket.withLock { (socket) throws(HostNetworkError) in
-      try socket.commit(set.commands(adding: addresses), to: Self.table)
+      try keeper.add(set.elements(of: addresses), to: Self.table, &socket)
     }
   }
 
@@ -64,24 +68,22 @@ final class KernelContainerNetfilter: ContainerNetfilter, Sendable {
   }
 
   private func replaceTable(with firewall: ContainerFirewall) throws(HostNetworkError) {
-    let contents: [NFTCommand] = firewall.isEmpty ? [] : ContainerNftTableBuilder(firewall).commands
+    let contents: NFTContents = firewall.isEmpty ? .init() : ContainerTable(firewall).contents
+    var keeper = NftablesKeeper()
     try socket.withLock { (socket) throws(HostNetworkError) in
-      // A dump is much cheaper than a transaction that deletes.
-      let query = NftablesQuery(kind: .table, table: Self.table)
-      let tables: [NFTTable] = try socket.dump(query) { $0.table }
-      try socket.commit((tables.isEmpty ? [] : [.deleteTable]) + contents, to: Self.table)
+      _ = try keeper.write(contents, to: Self.table, &socket)
     }
   }
 }
 
-/// Translates a `ContainerFirewall` into the commands that create its table.
+/// Translates a `ContainerFirewall` into the contents of its table.
 ///
 /// Conntrack only tells which end opened a connection. Every packet is matched against the rules,
 /// so a policy change also stops established connections, as it does on the overlay.
-private struct ContainerNftTableBuilder {
+private struct ContainerTable {
   private var builder = PolicyTableBuilder()
 
-  var commands: [NFTCommand] { builder.commands }
+  var contents: NFTContents { builder.contents }
 
   init(_ firewall: ContainerFirewall) {
     addBaseChain(of: firewall, isInbound: true)

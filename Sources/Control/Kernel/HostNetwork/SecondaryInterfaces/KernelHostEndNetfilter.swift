@@ -3,7 +3,7 @@
 internal import Inet
 internal import Nftables
 
-/// Writes `BridgePortTable` and `PublishedPortTable` in the creating thread's network namespace.
+/// Keeps the host's tables for secondary interfaces, in the creating thread's network namespace.
 final class KernelHostEndNetfilter: HostEndNetfilter {
   /// A chain that no packet reaches. Each rule's comment is `INODE PATH`, a stored format.
   private static let namespaceChain: String = "filtered_namespaces"
@@ -11,62 +11,50 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
   private static let commentLengthMax: Int = 128
 
   private var socket: NetlinkSocket
-  private var installedRuleCounts: [NFTTable: Int] = [:]
-  /// The nftables generation at which the tables were last found intact, if any.
-  private var verifiedGeneration: UInt64?
-  private var resolvedSets: Set<String> = []
-  private var dynamicSets: [NFTTable: Set<String>] = [:]
+  private var keeper = NftablesKeeper()
 
   init() throws(HostNetworkError) { socket = try NetlinkSocket(family: .netfilter) }
 
   func install(_ firewall: HostEndFirewall) throws(HostNetworkError) {
+    let bridgePorts: NFTContents = BridgePortTable(firewall).builder.contents
     if !firewall.keepsPublishedPorts {
-      var builder: PolicyTableBuilder = PublishedPortTable(firewall).builder
-      let records: [NFTCommand] = firewall.filteredNamespaces.map { "\($0.inode) \($0.path)" }
-        .filter(Self.isValidComment)
-        .map { .addRule(NFTRule(.return), chain: Self.namespaceChain, comment: $0) }
-      if !records.isEmpty { builder.add(NFTChain(Self.namespaceChain, rules: [])) }
-      do { try update(PublishedPortTable.table, to: builder, moreRules: records) } catch {
+      var contents: NFTContents = PublishedPortTable(firewall).builder.contents
+      let records: [NFTRule] = firewall.filteredNamespaces.map { "\($0.inode) \($0.path)" }
+        .filter(Self.isValidComment).map(NFTRule(.return).commented)
+      if !records.isEmpty { contents.chains.append(NFTChain(Self.namespaceChain, rules: records)) }
+      do { try keeper.keep(contents, in: PublishedPortTable.table, &socket) } catch {
         // The bridge table needs neither NAT nor route lookups, which a kernel may lack.
-        try? update(BridgePortTable.table, to: BridgePortTable(firewall).builder)
+        try? keeper.keep(bridgePorts, in: BridgePortTable.table, &socket)
         throw error
       }
     }
-    try update(BridgePortTable.table, to: BridgePortTable(firewall).builder)
+    try keeper.keep(bridgePorts, in: BridgePortTable.table, &socket)
   }
 
   func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) throws(HostNetworkError) {
-    guard resolvedSets.contains(set.name) else { return }
-    try socket.commit(set.commands(adding: addresses), to: BridgePortTable.table)
-    verifiedGeneration = verifiedGeneration.map { $0 + 1 }
+    guard hasSet(set.declaration(.ip), in: BridgePortTable.table) else { return }
+    try keeper.add(set.elements(of: addresses), to: BridgePortTable.table, &socket)
   }
 
-  func isIntact() throws(HostNetworkError) -> Bool {
-    let generation: UInt64? = try socket.nftablesGeneration()
-    guard generation != verifiedGeneration else { return true }
-    for (table, count) in installedRuleCounts {
-      guard try names(of: .rule, in: table).count == count else { return false }
-    }
-    verifiedGeneration = generation
-    return true
-  }
+  func repair() throws(HostNetworkError) { try keeper.repair(&socket) }
 
   func refusals() throws(HostNetworkError) -> [RefusedPacket: Duration] {
     var found: [RefusedPacket: Duration] = [:]
-    for (table, sets) in dynamicSets where sets.isSuperset(of: RefusalSet.all.map(\.name)) {
+    for table in [PublishedPortTable.table, BridgePortTable.table]
+    where RefusalSet.all.allSatisfy({ hasSet($0.declaration, in: table) }) {
       found.merge(try socket.refusals(in: table)) { min($0, $1) }
     }
     return found
   }
 
   func isolatedPorts() throws(HostNetworkError) -> Set<IsolatedPorts> {
-    let (table, set): (NFTTable, String) = (BridgePortTable.table, BridgePortTable.attemptSet)
-    guard dynamicSets[table]?.contains(set) == true else { return [] }
+    let set: NFTSet = BridgePortTable.attemptSet
+    guard hasSet(set, in: BridgePortTable.table) else { return [] }
     func name(_ bytes: ArraySlice<UInt8>) -> String {
       String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
     }
     return Set(
-      try socket.elements(of: set, in: table).map {
+      try socket.elements(of: set.name, in: BridgePortTable.table).map {
         IsolatedPorts(client: name($0.key.prefix(16)), server: name($0.key.dropFirst(16)))
       })
   }
@@ -86,7 +74,8 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
   }
 
   func blockBridgePorts(except running: Set<String>?) throws(HostNetworkError) {
-    try update(StartingPortTable.table, to: running.map(StartingPortTable.builder) ?? .init())
+    let contents: NFTContents = running.map(StartingPortTable.contents) ?? NFTContents()
+    try keeper.keep(contents, in: StartingPortTable.table, &socket)
   }
 
   private static func isValidComment(_ text: String) -> Bool {
@@ -94,39 +83,8 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
       && text.utf8.allSatisfy { 32..<127 ~= $0 && $0 != UInt8(ascii: "\"") }
   }
 
-  /// Replaces the table's contents, except for the elements of dynamic sets that are still used.
-  private func update(
-    _ table: NFTTable, to builder: PolicyTableBuilder, moreRules: [NFTCommand] = []
-  ) throws(HostNetworkError) {
-    if table == BridgePortTable.table { resolvedSets = builder.resolvedSets }
-    dynamicSets[table] = nil
-    let exists: Bool = try !names(of: .table, in: table).isEmpty
-    guard !builder.chains.isEmpty else {
-      installedRuleCounts[table] = nil
-      return try socket.commit(exists ? [.deleteTable] : [], to: table)
-    }
-    var commands: [NFTCommand] = []
-    if exists {
-      let chains: [String] = try names(of: .chain, in: table)
-      commands += chains.map { .flushChain($0) }
-      // Anonymous sets go with their rules. Before Linux 6.4, only a flush releases a map's chains.
-      for set in try names(of: .set, in: table)
-      where !set.hasPrefix("__") && !builder.dynamicSets.contains(set) {
-        commands += [.flushSet(set), .deleteSet(set)]
-      }
-      commands += Set(chains).subtracting(builder.chains.map(\.name)).map { .deleteChain($0) }
-    }
-    try socket.commit(commands + builder.commands + moreRules, to: table)
-    dynamicSets[table] = builder.dynamicSets
-    installedRuleCounts[table] = builder.chains.reduce(moreRules.count) { $0 + $1.rules.count }
-  }
-
-  /// For a rule, returns the name of its chain.
-  private func names(
-    of kind: NftablesQuery.Kind, in table: NFTTable
-  ) throws(HostNetworkError) -> [String] {
-    let attribute: Int = kind == .table ? 1 : kind == .chain ? 3 : 2
-    return try socket.dump(NftablesQuery(kind: kind, table: table)) { $0[type: attribute]?.text }
+  private func hasSet(_ set: NFTSet, in table: NFTTable) -> Bool {
+    keeper.contents(of: table)?.sets[set] != nil
   }
 }
 

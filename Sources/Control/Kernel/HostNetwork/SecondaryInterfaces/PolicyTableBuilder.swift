@@ -10,48 +10,20 @@ struct PolicyTableBuilder {
   static let discovery = NFTRule(
     .ipVersion(.ip6), .match(.transport, .icmp),
     .matchAny(.icmpType, [130, 131, 132, 133, 134, 135, 136, 143].map { .number($0) }))
-  /// The size of each nftables set that records refused connections (`RefusalSet`). When a set is
-  /// full, further connections are still dropped, but not recorded.
-  private static let refusalCountMax: Int = 1024
 
-  private(set) var chains: [NFTChain] = []
-  /// The sets that packets fill. An update of the table keeps their elements.
-  private(set) var dynamicSets: Set<String> = []
-  /// The names of the sets that hold addresses from DNS responses.
-  private(set) var resolvedSets: Set<String> = []
-  /// The commands that create and fill the table's sets and maps.
-  private var sets: [NFTCommand] = []
+  private(set) var contents = NFTContents()
   private var setNames: [NFTFamily: [IntervalSet: String]] = [:]
 
-  /// Creates the table. Verdict maps refer to chains, and rules to both.
-  var commands: [NFTCommand] {
-    var commands: [NFTCommand] = [.addTable]
-    commands += chains.map { .addChain($0.name, $0.kind) }
-    commands += sets
-    for chain in chains { commands += chain.rules.map { .addRule($0, chain: chain.name) } }
-    return commands
-  }
+  mutating func add(_ chain: NFTChain) { contents.chains.append(chain) }
 
-  mutating func add(_ chain: NFTChain) { chains.append(chain) }
-
-  mutating func add(_ set: NFTSet, _ elements: [NFTElement]) {
-    sets += [.addSet(set), .addElements(set, elements)]
-  }
-
-  mutating func addDynamicSet(
-    _ name: String, key: [NFTField], ipVersion: NFTFamily? = nil, capacity: Int? = nil
-  ) {
-    guard dynamicSets.insert(name).inserted else { return }
-    add(NFTSet(name, key: key, kind: .dynamic, ipVersion: ipVersion, capacity: capacity), [])
+  mutating func add(_ set: NFTSet, _ elements: [NFTElement] = []) {
+    contents.sets[set] = Set(elements)
   }
 
   /// Returns the statement that drops a request and notes it as a `RefusedPacket`.
   mutating func refusal() -> NFTStatement {
-    if dynamicSets.isDisjoint(with: RefusalSet.all.map(\.name)) {
-      for set in RefusalSet.all {
-        addDynamicSet(
-          set.name, key: set.key, ipVersion: set.version, capacity: Self.refusalCountMax)
-      }
+    if RefusalSet.all.contains(where: { contents.sets[$0.declaration] == nil }) {
+      for set in RefusalSet.all { add(set.declaration) }
       add(NFTChain("refused", rules: RefusalSet.all.flatMap(\.rules) + [NFTRule(.drop)]))
     }
     return .verdict(.goto("refused"))
@@ -70,7 +42,7 @@ struct PolicyTableBuilder {
   /// Adds a chain for denied packets, and returns the `denial` that leads there. Exemptions in such
   /// a chain cost allowed packets nothing.
   mutating func denial(_ name: String, _ rules: [NFTRule]) -> NFTStatement {
-    chains.append(NFTChain("\(name)_denied", rules: rules))
+    add(NFTChain("\(name)_denied", rules: rules))
     return .verdict(.goto("\(name)_denied"))
   }
 
@@ -148,8 +120,8 @@ struct PolicyTableBuilder {
   private mutating func matches(_ field: NFTField, resolved set: ResolvedAddressSet?) -> [NFTRule] {
     guard let set else { return [] }
     let versions: [NFTFamily] = [.ip, .ip6]
-    if resolvedSets.insert(set.name).inserted {
-      sets += versions.map { .addSet(set.declaration($0)) } + set.commands(adding: set.addresses)
+    if contents.sets[set.declaration(.ip)] == nil {
+      contents.sets.merge(set.elements(of: set.addresses)) { $1 }
     }
     return versions.map { NFTRule(.ipVersion($0), .lookup([field], in: set.declaration($0).name)) }
   }

@@ -41,6 +41,9 @@ struct RefusalSet {
     [true, false].map { RefusalSet(version: version, hasPorts: $0) }
   }
 
+  /// When a set is full, further connections are still dropped, but not recorded.
+  private static let capacity: Int = 1024
+
   let version: NFTFamily
   let hasPorts: Bool
 
@@ -48,6 +51,10 @@ struct RefusalSet {
 
   var key: [NFTField] {
     [.source, .destination, .transport] + (hasPorts ? [.sourcePort, .destinationPort] : [])
+  }
+
+  var declaration: NFTSet {
+    NFTSet(name, key: key, kind: .dynamic, ipVersion: version, capacity: Self.capacity)
   }
 
   /// The rules that fill the set. Only a SYN shows which end of a TCP connection is the client.
@@ -99,7 +106,7 @@ extension NetlinkSocket {
   ) throws(HostNetworkError) -> [(key: [UInt8], remaining: Duration)] {
     // NFTA_SET_ELEM_LIST_ELEMENTS holds elements with NFTA_SET_ELEM_KEY and …_EXPIRATION.
     let lists: [[NetlinkAttribute]] = try dump(
-      NftablesQuery(kind: .elements, table: table, set: set)
+      NftablesQuery(kind: .elements, table: table, parent: set)
     ) { $0[type: 3]?.children }
     return lists.joined().map(\.children).compactMap { element in
       guard let key = element[type: 1]?.children[type: 1] else { return nil }

@@ -30,9 +30,13 @@ package final class ResolvedAddressSet: Equatable, Sendable {
     NFTSet("\(name)_\(version.name)", key: [.source], ipVersion: version)
   }
 
-  func commands(adding new: Set<UnderlayAddress>) -> [NFTCommand] {
-    Dictionary(grouping: new, by: \.ipVersion).map { version, addresses in
-      .addElements(declaration(version), addresses.map { NFTElement([.anyAddress($0)]) })
+  /// Returns the sets of both IP versions, each with its share of `new`.
+  func elements(of new: Set<UnderlayAddress>) -> [NFTSet: Set<NFTElement>] {
+    var sets: [NFTSet: Set<NFTElement>] = [:]
+    for version in [NFTFamily.ip, .ip6] {
+      let share: [UnderlayAddress] = new.filter { $0.ipVersion == version }
+      sets[declaration(version)] = Set(share.map { NFTElement([.anyAddress($0)]) })
     }
+    return sets
   }
 }

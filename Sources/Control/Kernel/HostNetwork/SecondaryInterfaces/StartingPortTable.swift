@@ -11,10 +11,10 @@ enum StartingPortTable {
 
   static func isRunning(_ link: Link) -> Bool { link.name.hasPrefix(portPrefix) && link.hasCarrier }
 
-  static func builder(except running: Set<String>) -> PolicyTableBuilder {
+  static func contents(except running: Set<String>) -> NFTContents {
     var builder = PolicyTableBuilder()
     let set = NFTSet("running", key: [.inputInterface])
-    builder.add(set, running.sorted().map { NFTElement([.name($0)]) })
+    builder.add(set, running.map { NFTElement([.name($0)]) })
     let chains: [(String, NFTHook, NFTField)] = [
       ("prerouting", .prerouting, .inputInterface), ("postrouting", .postrouting, .outputInterface),
     ]
@@ -27,6 +27,6 @@ enum StartingPortTable {
       ]
       builder.add(NFTChain(name, .filter(hook, priority: -210), rules: exemptions + drops))
     }
-    return builder
+    return builder.contents
   }
 }

@@ -87,7 +87,7 @@ struct DNSFallbackEnforcer {
     guard new == wanted else { return enforce(new) }
     // A kernel may lack a module for good, so retries become rarer.
     let isRetryDue: Bool = seconds.isMultiple(of: Self.auditSeconds << min(failureCount, 5))
-    if failureCount > 0 ? isRetryDue : (try? connection?.isIntact()) != true { install() }
+    if failureCount > 0 ? isRetryDue : (try? connection?.repair()) == nil { install() }
   }
 
   mutating func stop(keepsAttachments: Bool) {

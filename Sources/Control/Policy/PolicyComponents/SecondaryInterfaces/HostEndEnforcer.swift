@@ -48,11 +48,11 @@ struct HostEndEnforcer {
     try connection?.isolatedPorts() ?? []
   }
 
-  /// Retries with exponential backoff, and restores flushed tables. Call once per second.
+  /// Retries with exponential backoff, and restores changed tables. Call once per second.
   mutating func audit() {
     guard let wanted else { return }
     guard error != nil else {
-      if !wanted.isEmpty, (try? connection?.isIntact()) != true { install(wanted) }
+      do { try connection?.repair() } catch { install(wanted) }
       return
     }
     failingSeconds += 1
