@@ -118,9 +118,10 @@ import Testing
   }
 
   @Test func aRefusedQueryIsReportedOnce() throws {
-    egress.recordRefusal(of: try #require(DomainName("Other.example.com")), for: client)
-    #expect(egress.takeRefusals().map(\.query) == ["other.example.com"])
-    #expect(egress.takeRefusals().isEmpty)
+    let name = try #require(DomainName("Other.example.com"))
+    egress.record(query: name, from: client, isRefused: true)
+    #expect(egress.takeQueries().map(\.query) == ["other.example.com"])
+    #expect(egress.takeQueries().isEmpty)
   }
 
   @Test func metadataAddressesAreNeverAllowed() throws {

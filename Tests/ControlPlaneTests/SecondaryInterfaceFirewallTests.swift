@@ -26,19 +26,19 @@ import Testing
     var firewall = ContainerFirewall()
     var transactions: UInt64 = 0
     var hostEnds: [HostEnd] = []
-    var refused: [RefusedPacket: Duration] = [:]
+    var log = PacketLog()
     var error: HostNetworkError?
     var lacksSocketMatch = false
 
     func generation() -> UInt64 { transactions }
     func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) { transactions += 1 }
     func servers() -> [UnderlayAddress: Bool] { [:] }
-    func refusals() -> [RefusedPacket: Duration] { refused }
+    func packetLog(of installed: ContainerFirewall) -> PacketLog { log }
 
     func install(_ new: ContainerFirewall) throws(HostNetworkError) {
       if let error { throw error }
       if lacksSocketMatch, new.replies != nil { throw .noReply(call: "nft_socket") }
-      (firewall, transactions, refused) = (new, transactions + 1, [:])
+      (firewall, transactions, log) = (new, transactions + 1, PacketLog())
     }
 
     func accepts(from text: String) -> Bool {
@@ -56,7 +56,7 @@ import Testing
     var error: HostNetworkError?
     var attemptCount = 0
     var unblockedPorts: Set<String>?
-    var refused: [RefusedPacket: Duration] = [:]
+    var log = PacketLog()
     var attempts: Set<IsolatedPorts> = []
 
     func install(_ new: HostEndFirewall) throws(HostNetworkError) {
@@ -66,7 +66,7 @@ import Testing
     }
 
     func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) {}
-    func refusals() -> [RefusedPacket: Duration] { refused }
+    func packetLog() -> PacketLog { log }
     func isolatedPorts() -> Set<IsolatedPorts> { attempts }
     func repair() { firewall = kept ?? firewall }
     func filteredNamespaces() -> [NamespaceReference] { firewall.filteredNamespaces }
@@ -357,27 +357,60 @@ import Testing
     #expect(app.firewall.openPorts == ["br-1-2"] && host.part.isolatedAttempts.isEmpty)
   }
 
+  private func packet(
+    _ source: String, _ destination: String, _ port: UInt16,
+    _ outcome: LoggedPacket.Outcome = .refused
+  ) -> LoggedPacket {
+    var packet = LoggedPacket(
+      from: read(source), to: read(destination), transport: 6, ports: .init(destination: port))
+    packet.outcome = outcome
+    return packet
+  }
+
+  private func taken() -> [String] {
+    host.part.takeConnections().connections.map {
+      "\($0.client.address) \($0.server.address) \($0.server.port)"
+    }.sorted()
+  }
+
+  @Test func whatPassesIsLoggedOnlyWhileFlowsAreRecorded() throws {
+    let container = try host.attach(2)
+    #expect(container.firewall.isEmpty && taken().isEmpty)
+    host.pass(.second)
+    #expect(container.firewall.logsPassedPackets && host.tables.firewall.logsPassedPackets)
+    let passed = [
+      packet("172.17.0.2", "198.51.100.1", 80, .opened),
+      packet("172.17.0.2", "198.51.100.1", 80, .answered),
+      packet("192.0.2.9", "172.17.0.2", 80, .answered),
+      packet("172.17.0.2", "198.51.100.2", 81, .opened),
+      // No policy refuses the host, or a query to the host.
+      packet("172.17.0.1", "172.17.0.2", 80, .answered),
+      packet("172.17.0.2", "172.17.0.1", 53, .answered),
+    ]
+    for one in passed { container.log.ages[one] = .zero }
+    host.tables.log.ages[passed[2]] = .zero
+    #expect(taken() == ["10.40.0.2 198.51.100.1 80", "192.0.2.9 10.40.0.2 80"])
+    #expect(taken() == ["10.40.0.2 198.51.100.2 81"], "the server had time to answer")
+    #expect(taken().isEmpty)
+    container.log.isOverflowing = true
+    container.log.ages[packet("192.0.2.8", "172.17.0.2", 80, .answered)] = .zero
+    #expect(host.part.takeConnections().lostCount == 1)
+    for _ in 0..<3 { host.pass(.second) }
+    #expect(container.firewall.isEmpty && host.tables.firewall.isEmpty)
+  }
+
   @Test func eachRefusalIsReportedOnceWithOverlayAddresses() throws {
-    func packet(_ source: String, _ destination: String, _ port: UInt16) -> RefusedPacket {
-      RefusedPacket(
-        from: read(source), to: read(destination), transport: 6,
-        ports: .init(source: 1, destination: port))
-    }
-    func taken() -> [String] {
-      host.part.takeRefusals().map { "\($0.client.address) \($0.server.address) \($0.server.port)" }
-        .sorted()
-    }
     let container = try host.attach(2)
     try host.attach(4)
     let binding = RuntimePortBinding(
       hostAddress: .any, hostPort: 8080, containerPort: 80, transport: 6)
     host.part.setBindings([binding], at: PortIndex(2))
     host.allow()
-    container.refused = [
+    container.log.ages = [
       packet("172.17.0.2", "198.51.100.1", 8080): .zero,
       packet("172.17.0.2", "224.0.0.1", 1): .zero,
     ]
-    host.tables.refused = [
+    host.tables.log.ages = [
       packet("172.17.0.4", "172.17.0.2", 22): .zero, packet("192.0.2.9", "192.0.2.1", 8080): .zero,
     ]
     #expect(
@@ -385,7 +418,7 @@ import Testing
         "10.40.0.2 198.51.100.1 8080", "10.40.0.4 10.40.0.2 22", "192.0.2.9 10.40.0.2 80",
       ])
     #expect(taken().isEmpty)
-    container.refused[packet("172.17.0.2", "198.51.100.2", 1)] = .zero
+    container.log.ages[packet("172.17.0.2", "198.51.100.2", 1)] = .zero
     host.allow("10.40.0.4", "10.40.0.4")
     #expect(taken() == ["10.40.0.2 198.51.100.2 1"], "a table is read before it is replaced")
   }

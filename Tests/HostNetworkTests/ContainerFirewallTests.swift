@@ -126,9 +126,23 @@ extension KernelTests {
         #expect(try [53, 80].map(outbound) == [true, false])
         let (near, far) = (try underlay(network + "2"), try underlay(network + "1"))
         #expect(
-          try Set(netfilter.refusals().keys.filter { $0.transport == 17 }) == [
+          try Set(netfilter.packetLog(of: firewall).ages.keys.filter { $0.transport == 17 }) == [
             .init(from: far, to: near, transport: 17, ports: .init(source: 5000, destination: 82)),
             .init(from: near, to: far, transport: 17, ports: .init(source: 5000, destination: 80)),
+          ])
+
+        // The log of what passes has no client ports, and changes no verdict. Conntrack
+        // still knows the flow to port 53.
+        var logging = firewall
+        logging.logsPassedPackets = true
+        try netfilter.install(logging)
+        #expect(try [inbound(80), inbound(82), outbound(53)] == [true, false, true])
+        let passed = try netfilter.packetLog(of: logging).ages.keys.filter {
+          $0.outcome != .refused
+        }
+        #expect(
+          passed.map { "\($0.outcome) \($0.destination) \($0.ports.destination)" }.sorted() == [
+            "answered \(far) 53", "answered \(near) 80", "opened \(near) 80",
           ])
 
         // Every list has to allow a connection, whatever its position.

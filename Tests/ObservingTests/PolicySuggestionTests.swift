@@ -46,11 +46,12 @@ struct PolicySuggestionTests {
         names: party.names ?? [], namespace: party.namespace ?? "", labels: party.labels ?? [:],
         addresses: [party.address])
     }
-    var compiler = PolicyCompiler(
-      policies: policies, workloads: Self.all.map(workload),
+    let workloads = WorkloadIndex(
+      Self.all.map(workload),
       namespaces: ["shop", "default"].reduce(into: [:]) {
         $0[$1] = ["kubernetes.io/metadata.name": $1]
       })
+    var compiler = PolicyCompiler(policies: policies, workloadIndex: workloads)
     let number: UInt8 = ["tcp": 6, "udp": 17][flow.transport] ?? 1
     let ends = [
       (compiler.filter(of: workload(flow.client)).egress, flow.server.address),
@@ -84,6 +85,24 @@ struct PolicySuggestionTests {
     for one in [flow(0, 2, 81), flow(2, 3, 53), flow(2, 0, 80), flow(7, 2, 80), flow(0, 7, 80)] {
       #expect(!admits(one, policies), "\(one)")
     }
+  }
+
+  @Test func theResolverGetsNoRuleSoThatNamesStayRestricted() throws {
+    let resolver = FlowReport.Endpoint(address: IPv4Address(bits: 0xA9FE_5735))
+    var toHost = FlowReport("udp", from: Self.all[2], to: resolver, port: 53)
+    (toHost.server.address, toHost.toResolver) = (IPv4Address(bits: 0x0A20_00FE), true)
+    let policies = try policies([toHost, .init("udp", from: Self.all[2], to: resolver, port: 53)])
+    #expect(policies.count == 1 && policies.restrictsExternalNames)
+  }
+
+  @Test func anAddressGetsNoRuleBesideTheRuleForItsName() {
+    var server = FlowReport.Endpoint(address: IPv4Address(bits: 0xC633_6450))
+    var suggestion = PolicySuggestion(directions: [.egress])
+    suggestion.add(FlowReport("tcp", from: Self.all[2], to: server, port: 443))
+    #expect(suggestion.text.contains("198.51.100.80/32"))
+    server.name = "www.example.com"
+    suggestion.add(FlowReport("tcp", from: Self.all[2], to: server, port: 443))
+    #expect(suggestion.text.contains("[www.example.com]") && !suggestion.text.contains("ipBlock"))
   }
 
   @Test func everyNameAndLabelThatAContainerCanHaveIsSelected() throws {

@@ -109,21 +109,23 @@ public struct Flow: BitwiseCopyable, Sendable {
     (self.slot, self.hasEnded) = (slot, hasEnded)
   }
 
-  /// An ended flow whose first packet a policy has refused outside of the data plane.
+  /// An ended flow outside of the data plane, with one frame from each end that has sent any.
   public init(
-    refusedFrom client: UnderlaySocketAddress, to server: UnderlaySocketAddress, transport: UInt8,
-    at time: UInt64, slot: UInt32
+    from client: UnderlaySocketAddress, to server: UnderlaySocketAddress, transport: UInt8,
+    isRefused: Bool, isAnswered: Bool, at time: UInt64, slot: UInt32
   ) {
-    func end(_ place: UnderlaySocketAddress, isClient: Bool) -> Endpoint {
+    func end(_ place: UnderlaySocketAddress, frames: UInt64, drop: DropCause?) -> Endpoint {
       let low = IPv4Address(bits: UInt32(truncatingIfNeeded: place.address.mapped.low))
       return Endpoint(
         address: SocketAddress(low, port: place.port),
-        ipv6: place.address.isIPv6 ? place.address.mapped : nil, location: nil,
-        frames: isClient ? 1 : 0, bytes: 0, drop: isClient ? DropCause(.policyRefused) : nil)
+        ipv6: place.address.isIPv6 ? place.address.mapped : nil, location: nil, frames: frames,
+        bytes: 0, drop: drop)
     }
-    (self.client, self.server) = (end(client, isClient: true), end(server, isClient: false))
+    self.client = end(client, frames: 1, drop: isRefused ? DropCause(.policyRefused) : nil)
+    self.server = end(server, frames: isAnswered ? 1 : 0, drop: nil)
     (service, ipv6Service, self.transport, marks) = (nil, nil, transport, UInt32(CWATCH_OPENED))
-    (started, active, droppedCount, self.slot, hasEnded) = (time, time, 1, slot, true)
+    (started, active, self.slot, hasEnded) = (time, time, slot, true)
+    droppedCount = isRefused ? 1 : 0
   }
 
   private func has(_ bits: Int) -> Bool { Int(marks) & bits == bits }

@@ -304,10 +304,10 @@ extension PolicyVerdict.DirectionVerdict {
 
   /// Evaluates rules for a connection with an IPv6 peer.
   package init(
-    by rules: some Sequence<FilterRule>, peer: IPv6Address, in prefix: ContainerIPv6Prefix,
+    by rules: some Sequence<FilterRule>, peer: IPv6Address, in prefix: ContainerIPv6Prefix?,
     transport: UInt8, port: UInt16
   ) {
-    let short: IPv4Address? = prefix.embedded(in: peer)
+    let short: IPv4Address? = prefix?.embedded(in: peer)
     let rule = rules.first { rule in
       let hasPort = rule.ports?.contains { $0.transport == transport && $0.range.contains(port) }
       let hasPeer: Bool? =

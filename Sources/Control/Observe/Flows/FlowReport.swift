@@ -102,7 +102,7 @@ package struct FlowReport: Codable, Equatable, Sendable {
     }
   }
 
-  /// The `transport` of a DNS query that the resolver has refused. The server has only a name.
+  /// The `transport` of a DNS query that is or would be refused. The server has only a name.
   package static let queryTransport: String = "dns"
 
   /// Identifies the connection across records; nil in a summary.
@@ -133,6 +133,8 @@ package struct FlowReport: Codable, Equatable, Sendable {
   package var rule: String?
   /// True if the flow is forwarded here but `rule` denies it on the remote host.
   package var refusedElsewhere: Bool?
+  /// True if the server is Weft's resolver, which the client reaches without a rule.
+  package var toResolver: Bool?
   /// The labels that deny the flow at either end; nil if there are none.
   package var refusingLabels: [RefusingLabel]?
   /// The drop reason as named by `weft status`, if the flow is dropped.
@@ -173,6 +175,7 @@ package struct FlowReport: Codable, Equatable, Sendable {
     case clientPort = "client_port"
     case serverPort = "server_port"
     case refusedElsewhere = "refused_elsewhere"
+    case toResolver = "to_resolver"
     case refusingLabels = "refusing_labels"
     case dropReason = "drop_reason"
     case droppedFrames = "dropped_frames"

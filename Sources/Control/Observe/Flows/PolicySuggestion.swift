@@ -26,6 +26,8 @@ package struct PolicySuggestion {
     /// The namespace of the group's policy.
     var place: String { namespace ?? ownNamespace ?? NetworkPolicy.defaultNamespace }
 
+    var untitled: Group { Group(title: "", namespace: namespace, selector: selector) }
+
     static func < (left: Group, right: Group) -> Bool {
       (left.namespace ?? "~", left.title, left.selector)
         < (right.namespace ?? "~", right.title, right.selector)
@@ -56,6 +58,8 @@ package struct PolicySuggestion {
   private let directions: [NetworkPolicy.Direction]
   /// The ports to allow, by the policy's subject, then direction, then peer.
   private var rules: [Group: [NetworkPolicy.Direction: [Group: Ports]]] = [:]
+  /// The ports of external addresses that a rule for their name allows, by the policy's subject.
+  private var allowedByName: [Group: [Group: Ports]] = [:]
   /// Groups with connections that predate the recording, so that their direction is a guess.
   private var guessed: Set<Group> = []
   package private(set) var labels = LabelSuggestion()
@@ -97,7 +101,11 @@ package struct PolicySuggestion {
     let port: Port? = flow.serverPort.flatMap {
       hasPorts && $0 > 0 ? Port(transport: flow.transport.uppercased(), number: $0) : nil
     }
-    admit(flow.server, at: port, for: flow.client, .egress)
+    // A rule for the resolver would also lift the restriction of names that `egress: []` has.
+    // Older hosts do not mark such flows.
+    let isToResolver: Bool =
+      flow.toResolver == true || OverlayDNS.resolverAddresses.contains(flow.server.address)
+    admit(isToResolver ? nil : flow.server, at: port, for: flow.client, .egress)
     // A container's own host may always connect to it.
     let isOwnHost: Bool = flow.client.kind == .host && flow.client.host == flow.server.host
     admit(isOwnHost ? nil : flow.client, at: port, for: flow.server, .ingress)
@@ -120,6 +128,7 @@ package struct PolicySuggestion {
     if direction == .egress, peer.kind == .other, let name = peer.name,
       DomainPattern(name)?.isWildcard == false
     {
+      allowedByName[own, default: [:]][other.untitled, default: []].insert(port)
       other = Group(title: name, namespace: nil, selector: Self.quoted(name), isDomain: true)
     }
     rules[own, default: [:]][direction, default: [:]][other, default: []].insert(port)
@@ -182,7 +191,7 @@ package struct PolicySuggestion {
         """)
     }
     for direction in directions {
-      let peers: [Group: Ports] = rules[subject]?[direction] ?? [:]
+      let peers: [Group: Ports] = peers(of: subject, direction)
       lines.append("  \(direction):" + (peers.isEmpty ? " []" : ""))
       for (peer, ports) in peers.sorted(by: { $0.key < $1.key }) {
         let key: String = direction == .ingress ? "from" : "to"
@@ -192,6 +201,14 @@ package struct PolicySuggestion {
       }
     }
     return lines
+  }
+
+  /// Omits an address that was recorded before its name was known, and again with the name.
+  private func peers(of subject: Group, _ direction: NetworkPolicy.Direction) -> [Group: Ports] {
+    var peers: [Group: Ports] = rules[subject]?[direction] ?? [:]
+    guard direction == .egress, let named = allowedByName[subject] else { return peers }
+    for peer in peers.keys { peers[peer]?.subtract(named[peer.untitled] ?? []) }
+    return peers.filter { !$1.isEmpty }
   }
 
   private static func entry(for peer: Group, in namespace: String) -> String {

@@ -5,6 +5,7 @@ package import Components
 internal import Config
 internal import Forwarding
 internal import ForwardingComponents
+internal import HostNetwork
 internal import IPAM
 internal import Inet
 internal import MeshComponents
@@ -55,20 +56,26 @@ extension ControlPlane {
       allocationRange: options.allocation?.settings.range)
   }
 
-  /// Returns the new refusals of secondary interfaces and of the resolver, which the flow table
-  /// lacks. `query` is the name of a refused DNS query, and `now` the flow table's time.
-  package func takeRefusedFlows(at now: UInt64) -> [(flow: Flow, query: String?)] {
-    guard !isStopping else { return [] }
-    let all: [RefusedConnection] =
-      dispatcher.secondaryInterfaces.takeRefusals() + dispatcher.cluster.egress.takeRefusals()
-    return all.sorted { $0.age > $1.age }.enumerated().map { index, one in
+  /// Returns the new connections of secondary interfaces and queries of the resolver, which the
+  /// flow table lacks. `query` is the name of a DNS query, and `now` the flow table's time.
+  ///
+  /// The first call starts the logging with the next change, such as that of `flowLabels`.
+  package func takeLoggedFlows(
+    at now: UInt64
+  ) -> (flows: [(flow: Flow, query: String?)], lostCount: UInt64) {
+    guard !isStopping else { return ([], 0) }
+    let (connections, lostCount) = dispatcher.secondaryInterfaces.takeConnections()
+    let all: [LoggedConnection] = connections + dispatcher.cluster.egress.takeQueries()
+    let flows: [(Flow, String?)] = all.sorted { $0.age > $1.age }.enumerated().map { index, one in
       let age = UInt64(clamping: one.age.attoseconds / 1_000_000_000)
       // No slot of the flow table is that high.
       let flow = Flow(
-        refusedFrom: one.client, to: one.server, transport: one.transport,
+        from: one.client, to: one.server, transport: one.transport,
+        isRefused: one.outcome == .refused, isAnswered: one.outcome == .answered,
         at: now - min(now, age), slot: .max - UInt32(index))
       return (flow, one.query)
     }
+    return (flows, lostCount)
   }
 
   /// Like `flowLabels()`, but first gives other hosts time to announce their containers.

@@ -86,6 +86,15 @@ package struct FlowDisplayNames: Sendable {
     view.extraHosts(of: client)?.name(of: server) ?? resolvedNames[client]?.name(of: server)
   }
 
+  /// Whether a connection leads from a local container to Weft's resolver, as every policy allows.
+  package func isResolver(_ server: SocketAddress, of client: IPv4Address) -> Bool {
+    guard server.port == namePort, view.kubernetes == nil,
+      view.containerEntries[client]?.isLocal == true
+    else { return false }
+    return OverlayDNS.resolverAddresses.contains(server.address)
+      || view.own.addresses.contains(server.address)
+  }
+
   package func isExtraHost(_ name: String, of client: IPv4Address) -> Bool {
     view.extraHosts(of: client)?[name].isEmpty == false
   }
@@ -244,6 +253,11 @@ package struct FlowPolicyEvaluator {
     }
     evaluator = ContainerFilterBuilder(view, namePort: flowLabels.namePort)
     evaluator.resolvedNames = flowLabels.resolvedNames
+  }
+
+  /// Returns the rule that keeps a client from looking up an external name; nil if none does.
+  package mutating func rule(refusingQuery name: String, from client: IPv4Address) -> String? {
+    evaluator.rule(refusingQuery: name, from: client)
   }
 
   /// Returns the combined verdict of the client's egress and the server's ingress filter.

@@ -92,11 +92,30 @@ struct FlowEnricher {
       report.server.name = flowLabels.domain(of: address, for: key.client) ?? report.server.name
     }
     if let query { (report.transport, report.server.name) = (FlowReport.queryTransport, query) }
+    if key.transport == 6 || key.transport == 17, key.ipv6 == nil,
+      flowLabels.isResolver(server, of: key.client)
+    {
+      report.toResolver = true
+    }
     let isDenied: Bool = evaluate(&report, key)
     if metadataCache.count >= Self.keptCountMax { metadataCache = [:] }
     let kind = FlowMetadata(report, isDenied: isDenied)
     metadataCache[key] = kind
     return kind
+  }
+
+  /// Returns nil unless a report-only policy would refuse the query, which the resolver has passed.
+  mutating func kind(ofForwardedQuery name: String, _ flow: Flow) -> FlowMetadata? {
+    if reportOnly == nil { reportOnly = FlowPolicyEvaluator(flowLabels, hasReportOnly: true) }
+    let client: IPv4Address = address(of: flow.client)
+    guard let rule = reportOnly?.rule(refusingQuery: name, from: client) else { return nil }
+    var report = FlowReport(
+      FlowReport.queryTransport, from: party(at: flow.client), to: party(at: flow.server), port: nil
+    )
+    report.server.name = name
+    report.verdict = .wouldRefuse
+    report.rule = rule
+    return FlowMetadata(report)
   }
 
   private func address(of end: Flow.Endpoint) -> IPv4Address {

@@ -16,6 +16,10 @@ package actor FlowRecorder {
     /// Monotonic time in nanoseconds.
     let startedAt: UInt64
     var journal: RecentFlowBuffer
+    /// The connections that found no room in the logs of secondary interfaces.
+    var unloggedCount: UInt64 = 0
+
+    var lostCount: UInt64 { table.lostCount + unloggedCount }
   }
 
   /// How long a CLI request keeps recording on.
@@ -67,7 +71,7 @@ package actor FlowRecorder {
   package var counts: FlowCounts {
     var counts = FlowCounts()
     (counts.isRecording, counts.records) = (recording != nil, recording?.journal.next ?? nextNumber)
-    counts.lostInTable = losses.tables + (recording?.table.lostCount ?? 0)
+    counts.lostInTable = losses.tables + (recording?.lostCount ?? 0)
     counts.lostForFile = losses.file
     return counts
   }
@@ -76,7 +80,7 @@ package actor FlowRecorder {
   package func configure(_ options: Configuration.Flows) {
     if options.flowFile != self.options.flowFile { fileFailure = nil }
     if self.options.file == nil, let recording {
-      written = (recording.journal.next, recording.table.lostCount)
+      written = (recording.journal.next, recording.lostCount)
     }
     self.options = options
     waiters.recheck()
@@ -146,7 +150,7 @@ package actor FlowRecorder {
         table: table, startedAt: startedAt, journal: RecentFlowBuffer(flowLabels, from: nextNumber))
       (written, startFailure) = ((nextNumber, 0), nil)
       logger.info("recording flows")
-      await addRefusals()
+      await sweep()
     } catch {
       try? await monitorSettings.change { $0.flows = nil }
       startFailure = "flows cannot be recorded: \(error)"
@@ -166,54 +170,55 @@ package actor FlowRecorder {
       logger.warning("the last flows are not written to the file yet")
     }
     nextNumber = recording?.journal.next ?? nextNumber
-    losses.tables += recording?.table.lostCount ?? 0
+    losses.tables += recording?.lostCount ?? 0
     (recording, logged) = (nil, [:])
     logger.info("flow recording stopped")
   }
 
   private func sweep(isLast: Bool = false) async {
     guard recording != nil else { return }
+    // The labels come second, so that they have the names and policies that these flows met.
+    let outside = await monitorSettings.control.takeLoggedFlows(at: clock.now())
     let flowLabels: FlowDisplayNames = await monitorSettings.control.flowLabels()
     let now: UInt64 = clock.now()
     recording?.journal.track(flowLabels, at: now)
     let found: [Flow] = recording?.table.sweep(at: now, isLast: isLast) ?? []
     for flow in found.sorted(by: { $0.started < $1.started }) {
-      guard let record = recording?.journal.add(flow), record.verdict == .wouldRefuse else {
-        continue
-      }
-      log(record.kind.report, at: now)
+      if let record = recording?.journal.add(flow) { logIfWouldRefuse(record, at: now) }
     }
-    await addRefusals()
+    recording?.unloggedCount += outside.lostCount
+    for (flow, query) in outside.flows {
+      guard let record = recording?.journal.add(logged: flow, query: query) else { continue }
+      logIfWouldRefuse(record, at: now)
+    }
     if !isWriting, options.file != nil {
       isWriting = true
       Task { await write() }
     }
   }
 
-  private func addRefusals() async {
-    for (flow, query) in await monitorSettings.control.takeRefusedFlows(at: clock.now()) {
-      recording?.journal.add(refused: flow, query: query)
-    }
-  }
-
   /// Logs a report-only denial, at most once per 10 s for each of up to 20 rules.
-  private func log(_ flow: FlowReport, at now: UInt64) {
+  private func logIfWouldRefuse(_ record: FlowRecord, at now: UInt64) {
+    guard record.verdict == .wouldRefuse else { return }
+    let flow: FlowReport = record.kind.report
     let rule: String = flow.rule ?? ""
     logged = logged.filter { now < $0.value + 10 * MonitorTimestampClock.second }
     guard logged[rule] == nil, logged.count < 20 else { return }
     logged[rule] = now
+    let isQuery: Bool = flow.transport == FlowReport.queryTransport
+    let server: String = isQuery ? flow.server.title : "\(flow.server.address)"
     logger.notice(
       "connection would be refused",
       metadata: [
         "rule": "\(rule)", "from": "\(flow.client.address)", "protocol": "\(flow.transport)",
-        "to": "\(flow.server.address)\(flow.serverPort.map { ":\($0)" } ?? "")",
+        "to": "\(server)\(flow.serverPort.map { ":\($0)" } ?? "")",
       ])
   }
 
   /// Writes pending records to the flow file without blocking sweeps.
   private func write() async {
     defer { isWriting = false }
-    while let file = options.flowFile, let lost = recording?.table.lostCount,
+    while let file = options.flowFile, let lost = recording?.lostCount,
       let page = recording?.journal.records(from: written.next, FlowQuery(count: 4096))
     {
       let lostCount: UInt64 = page.missed + (lost - min(lost, written.lost))
@@ -251,7 +256,7 @@ package actor FlowRecorder {
   package var emptyPage: FlowQueryResponse {
     var page = FlowQueryResponse()
     page.next = recording?.journal.next ?? nextNumber
-    page.lost = recording?.table.lostCount ?? 0
+    page.lost = recording?.lostCount ?? 0
     page.recordingSeconds = recording.map {
       (clock.now() - $0.startedAt) / MonitorTimestampClock.second
     }

@@ -49,7 +49,8 @@ struct FlowRecord: Sendable {
     report.time = Self.text(ofTime: flow.started &+ offset)
     report.seconds = (flow.active - flow.started) / MonitorTimestampClock.second
     report.ended = flow.hasEnded
-    report.clientPort = flow.hasPorts ? flow.client.address.port : nil
+    report.clientPort =
+      flow.hasPorts && flow.client.address.port > 0 ? flow.client.address.port : nil
     report.midstream = flow.isSeenFromStart ? nil : true
     var tally = FlowTotals()
     tally.add(flow)
@@ -234,12 +235,20 @@ struct RecentFlowBuffer {
     return record
   }
 
-  /// Records a flow that was refused outside of the data plane, which names no rule.
-  mutating func add(refused flow: Flow, query: String?) {
-    let kind: FlowMetadata = kind(of: flow, query: query)
+  /// Records a flow from outside of the data plane, which names no rule. Returns nil for a query
+  /// that no policy would refuse, and for a packet that passes one table but not the next.
+  mutating func add(logged flow: Flow, query: String?) -> FlowRecord? {
+    let found: FlowMetadata? =
+      if let query, flow.drop == nil {
+        interpreters[0].interpreter.kind(ofForwardedQuery: query, flow)
+      } else {
+        kind(of: flow, query: query)
+      }
+    guard let kind: FlowMetadata = found, flow.drop != nil || !kind.isDenied else { return nil }
     let record = FlowRecord(flow: flow, kind: kind, refusal: kind.isDenied ? kind.report.rule : nil)
     summary.add(record)
     records.append(record, of: nil)
+    return record
   }
 
   // MARK: Queries

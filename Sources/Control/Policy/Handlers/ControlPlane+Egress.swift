@@ -39,8 +39,14 @@ struct ControlPlaneEgressDelegate: DNSEgressDelegate {
 
   func denied(_ name: DomainName, for client: IPv4Address) {
     control?.enqueue { [logger] in
-      $0.dispatcher.cluster.egress.recordRefusal(of: name, for: client)
+      $0.dispatcher.cluster.egress.record(query: name, from: client, isRefused: true)
       logger.info("DNS query refused", metadata: ["client": "\(client)", "name": "\(name)"])
+    }
+  }
+
+  func forwarded(_ name: DomainName, for client: IPv4Address) {
+    control?.enqueue {
+      $0.dispatcher.cluster.egress.record(query: name, from: client, isRefused: false)
     }
   }
 }

@@ -111,6 +111,11 @@ package struct ContainerFilterBuilder {
     return builder.filter(of: entry.member, host: host)
   }
 
+  /// Returns nil if no known container has the address.
+  mutating func filter(at address: IPv4Address) -> PortFilter? {
+    view.containerEntries[address].map { filter(of: $0) }
+  }
+
   /// Returns the non-empty filters of the local containers.
   ///
   /// Containers that the same policies select share one filter, which is compiled once.
@@ -237,13 +242,16 @@ package struct ContainerFilterBuilder {
       egress: .init(by: ends[0].egress, peer: server.address, transport: transport, port: port),
       ingress: .init(by: ends[1].ingress, peer: seen, transport: transport, port: port))
     var answer = PolicyTestResult(from: client, to: server, verdict: verdict)
-    if let prefix: ContainerIPv6Prefix = compiler.prefix, typed.client != nil || typed.server != nil
-    {
-      let from: IPv6Address = typed.client ?? prefix.address(of: client)
+    if typed.client != nil || typed.server != nil {
+      // Without a prefix, containers have IPv6 only on their secondary interfaces.
+      let prefix: ContainerIPv6Prefix? = compiler.prefix
+      func ipv6(of address: IPv4Address) -> IPv6Address {
+        prefix?.address(of: address) ?? UnderlayAddress(address).mapped
+      }
+      let from: IPv6Address = typed.client ?? ipv6(of: client)
       let to: IPv6Address =
-        (server.address.bits == 0 ? typed.server : nil) ?? prefix.address(of: server.address)
-      let source: IPv6Address =
-        compiler.ipv6Nodes[from]?.first.map { prefix.address(of: $0) } ?? from
+        (server.address.bits == 0 ? typed.server : nil) ?? ipv6(of: server.address)
+      let source: IPv6Address = compiler.ipv6Nodes[from]?.first.map(ipv6) ?? from
       answer.verdict = PolicyVerdict(
         egress: .init(by: ends[0].egress, peer: to, in: prefix, transport: transport, port: port),
         ingress: .init(

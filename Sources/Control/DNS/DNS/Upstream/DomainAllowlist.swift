@@ -43,6 +43,8 @@ public struct DNSEgressPolicy: Equatable, Sendable {
   public var allowed: DomainAllowlist?
   /// The names whose addresses are reported before the client gets the response.
   public var reported = DomainAllowlist()
+  /// Whether the forwarded queries are reported too, and not only the denied ones.
+  public var reportsQueries: Bool = false
   /// Whether the client's policies are not known yet.
   public var isPending: Bool = false
 

@@ -14,6 +14,8 @@ public protocol DNSEgressDelegate: Sendable {
     completion: @escaping @Sendable (Bool) -> Void)
   /// Reports a sample of the denied queries.
   func denied(_ name: DomainName, for client: IPv4Address)
+  /// Reports a sample of the forwarded queries, if the client's policy has `reportsQueries`.
+  func forwarded(_ name: DomainName, for client: IPv4Address)
 }
 
 /// Applies each client's `DNSEgressPolicy` to forwarded queries. Confined to the event loop.
@@ -27,8 +29,6 @@ final class EgressGate {
 
   /// A query waits up to 3 s for its client's policy, which is less than resolvers wait.
   private static let (retryInterval, retryCountMax): (TimeAmount, Int) = (.milliseconds(20), 150)
-  private static let samplePeriod: TimeAmount = .seconds(60)
-  private static let samplesPerClient: Int = 8
 
   private let loop: any EventLoop
   private let delegate: (any DNSEgressDelegate)?
@@ -36,9 +36,8 @@ final class EgressGate {
   private var tables: SharedNameTable.Reader
   /// The per-client quota of queries that wait for a policy or for the delegate.
   private var waiting = FairShareQuota<IPv4Address>(count: 1024)
-  /// The denied names reported for each client in this period.
-  private var samples: [IPv4Address: Set<DomainName>] = [:]
-  private var samplePeriodEnd: NIODeadline = .distantPast
+  private var denied = QuerySampler(namesPerClient: 8)
+  private var forwarded = QuerySampler(namesPerClient: 256)
 
   init(_ loop: any EventLoop, _ tables: SharedNameTable, _ delegate: (any DNSEgressDelegate)?) {
     (self.loop, self.delegate, handle) = (loop, delegate, EventLoopHandle(loop))
@@ -65,9 +64,12 @@ final class EgressGate {
         check(name, from: client, attempt: attempt + 1, then: proceed)
       }
     } else if policy.allowed?.contains(name) == false {
-      sample(name, from: client)
+      if denied.takes(name, from: client) { delegate?.denied(name, for: client) }
       proceed(.deny)
     } else {
+      if policy.reportsQueries, forwarded.takes(name, from: client) {
+        delegate?.forwarded(name, for: client)
+      }
       proceed(.pass)
     }
   }
@@ -90,14 +92,23 @@ final class EgressGate {
       handle.execute { finish.value(isAllowed) }
     }
   }
+}
 
-  private func sample(_ name: DomainName, from client: IPv4Address) {
+/// Selects each client's first few distinct names of every minute.
+private struct QuerySampler {
+  private static let period: TimeAmount = .seconds(60)
+
+  private let namesPerClient: Int
+  private var samples: [IPv4Address: Set<DomainName>] = [:]
+  private var periodEnd: NIODeadline = .distantPast
+
+  init(namesPerClient: Int) { self.namesPerClient = namesPerClient }
+
+  mutating func takes(_ name: DomainName, from client: IPv4Address) -> Bool {
     let now: NIODeadline = .now()
-    if now > samplePeriodEnd { (samples, samplePeriodEnd) = ([:], now + Self.samplePeriod) }
-    guard samples[client, default: []].count < Self.samplesPerClient,
-      samples[client, default: []].insert(name).inserted
-    else { return }
-    delegate?.denied(name, for: client)
+    if now > periodEnd { (samples, periodEnd) = ([:], now + Self.period) }
+    return samples[client, default: []].count < namesPerClient
+      && samples[client, default: []].insert(name).inserted
   }
 }
 

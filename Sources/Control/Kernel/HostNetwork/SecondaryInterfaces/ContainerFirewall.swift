@@ -52,12 +52,18 @@ package struct ContainerFirewall: Equatable, Sendable {
   package var egress: [[Rule]] = []
   package var dns: DNSRedirect?
   package var replies: ReplyRoutes?
+  /// Whether the connections that pass are logged too, and not only the refused ones.
+  package var logsPassedPackets: Bool = false
 
   package init() {}
 
   package var hasPolicy: Bool { !ingress.isEmpty || !egress.isEmpty }
 
-  package var isEmpty: Bool { blockedSources.isEmpty && !hasPolicy && dns == nil && replies == nil }
+  package var logsPackets: Bool { hasPolicy || logsPassedPackets }
+
+  package var isEmpty: Bool {
+    blockedSources.isEmpty && !logsPackets && dns == nil && replies == nil
+  }
 }
 
 /// An open nftables connection to a container's network namespace, which it keeps alive.
@@ -73,6 +79,6 @@ package protocol ContainerNetfilter: AnyObject {
   func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) throws(HostNetworkError)
   /// Returns the servers of the tracked connections, each with whether any is still open.
   func servers() throws(HostNetworkError) -> [UnderlayAddress: Bool]
-  /// Returns what the installed table, which must have a policy, has refused, and how long ago.
-  func refusals() throws(HostNetworkError) -> [RefusedPacket: Duration]
+  /// Returns what the table of the `installed` firewall has logged.
+  func packetLog(of installed: ContainerFirewall) throws(HostNetworkError) -> PacketLog
 }

@@ -63,10 +63,12 @@ package struct HostEndFirewall: Equatable, Sendable {
   package var filteredNamespaces: [NamespaceReference] = []
   /// Leaves the previous daemon's rules for published ports in place, while bindings are unknown.
   package var keepsPublishedPorts: Bool = false
+  /// Whether the clients that pass are logged too, and not only the refused ones.
+  package var logsPassedPackets: Bool = false
 
   package init() {}
 
-  package var isEmpty: Bool { containers.allSatisfy(\.firewall.isEmpty) }
+  package var isEmpty: Bool { !logsPassedPackets && containers.allSatisfy(\.firewall.isEmpty) }
 }
 
 /// Two ports of a bridge between which isolation has dropped an attempt to connect.
@@ -86,8 +88,8 @@ package protocol HostEndNetfilter: AnyObject {
   func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) throws(HostNetworkError)
   /// Restores the tables that others have changed since they were written.
   func repair() throws(HostNetworkError)
-  /// Returns what the tables have refused, and how long ago.
-  func refusals() throws(HostNetworkError) -> [RefusedPacket: Duration]
+  /// Returns what the tables have logged.
+  func packetLog() throws(HostNetworkError) -> PacketLog
   /// Returns the recent attempts on bridges that containers share on purpose.
   func isolatedPorts() throws(HostNetworkError) -> Set<IsolatedPorts>
   /// Returns the `filteredNamespaces` that any daemon installed last.

@@ -35,8 +35,14 @@ final class KernelContainerNetfilter: ContainerNetfilter, Sendable {
     try socket.withLock { (socket) throws(HostNetworkError) in try socket.conntrackServers() }
   }
 
-  func refusals() throws(HostNetworkError) -> [RefusedPacket: Duration] {
-    try socket.withLock { (socket) throws(HostNetworkError) in try socket.refusals(in: Self.table) }
+  func packetLog(of installed: ContainerFirewall) throws(HostNetworkError) -> PacketLog {
+    var sets: [PacketLogSet] = installed.hasPolicy ? PacketLogSet.refused : []
+    if installed.logsPassedPackets { sets += PacketLogSet.passed }
+    return try socket.withLock { (socket) throws(HostNetworkError) in
+      var log = PacketLog()
+      for set in sets { try set.read(in: Self.table, into: &log, &socket) }
+      return log
+    }
   }
 
   func install(_ firewall: ContainerFirewall) throws(HostNetworkError) {
@@ -105,6 +111,7 @@ private struct ContainerTable {
     {
       rules.append(NFTRule(.ipVersion(.ip), .match(peer, .address(resolver)), .accept))
     }
+    let unfiltered: [NFTRule] = rules
     if isInbound {
       rules += builder.matches(peer, in: firewall.blockedSources).map { $0.then(.drop) }
     }
@@ -129,6 +136,12 @@ private struct ContainerTable {
     let kind: NFTChain.Kind =
       isInbound ? .filter(.prerouting, priority: -160) : .filter(.postrouting, priority: 200)
     builder.add(NFTChain(name, kind, rules: rules))
+    guard firewall.logsPassedPackets else { return }
+    // A chain of its own, just after the first, sees only what passes and cannot change a verdict.
+    let next: NFTChain.Kind =
+      isInbound ? .filter(.prerouting, priority: -159) : .filter(.postrouting, priority: 201)
+    let log: [NFTRule] = [PolicyTableBuilder.discovery.then(.accept), NFTRule(builder.passage())]
+    builder.add(NFTChain("\(name)_log", next, rules: unfiltered + log))
   }
 }
 

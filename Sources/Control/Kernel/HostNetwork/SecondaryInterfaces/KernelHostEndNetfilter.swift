@@ -38,13 +38,15 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
 
   func repair() throws(HostNetworkError) { try keeper.repair(&socket) }
 
-  func refusals() throws(HostNetworkError) -> [RefusedPacket: Duration] {
-    var found: [RefusedPacket: Duration] = [:]
-    for table in [PublishedPortTable.table, BridgePortTable.table]
-    where RefusalSet.all.allSatisfy({ hasSet($0.declaration, in: table) }) {
-      found.merge(try socket.refusals(in: table)) { min($0, $1) }
+  func packetLog() throws(HostNetworkError) -> PacketLog {
+    var log = PacketLog()
+    for table in [PublishedPortTable.table, BridgePortTable.table] {
+      for set in PacketLogSet.refused + PacketLogSet.passed
+      where hasSet(set.declaration, in: table) {
+        try set.read(in: table, into: &log, &socket)
+      }
     }
-    return found
+    return log
   }
 
   func isolatedPorts() throws(HostNetworkError) -> Set<IsolatedPorts> {

@@ -20,13 +20,22 @@ struct PolicyTableBuilder {
     contents.sets[set] = Set(elements)
   }
 
-  /// Returns the statement that drops a request and notes it as a `RefusedPacket`.
+  /// Returns the statement that drops a request and logs it.
   mutating func refusal() -> NFTStatement {
-    if RefusalSet.all.contains(where: { contents.sets[$0.declaration] == nil }) {
-      for set in RefusalSet.all { add(set.declaration) }
-      add(NFTChain("refused", rules: RefusalSet.all.flatMap(\.rules) + [NFTRule(.drop)]))
-    }
+    addLog("refused", to: PacketLogSet.refused, then: [NFTRule(.drop)])
     return .verdict(.goto("refused"))
+  }
+
+  /// Returns the statement that logs a packet which has passed the policies.
+  mutating func passage() -> NFTStatement {
+    addLog("passed", to: PacketLogSet.passed, then: [])
+    return .jump("passed")
+  }
+
+  private mutating func addLog(_ name: String, to sets: [PacketLogSet], then end: [NFTRule]) {
+    guard sets.contains(where: { contents.sets[$0.declaration] == nil }) else { return }
+    for set in sets { add(set.declaration) }
+    add(NFTChain(name, rules: sets.flatMap(\.rules) + end))
   }
 
   /// Adds a verdict map, and returns the statement that jumps to the chain for a packet's key.

@@ -20,6 +20,25 @@ struct PublishedPortTable {
     }
     addBoundPorts(of: servers)
     addRoutedConnections(to: firewall.containers.filter { !$0.hostEnds.isEmpty })
+    if firewall.logsPassedPackets { addLogs(for: firewall.containers) }
+  }
+
+  /// Logs the clients that a policy would be applied to, while they still have their addresses.
+  private mutating func addLogs(for servers: [HostEndFirewall.Container]) {
+    let request = NFTRule(.match(.direction, .original))
+    let ports: Set<[NFTValue]> = Set(servers.flatMap(\.bindings).map(\.key))
+    if !ports.isEmpty {
+      let rule: NFTRule = request.then(
+        .matchTuples([.transport, .destinationPort], ports), .match(.destinationType, .local),
+        builder.passage())
+      builder.add(NFTChain("prerouting_log", .filter(.prerouting, priority: -159), rules: [rule]))
+    }
+    let addresses: [UnderlayAddress] = servers.flatMap(\.hostEnds).flatMap(\.addresses)
+    let rules: [NFTRule] = builder.matches(.destination, in: .init(addresses)).map {
+      $0.then(all: request).then(builder.passage())
+    }
+    guard !rules.isEmpty else { return }
+    builder.add(NFTChain("routed_log", .filter(.postrouting, priority: 50), rules: rules))
   }
 
   /// Matches the host's port, which covers `docker-proxy`.

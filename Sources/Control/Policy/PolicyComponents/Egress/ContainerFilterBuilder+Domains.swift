@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import DNS
-internal import Inet
+package import Inet
 internal import Policy
 import Replication
 internal import Routing
@@ -31,6 +31,14 @@ extension ContainerFilterBuilder {
       break
     }
     return result
+  }
+
+  /// Returns the rule that keeps a client from looking up an external name; nil if none does.
+  package mutating func rule(refusingQuery text: String, from client: IPv4Address) -> String? {
+    guard let filter: PortFilter = filter(at: client), filter.externalNames == .listed,
+      let name = DomainName(text), !DomainRules(filter.egress).names.contains(name)
+    else { return nil }
+    return filter.egress.first { !$0.admits }?.name
   }
 
   /// Evaluates the connections of the clients that have `text` in their `ExtraHosts`.

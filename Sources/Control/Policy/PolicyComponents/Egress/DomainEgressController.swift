@@ -31,7 +31,7 @@ package final class DomainEgressController: Component {
   private static let savesPerSecond: Int = 8
   /// How long the status reports a full cache.
   private static let problemSeconds: Int = 600
-  private static let refusalCountMax: Int = 1024
+  private static let queryCountMax: Int = 1024
   private static let watchSeconds: Int = 3
 
   private struct Interface {
@@ -40,6 +40,14 @@ package final class DomainEgressController: Component {
     var allowed: ResolvedAddresses = [:]
     /// When the full cache last evicted addresses, in Unix seconds; nil if it never has.
     var evictedAt: Int?
+  }
+
+  private struct Query {
+    let client: IPv4Address
+    let mac: MACAddress?
+    let name: String
+    let isRefused: Bool
+    let time: MeshInstant
   }
 
   private let dependencies: Dependencies
@@ -68,9 +76,8 @@ package final class DomainEgressController: Component {
   private var savesThisSecond: Int = 0
   /// Positive while flows are recorded. Their refusals then need the names of all servers.
   private var watchedSecondsLeft: Int = 0
-  /// The latest refused queries that `takeRefusals` has yet to return.
-  private var refusals: [(client: IPv4Address, mac: MACAddress?, name: String, time: MeshInstant)] =
-    []
+  /// The latest queries that `takeQueries` has yet to return.
+  private var queries: [Query] = []
 
   package init(_ options: ControlPlaneOptions, saved: SavedCluster, _ dependencies: Dependencies) {
     self.dependencies = dependencies
@@ -126,7 +133,8 @@ package final class DomainEgressController: Component {
     let observed = DomainAllowlist(
       view.reportOnlyPolicies.flatMap { $0.rules(.egress) }.flatMap(\.domainNames))
     let isActive: Bool =
-      !observed.isEmpty || filters.values.contains { $0.externalNames != .all || isWatched($0) }
+      !observed.isEmpty || isTryingEgress
+      || filters.values.contains { $0.externalNames != .all || isWatched($0) }
     guard isActive || !interfaces.isEmpty else { return }
     let members: [PortIndex: ContainerRecord] = isActive ? view.ports : [:]
     for (port, old) in interfaces where members[port]?.mac != old.member.mac {
@@ -167,10 +175,18 @@ package final class DomainEgressController: Component {
     if modes.contains(.listed) { policy.allowed = policy.reported }
     policy.isPending = modes.contains(.pending)
     policy.reported.formUnion(observed)
-    if policy.allowed == nil, ports.compactMap({ filters[$0] }).contains(where: isWatched) {
+    policy.reportsQueries = isTryingEgress
+    if policy.allowed == nil,
+      isTryingEgress || ports.compactMap({ filters[$0] }).contains(where: isWatched)
+    {
       policy.reported = .all
     }
     return policy == DNSEgressPolicy() ? nil : policy
+  }
+
+  /// Whether a report-only policy may restrict names, or refuse servers that are known by name.
+  private var isTryingEgress: Bool {
+    view.kubernetes == nil && view.reportOnlyPolicies.contains { $0.isolates(.egress) }
   }
 
   private func isWatched(_ filter: PortFilter) -> Bool {
@@ -304,19 +320,23 @@ package final class DomainEgressController: Component {
 
   // MARK: Reports
 
-  package func recordRefusal(of name: DomainName, for client: IPv4Address) {
-    if refusals.count == Self.refusalCountMax { refusals.removeFirst(Self.refusalCountMax / 4) }
-    refusals.append((client, mac(at: client), name.policyText, dependencies.clock()))
+  package func record(query name: DomainName, from client: IPv4Address, isRefused: Bool) {
+    if queries.count == Self.queryCountMax { queries.removeFirst(Self.queryCountMax / 4) }
+    queries.append(
+      Query(
+        client: client, mac: mac(at: client), name: name.policyText, isRefused: isRefused,
+        time: dependencies.clock()))
   }
 
-  /// Returns each recent refused query once, unless another container has its client's address now.
-  package func takeRefusals() -> [RefusedConnection] {
+  /// Returns each recent query once, unless another container has its client's address now.
+  package func takeQueries() -> [LoggedConnection] {
     if watchedSecondsLeft == 0 { needsRuleUpdate = true }
-    defer { (refusals, watchedSecondsLeft) = ([], Self.watchSeconds) }
+    defer { (queries, watchedSecondsLeft) = ([], Self.watchSeconds) }
     let now: MeshInstant = dependencies.clock()
-    return refusals.filter { mac(at: $0.client) ?? $0.mac == $0.mac }.map {
-      RefusedConnection(query: $0.name, from: $0.client, age: $0.time.duration(to: now))
-    }.filter { $0.age < .seconds(RefusedPacket.keptSeconds) }
+    return queries.filter { mac(at: $0.client) ?? $0.mac == $0.mac }.map {
+      LoggedConnection(
+        query: $0.name, from: $0.client, isRefused: $0.isRefused, age: $0.time.duration(to: now))
+    }.filter { $0.age < .seconds($0.outcome.keptSeconds) }
   }
 
   private func mac(at client: IPv4Address) -> MACAddress? {

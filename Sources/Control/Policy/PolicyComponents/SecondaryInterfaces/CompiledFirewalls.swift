@@ -21,7 +21,8 @@ struct CompiledFirewalls {
 
   var host: HostEndFirewall {
     var host = HostEndFirewall()
-    guard hasRestrictions else { return host }
+    host.logsPassedPackets = compiler.inputs.isRecordingFlows && !containers.isEmpty
+    guard hasRestrictions || host.logsPassedPackets else { return host }
     (host.containers, host.hostAddresses) = (containers, compiler.inputs.hostAddresses)
     host.filteredNamespaces = ids.flatMap { restricted[$0] ?? [] }
     host.keepsPublishedPorts = !inherited.isEmpty
@@ -61,6 +62,7 @@ struct CompiledFirewalls {
       table.dns = inputs.egress.redirect(
         for: namespace.ports, from: namespace.overlayAddresses.first)
       table.replies = replies.states[id]?.routes
+      table.logsPassedPackets = inputs.isRecordingFlows
       tables[id] = table
     }
     return tables

@@ -36,9 +36,12 @@ struct ContainerTableEnforcer {
 
   init(_ dependencies: Dependencies) { self.dependencies = dependencies }
 
-  var idsWithPolicy: [Int32] { tables.keys.filter(hasPolicy) }
+  var idsWithLog: [Int32] { tables.keys.filter { loggingFirewall(of: $0) != nil } }
 
-  func hasPolicy(_ id: Int32) -> Bool { tables[id]?.installed?.hasPolicy == true }
+  /// Returns the installed firewall, if its table logs packets.
+  func loggingFirewall(of id: Int32) -> ContainerFirewall? {
+    tables[id]?.installed.flatMap { $0.logsPackets ? $0 : nil }
+  }
 
   /// The ports whose containers have working `ReplyRoutes`, with their secondary addresses.
   func replyPorts(in inventory: NamespaceInventory) -> [PortIndex: [IPv4Address]] {
@@ -110,10 +113,11 @@ struct ContainerTableEnforcer {
     return isModified || !dueRetries.isEmpty
   }
 
-  /// `willReplacePolicy` can read a table's refusals before they are lost.
+  /// `willReplaceLog` can read what the table of the old firewall has logged, before that is lost.
   mutating func install(
     _ firewalls: [Int32: ContainerFirewall], in inventory: NamespaceInventory,
-    replies: inout ReplyRouter, willReplacePolicy: (Int32, any ContainerNetfilter) -> Void
+    replies: inout ReplyRouter,
+    willReplaceLog: (Int32, ContainerFirewall, any ContainerNetfilter) -> Void
   ) {
     var connections: [any ContainerNetfilter] = []
     defer { withExtendedLifetime(connections) {} }
@@ -128,11 +132,8 @@ struct ContainerTableEnforcer {
       do throws(HostNetworkError) {
         let netfilter: any ContainerNetfilter = try connect(to: references)
         connections.append(netfilter)
-        if hasPolicy(id) { willReplacePolicy(id, netfilter) }
-        do throws(HostNetworkError) { try netfilter.install(firewall) } catch {
-          // A kernel that lacks a module for the reply routes must still filter.
-          guard firewall.replies.take() != nil else { throw error }
-          try netfilter.install(firewall)
+        if let old = loggingFirewall(of: id) { willReplaceLog(id, old, netfilter) }
+        if let error = try Self.install(&firewall, with: netfilter) {
           replies.states[id]?.giveUp(after: error)
         }
         table.generation = try netfilter.generation()
@@ -140,6 +141,7 @@ struct ContainerTableEnforcer {
       } catch {
         // An unrestricted container needs neither nftables nor a reachable namespace.
         firewall.replies = nil
+        firewall.logsPassedPackets = false
         let isHarmless: Bool = firewall.isEmpty && table.installed?.isEmpty != false
         if isHarmless { table.installed = firewall }
         if isHarmless, replies.states[id]?.routes != nil { replies.states[id]?.fail(error) }
@@ -154,6 +156,22 @@ struct ContainerTableEnforcer {
       reindex(id)
     }
     dueRetries = []
+  }
+
+  /// A kernel that lacks a module for the reply routes or for the log must still filter, so
+  /// `firewall` loses what cannot be installed. Returns the error that cost it the reply routes.
+  private static func install(
+    _ firewall: inout ContainerFirewall, with netfilter: any ContainerNetfilter
+  ) throws(HostNetworkError) -> HostNetworkError? {
+    do {
+      try netfilter.install(firewall)
+      return nil
+    } catch {
+      let hadReplies: Bool = firewall.replies.take() != nil
+      guard hadReplies || exchange(&firewall.logsPassedPackets, with: false) else { throw error }
+      _ = try install(&firewall, with: netfilter)
+      return hadReplies ? error : nil
+    }
   }
 
   /// Extends a set in place. Returns whether the table has to be installed again instead.

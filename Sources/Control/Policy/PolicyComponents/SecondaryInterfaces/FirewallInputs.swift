@@ -15,10 +15,11 @@ struct FirewallInputs {
   var bindings = PortBindingTracker()
   var egress = SecondaryEgressState()
   var hostAddresses: [UnderlayAddress] = []
+  var isRecordingFlows: Bool = false
 
   func changesAllPorts(since old: FirewallInputs) -> Bool {
     hostAddresses != old.hostAddresses || isolation.prefix != old.isolation.prefix
-      || egress.resolverPort != old.egress.resolverPort
+      || egress.resolverPort != old.egress.resolverPort || isRecordingFlows != old.isRecordingFlows
   }
 
   func changedPorts(since old: FirewallInputs) -> [PortIndex] {

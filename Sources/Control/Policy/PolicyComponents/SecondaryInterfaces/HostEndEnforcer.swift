@@ -40,8 +40,8 @@ struct HostEndEnforcer {
     do { try connection?.add(addresses, to: set) } catch { lacksAddresses = true }
   }
 
-  func refusals() throws(HostNetworkError) -> [RefusedPacket: Duration] {
-    try connection?.refusals() ?? [:]
+  func packetLog() throws(HostNetworkError) -> PacketLog {
+    try connection?.packetLog() ?? PacketLog()
   }
 
   func isolatedPorts() throws(HostNetworkError) -> Set<IsolatedPorts> {

@@ -34,7 +34,8 @@ package final class SecondaryInterfaceFirewall: Component {
   private var fallback: DNSFallbackEnforcer
   private var inputs = FirewallInputs()
   private var compiled = CompiledFirewalls()
-  private var refusals = RefusalCollector()
+  private var connections = ConnectionCollector()
+  private var reportOnlyPolicies: [NetworkPolicy] = []
   /// The names of the runtimes' networks, by bridge interface.
   private var bridgeNames: [String: String] = [:]
   /// The ports whose containers have working `ReplyRoutes`, with their secondary addresses.
@@ -84,12 +85,12 @@ package final class SecondaryInterfaceFirewall: Component {
       if events.contains(where: \.changesAddresses) {
         (needsHostAddresses, needsCompiling) = (true, true)
       }
-    case .second: tick()
+    case .second: tick(at: now)
     default: break
     }
   }
 
-  private func tick() {
+  private func tick(at now: MeshInstant) {
     replies.tick()
     if audits.isDue || replies.isFailing { inventory.scheduleAudit() }
     if tables.audit(inventory, isQuiet: !audits.isDue) { needsCompiling = true }
@@ -98,7 +99,14 @@ package final class SecondaryInterfaceFirewall: Component {
     hostEnds.audit()
     fallback.tick()
     startingPorts.tick()
-    refusals.tick()
+    connections.tick(at: now)
+    followRecording()
+  }
+
+  private func followRecording() {
+    guard inputs.isRecordingFlows != connections.isWatched else { return }
+    inputs.isRecordingFlows = connections.isWatched
+    needsCompiling = true
   }
 
   /// Call when a VLAN attachment appears or changes, which emits no `attached` event.
@@ -113,6 +121,8 @@ package final class SecondaryInterfaceFirewall: Component {
     let new: [PortIndex: Set<String>] = view.ports.compactMapValues { $0.declaration?.openBridges }
       .filter { !$1.isEmpty }
     if new != inputs.openBridges { (inputs.openBridges, needsCompiling) = (new, true) }
+    if view.reportOnlyPolicies != reportOnlyPolicies { connections.reportAgain() }
+    reportOnlyPolicies = view.reportOnlyPolicies
     guard replies.setKeepsSource(view.own.gateway != nil) else { return }
     inventory.scheduleScans(where: \.isMultihomed)
   }
@@ -209,7 +219,7 @@ package final class SecondaryInterfaceFirewall: Component {
         continue
       }
       replies.states[id] = nil
-      refusals.forget(id)
+      connections.forget(id)
       if let before, before.isMultihomed, mayHaveTable { tables.uninstall(from: before.references) }
     }
     let rebuilt: [AttachedNamespace] = changes.compactMap { inventory.namespaces[$0.id] }
@@ -236,9 +246,9 @@ package final class SecondaryInterfaceFirewall: Component {
     let firewalls: [Int32: ContainerFirewall] = compiled.update(
       changed, in: inventory, inputs: inputs, replies: replies)
     hostEnds.enforce(compiled.host)
-    tables.install(firewalls, in: inventory, replies: &replies) { id, netfilter in
-      guard refusals.isWatched else { return }
-      collectRefusals(of: id) { () throws(HostNetworkError) in try netfilter.refusals() }
+    tables.install(firewalls, in: inventory, replies: &replies) { id, old, netfilter in
+      guard connections.isWatched else { return }
+      collect(from: id) { () throws(HostNetworkError) in try netfilter.packetLog(of: old) }
     }
     replyPorts = tables.replyPorts(in: inventory)
     starting.install { compiled.startingTable(at: $0, address: $1) }
@@ -248,6 +258,7 @@ package final class SecondaryInterfaceFirewall: Component {
   private func readHostAddresses(for changed: Set<Int32>) {
     guard
       compiled.hasRestrictions || starting.hasNamespaces
+        || inputs.isRecordingFlows && !compiled.containers.isEmpty
         || needsHostAddresses && !compiled.containers.isEmpty
         || changed.contains(where: { inventory.namespaces[$0]?.isMultihomed == true }),
       let prefixes = try? dependencies.host.underlayAddresses(of: nil)
@@ -299,25 +310,31 @@ package final class SecondaryInterfaceFirewall: Component {
     inventory.multihomed(at: port).map { tables.servers(of: $0.value) } ?? [:]
   }
 
-  /// Returns the connections that policies have refused since the last call. Call several times a
+  /// Returns the connections on secondary interfaces since the last call. Call several times a
   /// second, as one call reads only some namespaces.
-  package func takeRefusals() -> [RefusedConnection] {
-    collectRefusals(of: nil) { () throws(HostNetworkError) in try hostEnds.refusals() }
-    for id in refusals.nextRound(among: tables.idsWithPolicy) where tables.hasPolicy(id) {
-      guard let namespace = inventory.namespaces[id] else { continue }
-      collectRefusals(of: id) { () throws(HostNetworkError) in
-        try tables.connect(to: namespace.references).refusals()
+  ///
+  /// While the calls go on, `reconcile` makes the tables log the connections that pass, too.
+  package func takeConnections() -> (connections: [LoggedConnection], lostCount: UInt64) {
+    collect(from: nil) { () throws(HostNetworkError) in try hostEnds.packetLog() }
+    for id in connections.nextRound(among: tables.idsWithLog) {
+      guard let namespace = inventory.namespaces[id], let firewall = tables.loggingFirewall(of: id)
+      else { continue }
+      collect(from: id) { () throws(HostNetworkError) in
+        try tables.connect(to: namespace.references).packetLog(of: firewall)
       }
     }
-    return refusals.take()
+    defer { followRecording() }
+    return connections.take()
   }
 
-  private func collectRefusals(
-    of id: Int32?, _ read: () throws(HostNetworkError) -> [RefusedPacket: Duration]
-  ) {
-    do { refusals.add(try read(), of: id, among: compiled.containers) } catch {
+  private func collect(from id: Int32?, _ read: () throws(HostNetworkError) -> PacketLog) {
+    do {
+      connections.add(
+        try read(), of: id, among: compiled.containers, hostAddresses: inputs.hostAddresses,
+        at: dependencies.clock())
+    } catch {
       // Normal while a container exits. The audit repairs a missing table.
-      dependencies.logger.debug("cannot read refused packets", metadata: ["problem": "\(error)"])
+      dependencies.logger.debug("cannot read logged packets", metadata: ["problem": "\(error)"])
     }
   }
 

@@ -1,20 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import HostNetwork
+package import HostNetwork
 package import Inet
 
-/// An attempt to connect that a policy has refused outside of the data plane.
-package struct RefusedConnection: Equatable, Sendable {
+/// A connection or DNS query that the data plane's flow table does not see.
+package struct LoggedConnection: Hashable, Sendable {
   /// A local container appears with its overlay address, whichever interface it has used.
   package let client: UnderlaySocketAddress
   package let server: UnderlaySocketAddress
   /// The IP protocol number; 0 for a query.
   package let transport: UInt8
-  /// The external name that the resolver has refused to look up; nil for a packet.
+  /// The external name that the resolver was asked for; nil for a packet.
   package let query: String?
-  package let age: Duration
+  package let outcome: LoggedPacket.Outcome
+  package internal(set) var age: Duration = .zero
 
-  init(query: String, from client: IPv4Address, age: Duration) {
+  init(query: String, from client: IPv4Address, isRefused: Bool, age: Duration) {
+    outcome = isRefused ? .refused : .opened
     self.client = UnderlaySocketAddress(UnderlayAddress(client), port: 0)
     server = UnderlaySocketAddress(.any, port: 0)
     (transport, self.query, self.age) = (0, query, age)
@@ -22,11 +24,8 @@ package struct RefusedConnection: Equatable, Sendable {
 
   /// Returns nil for a broadcast or multicast, and if no container is involved any longer.
   ///
-  /// The host's tables refuse the client of a published port before the port is translated.
-  init?(
-    _ packet: RefusedPacket, age: Duration, isOfHost: Bool,
-    among containers: [HostEndFirewall.Container]
-  ) {
+  /// The host's tables log the client of a published port before the port is translated.
+  init?(_ packet: LoggedPacket, isOfHost: Bool, among containers: [HostEndFirewall.Container]) {
     func owner(of address: UnderlayAddress) -> UnderlayAddress? {
       containers.first {
         $0.secondaryAddresses.contains(address) || $0.overlayAddresses.contains(address)
@@ -48,6 +47,8 @@ package struct RefusedConnection: Equatable, Sendable {
     }
     client = UnderlaySocketAddress(sender ?? packet.source, port: packet.ports.source)
     server = UnderlaySocketAddress(receiver ?? packet.destination, port: port)
-    (transport, query, self.age) = (packet.transport, nil, age)
+    transport = packet.transport
+    query = nil
+    outcome = packet.outcome
   }
 }
