@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Config
 import ControlPlaneTestSupport
 import Forwarding
@@ -102,11 +103,10 @@ struct UnderlayUseTests {
         host.options(underlay: "eth0", mesh: 6783) { $0.config.vteps = [endpoint] })
       #expect(engine.udpPorts == [6784, 6783])
       lab.track()
-      #expect(lab.underlay.socketPorts == [6784, 6783])
+      #expect(engine.udpPorts == [6784, 6783])
       engine.refuseUDP([])
       lab.track()
       #expect(engine.udpPorts == [6784, 6783, 4789])
-      #expect(lab.underlay.socketPorts == [6784, 6783, 4789])
     }
   }
 
@@ -494,5 +494,16 @@ private struct UnderlayLab {
     var outbox = EventOutbox()
     underlay.handle(.portChanged, &outbox)
     pass(&outbox)
+  }
+}
+
+extension UnderlayController {
+  /// Why the status says that the port is closed; nil if the port is open.
+  fileprivate var refusalReason: String? {
+    guard facts.interface == nil else { return nil }
+    let (underlay, problems) = report(longestMTU: 0)
+    guard underlay.methodReason.isEmpty else { return underlay.methodReason }
+    return problems.first { $0.code == .underlayUnusable }?.message
+      ?? "\(underlay.interface ?? "the interface") is down"
   }
 }

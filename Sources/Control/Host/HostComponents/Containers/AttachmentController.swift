@@ -13,33 +13,20 @@ internal import Presence
 
 /// Manages the containers attached to the switch and their ports (indices 2 and up).
 ///
-/// Each interface is reconciled with its record (`InterfaceDrift`) on any relevant event, and
-/// periodically in case an event was missed.
+/// `AttachmentRecovery` finds those of the previous daemon. `InterfaceReconciler` compares each
+/// interface with its record on any relevant event, and when `AttachmentAudit` says so.
+/// `AttachmentRemover` closes the ports and deletes the interfaces.
 package final class AttachmentController: Component {
-  /// The number of containers reconciled per second by the round-robin background check.
-  private static let checksPerSecond = 8
-
   private let dependencies: Dependencies
-  private var audits = AuditSchedule()
-  /// The DPDK devices configured at startup, for restoring their ports.
-  private let devices: [DPDKDevice]
-  /// The prefix that containers route to the DNS resolver, or nil if DNS is disabled.
-  private let resolver: IPv4Prefix?
+  private let recovery: AttachmentRecovery
+  private var audit = AttachmentAudit()
+  private var reconciler: InterfaceReconciler
+  private var remover: AttachmentRemover
   private var factory: InterfaceFactory
   private var faults: PortFaultInjection
   private var overlayMTU = 0
   private var attachments = AttachmentTable()
-  /// The port numbers at which the background checks resume: of ports that need polling, and of
-  /// those that netlink watches.
-  private var nextCheck: UInt16 = 0
-  private var nextAudit: UInt16 = 0
-  /// Checked at the next second, because a repair changes the tc filters again.
-  private var portsWithChangedFilters: Set<PortIndex> = []
   private var conflicts = AddressConflicts()
-  /// Errors from deleting the veth pairs of detached containers.
-  private var refusals: [PortIndex: HostNetworkError] = [:]
-  /// The numbers of attachments and addresses removed externally.
-  private var losses: (attachments: UInt64, addresses: UInt64) = (0, 0)
   private var connectionScanner = ExistingConnectionScanner()
   private var announcements = RepeatedAnnouncements()
 
@@ -48,8 +35,10 @@ package final class AttachmentController: Component {
     _ dependencies: Dependencies
   ) {
     self.dependencies = dependencies
-    devices = options.config.ports.compactMap(\.dpdk)
-    resolver = options.names.map { _ in OverlayDNS.resolverAddresses }
+    recovery = AttachmentRecovery(devices: options.config.ports.compactMap(\.dpdk), dependencies)
+    reconciler = InterfaceReconciler(
+      resolver: options.names.map { _ in OverlayDNS.resolverAddresses }, dependencies)
+    remover = AttachmentRemover(dependencies)
     factory = InterfaceFactory(
       random: random, isEncrypted: options.mesh?.isEncrypted == true, macPrefix: options.macPrefix,
       dependencies)
@@ -61,7 +50,7 @@ package final class AttachmentController: Component {
   // MARK: Events
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
-    audits.observe(event)
+    audit.observe(event, attachments)
     switch event {
     case .underlay(let facts): overlayMTU = facts.overlayMTU
     case .faults(let wanted):
@@ -77,9 +66,6 @@ package final class AttachmentController: Component {
         announcements.peerConnected()
       }
     case .hostChanged(let events):
-      for case .filterChanged(let index) in events {
-        portsWithChangedFilters.formUnion(attachments.ports(with: .hostEndIndex(index)))
-      }
       reconcile(at: events.flatMap(attachments.ports(concernedBy:)), at: now, &outbox)
     case .containersChanged(let events):
       reconcile(at: events.flatMap(attachments.ports(concernedBy:)), at: now, &outbox)
@@ -94,7 +80,7 @@ package final class AttachmentController: Component {
       }
     case .second:
       connectionScanner.isAsking = true
-      checkEnvironment(at: now, &outbox)
+      reconcile(at: audit.takeDuePorts(attachments, dependencies), at: now, &outbox)
       for one in announcements.tick().compactMap({ attachments[$0] }) where one.vlan == nil {
         // Best effort: neighbours can still use ARP.
         try? dependencies.host.announce(one.interface)
@@ -154,43 +140,15 @@ package final class AttachmentController: Component {
   ///
   /// Throws if they cannot be listed, because continuing would discard their labels and addresses.
   package func takeOver(_ outbox: inout EventOutbox) throws(ControlPlaneError) {
-    let logger = dependencies.logger
-    let listing: RecoveredAttachments
-    do { listing = try dependencies.host.attachments() } catch { throw .host(error) }
-    do {
-      for name in try dependencies.host.removeUnfinished(of: listing) {
-        logger.notice("incomplete interface removed", metadata: ["interface": "\(name)"])
-      }
-    } catch {
-      logger.error("cannot remove incomplete interfaces", metadata: ["problem": "\(error)"])
-    }
-    // Keep port indices, which the old BPF programs and conntrack entries refer to.
-    let known: [UInt32: PortIndex] = dependencies.engine.kernelTable?.inheritance?.ports ?? [:]
-    let numbered: [(interface: ContainerInterface, port: PortIndex?)] = listing.attachments.map {
-      ($0, known[UInt32($0.hostEndIndex.rawValue)])
-    }
-    // The old daemon serves its memif ports until the first is opened, so they follow the veths.
-    let others: [(interface: ContainerInterface, port: PortIndex?)] =
-      numbered.filter { $0.port == nil }
-      .map { ($0.interface, dependencies.inherited.indices[$0.interface.hostEnd]) }
-    for (interface, before) in (numbered + others).filter({ $0.port != nil })
-      + others.filter({ $0.port == nil })
-    {
+    for (interface, before) in try recovery.interfaces() {
+      // Keep port indices, which the old BPF programs and conntrack entries refer to.
       let kept: PortIndex? = before.flatMap { attachments[$0] == nil ? $0 : nil }
       guard let port = kept ?? attachments.freePort else { return }
-      var attachment = ContainerAttachment(interface, at: port)
-      if let device = devices.first(where: { $0.path == interface.record.namespacePath }) {
-        attachment.device = device
-      }
+      let attachment: ContainerAttachment = recovery.attachment(of: interface, at: port)
       attachments[port] = attachment
-      logger.notice("attachment taken over", metadata: attachment.metadata)
+      dependencies.logger.notice("attachment taken over", metadata: attachment.metadata)
       attachment.emit(&outbox)
       takeOver(attachment, &outbox)
-    }
-    for ignored in listing.ignored {
-      logger.warning(
-        "interface with a damaged record",
-        metadata: ["interface": "\(ignored.interface)", "reason": "\(ignored.reason)"])
     }
   }
 
@@ -200,41 +158,15 @@ package final class AttachmentController: Component {
         return leave(attachment.port, .moved, &outbox)
       }
     } catch {
-      warn(of: attachment, error)
+      attachment.warn(of: error, dependencies)
     }
     attachments[attachment.port]?.offloads = .unknown
-    attachment.lead(to: resolver, dependencies)
+    attachment.lead(to: reconciler.resolver, dependencies)
     // Open the port only after its isolation rules are published.
     outbox.sendOncePublished(.containers(.recheck([attachment.port])))
   }
 
   // MARK: Reconciliation
-
-  /// Ports are allocated lowest first, so a window of port numbers is mostly occupied.
-  private func takeWindow(from next: inout UInt16) -> Range<UInt16> {
-    let count: Int = Self.checksPerSecond
-    let window: Range<UInt16> =
-      attachments.byPort.count <= count ? PortIndex.containers : next..<next + UInt16(count)
-    next =
-      attachments.byPort.keys.contains { $0.number >= window.upperBound } ? window.upperBound : 0
-    return window
-  }
-
-  /// Reconciles the next few containers, in case an event was missed, and all that have a problem.
-  private func checkEnvironment(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    let polled: Range<UInt16> = takeWindow(from: &nextCheck)
-    let audited: Range<UInt16> = audits.isDue ? takeWindow(from: &nextAudit) : 0..<0
-    var due = Array(portsWithChangedFilters)
-    portsWithChangedFilters = []
-    for (port, one) in attachments.byPort {
-      let isWatched: Bool = one.interface.record.isVeth && one.isOpen
-      let isTurn =
-        (isWatched ? audited : polled).contains(port.number)
-        && one.needsPolling(dependencies)
-      if isTurn || one.problem != nil || one.mtu != one.servedMTU { due.append(port) }
-    }
-    reconcile(at: due, at: now, &outbox)
-  }
 
   private func reconcile(
     at ports: [PortIndex], at now: MeshInstant, _ outbox: inout EventOutbox
@@ -248,98 +180,17 @@ package final class AttachmentController: Component {
   private func reconcile(
     at port: PortIndex, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
-    guard let attachment = attachments[port] else { return }
+    guard var attachment = attachments[port] else { return }
     // Retry a failed deletion.
     if let departure = attachment.departure { return leave(port, departure, &outbox) }
-    do {
-      switch try dependencies.host.inspect(attachment.interface) {
-      case nil: return
-      case .gone: leave(port, .gone, &outbox)
-      case .moved: leave(port, attachment.isDockerEndpoint ? .detach : .moved, &outbox)
-      case .awaited(let hostEnd): wait(attachment, on: hostEnd, at: now, &outbox)
-      case .arrived(let presence): arrive(attachment, presence, at: now, &outbox)
-      case .present where attachment.isAbandoned(dependencies): leave(port, .abandoned, &outbox)
-      case .present(let presence): track(attachment, presence, at: now, &outbox)
-      }
-    } catch {
-      warn(of: attachment, error)
+    switch reconciler.reconcile(&attachment, at: now, &outbox) {
+    case .unknown: break
+    case .departed(let departure): leave(port, departure, &outbox)
+    case .updated: attachments[port] = attachment
+    case .arrived:
+      attachments[port] = attachment
+      announcements.add(port)
     }
-  }
-
-  /// Keeps the port open while the runtime has yet to move the interface into its container.
-  private func wait(
-    _ attachment: ContainerAttachment, on hostEnd: Link, at now: MeshInstant,
-    _ outbox: inout EventOutbox
-  ) {
-    var attachment = attachment
-    attachment.mtu = hostEnd.mtu
-    attachment.problem =
-      attachment.serve(on: hostEnd, at: now, dependencies, &outbox) ?? "waiting for its container"
-    attachments[attachment.port] = attachment
-  }
-
-  /// Completes an attachment whose interface has been moved into its container.
-  private func arrive(
-    _ attachment: ContainerAttachment, _ presence: ContainerLinkState.LinkDetails,
-    at now: MeshInstant,
-    _ outbox: inout EventOutbox
-  ) {
-    var attachment = attachment
-    do throws(HostNetworkError) {
-      attachment.interface = try dependencies.host.adopt(attachment.interface, presence)
-    } catch {
-      return warn(of: attachment, error)
-    }
-    attachment.problem = nil
-    if attachment.bandwidth != nil { attachment.limit(dependencies) }
-    attachment.lead(to: resolver, dependencies)
-    attachments[attachment.port] = attachment
-    dependencies.logger.info("attached", metadata: attachment.metadata)
-    attachment.emit(&outbox)
-    // Best effort: the namespace path may be inaccessible, and neighbours can still use ARP.
-    try? dependencies.host.announce(attachment.interface)
-    announcements.add(attachment.port)
-    // `adopt` may just have added addresses.
-    var presence = presence
-    presence.addresses = attachment.interface.record.addresses
-    track(attachment, presence, at: now, &outbox)
-  }
-
-  private func track(
-    _ attachment: ContainerAttachment, _ presence: ContainerLinkState.LinkDetails,
-    at now: MeshInstant,
-    _ outbox: inout EventOutbox
-  ) {
-    var attachment = attachment
-    let lostBefore = attachment.lostCount
-    let findings = InterfaceDrift(attachment.interface.record, presence)
-    attachment.interface.recordHostEnd(presence.hostEnd.name)
-    let unrecorded = attachment.record(findings, dependencies)
-    losses.addresses += UInt64(attachment.lostCount - lostBefore)
-    attachment.mtu = findings.mtu
-    let problem =
-      attachment.serve(on: presence.hostEnd, at: now, dependencies, &outbox) ?? findings.problem
-      ?? unrecorded
-    attachment.disableOffloads(dependencies)
-    attachment.track(presence.containerEnd.mac, &outbox)
-    // A sandbox such as gVisor takes the addresses away, and sends no membership reports.
-    let takesAll: Bool =
-      presence.containerEnd.takesAllFloods() || !findings.missingAddresses.isEmpty
-    outbox.send(.listeners(.takesAllFloods(attachment.port, takesAll)))
-    if problem != attachment.problem {
-      attachment.problem = problem
-      if problem == nil { attachment.lead(to: resolver, dependencies) }
-      dependencies.logger.notice(
-        "container",
-        metadata: attachment.metadata.merging(["problem": "\(problem ?? "none any more")"]) { $1 })
-    }
-    attachments[attachment.port] = attachment
-    if attachment.lostCount > lostBefore { attachment.emit(&outbox) }
-  }
-
-  private func warn(of attachment: ContainerAttachment, _ error: HostNetworkError) {
-    dependencies.logger.warning(
-      "container", metadata: attachment.metadata.merging(["problem": "\(error)"]) { $1 })
   }
 
   // MARK: Removal
@@ -358,54 +209,15 @@ package final class AttachmentController: Component {
   private func close(
     _ port: PortIndex, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
-    guard let attachment = attachments[port], let departure = attachment.departure else { return }
-    switch departure {
-    case .reopen:
-      dependencies.closePort(port)
-      attachments[port]?.departure = nil
-      return reconcile(at: port, at: now, &outbox)
-    case .gone:
-      dependencies.closePort(port)
-      recordLoss(of: attachment, because: "its interface is gone")
-    case .moved, .abandoned, .detach:
-      dependencies.closePort(port, keepsProgram: true)
-      do {
-        try dependencies.host.delete(attachment.interface)
-      } catch {
-        return keep(attachment, error)
-      }
-      if departure == .moved {
-        recordLoss(of: attachment, because: "its interface was moved to another namespace")
-      } else if departure == .abandoned {
-        recordLoss(
-          of: attachment, because: "its namespace is gone from its path, and its client too")
-      }
-    }
-    dependencies.removeSocket(attachment.memif)
-    attachments[port] = nil
+    guard var attachment = attachments[port], let departure = attachment.departure else { return }
+    let isRemoved: Bool = remover.close(&attachment, for: departure)
+    attachments[port] = isRemoved ? nil : attachment
+    if departure == .reopen { reconcile(at: port, at: now, &outbox) }
+    guard isRemoved else { return }
     conflicts.recordEnd(of: attachment.interface.record.mac, now: now.seconds)
     outbox.emit(.attachedContainer(port, nil))
     guard attachment.vlan == nil else { return }
     outbox.emit(.detached(attachment.report, isWanted: departure == .detach))
-  }
-
-  /// Keeps an attachment whose veth pair could not be deleted, to be rechecked later.
-  private func keep(_ attachment: ContainerAttachment, _ error: HostNetworkError) {
-    var kept = attachment
-    kept.problem = "\(attachment.interface.hostEnd) cannot be deleted: \(error)"
-    if kept.departure == .detach {
-      kept.departure = nil
-      refusals[attachment.port] = error
-    } else {
-      warn(of: attachment, error)
-    }
-    attachments[attachment.port] = kept
-  }
-
-  private func recordLoss(of attachment: ContainerAttachment, because reason: String) {
-    losses.attachments += 1
-    dependencies.logger.notice(
-      "container lost", metadata: attachment.metadata.merging(["reason": "\(reason)"]) { $1 })
   }
 
   // MARK: Address conflicts
@@ -464,7 +276,7 @@ package final class AttachmentController: Component {
     _ preparation: InterfaceFactory.PendingInterface, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> PortIndex {
     let attachment = try factory.finish(preparation)
-    attachment.lead(to: resolver, dependencies)
+    attachment.lead(to: reconciler.resolver, dependencies)
     let port = attachment.port
     attachments[port] = attachment
     outbox.emit(.portOpened(port, receivesFloods: attachment.vlan == nil))
@@ -514,41 +326,18 @@ package final class AttachmentController: Component {
 
   /// Throws the error that prevented a detach from completing, if any.
   package func confirmDetached(_ port: PortIndex) throws(ControlPlaneError) {
-    if let refusal = refusals.removeValue(forKey: port) { throw .host(refusal) }
+    if let refusal = remover.takeFailure(at: port) { throw .host(refusal) }
   }
 
-  /// Closes the ports that two daemons cannot share: all except those with a tc filter, and the
-  /// memif ports if `keepsMemif` is set.
+  /// See `AttachmentRemover.closeExclusivePorts`.
   package func closeExclusivePorts(keepsMemif: Bool) {
-    for (port, attachment) in attachments.byPort where attachment.isOpen {
-      if keepsMemif, attachment.memif != nil { continue }
-      let hasFilter: Bool =
-        attachment.interface.record.isVeth
-        && dependencies.engine.status(of: port)?.mode == .segments
-      if !hasFilter { dependencies.closePort(port, keepsProgram: true) }
-    }
+    remover.closeExclusivePorts(of: attachments, keepsMemif: keepsMemif)
   }
 
   /// Closes all ports and deletes their veth pairs. Continues after errors and returns them.
   package func removeAll() -> [(what: String, problem: String)] {
-    var left: [(String, String)] = []
-    let all: [ContainerAttachment] = ports.compactMap { attachments.byPort[$0] }
-    for attachment in all {
-      for failure in dependencies.engine.closePort(attachment.port, keepsProgram: true) {
-        left.append(("a port", "\(failure)"))
-      }
-      dependencies.removeSocket(attachment.memif)
-    }
-    do { try dependencies.host.deleteAll(all.map(\.interface)) } catch {
-      // One interface must not keep the others.
-      for interface in all.map(\.interface) {
-        do { try dependencies.host.delete(interface) } catch {
-          left.append((interface.hostEnd, "\(error)"))
-        }
-      }
-    }
-    attachments = AttachmentTable()
-    return left
+    defer { attachments = AttachmentTable() }
+    return remover.removeAll(ports.compactMap { attachments.byPort[$0] })
   }
 }
 
@@ -581,7 +370,9 @@ extension AttachmentController {
   }
 
   /// Attachments and addresses removed externally since startup.
-  package var lossCounts: (attachments: UInt64, addresses: UInt64) { losses }
+  package var lossCounts: (attachments: UInt64, addresses: UInt64) {
+    (remover.lostCount, reconciler.lostAddressCount)
+  }
 
   /// Returns the port of the named host-side veth.
   package func port(behind hostEnd: String) -> PortIndex? {

@@ -100,7 +100,7 @@ package final class UnderlayController: Component {
       if audits.isDue || gateway.failure != nil { syncRoutes() }
       if underlayPaths.isIncomplete { refreshPaths(&outbox) }
       syncPorts(&outbox)
-      if !interface.areAssociationsInstalled { emitEncryptedPackets(&outbox) }
+      if !interface.areAssociationsInstalled { emitEncryptedPackets(nil, &outbox) }
     case .minute: underlayPaths.forgetOthers(on: interface.link)
     case .portClosing(.underlay):
       interface.closePort(&outbox)
@@ -120,9 +120,7 @@ package final class UnderlayController: Component {
   package func handle(_ request: UnderlayRequest, _ outbox: inout EventOutbox) {
     switch request {
     case .reach(let hosts, let destination): want(hosts, for: destination, &outbox)
-    case .encryptedPackets(let identifiers):
-      interface.encryptedPackets = identifiers
-      emitEncryptedPackets(&outbox)
+    case .encryptedPackets(let identifiers): emitEncryptedPackets(identifiers, &outbox)
     case .meshPorts(let ports):
       if ports != meshPorts { outbox.send(.firewall(.meshPorts(ports))) }
       meshPorts = ports
@@ -133,7 +131,7 @@ package final class UnderlayController: Component {
       let now: MeshInstant = dependencies.clock()
       guard interface.finishChange(at: now, &outbox) else { return emitProperties(&outbox) }
       // Catch up with what has changed meanwhile.
-      emitEncryptedPackets(&outbox)
+      emitEncryptedPackets(nil, &outbox)
       track(at: now, &outbox)
       syncIPsec(isRead: false, &outbox)
       refreshPaths(&outbox)
@@ -228,8 +226,8 @@ package final class UnderlayController: Component {
     }
   }
 
-  private func emitEncryptedPackets(_ outbox: inout EventOutbox) {
-    interface.emitEncryptedPackets()
+  private func emitEncryptedPackets(_ new: Set<InboundSAIdentifier>?, _ outbox: inout EventOutbox) {
+    interface.installAssociations(new)
     outbox.send(.peers(.encryptedPacketsKnown(interface.areAssociationsInstalled)))
   }
 
@@ -272,7 +270,7 @@ package final class UnderlayController: Component {
   private func syncIPsec(isRead: Bool, _ outbox: inout EventOutbox) {
     let before = underlayPaths.ipsec
     if isRead { underlayPaths.ipsec.read(from: dependencies.host) }
-    underlayPaths.ipsec.addresses = interface.ownAddresses
+    underlayPaths.ipsec.addresses = interface.addresses.own
     underlayPaths.ipsec.ports = settings.udpPortsOfBothEnds(besides: meshPorts)
     guard underlayPaths.ipsec != before else { return }
     syncReception()
@@ -297,14 +295,12 @@ extension UnderlayController {
       overlayMTU: interface.overlayMTU, outerMTU: interface.outerMTU,
       onlyFamily: interface.onlyFamily,
       addresses: settings.listenAddress.isAny
-        ? interface.advertisedAddresses : [settings.listenAddress],
-      networks: interface.networks, interface: interface.link?.name)
+        ? interface.addresses.advertised : [settings.listenAddress],
+      networks: interface.addresses.prefixes, interface: interface.link?.name)
   }
 
   /// The MTU for newly attached containers.
   package var overlayMTU: Int { interface.overlayMTU }
-
-  var socketPorts: [UInt16] { sockets.ports }
 
   /// How often an interface change has closed the underlay port.
   package var interruptionCount: UInt64 { interface.interruptionCount }
@@ -313,12 +309,11 @@ extension UnderlayController {
     port == .sockets ? "UDP sockets" : interface.link?.name ?? settings.interface ?? ""
   }
 
-  /// Why the underlay port is closed, or nil if it is open.
-  var refusalReason: String? { interface.refusalReason }
-
   /// Returns the underlay status and problems. `longestMTU` is the largest container MTU.
   package func report(longestMTU: Int) -> (underlay: UnderlayReport, problems: [Problem]) {
-    var (report, problems) = interface.report(longestMTU: longestMTU)
+    let status: UnderlayStatus = interface.status
+    var report: UnderlayReport = status.report
+    var problems: [Problem] = status.problems(longestMTU: longestMTU, dependencies.host)
     report.gateway = gateway.address
     if let problem: Problem = tap.flatMap(gateway.problem) { problems.append(problem) }
     return (report, problems + Problem.present([.ipsecUnreadable: underlayPaths.ipsec.failure]))

@@ -2,9 +2,7 @@
 
 internal import Components
 internal import Config
-package import Forwarding
-package import ForwardingAPI
-internal import HostAPI
+internal import Forwarding
 internal import HostNetwork
 internal import Inet
 internal import Logging
@@ -19,58 +17,26 @@ struct UnderlayInterface {
   private var settings: UnderlaySettings
   /// The interface on which the underlay port is open; nil while the port is closed.
   private(set) var link: Link?
-  private var addresses = Addresses() {
-    didSet {
-      let routable: [UnderlayAddress] = ownAddresses.filter { !$0.isAuxiliary }
-      let usesAll: Bool = routable.isEmpty || settings.namesAuxiliaryAddress
-      let families: Set<AddressFamily> = Set((usesAll ? ownAddresses : routable).map(\.family))
-      mtu.onlyFamily = families.count == 1 ? families.first : nil
-    }
+  private(set) var addresses = UnderlayAddresses() {
+    didSet { mtu.onlyFamily = addresses.onlyFamily(settings) }
   }
-  /// The loopback's addresses that are routed over the interface.
-  private var routedAddresses: [UnderlayAddress] = []
+  /// Whether the interface was up with a carrier and an address at the last check.
+  private var wasUsable: Bool = false
   /// Whether the open port uses the tc programs, which do not depend on the number of queues.
   private var usesFastPath: Bool = false
-  private var refusal = OpenFailure()
+  private var refusal = UnderlayOpenFailure()
   /// The change in progress, during which the port counts as closed.
   private(set) var change: PortChange?
   private var backoff = ReopenBackoff()
   private var mtu = OverlayMTU()
-  /// The local UDP ports for tunnel packets.
-  private var ports: [UInt16] = []
-  /// Why tunnel packets are received through kernel sockets although the port is open, if they are.
-  private var receptionBlocker: String?
-  /// The inbound security associations.
-  var encryptedPackets: Set<InboundSAIdentifier> = []
-  /// Whether the port's BPF program has the current security associations.
-  private(set) var areAssociationsInstalled = true
-  /// The tap that represents a memif or DPDK underlay to the kernel.
-  private(set) var tap: Tap?
-
-  private struct Addresses {
-    var prefixes: [UnderlayPrefix] = []
-    /// Whether the interface has had no address since startup, as during boot.
-    var areAwaited = false
-    /// Whether the container MTU was derived before the interface had a routable address.
-    var lackedRoutable = false
-    /// Whether the interface was up with a carrier and an address at the last check.
-    var wereUsable = false
-    /// The error from passing the addresses to the BPF program, if any.
-    var problem: String?
-  }
-
-  /// Why the port is not open.
-  private struct OpenFailure {
-    /// The reason for falling back to kernel sockets, if they are used.
-    var socketReason: String?
-    /// The error to report in the status, if any.
-    var problem: String?
-  }
+  private var reception: UnderlayReception
+  private var hostTap: UnderlayTap
 
   init(_ settings: UnderlaySettings, ports: [UInt16], _ dependencies: Dependencies) {
     self.settings = settings
-    self.ports = ports
     self.dependencies = dependencies
+    reception = UnderlayReception(ports: ports, dependencies)
+    hostTap = UnderlayTap(dependencies)
   }
 
   // MARK: Start
@@ -79,7 +45,7 @@ struct UnderlayInterface {
   mutating func find() throws(ControlPlaneError) -> Link? {
     let found: Link?
     do {
-      try makeTap()
+      try hostTap.make(settings)
       found = try settings.interface.flatMap { (name) throws(HostNetworkError) in
         try dependencies.host.link(named: name)
       }
@@ -88,9 +54,8 @@ struct UnderlayInterface {
       throw .host(error)
     }
     readRoutedAddresses()
-    addresses.areAwaited = settings.interface != nil && addresses.prefixes.isEmpty
-    addresses.lackedRoutable = lacksRoutableAddress
-    addresses.wereUsable = isUsable(found)
+    addresses.recordStart(hasInterface: settings.interface != nil)
+    wasUsable = isUsable(found)
     mtu.settle(over: found, settings, dependencies.engine)
     return found
   }
@@ -108,28 +73,8 @@ struct UnderlayInterface {
     try open(found, mayBlock: true, at: now, &outbox)
   }
 
-  /// Inherits, creates or recreates the tap of a memif or DPDK underlay.
-  private mutating func makeTap() throws(HostNetworkError) {
-    guard let tapped = settings.tapped, let name = settings.interface else { return }
-    tap = nil
-    let options = Tap.Options(
-      name: name, address: tapped.address, mac: tapped.firstMAC, mtu: tapped.mtu)
-    if let released: Tap.Released = dependencies.inherited.takeTap() {
-      do { try released.snapshot?.restore() } catch {
-        dependencies.logger.error(
-          "\(name) is not as it was before the handover; check its addresses and routes",
-          metadata: ["problem": "\(error)"])
-      }
-      tap = try Tap.adopt(released, options)
-    }
-    if tap == nil { tap = try dependencies.host.makeTap(options) }
-  }
-
-  /// Removes the tap and the memif socket after the port has been closed.
-  mutating func end() {
-    guard tap.take() != nil else { return }
-    dependencies.removeSocket(settings.tapped?.socket)
-  }
+  /// Call after the port has been closed.
+  mutating func end() { hostTap.remove(settings) }
 
   /// Applies reloaded settings.
   mutating func adopt(_ settings: UnderlaySettings) {
@@ -146,7 +91,7 @@ struct UnderlayInterface {
   // MARK: Reconciliation
 
   /// Whether `track` has something to retry, or must notice changes that cause no netlink event.
-  var needsPolling: Bool { link == nil || !usesFastPath || addresses.problem != nil }
+  var needsPolling: Bool { link == nil || !usesFastPath || reception.addressProblem != nil }
 
   /// Reconciles the port with the interface's current state.
   mutating func track(at now: MeshInstant, _ outbox: inout EventOutbox) {
@@ -161,7 +106,7 @@ struct UnderlayInterface {
     }
     if settings.tapped != nil, found == nil || tap == nil {
       // The netlink event for the new tap triggers the next step.
-      do { try makeTap() } catch { record(problem: error.description) }
+      do { try hostTap.make(settings) } catch { record(problem: error.description) }
       return
     }
     use(found, named: name, at: now, &outbox)
@@ -267,8 +212,8 @@ struct UnderlayInterface {
       port: .underlay, kind: .underlay, interface: found.name,
       interfaceIndex: UInt32(found.index.rawValue), queues: queues,
       recount: dependencies.recount(found), frameLengthMax: found.mtu + 14,
-      overlayAddresses: overlayAddresses,
-      securityAssociations: encryptedPackets, isRetry: backoff.isRetry,
+      overlayAddresses: reception.overlayAddresses(among: addresses.prefixes, settings),
+      securityAssociations: reception.associations, isRetry: backoff.isRetry,
       needsNative: settings.mode != .xdp && found.facts.needsNative)
     request.tag = settings.tapped?.vlan ?? 0
     if let socket { request.driver = .memif(listener: socket.descriptor) }
@@ -300,8 +245,8 @@ struct UnderlayInterface {
     if settings.tapped?.socket != nil {
       dependencies.inherited.finishMemif(named: HandedPorts.underlayName)
     }
-    link = try withOwnMAC(found)
-    refusal = OpenFailure()
+    link = try hostTap.withOwnMAC(found)
+    refusal = UnderlayOpenFailure()
     mtu.settleIfDue(over: found, settings, dependencies.engine)
     backoff.recordOpening(of: found.index.rawValue, at: now.seconds)
     outbox.emit(.portOpened(.underlay, receivesFloods: false))
@@ -313,21 +258,6 @@ struct UnderlayInterface {
         "interface": "\(found.name)", "mode": "\(status?.mode.rawValue ?? "")",
         "reason": "\(status?.reason ?? "")", "mtu": "\(found.mtu)", "overlay_mtu": "\(mtu.value)",
       ])
-  }
-
-  /// Gives the tap the NIC's MAC address, as switches and clouds may reject others. Closes the port
-  /// on failure.
-  private func withOwnMAC(_ found: Link) throws(ControlPlaneError) -> Link {
-    guard let tap, let mac = dependencies.engine.status(of: .underlay)?.mac, mac != found.mac else {
-      return found
-    }
-    do throws(HostNetworkError) {
-      try tap.setMAC(mac)
-      return try dependencies.host.link(at: found.index) ?? found
-    } catch {
-      dependencies.closePort(.underlay)
-      throw .host(error)
-    }
   }
 
   /// Falls back to kernel sockets and logs the reason once.
@@ -350,7 +280,7 @@ struct UnderlayInterface {
     dependencies.logger.warning("underlay interrupted", metadata: ["reason": "\(reason)"])
     backoff.recordInterruption(at: now.seconds)
     link = nil
-    addresses.problem = nil
+    reception.recordClosing()
     outbox.send(.tables(.portLeft(.underlay)))
     outbox.sendOncePublished(.event(.portClosing(.underlay)))
   }
@@ -382,19 +312,14 @@ struct UnderlayInterface {
   /// Its first address also recomputes the container MTU, because late configuration, as at boot,
   /// may have changed the link MTU too.
   private mutating func recordArrival(of found: Link?, _ outbox: inout EventOutbox) {
-    let wasUsable = addresses.wereUsable
-    addresses.wereUsable = isUsable(found)
-    if addresses.wereUsable, !wasUsable { outbox.send(.peers(.reachable)) }
-    guard let found, !addresses.prefixes.isEmpty,
-      addresses.areAwaited || addresses.lackedRoutable && !lacksRoutableAddress
-    else { return }
-    (addresses.areAwaited, addresses.lackedRoutable) = (false, lacksRoutableAddress)
+    let isUsable: Bool = isUsable(found)
+    if isUsable, !wasUsable { outbox.send(.peers(.reachable)) }
+    wasUsable = isUsable
+    guard let found, addresses.takeArrival() else { return }
     mtu.settle(over: found, settings, dependencies.engine)
     dependencies.logger.notice(
       "underlay has its address", metadata: ["interface": "\(found.name)", "mtu": "\(found.mtu)"])
   }
-
-  private var lacksRoutableAddress: Bool { ownAddresses.allSatisfy(\.isAuxiliary) }
 
   private func isUsable(_ found: Link?) -> Bool {
     found.map { $0.isUp && $0.hasCarrier && !addresses.prefixes.isEmpty } == true && !lacksLink
@@ -409,29 +334,19 @@ struct UnderlayInterface {
 
   /// Sets the local UDP ports for tunnel packets.
   mutating func setPorts(_ ports: [UInt16]) {
-    self.ports = ports
+    reception.ports = ports
     emitAddresses()
   }
 
   /// Moves reception to the kernel sockets for `reason`, or back to the port if nil.
   mutating func setReceptionBlocker(_ reason: String?) {
-    let isNew = (reason == nil) != (receptionBlocker == nil)
-    receptionBlocker = reason
+    let isNew = (reason == nil) != (reception.blocker == nil)
+    reception.blocker = reason
     if isNew { emitAddresses() }
   }
 
-  var networks: [UnderlayPrefix] { addresses.prefixes }
-
-  var ownAddresses: [UnderlayAddress] { addresses.prefixes.map(\.address) }
-
-  /// The addresses at which other hosts should reach this one.
-  var advertisedAddresses: [UnderlayAddress] {
-    let replaced: [AddressFamily] = routedAddresses.map(\.family)
-    return routedAddresses + ownAddresses.filter { !replaced.contains($0.family) }
-  }
-
   mutating func readRoutedAddresses() {
-    routedAddresses = settings.interface.map { dependencies.host.routedAddresses(over: $0) } ?? []
+    addresses.routed = settings.interface.map { dependencies.host.routedAddresses(over: $0) } ?? []
   }
 
   /// The only address family in which hosts can be dialled, or nil for both.
@@ -439,57 +354,33 @@ struct UnderlayInterface {
     settings.listenAddress.isAny ? mtu.onlyFamily : settings.listenAddress.family
   }
 
-  /// The addresses and ports at which the BPF program intercepts tunnel packets.
-  private var overlayAddresses: [UnderlaySocketAddress] {
-    receptionBlocker == nil ? settings.overlayAddresses(addresses.prefixes, ports: ports) : []
-  }
-
   private mutating func readAddresses(of found: Link) {
     // If the link has just disappeared, the next event handles that.
     guard let prefixes = try? dependencies.host.underlayAddresses(of: found.index) else { return }
-    guard prefixes != addresses.prefixes || addresses.problem != nil else { return }
+    guard prefixes != addresses.prefixes || reception.addressProblem != nil else { return }
     addresses.prefixes = prefixes
     emitAddresses()
   }
 
   /// Passes the current addresses and ports to the BPF program.
   private mutating func emitAddresses() {
-    let before = addresses.problem
-    addresses.problem = nil
-    guard link != nil else { return }
-    do throws(EngineFailure) {
-      try dependencies.engine.setOverlayAddresses(overlayAddresses, port: .underlay)
-      let text = addresses.prefixes.map(\.description).joined(separator: " ")
-      dependencies.logger.info("underlay addresses", metadata: ["addresses": "\(text)"])
-    } catch {
-      addresses.problem = error.description
-      if before != addresses.problem {
-        dependencies.logger.error("underlay addresses", metadata: ["problem": "\(error)"])
-      }
-    }
+    if link != nil { reception.installAddresses(among: addresses.prefixes, settings) }
   }
 
-  /// Passes the inbound security associations to the BPF program.
-  mutating func emitEncryptedPackets() {
-    let wereKnown = areAssociationsInstalled
-    // A closed port receives them when it is opened.
-    areAssociationsInstalled = true
-    guard link != nil else { return }
-    do throws(EngineFailure) {
-      try dependencies.engine.setSecurityAssociations(encryptedPackets, port: .underlay)
-    } catch {
-      areAssociationsInstalled = false
-      if wereKnown {
-        dependencies.logger.error(
-          "cannot receive encrypted packets", metadata: ["problem": "\(error)"])
-      }
-    }
+  /// Passes the inbound security associations to the BPF program; nil passes the last ones again.
+  mutating func installAssociations(_ new: Set<InboundSAIdentifier>?) {
+    if let new { reception.associations = new }
+    reception.installAssociations(isPortOpen: link != nil)
   }
 }
 
 // MARK: - Reports
 
 extension UnderlayInterface {
+  var tap: Tap? { hostTap.tap }
+
+  var areAssociationsInstalled: Bool { reception.areAssociationsInstalled }
+
   /// The MTU for newly attached containers.
   var overlayMTU: Int { mtu.value }
 
@@ -514,74 +405,12 @@ extension UnderlayInterface {
     settings.interface.flatMap { (try? dependencies.host.link(named: $0)) ?? nil }
   }
 
-  /// Why the port is closed, leaving only kernel sockets, or nil if it is open.
-  var refusalReason: String? {
-    guard link == nil else { return nil }
-    return refusal.socketReason ?? refusal.problem
-      ?? "\(settings.interface ?? "the interface") is down"
-  }
-
-  /// Returns the underlay status and problems. `longestMTU` is the largest container MTU.
-  func report(longestMTU: Int) -> (underlay: UnderlayReport, problems: [Problem]) {
-    let found = configuredLink
-    let status = change == nil ? dependencies.engine.status(of: .underlay) : nil
-    let isServed = status != nil || refusal.socketReason != nil
-    let state: UnderlayReport.State =
-      if let found {
-        if !found.isUp || !found.hasCarrier || lacksLink {
-          .down
-        } else {
-          isServed ? .up : .closed
-        }
-      } else {
-        settings.interface == nil ? .up : .missing
-      }
-    let direct: UnderlayReport.UnderlayIOMethod =
-      settings.tapped != nil
-      ? settings.mode == .dpdk ? .dpdk : .memif : status?.mode == .segments ? .segments : .xdp
-    var report = UnderlayReport(
-      interface: settings.interface, method: refusal.socketReason == nil ? direct : .socket,
-      methodReason: refusal.socketReason ?? "", mode: status.map { PortIOMode($0.mode) },
-      reason: status.map { receptionBlocker ?? $0.reason }
-        ?? (change == nil || isServed ? "" : "reopening"),
-      zeroCopy: status?.zeroCopy ?? false,
-      mtu: UInt32(clamping: found?.mtu ?? 0), addresses: addresses.prefixes.compactMap(\.ipv4),
-      vxlanPort: settings.vxlanPort, state: state)
-    let ipv6: [UnderlayPrefix] = addresses.prefixes.filter(\.address.isIPv6)
-    if !ipv6.isEmpty { report.ipv6Addresses = ipv6 }
-    report.vlan = settings.tapped?.vlan
-    if !routedAddresses.isEmpty { report.routedAddresses = routedAddresses }
-    if case .dpdk(let port)? = settings.tapped?.port, let bond: DPDKBond = port.bond {
-      report.bond = BondReport(
-        mode: bond.mode.rawValue, members: status?.members.map(\.report) ?? [])
-    }
-    let ofMembers: [Problem] = status?.members.compactMap(\.problem) ?? []
-    return (report, problems(found, longestMTU: longestMTU) + ofMembers)
-  }
-
-  private func problems(_ found: Link?, longestMTU: Int) -> [Problem] {
-    let present = found.map {
-      var condition = condition($0)
-      condition.owner = owner(of: $0)
-      return condition.problems(
-        addresses: addresses.prefixes + routedAddresses.map { UnderlayPrefix($0, clamping: 128) },
-        overlayMTU: max(mtu.value, longestMTU),
-        isEncrypted: settings.isEncrypted, isIPv6: mtu.isForIPv6(settings))
-    }
-    let link: String? = lacksLink ? settings.tapped?.linkProblem : nil
-    let own: [Problem] = Problem.present([
-      .underlayUnusable: refusal.problem, .underlayAddress: addresses.problem,
-      .listenAddressMissing: settings.listenProblem(dependencies.host), .underlayDown: link,
-    ])
-    return own + (present ?? [])
-  }
-
-  /// Returns the link's master, such as a bridge or bond, if it has one.
-  private func owner(of link: Link) -> MasterInterface? {
-    guard let index = link.masterIndex,
-      let master = (try? dependencies.host.link(at: index)) ?? nil
-    else { return nil }
-    return MasterInterface(kind: master.kind, name: master.name)
+  var status: UnderlayStatus {
+    UnderlayStatus(
+      settings: settings, link: configuredLink,
+      port: change == nil ? dependencies.engine.status(of: .underlay) : nil,
+      isChanging: change != nil, lacksLink: lacksLink, failure: refusal, addresses: addresses,
+      reception: reception, mtu: mtu)
   }
 
   private var conditionInUse: UnderlayLinkState? {
@@ -604,23 +433,6 @@ extension UnderlayInterface {
   }
 
   private func condition(_ link: Link) -> UnderlayLinkState {
-    UnderlayLinkState(
-      name: link.name, index: link.index.rawValue, mtu: link.mtu,
-      program: usesFastPath ? nil : link.program?.identifier, isUp: link.isUp,
-      hasCarrier: link.hasCarrier)
-  }
-}
-
-extension PortIOMode {
-  package init(_ mode: PortMode) {
-    self =
-      switch mode {
-      case .native: .native
-      case .generic: .generic
-      case .sockets: .sockets
-      case .segments: .segments
-      case .memif: .memif
-      case .dpdk: .dpdk
-      }
+    UnderlayLinkState(link, program: usesFastPath ? nil : link.program?.identifier)
   }
 }
