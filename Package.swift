@@ -79,7 +79,7 @@ let unoptimised: [SwiftSetting] = [.unsafeFlags(["-Onone", "-no-emit-module-sepa
 /// Modules on the per-frame or per-DNS-query path, and their benchmarks.
 let optimisedForSpeed: Set<String> = [
   "DNS", "Dataplane", "Forwarding", "Inet", "NameServer", "Routing", "Sealing", "Tables",
-  "Telemetry", "Watching", "Wire", "Workloads", "XDP",
+  "SimulatedPorts", "Telemetry", "Watching", "Wire", "Workloads", "XDP",
 ]
 
 /// Modules that run at start, once for a command, or wait for the kernel.
@@ -176,7 +176,7 @@ let featureParts: [String: String] = [
 ]
 
 /// The modules of `pktbench`, which are not part of the product.
-let benchmarkModules: Set<String> = ["Laboratory", "Workloads", "pktbench"]
+let benchmarkModules: Set<String> = ["Laboratory", "SimulatedPorts", "Workloads", "pktbench"]
 
 func path(of module: String) -> String {
   if benchmarkModules.contains(module) { return "Benchmarks/Sources/\(module)" }
@@ -325,6 +325,9 @@ let lowerLayers: [Target] = [
 
   // Hosts in network namespaces, for pktbench and the tests.
   module("Laboratory", ["CLinux"]),
+  module(
+    "SimulatedPorts", ["CLinux", "Dataplane", "Forwarding", "Tables", "XDP"],
+    settings: busyInTests),
 ]
 
 let upperLayers: [Target] = [
@@ -519,7 +522,7 @@ let upperLayers: [Target] = [
     "Workloads",
     [
       "CLaboratory", "CLinux", "CXDP", "Dataplane", "Forwarding", "Inet", "Routing", "Sealing",
-      "Tables", "Telemetry", "Wire", "XDP",
+      "SimulatedPorts", "Tables", "Telemetry", "Wire", "XDP",
     ]),
 
   // Layer 6: programs.
@@ -552,8 +555,8 @@ let upperLayers: [Target] = [
     [
       "APIClient", "APICore", "CLaboratory", "CLinux", "CSQLite", "CXDP", "Dataplane", "Forwarding",
       "ForwardingAPI", "HostAPI", "HostNetwork", "IPAMAPI", "Inet", "Laboratory", "MeshAPI",
-      "Posix", "Routing", "Sealing", "StatusAPI", "TOML", "Tables", "Tuning", "Wire", "Workloads",
-      "XDP", arguments,
+      "Posix", "Routing", "Sealing", "SimulatedPorts", "StatusAPI", "TOML", "Tables", "Tuning",
+      "Wire", "Workloads", "XDP", arguments,
     ]),
 ]
 
@@ -571,8 +574,8 @@ let testSupport: [Target] = [
   .target(
     name: "DataplaneTestSupport",
     dependencies: [
-      "CLinux", "Dataplane", "Forwarding", "Inet", "Routing", "Sealing", "Tables", "Telemetry",
-      "TestSupport", "Watching",
+      "CLinux", "Dataplane", "Forwarding", "Inet", "Routing", "Sealing", "SimulatedPorts", "Tables",
+      "Telemetry", "TestSupport", "Watching",
     ],
     path: "Tests/DataplaneTestSupport", swiftSettings: common + optimised),
 ]
@@ -597,14 +600,15 @@ let lowerTests: [Target] = [
     "XDPTests",
     [
       "CPrograms", "CXDP", "Dataplane", "DataplaneTestSupport", "Forwarding", "Inet", "Laboratory",
-      "Tables", "Telemetry", "XDP",
+      "SimulatedPorts", "Tables", "Telemetry", "XDP",
     ]),
   tests("RoutingTests", ["Forwarding", "Inet", "Routing", "Tables", "Wire"]),
   tests(
     "DataplaneTests",
     [
       "CAllocationCounter", "CIntrinsics", "CWatch", "Dataplane", "DataplaneTestSupport",
-      "Forwarding", "Inet", "Routing", "Sealing", "Tables", "Telemetry", "Watching", "Wire", "XDP",
+      "Forwarding", "Inet", "Routing", "Sealing", "SimulatedPorts", "Tables", "Telemetry",
+      "Watching", "Wire", "XDP",
     ]),
 ]
 
@@ -628,7 +632,7 @@ let upperTests: [Target] = [
       "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet", "Membership",
       "Mesh", "MeshAPI", "MeshComponents", "MeshTestSupport", "Policy", "PolicyComponents",
       "Presence", "Replication", "Routing", "Sealing", "ServiceAPI", "ServiceComponents", "Store",
-      "TOML", "Tables", "Telemetry", "Transport", "weft-kube", logging,
+      "SimulatedPorts", "TOML", "Tables", "Telemetry", "Transport", "weft-kube", logging,
     ], settings: optimised),
   tests(
     "TransportTests",
@@ -704,7 +708,7 @@ let upperTests: [Target] = [
     "PktbenchTests",
     [
       "CLaboratory", "Dataplane", "Forwarding", "HostNetwork", "Inet", "Sealing", "TOML",
-      "Workloads", "pktbench", arguments,
+      "SimulatedPorts", "Workloads", "pktbench", arguments,
     ]),
   .testTarget(
     name: "FuzzTests", dependencies: ["FuzzTargets", "TestSupport"], path: "Tests/Fuzz/FuzzTests",
@@ -722,7 +726,7 @@ let fuzzTargets = Target.target(
     "APICore", "CLinux", "Claims", "Config", "ContainerRuntimeAPI", "DNS", "Dataplane",
     "DataplaneTestSupport", "Discovery", "Forwarding", "Gob", "HostNetwork", "Inet", "Membership",
     "Mesh", "MeshAPI", "Policy", "PolicyComponents", "Queries", "Replication", "Routing", "Sealing",
-    "ServiceComponents", "TOML", "TestSupport", "Transport", "Wire", nioCore,
+    "ServiceComponents", "SimulatedPorts", "TOML", "TestSupport", "Transport", "Wire", nioCore,
   ],
   path: "Tests/Fuzz/FuzzTargets", swiftSettings: common)
 
@@ -736,8 +740,8 @@ let benchmarks: [Target] = [
   .executableTarget(
     name: "microbenchmarks",
     dependencies: [
-      "CCounting", "Dataplane", "Forwarding", "Inet", "Routing", "Sealing", "Tables", "Telemetry",
-      "Wire", "XDP",
+      "CCounting", "Dataplane", "Forwarding", "Inet", "Routing", "Sealing", "SimulatedPorts",
+      "Tables", "Telemetry", "Wire", "XDP",
     ],
     path: "Benchmarks/Sources/microbenchmarks", swiftSettings: strict + keeping("-O")),
 ]

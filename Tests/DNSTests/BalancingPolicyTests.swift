@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import DNS
 import Inet
 import TestSupport
 import Testing
+
+@testable import DNS
 
 /// Tests the order and number of addresses in DNS responses.
 @Suite struct BalancingPolicyTests {
@@ -173,5 +174,11 @@ import Testing
         try registry.handle(payload, on: .balancing, by: .gossip, wallClock: noon)
       }
     }
+  }
+}
+
+extension NameRegistry {
+  fileprivate func balancing(of hostname: String) -> BalancingPolicy {
+    balancing.rules[hostname.withFinalDot.lowerCasedName]?.balancing ?? .random
   }
 }

@@ -4,6 +4,7 @@ import Dataplane
 package import Forwarding
 import Inet
 import Routing
+import SimulatedPorts
 import TestSupport
 
 /// A mesh of in-memory switches with a simulated underlay.

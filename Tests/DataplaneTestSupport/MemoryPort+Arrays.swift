@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Dataplane
+import Dataplane
+package import SimulatedPorts
 
 extension MemoryPort {
   package func arrive(_ bytes: [UInt8]) -> Bool { arrive(bytes.span) }

@@ -5,6 +5,7 @@ package import Forwarding
 package import Inet
 package import Routing
 package import Sealing
+package import SimulatedPorts
 package import Tables
 import Telemetry
 import TestSupport

@@ -9,6 +9,7 @@ import Testing
 import XDP
 
 @testable import Dataplane
+@testable import SimulatedPorts
 
 /// Tests forwarding of multi-buffer frames.
 struct ChainTests {

@@ -3,6 +3,7 @@
 import Dataplane
 import DataplaneTestSupport
 import Forwarding
+import SimulatedPorts
 import Telemetry
 import TestSupport
 import Testing

@@ -6,6 +6,7 @@ import TestSupport
 import Testing
 
 @testable import Dataplane
+@testable import SimulatedPorts
 
 /// Checks that fault injection keeps frame counters balanced and releases all delayed frames.
 struct FaultTests {

@@ -5,6 +5,7 @@ import Forwarding
 import Testing
 
 @testable import Dataplane
+@testable import SimulatedPorts
 
 /// Tests how fill ring targets adapt to bursts and to the number of ports.
 struct FillTargetTests {

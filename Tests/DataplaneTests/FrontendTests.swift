@@ -5,6 +5,7 @@ import Forwarding
 import FoundationEssentials
 import Inet
 import Routing
+import SimulatedPorts
 import TestSupport
 import Testing
 

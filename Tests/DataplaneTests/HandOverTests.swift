@@ -12,6 +12,7 @@ import TestSupport
 import Testing
 
 @testable import Dataplane
+@testable import SimulatedPorts
 
 /// Tests the handoff of frames between workers.
 struct HandOverTests {

@@ -5,6 +5,7 @@ import DataplaneTestSupport
 import Forwarding
 import Foundation
 import Routing
+import SimulatedPorts
 import TestSupport
 import Testing
 

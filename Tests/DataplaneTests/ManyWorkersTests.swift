@@ -10,6 +10,7 @@ import XDP
 
 @testable import Dataplane
 @testable import Forwarding
+@testable import SimulatedPorts
 
 /// Checks that shared writes and memory do not grow with the number of workers or queues.
 /// `Benchmarks/check` counts the instructions.

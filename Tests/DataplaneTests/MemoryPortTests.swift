@@ -3,6 +3,7 @@
 import Dataplane
 import DataplaneTestSupport
 import Forwarding
+import SimulatedPorts
 import Testing
 
 @Suite

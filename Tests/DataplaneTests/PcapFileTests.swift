@@ -6,6 +6,7 @@ import TestSupport
 import Testing
 
 @testable import Dataplane
+@testable import SimulatedPorts
 
 /// Tests reading and writing pcap files, including malformed ones.
 struct PcapFileTests {

@@ -5,6 +5,7 @@ import Foundation
 import TestSupport
 
 @testable import Dataplane
+@testable import SimulatedPorts
 
 /// A temporary directory that is deleted on deinitialisation.
 final class PcapFolder {

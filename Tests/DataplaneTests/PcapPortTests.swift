@@ -6,6 +6,7 @@ import TestSupport
 import Testing
 
 @testable import Dataplane
+@testable import SimulatedPorts
 
 /// Tests the port that replays and records pcap files, including under backpressure.
 struct PcapPortTests {

@@ -7,6 +7,7 @@ import Testing
 import XDP
 
 @testable import Dataplane
+@testable import SimulatedPorts
 
 /// Tests how `AFXDPQueue` assembles multi-buffer descriptors, including layouts that current
 /// kernels never produce.

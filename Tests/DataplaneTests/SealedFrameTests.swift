@@ -6,6 +6,7 @@ import DataplaneTestSupport
 import Forwarding
 import Inet
 import Sealing
+import SimulatedPorts
 import TestSupport
 import Testing
 import Watching

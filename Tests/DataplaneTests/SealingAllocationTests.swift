@@ -5,6 +5,7 @@ import Dataplane
 import DataplaneTestSupport
 import Forwarding
 import Sealing
+import SimulatedPorts
 import Testing
 
 @Suite(.enabled(if: cac_is_available(), "a sanitizer replaces the allocator"))

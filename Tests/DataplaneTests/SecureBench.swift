@@ -6,6 +6,7 @@ import Forwarding
 import Inet
 import Routing
 import Sealing
+import SimulatedPorts
 import TestSupport
 import Testing
 

@@ -5,6 +5,7 @@ import Forwarding
 import Inet
 import Routing
 import Sealing
+import SimulatedPorts
 import TestSupport
 import Testing
 @testable import Dataplane

@@ -4,6 +4,7 @@ import Dataplane
 import DataplaneTestSupport
 import Forwarding
 import Inet
+import SimulatedPorts
 import TestSupport
 import Testing
 

@@ -4,6 +4,7 @@ import CAllocationCounter
 import Dataplane
 import DataplaneTestSupport
 import Forwarding
+import SimulatedPorts
 import TestSupport
 import Testing
 

@@ -7,6 +7,7 @@ import Telemetry
 import Testing
 
 @testable import Dataplane
+@testable import SimulatedPorts
 
 /// Tests which idle ports a worker moves from busy polling to epoll.
 struct WatchedPortTests {

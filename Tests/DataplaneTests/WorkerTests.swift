@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Forwarding
+import SimulatedPorts
 import Telemetry
 import TestSupport
 import Testing

@@ -5,6 +5,7 @@ import Dataplane
 import Forwarding
 import Foundation
 import Inet
+import SimulatedPorts
 import TestSupport
 import Testing
 

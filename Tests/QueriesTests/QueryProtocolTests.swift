@@ -177,10 +177,17 @@ private struct Network {
   @Test func aSharedNicknameNeedsThePeerNameUnlessOneHostLives() throws {
     let known = [host, asker].map { PeerReference(name: $0, nickname: "twin") }
     #expect(throws: RequestValidationError.self) {
-      try ClusterQuery(get: "/status", hosts: ["twin"]).select(from: known)
+      try ClusterQuery.status(of: "twin").select(from: known)
     }
-    #expect(try ClusterQuery(get: "/status", hosts: ["\(host)"]).select(from: known) == [known[0]])
-    let query = ClusterQuery(get: "/status", hosts: ["twin"])
+    #expect(try ClusterQuery.status(of: "\(host)").select(from: known) == [known[0]])
+    let query = try ClusterQuery.status(of: "twin")
     #expect(try query.select(from: known, living: [asker]) == [known[1]])
+  }
+}
+
+extension ClusterQuery {
+  fileprivate static func status(of host: String) throws -> ClusterQuery {
+    let json = #"{"path": "/status", "hosts": ["\#(host)"]}"#
+    return try JSONDecoder().decode(ClusterQuery.self, from: Data(json.utf8))
   }
 }

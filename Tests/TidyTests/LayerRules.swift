@@ -31,7 +31,7 @@ enum LayerRules {
       (2, .control, ["Mesh", "Membership", "Presence", "Gob", "IPAM", "DNS", "Nftables"]),
       (2, .data, ["XDP"]),
       (3, .control, ["Routing"]),
-      (3, .data, ["Dataplane"]),
+      (3, .data, ["Dataplane", "SimulatedPorts"]),
       (4, .control, ["Config", "TOML", "Tuning", "Waiting"]),
       (
         4, .control,
@@ -103,7 +103,9 @@ enum LayerRules {
   ]
 
   /// The modules in `Benchmarks/Sources` that the rules of the product apply to.
-  static let partsOfPktbench: Set = ["CLaboratory", "Laboratory", "Workloads", "pktbench"]
+  static let partsOfPktbench: Set = [
+    "CLaboratory", "Laboratory", "SimulatedPorts", "Workloads", "pktbench",
+  ]
 
   /// Returns a module's directory under `Sources`, or nil for an unknown module.
   static func directory(of module: String) -> String? {

@@ -4,7 +4,7 @@ enum SafetyRules {
   /// Modules that may contain `+Unsafe.swift` files.
   static let unsafeModules: Set = [
     "XDP", "weft-cni", "Dataplane", "Tables", "Telemetry", "Forwarding", "Sealing", "HostNetwork",
-    "NameServer", "Transport", "FastPath", "Watching", "Observing", "Laboratory",
+    "NameServer", "Transport", "FastPath", "Watching", "Observing", "Laboratory", "SimulatedPorts",
     "HTTP", "DockerProxy", "Policy", "Posix", "Store", "weft", "weft-kube", "pktbench",
   ]
 

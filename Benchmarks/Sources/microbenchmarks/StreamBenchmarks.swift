@@ -5,6 +5,7 @@ internal import Forwarding
 internal import Inet
 internal import Routing
 internal import Sealing
+internal import SimulatedPorts
 internal import Tables
 internal import Telemetry
 internal import Wire

@@ -3,6 +3,7 @@
 internal import Dataplane
 internal import Forwarding
 internal import Sealing
+internal import SimulatedPorts
 internal import Tables
 internal import Telemetry
 

@@ -92,12 +92,6 @@ public struct Worker: ~Copyable {
     reader.goOnline()
   }
 
-  /// Sets the time by which relayed floods and unresolved frames expire, for simulations. Assumes a
-  /// clock of 2 GHz.
-  public mutating func simulateTime(nanoseconds: UInt64) {
-    output.simulatedTicks = nanoseconds &* 2
-  }
-
   /// Free chunks, for tests and status.
   public var framesFree: Int { io.memory.freeCount }
 

@@ -41,32 +41,6 @@ public struct SleeveHeader: ~Escapable {
   }
 }
 
-/// A read-only view of an encrypted sleeve datagram's header.
-public struct SleeveEncryptedHeader: ~Escapable {
-  @usableFromInline let bytes: Span<UInt8>
-
-  /// The offset of the authentication tag.
-  public static let length = 14
-
-  /// Returns nil if there are fewer than 14 bytes. Does not authenticate.
-  @inlinable
-  @inline(__always)
-  @_lifetime(copy bytes)
-  public init?(_ bytes: Span<UInt8>) {
-    guard bytes.count >= SleeveLayout.encryptedLength else { return nil }
-    self.bytes = bytes
-  }
-
-  /// The peer that sent the datagram over this hop.
-  @inlinable public var sender: PeerName {
-    @inline(__always) get { PeerName(bits: bytes.loadUInt48(at: SleeveLayout.sender)) }
-  }
-
-  @inlinable public var sequence: SleeveSequence {
-    @inline(__always) get { SleeveSequence(bits: bytes.loadUInt64(at: SleeveLayout.sequence)) }
-  }
-}
-
 /// A read-only view of a sleeve record: one frame with its source and destination peers.
 public struct SleeveRecordHeader: ~Escapable {
   @usableFromInline let bytes: Span<UInt8>

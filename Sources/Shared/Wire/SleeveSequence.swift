@@ -28,27 +28,7 @@ public struct SleeveSequence: Hashable, Sendable, BitwiseCopyable {
     @inline(__always) get { bits & SleeveSequence.unfragmentable == 0 }
   }
 
-  public static let nonceLength = 24
-
   @usableFromInline static let unfragmentable: UInt64 = 1 << 63
-
-  /// Writes the datagram's 24-byte nonce at `offset`.
-  ///
-  /// `isOutbound` is whether the sender dialled the TCP connection. It separates the nonces of the
-  /// two ends, which share a key.
-  @inlinable
-  @_lifetime(bytes: copy bytes)
-  public func encodeNonce(
-    into bytes: inout MutableSpan<UInt8>, at offset: Int = 0, isOutbound: Bool
-  ) {
-    precondition(
-      offset >= 0 && bytes.count &- offset >= SleeveSequence.nonceLength,
-      "a nonce needs 24 bytes")
-    // Bit 62 is set in nonces of the TCP session and clear in those of datagrams.
-    bytes.store(isOutbound ? 1 << 63 : 0 as UInt64, at: offset)
-    bytes.store(0 as UInt64, at: offset &+ 8)
-    bytes.store(bits, at: offset &+ 16)
-  }
 }
 
 extension SleeveSequence: CustomStringConvertible {

@@ -17,9 +17,8 @@
 // - `VXLANTemplate`, `parseVXLAN`: encapsulation and decapsulation on the hot path.
 // - `ESPEncapsulation`, `parseESP`, `ParsedESP`: VXLAN in ESP.
 // - `OuterIPv6Addresses`, `ParsedIPv6`: outer headers for an IPv6 underlay.
-// - `SleeveHeader`, `SleeveEncryptedHeader`, `SleeveFields`, `SleeveRecordHeader`,
-//   `SleeveRecordFields`, `SleeveRecords`, `SleeveSequence`, `SleeveControlFrame`,
-//   `SleeveEncapsulation`: Weave Net's sleeve protocol.
+// - `SleeveHeader`, `SleeveFields`, `SleeveRecordHeader`, `SleeveRecordFields`, `SleeveSequence`,
+//   `SleeveControlFrame`, `SleeveEncapsulation`: Weave Net's sleeve protocol.
 // - `InnerPacketMTUInfo`, `writePacketTooBig`, `IPv4Fragmentation`, `clampSegmentSize`: MTU
 //   handling.
 // - `PartialChecksum`: checksums left to offload.

@@ -6,6 +6,7 @@ import Forwarding
 import Inet
 import Routing
 import Sealing
+import SimulatedPorts
 import TestSupport
 
 /// A switch with two encrypted neighbours: 1 uses VXLAN in ESP, and 2 uses sleeve.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import TestSupport
 import Wire
 
 /// A reference sleeve parser to compare with `SleeveRecords`.

@@ -5,6 +5,7 @@ import DataplaneTestSupport
 import Forwarding
 import Inet
 import Routing
+import SimulatedPorts
 import TestSupport
 
 /// A switch with sleeve links to neighbour 1 (unencrypted) and neighbour 2 (encrypted).

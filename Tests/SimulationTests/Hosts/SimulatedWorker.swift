@@ -4,6 +4,7 @@ import Dataplane
 import DataplaneTestSupport
 import Forwarding
 import Sealing
+import SimulatedPorts
 import Tables
 import Telemetry
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CXDP
+import SimulatedPorts
 import Tables
 import TestSupport
 import Testing

@@ -2,6 +2,7 @@
 
 import Dataplane
 import Forwarding
+import SimulatedPorts
 import Tables
 import Telemetry
 

@@ -4,6 +4,7 @@ import Dataplane
 import Forwarding
 import Inet
 import Routing
+import SimulatedPorts
 import Tables
 import XDP
 

@@ -2,6 +2,7 @@
 
 import Dataplane
 import Forwarding
+import SimulatedPorts
 import Telemetry
 
 /// The frame counters after a replay.

@@ -4,6 +4,7 @@ import Dataplane
 package import Forwarding
 package import Inet
 import Routing
+import SimulatedPorts
 import Tables
 import Telemetry
 import Wire

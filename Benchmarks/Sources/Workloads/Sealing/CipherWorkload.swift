@@ -203,9 +203,9 @@ extension CipherWorkload.Options {
       return opened?.innerLength == size
     }
     let text = start &+ form.textOffset
-    var records = SleeveRecords(
+    let record = SleeveRecordHeader(
       memory.span.extracting(text..<text &+ form.textLength(frame: size)))
-    return records.next()?.frameLength == size
+    return record?.frameLength == size
   }
 
   private static var sender: PeerName { PeerName(bits: 0x02_00_00_00_00_01) }

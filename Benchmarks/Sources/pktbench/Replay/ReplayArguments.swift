@@ -4,6 +4,7 @@ import ArgumentParser
 import Forwarding
 import Foundation
 import Inet
+import SimulatedPorts
 import Workloads
 
 /// A unicast IPv4 address argument.

@@ -3,6 +3,7 @@
 import ArgumentParser
 import Dataplane
 import Forwarding
+import SimulatedPorts
 import Workloads
 
 /// `pktbench replay`: runs capture files through the switch in user space, without privileges.

@@ -2,6 +2,7 @@
 
 import CLaboratory
 import Dataplane
+import SimulatedPorts
 import Workloads
 
 /// The sequence of frames that a sender repeats.

@@ -73,12 +73,6 @@ package struct PolicyCompiler: Sendable {
       .mapValues { $0.sorted { policies[$0].name < policies[$1].name } }
   }
 
-  package init(
-    policies: [NetworkPolicy], workloads: [Workload], namespaces: [String: [String: String]] = [:]
-  ) {
-    self.init(policies: policies, workloadIndex: WorkloadIndex(workloads, namespaces: namespaces))
-  }
-
   package func selection(of workload: Workload) -> Selection {
     let own = (byNamespace[workload.namespace] ?? []).filter { policies[$0].selects(workload) }
     return Selection(policies: own, ports: workload.ports)

@@ -31,10 +31,6 @@ package struct ClusterQuery: StrictRequest {
     case skipsSilentHosts = "skip_silent"
   }
 
-  package init(get path: String, hosts: [String]? = nil) {
-    (self.hosts, method, self.path, body) = (hosts, nil, path, nil)
-  }
-
   /// `hosts` is nil for all hosts.
   package init<Input, Output>(
     _ request: APIRequest<Input, Output>, _ input: Input, hosts: [String]?

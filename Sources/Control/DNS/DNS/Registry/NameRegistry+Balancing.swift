@@ -43,8 +43,4 @@ extension NameRegistry {
     changedNames.insert(hostname)
     refreshTable()
   }
-
-  public func balancing(of hostname: String) -> BalancingPolicy {
-    balancing.rules[hostname.withFinalDot.lowerCasedName]?.balancing ?? .random
-  }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import Inet
+public import Wire
 
 /// A parsed sleeve record. Offsets are relative to the datagram's first record.
 public struct SleeveRecord: Hashable, Sendable, BitwiseCopyable {
@@ -21,7 +22,7 @@ public struct SleeveRecord: Hashable, Sendable, BitwiseCopyable {
   init(_ header: borrowing SleeveRecordHeader, at offset: Int) {
     source = header.source
     destination = header.destination
-    frameOffset = offset &+ SleeveLayout.recordLength
+    frameOffset = offset &+ SleeveRecordHeader.length
     frameLength = header.frameLength
   }
 }

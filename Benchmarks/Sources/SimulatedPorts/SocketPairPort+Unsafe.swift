@@ -4,6 +4,8 @@ internal import CLinux
 public import Forwarding
 internal import Glibc
 
+@testable public import Dataplane
+
 /// An AF_PACKET port for tests and benchmarks, with a Unix socket pair in place of the interface.
 ///
 /// The worker runs the real driver. A message is a `virtio_net_hdr` followed by a frame or a GSO

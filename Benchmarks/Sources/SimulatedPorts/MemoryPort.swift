@@ -4,6 +4,8 @@ public import Forwarding
 public import Tables
 internal import XDP
 
+@testable public import Dataplane
+
 /// An in-memory port for tests and benchmarks, in which the caller acts as the kernel.
 ///
 /// The worker uses the real AF_XDP driver on simulated rings. This object must outlive the worker.
