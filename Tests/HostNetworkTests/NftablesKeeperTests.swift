@@ -205,6 +205,24 @@ extension KernelTests {
       }
     }
 
+    @Test func aChainThatOthersAddDuringAnUpdateIsRemoved() throws {
+      try withNamespaces(1) { made in
+        let (host, keeper) = (made[0], Box(NftablesKeeper()))
+        try keep(Self.contents(1000..<1002, for: 1), with: keeper, in: host)
+        var new: NFTContents = Self.contents(1000..<1003, for: 1)
+        // The keeper encodes values after its last check, on the namespace's thread.
+        new.substitute = { value in
+          guard var other = try? NetlinkSocket(family: .netfilter) else { return value }
+          try? other.commit([.addChain("other", .regular)], to: Self.table)
+          return value
+        }
+        try keep(new, with: keeper, in: host)
+        #expect(try host.execute("nft list table ip t").contains("chain other"))
+        _ = try repair(with: keeper, in: host)
+        #expect(try !host.execute("nft list table ip t").contains("chain other"))
+      }
+    }
+
     @Test func changesToOtherTablesCauseNoWrite() throws {
       try withNamespaces(1) { made in
         let (host, keeper) = (made[0], Box(NftablesKeeper()))

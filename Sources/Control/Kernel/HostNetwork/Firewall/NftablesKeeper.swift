@@ -35,7 +35,7 @@ struct NftablesKeeper {
     if let old, !contents.isEmpty, let new = try? change(old, to: contents, in: table, &socket) {
       tables[table] = new
     } else if let update = try write(contents, to: table, &socket) {
-      let snapshot: NftablesSnapshot? = Self.readBack(update, in: table, &socket)
+      let snapshot: NftablesSnapshot? = Self.readBack(update, to: contents, in: table, &socket)
       tables[table] = Table(contents: contents, snapshot: snapshot, verifiedAt: count)
     }
   }
@@ -89,7 +89,7 @@ struct NftablesKeeper {
       guard found.agrees(with: earlier) else { return nil }
     }
     try commit(update.transactions, to: table, contents.substitute, &socket)
-    var snapshot: NftablesSnapshot? = Self.readBack(update, in: table, &socket)
+    var snapshot: NftablesSnapshot? = Self.readBack(update, to: contents, in: table, &socket)
     snapshot?.complete(from: earlier)
     return Table(contents: contents, snapshot: snapshot, verifiedAt: old.verifiedAt)
   }
@@ -98,7 +98,7 @@ struct NftablesKeeper {
     _ transactions: [[NFTCommand]], to table: NFTTable,
     _ substitute: @escaping (NFTValue) -> NFTValue, _ socket: inout NetlinkSocket
   ) throws(HostNetworkError) {
-    for commands in transactions {
+    for commands in transactions where !commands.isEmpty {
       let generation: UInt64 = try socket.nftablesGeneration()
       try socket.commit(commands, to: table, substitute: substitute)
       // The kernel does not count a transaction that changes nothing.
@@ -106,12 +106,17 @@ struct NftablesKeeper {
     }
   }
 
-  /// Returns nil if the table is unreadable, or if another program has already flushed it.
+  /// Returns nil if the table is unreadable, or if others have already added or removed
+  /// chains, or rules of the written chains.
   private static func readBack(
-    _ update: NFTUpdate, in table: NFTTable, _ socket: inout NetlinkSocket
+    _ update: NFTUpdate, to contents: NFTContents, in table: NFTTable,
+    _ socket: inout NetlinkSocket
   ) -> NftablesSnapshot? {
     let found: NftablesSnapshot? = try? NftablesSnapshot(
       of: table, rulesOf: Set(update.ruleCounts.keys), elementsOf: update.changedSets, &socket)
+    guard found?.chains == Set(contents.chains.map(\.name) + contents.parts.keys) else {
+      return nil
+    }
     return found?.rules.mapValues(\.count) == update.ruleCounts ? found : nil
   }
 
