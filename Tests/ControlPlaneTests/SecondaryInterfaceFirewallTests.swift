@@ -54,6 +54,7 @@ import Testing
     var firewall = HostEndFirewall()
     private var kept: HostEndFirewall?
     var error: HostNetworkError?
+    var refusesLog = false
     var attemptCount = 0
     var unblockedPorts: Set<String>?
     var log = PacketLog()
@@ -62,6 +63,7 @@ import Testing
     func install(_ new: HostEndFirewall) throws(HostNetworkError) {
       attemptCount += 1
       if let error { throw error }
+      if refusesLog, new.logsPassedPackets { throw .noReply(call: "nft_fib") }
       (firewall, kept) = (new, new)
     }
 
@@ -397,6 +399,25 @@ import Testing
     #expect(host.part.takeConnections().lostCount == 1)
     for _ in 0..<3 { host.pass(.second) }
     #expect(container.firewall.isEmpty && host.tables.firewall.isEmpty)
+  }
+
+  @Test func aRecordingIsNoProblemOnAHostWithoutNftables() throws {
+    host.tables.error = .noReply(call: "nftables")
+    try host.attach(2)
+    _ = taken()
+    for _ in 0..<5 {
+      host.pass(.second)
+      #expect(host.part.problems.isEmpty)
+    }
+  }
+
+  @Test func aHostThatRefusesTheLogStillFilters() throws {
+    host.tables.refusesLog = true
+    try host.attach(2)
+    _ = taken()
+    host.allow()
+    #expect(host.tables.firewall.containers.first?.firewall.hasPolicy == true)
+    #expect(host.part.problems.isEmpty)
   }
 
   @Test func eachRefusalIsReportedOnceWithOverlayAddresses() throws {

@@ -17,6 +17,8 @@ struct HostEndEnforcer {
   /// Whether adding resolved addresses failed, so that the next `enforce` must rewrite the tables.
   private(set) var lacksAddresses: Bool = false
   private var failingSeconds: Int = 0
+  /// Whether any container has been restricted. Until then, the host needs no nftables.
+  private var needsTables: Bool = false
 
   init(_ host: any HostNetworking) { self.host = host }
 
@@ -28,11 +30,9 @@ struct HostEndEnforcer {
   mutating func enforce(_ firewall: HostEndFirewall) {
     let new: HostEndFirewall = firewall.isEmpty ? HostEndFirewall() : firewall
     guard new != wanted || lacksAddresses else { return }
-    // A host without restricted containers needs no nftables.
-    let isOptional: Bool = new.isEmpty && wanted == nil
+    if new.containers.contains(where: { !$0.firewall.isEmpty }) { needsTables = true }
     (wanted, lacksAddresses) = (new, false)
     install(new)
-    if isOptional { error = nil }
   }
 
   /// `set` must already contain the addresses.
@@ -66,7 +66,13 @@ struct HostEndEnforcer {
       try connect().install(firewall)
       (error, failingSeconds) = (nil, 0)
     } catch {
-      (self.error, connection) = (error, nil)
+      self.error = needsTables ? error : nil
+      connection = nil
+      guard firewall.logsPassedPackets else { return }
+      // The log may need a kernel module that the restrictions do not need.
+      var withoutLog: HostEndFirewall = firewall
+      withoutLog.logsPassedPackets = false
+      install(withoutLog)
     }
   }
 
