@@ -96,7 +96,7 @@ final class LocalNameKeeper {
       }
       try? setCommon(false, name, &outbox)
     }
-    stoppedNames.update(news.entries.map(\.address), &registry, wallClock: wallClock)
+    stoppedNames.update(news.entries, &registry, wallClock: wallClock)
     if !news.entries.isEmpty { gossipPayloads += registry.takeGossipPayloads(wallClock: wallClock) }
     for saying in gossipPayloads {
       outbox.send(

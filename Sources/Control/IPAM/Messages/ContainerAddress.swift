@@ -41,4 +41,19 @@ package struct ContainerAddress: Codable, Equatable, Sendable {
   package init(id: String, name: String, prefix: IPv4Prefix, recognition: Recognition?) {
     (self.id, self.name, self.prefix, self.recognition) = (id, name, prefix, recognition)
   }
+
+  /// Returns the address of a stopped container under a new name, which its DNS names follow unless
+  /// the former name is among its `aliases`.
+  package func renamed(to new: String, keeping aliases: [String]) -> ContainerAddress {
+    var address: ContainerAddress = self
+    address.name = new
+    let former: String = name.lowercased()
+    guard new != name, !aliases.contains(where: { $0.lowercased() == former }) else {
+      return address
+    }
+    address.hostnames = hostnames.map {
+      $0.hasPrefix(former + ".") ? new.lowercased() + $0.dropFirst(former.count) : $0
+    }
+    return address
+  }
 }

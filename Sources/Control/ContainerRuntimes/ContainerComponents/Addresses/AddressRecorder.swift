@@ -50,10 +50,9 @@ struct AddressRecorder {
   /// reservation to its `--ip`.
   func record(stopped facts: ContainerFacts) -> [String] {
     var displaced: [String?] = []
+    let aliases: [String] = facts.hostnames + facts.endpoints.flatMap(\.hostnames)
     let renamed: [ContainerAddress] = host.history.addresses(of: facts.id).map {
-      var address: ContainerAddress = $0
-      address.name = DockerName.permanent(facts.name)
-      return address
+      $0.renamed(to: DockerName.permanent(facts.name), keeping: aliases)
     }
     host.assign(renamed, to: facts.id, areAll: false)
     for (_, applicant) in facts.applicants {
