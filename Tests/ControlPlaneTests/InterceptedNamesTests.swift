@@ -158,6 +158,28 @@ import Testing
     #expect(taken.names.filter { $0.hasSuffix("arpa") } == ["9.0.40.10.in-addr.arpa"])
   }
 
+  /// Each container on the other host takes two names and a reverse name.
+  @Test(arguments: [(170, nil), (171, "reverse lookups fail"), (257, "lead to another network")])
+  func namesBeyondTheLimitAreReported(count: Int, effect: String?) throws {
+    var registry = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: testSeed()))
+    var peer = NameRegistry(name: PeerName(bits: 2), random: SeededGenerator(seed: testSeed()))
+    for number in 0..<count {
+      try peer.add("c\(number).weave.local", read("10.40.0.\(1 + number % 250)"), for: "c\(number)")
+    }
+    registry.acceptEntries(of: [peer.name])
+    for one in peer.takeGossipPayloads(wallClock: 1) {
+      _ = try registry.handle(one.payload, on: one.channel, by: .broadcast, wallClock: 1)
+    }
+    var (names, outbox, inner) = (InterceptedNames(), EventOutbox(), own)
+    inner.blocksForwarding = true
+    names.record(
+      DockerNetworking(networks: [inner], servers: resolver), of: "web", behind: ["veth"])
+    let taken = try #require(names.take(from: registry, &outbox)?["veth"])
+    #expect(taken.names.count == min(3 * count, InterceptedNames.countMax))
+    #expect(
+      names.problems.map { $0.message.contains(effect ?? "") } == (effect == nil ? [] : [true]))
+  }
+
   @Test(arguments: testSeeds(5)) func updatesEqualAFreshComputation(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     func draw(_ count: Int) -> Int { Int.random(in: 0..<count, using: &random) }

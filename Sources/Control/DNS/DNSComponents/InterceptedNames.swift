@@ -70,6 +70,8 @@ struct InterceptedNames {
   private(set) var stepCount: Int = 0
   /// The containers with more than `countMax` names.
   private var overflowing: [String] = []
+  /// Those of `overflowing` that lack only reverse names.
+  private var lackingReverseNames: Set<String> = []
   private var isStale: Bool = false
   /// The name table's serial number at the last `take`.
   private var serial: UInt32 = 0
@@ -94,7 +96,12 @@ struct InterceptedNames {
   var searchLists: [[String]] { containers.values.map(\.networking.searchDomains) }
 
   var problems: [Problem] {
-    guard let first: String = overflowing.min() else { return [] }
+    let worst: String? = overflowing.filter { !lackingReverseNames.contains($0) }.min()
+    guard let first: String = worst ?? overflowing.min() else { return [] }
+    let effect: String =
+      worst == nil
+      ? "counting NAME.NETWORK and addresses, so some reverse lookups fail"
+      : "counting NAME.NETWORK, so some fail or lead to another network"
     let advice: String =
       containers[first]?.group.blocksForwarding == true
       ? "upgrade Docker to 26.1.3 or newer, which forwards DNS queries from internal networks"
@@ -103,8 +110,7 @@ struct InterceptedNames {
       Problem(
         .tooManyNames,
         "the networks of the container \(first) have more than \(Self.countMax) names that Docker "
-          + "cannot resolve, counting NAME.NETWORK, so some fail or lead to another network; "
-          + advice)
+          + "cannot resolve, \(effect); \(advice)")
     ]
   }
 
@@ -163,6 +169,7 @@ struct InterceptedNames {
   ) -> [String: Interception]? {
     guard isStale || !containers.isEmpty && serial != registry.table.serial else { return nil }
     (isStale, serial, overflowing, stoppedNames) = (false, registry.table.serial, [], [:])
+    lackingReverseNames = []
     var resultOfClient: [Client: Interception] = [:]
     var results: [String: Interception] = [:]
     updateCandidates(from: registry)
@@ -181,7 +188,10 @@ struct InterceptedNames {
         stepCount += 1
         // The containers of a group differ only in their pins.
         if !hasPins, result == Interception() { break }
-        if result.names.count > Self.countMax { overflowing.append(id) }
+        if let omitted: String = result.names.dropFirst(Self.countMax).first {
+          overflowing.append(id)
+          if omitted.hasSuffix(".in-addr.arpa") { lackingReverseNames.insert(id) }
+        }
         result.names = Array(result.names.prefix(Self.countMax))
         for interface in container.interfaces where result != Interception() {
           results[interface] = result
@@ -311,8 +321,8 @@ struct InterceptedNames {
       }
     }
     var names: [String] = wrong.sorted() + unknown.sorted { ($0.count, $0) < ($1.count, $1) }
-    if order.allSatisfy(\.blocksForwarding), names.count < Self.countMax {
-      names += reverseNames(of: known, in: order, registry).prefix(Self.countMax - names.count)
+    if order.allSatisfy(\.blocksForwarding), names.count <= Self.countMax {
+      names += reverseNames(of: known, in: order, registry)
     }
     return Interception(names: names, pins: pins)
   }
