@@ -154,6 +154,40 @@ extension KernelTests {
       }
     }
 
+    @Test(arguments: addresses)
+    func strictConntrackLetsTheClientOfALostReplicaBeReset(host: String) throws {
+      try withNamespaces(3) { made in
+        var bed = try PublishingHost(made)
+        try bed.host.execute("sysctl net.netfilter.nf_conntrack_tcp_loose=0")
+        for program in ["iptables-nft", "ip6tables-nft"] {
+          try bed.host.execute("\(program) -A INPUT -p tcp -m conntrack --ctstate INVALID -j DROP")
+        }
+        try bed.publish([PortBinding(hostPort: 8080, port: 80)])
+        // The client's socket outlives this script in a child, which reports how the wait ends.
+        let report = "/tmp/weft-reset-\(bed.client.path.split(separator: "/").last ?? "")"
+        defer { _ = try? shell("rm -f \(report)") }
+        let opened = try bed.python(
+          """
+          server = bound(container, SOCK_STREAM, 80); server.listen()
+          sender = bound(client, SOCK_STREAM, 0); sender.connect(("\(host)", 8080))
+          accepted, _ = server.accept(); sender.settimeout(20)
+          if os.fork() == 0:
+            os.close(1); os.close(2)
+            try: sender.recv(1)
+            except OSError as error: open("\(report)", "w").write(type(error).__name__)
+            os._exit(0)
+          """)
+        #expect(opened == "works")
+        bed.rules.lostBackends = [
+          .init(try address("10.32.0.2"), of: try address("10.32.0.2"), hostPorts: [])
+        ]
+        try bed.publish([PortBinding(hostPort: 8080, port: 80)])
+        let result = try shell(
+          "timeout 30 sh -c 'until test -s \(report); do sleep 0.1; done'; cat \(report)")
+        #expect(result == "ConnectionResetError")
+      }
+    }
+
     @Test(arguments: ["::ffff:127.0.0.1", "::1"])
     func loopbackClientMayHaveAPublishedPortAsItsOwn(loopback: String) throws {
       try withNamespaces(3) { made in

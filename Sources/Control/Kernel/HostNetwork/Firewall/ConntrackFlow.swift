@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CLinux
 internal import Forwarding
 internal import Glibc
 internal import Inet
@@ -17,10 +18,12 @@ struct ConntrackFlow {
   let target: SocketAddress
   /// The source after SNAT.
   let seen: SocketAddress
-  /// Whether this is a TCP connection that neither end has begun to close.
-  let isEstablished: Bool
   /// The original tuple, zone and ID, which distinguish this entry from any later one.
   private let identity: [NetlinkAttribute]
+  /// CTA_PROTOINFO_TCP_STATE; nil for UDP.
+  private let tcpState: UInt8?
+  /// CTA_TIMEOUT, as the kernel has sent it.
+  private let timeout: NetlinkAttribute?
 
   private static let call: String = "ctnetlink"
 
@@ -37,9 +40,55 @@ struct ConntrackFlow {
     (client, asked) = original
     (target, seen) = answer
     identity = attributes.filter { [1, 12, 18].contains($0.type) }
-    // CTA_PROTOINFO_TCP_STATE is TCP_CONNTRACK_ESTABLISHED.
     let tcp: NetlinkAttribute? = try attributes[type: 4]?.nested(call: Self.call)[type: 1]
-    isEstablished = try tcp?.nested(call: Self.call)[type: 1]?.uint8 == 3
+    tcpState = try tcp?.nested(call: Self.call)[type: 1]?.uint8
+    timeout = attributes[type: 7]
+  }
+
+  /// Whether this is a TCP connection that neither end has begun to close.
+  var isEstablished: Bool { tcpState == 3 }
+
+  /// Whether this is a TCP connection from ESTABLISHED to CLOSE_WAIT, in which an end may send.
+  var isOpen: Bool { (3...5).contains(tcpState ?? 0) }
+
+  /// Enters a deleted TCP connection again without NAT, so that its segments are valid and reach
+  /// the address that the client has asked for.
+  func recreateWithoutNAT(isIPv6: Bool, on netlink: inout NetlinkSocket) throws(HostNetworkError) {
+    guard let tcpState, let timeout, let original: NetlinkAttribute = identity[type: 1] else {
+      return
+    }
+    let parts: [NetlinkAttribute] = try original.nested(call: Self.call)
+    let addresses: [NetlinkAttribute] = try parts[type: 1]?.nested(call: Self.call) ?? []
+    let ports: [NetlinkAttribute] = try parts[type: 2]?.nested(call: Self.call) ?? []
+    var entry = NetlinkRequestBuilder(
+      type: 0x100, flags: NLM_F_CREATE | NLM_F_EXCL, header: NetfilterHeader(isIPv6: isIPv6))
+    entry.append(0x8001, bytes: Array(original.payload))
+    // The reply's tuple swaps the types of source and destination.
+    entry.nest(2) { reply in
+      reply.nest(1) {
+        for part in addresses { $0.append(((part.type - 1) ^ 1) + 1, bytes: Array(part.payload)) }
+      }
+      reply.nest(2) {
+        for part in ports {
+          $0.append(part.type == 1 ? 1 : part.type ^ 1, bytes: Array(part.payload))
+        }
+      }
+    }
+    // CTA_STATUS: IPS_SEEN_REPLY, IPS_ASSURED and IPS_CONFIRMED.
+    entry.append(3, UInt32(0x0E).bigEndian)
+    entry.append(7, bytes: Array(timeout.payload))
+    entry.nest(4) { information in
+      information.nest(1) { tcp in
+        tcp.append(1, tcpState)
+        // IP_CT_TCP_FLAG_BE_LIBERAL in both directions, because the windows are unknown.
+        for direction in [4, 5] { tcp.append(direction, bytes: [8, 8]) }
+      }
+    }
+    if let zone: NetlinkAttribute = identity[type: 18] {
+      entry.append(18, bytes: Array(zone.payload))
+    }
+    try netlink.request(
+      entry, call: Self.call, subject: "the flow from \(client)", tolerating: [EEXIST, ENOMEM])
   }
 
   /// Returns `client` and `asked` with real addresses in place of placeholders.

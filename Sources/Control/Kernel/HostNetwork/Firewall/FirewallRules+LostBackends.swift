@@ -30,6 +30,13 @@ extension FirewallRules {
             || $0.hostPorts.contains { $0.contains(flow.asked.port) }
         }
     }
+    // Strict conntrack takes up no running connection, and a firewall may drop invalid segments.
+    if isConntrackStrict, !ended.isEmpty {
+      var netlink = try NetlinkSocket(family: .netfilter)
+      for flow in ended where flow.isOpen {
+        try flow.recreateWithoutNAT(isIPv6: isIPv6, on: &netlink)
+      }
+    }
     guard !ended.isEmpty, let socket = TCPProbeSocket(isIPv6: isIPv6) else { return }
     for flow in ended where flow.isEstablished {
       let (client, server) = try flow.realEnds()

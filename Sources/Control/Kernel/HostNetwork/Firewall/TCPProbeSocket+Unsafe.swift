@@ -40,6 +40,9 @@ struct TCPProbeSocket: ~Copyable {
     let length: Int = BareTCPSegment(
       probeFrom: (.zero, server.address, server.port), to: (.zero, client.address, client.port)
     ).write(into: &bytes)
+    // A conntrack entry that has seen no packet would take the acknowledgement number 0 for the
+    // answer to a SYN. All ones leave the checksum as it is.
+    frame.replaceSubrange(length - 12..<length - 8, with: repeatElement(0xFF, count: 4))
     send(frame[..<length], to: client.address)
   }
 
