@@ -212,6 +212,7 @@ struct Weftd: ParsableCommand {
       configuration: configuration, file: file, machine: machine, logger: logger,
       threshold: threshold, isFallback: isFallback)
     daemon.leaveCoresToWorkers(machine)
+    if replace == nil { EndingDaemon.awaitEnd(at: configuration.api.socket) }
     let predecessor: PreviousDaemon? =
       try rolling
       ? PreviousDaemon.serving(at: configuration.api.socket)

@@ -30,12 +30,14 @@ struct DaemonLauncher {
   /// The log file, or the command that shows the log.
   var logLocation: String { systemctl == nil ? Self.logPath : "journalctl -u weft" }
 
-  /// Takes the lock that serialises launch and stop. Throws unless running as root.
+  /// Takes the lock that serialises launch and stop, and waits for the end of a killed daemon.
+  /// Throws unless running as root.
   static func takeTurn() throws {
     guard geteuid() == 0 else {
       throw LaunchFailure("starting and stopping Weft requires root: use sudo", code: .permission)
     }
     try FileIO.lockUntilExit(directory: "/run/weft")
+    ExitingDaemon.awaitEnd()
   }
 
   /// Finds weftd, preferring the one installed alongside this binary.
