@@ -155,7 +155,7 @@ package final class AttachmentController: Component {
   private func takeOver(_ attachment: ContainerAttachment, _ outbox: inout EventOutbox) {
     do {
       if try dependencies.host.wasMoved(attachment.interface) {
-        return leave(attachment.port, .moved, &outbox)
+        return leave(attachment.port, attachment.departureAfterMove, &outbox)
       }
     } catch {
       attachment.warn(of: error, dependencies)

@@ -64,6 +64,7 @@ struct AttachmentRemover {
   }
 
   private mutating func recordLoss(of attachment: ContainerAttachment, because reason: String) {
+    guard !attachment.hasExitedInDocker(dependencies) else { return }
     lostCount += 1
     dependencies.logger.notice(
       "container lost", metadata: attachment.metadata.merging(["reason": "\(reason)"]) { $1 })

@@ -65,6 +65,8 @@ package struct ContainerAttachment {
   private var missingAddresses: [IPv4Prefix] = []
   /// The earliest time, in seconds, to reopen the port for another MTU change.
   private var mtuPauseEnd: UInt64 = 0
+  /// Since when an end of the veth pair has been down, in seconds.
+  private var downSince: UInt64?
   /// The MAC address that a VLAN container has set for itself, if any.
   private var ownMAC: MACAddress?
 
@@ -158,19 +160,43 @@ package struct ContainerAttachment {
   /// An abstract socket keeps the namespace, and so the veth pair, alive. The container counts as
   /// exited once its path no longer refers to that namespace and no client is connected.
   func isAbandoned(_ dependencies: Dependencies) -> Bool {
-    guard let memif, MemifSocket.isAbstract(memif) else { return false }
-    let record = interface.record
-    do throws(HostNetworkError) {
-      let found = try dependencies.host.containerNamespace(at: record.namespacePath)
-      if found == record.namespaceInode { return false }
-    } catch {
-      switch error {
-      case .namespaceMissing, .notANetworkNamespace, .hostNamespace: break
-      default: return false
-      }
+    guard let memif, MemifSocket.isAbstract(memif), isNamespaceGone(dependencies) else {
+      return false
     }
     return dependencies.engine.status(of: port)?.isLinkUp != true
       && dependencies.inherited.memif(named: interface.hostEnd)?.client == nil
+  }
+
+  /// Whether the recorded path no longer refers to the container's namespace.
+  private func isNamespaceGone(_ dependencies: Dependencies) -> Bool {
+    let record: AttachmentRecord = interface.record
+    do throws(HostNetworkError) {
+      return try dependencies.host.containerNamespace(at: record.namespacePath)
+        != record.namespaceInode
+    } catch {
+      switch error {
+      case .namespaceMissing, .notANetworkNamespace, .hostNamespace: return true
+      default: return false
+      }
+    }
+  }
+
+  /// Docker ends a container without a detach, so its interface is no loss.
+  func hasExitedInDocker(_ dependencies: Dependencies) -> Bool {
+    report.isDockerEndpoint && isNamespaceGone(dependencies)
+  }
+
+  /// Docker moves an interface back to the host when its container ends or leaves the network.
+  var departureAfterMove: CloseAction { report.isDockerEndpoint ? .detach : .moved }
+
+  /// Returns the problem of an end that is down. Docker takes an interface down before it moves the
+  /// interface, so its containers get 2 s.
+  mutating func lastingProblem(of findings: InterfaceDrift, at now: MeshInstant) -> String? {
+    downSince = findings.problem == nil ? nil : downSince ?? now.seconds
+    guard let downSince, !report.isDockerEndpoint || now.seconds >= downSince + 2 else {
+      return nil
+    }
+    return findings.problem
   }
 
   /// Disables inherited offloads if the port uses AF_XDP. The fast path supports them.

@@ -36,7 +36,7 @@ struct InterfaceReconciler {
       switch try dependencies.host.inspect(attachment.interface) {
       case nil: return .unknown
       case .gone: return .departed(.gone)
-      case .moved: return .departed(attachment.isDockerEndpoint ? .detach : .moved)
+      case .moved: return .departed(attachment.departureAfterMove)
       case .present where attachment.isAbandoned(dependencies): return .departed(.abandoned)
       case .present(let presence):
         track(&attachment, presence, at: now, &outbox)
@@ -94,8 +94,8 @@ struct InterfaceReconciler {
     lostAddressCount += UInt64(attachment.lostCount - lostBefore)
     attachment.mtu = findings.mtu
     let problem: String? =
-      attachment.serve(on: presence.hostEnd, at: now, dependencies, &outbox) ?? findings.problem
-      ?? unrecorded
+      attachment.serve(on: presence.hostEnd, at: now, dependencies, &outbox)
+      ?? attachment.lastingProblem(of: findings, at: now) ?? unrecorded
     attachment.disableOffloads(dependencies)
     attachment.track(presence.containerEnd.mac, &outbox)
     // A sandbox such as gVisor takes the addresses away, and sends no membership reports.
