@@ -75,7 +75,38 @@ extension MachineNetwork {
     world.run(seconds: 6)
     world.network.surveyCounts = [:]
     world.run(seconds: 30)
-    #expect(world.network.surveyCounts == [:] && world.network.found() == LinkFindings())
+    #expect(world.network.surveyCounts == [:])
+  }
+
+  @Test func openPortsOutlastAnIdleSpellButNotLongLightTraffic() {
+    var world = loadedPair()
+    world.flows = []
+    world.run(seconds: 900)
+    #expect(world.network.found() == LinkFindings(arePortsOpen: true))
+    world.network.surveyCounts = [:]
+    world.flows = [.init(from: 1, to: 2)]
+    world.run(seconds: 100)
+    #expect((13...21 * 13).contains(world.network.surveyCounts[1] ?? 0))
+    #expect(world.network.found() == LinkFindings(arePortsOpen: true))
+    world.run(seconds: 520)
+    #expect(world.network.found() == LinkFindings())
+  }
+
+  @Test(arguments: [eighth, .max])
+  func portsThatFailInAnIdleSpellAreLeftUnderLightTraffic(lanes: UInt64) {
+    var world = loadedPair()
+    world.flows = []
+    world.run(seconds: 60)
+    world.network.drop(SleeveAvoidance(lanePorts: lanes))
+    world.flows = [.init(from: 1, to: 2)]
+    let expected: LinkFindings =
+      lanes == .max
+      ? LinkFindings()
+      : LinkFindings(arePortsOpen: true, avoidance: SleeveAvoidance(lanePorts: lanes))
+    #expect(world.run(seconds: 9) { $0.network.found() == expected } != nil)
+    world.run(seconds: 40)
+    #expect(world.network.found() == LinkFindings())
+    #expect(world.network.hosts[1]?.machine.portProblem == nil)
   }
 
   @Test(arguments: [0.03, 0.1, 0.3], [false, true])

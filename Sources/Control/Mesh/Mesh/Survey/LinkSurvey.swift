@@ -24,12 +24,20 @@ public struct ECNFindings: Sendable, Equatable {
 struct LinkSurvey: Sendable {
   /// How long rounds outlast the frames, since a connection that loses everything backs off.
   private static let lingering: Duration = .seconds(5)
+  /// The interval between the rounds that watch open ports under light traffic.
+  private static let watchPause: Duration = .seconds(5)
+  /// After this many such rounds without load, the ports are no longer worth their probes.
+  private static let watchCountMax: Int = 120
 
   let target: SurveyTarget
   private(set) var ports: PortSurvey
   private(set) var segmentation = SegmentationSurvey()
   private(set) var ecn = ECNSurvey()
+  /// The end of the rounds that follow a load. Afterwards, ports that all work stay open.
   private var portsEnd: MeshInstant?
+  /// The rounds since the last load, and the earliest time for the next.
+  private var watchCount: Int = 0
+  private var watchAt = MeshInstant(nanoseconds: 0)
   private var framesEnd: MeshInstant?
   private var bulkEnd: MeshInstant?
 
@@ -58,10 +66,21 @@ struct LinkSurvey: Sendable {
     if isBulk { bulkEnd = now.advanced(by: Self.lingering) }
     if target.route == nil, wantsPorts || (hasFrames && ports.avoidsMeshPort) {
       portsEnd = now.advanced(by: target.portLifetime)
+      watchCount = 0
     }
     guard now < framesEnd ?? now else { return [] }
-    return (portsEnd == nil ? [] : ports.takeRound(budget: budget))
+    let isDue: Bool = portsEnd != nil || (hasFrames && takeWatchTurn(now: now))
+    return (isDue ? ports.takeRound(budget: budget) : [])
       + (now < bulkEnd ?? now || segmentation.isSuspect ? segmentation.takeRound() : [])
+  }
+
+  /// Returns whether open ports need a round although there is no load.
+  private mutating func takeWatchTurn(now: MeshInstant) -> Bool {
+    guard ports.isOpen, watchAt <= now else { return false }
+    watchAt = now.advanced(by: Self.watchPause)
+    watchCount += 1
+    if watchCount > Self.watchCountMax { ports.close() }
+    return ports.isOpen
   }
 
   mutating func takeUnencryptedRound(budget: Int) -> [SurveyProbe] {
@@ -77,16 +96,24 @@ struct LinkSurvey: Sendable {
     if let field: UInt8 = echo.ecn { return ecn.receiveEcho(of: field, now: now) }
     guard echo.subject <= SurveyProbe.meshPort else { return segmentation.receive(echo, now: now) }
     if !target.isEncrypted { portsEnd = now.advanced(by: target.portLifetime) }
-    if portsEnd != nil { ports.receive(echo, now: now) }
+    if portsEnd != nil || ports.isOpen { ports.receive(echo, now: now) }
   }
 
   mutating func advance(budget: Int, now: MeshInstant) -> [SurveyProbe] {
     if portsEnd.isDue(now) {
       portsEnd = nil
-      if target.isEncrypted { ports.close() } else { ports = PortSurvey(isOpen: true) }
+      if !target.isEncrypted {
+        ports = PortSurvey(isOpen: true)
+      } else if !ports.isOpen || findings.avoidance.hasPorts {
+        ports.close()
+      }
     }
-    return (ports.deadline.isDue(now) ? ports.takeTrials(budget: budget) : [])
-      + (segmentation.deadline.isDue(now) ? segmentation.takeTrial() : [])
+    let trials: [SurveyProbe] = ports.deadline.isDue(now) ? ports.takeTrials(budget: budget) : []
+    // A bad port needs frequent rounds to be confirmed or to recover, and an end without them.
+    if portsEnd == nil, target.isEncrypted, findings.avoidance.hasPorts {
+      portsEnd = now.advanced(by: target.portLifetime)
+    }
+    return trials + (segmentation.deadline.isDue(now) ? segmentation.takeTrial() : [])
       + (ecn.deadline.isDue(now) ? ecn.takeTrial() : [])
   }
 }

@@ -13,8 +13,8 @@ struct SurveyTarget: Sendable, Equatable {
   var answersECNSurveys: Bool
 
   var isEncrypted: Bool { token == nil }
-  /// How long the findings about ports outlast the traffic. Encrypted frames can do without those
-  /// ports, while VXLAN would return to the bad path.
+  /// How long the finding of a bad port outlasts the load. Encrypted frames can do without the
+  /// lanes' ports, while VXLAN would return to the bad path.
   var portLifetime: Duration { .seconds(isEncrypted ? 30 : 600) }
 
   /// Returns the control frame of a probe or an echo, after any padding.
