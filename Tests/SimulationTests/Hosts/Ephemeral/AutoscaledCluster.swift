@@ -149,6 +149,14 @@ final class AutoscaledCluster {
     world.cutSides()
   }
 
+  func withdrawToken(of machine: Machine) throws {
+    let roster: Roster = try #require(permanent[0].enrolment).roster
+    let host: HostIdentity = try #require(roster.members(named: machine.name).first)
+    let records = roster.tickets(of: host).flatMap { root.withdraw($0, in: roster) }
+    let bundle = RecordBundle(cluster: root.cluster, records: records)
+    try request(on: permanent[0]) { try $0.members?.publish(bundle.bytes, &$1) }
+  }
+
   /// Does what `weft remove` does on the first host, except for taking the ranges over.
   func remove(_ machine: Machine) throws {
     world.log.record("host \(machine.number) is removed")

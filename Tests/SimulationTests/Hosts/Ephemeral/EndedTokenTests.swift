@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Config
 import Inet
 import Membership
+import MeshComponents
 import Presence
 import Store
 import TestSupport
@@ -51,6 +53,28 @@ import Testing
     }
   }
 
+  private func flags(_ member: Machine) -> Bool {
+    member.daemon?.dispatcher.members?.problems.contains { $0.code == .memberReturned } == true
+  }
+
+  /// The host that has retired the machine is down, or else cut off, when the others return.
+  @Test(arguments: [true, false]) func aReturnThroughAnUninformedMemberIsReported(isDown: Bool) {
+    run(permanent: 2) { cluster, host, member in
+      let first: Machine = cluster.permanent[0]
+      for machine in [host, member] { cluster.world.kill(machine, isDark: true) }
+      if isDown { try cluster.withdrawToken(of: host) }
+      try cluster.wait(120, "the host is retired") { !lists(first, host) }
+      if isDown { cluster.world.kill(first, isDark: true) } else { cluster.cutOff([first]) }
+      try [host, member].forEach(cluster.start)
+      cluster.world.pass(.seconds(60))
+      if isDown { try cluster.start(first) } else { cluster.cutOff([]) }
+      try cluster.wait(120, "the host is back") { lists(first, host) }
+      try cluster.check(flags(first), "the return is reported")
+      try cluster.remove(host)
+      try cluster.wait(5, "a removal ends the problem") { !flags(first) }
+    }
+  }
+
   @Test(arguments: [1, 2]) func restartsOfAllMembersRetireNoRunningHost(permanent: Int) {
     run(permanent: permanent) { cluster, host, member in
       let members: [Machine] = [cluster.permanent[0], member]
@@ -61,6 +85,7 @@ import Testing
       try cluster.wait(5, "all list the host") {
         (members + [newcomer]).allSatisfy { lists($0, host) }
       }
+      try cluster.check(!members.contains(where: flags), "nothing is reported")
     }
   }
 
@@ -75,6 +100,7 @@ import Testing
         try cluster.check(lists(first, host), "the host stays")
         return lists(second, host)
       }
+      try cluster.check(!flags(second), "nothing is reported")
     }
   }
 

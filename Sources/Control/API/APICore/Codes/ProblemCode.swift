@@ -71,6 +71,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case memberAbsent = "member_absent"
   case memberOutdated = "member_outdated"
   case hostRetired = "host_retired"
+  case memberReturned = "member_returned"
   case memberDuplicated = "member_duplicated"
   case nicknameDuplicated = "nickname_duplicated"
   case invitationReused = "invitation_reused"

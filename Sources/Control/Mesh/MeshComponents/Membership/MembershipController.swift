@@ -30,6 +30,7 @@ package final class MembershipController: Component {
   private var presence = PresenceTable()
   private var retirements = RetirementSchedule()
   private var inquiry: ReturnInquiry
+  private var lateArrivals: LateArrivals
   private var views = LimitedHostViews()
   private var dialer = MemberDialer()
   private var answers = RosterPoll()
@@ -52,6 +53,7 @@ package final class MembershipController: Component {
     enrolment = options.enrolment
     gossip = enrolment.map(RosterGossip.init)
     inquiry = ReturnInquiry(enrolment)
+    lateArrivals = LateArrivals(enrolment)
     store = EnrolmentStore(self.options, logger: dependencies.logger)
   }
 
@@ -150,6 +152,7 @@ package final class MembershipController: Component {
     applyStagedRecords(&outbox)
     guard let enrolment else { return }
     store.tick(enrolment, &outbox)
+    lateArrivals.tick(enrolment)
     if inquiry.ask(enrolment, in: presence, at: now.time, &outbox) { sendEphemeralViews(&outbox) }
     retireDueHosts(at: now, &outbox)
     // A replaced token may have the address of a member that has moved.
@@ -444,6 +447,8 @@ package final class MembershipController: Component {
     dialer.needsAddresses = true
     store.save(change, &outbox)
     change.log(to: dependencies.logger)
+    lateArrivals.track(
+      change, inquiry, unixTime: dependencies.wallClock(), logger: dependencies.logger)
     if isWithheld {
       withheld = withheld ?? WithheldGossip()
       withheld?.version = store.version
@@ -633,7 +638,7 @@ package final class MembershipController: Component {
       .keysNotStored: store.problem, .tokenMismatch: store.token.problem ?? credentialProblem,
       .memberAbsent: standing.refusal == nil ? absence : nil,
       .memberOutdated: enrolment.flatMap { standing.outdatedProblem($0.roster, directory) },
-      .hostRetired: standing.departureNotice,
+      .hostRetired: standing.departureNotice, .memberReturned: lateArrivals.problem,
     ])
     return own + (enrolment?.problems(refusal: standing.refusal ?? ownExpiry) ?? [])
   }

@@ -83,7 +83,7 @@ struct ReturnInquiry {
   }
 
   /// Whether an unlisted host may have joined while this one was down, and still be in its term.
-  private func mayHaveMissed(_ host: HostIdentity) -> Bool {
+  func mayHaveMissed(_ host: HostIdentity) -> Bool {
     seconds < max(host.tenure?.seconds ?? 0, Self.learningSeconds)
       && !retiredEarly.contains(host.name)
   }
