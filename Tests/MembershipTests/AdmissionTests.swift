@@ -92,6 +92,10 @@ import Testing
     #expect(try cluster.join(other.invite()) == .otherCluster)
     let twin = try cluster.enrol(cluster.invite(), name: cluster.hosts[0].host.name)
     #expect(cluster.meet(0, twin) == .nameTaken)
+    let refusal = #expect(throws: Refusal.self) {
+      try Enrolment.checkName(of: cluster.hosts[twin].host, in: cluster.hosts[0].roster)
+    }
+    #expect(refusal?.reason.contains("/etc/machine-id") == true)
   }
 
   @Test func aCredentialIsBoundToItsNameItsKeyAndEveryByte() throws {

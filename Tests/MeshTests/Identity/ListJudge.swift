@@ -11,6 +11,9 @@ struct ListJudge: PeerJudge {
   var certified: [UInt8] = []
   var removed: [UInt8] = []
   var limitedHosts: Set<PeerName> = []
+  var takenNames: Set<PeerName> = []
+
+  func isOverName(_ refusal: PeerRefusal) -> Bool { refusal.code == 8 }
 
   func limitedNickname(of peer: PeerCredential) -> String? {
     limitedHosts.contains(peer.name) ? "vps" : nil
@@ -18,6 +21,7 @@ struct ListJudge: PeerJudge {
 
   func refusal(of peer: PeerCredential, on occasion: JudgingOccasion) -> PeerRefusal? {
     if standing(of: peer.name) == .removed { return Self.removal }
+    if takenNames.contains(peer.name) { return PeerRefusal(code: 8, reason: "the name is taken") }
     return peer.credential == peer.key ? nil : PeerRefusal(code: 1, reason: "wrong credential")
   }
 

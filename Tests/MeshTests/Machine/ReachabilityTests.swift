@@ -138,6 +138,19 @@ import Testing
     #expect(network.problems(1).first?.contains("no traffic passes directly: open UDP") == true)
   }
 
+  @Test func aTakenNameIsNoFaultOfThePath() {
+    var network = MachineNetwork(seed: testSeed())
+    network.add(1) { $0.identity = ListJudge(takenNames: [MachineNetwork.name(2)]).identity(1) }
+    network.add(2) { $0.identity = ListJudge().identity(2) }
+    network.connect(2, to: 1)
+    network.run(for: .seconds(5))
+    for host: UInt8 in [1, 2] {
+      let problems = network.hosts[host]?.machine.problems(now: network.now) ?? []
+      #expect(problems.count == 1 && problems.allSatisfy { $0.contains("the name is taken") })
+      #expect(network.problems(host) == [])
+    }
+  }
+
   @Test func aWrongPasswordIsAProblemForAsLongAsThePeerDials() {
     var network = MachineNetwork(seed: testSeed())
     network.addCurrent(1, password: "staple")

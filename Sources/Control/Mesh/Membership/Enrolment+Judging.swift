@@ -184,7 +184,8 @@ extension Enrolment {
       other.isEphemeral ? "wait until it is retired" : "run 'weft remove \(other.id)' first"
     throw Refusal(
       .nameTaken,
-      "the peer name \(peer.name) belongs to member \(other.nickname): if that host still "
-        + "exists, join with another --name; otherwise \(remedy)")
+      "the peer name \(peer.name) belongs to member \(other.nickname) (machines with the same "
+        + "/etc/machine-id get the same default name): if that host still exists, join with "
+        + "another --name; otherwise \(remedy)")
   }
 }

@@ -65,4 +65,6 @@ struct SessionCloseReason: Error {
   var isSilence = false
   /// Whether the operator has removed the peer, so that no problem is reported.
   var isRemoval: Bool = false
+  /// Whether a judge has refused a host because another host has its name.
+  var isOverName: Bool = false
 }

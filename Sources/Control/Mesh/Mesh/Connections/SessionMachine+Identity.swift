@@ -120,10 +120,12 @@ extension SessionMachine {
       outcome = .refused(peer, refusal, dialed: connections[session]?.dialed)
       ending.problem = "this host refuses the peer: \(refusal.reason)"
       ending.remedy = context.options.identity?.judge.remedy(for: refusal)
+      ending.isOverName = context.options.identity?.judge.isOverName(refusal) == true
       ending.isRemoval = refusal.isRemoval
     case .refusedBy(_, let refusal):
       ending.problem = "the peer refuses this host: \(refusal.reason)"
       ending.remedy = context.options.identity?.judge.remedy(for: refusal)
+      ending.isOverName = context.options.identity?.judge.isOverName(refusal) == true
     }
     context.ownerEffects.append(.authentication(outcome))
     end(session, ending, &context)

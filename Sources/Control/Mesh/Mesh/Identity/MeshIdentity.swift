@@ -39,6 +39,9 @@ public protocol PeerJudge: Sendable {
   /// What ends a refusal by either end; nil if the reason says so, or if nothing needs to be done.
   func remedy(for refusal: PeerRefusal) -> String?
 
+  /// Whether a refusal by either end is over a name that another host has.
+  func isOverName(_ refusal: PeerRefusal) -> Bool
+
   /// The known limited hosts.
   var limitedHosts: Set<PeerName> { get }
 
@@ -48,6 +51,7 @@ public protocol PeerJudge: Sendable {
 
 extension PeerJudge {
   public func remedy(for refusal: PeerRefusal) -> String? { nil }
+  public func isOverName(_ refusal: PeerRefusal) -> Bool { false }
   public var limitedHosts: Set<PeerName> { [] }
   public func limitedNickname(of peer: PeerCredential) -> String? { nil }
 }

@@ -42,6 +42,7 @@ extension MeshStateMachine {
     nameConflicts.recent.current(now: now).map {
       $0.problem(remedy: context.options.duplicateNameRemedy)
     }
+      + sessions.authenticationFailures.problems(overNames: true, now: now)
       + [sessions.prefixProblem(context), paths.gossipProblem].compactMap(\.self)
   }
 

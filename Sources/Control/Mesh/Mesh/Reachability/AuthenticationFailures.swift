@@ -9,6 +9,7 @@ struct AuthenticationFailures: Sendable {
     let problem: String
     /// False if a wrong password is only inferred from a connection reset.
     let isCertain: Bool
+    let isOverName: Bool
     let firstAt: MeshInstant
     let expiry: MeshInstant
   }
@@ -36,6 +37,7 @@ struct AuthenticationFailures: Sendable {
     let certain: String? =
       isCertain
       ? ending.problem.humanReadable + remedy : earlier.flatMap { $0.isCertain ? $0.problem : nil }
+    let isOverName: Bool = isCertain ? ending.isOverName : earlier?.isOverName == true
     let firstAt: MeshInstant = earlier?.firstAt ?? now
     // Outlasts the dialling host's backoff, which grows with the age of the failure.
     let lifetime: Duration = min(.seconds(60) + firstAt.duration(to: now) * 2, .seconds(600))
@@ -44,14 +46,16 @@ struct AuthenticationFailures: Sendable {
       failures.suffix(Self.countMax - 1) + [
         Failure(
           address: address, problem: certain ?? ending.problem.humanReadable,
-          isCertain: certain != nil, firstAt: firstAt, expiry: now.advanced(by: lifetime))
+          isCertain: certain != nil, isOverName: isOverName, firstAt: firstAt,
+          expiry: now.advanced(by: lifetime))
       ]
   }
 
   mutating func forget(_ address: UnderlayAddress) { failures.removeAll { $0.address == address } }
 
-  func problems(now: MeshInstant) -> [String] {
-    failures.filter { now < $0.expiry }
+  /// Returns either the refusals over a name, which are no fault of a path, or all the others.
+  func problems(overNames: Bool = false, now: MeshInstant) -> [String] {
+    failures.filter { now < $0.expiry && $0.isOverName == overNames }
       .map { "no connection with \($0.address): \($0.problem)" }.sorted()
   }
 }

@@ -76,6 +76,10 @@ struct RosterJudge: PeerJudge {
     }
   }
 
+  func isOverName(_ refusal: PeerRefusal) -> Bool {
+    Refusal.Cause(rawValue: refusal.code) == .nameTaken
+  }
+
   func standing(of name: PeerName) -> PeerStanding {
     if enrolment.roster.isRevoked(name) { return .removed }
     let hosts: [HostIdentity] = enrolment.roster.members(named: name)
