@@ -3,10 +3,12 @@
 import APIClient
 import APICore
 import Foundation
+import Logging
 import StatusAPI
 import Testing
 
 @testable import APIServer
+@testable import Node
 
 @Suite struct SocketFileTests {
   private func mode(_ path: String) throws -> Int? {
@@ -98,6 +100,15 @@ import Testing
     }
     let text = "\(ControlServerError.anotherServer("/run/weft/weft.sock"))"
     #expect(text.hasPrefix("another weftd answers on /run/weft/weft.sock"))
+  }
+
+  @Test func aServerThatCannotListenGivesItsAdviceOnce() {
+    let server = AuxiliaryServer(
+      key: "api.socket", outages: AuxiliaryServerErrors(), logger: Logger(label: "")
+    ) { _ in }
+    for error: any Error in [ControlServerError.anotherServer("/s"), POSIXError(.EADDRINUSE)] {
+      #expect(server.message(for: error).ranges(of: "stop ").count == 1)
+    }
   }
 
   @Test func aSocketThatListensButSaysNothingCountsAsAnswered() async throws {

@@ -130,12 +130,21 @@ struct AuxiliaryServer: Sendable {
   let outages: AuxiliaryServerErrors
   let logger: Logger
   let serve: Run
-  var advice: String = "stop the process that uses the address, or choose another"
+  /// Replaces the usual advice.
+  var advice: String?
+
+  func message(for error: any Error) -> String {
+    // The error of a Unix socket has its own advice.
+    let usual: String? =
+      error is ControlServerError
+      ? nil : "stop the process that uses the address, or choose another"
+    return "cannot listen on \(key): \(error)" + ((advice ?? usual).map { "; \($0)" } ?? "")
+  }
 
   func run() async {
     while !Task.isCancelled {
       do { try await serve { outages.record(nil, of: key) } } catch {
-        let problem: String = "cannot listen on \(key): \(error); \(advice)"
+        let problem: String = message(for: error)
         if outages.record(Problem(.listenerFailed, problem), of: key) {
           logger.error("not served", metadata: ["problem": "\(problem)"])
         }
