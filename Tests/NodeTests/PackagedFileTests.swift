@@ -56,4 +56,23 @@ import Testing
     #expect(problems.map(\.code) == [.meshOpen])
     #expect(try await start("[mesh]").isEmpty)
   }
+
+  @Test func aPurgeRemovesTheTokenAndKeepsTheRootKey() throws {
+    let root = NSTemporaryDirectory() + "weft-purge-\(UUID())"
+    let folder = "\(root)/etc/weft"
+    try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(atPath: root) }
+    for name in ["weft.toml", "token", "root.key"] {
+      try "text".write(toFile: "\(folder)/\(name)", atomically: false, encoding: .utf8)
+    }
+    let script = URL(filePath: #filePath).appending(path: "../../../packaging/debian/postrm")
+    let process = Process()
+    process.executableURL = URL(filePath: "/bin/sh")
+    process.arguments = [script.standardized.path, "purge"]
+    process.environment = ["DPKG_ROOT": root, "PATH": "/usr/bin:/bin"]
+    process.standardError = FileHandle.nullDevice
+    try process.run()
+    process.waitUntilExit()
+    #expect(try FileManager.default.contentsOfDirectory(atPath: folder) == ["root.key"])
+  }
 }
