@@ -16,6 +16,8 @@ import Transport
 @Suite struct KeyRetirementTests {
   private final class Engine: IdleEngine {
     private let removals = Mutex(0)
+    let usage = Mutex(KeyUsageCounters())
+    func counts(ofKey place: UInt16) -> KeyUsageCounters { usage.withLock { $0 } }
     var removedCount: Int { removals.withLock { $0 } }
     func addKey(_ key: FrameKey) -> UInt16? { 1 }
     func removeKey(_ place: UInt16) { removals.withLock { $0 += 1 } }
@@ -53,6 +55,52 @@ import Transport
       return installer.numbers.count
     }
     #expect(counts == [1, 0, 0])
+  }
+
+  private func receiveKey(_ suite: CipherSuite = .aes256gcm) throws -> FrameKey {
+    let secret = try #require(SessionKey(bytes: Array(repeating: 1, count: 32)))
+    return FrameKey(
+      suite, layout: .sleeve, isEncrypting: false, identifier: 1, from: secret, nonce: [1], info: []
+    )
+  }
+
+  @Test func aGCMKeyIsRenewedWithinTheLimitOfTLS() throws {
+    func isDue(_ suite: CipherSuite, sent: UInt64, arrived: UInt64) throws -> Bool {
+      let (engine, key) = (Engine(), try receiveKey(suite))
+      var installer = LinkKeyInstaller(Dependencies(engine: engine))
+      installer.track(
+        [], endToEnd: [PeerName(bits: 1): .init(isRequired: true, sealing: nil, openings: [key])])
+      engine.usage.withLock {
+        $0.newestNumber = sent
+        $0.opened = arrived
+        $0.openedBytes = arrived * 8192
+      }
+      return installer.needsRekey(key)
+    }
+    // 2^25 packets of 8 KiB are 2^38 bytes.
+    let limit: UInt64 = 1 << 25
+    #expect(try !isDue(.aes256gcm, sent: limit, arrived: limit))
+    #expect(try isDue(.aes256gcm, sent: limit + 1, arrived: limit + 1))
+    #expect(try isDue(.aes256gcm, sent: limit, arrived: 1), "lost packets were encrypted too")
+    #expect(try !isDue(.chacha20poly1305, sent: limit * 100, arrived: limit * 100))
+    #expect(try isDue(.chacha20poly1305, sent: 1 << 45, arrived: 1))
+  }
+
+  @Test func aPeersBytesOutlastItsKeysButNotThePeer() throws {
+    let (engine, peer) = (Engine(), PeerName(bits: 1))
+    engine.usage.withLock { $0.openedBytes = 1000 }
+    var installer = LinkKeyInstaller(Dependencies(engine: engine))
+    for generation in UInt64(1)...3 {
+      let keys = MeshForwardingState.EndToEnd(
+        isRequired: true, sealing: nil, openings: [try receiveKey()])
+      installer.track([], endToEnd: [peer: keys])
+      _ = installer.readers(published: generation, oldest: generation, at: clock.now)
+      #expect(installer.transfers[peer]?.openedBytes == generation * 1000)
+    }
+    installer.track([])
+    _ = installer.readers(published: 4, oldest: 4, at: clock.now)
+    installer.track([])
+    #expect(installer.transfers.isEmpty)
   }
 
   @Test func keyIsZeroedOnlyWhenEveryWorkerHasASnapshotWithoutIt() throws {

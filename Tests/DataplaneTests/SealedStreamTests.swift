@@ -72,6 +72,8 @@ struct SealedStreamTests {
           + octets(destination, 6) + octets(UInt16(datagram.count - 44)))
       return Array(datagram[44...])
     }
+    let counted = (0..<64).reduce(0) { $0 + bench.bridge.keys.counts(of: $1).sealedBytes }
+    #expect(counted == UInt64(outers.reduce(0) { $0 + $1.count - 42 }))
     let expected = ranges(size: way.size).map { segment($0, to: 12, isFinished: !way.finishes) }
     #expect(unnumbered(frames) == unnumbered(expected))
     #expect(try bench.bridge.account.sent == expected.count)

@@ -42,6 +42,18 @@ import Testing
     #expect(counts.sealed == 3 && counts.sealedLong == 1)
   }
 
+  @Test(arguments: PacketKind.sleeve)
+  func bytesAreCountedUnlessAPacketIsRefused(kind: PacketKind) throws {
+    let ends = try PacketEnds(kind)
+    for length in [100, 1400] {
+      let packet = try #require(ends.seal(Array(repeating: 0, count: length - 30)))
+      #expect(ends.open(packet).outcome == .done && ends.open(packet).outcome == .replayed)
+    }
+    let (sent, received) = (ends.keys.counts(of: ends.sealing), ends.keys.counts(of: ends.opening))
+    #expect((sent.sealedBytes, sent.openedBytes) == (1500, 0))
+    #expect((received.sealedBytes, received.openedBytes) == (0, 1500))
+  }
+
   @Test func processorWithoutAESLacksOnlyItsKeys() throws {
     let keys = FrameKeys(hasAES: false)
     let session = try sessionKey()

@@ -56,7 +56,7 @@ struct Journal {
     case .bridged, .deadline, .datagramTooLong, .forget, .redirect, .peerIsBack, .formerPeers,
       .retired, .underlayMTU,
       .overlayMTU,
-      .keyUsed, .sleeveTraffic,
+      .keyUsed, .sessionKeyUsed, .sleeveTraffic,
       .keysRead, .passwords, .passwordsDropped, .identity, .congested, .silentLinksWanted,
       .onlyFamily, .nat64, .addresses, .sources, .traffic, .relayedTraffic, .underlayTraffic,
       .canSearchPorts, .floodInterest:
@@ -122,7 +122,7 @@ struct Journal {
       .underlayMTU,
       .overlayMTU, .onlyFamily, .nat64,
       .keyUsed, .sleeveTraffic, .keysRead, .passwords, .passwordsDropped, .identity, .congested,
-      .refuse, .refuseUnicast, .digest,
+      .sessionKeyUsed, .refuse, .refuseUnicast, .digest,
       .silentLinksWanted, .addresses, .sources, .traffic, .relayedTraffic, .underlayTraffic,
       .canSearchPorts, .floodInterest:
       mix(5 << 32)

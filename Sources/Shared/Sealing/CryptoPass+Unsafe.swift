@@ -65,6 +65,7 @@ struct CryptoPass {
     var number = slot.takeNumbers(group.count, of: sequence, limit: limit)
     var encryptedCount: UInt64 = 0
     var longCount: UInt64 = 0
+    var bytes: UInt64 = 0
     while let row = group.next() {
       guard number < limit else {
         batch.record(.exhausted, of: row)
@@ -79,9 +80,11 @@ struct CryptoPass {
       batch.record(.done, of: row)
       number &+= 1
       encryptedCount &+= 1
+      bytes &+= UInt64(packet.length)
       longCount &+= Int(packet.length) >= KeyUsageCounters.longLength ? 1 : 0
     }
-    slot.recordEncrypted(short: encryptedCount &- longCount, long: longCount, of: sequence)
+    slot.recordEncrypted(
+      short: encryptedCount &- longCount, long: longCount, bytes: bytes, of: sequence)
   }
 
   // MARK: Decryption
@@ -124,7 +127,7 @@ struct CryptoPass {
       let outcome = unsafe cipher.open(
         address(of: packet), count: Int(packet.length), newest: &tally.newest)
       batch.record(outcome, of: row)
-      tally.record(outcome)
+      tally.record(outcome, length: UInt64(packet.length))
     }
     if attributes.opens { slot.record(tally, of: sequence) }
   }

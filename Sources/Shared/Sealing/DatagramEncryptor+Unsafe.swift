@@ -60,8 +60,10 @@ public struct DatagramEncryptor: ~Copyable {
 
 extension FrameKeys {
   /// Reserves sequence numbers for up to `count` DF datagrams. Returns nil unless `key` is a sleeve
-  /// transmit key.
-  public func sealer(for count: Int, key: UInt16, lane: UInt8) -> DatagramEncryptor? {
+  /// transmit key. `textLength` is the total length of their plaintexts.
+  public func sealer(
+    for count: Int, textLength: Int, key: UInt16, lane: UInt8
+  ) -> DatagramEncryptor? {
     guard let slot = slot(at: key), count > 0 else { return nil }
     let attributes: KeyAttributes = slot.attributes
     guard attributes.seals, !attributes.isESP else { return nil }
@@ -69,7 +71,9 @@ extension FrameKeys {
     let limit: UInt64 = attributes.numberLimit
     let first: UInt64 = min(slot.takeNumbers(count, of: sequence, limit: limit), limit)
     let end: UInt64 = min(first &+ UInt64(count), limit)
-    slot.recordEncrypted(short: 0, long: end &- first, of: sequence)
+    let length: Int = textLength &+ count &* EncryptedPacketLayout.sleeveOverhead
+    slot.recordEncrypted(
+      short: 0, long: end &- first, bytes: UInt64(truncatingIfNeeded: length), of: sequence)
     return DatagramEncryptor(
       slot: slot, attributes: attributes, sequence: sequence, number: first, end: end)
   }

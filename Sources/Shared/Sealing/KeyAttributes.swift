@@ -172,10 +172,14 @@ public struct KeyUsageCounters: Sendable, Equatable {
   public var sealed: UInt64 = 0
   /// Those of `sealed` that were long, or segments of a GSO packet.
   public var sealedLong: UInt64 = 0
+  /// The total length of the `sealed` packets, with their headers and tags.
+  public var sealedBytes: UInt64 = 0
   /// The broadcast and multicast frames among those that were encrypted.
   public var flooded: UInt64 = 0
   /// Packets decrypted successfully.
   public var opened: UInt64 = 0
+  /// The total length of the `opened` packets, with their headers and tags.
+  public var openedBytes: UInt64 = 0
   /// Packets that failed authentication.
   public var notAuthentic: UInt64 = 0
   /// Packets that were duplicates or older than the replay window.
@@ -188,6 +192,8 @@ public struct KeyUsageCounters: Sendable, Equatable {
   public mutating func add(_ other: KeyUsageCounters) {
     sealed &+= other.sealed
     sealedLong &+= other.sealedLong
+    sealedBytes &+= other.sealedBytes
+    openedBytes &+= other.openedBytes
     flooded &+= other.flooded
     opened &+= other.opened
     notAuthentic &+= other.notAuthentic

@@ -50,7 +50,7 @@ struct KeyTable: BitwiseCopyable {
 @safe
 struct KeySlot: BitwiseCopyable {
   /// A multiple of the cache line size.
-  static var recordLength: Int { wordsOffset + PacketSequence.count * 64 }
+  static var recordLength: Int { floodedOffset + 64 }
   /// One window each for lane 0 and fragmentable datagrams. ESP uses only the first.
   static let windowsLength = 2 * SharedReplayWindow.length
   /// The windows of the other lanes, in whole pages that are committed on first use.
@@ -62,10 +62,11 @@ struct KeySlot: BitwiseCopyable {
   private static let keyOffset = 64
   private static var keyLength: Int { Int(CCIPHERS_KEY_ROOM) }
   private static var wordsOffset: Int { keyOffset + keyLength }
+  private static var floodedOffset: Int { wordsOffset + PacketSequence.count * 64 }
 
   /// The words that workers write.
   private enum CounterField: Int {
-    case nextNumber, sealedShort, sealedLong, opened, notAuthentic, replayed, newest, flooded
+    case nextNumber, sealedShort, sealedLong, opened, notAuthentic, replayed, newest, bytes
   }
 
   /// The memory that holds the key, its salt and its counters.
@@ -224,17 +225,19 @@ struct KeySlot: BitwiseCopyable {
   // MARK: Counts
 
   @inline(__always)
-  func recordEncrypted(short: UInt64, long: UInt64, of sequence: PacketSequence) {
+  func recordEncrypted(short: UInt64, long: UInt64, bytes: UInt64, of sequence: PacketSequence) {
     add(short, to: .sealedShort, sequence)
     add(long, to: .sealedLong, sequence)
+    add(bytes, to: .bytes, sequence)
   }
 
-  func recordFlood() { add(1, to: .flooded, PacketSequence(lane: 0)) }
+  func recordFlood() { unsafe cintrinsics_add_relaxed_64(floodedWord, 1) }
 
   /// Adds decryption results to the counters and raises `newest`.
   @inline(__always)
   func record(_ tally: DecryptionCounts, of sequence: PacketSequence) {
     add(tally.opened, to: .opened, sequence)
+    add(tally.bytes, to: .bytes, sequence)
     add(tally.notAuthentic, to: .notAuthentic, sequence)
     add(tally.replayed, to: .replayed, sequence)
     let word = unsafe word(.newest, sequence)
@@ -257,13 +260,18 @@ struct KeySlot: BitwiseCopyable {
     let attributes = attributes
     var counts = KeyUsageCounters()
     guard attributes.isInUse else { return counts }
-    counts.flooded = value(.flooded, PacketSequence(lane: 0))
+    counts.flooded = unsafe cintrinsics_load_relaxed_64(floodedWord)
     for index in 0..<(attributes.isESP ? 1 : PacketSequence.count) {
       let sequence = PacketSequence(index: UInt8(index))
       let long: UInt64 = value(.sealedLong, sequence)
       counts.sealed &+= value(.sealedShort, sequence) &+ long
       counts.sealedLong &+= long
       counts.opened &+= value(.opened, sequence)
+      if attributes.seals {
+        counts.sealedBytes &+= value(.bytes, sequence)
+      } else {
+        counts.openedBytes &+= value(.bytes, sequence)
+      }
       counts.notAuthentic &+= value(.notAuthentic, sequence)
       counts.replayed &+= value(.replayed, sequence)
       let next: UInt64 = min(value(.nextNumber, sequence), attributes.numberLimit)
@@ -281,6 +289,12 @@ struct KeySlot: BitwiseCopyable {
 
   @unsafe
   @inline(__always)
+  private var floodedWord: UnsafeMutablePointer<UInt64> {
+    unsafe (record + KeySlot.floodedOffset).assumingMemoryBound(to: UInt64.self)
+  }
+
+  @unsafe
+  @inline(__always)
   private func word(
     _ word: CounterField, _ sequence: PacketSequence
   ) -> UnsafeMutablePointer<UInt64> {
@@ -292,15 +306,19 @@ struct KeySlot: BitwiseCopyable {
 /// The decryption results for a group of packets with one key.
 struct DecryptionCounts: BitwiseCopyable {
   var opened: UInt64 = 0
+  /// The total length of the `opened` packets.
+  var bytes: UInt64 = 0
   var notAuthentic: UInt64 = 0
   var replayed: UInt64 = 0
   /// The highest accepted sequence number, including earlier packets.
   var newest: UInt64
 
   @inline(__always)
-  mutating func record(_ outcome: CryptoBatch.Outcome) {
+  mutating func record(_ outcome: CryptoBatch.Outcome, length: UInt64) {
     switch outcome {
-    case .done: opened &+= 1
+    case .done:
+      opened &+= 1
+      bytes &+= length
     case .replayed: replayed &+= 1
     default: notAuthentic &+= 1
     }

@@ -45,6 +45,17 @@ import Testing
     }
   }
 
+  @Test func aKeyAtItsUsageLimitIsRenewed() throws {
+    var network = join()
+    let peer = MachineNetwork.name(3)
+    let key = try #require(network.read(2)?.sessionReceiveKeys.first { $0.peer == peer }).key
+    #expect(network.read(3)?.directTransmitKey(to: MachineNetwork.name(2))?.isSame(as: key) == true)
+    network.give(.sessionKeyUsed(peer, key), to: 2)
+    expectDirect(&network, seconds: 2)
+    #expect(
+      network.read(3)?.directTransmitKey(to: MachineNetwork.name(2))?.isSame(as: key) == false)
+  }
+
   private func isDirect(_ network: MachineNetwork) -> Bool { hops(network) == [3, 2] }
 
   private func path(_ network: MachineNetwork, from number: UInt8 = 2) -> UDPPath? {

@@ -52,6 +52,21 @@ import Testing
     #expect(keys(network, at: 1)?.remoteFrameLengthMax == 1390)
   }
 
+  @Test func aKeyAtItsUsageLimitIsRenewedOnceAndWithoutAGap() throws {
+    var network = chain()
+    let (peer, key) = try #require(network.read(1)?.sessionReceiveKeys.first)
+    var used: Set<FrameKey?> = []
+    for _ in 0..<3 {
+      network.give(.sessionKeyUsed(peer, key), to: 1)
+      let hasGap = network.run(atMost: .seconds(1)) {
+        used.insert(keys($0, at: 3)?.sealing)
+        return !isPassing($0)
+      }
+      #expect(!hasGap)
+    }
+    #expect(used.count == 2 && keys(network, at: 3)?.sealing?.isSame(as: key) == false)
+  }
+
   @Test func migrationThroughAKeylessRelayHasNoGap() {
     var network = chain(password: "old")
     #expect(network.protection(of: 3, at: 1)?.frames == .hopByHop)

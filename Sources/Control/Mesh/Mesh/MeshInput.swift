@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import Inet
+public import Sealing
 
 /// Identifies a TCP connection to both the state machine and the transport. Never reused.
 public struct SessionIdentifier: Hashable, Sendable, BitwiseCopyable {
@@ -49,6 +50,8 @@ public enum MeshInput: Sendable {
   case overlayMTU(Int)
   /// A link's receive key is close to its usage limit.
   case keyUsed(PeerName, OverlayKind)
+  /// The receive key of an end-to-end session or a direct path is close to its usage limit.
+  case sessionKeyUsed(PeerName, FrameKey)
   /// Many authentic sleeve datagrams have arrived from these neighbours since the given time.
   case sleeveTraffic(from: [PeerName], since: MeshInstant)
   /// Answers `MeshEffect.keysAwaited`: all keys are installed but these peers', which did not fit.

@@ -69,10 +69,22 @@ package struct PeerPathReport: Codable, Sendable, Equatable {
   /// The first relay, if any.
   package var via: PeerReference?
   package var path: PathReport
+  /// The address and port to which frames are sent; nil if the peer is relayed or unreachable.
+  package var address: String?
+  /// The encrypted bytes since the peer became reachable, including heartbeats and what either host
+  /// relays for others. Both are nil if frames travel in clear, and from versions before 0.8.
+  package var receivedBytes: UInt64?
+  package var sentBytes: UInt64?
 
   package init(peer: PeerReference, via: PeerReference? = nil, path: PathReport) {
     self.peer = peer
     self.via = via
     self.path = path
+  }
+
+  private enum CodingKeys: String, CodingKey {
+    case peer, via, path, address
+    case receivedBytes = "received_bytes"
+    case sentBytes = "sent_bytes"
   }
 }

@@ -120,6 +120,10 @@ extension Dispatcher {
   private func meshSummary() -> MeshSummaryReport? {
     guard let mesh = meshReport() else { return nil }
     var summary = MeshSummaryReport(mesh)
+    if var paths: [PeerPathReport] = summary.paths {
+      peers?.completePaths(&paths)
+      summary.paths = paths
+    }
     learnNicknames(from: mesh)
     summary.membership = members?.report(in: mesh) ?? memberList?.report(in: mesh)
     let limited: [LimitedHostReport] = cluster.replicator.limitedHostReports

@@ -82,11 +82,14 @@ struct EndToEndStage: ~Copyable {
     return true
   }
 
-  /// Reserves sequence numbers for `count` envelopes. Returns nil without a key or enough numbers.
+  /// Reserves sequence numbers for the segments. Returns nil without a key or enough numbers.
   mutating func sealer(
-    for count: Int, to record: EndpointRecord, lane: UInt8
+    for offload: GSOMetadata, to record: EndpointRecord, lane: UInt8
   ) -> DatagramEncryptor? {
-    guard let sealer = keys.sealer(for: count, key: record.endToEndKey, lane: lane),
+    let count: Int = offload.segmentCount
+    let length: Int = offload.lengthOfSegments(prefixedBy: 0)
+    guard
+      let sealer = keys.sealer(for: count, textLength: length, key: record.endToEndKey, lane: lane),
       sealer.remainingCount == count
     else { return nil }
     return sealer

@@ -19,6 +19,7 @@ struct RelayedEnvelopes: SleeveRecordSequence {
   let receiver: EndpointIndex
 
   var lengthMax: Int { first.count }
+  var totalLength: Int { frameBytes &+ count &* SleeveRecordHeader.length }
 
   /// The range of the first envelope's header.
   var firstHeader: Range<Int> {

@@ -12,6 +12,8 @@ protocol SleeveRecordSequence: ~Copyable {
   var count: Int { get }
   /// The length of the longest record, with its header.
   var lengthMax: Int { get }
+  /// The length of all records, with their headers.
+  var totalLength: Int { get }
 
   /// Returns a record's range in the buffer, or an empty range if encrypting the record failed.
   /// Call once for each record, in order.
@@ -45,7 +47,7 @@ extension EncryptStage {
     let label = EnvelopeLabel(for: packet, record, &io)
     guard length <= record.ownFrameLengthMax,
       record.sealsSleeve(frameLength: length &+ EndToEndState.overhead),
-      let sealer = endToEnd.sealer(for: offload.segmentCount, to: record, lane: label.lane)
+      let sealer = endToEnd.sealer(for: offload, to: record, lane: label.lane)
     else { return false }
     var envelope: Frame = packet
     endToEnd.prependHeader(to: &envelope, label, record, &io.memory)
@@ -65,7 +67,10 @@ extension EncryptStage {
     _ records: inout some SleeveRecordSequence & ~Copyable, _ hop: SleeveHop,
     _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) -> Bool {
-    guard var sealer = keys.sealer(for: records.count, key: hop.sealing, lane: hop.lane.number)
+    guard
+      var sealer = keys.sealer(
+        for: records.count, textLength: records.totalLength, key: hop.sealing, lane: hop.lane.number
+      )
     else { return false }
     let buffer: BorrowedBuffer = records.buffer
     var next: Int = 0

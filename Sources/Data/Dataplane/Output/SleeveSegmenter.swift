@@ -24,6 +24,7 @@ struct SleeveSegmenter: SleeveRecordSequence {
   var buffer: BorrowedBuffer { borrowed.buffer }
   var count: Int { offload.segmentCount }
   var lengthMax: Int { SleeveRecordHeader.length &+ offload.frameLengthMax }
+  var totalLength: Int { offload.lengthOfSegments(prefixedBy: SleeveRecordHeader.length) }
 
   @inline(__always)
   func record(_ number: Int, _ memory: borrowing FrameMemory) -> Range<Int> {
@@ -66,6 +67,9 @@ struct EnvelopeSegmenter: ~Copyable, SleeveRecordSequence {
   var lengthMax: Int {
     SleeveRecordHeader.length &+ EndToEndState.overhead &+ offload.frameLengthMax
   }
+  var totalLength: Int {
+    offload.lengthOfSegments(prefixedBy: SleeveRecordHeader.length &+ EndToEndState.overhead)
+  }
 
   @inline(__always)
   mutating func record(_ number: Int, _ memory: borrowing FrameMemory) -> Range<Int> {
@@ -82,6 +86,14 @@ struct EnvelopeSegmenter: ~Copyable, SleeveRecordSequence {
     var datagram = buffer.mutableBytes(EndToEndStage.datagram(in: start..<frame.upperBound))
     guard sealer.seal(&datagram) else { return 0..<0 }
     return buffer.prependRecordHeader(to: start..<frame.upperBound, from: source, to: destination)
+  }
+}
+
+extension GSOMetadata {
+  /// The total length of the segments' frames, each behind a header of `headerLength` bytes.
+  @inline(__always)
+  func lengthOfSegments(prefixedBy headerLength: Int) -> Int {
+    dataLength &+ segmentCount &* (headerLength &+ layout.headerLength)
   }
 }
 

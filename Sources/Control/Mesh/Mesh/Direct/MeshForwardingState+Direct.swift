@@ -20,6 +20,15 @@ extension MeshForwardingState {
     directLinks.filter { !$1.neighbour.isEstablished && endToEnd[$0]?.sealing == nil }.keys.sorted()
   }
 
+  /// The newest receive key of each end-to-end session and each direct link.
+  public var sessionReceiveKeys: [(peer: PeerName, key: FrameKey)] {
+    let relayed: [(PeerName, FrameKey?)] = endToEnd.map { ($0, $1.openings.first) }
+    let direct: [(PeerName, FrameKey?)] = directLinks.map {
+      ($0, $1.neighbour.sleeve?.security?.openings.first)
+    }
+    return (relayed + direct).compactMap { peer, key in key.map { (peer, $0) } }
+  }
+
   /// Returns the transmit key of a direct link. A peer has only one sleeve link in the data plane,
   /// so a session's key takes precedence.
   public func directTransmitKey(to name: PeerName) -> FrameKey? {

@@ -239,6 +239,10 @@ extension PathMachine {
     }
   }
 
+  mutating func renewDirectKey(_ key: FrameKey, of name: PeerName, _ mesh: MeshView) {
+    updateDirectPeer(name, mesh) { $0.sessions.renew(key, now: $1) }
+  }
+
   mutating func recordRelayedTraffic(from names: [PeerName], _ mesh: MeshView) {
     for name in names { updateDirectPeer(name, mesh) { $0.finder.recordReceived(now: $1) } }
   }

@@ -35,6 +35,9 @@ extension MeshStateMachine {
     case .sleeveTraffic(let peers, let time):
       sessions.recordSleeveTraffic(from: peers, since: time, &context)
     case .keyUsed(let peer, let overlay): sessions.keyUsed(peer, overlay, &context)
+    case .sessionKeyUsed(let peer, let key):
+      relayed.renew(key, of: peer, now: now)
+      paths.renewDirectKey(key, of: peer, view)
     case .keysRead(let missing):
       relayed.keysInstalled(except: missing, now: now)
       paths.directKeysInstalled(except: missing, view)

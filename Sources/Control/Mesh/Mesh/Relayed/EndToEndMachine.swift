@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Sealing
 
 /// The Noise sessions with peers that are reached through relays (docs/internals/membership.md).
 struct EndToEndMachine: Sendable {
@@ -113,6 +114,11 @@ struct EndToEndMachine: Sendable {
       peers[name]?.markKeysInstalled()
       deadline = now
     }
+  }
+
+  mutating func renew(_ key: FrameKey, of name: PeerName, now: MeshInstant) {
+    peers[name]?.renew(key, now: now)
+    deadline = now
   }
 
   // MARK: Handshakes

@@ -111,6 +111,11 @@ struct RelayedPeer: Sendable {
 
   mutating func scheduleHandshake(at time: MeshInstant) { handshakeAt = time }
 
+  /// Makes a handshake due if `key` is the current receive key, and no renewal is under way.
+  mutating func renew(_ key: FrameKey, now: MeshInstant) {
+    if current?.opening == key, attempt == nil, next == nil { handshakeAt = now }
+  }
+
   mutating func discardSessions(now: MeshInstant) {
     (attempt, current, next, previous) = (nil, nil, nil, nil)
     (sessionExpiry, handshakeAt) = (nil, now)

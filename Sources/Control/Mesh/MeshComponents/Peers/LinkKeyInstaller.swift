@@ -25,6 +25,8 @@ struct LinkKeyInstaller {
   private var retired: [(place: InstalledKey, generation: UInt64?)] = []
   /// The accumulated counters of removed keys, per link.
   private var pastCounts: [MeshTableState.Link.Name: KeyUsageCounters] = [:]
+  /// The same per peer, including the end-to-end keys.
+  private var pastTransfers: [PeerName: KeyUsageCounters] = [:]
   /// The number of packets that each key had decrypted at the last `takeBusyNeighbours`.
   private var openedCounts: [FrameKey: UInt64] = [:]
   /// The newest receive key of each link.
@@ -87,6 +89,8 @@ struct LinkKeyInstaller {
     }
     areMissing = refused != nil
     pastCounts = pastCounts.filter { links.contains($0.key) }
+    let peers = Set<PeerName>(links.map(\.peer))
+    pastTransfers = pastTransfers.filter { peers.contains($0.key) || endToEnd[$0.key] != nil }
   }
 
   /// Returns false if the data plane has no free slot for the key.
@@ -150,10 +154,9 @@ struct LinkKeyInstaller {
       retired[index].generation = published
     }
     for (place, generation) in retired where generation.map({ $0 <= oldest }) ?? false {
-      if let link = place.link {
-        pastCounts[link, default: KeyUsageCounters()].add(
-          dependencies.engine.counts(ofKey: place.number))
-      }
+      let counts: KeyUsageCounters = dependencies.engine.counts(ofKey: place.number)
+      if let link = place.link { pastCounts[link, default: KeyUsageCounters()].add(counts) }
+      pastTransfers[place.peer, default: KeyUsageCounters()].add(counts)
       dependencies.engine.removeKey(place.number)
     }
     retired.removeAll { entry in entry.generation.map { $0 <= oldest } ?? false }
@@ -161,12 +164,20 @@ struct LinkKeyInstaller {
 
   // MARK: Reports
 
-  /// Whether a receive key needs replacing. The threshold is at most a thousandth of its nonce
-  /// space.
+  /// Whether a receive key needs replacing, because of the packets or the bytes that it has had.
   func needsRekey(_ key: FrameKey) -> Bool {
     guard key.suite != .secretbox, let place = keySlots[key] else { return false }
-    let limit: UInt64 = key.layout == .sleeve ? 1 << 44 : 1 << 48
-    return dependencies.engine.counts(ofKey: place.number).newestNumber > limit
+    return key.hasReachedLimit(dependencies.engine.counts(ofKey: place.number))
+  }
+
+  /// Sums the bytes of all keys that each peer has had since it became reachable.
+  var transfers: [PeerName: KeyUsageCounters] {
+    var sums: [PeerName: KeyUsageCounters] = pastTransfers
+    for place in Array(keySlots.values) + retired.map(\.place) {
+      sums[place.peer, default: KeyUsageCounters()].add(
+        dependencies.engine.counts(ofKey: place.number))
+    }
+    return sums
   }
 
   /// Returns the neighbours that have sent more sleeve datagrams since the last call than probes

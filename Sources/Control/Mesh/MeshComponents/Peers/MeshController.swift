@@ -301,11 +301,14 @@ package final class MeshController: Component {
     machine.avoidKeyIdentifiers(tracker.continued.keyIdentifiers)
   }
 
-  /// Retries pending key work and rekeys links that are running out of nonces.
+  /// Retries pending key work and renews the keys that are close to their usage limits.
   private func recheck(at now: MeshInstant, _ outbox: inout EventOutbox) {
     if writer.keys.areReadersWanted { outbox.sendOncePublished(.tables(.readersWanted)) }
     for (link, key) in writer.keys.newestReceiveKeys where writer.keys.needsRekey(key) {
       take(.keyUsed(link.peer, OverlayKind(link.overlay)), at: now, &outbox)
+    }
+    for (peer, key) in machine.forwarding.sessionReceiveKeys where writer.keys.needsRekey(key) {
+      take(.sessionKeyUsed(peer, key), at: now, &outbox)
     }
     if writer.keys.areMissing { syncForwarding(&outbox) }
   }
@@ -565,6 +568,11 @@ package final class MeshController: Component {
       restarting: tracker.restarting.neighbours, crashGateways: tracker.crashGateways
     ).complete(&report, isKnown: isKnown, title: title(of:))
     return report
+  }
+
+  /// Adds the address and the traffic of each peer.
+  package func completePaths(_ paths: inout [PeerPathReport]) {
+    writer.complete(&paths, from: writer.forwarding(machine, tracker))
   }
 
   /// Returns the encryption status of each peer with an encrypted link.

@@ -162,6 +162,24 @@ struct MeshTableWriter {
     }
   }
 
+  /// Adds the address and the traffic of each peer. Only keys count the bytes of single peers.
+  func complete(_ reports: inout [PeerPathReport], from forwarding: MeshForwardingState) {
+    let paths: NeighbourPathBuilder = paths
+    let transfers: [PeerName: KeyUsageCounters] = keys.transfers
+    let neighbours = Dictionary(forwarding.neighbours.map { ($0.name, $0) }) { $1 }
+    for index in reports.indices {
+      let name: PeerName = reports[index].peer.name
+      let neighbour: MeshForwardingState.Neighbour? = neighbours[name]
+      if let neighbour, [.direct, .tcp].contains(reports[index].path.kind) {
+        let link = neighbour.directPath ?? paths.carrier(of: neighbour).flatMap(neighbour.link(by:))
+        reports[index].address = link?.remote?.description
+      }
+      guard neighbour?.isEncrypted != false else { continue }
+      reports[index].receivedBytes = transfers[name]?.openedBytes
+      reports[index].sentBytes = transfers[name]?.sealedBytes
+    }
+  }
+
   /// Returns the encryption status of each peer with an encrypted link.
   func securityReports(
     of forwarding: MeshForwardingState, at now: MeshInstant
