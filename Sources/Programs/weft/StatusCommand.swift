@@ -29,13 +29,14 @@ struct StatusCommand: ParsableCommand {
     abstract: "Show problems, the hosts and the state of weftd.",
     discussion: """
       Lines that start with 'Problem' describe a fault and how to fix it. 'Hosts' has the path to \
-      each host, and 'Firewall' the ports that hosts need. On a terminal a summary follows; \
-      with --verbose, or in a pipe, the counters do.
+      each host, and 'Firewall' the ports that hosts need. On a terminal a summary follows, and \
+      --verbose adds each peer's address and traffic, the ports, and dropped frames. A pipe gets \
+      all counters, in a layout that stays the same between versions.
 
       --all-hosts shows the problems of every host, then one line for each host.
 
-      Counters start at zero when weftd starts. 'Balanced' shows whether every received frame is \
-      accounted for. Drop reasons with a zero count appear only in the JSON.
+      Counters start at zero when weftd starts. In a pipe, 'Balanced' shows whether every received \
+      frame is accounted for. Drop reasons with a zero count appear only in the JSON.
 
       'macs' lists each known MAC address, its location and when it was last seen.
 
@@ -98,7 +99,7 @@ struct StatusCommand: ParsableCommand {
   @Argument(help: "Show only this section.")
   var topic: Topic?
 
-  @Flag(name: .shortAndLong, help: "On a terminal, also show ports, counters and drop reasons.")
+  @Flag(name: .shortAndLong, help: "On a terminal, also show peers, ports and dropped frames.")
   var verbose: Bool = false
 
   @OptionGroup var hosts: HostSelection
@@ -120,6 +121,8 @@ struct StatusCommand: ParsableCommand {
     case nil where hosts.allHosts: try showOverview()
     case nil where isTerminal && !verbose:
       try show(API.status) { TextReport.summary($0.consideringOwnLine) }
+    case nil where isTerminal:
+      try show(API.status) { TextReport.details($0.consideringOwnLine, names: names) }
     case nil: try show(API.status) { TextReport.text($0.consideringOwnLine, names: names) }
     }
   }

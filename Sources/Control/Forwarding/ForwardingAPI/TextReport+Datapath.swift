@@ -21,7 +21,7 @@ extension TextReport {
       ? "polling \(place)" : "\(place), sleeping when idle"
   }
 
-  static func title(of driver: PortDriverKind) -> String {
+  package static func title(of driver: PortDriverKind) -> String {
     switch driver {
     case .afXDP: "AF_XDP"
     case .afPacket: "AF_PACKET"

@@ -54,9 +54,12 @@ extension TextReport {
     return table
   }
 
-  /// The mean waits of the last second.
-  package static func queues(_ workers: [WorkerReport]) -> TextTable {
-    let names: [String] = workers.first?.queues?.map { "\($0.name.uppercased()) WAIT" } ?? []
+  /// The mean waits of the last second. `title` can replace the heading of a queue's column.
+  package static func queues(
+    _ workers: [WorkerReport], title: (String) -> String? = { _ in nil }
+  ) -> TextTable {
+    let names: [String] =
+      workers.first?.queues?.map { title($0.name) ?? "\($0.name.uppercased()) WAIT" } ?? []
     var table = TextTable(columns: (["WORKER"] + names + ["ECN MARKS"]).map { ($0, .right) })
     for worker in workers where worker.isActive != false {
       guard let queues: [QueueReport] = worker.queues, queues.count == names.count else { continue }
@@ -120,7 +123,7 @@ extension TextReport {
 
 extension DisplayNames {
   /// A port's interface with the port's own name, or else with that of its container.
-  func naming(_ port: PortReport) -> String {
+  package func naming(_ port: PortReport) -> String {
     port.name.map { "\(port.interface) (\($0))" } ?? naming(port.interface)
   }
 }

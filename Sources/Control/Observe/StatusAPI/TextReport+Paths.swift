@@ -12,13 +12,38 @@ extension TextReport {
   /// The hosts in `weft status`, the worst path first, and the ports that they need.
   static func hosts(_ status: StatusReport) -> [(String, String)] {
     guard let mesh: MeshSummaryReport = status.mesh else { return [] }
-    let paths: [PeerPathReport] = (mesh.paths ?? []).sorted { $0.peer.nickname < $1.peer.nickname }
-    let kinds: [PathReport.Kind] = [.unreachable, .tcp, .relayed, .direct]
-    var texts: [String] = kinds.flatMap { kind in paths.filter { $0.path.kind == kind } }
-      .prefix(pathCountMax).map(line)
+    let paths: [PeerPathReport] = worstFirst(mesh.paths ?? [])
+    var texts: [String] = paths.prefix(pathCountMax).map { "\($0.peer.title): \(facts(of: $0))" }
     if paths.count > texts.count {
       texts.append("and \(paths.count - texts.count) more: see 'weft status connections'")
     }
+    return [("Hosts", "\(mesh.peer.nickname): this host")] + texts.map { ("", $0) }
+      + firewall(status)
+  }
+
+  /// Every peer with its address, its traffic and its path.
+  static func peers(_ mesh: MeshSummaryReport?) -> TextTable {
+    var table = TextTable(columns: [
+      ("HOST", .left), ("ADDRESS", .left), ("RECEIVED", .right), ("SENT", .right), ("PATH", .left),
+    ])
+    for report in worstFirst(mesh?.paths ?? []) {
+      table.append([
+        report.peer.title, report.address ?? "-", report.receivedBytes.map(bytes) ?? "-",
+        report.sentBytes.map(bytes) ?? "-", facts(of: report),
+      ])
+    }
+    return table
+  }
+
+  private static func worstFirst(_ paths: [PeerPathReport]) -> [PeerPathReport] {
+    let sorted: [PeerPathReport] = paths.sorted { $0.peer.nickname < $1.peer.nickname }
+    let kinds: [PathReport.Kind] = [.unreachable, .tcp, .relayed, .direct]
+    return kinds.flatMap { kind in sorted.filter { $0.path.kind == kind } }
+  }
+
+  static func firewall(_ status: StatusReport) -> [(String, String)] {
+    guard let mesh: MeshSummaryReport = status.mesh else { return [] }
+    let paths: [PeerPathReport] = mesh.paths ?? []
     let ports: String = "TCP \(mesh.port) and UDP \(mesh.port)-\(mesh.port &+ 1)"
     let isHealthy: Bool =
       !paths.isEmpty && paths.allSatisfy(\.path.hasOpenPorts)
@@ -26,19 +51,17 @@ extension TextReport {
     let firewall: String =
       isHealthy
       ? "no change needed; hosts connect on \(ports)" : "hosts need \(ports) to reach each other"
-    return [("Hosts", "\(mesh.peer.nickname): this host")] + texts.map { ("", $0) }
-      + [("Firewall", firewall)]
+    return [("Firewall", firewall)]
   }
 
-  private static func line(of report: PeerPathReport) -> String {
+  private static func facts(of report: PeerPathReport) -> String {
     let path: PathReport = report.path
     let facts: [String?] = [
       words(for: path.kind, via: report.via), path.roundTripMilliseconds.map(milliseconds),
       path.lossPercent.flatMap { $0 < 0.5 ? nil : "\(percent($0)) loss" },
       path.mtu.map { "MTU \($0)" },
     ]
-    return "\(report.peer.title): " + facts.compactMap(\.self).joined(separator: ", ")
-      + (path.advice.map { "; \($0)" } ?? "")
+    return facts.compactMap(\.self).joined(separator: ", ") + (path.advice.map { "; \($0)" } ?? "")
   }
 
   private static func words(for kind: PathReport.Kind, via: PeerReference?) -> String {

@@ -9,7 +9,7 @@ import MeshAPI
 import ServiceAPI
 
 extension TextReport {
-  /// `weft status`: problems and hosts, the daemon in labelled lines, then its tables.
+  /// `weft status` in a pipe: problems and hosts, the daemon in labelled lines, then its tables.
   package static func text(_ status: StatusReport, names: DisplayNames = DisplayNames()) -> String {
     let sections = [
       overview(status), section("Workers", workers(status.workers)),
@@ -45,14 +45,14 @@ extension TextReport {
     }
     return lines(
       labelled(Array(rows.drop { $0 == ("", "") }))
-        + ["", "'weft status --verbose' adds the underlay, ports, counters and drop reasons."])
+        + ["", "'weft status --verbose' adds each peer's traffic, the ports and dropped frames."])
   }
 
   private static func problems(_ status: StatusReport) -> [(String, String)] {
     status.problems.map { ("Problem", $0) }
   }
 
-  private static func problemsWithCodes(_ status: StatusReport) -> [(String, String)] {
+  static func problemsWithCodes(_ status: StatusReport) -> [(String, String)] {
     var rows: [(String, String)] = []
     for problem in status.codedProblems {
       rows.append(("Problem", problem.message))
@@ -61,7 +61,7 @@ extension TextReport {
     return rows
   }
 
-  private static func forwarding(_ status: StatusReport) -> [(String, String)] {
+  static func forwarding(_ status: StatusReport) -> [(String, String)] {
     datapath(status.datapath, ports: status.ports) + workerCount(status) + clients(status.ports)
       + multicast(status)
   }
@@ -92,13 +92,13 @@ extension TextReport {
     return [("Workers", "\(active) active, at most \(ceiling); \(placement(of: status.workers))")]
   }
 
-  private static func gateways(_ status: StatusReport) -> [(String, String)] {
+  static func gateways(_ status: StatusReport) -> [(String, String)] {
     (status.gateways ?? []).map {
       ("Gateway", "other machines can route into \($0) through this host")
     }
   }
 
-  private static func section(_ title: String, _ table: TextTable) -> [String] {
+  static func section(_ title: String, _ table: TextTable) -> [String] {
     let lines = table.lines(indent: "  ")
     return lines.count > 1 ? [title] + lines : []
   }
@@ -143,13 +143,13 @@ extension TextReport {
     ] + bond(of: underlay) + vxlan
   }
 
-  private static func bond(of underlay: UnderlayReport) -> [(String, String)] {
+  static func bond(of underlay: UnderlayReport) -> [(String, String)] {
     guard let bond: BondReport = underlay.bond else { return [] }
     let members: [String] = bond.members.map { "\($0.device) \($0.state)" }
     return [("Bond", "\(bond.mode): \(members.joined(separator: ", "))")]
   }
 
-  private static func mode(of underlay: UnderlayReport) -> String {
+  static func mode(of underlay: UnderlayReport) -> String {
     func because(_ reason: String) -> String { reason.isEmpty ? "" : " (\(reason))" }
     if underlay.method == .socket { return "sockets" + because(underlay.methodReason) }
     guard let mode = underlay.mode else { return "-" + because(underlay.reason) }
