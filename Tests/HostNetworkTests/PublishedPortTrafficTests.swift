@@ -183,7 +183,7 @@ extension KernelTests {
         ]
         try bed.publish([PortBinding(hostPort: 8080, port: 80)])
         let result = try shell(
-          "timeout 30 sh -c 'until test -s \(report); do sleep 0.1; done'; cat \(report)")
+          "timeout 30 sh -c 'until test -s \(report); do sleep 0.1; done; cat \(report)'")
         #expect(result == "ConnectionResetError")
       }
     }

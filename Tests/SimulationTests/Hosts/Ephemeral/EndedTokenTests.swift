@@ -66,7 +66,7 @@ import Testing
       try cluster.wait(120, "the host is retired") { !lists(first, host) }
       if isDown { cluster.world.kill(first, isDark: true) } else { cluster.cutOff([first]) }
       try [host, member].forEach(cluster.start)
-      cluster.world.pass(.seconds(60))
+      cluster.world.pass(.seconds(isDown ? 60 : 120))
       if isDown { try cluster.start(first) } else { cluster.cutOff([]) }
       try cluster.wait(120, "the host is back") { lists(first, host) }
       try cluster.check(flags(first), "the return is reported")

@@ -36,7 +36,7 @@ struct LateArrivals {
     for host in change.after.otherEphemeralHosts.subtracting(change.before.otherEphemeralHosts)
     where change.after.roster.isMember(host) {
       // After a downtime, only the ends that this host has stored are certain to precede a join.
-      let time: Int = inquiry.mayHaveMissed(host) ? 0 : unixTime
+      let time: Int = inquiry.mayHaveMissed(host, delay: Self.learningSeconds) ? 0 : unixTime
       let tickets: [Ticket] = before.tickets(of: host)
       guard !tickets.isEmpty, !change.before.hasOpenTicket(host, now: time) else { continue }
       hosts.insert(host)

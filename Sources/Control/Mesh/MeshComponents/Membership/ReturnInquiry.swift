@@ -83,8 +83,9 @@ struct ReturnInquiry {
   }
 
   /// Whether an unlisted host may have joined while this one was down, and still be in its term.
-  func mayHaveMissed(_ host: HostIdentity) -> Bool {
-    seconds < max(host.tenure?.seconds ?? 0, Self.learningSeconds)
+  /// `delay` is how many seconds the news of that host may have taken.
+  func mayHaveMissed(_ host: HostIdentity, delay: Int = 0) -> Bool {
+    seconds < max(host.tenure?.seconds ?? 0, Self.learningSeconds) + delay
       && !retiredEarly.contains(host.name)
   }
 
