@@ -26,7 +26,7 @@ package struct AppliedDeclaration: Codable, Equatable, Sendable {
 /// What the files declare, how far that has been applied, and what the passes wait for.
 package final class IntentLedger {
   private static let lookupRetrySeconds: Int = 5
-  /// Each lookup takes a thread.
+  /// Each lookup takes a thread. Commands are exempt, so that slow files cannot hold them up.
   private static let lookupCountMax: Int = 16
   /// How long the address of a service waits for its autoscaling group to grow from zero.
   private static let placeholderSeconds: Int = 30 * 86_400
@@ -201,7 +201,7 @@ package final class IntentLedger {
     if let address = IPv4Address(name) { return address }
     if case .success(let address) = intent.lookup?.result { return address }
     if intent.lookup?.retryAt ?? seconds <= seconds {
-      if lookups[name] == nil, lookups.count < Self.lookupCountMax {
+      if lookups[name] == nil, lookups.count < Self.lookupCountMax || intent.isCommand {
         lookups[name] = [:]
         host.run { $0.perform(.lookUpTarget(name)) }
       }

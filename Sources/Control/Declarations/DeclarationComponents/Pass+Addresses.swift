@@ -43,6 +43,8 @@ extension Pass {
   func obtain(
     _ wanted: AddressArgument, as owner: Owner, isLenient: Bool = true, for intent: Intent
   ) throws(ControlPlaneError) -> IPv4Prefix {
+    // Without a ring, the allocator would let a removed host have a fixed address.
+    if intent.declaration != nil { try host.checkNotRemoved() }
     let last: IntentLedger.Obstacle? = intent.declaration.flatMap { ledger.obstacles[$0.subject] }
     if !intent.orders.contains(where: { $0.wanted == wanted }) {
       // A failure is tried again at the next tick, however many passes come before.

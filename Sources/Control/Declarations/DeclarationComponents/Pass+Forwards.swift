@@ -19,11 +19,8 @@ extension Pass {
       try host.checkNames([request.target.host])
     }
     try host.checkFirewall()
+    if intent.exists { return try bind(request.name, to: request.target) }
     let known: PortForwardRequest? = host.forwards.request(called: request.name)
-    if intent.exists {
-      guard known != nil else { throw .noService(request.name) }
-      return forwards[request.name] = request
-    }
     if intent.isCommand { try host.check(request) }
     if known == nil { try host.forwards.check(request) }
     if request.scope == nil, known != request || intent.isCommand {
@@ -37,6 +34,19 @@ extension Pass {
     record(intent)
     try requireHostAddresses()
     try takeAnyHostAddress(for: intent)
+  }
+
+  /// Changes only the target, since the service may have been replaced during the lookup.
+  private func bind(_ name: String, to target: PortForwardDestination) throws(ControlPlaneError) {
+    guard var service = host.forwards.request(called: name) else { throw .noService(name) }
+    guard max(service.ports.count, target.ports.count) == 1 || service.ports == target.ports else {
+      throw .request(
+        RequestValidationError(
+          "a range cannot be remapped", field: "target",
+          accepted: "\(target.host):\(service.target.ports)"))
+    }
+    service.target = target
+    forwards[name] = service
   }
 
   private func takeAnyHostAddress(for intent: Intent) throws(ControlPlaneError) {

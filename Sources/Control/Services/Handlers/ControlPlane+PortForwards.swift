@@ -31,12 +31,6 @@ extension ControlPlane {
   ) async throws(ControlPlaneError) -> PortForwardReport {
     try dispatcher.declarations.checkUndeclared(forward: name)
     var service = try service(called: name).service
-    guard max(service.ports.count, target.ports.count) == 1 || service.ports == target.ports else {
-      throw .request(
-        RequestValidationError(
-          "a range cannot be remapped", field: "target",
-          accepted: "\(target.host):\(service.target.ports)"))
-    }
     service.target = target
     try await perform(.declarable(.forward(service)), exists: true)
     return try await installed(name)

@@ -9,6 +9,7 @@ import IPAMComponents
 import Inet
 import Replication
 import ServiceAPI
+import ServiceComponents
 import TestSupport
 import Testing
 
@@ -63,6 +64,33 @@ import Testing
       #expect(error?.serviceError.code == .addressPending)
     }
     #expect(try cluster.host(0).allocationReport()?.waiting.isEmpty == true)
+  }
+
+  private func forward(
+    _ direction: PortForwardRequest.Direction, port: UInt16, to target: String
+  ) throws -> Intent.Content {
+    let request = PortForwardRequest(
+      name: "nas", direction: direction, transport: .tcp, port: port,
+      target: try #require(PortForwardDestination(rawValue: target)))
+    return .declarable(.forward(request))
+  }
+
+  @Test func aCommandDoesNotWaitForOtherLookups() throws {
+    let cluster = try FileCluster(seed: testSeed(), folders: [[:]])
+    let host: Dispatcher = try cluster.host(0)
+    for number in 0..<20 {
+      _ = host.intents.submit(try forward(.import, port: 80, to: "nas\(number):80"))
+    }
+    #expect(host.takeEffects().count { if case .lookUpTarget = $0 { true } else { false } } == 20)
+  }
+
+  @Test func bindingChangesOnlyTheTarget() throws {
+    let cluster = try FileCluster(seed: testSeed(), folders: [[:]])
+    let host: Dispatcher = try cluster.host(0)
+    try cluster.command(try forward(.export, port: 81, to: "10.32.0.8:80"), on: 0)
+    _ = host.intents.submit(try forward(.export, port: 82, to: "10.32.0.9:80"), exists: true)
+    let bound: PortForwardRequest = try #require(host.cluster.portForwards.request(called: "nas"))
+    #expect(bound.port == 81 && bound.target.host == "10.32.0.9")
   }
 
   @Test func eachDeclarationHasAState() throws {
