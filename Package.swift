@@ -141,7 +141,7 @@ let folders: [String: [String]] = [
     "ContainerComponents", "ContainerRuntimeAPI", "Discovery", "DockerClient", "DockerPlugin",
     "DockerProxy", "Handlers", "Podman", "Settings",
   ],
-  "Control/Declarations": ["DeclarationComponents", "Handlers", "Settings"],
+  "Control/Declarations": ["Handlers", "Settings"],
   "Control/DNS": [
     "DNS", "DNSAPI", "DNSComponents", "Handlers", "Messages", "NameServer", "Settings",
   ],
@@ -436,13 +436,6 @@ let upperLayers: [Target] = [
       "HostNetwork", "Inet", "Mesh", "MeshAPI", "Presence", "Routing", "Store", "Wire", logging,
     ]),
   module(
-    "DeclarationComponents",
-    [
-      "APICore", "Claims", "Components", "Config", "DNS", "DNSAPI", "HostAPI", "HostNetwork",
-      "IPAM", "IPAMAPI", "Inet", "Mesh", "Policy", "Presence", "Replication", "ServiceAPI", "Store",
-      logging,
-    ]),
-  module(
     "ContainerComponents",
     [
       "APICore", "Components", "ContainerRuntimeAPI", "DNSAPI", "HostAPI", "HostNetwork", "IPAMAPI",
@@ -452,8 +445,7 @@ let upperLayers: [Target] = [
     "ControlPlane",
     [
       "APICore", "Claims", "Components", "Config", "ContainerComponents", "DNS", "DNSAPI",
-      "DNSComponents", "DeclarationComponents", "Flows", "Forwarding", "ForwardingAPI",
-      "ForwardingComponents",
+      "DNSComponents", "Flows", "Forwarding", "ForwardingAPI", "ForwardingComponents",
       "HealthChecks", "HostAPI", "HostComponents", "HostNetwork", "IPAM", "IPAMAPI",
       "IPAMComponents", "Inet", "KubernetesAPI", "Membership", "Mesh", "MeshAPI", "MeshComponents",
       "NameServer", "Policy", "PolicyComponents", "Presence", "Replication", "Routing",
@@ -627,8 +619,7 @@ let upperTests: [Target] = [
     [
       "APICore", "CLinux", "Components", "Config", "ContainerComponents", "ContainerRuntimeAPI",
       "ControlPlane", "ControlPlaneTestSupport", "DNS", "DNSAPI", "DNSComponents", "Dataplane",
-      "DataplaneTestSupport", "DeclarationComponents", "DockerProxy", "Forwarding",
-      "ForwardingComponents", "HostAPI",
+      "DataplaneTestSupport", "DockerProxy", "Forwarding", "ForwardingComponents", "HostAPI",
       "HostComponents", "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet", "Membership",
       "Mesh", "MeshAPI", "MeshComponents", "MeshTestSupport", "Policy", "PolicyComponents",
       "Presence", "Replication", "Routing", "Sealing", "ServiceAPI", "ServiceComponents", "Store",

@@ -15,7 +15,6 @@ import Testing
   @Test func modulesOfComponentsDoNotImportEachOther() {
     let exceptions = [
       "PolicyComponents": ["HostComponents", "Replication"], "ServiceComponents": ["Replication"],
-      "DeclarationComponents": ["Replication"],
     ]
     for file in controlPlane where file.module != "ControlPlane" {
       let others = Set(LayerRules.imports(of: file).map(\.1).filter(Self.hasComponents))

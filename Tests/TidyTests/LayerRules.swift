@@ -39,7 +39,6 @@ enum LayerRules {
           "ControlPlane", "Components", "HostComponents", "MeshComponents", "IPAMComponents",
           "DNSComponents", "PolicyComponents", "ServiceComponents", "ForwardingComponents",
           "Replication", "HealthChecks", "HTTP", "HTTPServer", "ContainerComponents",
-          "DeclarationComponents",
 
           "MeshAPI", "IPAMAPI", "DNSAPI", "HostAPI", "ServiceAPI", "ContainerRuntimeAPI",
           "ForwardingAPI", "StatusAPI", "KubernetesAPI",

@@ -3,7 +3,6 @@
 import APICore
 import Components
 import Config
-import DeclarationComponents
 import IPAMComponents
 import Inet
 import Mesh

@@ -3,7 +3,6 @@
 internal import HostAPI
 internal import Config
 package import Components
-internal import DeclarationComponents
 internal import DNS
 package import DNSAPI
 internal import DNSComponents

@@ -2,10 +2,10 @@
 
 internal import Components
 package import Config
-internal import DeclarationComponents
 internal import HostComponents
 internal import HostNetwork
 internal import Inet
+internal import Replication
 internal import ServiceAPI
 
 extension ControlPlane {
@@ -67,5 +67,15 @@ extension ControlPlane {
       dispatcher.intents.finishLookup(
         of: name, found.map { .success($0) } ?? .failure(.request(unknown)))
     }
+  }
+}
+
+extension Dispatcher {
+  var declarations: IntentLedger { intents.ledger }
+  var view: ClusterView { cluster.replicator.currentView }
+
+  /// Like `hostName(of:)`, also for this host.
+  func title(of host: PeerName) -> String {
+    host == options.peerName ? options.config.mesh.nickname : hostName(of: host)
   }
 }

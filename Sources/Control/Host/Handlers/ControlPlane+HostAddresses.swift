@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Components
-internal import DeclarationComponents
 package import HostAPI
 internal import HostComponents
 internal import IPAMAPI

@@ -165,7 +165,7 @@ extension Dispatcher {
     var refusal: ControlPlaneError?
     do throws(ControlPlaneError) {
       try checkNotRemoved()
-      try checkMayCreateRing()
+      try members?.checkMayCreateRing()
     } catch { refusal = error }
     if let addresses {
       addresses.place(order, unless: refusal, at: dependencies.clock(), &outbox)
@@ -193,7 +193,7 @@ extension Dispatcher {
 
   /// Starts the election of the IPAM ring, unless the ring exists.
   func establishRing() throws(ControlPlaneError) {
-    try checkMayCreateRing()
+    try members?.checkMayCreateRing()
     run { addresses?.establish(at: dependencies.clock(), &$0) }
   }
 

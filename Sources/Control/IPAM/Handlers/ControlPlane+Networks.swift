@@ -2,7 +2,6 @@
 
 package import Components
 internal import Config
-internal import DeclarationComponents
 internal import FoundationEssentials
 package import IPAMAPI
 internal import IPAMComponents

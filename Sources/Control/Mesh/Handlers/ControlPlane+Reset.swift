@@ -4,7 +4,6 @@ internal import Inet
 internal import Replication
 package import APICore
 package import Components
-internal import DeclarationComponents
 internal import IPAMComponents
 internal import MeshComponents
 internal import Store

@@ -4,7 +4,6 @@ internal import ServiceComponents
 package import Claims
 internal import Components
 internal import Config
-internal import DeclarationComponents
 package import HostAPI
 internal import HostComponents
 internal import HostNetwork

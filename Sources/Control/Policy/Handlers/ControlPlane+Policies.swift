@@ -2,7 +2,6 @@
 
 internal import APICore
 package import Components
-internal import DeclarationComponents
 internal import DNSComponents
 internal import Forwarding
 internal import HostAPI

@@ -6,7 +6,6 @@ internal import Components
 internal import Config
 internal import ContainerComponents
 internal import DNSComponents
-internal import DeclarationComponents
 internal import Forwarding
 internal import ForwardingComponents
 internal import HostComponents

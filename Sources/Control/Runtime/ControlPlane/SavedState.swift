@@ -2,7 +2,6 @@
 
 internal import Components
 internal import ContainerComponents
-internal import DeclarationComponents
 internal import ServiceComponents
 internal import DNSComponents
 package import HostAPI

@@ -2,12 +2,9 @@
 
 package import Components
 internal import Config
-internal import DeclarationComponents
-internal import Dispatch
 internal import HostComponents
 internal import HostNetwork
 internal import Inet
-internal import Mesh
 internal import Replication
 package import ServiceAPI
 internal import ServiceComponents

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Claims
 package import Components
 internal import Config
-internal import DeclarationComponents
 internal import HostAPI
 internal import HostComponents
 internal import HostNetwork

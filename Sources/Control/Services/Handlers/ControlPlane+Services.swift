@@ -3,9 +3,7 @@
 internal import DNSComponents
 internal import DNS
 package import Components
-internal import DeclarationComponents
 internal import Config
-internal import HostAPI
 internal import HostComponents
 internal import HostNetwork
 internal import IPAMComponents
@@ -115,6 +113,12 @@ extension Dispatcher {
     return effects.compactMap(\.self).map {
       "\($0) at \(hosts), with Weft before 0.6.0; upgrade there"
     }.coded(.peerOutdated)
+  }
+
+  /// Throws if the service exceeds a limit, or wants what another owner has.
+  func check(_ service: BalancedService) throws(ControlPlaneError) {
+    try cluster.balancer.checkEntries(of: service)
+    try cluster.admit(service.claims)
   }
 
   /// Throws if an address is used locally or an ARP probe for it is answered.

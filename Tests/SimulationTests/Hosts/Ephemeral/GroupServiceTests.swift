@@ -11,7 +11,6 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
-@testable import DeclarationComponents
 @testable import Replication
 
 /// Services that the files of ephemeral hosts declare.

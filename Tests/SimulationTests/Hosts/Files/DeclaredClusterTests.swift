@@ -10,7 +10,6 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
-@testable import DeclarationComponents
 @testable import Replication
 
 @Suite struct DeclaredClusterTests {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Components
-import DeclarationComponents
 import Inet
 import Testing
 

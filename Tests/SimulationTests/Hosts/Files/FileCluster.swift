@@ -18,7 +18,6 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
-@testable import DeclarationComponents
 @testable import Replication
 
 /// Simulated hosts named `host0`, `host1` and so on, which get files and no commands.

@@ -4,6 +4,7 @@ import APICore
 import Components
 import Config
 import HostAPI
+import HostComponents
 import IPAMAPI
 import IPAMComponents
 import Inet
@@ -14,7 +15,6 @@ import TestSupport
 import Testing
 
 @testable import ControlPlane
-@testable import DeclarationComponents
 
 @Suite struct IntentTests {
   private func web(_ name: String = "web", publish: String? = nil) throws -> Intent.Content {
@@ -32,7 +32,8 @@ import Testing
     #expect(throws: ControlPlaneError.self) {
       try cluster.command(.hostAddresses(ExposeHostRequest(addresses: wanted)), on: 0)
     }
-    #expect(try cluster.host(0).ownAddresses.isEmpty && cluster.host(0).addresses?.holders == [])
+    let host: Dispatcher = try cluster.host(0)
+    #expect(host.hostAddresses.addresses.isEmpty && host.addresses?.holders == [])
   }
 
   @Test func ofTwoCommandsThatWaitWithOnePortTheSecondIsRefused() throws {

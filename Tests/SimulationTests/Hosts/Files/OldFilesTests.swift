@@ -14,7 +14,6 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
-@testable import DeclarationComponents
 @testable import Replication
 
 /// Hosts whose files differ from those of the running cluster.

@@ -6,7 +6,6 @@ import Config
 import DNS
 import DNSAPI
 import DNSComponents
-import DeclarationComponents
 import HostAPI
 import HostComponents
 import IPAMAPI
@@ -245,7 +244,7 @@ extension FileCluster {
     for one in world.containers { roles[one.address] = one.name }
     for number in world.machines.indices {
       let dispatcher: Dispatcher = try host(number)
-      for own in dispatcher.ownAddresses {
+      for own in dispatcher.hostAddresses.addresses {
         roles[own.address] = "host\(number) in \(roles[own.network] ?? "\(own.subnet)")"
       }
       for service in dispatcher.services {

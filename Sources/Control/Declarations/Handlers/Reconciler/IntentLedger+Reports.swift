@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
 internal import Claims
 internal import Components
-package import Config
+internal import Config
 internal import DNS
+internal import DNSComponents
+internal import HostComponents
 internal import Inet
 internal import Policy
+internal import PolicyComponents
 internal import Replication
 internal import ServiceAPI
+internal import ServiceComponents
 
 extension IntentLedger {
   /// How long a declaration may wait before that is a problem.
@@ -17,7 +20,7 @@ extension IntentLedger {
   /// The state of each declaration, and of each deleted one that has yet to be undone.
   var states: [DeclarationSubject: IntentState] {
     var states: [DeclarationSubject: IntentState] = bySubject.mapValues { one in
-      guard case .import(let request) = one.content, host.isPending(request) else {
+      guard case .import(let request) = one.content, host.cluster.imports.isPending(request) else {
         return .inEffect
       }
       return .waiting("waiting for its addresses")
@@ -31,11 +34,11 @@ extension IntentLedger {
         default: .withoutEffect("\(error)")
         }
     }
-    for conflict in host.claimConflicts {
+    for conflict in host.cluster.claimPlan.conflicts {
       let subject = DeclarationSubject(conflict.loser.owner.kind.noun, conflict.loser.owner.name)
       if bySubject[subject] != nil { states[subject] = .overruled(conflict.reason) }
     }
-    for policy in host.truncatedFilePolicies {
+    for policy in host.cluster.policies.truncatedFilePolicies {
       states[DeclarationSubject(.policy(policy))] = .withoutEffect(
         "it exceeds a limit on rules; see `weft status`")
     }
@@ -44,13 +47,13 @@ extension IntentLedger {
 
   /// A sentence for each declaration that is not in effect, and whether one of them is not expected
   /// to take effect by itself.
-  package var unapplied: (sentences: [String], hasFailed: Bool) {
+  var unapplied: (sentences: [String], hasFailed: Bool) {
     let open: [DeclarationSubject: IntentState] = states.filter { $1 != .inEffect }
     return (sentences(open), open.contains { !$1.isWaiting })
   }
 
   /// The sentences of `unapplied` by the name of a service, an import or a machine.
-  package var unappliedByName: [String: [String]] {
+  var unappliedByName: [String: [String]] {
     let named = states.filter {
       ["service", "import", "name"].contains($0.kind) && $1 != .inEffect
     }
@@ -108,7 +111,7 @@ extension IntentLedger {
       files.hosts.contains(where: { !files.reachable.isSubset(of: $1) })
     else { return [] }
     let versions = files.policies.filter { $0.hosts.contains(where: files.reachable.contains) }
-    let outdated: Set<PeerName> = host.hostsWithoutFiles
+    let outdated: Set<PeerName> = host.cluster.replicator.hostsWithoutFiles
     var lacking: [Set<PeerName>: [String]] = [:]
     var (names, messages): ([String], [String]) = ([], [])
     for (name, all) in Dictionary(grouping: versions, by: \.policy.fullName).sorted(by: {
@@ -137,20 +140,22 @@ extension IntentLedger {
 
   /// What commands have made on this host or for the whole cluster, and files could declare; and
   /// this host's services that other hosts declare otherwise.
-  package var drift: [DeclarationSubject] {
+  var drift: [DeclarationSubject] {
     let view: ClusterView = host.view
     var made: [DeclarationSubject] = view.services.map(\.name)
       .filter { view.labelServices[$0] == nil && !view.files.recordedServices.contains($0) }
       .map { DeclarationSubject("service", $0) }
-    made += host.forwards.services.map { DeclarationSubject(.forward($0.service)) }
+    made += host.cluster.portForwards.services.map { DeclarationSubject(.forward($0.service)) }
     made += view.imports.records.filter { $0.host == host.options.peerName }.map {
       DeclarationSubject(.import($0.request))
     }
     let exposed = declaredHostAddresses
-    made += host.gateways.filter { prefix in !exposed.contains { $0.prefix == prefix } }
+    let gateways: [IPv4Prefix] = host.firewall?.gateways ?? []
+    made += gateways.filter { prefix in !exposed.contains { $0.prefix == prefix } }
       .map { DeclarationSubject("expose", "\($0)") }
-    let hostNames: Set<String> = Set(exposed.flatMap(\.exposed.names) + host.forwards.importNames)
-    for entry in host.nameRegistry?.entriesOfMachines ?? [] {
+    let hostNames: Set<String> = Set(
+      exposed.flatMap(\.exposed.names) + host.cluster.portForwards.importNames)
+    for entry in host.names?.entriesOfMachines ?? [] {
       let name: String = declaredForm(of: entry.hostname)
       if entry.owner == .host, hostNames.contains(name) { continue }
       made.append(DeclarationSubject(.name(name, entry.address)))

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
 internal import Components
 internal import Config
 internal import IPAMAPI
+internal import IPAMComponents
 internal import Inet
 internal import Presence
 internal import Replication
@@ -55,16 +55,14 @@ extension Pass {
   /// as do those that only use the network: a second subnet would split it.
   func isOpposed(_ content: Declaration.Content) -> Bool {
     guard case .network(let request) = content, let subnet: IPv4Prefix = request.subnet,
-      let networks = host.networkRegistry, let known = networks.network(named: request.name)
+      let networks = host.networks, let known = networks.network(named: request.name)
     else { return false }
     return known.subnet != subnet && !networks.otherHosts(ofNetwork: request.name).isEmpty
   }
 
   /// Throws while a new network must yield.
-  func checkUnopposed(
-    _ request: NetworkRequest, in networks: any NetworkRegistry
-  ) throws(ControlPlaneError) {
-    guard isOpposed(.network(request)),
+  func checkUnopposed(_ request: NetworkRequest) throws(ControlPlaneError) {
+    guard isOpposed(.network(request)), let networks = host.networks,
       let subnet: IPv4Prefix = networks.network(named: request.name)?.subnet
     else { return }
     host.run { networks.abandon(request.name, &$0) }

@@ -1,44 +1,47 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import APICore
-package import Components
+internal import Components
 internal import Config
+internal import HostComponents
 internal import IPAMAPI
-package import Inet
-package import Mesh
-package import ServiceAPI
+internal import IPAMComponents
+internal import Inet
+internal import Mesh
+internal import Replication
+internal import ServiceAPI
+internal import ServiceComponents
 
-/// Brings intents into effect.
+/// Brings intents into effect (docs/internals/decisions/064-declarations.md).
 ///
 /// Its decisions are requests to other components, so it acts only between the dispatcher's rounds.
 /// The files share one pass. Every other intent has its own, and so sees what earlier ones did.
-package final class IntentReconciler: Component {
-  private unowned let host: any IntentHost
+final class IntentReconciler: Component {
+  private unowned let host: Dispatcher
   private let state: IntentLedger
   /// The intents of commands and components that have no outcome yet.
   private var requests: [Intent] = []
 
-  package init(_ host: any IntentHost, saved: [AppliedDeclaration]) {
+  init(_ host: Dispatcher, saved: [AppliedDeclaration]) {
     self.host = host
     state = IntentLedger(host, saved: saved)
   }
 
-  package var ledger: IntentLedger { state }
+  var ledger: IntentLedger { state }
 
-  package var deadline: MeshInstant? {
+  var deadline: MeshInstant? {
     [state.fileDeadline, state.requestDeadline].compactMap(\.self).min()
   }
 
-  package var problems: [Problem] { state.problems }
+  var problems: [Problem] { state.problems }
 
-  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+  func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     guard case .gossipDelivered = event, requests.contains(where: { $0.agreementStart != nil })
     else { return }
     state.requestDeadline = now
   }
 
   /// Makes the passes that a timer asks for. Call once the event has been delivered.
-  package func advance(after event: Event) {
+  func advance(after event: Event) {
     switch event {
     case .second: if state.tick() { reconcileFiles() }
     case .due:
@@ -52,14 +55,14 @@ package final class IntentReconciler: Component {
   }
 
   /// Takes the result of `Effect.lookUpTarget`.
-  package func finishLookup(of name: String, _ result: Result<IPv4Address, ControlPlaneError>) {
+  func finishLookup(of name: String, _ result: Result<IPv4Address, ControlPlaneError>) {
     state.finishLookup(of: name, result)
   }
 
   // MARK: Files
 
   /// Takes the declarations from the options, at the start and after a reload.
-  package func adoptDeclarations() {
+  func adoptDeclarations() {
     let earlier: [Intent] = state.declared
     let pass = Pass(state)
     for intent in earlier { pass.endOrders(of: intent) }
@@ -76,7 +79,7 @@ package final class IntentReconciler: Component {
   // MARK: Commands and labels
 
   /// Makes the first pass for a command, which may give the intent its outcome.
-  package func submit(_ content: Intent.Content, exists: Bool = false) -> Intent {
+  func submit(_ content: Intent.Content, exists: Bool = false) -> Intent {
     let intent = Intent(content, from: .command(exists: exists))
     requests.append(intent)
     reconcile(request: intent)
@@ -84,21 +87,21 @@ package final class IntentReconciler: Component {
   }
 
   /// Takes `Message.addressWanted`.
-  package func requestAddress(for user: AddressUser, in subnet: IPv4Prefix, at now: MeshInstant) {
+  func requestAddress(for user: AddressUser, in subnet: IPv4Prefix, at now: MeshInstant) {
     requests.append(Intent(.address(for: user, in: subnet), from: .component))
     state.requestDeadline = now
   }
 
   /// Ends a request, and gives back the addresses and the subnet for which it has found no use.
-  package func withdraw(_ intent: Intent) {
+  func withdraw(_ intent: Intent) {
     requests.removeAll { $0 === intent }
     Pass(state).endOrders(of: intent)
     guard case .declarable(.network(let request)) = intent.content else { return }
-    host.run { host.networkRegistry?.abandon(request.name, &$0) }
+    host.run { host.networks?.abandon(request.name, &$0) }
   }
 
   /// Removes an export or an import of one port.
-  package func remove(_ forward: PortForwardRequest) {
+  func remove(_ forward: PortForwardRequest) {
     let pass = Pass(state)
     pass.forwards.updateValue(nil, forKey: forward.name)
     pass.commitForwards()
@@ -112,6 +115,20 @@ package final class IntentReconciler: Component {
     intent.outcome = outcome
     withdraw(intent)
     guard case .address(let user, let subnet) = intent.content else { return }
-    host.provide(outcome.map { $0[0] }, to: user, in: subnet)
+    let result: Result<IPv4Prefix, ControlPlaneError> = outcome.map { $0[0] }
+    switch user {
+    case .host: host.hostAddresses.finishAllocation(in: subnet, error: error)
+    case .labelService(let id):
+      host.send(.replicator(.serviceAllocated(id, result)))
+      // Another host may have announced the service meanwhile, or the replica may have stopped.
+      if case .success(let prefix) = result, host.view.services[id]?.prefix != prefix {
+        host.release(prefix.address, of: .service(id))
+      }
+    case .import(let id):
+      let isWanted: Bool = host.run { host.cluster.imports.finishAllocation(for: id, result, &$0) }
+      if case .success(let prefix) = result, !isWanted {
+        host.release(prefix.address, of: .service(id))
+      }
+    }
   }
 }

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Components
-package import Config
-package import DNSAPI
-package import HostAPI
-package import Inet
+internal import Components
+internal import Config
+internal import DNSAPI
+internal import HostAPI
+internal import Inet
 
 /// Something that is wanted on this host, with its source and its progress.
-package final class Intent {
-  package enum Content: Sendable {
+final class Intent {
+  enum Content: Sendable {
     /// What both a file and a command can ask for, in the form of the file.
     case declarable(Declaration.Content)
     /// Several addresses of this host, of which it gets all or none.
@@ -32,7 +32,7 @@ package final class Intent {
   let source: Source
   /// The result of a command or a component's request: the addresses of the host, or the subnet of
   /// a network.
-  package internal(set) var outcome: Result<[IPv4Prefix], ControlPlaneError>?
+  var outcome: Result<[IPv4Prefix], ControlPlaneError>?
 
   /// What `outcome` has on success.
   var addresses: [IPv4Prefix] = []
@@ -58,7 +58,7 @@ package final class Intent {
 }
 
 /// How far an intent has come. The strings give the reason.
-package enum IntentState: Equatable, Sendable {
+enum IntentState: Equatable, Sendable {
   case inEffect
   /// The intent is expected to take effect by itself.
   case waiting(String)
@@ -80,5 +80,5 @@ extension ControlPlaneError {
   var awaitsAddress: Bool { if case .addressAwaited = self { true } else { false } }
 
   /// Whether the error is expected to pass by itself.
-  package var isWait: Bool { if case .pending = self { true } else { awaitsAddress } }
+  var isWait: Bool { if case .pending = self { true } else { awaitsAddress } }
 }

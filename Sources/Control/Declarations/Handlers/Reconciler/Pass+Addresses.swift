@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
 internal import Components
 internal import Config
 internal import HostAPI
+internal import HostComponents
 internal import IPAM
+internal import IPAMComponents
 internal import Inet
 internal import Replication
 internal import ServiceAPI
@@ -21,7 +22,7 @@ extension Pass {
     switch address {
     case .given(.defaultSubnet):
       guard let subnet = host.options.allocation?.settings.defaultSubnet else {
-        throw .noAllocation(host.allocationBlocker)
+        throw .noAllocation(host.options.allocationBlocker)
       }
       return .subnet(subnet)
     case .given(let argument): return argument
@@ -31,7 +32,7 @@ extension Pass {
         ledger.bySubject[DeclarationSubject("network", name)].map {
           !ledger.yields($0) || !isOpposed($0.content)
         } ?? false
-      let known: IPv4Prefix? = host.networkRegistry?.network(named: name)?.subnet
+      let known: IPv4Prefix? = host.networks?.network(named: name)?.subnet
       guard let subnet: IPv4Prefix = isOwn ? claimedNetworks[name] : known else {
         throw .pending("the network \(name); see `weft networks`")
       }
@@ -79,7 +80,7 @@ extension Pass {
   func endOrders(of intent: Intent) {
     for order in exchange(&intent.orders, with: []) {
       order.onResult = nil
-      var used: [IPv4Prefix?] = intent.addresses + host.ownAddresses
+      var used: [IPv4Prefix?] = intent.addresses + host.hostAddresses.addresses
       if case .service(let name) = order.owner { used.append(host.view.services[name]?.prefix) }
       if case .success(let grant) = order.result, used.contains(grant.address) { continue }
       host.withdraw(order)
@@ -117,14 +118,18 @@ extension Pass {
     var all: [IPv4Prefix] = []
     for argument in AddressArgument.list(wanted.addresses, wanted.subnets) {
       // A file is content with an address that the allocator has yet to confirm.
-      if intent.declaration != nil, let held = host.ownAddresses.first(where: argument.isMet) {
+      if intent.declaration != nil,
+        let held = host.hostAddresses.addresses.first(where: argument.isMet)
+      {
         all.append(held)
       } else {
         all.append(try obtain(argument, as: .host, for: intent))
       }
     }
     try host.checkFreeForHost(all)
-    try host.addOwnAddresses(all, isPinned: isPinned)
+    try host.run { outbox throws(ControlPlaneError) in
+      try host.hostAddresses.add(all, isPinned: isPinned, &outbox)
+    }
     areImportsUnnamed = true
     let found: [IPv4Prefix] = Array(all.dropFirst(wanted.addresses.count))
     return AddressListValidator.arranged(wanted.addresses, found, as: arguments)
@@ -136,7 +141,7 @@ extension Pass {
     for intent: Intent
   ) throws(ControlPlaneError) -> [IPv4Prefix] {
     let prefixes: [IPv4Prefix] = try takeHostAddresses(arguments, isPinned: true, for: intent)
-    host.setRouting(of: prefixes, isGateway: isGateway, masquerades: masquerades)
+    setRouting(of: prefixes, isGateway: isGateway, masquerades: masquerades)
     names += hostnames.map { (.ofHost($0, at: prefixes), intent) }
     return prefixes
   }
@@ -178,8 +183,17 @@ extension Pass {
       if held ?? prefix == prefix { isInherited = true }
     }
     guard !isInherited else { return }
-    host.setRouting(of: [prefix], isGateway: false, masquerades: true)
-    host.unpin(prefix)
+    setRouting(of: [prefix], isGateway: false, masquerades: true)
+    host.run { host.hostAddresses.unpin(prefix, routers: host.routers, &$0) }
+  }
+
+  private func setRouting(of prefixes: [IPv4Prefix], isGateway: Bool?, masquerades: Bool?) {
+    guard let firewall = host.firewall, isGateway != nil || masquerades != nil else { return }
+    host.run { outbox in
+      if let masquerades { firewall.setMasquerade(masquerades, of: prefixes, &outbox) }
+      if let isGateway { firewall.setGateway(isGateway, of: prefixes, &outbox) }
+      firewall.syncIfStarted(&outbox)
+    }
   }
 
   private func endNames(of entry: AppliedDeclaration, at prefix: IPv4Prefix, except kept: [String])

@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
 internal import Components
 internal import Config
 internal import DNSAPI
+internal import DNSComponents
 internal import HostAPI
+internal import IPAMAPI
+internal import IPAMComponents
 internal import Inet
 internal import Replication
 internal import ServiceAPI
+internal import ServiceComponents
 internal import Store
 
 /// Compares intents with what exists, and changes the difference.
@@ -17,7 +20,7 @@ internal import Store
 /// The changes are collected and made together, since each costs in proportion to all that exists.
 final class Pass {
   let ledger: IntentLedger
-  let host: any IntentHost
+  let host: Dispatcher
   private(set) var errors: [ObjectIdentifier: ControlPlaneError] = [:]
 
   var saves: [StoreChange] = []
@@ -49,7 +52,9 @@ final class Pass {
   ) { first, _ in first }
   lazy var exposures: [Intent] = ledger.declared.filter { $0.declaration?.subject.kind == "expose" }
   /// The subnets of each network, of which a split one has several.
-  lazy var networkSubnets: [String: [IPv4Prefix]] = listNetworkSubnets()
+  lazy var networkSubnets: [String: [IPv4Prefix]] = Dictionary(
+    grouping: host.networks?.reports ?? [], by: \.name
+  ).mapValues { $0.map(\.subnet) }
   /// The addresses of the recorded services to which the files give a fixed address.
   lazy var fixedServiceAddresses: Set<IPv4Address> = listFixedServiceAddresses()
 
@@ -109,19 +114,14 @@ final class Pass {
     commitServices()
     commitForwards()
     guard areImportsUnnamed else { return nil }
-    return set(host.forwards.importNames.map { .ofHost($0) }, exist: true).compactMap(\.self).first
-  }
-
-  func write(
-    _ kind: ReplicatedRecord.Kind, _ bodies: [String: String], yields: Bool = false
-  ) throws(ControlPlaneError) {
-    try host.write(kind, bodies, yields: yields, expired: [])
+    let requests: [DNSRecordRequest] = host.cluster.portForwards.importNames.map { .ofHost($0) }
+    return set(requests, exist: true).compactMap(\.self).first
   }
 
   // MARK: Names
 
   private func add(_ request: DNSRecordRequest, for intent: Intent) throws(ControlPlaneError) {
-    guard host.nameRegistry != nil else { throw .noNames }
+    _ = try host.requireNames()
     record(intent)
     if !intent.isConfirmed { names.append((request, intent)) }
     intent.isConfirmed = true
@@ -139,7 +139,7 @@ final class Pass {
 
   @discardableResult
   func set(_ requests: [DNSRecordRequest], exist: Bool) -> [ControlPlaneError?] {
-    guard !requests.isEmpty, let registry = host.nameRegistry else { return [] }
+    guard !requests.isEmpty, let registry = host.names else { return [] }
     return host.run { registry.set(requests, exist: exist, &$0) }
   }
 }

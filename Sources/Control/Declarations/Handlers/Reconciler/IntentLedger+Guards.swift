@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
-package import Components
+internal import Components
 internal import Config
 internal import DNS
-package import DNSAPI
-package import HostAPI
+internal import DNSAPI
+internal import DNSComponents
+internal import HostAPI
 internal import IPAM
-package import Inet
+internal import Inet
 internal import Replication
 
 // Refuses the commands that would change what a file declares.
 extension IntentLedger {
   /// For a service or policy, which the files of any host may declare.
-  package func checkUndeclared(_ kind: String, _ name: String) throws(ControlPlaneError) {
+  func checkUndeclared(_ kind: String, _ name: String) throws(ControlPlaneError) {
     let subject = DeclarationSubject(kind, name)
     if let own: Declaration = bySubject[subject] { throw refusal(toChange: own) }
     guard let (peer, place) = host.view.files.declarer(of: subject) else {
@@ -23,7 +23,7 @@ extension IntentLedger {
   }
 
   /// For an export or import of `peer`, or of this host for nil.
-  package func checkUndeclared(
+  func checkUndeclared(
     forward name: String, on peer: PeerName? = nil
   ) throws(ControlPlaneError) {
     for subject in ["export", "import"].map({ DeclarationSubject($0, name) }) {
@@ -39,7 +39,7 @@ extension IntentLedger {
   }
 
   /// Container runtimes ask for the same addresses, so only a contradiction is refused.
-  package func checkUndeclared(_ request: ExposeHostRequest) throws(ControlPlaneError) {
+  func checkUndeclared(_ request: ExposeHostRequest) throws(ControlPlaneError) {
     let arguments: [AddressArgument] =
       request.addresses.isEmpty ? [.defaultSubnet] : request.addresses
     let usual: IPv4Prefix? = host.options.allocation?.settings.defaultSubnet
@@ -52,15 +52,15 @@ extension IntentLedger {
   }
 
   /// An empty list stands for all addresses of the host.
-  package func checkUndeclared(hiding prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
+  func checkUndeclared(hiding prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
     for (one, _, held) in declaredHostAddresses
     where prefixes.isEmpty || prefixes.contains(where: { $0.address == held.address }) {
       throw refusal(toChange: one)
     }
   }
 
-  package func checkUndeclared(removing request: DNSRecordRequest) throws(ControlPlaneError) {
-    let container: String? = request.container.flatMap { host.nameRegistry?.container(called: $0) }
+  func checkUndeclared(removing request: DNSRecordRequest) throws(ControlPlaneError) {
+    let container: String? = request.container.flatMap { host.names?.container(called: $0) }
     let hostname: String? = request.hostname.map(declaredForm)
     func matches(_ name: String, _ address: IPv4Address, of owner: String) -> Bool {
       container ?? owner == owner && hostname ?? name == name

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
 internal import Components
 internal import Config
 internal import DNSAPI
-internal import Inet
+internal import IPAMComponents
+internal import MeshComponents
 internal import Replication
 internal import ServiceAPI
+internal import ServiceComponents
 internal import Store
 
 // What only files need: they apply together, and what they no longer declare is undone.
@@ -15,7 +16,7 @@ extension Pass {
     ledger.recordSurroundings()
     (changedNames, areImportsUnnamed) = (ledger.changedNames, !ledger.areImportsNamed)
     var obstacles: [DeclarationSubject: ControlPlaneError] = undoEnded()
-    let registry: (any NetworkRegistry)? = host.networkRegistry
+    let registry: NetworkController? = host.networks
     claimedNetworks = registry?.declaredSubnets ?? [:]
     let networks = ledger.declared.prefix { $0.declaration?.subject.kind == "network" }
     registry?.beginBatch()
@@ -36,10 +37,13 @@ extension Pass {
     }
     saveProgress()
     let yielding: [Declaration] = ledger.wanted.filter(ledger.yields)
-    host.announce(yieldingTopics: Set(yielding.compactMap(\.content.topic)).sorted())
+    let topics: [String] = Set(yielding.compactMap(\.content.topic)).sorted()
+    if topics != host.cluster.replicator.yieldingTopics {
+      host.run { host.cluster.replicator.announce(yieldingTopics: topics, &$0) }
+    }
     ledger.strayServices = strayServices
     ledger.recordObstacles(obstacles)
-    if host.allocator?.hasRing == false, obstacles.values.contains(where: \.awaitsAddress) {
+    if host.addresses?.hasRing == false, obstacles.values.contains(where: \.awaitsAddress) {
       // The obstacles have the reason if this host may not create the ring.
       try? host.establishRing()
     }
@@ -82,7 +86,8 @@ extension Pass {
     case .import(let request): try endImport(called: request.name)
     case .forward(let request):
       // Without a firewall, the request is in the store all the same.
-      if !host.options.hasFirewall || host.forwards.request(called: request.name) != nil {
+      if !host.options.hasFirewall || host.cluster.portForwards.request(called: request.name) != nil
+      {
         forwards.updateValue(nil, forKey: request.name)
       }
     case .network, .expose, .service, .policy: break
@@ -93,8 +98,8 @@ extension Pass {
   func requireCluster() throws(ControlPlaneError) {
     try host.checkNotRemoved()
     guard !ledger.knowsCluster else { return }
-    guard host.allocator?.hasRing == false else { throw .pending("the state of the other hosts") }
-    try host.checkMayCreateRing()
+    guard host.addresses?.hasRing == false else { throw .pending("the state of the other hosts") }
+    try host.members?.checkMayCreateRing()
     throw .addressAwaited("the hosts have not yet divided the address range")
   }
 

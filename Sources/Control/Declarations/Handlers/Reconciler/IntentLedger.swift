@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
 internal import Components
-package import Config
+internal import Config
+internal import HostComponents
 internal import IPAMAPI
+internal import IPAMComponents
 internal import Inet
 internal import Logging
 internal import Mesh
-internal import Presence
 internal import Replication
 internal import ServiceAPI
 internal import Store
 
 /// What this host has done for a declaration. It is stored before its effect, so that a declaration
 /// which is deleted while weftd is down is still undone. The field names are persisted.
-package struct AppliedDeclaration: Codable, Equatable, Sendable {
+struct AppliedDeclaration: Codable, Equatable, Sendable {
   let content: Declaration.Content
   /// The address of a service or of the host; until that is allocated, the host's subnet.
   var address: AddressArgument?
@@ -24,7 +24,7 @@ package struct AppliedDeclaration: Codable, Equatable, Sendable {
 }
 
 /// What the files declare, how far that has been applied, and what the passes wait for.
-package final class IntentLedger {
+final class IntentLedger {
   private static let lookupRetrySeconds: Int = 5
   /// Each lookup takes a thread. Commands are exempt, so that slow files cannot hold them up.
   private static let lookupCountMax: Int = 16
@@ -49,7 +49,7 @@ package final class IntentLedger {
     let networkSubnets: Set<IPv4Prefix>
   }
 
-  unowned let host: any IntentHost
+  unowned let host: Dispatcher
   /// In the order of their application, and without policies, which need no request.
   private(set) var declared: [Intent] = []
   /// With policies.
@@ -75,11 +75,11 @@ package final class IntentLedger {
   /// The ticks at which the address ring was known.
   private(set) var secondsWithRing: Int = 0
   /// Whether a change may not have reached nftables or the disk.
-  package var hasRecentChanges: Bool = false
+  var hasRecentChanges: Bool = false
   /// Set once the host has left its cluster.
-  package var isEnded: Bool = false
+  var isEnded: Bool = false
 
-  init(_ host: any IntentHost, saved: [AppliedDeclaration]) {
+  init(_ host: Dispatcher, saved: [AppliedDeclaration]) {
     self.host = host
     applied = Dictionary(saved.map { (DeclarationSubject($0.content), $0) }) { $1 }
   }
@@ -95,7 +95,7 @@ package final class IntentLedger {
     if earlier != bySubject.mapValues(\.content) { hasRecentChanges = true }
   }
 
-  package var wanted: [Declaration] { declared.compactMap(\.declaration) }
+  var wanted: [Declaration] { declared.compactMap(\.declaration) }
 
   var hasDeclarations: Bool {
     !declared.isEmpty || !applied.isEmpty || !obstacles.isEmpty || !strayServices.isEmpty
@@ -144,7 +144,7 @@ package final class IntentLedger {
   }
 
   func heldAddress(of entry: AppliedDeclaration) -> IPv4Prefix? {
-    host.ownAddresses.first { entry.address?.isMet(by: $0) == true }
+    host.hostAddresses.addresses.first { entry.address?.isMet(by: $0) == true }
   }
 
   /// Takes all placeholders, and returns those that have neither expired nor been evicted.
@@ -162,7 +162,7 @@ package final class IntentLedger {
   func tick() -> Bool {
     let wasInformed: Bool = knowsCluster
     seconds += 1
-    if host.allocator?.hasRing != false { secondsWithRing += 1 }
+    if host.addresses?.hasRing != false { secondsWithRing += 1 }
     guard hasDeclarations else { return false }
     let isSettled: Bool =
       wasInformed && obstacles.isEmpty && strayServices.isEmpty
@@ -176,12 +176,14 @@ package final class IntentLedger {
     let view: ClusterView = host.view
     return Surroundings(
       services: view.services, files: view.files, imports: view.imports.records,
-      hostAddresses: host.ownAddresses,
-      networkSubnets: Set(host.networkRegistry?.reports.map(\.subnet) ?? []))
+      hostAddresses: host.hostAddresses.addresses,
+      networkSubnets: Set(host.networks?.reports.map(\.subnet) ?? []))
   }
 
   /// Whether the peers have had time to say what exists. Weave Net routers never do.
-  var knowsCluster: Bool { secondsWithRing >= 5 || secondsWithRing >= 2 && host.hasAllHostRecords }
+  var knowsCluster: Bool {
+    secondsWithRing >= 5 || secondsWithRing >= 2 && host.cluster.replicator.hasAllHostRecords
+  }
 
   /// Asks for a pass over an intent. That of the files gathers results that arrive together.
   func schedule(_ intent: Intent, after delay: Duration = .zero) {

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
 internal import Components
 internal import Config
 internal import HostNetwork
@@ -8,6 +7,7 @@ internal import IPAM
 internal import Inet
 internal import Replication
 internal import ServiceAPI
+internal import ServiceComponents
 
 /// A service's record that a pass is about to write.
 struct ServiceWrite {
@@ -56,11 +56,11 @@ extension Pass {
   ) throws(ControlPlaneError) -> AddressArgument {
     let service: BalancedService = declared.definition
     if intent.isCommand, known != nil {
-      return try host.balancer.replacement(service, mayDiffer: intent.exists).address
+      return try host.cluster.balancer.replacement(service, mayDiffer: intent.exists).address
     }
     if intent.isCommand, service.address == .defaultSubnet,
       let usual: IPv4Prefix = host.options.allocation?.settings.defaultSubnet,
-      let subnet: IPv4Prefix = try host.balancer.subnet(
+      let subnet: IPv4Prefix = try host.cluster.balancer.subnet(
         for: service, defaultSubnet: usual, ranges: host.allocationRanges)
     {
       return .subnet(subnet)
@@ -121,7 +121,7 @@ extension Pass {
         let form = one.intent.isCommand ? one.service.forRecord : one.service.forRecordOfFiles
         bodies[one.service.name] = ReplicatedRecord.body(form)
       }
-      do { try write(.service, bodies, yields: yields) } catch {
+      do { try host.write(.service, bodies, yields: yields) } catch {
         for one in some { fail(one.intent, with: error) }
       }
     }

@@ -2,8 +2,8 @@
 
 internal import Components
 internal import Config
-internal import IPAM
 internal import IPAMAPI
+internal import IPAMComponents
 internal import Inet
 internal import Mesh
 
@@ -23,7 +23,7 @@ extension Pass {
     }.map(\.key.name)
     guard !requests.isEmpty || !ended.isEmpty else { return }
     let now: MeshInstant = host.dependencies.clock()
-    host.run { host.networkRegistry?.setDeclared(requests, ended: Set(ended), at: now, &$0) }
+    host.run { host.networks?.setDeclared(requests, ended: Set(ended), at: now, &$0) }
   }
 
   func claim(_ request: NetworkRequest, for intent: Intent) throws(ControlPlaneError) {
@@ -31,10 +31,10 @@ extension Pass {
     let yields: Bool = intent.declaration.map(ledger.yields) == true
     defer { record(intent, yields: yields && claimedNetworks[name] == nil) }
     guard claimedNetworks[name] == nil else { return }
-    guard let registry = host.networkRegistry else {
-      throw .noAllocation(host.allocationBlocker)
+    guard let registry = host.networks else {
+      throw .noAllocation(host.options.allocationBlocker)
     }
-    if yields { try checkUnopposed(request, in: registry) }
+    if yields { try checkUnopposed(request) }
     if !intent.isCommand { try requireCluster() }
     // A file's former claim must not keep a subnet that the network no longer has.
     let subnet: IPv4Prefix? =
@@ -55,11 +55,11 @@ extension Pass {
 
   /// Claims the network if the hosts agree. Returns what the proposal of a `subnet` waits for.
   private func negotiate(
-    _ name: String, at subnet: IPv4Prefix?, in registry: any NetworkRegistry, for intent: Intent
+    _ name: String, at subnet: IPv4Prefix?, in registry: NetworkController, for intent: Intent
   ) throws(ControlPlaneError) -> String? {
     let now: MeshInstant = host.dependencies.clock()
     guard let subnet else {
-      guard proposalCount < Self.proposalCountMax, let space = host.allocator?.reachableSpace
+      guard proposalCount < Self.proposalCountMax, let space = host.addresses?.reachableSpace
       else { return nil }
       claimedNetworks[name] = try host.run { outbox throws(ControlPlaneError) in
         try registry.claim(name, in: space, at: now, &outbox)
@@ -96,11 +96,6 @@ extension Pass {
     guard time >= NetworkRequest.timeout else { return }
     throw .addressAwaited(
       "too few hosts have answered to choose a subnet for the network \(request.name)"
-        + (host.networkRegistry?.adviceAboutAbsentHosts ?? ""))
-  }
-
-  func listNetworkSubnets() -> [String: [IPv4Prefix]] {
-    Dictionary(grouping: host.networkRegistry?.reports ?? [], by: \.name)
-      .mapValues { $0.map(\.subnet) }
+        + (host.networks?.adviceAboutAbsentHosts ?? ""))
   }
 }

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
 internal import Components
-internal import Config
+internal import HostComponents
 internal import Inet
 internal import Replication
 internal import ServiceAPI
+internal import ServiceComponents
 
 // Exports and imports. A command is refused if another owner has its name or port. A file replaces
 // this host's export or import of that name, and leaves other conflicts to precedence.
@@ -18,11 +18,11 @@ extension Pass {
     } else if intent.isCommand, IPv4Address(request.target.host) == nil {
       try host.checkNames([request.target.host])
     }
-    try host.checkFirewall()
+    _ = try host.requireFirewall()
     if intent.exists { return try bind(request.name, to: request.target) }
-    let known: PortForwardRequest? = host.forwards.request(called: request.name)
-    if intent.isCommand { try host.check(request) }
-    if known == nil { try host.forwards.check(request) }
+    let known: PortForwardRequest? = host.cluster.portForwards.request(called: request.name)
+    if known == nil || intent.isCommand { try host.cluster.portForwards.check(request) }
+    if intent.isCommand { try host.cluster.admit(request.claims(on: host.options.peerName)) }
     if request.scope == nil, known != request || intent.isCommand {
       try host.checkUnbound(request.ports, isUDP: request.transport == .udp)
     }
@@ -38,7 +38,9 @@ extension Pass {
 
   /// Changes only the target, since the service may have been replaced during the lookup.
   private func bind(_ name: String, to target: PortForwardDestination) throws(ControlPlaneError) {
-    guard var service = host.forwards.request(called: name) else { throw .noService(name) }
+    guard var service = host.cluster.portForwards.request(called: name) else {
+      throw .noService(name)
+    }
     guard max(service.ports.count, target.ports.count) == 1 || service.ports == target.ports else {
       throw .request(
         RequestValidationError(
@@ -50,7 +52,7 @@ extension Pass {
   }
 
   private func takeAnyHostAddress(for intent: Intent) throws(ControlPlaneError) {
-    guard host.ownAddresses.isEmpty else { return }
+    guard host.hostAddresses.addresses.isEmpty else { return }
     // One order serves all forwards, and `[[expose]]` makes it needless.
     guard !awaitsHostAddress else { throw .pending("an address of this host") }
     awaitsHostAddress = true
@@ -58,8 +60,8 @@ extension Pass {
   }
 
   func setImport(_ wanted: ImportRequest, for intent: Intent) throws(ControlPlaneError) {
-    try host.checkFirewall()
-    guard host.allocator != nil else { throw .noAllocation(host.allocationBlocker) }
+    _ = try host.requireFirewall()
+    _ = try host.requireAddresses()
     try host.checkNames([wanted.name])
     let target: IPv4Address = try ledger.address(ofTarget: wanted.host, for: intent)
     var request: ImportRequest = wanted
@@ -71,33 +73,34 @@ extension Pass {
         throw .request(ImportRequest.invalid("target", "\(target) is an address of the overlay"))
       }
       if !intent.isCommand { try requireCluster() }
-      new = try host.importRecord(for: request)
+      new = try host.cluster.imports.record(for: request)
       new?.isDeclared = intent.isCommand ? nil : true
     }
     if intent.isCommand, let new {
-      try host.check(new)
-    } else if host.forwards.request(called: request.name) != nil {
+      try host.cluster.admit([new.claim])
+    } else if host.cluster.portForwards.request(called: request.name) != nil {
       forwards.updateValue(nil, forKey: request.name)
       saveProgress()
       commitForwards()
     }
     record(intent)
-    if let new { try write(.import, [new.recordName: ReplicatedRecord.body(new)]) }
+    if let new { try host.write(.import, [new.recordName: ReplicatedRecord.body(new)]) }
   }
 
   func endImport(called name: String) throws(ControlPlaneError) {
     guard let record: ImportRecord = ownImports[name] else { return }
-    try write(.import, [record.recordName: ""])
+    try host.write(.import, [record.recordName: ""])
     ownImports[name] = nil
   }
 
   func commitForwards() {
     guard !forwards.isEmpty else { return }
     let unnamed = forwards.filter { name, new in
-      new?.direction != .import && host.forwards.request(called: name)?.direction == .import
+      new?.direction != .import
+        && host.cluster.portForwards.request(called: name)?.direction == .import
     }
     set(unnamed.keys.map { .ofHost($0) }, exist: false)
-    host.run { host.forwards.set(forwards, &$0) }
+    host.run { host.cluster.portForwards.set(forwards, &$0) }
     (forwards, areImportsUnnamed) = ([:], true)
   }
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import APICore
 internal import Components
 internal import Config
+internal import IPAMComponents
 internal import Inet
 internal import Presence
 internal import Replication
@@ -62,7 +62,7 @@ extension Pass {
       throw .refused(.forbidden, "a limited host defines no service; declare it on a full member")
     }
     try requireCluster()
-    if known == nil, isEphemeral, host.wasDeleted(service: declared.name) {
+    if known == nil, isEphemeral, host.cluster.replicator.wasDeleted(service: declared.name) {
       record(one.content, yields: true)
       throw .refused(
         .conflict,
@@ -140,7 +140,7 @@ extension Pass {
           if kept.contains(name), known.prefix.map({ given.contains($0.address) }) != true {
             continue
           }
-        } else if host.allocator?.hasLent == true {
+        } else if host.addresses?.hasLent == true {
           body = ReplicatedRecord.body(known.placeholder.forRecordOfFiles)
         }
       }
@@ -158,7 +158,7 @@ extension Pass {
     }
     if !bodies.isEmpty, (try? host.write(.service, bodies, yields: true, expired: expired)) == nil {
       // Cannot fail: a tombstone needs no room, and may exceed the highest version.
-      try? write(.service, bodies.mapValues { _ in "" }, yields: true)
+      try? host.write(.service, bodies.mapValues { _ in "" }, yields: true)
     }
     for subject in ledger.applied.keys
     where subject.kind == "service" && ledger.bySubject[subject] == nil {
