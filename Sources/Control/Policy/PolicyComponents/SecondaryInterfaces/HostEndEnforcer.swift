@@ -2,6 +2,7 @@
 
 internal import HostNetwork
 internal import Inet
+internal import Logging
 
 /// Keeps the host's tables for secondary interfaces equal to a `HostEndFirewall`.
 struct HostEndEnforcer {
@@ -10,6 +11,7 @@ struct HostEndEnforcer {
   private static let retrySecondsMax: Int = 16
 
   private let host: any HostNetworking
+  private let logger: Logger
   /// The netfilter socket. Stays open: closing it after a change waits for an RCU grace period.
   private var connection: (any HostEndNetfilter)?
   private var wanted: HostEndFirewall?
@@ -20,7 +22,7 @@ struct HostEndEnforcer {
   /// Whether any container has been restricted. Until then, the host needs no nftables.
   private var needsTables: Bool = false
 
-  init(_ host: any HostNetworking) { self.host = host }
+  init(_ host: any HostNetworking, _ logger: Logger) { (self.host, self.logger) = (host, logger) }
 
   /// Returns the namespaces in which the previous daemon left a table. Call before `enforce`.
   mutating func inheritedNamespaces() -> [NamespaceReference] {
@@ -70,6 +72,9 @@ struct HostEndEnforcer {
       connection = nil
       guard firewall.logsPassedPackets else { return }
       // The log may need a kernel module that the restrictions do not need.
+      logger.warning(
+        "flows and trials leave out the connections on the host's bridges and published ports",
+        metadata: ["problem": "\(error)"])
       var withoutLog: HostEndFirewall = firewall
       withoutLog.logsPassedPackets = false
       install(withoutLog)

@@ -53,7 +53,7 @@ package final class SecondaryInterfaceFirewall: Component {
     inventory = NamespaceInventory(dependencies.host)
     starting = StartingContainers(dependencies.host)
     tables = ContainerTableEnforcer(dependencies)
-    hostEnds = HostEndEnforcer(dependencies.host)
+    hostEnds = HostEndEnforcer(dependencies.host, dependencies.logger)
     replies = ReplyRouter(dependencies.host)
     fallback = DNSFallbackEnforcer(dependencies)
   }
