@@ -82,8 +82,8 @@ final class ClaimHost {
     for subnet in claims.compactMap(\.requiredSubnet)
     where dispatcher.hostAddresses.isAllocating(in: subnet) {
       let own = IPv4Prefix(IPv4Address(bits: subnet.address.bits + 1), clamping: subnet.length)
-      try dispatcher.addOwnAddresses([own], isPinned: false)
-      dispatcher.provide(.success(own), to: .host, in: subnet)
+      try dispatcher.run { try dispatcher.hostAddresses.add([own], isPinned: false, &$0) }
+      dispatcher.hostAddresses.finishAllocation(in: subnet, error: nil)
     }
   }
 
