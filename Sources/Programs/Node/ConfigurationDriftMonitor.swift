@@ -2,6 +2,7 @@
 
 internal import APICore
 internal import Config
+internal import FoundationEssentials
 internal import MeshAPI
 internal import Posix
 internal import TOML
@@ -130,7 +131,9 @@ actor ConfigurationDriftMonitor {
     let summary: String = "weftd keeps its running configuration, but cannot start from its files"
     guard let first: ConfigurationIssue = error.issues.first else { return "\(summary): \(error)" }
     if first.line == nil, first.key.isEmpty {
-      return "\(summary): \(first.file) \(first.message); restore it"
+      let isPresent: Bool = FileManager.default.fileExists(atPath: first.file)
+      return "\(summary): \(first.file) \(first.message); "
+        + (isPresent ? "`weft check` says what is accepted" : "restore it")
     }
     var places: [String] = error.issues.prefix(8).map { (issue: ConfigurationIssue) -> String in
       guard let line: Int = issue.line else { return issue.key.isEmpty ? issue.file : issue.key }

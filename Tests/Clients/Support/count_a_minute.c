@@ -15,7 +15,8 @@ int malloc_trim(size_t pad) {
   static int count;
   (void)pad;
   // The firewall trims too, after a change.
-  if (time(NULL) - last < 55) return 0;
+  if (time(NULL) - last < 55)
+    return 0;
   last = time(NULL);
   if (count++ == 0) {
     CALLGRIND_START_INSTRUMENTATION;

@@ -128,7 +128,8 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
       return add(
         .note, "service",
         "the \(report.replicas.count) replicas of \(name) have no health check, so dead ones also "
-          + "get connections; run `weft service update \(name) --check tcp`")
+          + "get connections; run `weft service update \(name) --check tcp`, or set `check` "
+          + "in the file that declares the service")
     }
     add(
       !isServed ? .problem : upCount > 0 ? .ok : .note, "service",
