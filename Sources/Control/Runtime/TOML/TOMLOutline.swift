@@ -10,7 +10,7 @@ package struct TOMLOutline: Sendable {
   }
 
   package struct Assignment: Sendable {
-    /// The path of the header above; empty before the first header.
+    /// The parts of the enclosing `[section]` name; empty before the first section.
     package let section: [String]
     /// The parts of the dotted key before the equals sign.
     package let key: [String]

@@ -22,7 +22,7 @@ struct ConntrackFlow {
   private let identity: [NetlinkAttribute]
   /// CTA_PROTOINFO_TCP_STATE; nil for UDP.
   private let tcpState: UInt8?
-  /// CTA_TIMEOUT, as the kernel has sent it.
+  /// The seconds until the entry expires (CTA_TIMEOUT), in the kernel's encoding.
   private let timeout: NetlinkAttribute?
 
   private static let call: String = "ctnetlink"
