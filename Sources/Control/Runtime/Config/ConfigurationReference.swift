@@ -81,8 +81,9 @@ package enum ConfigurationReference {
 
     The folder is named after its file. It has more keys in `*.toml`, and NetworkPolicies in
     `*.yaml` or `*.yml`. Sections in double brackets add up, and any other key may be set only once.
-    Hidden files, `*.disabled` and backups such as `*~` or `*.dpkg-old` are skipped. A subfolder,
-    `*.json`, `*.yaml.txt` or a misnamed policy is an error; other files cause a warning.
+    Hidden files, `*.disabled` and backups such as `*~` or `*.dpkg-old` are skipped. A subfolder
+    with files, `*.json`, `*.yaml.txt` or a misnamed policy is an error; other files cause a
+    warning.
     A file or folder that cannot be read is an error. If the main file is a link, its folder is
     still the one beside the link.
 
