@@ -6,15 +6,16 @@ internal import Telemetry
 
 // Keeps frames in order while a new daemon's workers replace the old daemon's.
 extension Engine {
-  /// Makes the workers leave punted frames in their queues, or read those queues again.
-  public func setPuntPathPaused(_ isPaused: Bool) {
+  /// Makes the workers leave punted frames in their queues, or read those queues again. Returns
+  /// false if a worker does not respond; that worker executes the command when it runs again.
+  public func setPuntPathPaused(_ isPaused: Bool) -> Bool {
     let command = WorkerCommand(isPaused ? .pausePuntPath : .startPuntPath)
-    // A worker that does not respond executes the command when it runs again.
-    layout.withLock { _ in for host in hosts { try? host.command(command) } }
+    return layout.withLock { _ in hosts.filter { (try? $0.command(command)) == nil }.isEmpty }
   }
 
   /// Waits until the workers have forwarded the frames in their queues, for at most about 100 ms.
-  public func drain() {
+  /// Returns whether they have.
+  public func drain() -> Bool {
     // A worker asks for its readable sockets in every eighth iteration.
     let idleCountMin: UInt64 = 9
     let hosts: [WorkerHandle] = hosts
@@ -28,8 +29,9 @@ extension Engine {
       if values(.received) != received {
         (received, idle) = (values(.received), values(.idleBreaths))
       } else if zip(values(.idleBreaths), idle).allSatisfy({ $0 &- $1 >= idleCountMin }) {
-        return
+        return true
       }
     }
+    return false
   }
 }

@@ -71,9 +71,9 @@ extension FastPath {
     engine.releaseKey(key, at: place)
   }
 
-  package func setPuntPathPaused(_ isPaused: Bool) { engine.setPuntPathPaused(isPaused) }
+  package func setPuntPathPaused(_ isPaused: Bool) -> Bool { engine.setPuntPathPaused(isPaused) }
 
-  package func drain() { engine.drain() }
+  package func drain() -> Bool { engine.drain() }
 
   package func retire() {
     terms.withLock { $0.isRetired = true }

@@ -33,10 +33,12 @@ package protocol ForwardingEngine: Sendable {
   func removeKey(_ place: UInt16)
   /// Gives up the key in a slot, and returns a copy with which another daemon can go on.
   func releaseKey(_ key: FrameKey, at place: UInt16) -> FrameKey?
-  /// Makes the workers leave punted frames in their queues, or read those queues again.
-  func setPuntPathPaused(_ isPaused: Bool)
-  /// Waits briefly until the workers have forwarded the frames in their queues.
-  func drain()
+  /// Makes the workers leave punted frames in their queues, or read those queues again. Returns
+  /// false if a worker does not respond.
+  func setPuntPathPaused(_ isPaused: Bool) -> Bool
+  /// Waits briefly until the workers have forwarded the frames in their queues. Returns whether
+  /// they have.
+  func drain() -> Bool
   /// Returns a key's packet counters.
   func counts(ofKey place: UInt16) -> KeyUsageCounters
   func openPort(_ request: PortRequest) throws(EngineFailure)
@@ -89,8 +91,8 @@ extension ForwardingEngine {
   package var captureLostCount: UInt64 { 0 }
 
   package func releaseKey(_ key: FrameKey, at place: UInt16) -> FrameKey? { nil }
-  package func setPuntPathPaused(_ isPaused: Bool) {}
-  package func drain() {}
+  package func setPuntPathPaused(_ isPaused: Bool) -> Bool { true }
+  package func drain() -> Bool { true }
   package func takeDriverMessages() -> [String] { [] }
   package func useLanePorts(_ use: LanePortUse, port: PortIndex) {}
   package func releaseMemifPort(_ port: PortIndex) -> ReleasedMemifPort? { nil }

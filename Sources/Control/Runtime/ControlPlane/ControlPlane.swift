@@ -291,7 +291,7 @@ package actor ControlPlane {
   package var hasLinksToHandOver: Bool { dispatcher.peers?.hasLinksToHandOver == true }
 
   /// Gives up the encrypted links once the new daemon's BPF programs receive all frames.
-  package func releaseLinks() -> HandedLinks { dispatcher.peers?.releaseLinks() ?? HandedLinks() }
+  package func releaseLinks() -> HandedLinks { dispatcher.releaseLinks() }
 
   /// Closes the mesh sessions once the new daemon's BPF programs receive all frames.
   package func endSessions() { dispatcher.leaveMesh() }

@@ -348,13 +348,18 @@ final class Dispatcher {
     guard let predecessor, predecessor.offersLinks, options.mesh?.isEncrypted == true else {
       return table.takeOver()
     }
-    dependencies.engine.setPuntPathPaused(true)
+    // A worker that does not respond pauses once it runs again, before it reads a frame.
+    _ = dependencies.engine.setPuntPathPaused(true)
     table.takeOver()
     let links: HandedLinks = predecessor.takeLinks()
     run { peers?.inherit(links, at: dependencies.clock(), &$0) }
-    dependencies.engine.setPuntPathPaused(false)
+    if !dependencies.engine.setPuntPathPaused(false) {
+      dependencies.logger.error("a worker does not respond; its frames wait until it runs again")
+    }
     run { peers?.advanceContinuedLinks(to: dependencies.clock(), &$0) }
   }
+
+  func releaseLinks() -> HandedLinks { run { peers?.releaseLinks(&$0) } ?? HandedLinks() }
 
   /// Opens the mesh sockets without dialling any peer.
   func openMesh(

@@ -12,7 +12,7 @@ internal import Sealing
 struct ContinuedLinks {
   private struct Link {
     enum Phase: Equatable {
-      /// The neighbour has announced its upgrade, and the old session is still open.
+      /// The neighbour has passed the keys to its new daemon, and the old session is still open.
       case announced
       /// The old keys carry the frames, at most until the given time.
       case carrying(until: MeshInstant)
@@ -23,8 +23,8 @@ struct ContinuedLinks {
     /// The last state of the old session.
     var neighbour: MeshForwardingState.Neighbour
     var phase: Phase
-    /// Whether a beacon has shown that the other end continues the link too. Earlier versions and
-    /// hosts whose daemons cannot overlap do not.
+    /// Whether a beacon has shown that the other end continues the link too. Earlier versions do
+    /// not, and neither does a new daemon with another name or port.
     var isConfirmed: Bool = false
 
     var isCarrying: Bool { if case .carrying = phase { true } else { false } }

@@ -134,12 +134,19 @@ package final class MeshController: Component {
   }
 
   /// Forwards the last frames, and gives up the keys of the links that a new daemon can continue.
-  package func releaseLinks() -> HandedLinks {
-    dependencies.engine.drain()
+  package func releaseLinks(_ outbox: inout EventOutbox) -> HandedLinks {
+    if !dependencies.engine.drain() {
+      dependencies.logger.warning("workers are still busy; the handover loses their queued frames")
+    }
     // A datagram that is accepted from now on could be replayed to the new daemon.
-    dependencies.engine.setPuntPathPaused(true)
-    return HandedLinks(
+    guard dependencies.engine.setPuntPathPaused(true) else {
+      dependencies.logger.warning("a worker does not respond, so the new weftd gets no keys")
+      return HandedLinks()
+    }
+    let handed = HandedLinks(
       of: linksToHandOver, owner: options.name ?? .unknown, release: writer.keys.release)
+    tracker.announce(handed, machine, &outbox)
+    return handed
   }
 
   package func end() { transport.stop() }
@@ -205,9 +212,8 @@ package final class MeshController: Component {
       if tracker.receive(message, machine, &outbox) { syncForwarding(&outbox) }
     case .gossipDelivered(let message)
     where message.channel == GracefulRestartMessage.upgradeChannel:
-      if message.way == .unicast {
-        expectUpgrade(of: message.source)
-      }
+      tracker.receive(upgrade: message, machine)
+      machine.avoidKeyIdentifiers(tracker.continued.keyIdentifiers)
     case .underlay(let facts): track(facts, at: now, &outbox)
     case .overlayAddresses(let prefixes): writer.routes.setOverlayAddresses(prefixes.map(\.address))
     case .underlayPaths(let all):
@@ -294,11 +300,6 @@ package final class MeshController: Component {
     let (hasEnded, beacons) = tracker.continued.advance(to: now)
     if hasEnded { syncForwarding(&outbox) }
     if !beacons.isEmpty { outbox.sendOncePublished(.peers(.probes(beacons))) }
-  }
-
-  private func expectUpgrade(of peer: PeerName) {
-    tracker.expectUpgrade(of: peer, machine)
-    machine.avoidKeyIdentifiers(tracker.continued.keyIdentifiers)
   }
 
   /// Retries pending key work and renews the keys that are close to their usage limits.
@@ -465,7 +466,7 @@ package final class MeshController: Component {
       if case .heartbeat(let number, _) = frame.content,
         let signal = GracefulRestartMessage(rawValue: number)
       {
-        if signal == .upgrade { expectUpgrade(of: frame.peer) }
+        if signal == .upgrade { tracker.expectUpgrade(of: frame.peer, machine) }
         if signal == .beacon, tracker.continued.recordBeacon(from: frame.peer) {
           syncForwarding(&outbox)
         }

@@ -170,6 +170,27 @@ struct PeerPathTracker {
     }
   }
 
+  /// Tells the neighbours that the new daemon has the keys. The message precedes the end of each
+  /// session, which a datagram might not.
+  func announce(_ handed: HandedLinks, _ machine: MeshStateMachine, _ outbox: inout EventOutbox) {
+    let connected = Set<PeerName>(machine.forwarding.neighbours.map(\.name))
+    for link in handed.links where connected.contains(link.peer) {
+      let payload: [UInt8] = GracefulRestartMessage.keysPassed
+      outbox.send(
+        .peers(.sendGossip(GracefulRestartMessage.upgradeChannel, payload, to: .peer(link.peer))))
+    }
+  }
+
+  /// Takes a message of the upgrade channel.
+  mutating func receive(upgrade message: GossipMessage, _ machine: MeshStateMachine) {
+    guard message.way == .unicast else { return }
+    expectUpgrade(of: message.source, machine)
+    guard message.payload == GracefulRestartMessage.keysPassed, message.source == message.neighbour,
+      let neighbour = continuable(machine).first(where: { $0.name == message.source })
+    else { return }
+    continued.expectUpgrade(of: neighbour)
+  }
+
   mutating func expectUpgrade(of peer: PeerName, _ machine: MeshStateMachine) {
     let known: MeshForwardingState = machine.forwarding
     guard
@@ -177,7 +198,6 @@ struct PeerPathTracker {
         ?? known.directLinks[peer]?.neighbour,
       restarting.expectUpgrade(of: one)
     else { return }
-    if continuable(machine).contains(one) { continued.expectUpgrade(of: one) }
     logger.info("peer is upgrading", metadata: ["peer": "\(peer)"])
   }
 

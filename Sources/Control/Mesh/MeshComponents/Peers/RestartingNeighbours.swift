@@ -20,6 +20,8 @@ enum GracefulRestartMessage: UInt64 {
 
   /// An empty unicast on this channel stands for `upgrade` where a heartbeat may not arrive.
   static let upgradeChannel = GossipChannel("weft-upgrade")
+  /// The payload on that channel which says that the new daemon has received the link's keys.
+  static let keysPassed: [UInt8] = [1]
 
   /// Returns the heartbeat that carries this signal to a neighbour.
   func probe(for peer: PeerName, by overlay: OverlayKind = .fastdp) -> OverlayProbe {
