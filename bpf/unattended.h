@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
 // Replaces the workers while no daemon runs and the lease is valid: switches ARP and answers
-// neighbours' forwarding probes (docs/how-to/install.md).
+// neighbours' forwarding probes (docs/how-to/outages.md).
 #pragma once
 
 #include "connections.h"

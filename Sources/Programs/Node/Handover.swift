@@ -9,7 +9,7 @@ internal import HostNetwork
 internal import Inet
 internal import Sealing
 
-/// The messages between the old and the new daemon during an upgrade (docs/how-to/install.md).
+/// The messages between the old and the new daemon during an upgrade (docs/reference/daemon.md).
 ///
 /// Future versions must keep supporting them. An unknown initial message is ignored.
 enum HandoverMessage: String {

@@ -8,7 +8,7 @@ package import Inet
 package import Sealing
 import Synchronization
 
-// Keeps the kernel forwarding across a daemon restart (docs/how-to/install.md).
+// Keeps the kernel forwarding across a daemon restart (docs/how-to/outages.md).
 //
 // Each daemon has its own programs and maps; only the conntrack table is shared. The new daemon
 // fills its maps while the old filters run, then replaces the filters one by one. Ports keep their

@@ -30,7 +30,9 @@ package final class IPAMSchema: SectionSchema {
     }, unset: "\(IPAMSchema.defaultRange), unless a route of this host overlaps it",
     help: """
       The range of container addresses, the same on all hosts; "" disables allocation on this \
-      host. Hosts divide the range, and each allocates from its own part.
+      host. Hosts divide the range, and each allocates from its own part. Neither `weft reload` \
+      nor a restart of one host changes a cluster's range: \
+      [all hosts stop and change it together](../how-to/range.md).
       """)
 
   package let defaultSubnet: Setting<IPv4Prefix?> = Setting(

@@ -99,8 +99,8 @@ package enum ConfigurationReference {
 
     `weft reload` applies the files. Keys marked "reload" take effect without packet loss, also on
     SIGHUP. For keys marked "restart", `weft reload` hands the host over to a new `weftd`. It
-    refuses to remove `[mesh]`, or to change `api.socket`, `store.path`, `mesh.name`,
-    `mesh.keys_directory` or `ipam.range`. If a file has an error, nothing changes.
+    refuses to remove `[mesh]`, or to change `api.socket`, `store.path`, `store.owner`,
+    `mesh.name`, `mesh.keys_directory` or `ipam.range`. If a file has an error, nothing changes.
 
     This page is generated from `Sources/Control/*/Settings`. To update it, run
     `WEFT_UPDATE_DOCS=1 swift test --filter ConfigurationReferenceTests`.
