@@ -2,11 +2,16 @@
 #
 # The usual targets; what they do is in .ci, so that CI and people run the same.
 
-.PHONY: help build quick test check demo bench soak chaos install uninstall deb rpm tarball image
-.PHONY: manifests plugin clean soak-night soak-parts bench-clients bench-wireguard release site
+.PHONY: help build quick test check demo bench soak search chaos install uninstall deb rpm tarball
+.PHONY: image manifests plugin clean soak-night soak-parts bench-clients bench-wireguard release
+.PHONY: site
 
 FOLDER = public
-SHARDS = soak
+RUNS =
+SHARDS =
+# $(call chosen,DEFAULT): the runs and shards that the caller has named, or else DEFAULT.
+chosen = $(or $(strip $(RUNS) $(SHARDS)),$(1))
+new_seed = $${WEFT_SEED:-$$(shuf -n 1 -i 2-1000000000)}
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' Makefile
@@ -44,21 +49,24 @@ bench-clients: ## hold restarts, NAT paths, queries, the proxy and more to their
 	@.ci/run install:soak
 	@.ci/test --again speed-hosts speed-containers crowd speed-paths
 
-soak: ## all other tests, which a release requires; SHARDS="kubernetes weave" runs only those
-	@if command -v python3 >/dev/null; then .ci/test --list $(SHARDS) >/dev/null; fi
+soak: ## all other tests, which a release requires; or only RUNS=speed, or SHARDS="nat weave"
+	@if command -v python3 >/dev/null; then .ci/test --list $(call chosen,soak) >/dev/null; fi
 	@.ci/run install:soak
-	@.ci/test $(SHARDS)
+	@.ci/test $(call chosen,soak)
+
+search: ## the soak's runs of behaviour with a new seed; takes RUNS and SHARDS
+	@WEFT_SEED=$(new_seed) $(MAKE) --no-print-directory soak RUNS="$(call chosen,behaviour)"
 
 soak-night: ## all tests at full counts, one at a time; takes many hours
 	@.ci/run install:soak
 	@WEFT_SOAK=1 .ci/test --lanes 1 test ci soak
 
-soak-parts: ## list the tests of each shard, and which have passed
-	@.ci/test --list $(SHARDS)
+soak-parts: ## list the soak's tests and runs, with their costs and what has passed
+	@.ci/test --list $(call chosen,soak)
 
 chaos: build ## random combinations of features, then injected faults, for 30 minutes each
 	@.ci/run install
-	@export WEFT_BIN_DIR=.build/release WEFT_SEED=$${WEFT_SEED:-$$(shuf -n 1 -i 1-1000000000)}; \
+	@export WEFT_BIN_DIR=.build/release WEFT_SEED=$(new_seed); \
 		Tests/Clients/combinations && Tests/Clients/chaos
 
 install: ## build and install below PREFIX (/usr/local), or into DESTDIR

@@ -16,6 +16,8 @@ STEPS: tuple[str, ...] = (
     "tools", "dockers", "build", "compile", "release", "asan", "tsan", "fuzzer", "arm64"
 )
 LINE = re.compile(r" *(~?\d+) +(any|busy|calm|alone) +(\S+) +(\S.*)")
+RUN = re.compile(r"^run +([a-z0-9-]+) +(\S.*)$", re.MULTILINE)
+STEP = re.compile(rf"^step +({'|'.join(STEPS)}) +~?(\d+)$", re.MULTILINE)
 PEER = re.compile(r"[A-Z_]+")
 TARGET = re.compile(r"\w+Tests(\.\w+)?|microbenchmarks")
 
@@ -99,10 +101,10 @@ def read() -> list[Entry]:
                         "a test target, or the variable that names a peer"
                     )
             entries.append(Entry(tier, int(match[1].strip("~")), match[2], needs, match[4], number))
-        elif line.strip() and not line.startswith("#"):
+        elif line.strip() and not (line.startswith("#") or RUN.match(line) or STEP.match(line)):
             raise ListError(
-                f"{LIST}:{number}: expected '[TIER]', 'SECONDS any|busy|calm|alone NEEDS COMMAND' "
-                "or an indented 'may skip: REASON'"
+                f"{LIST}:{number}: expected '[TIER]', 'SECONDS any|busy|calm|alone NEEDS COMMAND', "
+                "an indented 'may skip: REASON', 'run NAME SHARD...' or 'step STEP SECONDS'"
             )
     return entries
 

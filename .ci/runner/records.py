@@ -11,6 +11,8 @@ from pathlib import Path
 from .catalogue import Entry, scripts
 
 FOLDER = Path(".build/results")
+# The seed of CI and of the soak. Any other seed is a search.
+FIXED_SEED: str = "1"
 PRODUCT: tuple[str, ...] = (
     ".swift-version", "Package.swift", "Sources", "Benchmarks/Sources", "Benchmarks/scenarios",
     "bpf", "charts", "configs", "dpdk", "packaging",
@@ -60,7 +62,7 @@ def inputs_of(entry: Entry) -> list[Path]:
 @functools.cache
 def fingerprint(entry: Entry) -> str:
     """Cached, so that an edit during the run does not count as tested."""
-    names: list[str] = ["WEFT_BUILD", "WEFT_SOAK", "WEFT_DATAPATH", "WEFT_BIN_DIR"]
+    names: list[str] = ["WEFT_SEED", "WEFT_BUILD", "WEFT_SOAK", "WEFT_DATAPATH", "WEFT_BIN_DIR"]
     settings: bytes = repr([os.environ.get(name) for name in names]).encode()
     paths: list[Path] = [*map(Path, PRODUCT), *inputs_of(entry)]
     return hashlib.sha256(settings + b"".join(map(digest, paths))).hexdigest()
@@ -68,6 +70,9 @@ def fingerprint(entry: Entry) -> str:
 
 def file_of(entry: Entry) -> Path:
     key: str = f"{entry.tier} {entry.name}{os.environ.get('WEFT_SOAK', '')}"
+    # A search must not replace the results that a release needs.
+    if os.environ["WEFT_SEED"] != FIXED_SEED:
+        key += " search"
     return FOLDER / hashlib.sha256(key.encode()).hexdigest()[:16]
 
 
@@ -78,10 +83,10 @@ def load(entry: Entry) -> dict:
         return {}
 
 
-def save(entry: Entry, result: str, seconds: int) -> None:
+def save(entry: Entry, result: str, seconds: int, commit: str) -> None:
     FOLDER.mkdir(parents=True, exist_ok=True)
     record: dict = {"inputs": fingerprint(entry), "result": result, "seconds": seconds}
-    file_of(entry).write_text(json.dumps({"test": entry.name, **record}))
+    file_of(entry).write_text(json.dumps({"test": entry.name, "commit": commit, **record}))
 
 
 def state(entry: Entry) -> str:

@@ -14,6 +14,7 @@ from .job import Job, built_tests
 from .outcome import Outcome
 from .watchdog import unfinished_swift_tests
 
+LANES: int = 5
 FAILURE = re.compile(r"^(✘ .* recorded an issue|.*: (FAIL|error): ).*(\n.*){0,24}", re.M)
 
 
@@ -27,6 +28,15 @@ def step_entry(step: str, entries: list[Entry]) -> Entry:
     return entry
 
 
+def steps_for(entries: list[Entry]) -> list[Entry]:
+    needed: set[str] = {step for entry in entries for step in entry.steps}
+    return [step_entry(step, entries) for step in catalogue.STEPS if step in needed]
+
+
+def longest_first(entries: list[Entry]) -> list[Entry]:
+    return sorted(entries, key=lambda entry: -entry.seconds)
+
+
 def may_join(entry: Entry, running: list[Entry], lanes: int) -> bool:
     loads: set[str] = {other.load for other in (entry, *running)}
     if running and ("alone" in loads or {"busy", "calm"} <= loads):
@@ -37,6 +47,43 @@ def may_join(entry: Entry, running: list[Entry], lanes: int) -> bool:
     return not tests or sum(2 if t.load == "busy" else 1 for t in (entry, *tests)) <= lanes
 
 
+def startable(
+    waiting: list[Entry], running: list[Entry], prepared: set[str], lanes: int
+) -> list[Entry]:
+    chosen: list[Entry] = []
+    for entry in waiting:
+        if may_join(entry, running + chosen, lanes) and entry.steps <= prepared:
+            chosen.append(entry)
+    return chosen
+
+
+def duration(entries: list[Entry], step_costs: dict[str, int]) -> int:
+    """The seconds that a queue takes if each test and each step takes its cost.
+
+    A step has the lowest priority, so it makes no progress beside a busy test.
+    """
+    steps: list[Entry] = steps_for(entries)
+    waiting: list[Entry] = steps + longest_first(entries)
+    remaining: dict[Entry, int] = {}
+    prepared: set[str] = set()
+    total: int = 0
+    while waiting or remaining:
+        for entry in startable(waiting, list(remaining), prepared, LANES):
+            waiting.remove(entry)
+            remaining[entry] = step_costs[entry.name] if entry in steps else entry.seconds
+        tests: list[Entry] = [entry for entry in remaining if entry not in steps]
+        advancing: list[Entry] = tests if any(t.load == "busy" for t in tests) else list(remaining)
+        seconds: int = min(remaining[entry] for entry in advancing)
+        total += seconds
+        for entry in advancing:
+            remaining[entry] -= seconds
+            if remaining[entry] == 0:
+                del remaining[entry]
+                if entry in steps:
+                    prepared.add(entry.name)
+    return total
+
+
 def excerpt(output: str, outcome: Outcome) -> list[str]:
     found: list[str] = [match[0] for match in FAILURE.finditer(output)]
     lines: list[str] = "\n".join(found or output.splitlines()[-40:]).splitlines()
@@ -44,24 +91,26 @@ def excerpt(output: str, outcome: Outcome) -> list[str]:
 
 
 class Queue:
-    def __init__(self, entries: list[Entry], lanes: int, time_scale: float) -> None:
+    def __init__(self, entries: list[Entry], lanes: int, time_scale: float, commit: str) -> None:
         self.lanes: int = lanes
         self.time_scale: float = time_scale
-        self.steps: list[Entry] = [
-            step_entry(step, entries) for step in catalogue.STEPS
-            if any(step in entry.steps for entry in entries)
-        ]
-        self.waiting: list[Entry] = self.steps + sorted(entries, key=lambda entry: -entry.seconds)
+        self.commit: str = commit
+        self.steps: list[Entry] = steps_for(entries)
+        self.waiting: list[Entry] = self.steps + longest_first(entries)
         self.size: int = len(self.waiting)
         self.running: list[Job] = []
         self.prepared: set[str] = set()
         self.outcomes: dict[Entry, Outcome] = {}
+        # What was recorded for each test that has ended.
+        self.results: dict[Entry, str] = {}
         # Excerpts for the end of the run, which may be all that is left of its output.
         self.failures: list[str] = []
         self.logs = Path(f".build/logs/{time.strftime('%Y%m%d-%H%M%S')}-{os.getpid()}")
         self.interrupt: int = 0
 
     def run(self) -> None:
+        # An earlier queue may have compiled other targets.
+        built_tests.cache_clear()
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             signal.signal(number, lambda received, _: setattr(self, "interrupt", received))
         try:
@@ -79,13 +128,12 @@ class Queue:
 
     def start_jobs(self) -> bool:
         """Returns whether any job runs."""
-        for entry in list(self.waiting):
-            running: list[Entry] = [job.entry for job in self.running]
-            if may_join(entry, running, self.lanes) and entry.steps <= self.prepared:
-                self.waiting.remove(entry)
-                self.running.append(Job(entry, self.logs, self.time_scale))
-                if entry in self.steps:
-                    print(f"starting the step {entry.name}; see {self.running[-1].logs}/output")
+        running: list[Entry] = [job.entry for job in self.running]
+        for entry in startable(self.waiting, running, self.prepared, self.lanes):
+            self.waiting.remove(entry)
+            self.running.append(Job(entry, self.logs, self.time_scale))
+            if entry in self.steps:
+                print(f"starting the step {entry.name}; see {self.running[-1].logs}/output")
         return bool(self.running)
 
     def finish(self, job: Job) -> None:
@@ -104,7 +152,8 @@ class Queue:
             shutil.rmtree(job.logs)
         if entry not in self.steps:
             result: str = "skipped" if outcome.skips and entry.absent_peers else "passed"
-            records.save(entry, "failed" if outcome.failed else result, job.seconds)
+            self.results[entry] = "failed" if outcome.failed else result
+            records.save(entry, self.results[entry], job.seconds, self.commit)
         elif not outcome.failed:
             outcome.passed = 0
             self.prepared.add(entry.name)

@@ -1,4 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
+#
+# A job for each run of the soak. The nightly jobs search with new seeds.
 name: soak
 
 on:
@@ -11,7 +13,7 @@ permissions:
   contents: read
 
 jobs:
-  shards:
+  runs:
     runs-on: ubuntu-24.04
     outputs:
       names: ${{ steps.list.outputs.names }}
@@ -21,18 +23,17 @@ jobs:
       - id: list
         shell: bash
         run: |
-          names=$(python3 -B .ci/test --list soak |
-            jq -cnR '[inputs | split(" ")[0]] | unique')
+          names=$(awk '$1 == "run" { print $2 }' Tests/list | jq -cnR '[inputs] | unique')
           echo "names=$names" >>"$GITHUB_OUTPUT"
 
   soak:
-    needs: shards
+    needs: runs
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 330
     strategy:
       fail-fast: false
       matrix:
-        shard: ${{ fromJSON(needs.shards.outputs.names) }}
+        run: ${{ fromJSON(needs.runs.outputs.names) }}
     steps:
       # The last release is built from the history.
       - uses: actions/checkout@v4
@@ -41,10 +42,12 @@ jobs:
         run: |
           mkdir .build-tools
           docker cp "$(docker create mambaorg/micromamba:2):/usr/bin/micromamba" .build-tools
-      - run: .ci/container make soak SHARDS=${{ matrix.shard }}
-        env: {WEFT_MICROMAMBA: /weft/.build-tools/micromamba}
+      - run: .ci/container make "$TARGET" RUNS=${{ matrix.run }}
+        env:
+          TARGET: ${{ github.event_name == 'schedule' && 'search' || 'soak' }}
+          WEFT_MICROMAMBA: /weft/.build-tools/micromamba
       - if: failure()
         run: sudo tar --zstd --ignore-failed-read -cf logs.tar.zst .build/logs .build-fuzz/findings
       - if: failure()
         uses: actions/upload-artifact@v4
-        with: {name: "logs-${{ matrix.shard }}", path: logs.tar.zst}
+        with: {name: "logs-${{ matrix.run }}", path: logs.tar.zst}
