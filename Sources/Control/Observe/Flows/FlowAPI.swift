@@ -9,7 +9,8 @@ extension API {
     .get, "/flows", input: .flowQuery, output: .json, traits: [.cancellable],
     summary: """
       Returns `flows`, `next`, `lost`, `missed` and, while recording, `recording_seconds`. With \
-      `after` set to an earlier `next`, waits up to 1 s for the following records.
+      `after` set to an earlier `next`, waits up to 1 s for the following records. A `warning` \
+      says that refusals may be missing.
       """)
 
   package static let summarizeFlows = APIRequest<FormParameters, FlowQueryResponse>(

@@ -208,11 +208,13 @@ package struct FlowQueryResponse: Codable, Equatable, Sendable {
   package var missed: UInt64 = 0
   /// TCP connections and non-TCP frames lost to a full flow table since recording began.
   package var lost: UInt64 = 0
+  /// Why connections may be missing that cannot be counted.
+  package var warning: String?
 
   package init() {}
 
   private enum CodingKeys: String, CodingKey {
-    case flows, next, missed, lost
+    case flows, next, missed, lost, warning
     case recordingSeconds = "recording_seconds"
   }
 }

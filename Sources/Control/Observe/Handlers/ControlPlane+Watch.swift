@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Waiting
 package import Components
 internal import Config
@@ -76,6 +77,11 @@ extension ControlPlane {
       return (flow, one.query)
     }
     return (flows, lostCount)
+  }
+
+  /// Why `takeLoggedFlows` may be leaving refusals out.
+  package var refusedFlowsWarning: String? {
+    dispatcher.secondaryInterfaces.refusalProblem?.message
   }
 
   /// Like `flowLabels()`, but first gives other hosts time to announce their containers.

@@ -18,6 +18,7 @@ package actor FlowRecorder {
     var journal: RecentFlowBuffer
     /// The connections that found no room in the logs of secondary interfaces.
     var unloggedCount: UInt64 = 0
+    var warning: String?
 
     var lostCount: UInt64 { table.lostCount + unloggedCount }
   }
@@ -179,6 +180,7 @@ package actor FlowRecorder {
     guard recording != nil else { return }
     // The labels come second, so that they have the names and policies that these flows met.
     let outside = await monitorSettings.control.takeLoggedFlows(at: clock.now())
+    let warning: String? = await monitorSettings.control.refusedFlowsWarning
     let flowLabels: FlowDisplayNames = await monitorSettings.control.flowLabels()
     let now: UInt64 = clock.now()
     recording?.journal.track(flowLabels, at: now)
@@ -187,6 +189,7 @@ package actor FlowRecorder {
       if let record = recording?.journal.add(flow) { logIfWouldRefuse(record, at: now) }
     }
     recording?.unloggedCount += outside.lostCount
+    recording?.warning = warning
     for (flow, query) in outside.flows {
       guard let record = recording?.journal.add(logged: flow, query: query) else { continue }
       logIfWouldRefuse(record, at: now)
@@ -257,6 +260,7 @@ package actor FlowRecorder {
     var page = FlowQueryResponse()
     page.next = recording?.journal.next ?? nextNumber
     page.lost = recording?.lostCount ?? 0
+    page.warning = recording?.warning
     page.recordingSeconds = recording.map {
       (clock.now() - $0.startedAt) / MonitorTimestampClock.second
     }

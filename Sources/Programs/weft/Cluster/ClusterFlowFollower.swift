@@ -19,6 +19,8 @@ struct ClusterFlowFollower {
   /// Each host's latest response, for its cursor and loss count.
   private var positions: [PeerName: FlowQueryResponse] = [:]
   private var unresponsive: Set<PeerName> = []
+  /// The hosts whose current warning has been printed.
+  private var warned: Set<PeerName> = []
   private var recordingRenewedAt: ContinuousClock.Instant = .now
   private var merger = FlowMerger()
 
@@ -47,6 +49,11 @@ struct ClusterFlowFollower {
       guard var page: FlowQueryResponse = host.response else { continue }
       let lostBefore: UInt64 = min(page.lost, positions[host.name]?.lost ?? 0)
       FlowsCommand.warn(missing: page.missed &+ (page.lost - lostBefore))
+      if page.warning == nil {
+        warned.remove(host.name)
+      } else if warned.insert(host.name).inserted {
+        FlowsCommand.warn(of: page, from: host.title)
+      }
       for flow in page.flows { merger.add(flow, from: host.name) }
       page.flows = []
       // A restarted daemon does not record yet, and numbers its records from the beginning.

@@ -31,6 +31,9 @@ struct ClusterFlows {
     isComplete = start.isComplete && answer.isComplete
     FlowsCommand.warn(
       missing: answer.hosts.compactMap(\.response).reduce(0) { $0 &+ $1.lost &+ $1.missed })
+    for host in answer.hosts {
+      if let page = host.response { FlowsCommand.warn(of: page, from: host.title) }
+    }
   }
 
   /// The result of `API.summarizeFlows`, by descending connection count.

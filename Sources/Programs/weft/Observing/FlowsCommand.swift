@@ -129,6 +129,7 @@ struct FlowsCommand: ParsableCommand {
     var text = FlowFormatter(isSummary: summary)
     try show(page.flows, &text)
     Self.warn(missing: page.lost + page.missed)
+    Self.warn(of: page)
   }
 
   private func stopRecording() throws {
@@ -140,12 +141,14 @@ struct FlowsCommand: ParsableCommand {
 
   private func track(from start: FlowQueryResponse) throws {
     var (last, text): (FlowQueryResponse, FlowFormatter) = (start, FlowFormatter(isSummary: false))
+    Self.warn(of: start)
     var left: Int = count ?? .max
     while left > 0 {
       _ = try daemon.call(API.startRecording)
       let page: FlowQueryResponse = try daemon.call(
         API.listFlows, FormParameters(parameters + [("after", String(last.next))]))
       Self.warn(missing: page.missed + page.lost - min(page.lost, last.lost))
+      if last.warning == nil { Self.warn(of: page) }
       try show(Array(page.flows.prefix(left)), &text)
       (last, left) = (page, left - page.flows.count)
       StandardOutput.flush()
@@ -184,9 +187,16 @@ struct FlowsCommand: ParsableCommand {
     for flow in flows { print(String(decoding: try JSONCoding.compact(flow), as: UTF8.self)) }
   }
 
+  /// Passes the daemon's warning on, if there is one.
+  static func warn(of page: FlowQueryResponse, from host: String? = nil) {
+    guard let warning: String = page.warning else { return }
+    let place: String = host.map { "\($0): " } ?? ""
+    StandardError.write(TerminalSanitiser.line("weft: \(place)\(warning)"))
+  }
+
   /// Warns that the output is incomplete, if `count` is non-zero.
   static func warn(missing count: UInt64) {
     guard count > 0 else { return }
-    StandardError.write("weft: \(count) connections are missing because the flow table was full")
+    StandardError.write("weft: \(count) connections are missing because a table or log was full")
   }
 }

@@ -67,6 +67,7 @@ struct SuggestPolicyCommand: ParsableCommand {
       _ = try daemon.call(API.startRecording)
       let page: FlowQueryResponse = try daemon.call(API.summarizeFlows, query)
       FlowsCommand.warn(missing: page.lost + page.missed)
+      FlowsCommand.warn(of: page)
       for flow in page.flows { suggestion.add(flow) }
     }
     do throws(RequestValidationError) {

@@ -17,6 +17,13 @@ package struct LoggedPacket: Hashable, Sendable {
 
     /// How long a set keeps an element after its last packet.
     package var keptSeconds: Int { self == .refused ? 120 : 30 }
+
+    /// When a set is full, further packets get their verdict, but are not logged.
+    package var capacity: Int { self == .refused ? 1024 : 4096 }
+
+    /// A set that lists more elements may be full: expired ones take room until the kernel collects
+    /// them.
+    package var safeCount: Int { capacity / 8 * 7 }
   }
 
   package struct Ports: Hashable, Sendable {

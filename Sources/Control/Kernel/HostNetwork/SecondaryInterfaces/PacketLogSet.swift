@@ -24,9 +24,6 @@ struct PacketLogSet {
     "\(outcome.rawValue)_\(hasPorts ? "ports" : "other")_\(version.name)"
   }
 
-  /// When a set is full, further packets get their verdict, but are not logged.
-  private var capacity: Int { outcome == .refused ? 1024 : 4096 }
-
   private var hasSourcePort: Bool { hasPorts && outcome == .refused }
 
   private var key: [NFTField] {
@@ -40,7 +37,7 @@ struct PacketLogSet {
   }
 
   var declaration: NFTSet {
-    NFTSet(name, key: key, kind: .dynamic, ipVersion: version, capacity: capacity)
+    NFTSet(name, key: key, kind: .dynamic, ipVersion: version, capacity: outcome.capacity)
   }
 
   /// The rules that fill the set. They have no verdict.
@@ -74,8 +71,7 @@ struct PacketLogSet {
     in table: NFTTable, into log: inout PacketLog, _ socket: inout NetlinkSocket
   ) throws(HostNetworkError) {
     let elements: [(key: [UInt8], remaining: Duration)] = try socket.elements(of: name, in: table)
-    // Expired elements are not listed, but take room until the kernel collects them.
-    if elements.count > capacity / 8 * 7 { log.isOverflowing = true }
+    if elements.count > outcome.safeCount { log.isOverflowing = true }
     for (key, remaining) in elements {
       guard let packet: LoggedPacket = packet(key) else { continue }
       let age: Duration = max(.zero, .seconds(outcome.keptSeconds) - remaining)

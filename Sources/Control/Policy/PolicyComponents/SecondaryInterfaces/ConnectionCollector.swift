@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import HostNetwork
 internal import Inet
 internal import Mesh
@@ -17,6 +18,8 @@ struct ConnectionCollector {
 
   /// The last reading of each container's table by netnsid, and of the host's tables at nil.
   private var seen: [Int32?: Set<LoggedPacket>] = [:]
+  /// For each of those readings with a full set of refusals, the sender with the most refusals.
+  private var busiestSenders: [Int32?: UnderlayAddress] = [:]
   /// When each connection that passes was last reported. The keys have no age.
   private var reported: [LoggedConnection: MeshInstant] = [:]
   private var pending: [LoggedConnection] = []
@@ -28,12 +31,29 @@ struct ConnectionCollector {
   /// Whether flows are being recorded.
   var isWatched: Bool { watchedSecondsLeft > 0 }
 
+  /// A set that stays full shows no change, so `lostCount` misses the refusals that it turns away.
+  var problem: Problem? {
+    guard let senders = Set(busiestSenders.values).map(\.description).sorted().abridged else {
+      return nil
+    }
+    let refused: LoggedPacket.Outcome = .refused
+    return Problem(
+      .flowsNotRecorded,
+      "refused connections may be missing from the flows: outside the overlay, at most "
+        + "\(refused.capacity) are recorded in \(refused.keptSeconds) s, and there are about as "
+        + "many; most come from \(senders): stop or admit that client")
+  }
+
   mutating func tick(at now: MeshInstant) {
     watchedSecondsLeft = max(0, watchedSecondsLeft - 1)
+    if !isWatched { busiestSenders = [:] }
     reported = reported.filter { $1.duration(to: now) < .seconds($0.outcome.keptSeconds) }
   }
 
-  mutating func forget(_ id: Int32) { seen[id] = nil }
+  mutating func forget(_ id: Int32) {
+    seen[id] = nil
+    busiestSenders[id] = nil
+  }
 
   /// Makes the next readings report recent traffic at once, so that new rules can judge it.
   mutating func reportAgain() { reported = [:] }
@@ -50,6 +70,7 @@ struct ConnectionCollector {
     hostAddresses: [UnderlayAddress], at now: MeshInstant
   ) {
     let known: Set<LoggedPacket> = seen.updateValue(Set(log.ages.keys), forKey: id) ?? []
+    busiestSenders[id] = Self.busiestSender(ofRefusalsIn: log)
     if log.isOverflowing, !log.ages.keys.allSatisfy(known.contains) { lostCount += 1 }
     for (packet, age) in log.ages
     where isDue(packet, in: log, isKnown: known.contains(packet)) {
@@ -70,6 +91,21 @@ struct ConnectionCollector {
   mutating func take() -> (connections: [LoggedConnection], lostCount: UInt64) {
     watchedSecondsLeft = Self.watchSeconds
     return (exchange(&pending, with: []), exchange(&lostCount, with: 0))
+  }
+
+  /// Returns nil unless a set of refusals is full.
+  private static func busiestSender(ofRefusalsIn log: PacketLog) -> UnderlayAddress? {
+    guard log.isOverflowing else { return nil }
+    let refusals: [LoggedPacket] = log.ages.keys.filter { $0.outcome == .refused }
+    // A table has a set for each IP version, with and without ports.
+    let sets: [[Bool]: [LoggedPacket]] = Dictionary(grouping: refusals) {
+      [$0.source.isIPv6, $0.ports == LoggedPacket.Ports()]
+    }
+    var counts: [UnderlayAddress: Int] = [:]
+    for packets in sets.values where packets.count > LoggedPacket.Outcome.refused.safeCount {
+      for packet in packets { counts[packet.source, default: 0] += 1 }
+    }
+    return counts.max { ($0.value, $0.key) < ($1.value, $1.key) }?.key
   }
 
   private func isDue(_ packet: LoggedPacket, in log: PacketLog, isKnown: Bool) -> Bool {

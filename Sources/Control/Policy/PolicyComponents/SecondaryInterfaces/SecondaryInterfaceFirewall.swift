@@ -282,7 +282,8 @@ package final class SecondaryInterfaceFirewall: Component {
   }
 
   package var problems: [Problem] {
-    let found: [Problem] = tables.problems(in: inventory) + replies.problems(in: inventory)
+    var found: [Problem] = tables.problems(in: inventory) + replies.problems(in: inventory)
+    if let refusalProblem { found.append(refusalProblem) }
     guard let error = hostEnds.error else { return found }
     return found + [
       Problem(
@@ -291,6 +292,9 @@ package final class SecondaryInterfaceFirewall: Component {
           + " weftd needs nftables with the inet and bridge families")
     ]
   }
+
+  /// Set while flows are recorded and a table has no room for further refusals.
+  package var refusalProblem: Problem? { connections.problem }
 
   package var secondaryAddresses: [UnderlayAddress] {
     inventory.namespaces.values.flatMap(\.secondaryAddresses)
