@@ -52,6 +52,27 @@ import Testing
     }
   }
 
+  @Test func aRefusedPlaceholderIsLoggedAndAffectsNoOtherService() {
+    AutoscaledCluster.run("GroupServiceTests") { cluster in
+      let (lender, host) = (cluster.permanent[0], try cluster.add())
+      let section: String = "[[service]]\nname = 'shop'\nport = '81'\nreplica = 'a=b'"
+      _ = try cluster.declare("web", on: host, section)
+      let dispatcher: Dispatcher = try #require(lender.daemon?.dispatcher)
+      try cluster.wait(40, "shop is served") { dispatcher.view.services["shop"] != nil }
+      let shop: BalancedService = try #require(dispatcher.view.services["shop"])
+      cluster.world.kill(host, isDark: true)
+      // Only a tombstone can replace a record with an unknown restriction.
+      let fields: Substring = ReplicatedRecord.body(shop.forRecordOfFiles).dropFirst()
+      try dispatcher.write(.service, ["shop": "{\"requires\":[\"later\"],\(fields)"])
+      cluster.world.settle(lender)
+      try cluster.wait(120, "shop ends, and web has a placeholder") {
+        dispatcher.view.services["shop"] == nil && lender.web?.replicas.map(\.weight) == [0]
+      }
+      #expect(cluster.world.log.text.contains("without a placeholder"))
+      #expect(!dispatcher.cluster.replicator.wasDeleted(service: "shop"), "its group may return")
+    }
+  }
+
   @Test func onlyAPermanentHostBringsADeletedServiceBack() {
     AutoscaledCluster.run("GroupServiceTests") { cluster in
       let lender: HostWorld.Machine = cluster.permanent[0]

@@ -32,9 +32,7 @@ extension Pass {
       if !ordering.contains(ObjectIdentifier(intent)) { endOrders(of: intent) }
       if let one = intent.declaration { obstacles[one.subject] = errors[ObjectIdentifier(intent)] }
     }
-    for subject in removeUndeclaredServices() {
-      obstacles[subject] = .pending("the files of the other hosts")
-    }
+    obstacles.merge(removeUndeclaredServices()) { $1 }
     saveProgress()
     let yielding: [Declaration] = ledger.wanted.filter(ledger.yields)
     let topics: [String] = Set(yielding.compactMap(\.content.topic)).sorted()
@@ -44,7 +42,7 @@ extension Pass {
     ledger.strayServices = strayServices
     ledger.recordObstacles(obstacles)
     if host.addresses?.hasRing == false, obstacles.values.contains(where: \.awaitsAddress) {
-      // The obstacles have the reason if this host may not create the ring.
+      // If this host may not create the ring, the next pass fails with that reason.
       try? host.establishRing()
     }
   }
@@ -62,8 +60,11 @@ extension Pass {
         forget(subject)
       } catch { failures[subject] = error }
     }
-    // Cannot fail: a tombstone needs no room.
-    for record in ledger.undeclaredImports { try? endImport(called: record.request.name) }
+    for record in ledger.undeclaredImports {
+      do throws(ControlPlaneError) {
+        try endImport(called: record.request.name)
+      } catch { failures[DeclarationSubject(.import(record.request))] = error }
+    }
     commitNames()
     commitForwards()
     saveProgress()

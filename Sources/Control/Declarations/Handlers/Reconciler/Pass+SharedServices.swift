@@ -4,6 +4,7 @@ internal import Components
 internal import Config
 internal import IPAMComponents
 internal import Inet
+internal import Logging
 internal import Presence
 internal import Replication
 internal import ServiceAPI
@@ -116,13 +117,14 @@ extension Pass {
   /// Removes the services of files that no host declares any more. Any member does that, as the
   /// last host to declare one may be gone. Where hosts come and go, a placeholder stays.
   ///
-  /// Returns this host's former services that cannot end yet.
-  func removeUndeclaredServices() -> [DeclarationSubject] {
+  /// Returns why services have not ended. Only this host's former services count as waiting.
+  func removeUndeclaredServices() -> [DeclarationSubject: ControlPlaneError] {
     let files: ClusterFiles = host.view.files
     let declared: Set<String> = Set(files.hosts.keys.flatMap(\.services.keys))
     ledger.seenServices = ledger.seenServices.union(declared).intersection(files.recordedServices)
     let given = Set(files.hosts.keys.flatMap(\.services.values).compactMap(\.fixedAddress))
-    var (bodies, waiting): ([String: String], [DeclarationSubject]) = ([:], [])
+    var bodies: [String: String] = [:]
+    var obstacles: [DeclarationSubject: ControlPlaneError] = [:]
     let undeclared: Set<String> =
       host.options.isLimited ? [] : files.recordedServices.subtracting(declared)
     let placeholders: Set<String> = undeclared.filter {
@@ -150,15 +152,12 @@ extension Pass {
       if secondsAstray(name) >= delay, ledger.knowsCluster, files.isComplete {
         (bodies[name], strayServices[name]) = (body, nil)
       } else if wasOwn {
-        waiting.append(subject)
+        obstacles[subject] = .pending("the files of the other hosts")
       }
     }
-    let expired: Set<String> = Set(bodies.keys).filter {
-      ledger.applied[DeclarationSubject("service", $0)] == nil
-    }
-    if !bodies.isEmpty, (try? host.write(.service, bodies, yields: true, expired: expired)) == nil {
-      // Cannot fail: a tombstone needs no room, and may exceed the highest version.
-      try? host.write(.service, bodies.mapValues { _ in "" }, yields: true)
+    for (name, error) in endServices(bodies) {
+      bodies[name] = nil
+      obstacles[DeclarationSubject("service", name)] = error
     }
     for subject in ledger.applied.keys
     where subject.kind == "service" && ledger.bySubject[subject] == nil {
@@ -174,7 +173,37 @@ extension Pass {
         forget(subject)
       }
     }
-    return waiting
+    return obstacles
+  }
+
+  /// Writes placeholders and tombstones, and returns the errors of the services that remain.
+  private func endServices(_ bodies: [String: String]) -> [String: ControlPlaneError] {
+    let expired: Set<String> = Set(bodies.keys).filter {
+      ledger.applied[DeclarationSubject("service", $0)] == nil
+    }
+    guard !bodies.isEmpty, writeEnds(bodies, expired: expired) != nil else { return [:] }
+    // One refused record must not cost the other services their placeholders.
+    var failures: [String: ControlPlaneError] = [:]
+    for (name, body) in bodies.sorted(by: { $0.key < $1.key }) {
+      guard let error = writeEnds([name: body], expired: expired) else { continue }
+      if !body.isEmpty {
+        host.dependencies.logger.warning(
+          "a service ends without a placeholder, and loses its address",
+          metadata: ["service": "\(name)", "problem": "\(error)"])
+        guard writeEnds([name: ""], expired: expired) != nil else { continue }
+      }
+      // The mark of an expiry raises the version, which may be the highest already.
+      failures[name] = writeEnds([name: ""], expired: [])
+    }
+    return failures
+  }
+
+  /// Returns the error if the records are refused.
+  private func writeEnds(_ bodies: [String: String], expired: Set<String>) -> ControlPlaneError? {
+    do throws(ControlPlaneError) {
+      try host.write(.service, bodies, yields: true, expired: expired)
+      return nil
+    } catch { return error }
   }
 }
 
