@@ -3,6 +3,7 @@
 import APICore
 import Config
 import Foundation
+import HostAPI
 import Logging
 import Synchronization
 import TOML
@@ -72,6 +73,19 @@ import Testing
     #expect("\(problems)".contains("to keep containers attached"))
     try host.write(trusted + "rekey_seconds = 600")
     #expect(await monitor.current().isEmpty)
+  }
+
+  @Test func aChangedRangeIsNotAnsweredWithARestart() async throws {
+    let host = try Host()
+    let running: Configuration = try host.read()
+    let monitor = try host.monitor()
+    try host.write("[ipam]\nrange = '10.64.0.0/12'")
+    let report = ReloadReport(from: running, to: try host.read(), hostName: "a", obstacle: "x")
+    let problems: [Problem] = await monitor.current()
+    #expect(report.errors.count == 1 && problems.count == 1)
+    for message in report.errors + problems.map(\.message) {
+      #expect(message.contains("docs/how-to/range.md") && !message.contains("restart weftd"))
+    }
   }
 
   @Test(arguments: [

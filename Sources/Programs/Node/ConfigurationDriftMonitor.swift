@@ -99,6 +99,7 @@ actor ConfigurationDriftMonitor {
         " (to keep containers attached, set attachments.on_stop = \"keep\" and reload first)"
     }
     if running.fixedKeys(changedIn: file).isEmpty { restart = "run 'weft reload' or \(restart)" }
+    if let advice: String = running.adviceOnRange(changedIn: file) { restart = advice }
     let differences: [Problem] = Problem.present([
       .restartNeeded: message(about: changes.waiting, remedy: restart),
       .reloadNeeded: message(about: changes.taken, remedy: "run 'weft reload'"),

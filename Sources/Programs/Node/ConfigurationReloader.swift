@@ -54,7 +54,11 @@ struct ConfigurationReloader: Sendable {
     // In a separate task, so that a shutdown does not leave the change half applied.
     await Task { [running] in await apply(running) }.value
     logger.notice("reloaded", metadata: ["changed": "\(list(changes.taken))"])
-    if !changes.waiting.isEmpty {
+    if let advice: String = running.adviceOnRange(changedIn: file) {
+      logger.warning(
+        "changed keys are not in effect",
+        metadata: ["keys": "\(list(changes.waiting))", "advice": "\(advice)"])
+    } else if !changes.waiting.isEmpty {
       logger.warning(
         "changed keys need a restart of weftd", metadata: ["keys": "\(list(changes.waiting))"])
     }

@@ -34,11 +34,13 @@ extension ReloadReport {
       Change(Change.Action(rawValue: $0.action) ?? .changed, "\($0.kind) \($0.name)")
     }
     warnings = file.remarks.map(\.description) + running.disconnections(by: file)
-    errors = running.fixedKeys(changedIn: file).map {
-      "\($0) cannot change on a running host: undo the change, or stop the containers and restart "
-        + "weftd"
+    let rangeAdvice: String? = running.adviceOnRange(changedIn: file)
+    errors = running.fixedKeys(changedIn: file).map { (key: String) -> String in
+      let advice: String? = key == "ipam.range" ? rangeAdvice : nil
+      return "\(key) cannot change on a running host: undo the change, or "
+        + (advice ?? "stop the containers and restart weftd")
     }
-    if needsHandover, let obstacle {
+    if needsHandover, rangeAdvice == nil, let obstacle {
       errors.append(
         "\(keys.waiting.joined(separator: ", ")) cannot be reloaded, because \(obstacle): "
           + "restart weftd")
@@ -60,6 +62,15 @@ extension Configuration {
       "\($0) is missing, so a restart would cost this host its membership: restore the file, or "
         + "'weft remove' this host and join again"
     }
+  }
+
+  /// Replaces the advice to restart, as a host that restarts alone with another range gets no
+  /// addresses. One host can turn its allocation on or off by itself.
+  func adviceOnRange(changedIn file: Configuration) -> String? {
+    guard fixedKeys(changedIn: file).contains("ipam.range"), self.ipam.range != .nothing,
+      file.ipam.range != .nothing
+    else { return nil }
+    return "change the range on all hosts together, as docs/how-to/range.md describes"
   }
 
   /// A message if the main file has become empty.

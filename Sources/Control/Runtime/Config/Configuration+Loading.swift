@@ -46,13 +46,15 @@ extension Configuration {
     guard let subnet: IPv4Prefix = self.ipam.strayDefaultSubnet else { return }
     var issues = ConfigurationIssueCollector(sources: sources)
     let keysLine: Int? = self.mesh.line(of: \.tokenFile) ?? self.mesh.line(of: \.keysDirectory)
+    let advice: String = "to change a cluster's range, see docs/how-to/range.md"
     if let running, running.fixedKeys(changedIn: self).contains("ipam.range") {
       issues.add(
-        self.ipam, \.range, "cannot change on a running host", accepted: "\(running.ipam.network)")
+        self.ipam, \.range, "cannot change on a running host",
+        accepted: "\(running.ipam.network); \(advice)")
     } else if self.ipam.line(of: \.defaultSubnet) == keysLine {
       issues.add(
         self.ipam, \.range, "does not contain \(subnet), the default subnet of the cluster",
-        accepted: "the range of the other hosts, which applies without this key")
+        accepted: "the range of the other hosts, which applies without this key; \(advice)")
     }
     if let errors = issues.errors() { throw errors }
   }
