@@ -20,7 +20,7 @@ struct MachineCodeTests {
     "clock_gettime", "ioctl", "nanosleep", "sched_yield", "getrusage", "prctl",
     "crypto_stream_salsa20_xor_ic", "crypto_onetimeauth",
     "cciphers_aes256gcm_seal", "cciphers_aes256gcm_open", "cciphers_chacha20poly1305_seal",
-    "cciphers_chacha20poly1305_open",
+    "cciphers_chacha20poly1305_open", "cciphers_seals_short", "cciphers_aes256gcm_seal_short",
     "cdpdk_enter", "cdpdk_receive", "cdpdk_send", "cdpdk_send_pieces",
     "cdpdk_ask_for_kicks", "cdpdk_clear_kicks", "cdpdk_is_quiet",
     "crypto_onetimeauth_verify", "sodium_memzero", "__errno_location", "__stack_chk_fail",

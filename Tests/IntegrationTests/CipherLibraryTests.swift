@@ -7,8 +7,7 @@ extension RealHosts {
   /// Runs weftd against libipsec-mb versions other than the one it was built with.
   ///
   /// A preloaded shim reports a different version, lengthens expanded keys, and corrupts the tag if
-  /// the extra key bytes have been overwritten. It claims AVX-512, for which weftd prefers the
-  /// library's AES-GCM to its own.
+  /// the extra key bytes have been overwritten.
   @Suite struct CipherLibraryTests {
     private static let mock: String = """
       #define _GNU_SOURCE
@@ -30,7 +29,6 @@ extension RealHosts {
       }
       void init_mb_mgr_auto(IMB_MGR* manager, IMB_ARCH* kind) {
         ((void (*)(IMB_MGR*, IMB_ARCH*))dlsym(RTLD_NEXT, "init_mb_mgr_auto"))(manager, kind);
-        *kind = IMB_ARCH_AVX512;
         expand = manager->gcm256_pre, seal = manager->gcm256_enc;
         manager->gcm256_pre = expand_more, manager->gcm256_enc = seal_if_whole;
       }
@@ -46,7 +44,8 @@ extension RealHosts {
       ])
     func encryptedFramesPassWithAnyLibrary(version: String, more: Int, problem: String) throws {
       try MeshBed.run(datapath: "automatic") { bed in
-        let a = try bed.addHost(1, password: "a long word that both hosts know")
+        let a = try bed.addHost(
+          1, password: "a long word that both hosts know", mesh: "library_ciphers = true\n")
         let b = try bed.addHost(2, peers: [1], password: "a long word that both hosts know")
         let source = try a.writeConfig(Self.mock, name: "mock.c")
         try run("clang -shared -fPIC -DVERSION=\(version) -DMORE=\(more) -o \(source).so \(source)")

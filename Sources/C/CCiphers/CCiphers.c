@@ -20,8 +20,8 @@ enum { tag_length = 16 };
 /// features such as AES-NI, or if the library version is rejected.
 static IMB_MGR* library;
 static uint32_t refused_version;
-/// Whether AES-256-GCM comes from `gcm_vaes.c` instead of the library.
-static bool uses_vaes;
+/// Whether AES-256-GCM is Weft's own code instead of the library's, and whether its 512-bit form.
+static bool uses_vaes, uses_avx512;
 static bool has_vaes_failed;
 
 /// Whether `version` is in `CCIPHERS_KNOWN_RELEASES`, at any patch level.
@@ -52,6 +52,12 @@ static bool has_aes(const IMB_MGR* manager) {
   return (manager->features & needed) == needed;
 }
 
+static bool avx512_matches_libsodium(void) {
+  const cciphers_expand expand = cciphers_vaes_expand;
+  return cciphers_matches_libsodium(expand, cciphers_avx512_seal, cciphers_avx512_open) &&
+         cciphers_short_matches_libsodium(expand, cciphers_avx512_seal_short);
+}
+
 static void prepare(void) {
   const uint32_t version = imb_get_version();
   if (!is_known(version) || !is_known(IMB_VERSION_NUM)) {
@@ -61,8 +67,7 @@ static void prepare(void) {
   IMB_MGR* manager = alloc_mb_mgr(0);
   if (manager == NULL)
     return;
-  IMB_ARCH architecture = IMB_ARCH_NONE;
-  init_mb_mgr_auto(manager, &architecture);
+  init_mb_mgr_auto(manager, NULL);
   if (imb_get_errno(manager) != 0 || manager->gcm256_enc == NULL ||
       manager->chacha20_poly1305_init == NULL) {
     free_mb_mgr(manager);
@@ -74,13 +79,13 @@ static void prepare(void) {
     return;
   }
   library = manager;
-  // The library's 512-bit code is wider, but release 1.3 writes a global variable in every call.
-  uses_vaes = cciphers_vaes_is_supported() &&
-              (architecture != IMB_ARCH_AVX512 || version < IMB_VERSION(1, 4, 0));
-  if (!uses_vaes)
+  if (!cciphers_vaes_is_supported())
     return;
+  const bool is_wide = cciphers_avx512_is_supported();
   uses_vaes =
-      cciphers_matches_libsodium(cciphers_vaes_expand, cciphers_vaes_seal, cciphers_vaes_open);
+      cciphers_matches_libsodium(cciphers_vaes_expand, cciphers_vaes_seal, cciphers_vaes_open) &&
+      (!is_wide || avx512_matches_libsodium());
+  uses_avx512 = uses_vaes && is_wide;
   has_vaes_failed = !uses_vaes;
 }
 
@@ -101,7 +106,7 @@ uint32_t cciphers_refused_version(void) {
 
 void cciphers_use_libraries_only(void) {
   load();
-  uses_vaes = has_vaes_failed = false;
+  uses_vaes = uses_avx512 = has_vaes_failed = false;
 }
 
 bool cciphers_uses_own_aes(void) {
@@ -138,7 +143,8 @@ void cciphers_aes256gcm_seal(const void* expanded, const uint8_t* nonce, const u
                              uint64_t associated_length, const uint8_t* source, uint8_t* text,
                              uint64_t length, uint8_t* tag) {
   if (uses_vaes) {
-    cciphers_vaes_seal(expanded, nonce, associated, associated_length, source, text, length, tag);
+    (uses_avx512 ? cciphers_avx512_seal : cciphers_vaes_seal)(
+        expanded, nonce, associated, associated_length, source, text, length, tag);
     return;
   }
   struct gcm_context_data context;
@@ -147,9 +153,18 @@ void cciphers_aes256gcm_seal(const void* expanded, const uint8_t* nonce, const u
   forget(&context, sizeof context);
 }
 
+bool cciphers_seals_short(void) { return uses_avx512; }
+
+void cciphers_aes256gcm_seal_short(const void* expanded, uint32_t salt, uint32_t spi,
+                                   const struct cciphers_esp_payload* payloads, size_t count) {
+  cciphers_avx512_seal_short(expanded, salt, spi, payloads, count);
+}
+
 bool cciphers_aes256gcm_open(const void* expanded, const uint8_t* nonce, const uint8_t* associated,
                              uint64_t associated_length, uint8_t* text, uint64_t length,
                              const uint8_t* tag) {
+  if (uses_avx512)
+    return cciphers_avx512_open(expanded, nonce, associated, associated_length, text, length, tag);
   if (uses_vaes)
     return cciphers_vaes_open(expanded, nonce, associated, associated_length, text, length, tag);
   struct gcm_context_data context;
@@ -216,6 +231,14 @@ void cciphers_aes256gcm_seal(const void* expanded, const uint8_t* nonce, const u
                              uint64_t length, uint8_t* tag) {
   cciphers_portable_aes256gcm_seal(expanded, nonce, associated, associated_length, source, text,
                                    length, tag);
+}
+
+bool cciphers_seals_short(void) { return false; }
+
+void cciphers_aes256gcm_seal_short(const void* expanded, uint32_t salt, uint32_t spi,
+                                   const struct cciphers_esp_payload* payloads, size_t count) {
+  // Trap so that plaintext is never sent.
+  __builtin_trap();
 }
 
 bool cciphers_aes256gcm_open(const void* expanded, const uint8_t* nonce, const uint8_t* associated,

@@ -12,39 +12,19 @@
 #if defined(__x86_64__)
 
 #include <cpuid.h>
-#include <immintrin.h>
-#include <stddef.h>
-#include <string.h>
 
-#include "CCiphers.h"
+#include "gcm_key.h"
 
 #define VECTORISED __attribute__((target("aes,pclmul,avx2,vaes,vpclmulqdq")))
 #define INLINED static inline __attribute__((always_inline)) VECTORISED
 #define OUT_OF_LINE static __attribute__((noinline)) VECTORISED
-#define UNROLLED _Pragma("GCC unroll 32")
 
 enum {
-  ROUNDS = 14,
-  BLOCK = 16,
   VECTOR = 32,
-  CHUNK_VECTORS = 8,
-  CHUNK = CHUNK_VECTORS * VECTOR,
-  /// The last chunk is hashed together with the block of lengths.
-  POWER_COUNT = CHUNK / BLOCK + 2,
+  CHUNK_VECTORS = CHUNK / VECTOR,
   /// Covers the largest stack frame of an optimised build.
   STACK_VECTORS = 24,
 };
-
-struct expanded_key {
-  /// Each round key twice.
-  __m256i rounds[ROUNDS + 1];
-  /// The powers of the hash key in descending order, followed by zeros.
-  __m128i powers[POWER_COUNT + 2];
-  /// The XOR of the halves of each power, for Karatsuba multiplication.
-  __m128i folded_powers[POWER_COUNT + 2];
-};
-
-_Static_assert(sizeof(struct expanded_key) <= CCIPHERS_KEY_ROOM, "the key fits its buffer");
 
 bool cciphers_vaes_is_supported(void) {
   const unsigned basic = bit_AES | bit_PCLMUL | bit_AVX | bit_OSXSAVE;
@@ -99,14 +79,6 @@ INLINED __m128i load_block(const uint8_t* bytes, size_t length) {
   if (length <= 8)
     return _mm_cvtsi64_si128(load_word(bytes, length));
   return _mm_insert_epi64(_mm_loadl_epi64((const void*)bytes), load_word(bytes + 8, length - 8), 1);
-}
-
-/// Loads a nonce or ESP's associated data, which the caller has just written field by field. A load
-/// that spans two stores cannot be forwarded, and would wait for the previous packet to finish.
-INLINED __m128i load_12_bytes(const uint8_t* bytes) {
-  uint32_t first = load_word(bytes, 4), second = load_word(bytes + 4, 4);
-  __asm__("" : "+r"(first), "+r"(second));
-  return _mm_set_epi32(0, load_word(bytes + 8, 4), second, first);
 }
 
 /// Loads fewer than 32 bytes, padded with zeros.

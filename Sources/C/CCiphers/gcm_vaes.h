@@ -8,6 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "CCiphers.h"
+
 /// Whether the CPU and the operating system support the other functions.
 bool cciphers_vaes_is_supported(void);
 
@@ -20,3 +22,18 @@ void cciphers_vaes_seal(const void* expanded, const uint8_t* nonce, const uint8_
 bool cciphers_vaes_open(const void* expanded, const uint8_t* nonce, const uint8_t* associated,
                         uint64_t associated_length, uint8_t* text, uint64_t length,
                         const uint8_t* tag);
+
+/// Whether the CPU and the operating system also support the following functions, which use
+/// AVX-512 and the keys of `cciphers_vaes_expand`.
+bool cciphers_avx512_is_supported(void);
+
+void cciphers_avx512_seal(const void* expanded, const uint8_t* nonce, const uint8_t* associated,
+                          uint64_t associated_length, const uint8_t* source, uint8_t* text,
+                          uint64_t length, uint8_t* tag);
+
+bool cciphers_avx512_open(const void* expanded, const uint8_t* nonce, const uint8_t* associated,
+                          uint64_t associated_length, uint8_t* text, uint64_t length,
+                          const uint8_t* tag);
+
+void cciphers_avx512_seal_short(const void* expanded, uint32_t salt, uint32_t spi,
+                                const struct cciphers_esp_payload* payloads, size_t count);

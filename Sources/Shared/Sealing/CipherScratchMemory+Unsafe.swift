@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CCiphers
 internal import CSodium
 
 /// Per-batch stack memory for a run of Salsa20 keystream, the nonce and the associated data.
@@ -19,6 +20,15 @@ struct CipherScratchMemory {
   /// The keystream buffer of `runLength` bytes.
   @inline(__always)
   var run: UnsafeMutablePointer<UInt8> { unsafe base.assumingMemoryBound(to: UInt8.self) }
+
+  /// The number of `payloads`.
+  static var payloadCapacity: Int { 20 }
+
+  /// Short ESP payloads that await encryption. They overlay `run`, which ESP does not use.
+  @inline(__always)
+  var payloads: UnsafeMutablePointer<cciphers_esp_payload> {
+    unsafe base.bindMemory(to: cciphers_esp_payload.self, capacity: Self.payloadCapacity)
+  }
 
   /// The 12-byte AEAD nonce, in a 16-byte region.
   @inline(__always)

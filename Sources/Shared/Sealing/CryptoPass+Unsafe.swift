@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CCiphers
 import CIntrinsics
 
 /// Encrypts or decrypts one batch, grouping its packets by key and sequence.
@@ -66,6 +67,8 @@ struct CryptoPass {
     var encryptedCount: UInt64 = 0
     var longCount: UInt64 = 0
     var bytes: UInt64 = 0
+    let collectsShort: Bool = unsafe group.count > 3 && cipher.sealsShort
+    var shortCount: Int = 0
     while let row = group.next() {
       guard number < limit else {
         batch.record(.exhausted, of: row)
@@ -75,14 +78,32 @@ struct CryptoPass {
       if row < batch.destinationCount {
         // More cache lines would wait for a fill buffer. The hardware prefetcher continues.
         cintrinsics_prefetch_for_writing(batch.destinations[row], min(packet.length, 640))
+      } else if packet.length > 640, row &+ 1 < batch.count {
+        // With AF_XDP, another core has written the packets.
+        let next: CryptoBatch.Packet = batch.packets[row &+ 1]
+        let base = unsafe UInt(bitPattern: memory.baseAddress)
+        cintrinsics_prefetch_for_writing(base &+ UInt(next.offset), min(next.length, 1536))
       }
-      unsafe cipher.seal(address(of: packet), count: Int(packet.length), number: number)
+      let (start, length) = unsafe (address(of: packet), Int(packet.length))
+      if collectsShort,
+        let payload = unsafe cipher.prepareShort(start, count: length, number: number)
+      {
+        if unsafe shortCount == CipherScratchMemory.payloadCapacity {
+          unsafe cipher.sealShort(scratch.payloads, count: shortCount)
+          shortCount = 0
+        }
+        unsafe scratch.payloads[shortCount] = payload
+        shortCount &+= 1
+      } else {
+        unsafe cipher.seal(start, count: length, number: number)
+      }
       batch.record(.done, of: row)
       number &+= 1
       encryptedCount &+= 1
       bytes &+= UInt64(packet.length)
       longCount &+= Int(packet.length) >= KeyUsageCounters.longLength ? 1 : 0
     }
+    if shortCount > 0 { unsafe cipher.sealShort(scratch.payloads, count: shortCount) }
     slot.recordEncrypted(
       short: encryptedCount &- longCount, long: longCount, bytes: bytes, of: sequence)
   }

@@ -86,6 +86,39 @@ struct PacketCipher {
 
   @inline(__always)
   private func sealESP(_ packet: UnsafeMutableRawPointer, count: Int, number: UInt64) {
+    unsafe writeESPHeader(packet, number: number)
+    unsafe seal(espParts(packet, count: count, number))
+  }
+
+  /// Whether `sealShort` can be used with this key and CPU.
+  @inline(__always)
+  var sealsShort: Bool {
+    unsafe attributes.isESP && attributes.suite == .aes256gcm && cciphers_seals_short()
+  }
+
+  /// Writes the header fields of a short packet, and returns its payload for `sealShort`. Returns
+  /// nil, and changes nothing, if the packet is too long.
+  @inline(__always)
+  func prepareShort(
+    _ packet: UnsafeMutableRawPointer, count: Int, number: UInt64
+  ) -> cciphers_esp_payload? {
+    let length: Int = count &- EncryptedPacketLayout.espOverhead
+    guard length <= Int(CCIPHERS_SHORT_LENGTH_MAX) else { return nil }
+    unsafe writeESPHeader(packet, number: number)
+    return unsafe cciphers_esp_payload(
+      text: packet.assumingMemoryBound(to: UInt8.self) + EncryptedPacketLayout.espTextOffset,
+      length: UInt64(truncatingIfNeeded: length), number: number)
+  }
+
+  /// Encrypts prepared payloads and writes their tags.
+  @inline(__always)
+  func sealShort(_ payloads: UnsafePointer<cciphers_esp_payload>, count: Int) {
+    unsafe cciphers_aes256gcm_seal_short(
+      slot.key, slot.salt, attributes.identifier.bigEndian, payloads, count)
+  }
+
+  @inline(__always)
+  private func writeESPHeader(_ packet: UnsafeMutableRawPointer, number: UInt64) {
     let identifier = unsafe attributes.identifier
     unsafe packet.storeBytes(of: identifier.bigEndian, as: UInt32.self)
     unsafe packet.storeBytes(
@@ -93,7 +126,6 @@ struct PacketCipher {
       toByteOffset: EncryptedPacketLayout.lowHalfOffset, as: UInt32.self)
     unsafe packet.storeBytes(
       of: number.bigEndian, toByteOffset: EncryptedPacketLayout.vectorOffset, as: UInt64.self)
-    unsafe seal(espParts(packet, count: count, number))
   }
 
   @inline(__always)

@@ -3,7 +3,8 @@
 // AES-256-GCM and ChaCha20-Poly1305 from Intel's vectorised libIPSec_MB. If the CPU lacks AES or
 // the library version is unknown, AES-256-GCM is unavailable and ChaCha20-Poly1305 falls back to
 // libsodium. On arm64 both use libsodium, which has AES there only from 1.0.19.
-// On most CPUs with VAES, AES-256-GCM comes from `gcm_vaes.c`, once that has agreed with libsodium.
+// On CPUs with VAES, AES-256-GCM is Weft's own code, `gcm_vaes.c` or `gcm_avx512.c`, once that has
+// agreed with libsodium.
 //
 // Operations work in place. Nonces are 12 bytes and tags 16. Initialise libsodium and call
 // `cciphers_has_aes` first; the AES functions require it to have returned true. All functions are
@@ -13,6 +14,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 /// Buffer size in bytes for an expanded AES-256-GCM key. The buffer must be 64-byte aligned.
@@ -32,13 +34,13 @@ bool cciphers_has_aes(void);
 /// or for exceeding `CCIPHERS_KEY_ROOM`, otherwise 0.
 uint32_t cciphers_refused_version(void);
 
-/// Rules out `gcm_vaes.c`. Call before any key is expanded and before other threads use a cipher.
+/// Rules out Weft's own AES. Call before any key is expanded and before other threads use a cipher.
 void cciphers_use_libraries_only(void);
 
-/// Whether AES-256-GCM comes from `gcm_vaes.c`.
+/// Whether AES-256-GCM is Weft's own code.
 bool cciphers_uses_own_aes(void);
 
-/// Whether `gcm_vaes.c` is unused because it could not be shown to agree with libsodium.
+/// Whether Weft's own AES is unused because it could not be shown to agree with libsodium.
 bool cciphers_has_own_aes_failed(void);
 
 typedef void (*cciphers_expand)(const uint8_t*, void*);
@@ -58,6 +60,32 @@ void cciphers_aes256gcm_expand(const uint8_t* key, void* expanded);
 void cciphers_aes256gcm_seal(const void* expanded, const uint8_t* nonce, const uint8_t* associated,
                              uint64_t associated_length, const uint8_t* source, uint8_t* text,
                              uint64_t length, uint8_t* tag);
+
+/// The longest text for `cciphers_aes256gcm_seal_short`.
+#define CCIPHERS_SHORT_LENGTH_MAX 128
+
+/// The text of an ESP packet, which is followed by room for the tag.
+struct cciphers_esp_payload {
+  uint8_t* text;
+  uint64_t length;
+  /// The extended sequence number, which is also the IV.
+  uint64_t number;
+};
+
+/// Whether `cciphers_aes256gcm_seal_short` may be called. Set by `cciphers_has_aes`.
+bool cciphers_seals_short(void);
+
+/// Encrypts short ESP payloads in place (RFC 4106), faster than one by one. `salt` and `spi` have
+/// the byte order of the wire.
+void cciphers_aes256gcm_seal_short(const void* expanded, uint32_t salt, uint32_t spi,
+                                   const struct cciphers_esp_payload* payloads, size_t count);
+
+typedef void (*cciphers_seal_short)(const void*, uint32_t, uint32_t,
+                                    const struct cciphers_esp_payload*, size_t);
+
+/// Whether an implementation of that function gives libsodium's results for every length, in every
+/// place of a batch.
+bool cciphers_short_matches_libsodium(cciphers_expand expand, cciphers_seal_short seal);
 
 /// Decrypts in place and verifies the tag in constant time. If it returns false, the contents of
 /// `text` must not be used.
