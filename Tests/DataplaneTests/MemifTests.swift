@@ -30,7 +30,9 @@ struct MemifTests {
   func framesOfAllLengthsPassBothWays(bufferLength: Int) throws {
     let client = try MemifClient(order: 10, bufferLength: bufferLength)
     let bench = try connect(client)
-    for length in Array(14...140) + [1514, 1600, 1601, 2048, 2049, 3584, 3585, 9014, 65_499] {
+    for length in Array(14...140) + Array(190...260) + [
+      1514, 1600, 1601, 2048, 2049, 3584, 3585, 9014, 65_499,
+    ] {
       let (out, back) = (
         opaqueFrame(from: 5, to: 1, length: length), opaqueFrame(from: 1, to: 5, length: length)
       )

@@ -44,6 +44,31 @@ struct SegmentClampTests {
     #expect(inner == clamped(sent, mtu: 1500) && inner != sent)
   }
 
+  @Test func framesOfALongBatchLeaveAsTheyDoAlone() throws {
+    let bridge = try makeSwitch()
+    let usual = frame(from: 0, to: 3, payloadLength: 20)
+    var marked = usual
+    marked[15] = 2
+    for other in [syn(from: 0, to: 3), marked, opaqueFrame(from: 0, to: 3, length: 20)] {
+      let frames = Array(repeating: usual, count: 20) + [other, usual]
+      let alone = try frames.flatMap {
+        try bridge.pass($0, into: port(0))[MemorySwitch.underlay] ?? []
+      }
+      for frame in frames { #expect(bridge.ports[port(0)]?.arrive(frame) == true) }
+      bridge.worker.runIteration(times: 2)
+      #expect(bridge.drain()[MemorySwitch.underlay] == alone && alone.count == frames.count)
+    }
+  }
+
+  @Test func aSYNAmongOtherFramesForAnEncryptedPeerAsksForWhatFits() throws {
+    let bench = try SecureBench()
+    let (opening, usual) = (syn(from: 1, to: 11), frame(from: 1, to: 11, payloadLength: 20))
+    let others = Array(repeating: usual, count: 15)
+    let left = try bench.pass(others + [opening] + others)
+    let expected = others + [clamped(opening, mtu: bench.bridge.espFrameLengthMax - 14)] + others
+    #expect(try left.map { try bench.packet($0, to: 1).delivery.frame } == expected)
+  }
+
   @Test func whatArrivesForAPortAsksForWhatFits() throws {
     let bridge = try makeSwitch()
     let sent = syn(from: 3, to: 2)

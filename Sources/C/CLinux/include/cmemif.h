@@ -71,6 +71,11 @@ static inline void cmemif_prefetch_for_writing(const void* address) {
 #endif
 }
 
+/// As memcpy, for at least 64 bytes. Also prefetches as many bytes of the buffer `ahead`, except
+/// for its first cache line; that buffer may be shorter.
+void cmemif_copy_long(void* target, const void* source, size_t length, const void* ahead,
+                      bool is_for_writing);
+
 /// As memcpy; short frames are copied without a call.
 static inline __attribute__((always_inline)) void cmemif_copy(void* target, const void* source,
                                                               size_t length) {

@@ -14,11 +14,65 @@ public enum EncapsulateStage {
   public static func process(
     _ batch: inout Batch, memory: inout FrameMemory, snapshot: ForwardingSnapshot
   ) {
-    for index in batch.rows where batch.verdicts[index].isForEndpoint {
+    let first: Int =
+      batch.isOneConversation ? processRun(&batch, memory: &memory, snapshot: snapshot) : 0
+    for index in first..<batch.rows.upperBound where batch.verdicts[index].isForEndpoint {
       let endpoint = Location(bits: batch.verdicts[index].bits).endpoint
       batch.verdicts[index] = encapsulate(
         &batch.frames[index], for: endpoint, memory: &memory, snapshot: snapshot)
     }
+  }
+
+  /// Handles the leading frames that go to one endpoint and need nothing special, with one record
+  /// lookup. Returns their count.
+  @inline(never)
+  private static func processRun(
+    _ batch: inout Batch, memory: inout FrameMemory, snapshot: ForwardingSnapshot
+  ) -> Int {
+    let (verdict, end): (Verdict, Int) = (batch.verdicts[0], batch.rows.upperBound)
+    let receiver = Location(bits: verdict.bits)
+    guard verdict.isForEndpoint, let record: EndpointRecord = snapshot.record(of: receiver),
+      record.isResolved
+    else { return 0 }
+    var row: Int = 0
+    guard record.sealing == EndpointRecord.noKey else {
+      while row < end, batch.verdicts[row] == verdict, case let frame = batch.frames[row],
+        frame.length <= record.frameLengthMax, !memory.mayBeSYN(frame)
+      {
+        batch.verdicts[row] = .pack(receiver.endpoint)
+        row &+= 1
+      }
+      return row
+    }
+    while row < end, batch.verdicts[row] == verdict, case let frame = batch.frames[row],
+      frame.length <= record.innerLengthMax, frame.length >= HeaderWords.length,
+      let hash: UInt32 = flowHash(memory.leadingWords(of: frame)),
+      !isTCP(frame, in: memory) || !memory.mayBeSYN(frame),
+      !memory.mayPassClass(frame, by: record.template)
+    {
+      batch.frames[row] = prepend(record.template, to: frame, outerSourcePort(hash), &memory)
+      batch.verdicts[row] = .forward(Location(record.port))
+      row &+= 1
+    }
+    return row
+  }
+
+  /// Writes the outer headers before a frame, and returns the packet.
+  @inline(__always)
+  private static func prepend(
+    _ template: VXLANTemplate, to frame: Frame, _ sourcePort: UInt16, _ memory: inout FrameMemory
+  ) -> Frame {
+    let headerLength = UInt32(VXLANTemplate.length)
+    let packet = Frame(address: frame.address &- headerLength, length: frame.length &+ headerLength)
+    var header = memory.mutableBytes(at: packet.address, length: VXLANTemplate.length)
+    template.write(into: &header, innerLength: Int(frame.length), sourcePort: sourcePort)
+    return packet
+  }
+
+  /// The frame must be IPv4, whose byte 23 is the protocol.
+  @inline(__always)
+  private static func isTCP(_ frame: Frame, in memory: borrowing FrameMemory) -> Bool {
+    UInt8(memory.word(of: frame, at: 16) >> 56) == IPProtocol.tcp
   }
 
   /// Encapsulates one frame. Returns the underlay port, or a `pack`, `tooLong` or `drop` verdict.
@@ -37,13 +91,8 @@ public enum EncapsulateStage {
     guard frame.length <= record.innerLengthMax else {
       return otherwise(&frame, from: port, for: endpoint, &memory, snapshot)
     }
-    let headerLength = UInt32(VXLANTemplate.length)
-    let innerLength = Int(frame.length)
     let hasClass: Bool = memory.mayPassClass(frame, by: record.template)
-    frame.address &-= headerLength
-    frame.length &+= headerLength
-    var header = memory.mutableBytes(at: frame.address, length: VXLANTemplate.length)
-    record.template.write(into: &header, innerLength: innerLength, sourcePort: port)
+    frame = prepend(record.template, to: frame, port, &memory)
     guard !hasClass else { return copyClass(of: frame, for: endpoint, &memory, snapshot) }
     return .forward(Location(record.port))
   }
@@ -91,9 +140,7 @@ public enum EncapsulateStage {
     _ snapshot: ForwardingSnapshot
   ) -> UInt32 {
     if frame.length >= HeaderWords.length, let hash = flowHash(memory.leadingWords(of: frame)) {
-      // The frame is IPv4, so byte 23 is the protocol.
-      let isTCP: Bool = UInt8(memory.word(of: frame, at: 16) >> 56) == IPProtocol.tcp
-      guard isTCP, memory.mayBeSYN(frame) else { return hash }
+      guard isTCP(frame, in: memory), memory.mayBeSYN(frame) else { return hash }
       clamp(frame, for: endpoint, memory: &memory, snapshot: snapshot)
       return hash
     }

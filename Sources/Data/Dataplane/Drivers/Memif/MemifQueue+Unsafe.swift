@@ -46,21 +46,10 @@ struct MemifQueue: ~Copyable, WorkerQueue {
   /// Roughly the number of bytes prefetched when a descriptor is read.
   private static var shortLengthMax: UInt32 { 192 }
 
-  /// Prefetches the rest of a buffer while the previous frame is copied.
+  /// The buffer to prefetch while the frame in `row` is copied. The rows end at `end`.
   @inline(__always)
-  private static func prefetchRest(
-    _ buffer: UnsafeMutableRawPointer?, _ length: UInt32, isForWriting: Bool
-  ) {
-    guard let buffer = unsafe buffer else { return }
-    var offset = 128
-    while offset < length {
-      if isForWriting {
-        unsafe cmemif_prefetch_for_writing(buffer + offset)
-      } else {
-        unsafe cintrinsics_prefetch(buffer + offset)
-      }
-      offset &+= 64
-    }
+  private mutating func buffer(aheadOf row: Int, end: Int) -> UnsafeMutableRawPointer? {
+    unsafe buffers[min(row &+ 2, end &- 1)]
   }
 
   // MARK: Receiving
@@ -98,11 +87,13 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     let base = unsafe memory.base
     for row in batch.rows {
       let frame = batch.frames[row]
-      if frame.length > Self.shortLengthMax, row &+ 1 < count {
-        unsafe Self.prefetchRest(
-          buffers[row &+ 1], batch.frames[row &+ 1].length, isForWriting: false)
+      let (chunk, length) = unsafe (base + Int(frame.address), Int(frame.length))
+      if frame.length > Self.shortLengthMax {
+        let ahead = unsafe buffer(aheadOf: row, end: count)
+        unsafe cmemif_copy_long(chunk, buffers[row], length, ahead, false)
+      } else {
+        unsafe cmemif_copy(chunk, buffers[row], length)
       }
-      unsafe cmemif_copy(base + Int(frame.address), buffers[row], Int(frame.length))
     }
     ring.tail &+= UInt16(truncatingIfNeeded: count)
     if count < ready {
@@ -202,11 +193,13 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     let base = unsafe memory.base
     for sent in run.first..<row {
       let frame = batch.frames[sent]
-      if frame.length > Self.shortLengthMax, sent &+ 1 < row {
-        unsafe Self.prefetchRest(
-          buffers[sent &+ 1], batch.frames[sent &+ 1].length, isForWriting: true)
+      let (chunk, length) = unsafe (base + Int(frame.address), Int(frame.length))
+      if frame.length > Self.shortLengthMax {
+        let ahead = unsafe buffer(aheadOf: sent, end: row)
+        unsafe cmemif_copy_long(buffers[sent], chunk, length, ahead, true)
+      } else {
+        unsafe cmemif_copy(buffers[sent], chunk, length)
       }
-      unsafe cmemif_copy(buffers[sent], base + Int(frame.address), Int(frame.length))
     }
     memory.giveChunks(of: &batch, run.first..<row)
     ring.tail &+= UInt16(truncatingIfNeeded: row &- run.first)
