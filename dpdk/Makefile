@@ -4,9 +4,9 @@
 OUT ?= .
 CFLAGS ?= -O3 -g
 SOURCES = bars.c bond.c burst.c eal.c library.c link.c pci.c pool.c port.c
-SOURCES += guest.c guest_requests.c guest_rings.c guest_socket.c
-# Guests are interrupted like memif clients.
-SOURCES += ../Sources/C/CLinux/cmemif_interrupts.c
+SOURCES += guest.c guest_plain.c guest_requests.c guest_rings.c guest_socket.c guest_views.c
+# Guests are served like memif clients.
+SOURCES += ../Sources/C/CLinux/cmemif_copy.c ../Sources/C/CLinux/cmemif_interrupts.c
 HEADERS = guest.h library.h ../Sources/C/CDPDK/include/weft_dpdk.h
 HEADERS += ../Sources/C/CLinux/include/cmemif.h
 # DPDK loads installed drivers at run time. These are always required, though never referenced.

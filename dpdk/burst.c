@@ -9,10 +9,6 @@
 #include <rte_net.h>
 #include <rte_udp.h>
 
-/// The frame bytes held by each chunk.
-#define PIECE_LENGTH (WEFT_DPDK_CHUNK_LENGTH - WEFT_DPDK_HEADROOM)
-/// The maximum length of a frame at a staggered offset, leaving space for an encryption trailer.
-#define STAGGERED_LENGTH_MAX (PIECE_LENGTH - STAGGER * 64 - 256)
 /// The chunk limit per burst: a full NIC ring or a batch of maximum-size frames. Without it, a
 /// guest could describe a packet that exhausts all memory.
 #define BURST_CHUNKS_MAX 1280
@@ -29,13 +25,6 @@ static inline void end_lease(void) { lease.chunks = NULL; }
 
 static inline bool is_admitted(const struct weft_dpdk_queue* queue) {
   return atomic_load_explicit(&queue->is_admitted, memory_order_acquire);
-}
-
-static inline uint32_t chunk_at(uint32_t address) { return address / WEFT_DPDK_CHUNK_LENGTH; }
-
-static inline void give_chunk(struct weft_dpdk_chunks* chunks, uint32_t chunk) {
-  chunks->owners[chunk] = NOBODY;
-  chunks->free[chunks->free_count++] = chunk;
 }
 
 /// Fills `received`. Returns the number of mbufs.
@@ -115,8 +104,9 @@ static uint32_t adopt(struct weft_dpdk_chunks* chunks, struct rte_mbuf* mbuf) {
 /// Copies an mbuf into free chunks. The caller ensures that there are enough.
 static uint32_t copy_in(struct weft_dpdk_chunks* chunks, const struct rte_mbuf* mbuf) {
   uint32_t chunk = chunks->free[--chunks->free_count];
-  uint32_t shift = mbuf->pkt_len <= STAGGERED_LENGTH_MAX ? (chunk & STAGGER) * 64 : 0;
-  const uint32_t address = chunk * WEFT_DPDK_CHUNK_LENGTH + WEFT_DPDK_HEADROOM + shift;
+  const uint32_t address = mbuf->pkt_len <= STAGGERED_LENGTH_MAX
+                               ? staggered_address(chunk)
+                               : chunk * WEFT_DPDK_CHUNK_LENGTH + WEFT_DPDK_HEADROOM;
   uint8_t* target = chunks->base + address;
   for (uint32_t done = 0;;) {
     uint32_t length = RTE_MIN(mbuf->pkt_len - done, (uint32_t)PIECE_LENGTH);
@@ -228,6 +218,11 @@ uint32_t queue_receive(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* c
     return 0;
   while (unlikely(queue->loan_count > 0))
     give_chunk(chunks, queue->loan[--queue->loan_count]);
+  if (queue->guest && queue->next == queue->count) {
+    const uint32_t count = guest_receive_plain(queue, chunks, frames, &receipt->bytes);
+    if (count > 0)
+      return count;
+  }
   lend(queue, chunks);
   if (queue->next == queue->count) {
     queue->count = receive_mbufs(queue, queue->was_large ? LARGE_BURST : WEFT_DPDK_BATCH);
@@ -318,6 +313,21 @@ static int send_copies(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* c
   return sent;
 }
 
+static int send_chunks(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks,
+                       const struct weft_dpdk_frame* frames, uint32_t count) {
+  struct rte_mbuf* mbufs[WEFT_DPDK_BATCH];
+  const struct chunk_pool pool = *queue->chunk_pool;
+  const struct weft_dpdk_chunks lent = *chunks;
+  for (uint32_t row = 0; row < count; row++)
+    mbufs[row] = describe(&pool, &lent, frames[row]);
+  lend(queue, chunks);
+  uint16_t sent = send_mbufs(queue, mbufs, (uint16_t)count);
+  end_lease();
+  for (uint32_t row = sent; row < count; row++)
+    lent.owners[chunk_at(frames[row].address)] = NOBODY;
+  return sent;
+}
+
 int queue_send(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks,
                const struct weft_dpdk_frame* frames, uint32_t count) {
   if (unlikely(!is_admitted(queue)))
@@ -331,17 +341,10 @@ int queue_send(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks,
   }
   if (!queue->chunk_pool)
     return send_copies(queue, chunks, frames, count);
-  struct rte_mbuf* mbufs[WEFT_DPDK_BATCH];
-  const struct chunk_pool pool = *queue->chunk_pool;
-  const struct weft_dpdk_chunks lent = *chunks;
-  for (uint32_t row = 0; row < count; row++)
-    mbufs[row] = describe(&pool, &lent, frames[row]);
-  lend(queue, chunks);
-  uint16_t sent = send_mbufs(queue, mbufs, (uint16_t)count);
-  end_lease();
-  for (uint32_t row = sent; row < count; row++)
-    lent.owners[chunk_at(frames[row].address)] = NOBODY;
-  return sent;
+  const uint32_t plain = queue->guest ? guest_send_plain(queue, chunks, frames, count) : 0;
+  if (plain == count)
+    return (int)plain;
+  return (int)plain + send_chunks(queue, chunks, frames + plain, count - plain);
 }
 
 static int send_copy_of_pieces(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks,

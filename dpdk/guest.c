@@ -5,7 +5,6 @@
 #include "guest.h"
 
 #include <linux/virtio_config.h>
-#include <rte_vhost.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -33,6 +32,12 @@ void close_descriptor(int* descriptor) {
   *descriptor = -1;
 }
 
+void guest_await_workers(const struct weft_dpdk_guest* guest) {
+  for (uint32_t number = 0; number < PAIR_COUNT_MAX; number++)
+    while (atomic_load(&guest->queues[number].use) != use_none)
+      usleep(20);
+}
+
 static bool has_feature(const struct weft_dpdk_guest* guest, int feature) {
   return guest->features >> feature & 1;
 }
@@ -49,6 +54,7 @@ static enum rte_vhost_msg_result will_handle(int vid, void* message) {
   }
   touched_guest = guests[vid];
   memcpy(&handled_request, message, sizeof handled_request);
+  views_will_handle(guests[vid], handled_request);
   return RTE_VHOST_MSG_RESULT_NOT_HANDLED;
 }
 
@@ -61,6 +67,11 @@ static enum rte_vhost_msg_result did_handle(int vid, void* message) {
   for (uint32_t ring = kept; ring < 2 * PAIR_COUNT_MAX; ring++)
     *(ring % 2 ? &guest->ready_outward : &guest->ready_inward) &= ~(1ULL << ring / 2);
   pthread_mutex_unlock(&guest->lock);
+  views_did_handle(guest, handled_request);
+  if (handled_request == request_set_mem_table) {
+    guest->is_remapping = false;
+    eventfd_write(guest->change_event, 1);
+  }
   // A request can bring a frame without a kick, as after a migration, or let a worker reach a ring
   // on which it could not ask for kicks.
   eventfd_write(guest->wake_event, 1);
@@ -111,9 +122,7 @@ static void driver_will_stop(int vid) {
   for (uint32_t number = 0; number < PAIR_COUNT_MAX; number++)
     atomic_store(&guest->queues[number].is_admitted, false);
   pthread_mutex_unlock(&guest->lock);
-  for (uint32_t number = 0; number < PAIR_COUNT_MAX; number++)
-    while (atomic_load(&guest->queues[number].is_in_use))
-      usleep(20);
+  guest_await_workers(guest);
   eventfd_write(guest->change_event, 1);
 }
 
@@ -152,8 +161,10 @@ void guest_unregister(struct weft_dpdk_guest* guest) {
     rte_vhost_driver_unregister(guest->library_path);
   guest->library_path[0] = 0;
   // No callback runs any more.
+  views_forget(guest);
   guest->ready_inward = guest->ready_outward = 0;
   guest->pair_count = 0;
+  guest->is_remapping = false;
   guest->fault = NULL;
 }
 

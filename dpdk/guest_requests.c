@@ -15,6 +15,8 @@
 /// 40 bytes of DPDK's memory.
 #define ENTRIES_MAX (2 * PAIR_COUNT_MAX * 1024)
 #define RING_SIZE_MAX 32768
+/// The protocol feature for adding and removing single regions of memory.
+#define PROTOCOL_MEMORY_SLOTS 15
 
 static uint32_t word_at(const struct message* message, size_t index) {
   uint32_t word;
@@ -101,13 +103,24 @@ static const char* check_ring_request(struct weft_dpdk_guest* guest, bool takes_
   }
 }
 
+bool request_must_wait(const struct weft_dpdk_guest* guest) {
+  return guest->is_remapping && !guest->request.is_checked && !guest->awaits_acknowledgement;
+}
+
 const char* request_check(struct weft_dpdk_guest* guest) {
+  if (guest->awaits_acknowledgement) {
+    guest->awaits_acknowledgement = false;
+    const bool is_one = guest->request.bytes.request == request_set_mem_table;
+    return is_one ? NULL : "does not acknowledge the addresses for post-copy";
+  }
   switch (guest->request.bytes.request) {
   case request_set_features:
     guest->has_features = true;
     return NULL;
   case request_set_mem_table:
     guest->has_memory |= guest->request.descriptor_count > 0;
+    guest->is_remapping = true;
+    guest_await_workers(guest);
     return NULL;
   case request_postcopy_listen:
     // The library would obey, and later wait for the guest on the thread that serves all guests.
@@ -130,10 +143,23 @@ const char* request_check(struct weft_dpdk_guest* guest) {
   }
 }
 
-void reply_adapt(struct message* reply) {
-  const uint64_t count = PAIR_COUNT_MAX;
-  if (reply->bytes.request == request_get_queue_num && reply->bytes.size == sizeof count)
-    memcpy(reply->bytes.payload, &count, sizeof count);
+const char* reply_check(struct weft_dpdk_guest* guest) {
+  struct message* reply = &guest->reply;
+  uint64_t value;
+  if (reply->bytes.size != sizeof value) {
+    guest->awaits_acknowledgement |= reply->bytes.request == request_set_mem_table;
+    return NULL;
+  }
+  memcpy(&value, reply->bytes.payload, sizeof value);
+  if (reply->bytes.request == request_set_mem_table && value != 0)
+    return "DPDK cannot map its memory; see the log of weftd";
+  if (reply->bytes.request == request_get_queue_num)
+    value = PAIR_COUNT_MAX;
+  // The port follows a guest's memory only by whole tables.
+  if (reply->bytes.request == request_get_protocol_features)
+    value &= ~(1ULL << PROTOCOL_MEMORY_SLOTS);
+  memcpy(reply->bytes.payload, &value, sizeof value);
+  return NULL;
 }
 
 void requests_forget(struct weft_dpdk_guest* guest) {

@@ -10,7 +10,6 @@
 #include "guest.h"
 
 #include <rte_cycles.h>
-#include <rte_vhost.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/mman.h>
@@ -35,14 +34,14 @@ static inline uint16_t outward_ring(const struct weft_dpdk_queue* queue) {
 
 static inline void end_use(struct weft_dpdk_queue* queue) {
   touched_guest = NULL;
-  atomic_store_explicit(&queue->is_in_use, false, memory_order_release);
+  atomic_store_explicit(&queue->use, use_none, memory_order_release);
 }
 
 /// Keeps the library from freeing the rings until `end_use`. Returns false if they are gone.
-static inline bool begin_use(struct weft_dpdk_queue* queue) {
-  atomic_store(&queue->is_in_use, true);
+static inline bool begin_use(struct weft_dpdk_queue* queue, enum ring_use use) {
+  atomic_store(&queue->use, use);
   touched_guest = queue->guest;
-  if (likely(atomic_load(&queue->is_admitted)))
+  if (likely(atomic_load(&queue->is_admitted) && !queue->guest->is_remapping))
     return true;
   end_use(queue);
   return false;
@@ -102,8 +101,9 @@ static __rte_noinline void interrupt(const struct weft_dpdk_queue* queue, uint16
 }
 
 uint16_t guest_receive(struct weft_dpdk_queue* queue, uint16_t count) {
-  if (unlikely(!begin_use(queue)))
+  if (unlikely(!begin_use(queue, use_calling)))
     return 0;
+  const uint64_t generation = queue->guest->view_generation;
   uint16_t done = 0, moved;
   do {
     moved = rte_vhost_dequeue_burst(queue->guest->vid, outward_ring(queue), queue->mempool,
@@ -112,17 +112,20 @@ uint16_t guest_receive(struct weft_dpdk_queue* queue, uint16_t count) {
   } while (moved == LIBRARY_BURST && done < count);
   if (is_interrupt_due)
     interrupt(queue, outward_ring(queue));
-  if (done > 0)
+  if (done > 0) {
     queue->empty_count = 0;
-  else if (unlikely(++queue->empty_count % POLLS_PER_CHECK == 0))
+    queue->outward_generation = generation;
+  } else if (unlikely(++queue->empty_count % POLLS_PER_CHECK == 0)) {
     check_progress(queue);
+  }
   end_use(queue);
   return done;
 }
 
 uint16_t guest_send(struct weft_dpdk_queue* queue, struct rte_mbuf** mbufs, uint16_t count) {
-  if (unlikely(!begin_use(queue)))
+  if (unlikely(!begin_use(queue, use_calling)))
     return 0;
+  const uint64_t generation = queue->guest->view_generation;
   uint16_t done = 0, moved;
   do {
     moved = rte_vhost_enqueue_burst(queue->guest->vid, inward_ring(queue), mbufs + done,
@@ -131,9 +134,55 @@ uint16_t guest_send(struct weft_dpdk_queue* queue, struct rte_mbuf** mbufs, uint
   } while (moved == LIBRARY_BURST && done < count);
   if (is_interrupt_due)
     interrupt(queue, inward_ring(queue));
+  if (done > 0)
+    queue->inward_generation = generation;
   end_use(queue);
   rte_pktmbuf_free_bulk(mbufs, done);
   return done;
+}
+
+/// As `begin_use`, if the guest has made no request since the library moved a packet in
+/// `generation`.
+static inline bool begin_direct_use(struct weft_dpdk_queue* queue, uint64_t generation) {
+  if (generation == 0 || !begin_use(queue, use_direct))
+    return false;
+  if (likely(queue->guest->view_generation == generation))
+    return true;
+  end_use(queue);
+  return false;
+}
+
+/// Interrupts the guest if it asks for that after `count` packets. Returns `count`.
+static inline uint32_t end_direct_use(struct weft_dpdk_queue* queue, uint16_t ring,
+                                      uint32_t count) {
+  if (count > 0) {
+    // The library's thread may hold the ring's lock while it waits for the direct use to end.
+    atomic_store_explicit(&queue->use, use_calling, memory_order_release);
+    rte_vhost_vring_call(queue->guest->vid, ring);
+    if (is_interrupt_due)
+      interrupt(queue, ring);
+  }
+  end_use(queue);
+  return count;
+}
+
+uint32_t guest_receive_plain(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks,
+                             struct weft_dpdk_frame* frames, uint64_t* bytes) {
+  if (!begin_direct_use(queue, queue->outward_generation))
+    return 0;
+  const uint16_t ring = outward_ring(queue);
+  const uint32_t count = plain_receive(queue->guest, ring, chunks, frames, bytes);
+  if (count > 0)
+    queue->empty_count = 0;
+  return end_direct_use(queue, ring, count);
+}
+
+uint32_t guest_send_plain(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks,
+                          const struct weft_dpdk_frame* frames, uint32_t count) {
+  if (!begin_direct_use(queue, queue->inward_generation))
+    return 0;
+  const uint16_t ring = inward_ring(queue);
+  return end_direct_use(queue, ring, plain_send(queue->guest, ring, chunks, frames, count));
 }
 
 // --- Sleeping
@@ -155,7 +204,7 @@ void guest_enter(struct weft_dpdk_queue* queue, const struct weft_dpdk_chunks* c
     return ring_report_fault(queue->guest, "its worker has no pool of mbufs");
   }
   queue->mempool = queue->chunk_pool->mempool;
-  if (!begin_use(queue))
+  if (!begin_use(queue, use_calling))
     return;
   // A worker never waits for buffers, so it needs no kicks for the other direction.
   rte_vhost_enable_guest_notification(queue->guest->vid, inward_ring(queue), false);
@@ -164,7 +213,7 @@ void guest_enter(struct weft_dpdk_queue* queue, const struct weft_dpdk_chunks* c
 }
 
 void queue_ask_for_kicks(struct weft_dpdk_queue* queue, bool wants_kicks) {
-  if (!queue->guest || !begin_use(queue))
+  if (!queue->guest || !begin_use(queue, use_calling))
     return;
   rte_vhost_enable_guest_notification(queue->guest->vid, outward_ring(queue), wants_kicks);
   end_use(queue);
@@ -179,7 +228,7 @@ void queue_clear_kicks(struct weft_dpdk_queue* queue) {
 }
 
 bool queue_is_quiet(struct weft_dpdk_queue* queue) {
-  if (!queue->guest || !begin_use(queue))
+  if (!queue->guest || !begin_use(queue, use_calling))
     return true;
   const bool is_quiet = queue->next == queue->count &&
                         rte_vhost_rx_queue_count(queue->guest->vid, outward_ring(queue)) == 0;

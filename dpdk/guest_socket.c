@@ -125,6 +125,7 @@ static void disconnect(struct weft_dpdk_guest* guest) {
   close_descriptor(&guest->outer);
   clear(&guest->request);
   clear(&guest->reply);
+  guest->awaits_acknowledgement = false;
   requests_forget(guest);
   calls_close(guest);
   guest->dial_time = milliseconds_now() + guest->dial_pause;
@@ -175,7 +176,11 @@ static void adopt(struct weft_dpdk_guest* guest, int connection) {
 static bool relay_replies(struct weft_dpdk_guest* guest) {
   enum transfer result;
   while ((result = receive_message(guest->inner, &guest->reply)) == transfer_done) {
-    reply_adapt(&guest->reply);
+    const char* flaw = reply_check(guest);
+    if (flaw) {
+      reject(guest, "%s", flaw);
+      return false;
+    }
     result = send_message(guest->outer, &guest->reply);
     if (result == transfer_blocked)
       reject(guest, "it does not read replies");
@@ -190,14 +195,14 @@ static bool relay_replies(struct weft_dpdk_guest* guest) {
   return result == transfer_blocked;
 }
 
-/// Relays one request. Returns false if there is none, or the library has no room for it.
+/// Relays one request. Returns false if there is none, or the library cannot take it yet.
 static bool relay_request(struct weft_dpdk_guest* guest) {
   const enum transfer result = receive_message(guest->outer, &guest->request);
   if (result == transfer_invalid)
     reject(guest, "its message is too long, or has more descriptors than weftd can take");
   else if (result == transfer_closed)
     disconnect(guest);
-  if (result != transfer_done)
+  if (result != transfer_done || request_must_wait(guest))
     return false;
   const char* flaw = guest->request.is_checked ? NULL : request_check(guest);
   if (flaw) {

@@ -43,10 +43,18 @@ struct chunk_pool {
   uint32_t promised_count;
 };
 
+/// What a worker is doing with a guest's rings.
+enum __attribute__((packed)) ring_use {
+  use_none,
+  /// Accesses the rings without the vhost library's locks, and waits for nothing.
+  use_direct,
+  /// Is within a call into the vhost library.
+  use_calling,
+};
+
 struct weft_dpdk_queue {
   _Alignas(RTE_CACHE_LINE_SIZE) atomic_bool is_admitted;
-  /// Whether a worker is within a call into the vhost library.
-  atomic_bool is_in_use;
+  _Atomic enum ring_use use;
   bool is_underlay, is_nic;
   /// Whether the last burst had GSO packets.
   bool was_large;
@@ -57,6 +65,9 @@ struct weft_dpdk_queue {
   uint32_t stagger;
   /// The number of consecutive polls in which a guest's ring gave no packet.
   uint32_t empty_count;
+  /// For each of a guest's two rings, the `view_generation` in which the vhost library has moved a
+  /// packet, and has thereby found the ring enabled and valid.
+  uint64_t inward_generation, outward_generation;
   /// Null for the queue of an Ethernet device.
   struct weft_dpdk_guest* guest;
   /// Null if frames are copied.
@@ -192,6 +203,22 @@ struct lease {
 
 /// The mask for buffer offsets that spread frames over L1 cache sets.
 #define STAGGER 15
+/// The frame bytes held by each chunk.
+#define PIECE_LENGTH (WEFT_DPDK_CHUNK_LENGTH - WEFT_DPDK_HEADROOM)
+/// The maximum length of a frame at a staggered offset, leaving space for an encryption trailer.
+#define STAGGERED_LENGTH_MAX (PIECE_LENGTH - STAGGER * 64 - 256)
+
+static inline uint32_t chunk_at(uint32_t address) { return address / WEFT_DPDK_CHUNK_LENGTH; }
+
+static inline void give_chunk(struct weft_dpdk_chunks* chunks, uint32_t chunk) {
+  chunks->owners[chunk] = NOBODY;
+  chunks->free[chunks->free_count++] = chunk;
+}
+
+/// Where a frame of at most `STAGGERED_LENGTH_MAX` bytes begins in a chunk.
+static inline uint32_t staggered_address(uint32_t chunk) {
+  return chunk * WEFT_DPDK_CHUNK_LENGTH + WEFT_DPDK_HEADROOM + (chunk & STAGGER) * 64;
+}
 
 // Initial-exec, or a worker's first access would allocate.
 extern __thread struct lease lease __attribute__((tls_model("initial-exec")));
@@ -227,6 +254,11 @@ void guest_enter(struct weft_dpdk_queue*, const struct weft_dpdk_chunks*);
 /// Like `rte_eth_rx_burst` into `received`, and `rte_eth_tx_burst`. Both require a lease.
 uint16_t guest_receive(struct weft_dpdk_queue*, uint16_t count);
 uint16_t guest_send(struct weft_dpdk_queue*, struct rte_mbuf**, uint16_t count);
+/// Like `queue_receive` and `queue_send`, for the leading packets that need no mbuf.
+uint32_t guest_receive_plain(struct weft_dpdk_queue*, struct weft_dpdk_chunks*,
+                             struct weft_dpdk_frame* frames, uint64_t* bytes);
+uint32_t guest_send_plain(struct weft_dpdk_queue*, struct weft_dpdk_chunks*,
+                          const struct weft_dpdk_frame* frames, uint32_t count);
 /// For the SIGBUS handler: if this thread is using a guest's memory, maps zeros at `address` and
 /// has the guest disconnected.
 bool guest_replace_page(uintptr_t address);

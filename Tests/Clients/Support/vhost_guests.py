@@ -218,6 +218,24 @@ def misbehave(guest, fault):
         time.sleep(0.2)
         os.ftruncate(guest.file, 0)
         os.eventfd_write(guest.rings[1].kick, 1)
+    elif fault == "remap":
+        guest.start()
+        # A table of another size is mapped anew, while the worker reads the rings.
+        for turn in range(500):
+            size = len(guest.memory) - turn % 2 * 4096
+            guest.ask(SET_MEM_TABLE, struct.pack("5Q", 1, 0, size, BASE, 0), guest.file)
+            guest.rings[1].offer(packet)
+            guest.ask(GET_FEATURES)
+            guest.line.recv(20)
+        guest.ask(998)
+    elif fault == "unmappable":
+        guest.start()
+        guest.rings[1].offer(packet)
+        # With the flag that asks for a reply, the library keeps the connection after a failure.
+        table = struct.pack("=III5Q", SET_MEM_TABLE, 9, 40, 1, 0, 4096, BASE, 0)
+        socket.send_fds(guest.line, [table], [os.pipe()[0]])
+        guest.rings[1].announce()
+        guest.rings[1].offer(packet)
     elif fault == "empty":
         guest.file = os.memfd_create("empty")
         guest.start()
