@@ -76,6 +76,16 @@ import Testing
     #expect(track(try Self.session(uid: 2, length: 552)) == [2, 2, 1])
   }
 
+  @Test(arguments: [false, true])
+  mutating func aBeaconThatOvertakesTheAnnouncementConfirmsTheLink(isStale: Bool) throws {
+    links = ContinuedLinks()
+    links.recordBeacon(from: Self.peer)
+    if isStale { links.forgetBeacons(from: Self.peer) }
+    links.expectUpgrade(of: old.neighbours[0])
+    track(alone)
+    #expect(track(try Self.session(uid: 2, length: 552)) == [isStale ? 2 : 1, 2, 1])
+  }
+
   @Test mutating func beaconsDoNotKeepKeysWithoutASession() {
     track(alone)
     links.recordBeacon(from: Self.peer)

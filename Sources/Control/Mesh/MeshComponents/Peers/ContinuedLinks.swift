@@ -36,6 +36,8 @@ struct ContinuedLinks {
   private static let beaconPause: Duration = .milliseconds(500)
 
   private var links: [PeerName: Link] = [:]
+  /// The new daemon's first beacon can overtake the old daemon's announcement.
+  private var beaconSenders: Set<PeerName> = []
   /// When to call `advance(to:)` next.
   private(set) var deadline: MeshInstant?
 
@@ -67,14 +69,20 @@ struct ContinuedLinks {
   }
 
   mutating func expectUpgrade(of neighbour: MeshForwardingState.Neighbour) {
-    links[neighbour.name] = Link(neighbour: neighbour, phase: .announced)
+    links[neighbour.name] = Link(
+      neighbour: neighbour, phase: .announced,
+      isConfirmed: beaconSenders.remove(neighbour.name) != nil)
   }
+
+  /// Call when an upgrade begins, so that no beacon of an earlier one confirms it.
+  mutating func forgetBeacons(from peer: PeerName) { beaconSenders.remove(peer) }
 
   mutating func forgetAnnouncements() { links = links.filter { $1.phase != .announced } }
 
   /// Returns whether the beacon has confirmed a link.
   @discardableResult
   mutating func recordBeacon(from peer: PeerName) -> Bool {
+    beaconSenders.insert(peer)
     defer { links[peer]?.isConfirmed = true }
     return links[peer]?.isConfirmed == false
   }
@@ -83,6 +91,9 @@ struct ContinuedLinks {
   mutating func track(
     _ forwarding: MeshForwardingState, at now: MeshInstant, isForbidden: (PeerName) -> Bool
   ) {
+    beaconSenders = beaconSenders.filter { name in
+      forwarding.neighbours.contains { $0.name == name }
+    }
     guard !links.isEmpty else { return }
     let end: MeshInstant = now.advanced(by: Self.timeout)
     let sessions = Dictionary(forwarding.neighbours.map { ($0.name, $0) }) { $1 }

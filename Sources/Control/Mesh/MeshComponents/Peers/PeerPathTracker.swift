@@ -170,7 +170,7 @@ struct PeerPathTracker {
     }
   }
 
-  /// Tells the neighbours that the new daemon has the keys. The message precedes the end of each
+  /// Tells the neighbours that the keys go to the new daemon. The message precedes the end of each
   /// session, which a datagram might not.
   func announce(_ handed: HandedLinks, _ machine: MeshStateMachine, _ outbox: inout EventOutbox) {
     let connected = Set<PeerName>(machine.forwarding.neighbours.map(\.name))
@@ -198,6 +198,7 @@ struct PeerPathTracker {
         ?? known.directLinks[peer]?.neighbour,
       restarting.expectUpgrade(of: one)
     else { return }
+    continued.forgetBeacons(from: peer)
     logger.info("peer is upgrading", metadata: ["peer": "\(peer)"])
   }
 

@@ -20,7 +20,7 @@ enum GracefulRestartMessage: UInt64 {
 
   /// An empty unicast on this channel stands for `upgrade` where a heartbeat may not arrive.
   static let upgradeChannel = GossipChannel("weft-upgrade")
-  /// The payload on that channel which says that the new daemon has received the link's keys.
+  /// The payload on that channel which says that the link's keys go to the new daemon.
   static let keysPassed: [UInt8] = [1]
 
   /// Returns the heartbeat that carries this signal to a neighbour.
