@@ -19,7 +19,7 @@ import Wire
     let route = SocketRoute(interface: "eth0", sourceAddress: local.address, mtu: 1500)
     var builder = NeighbourPathBuilder(
       underlayPaths: [remote.address: .kernel(route, because: "")], keySlots: [:], sleevePort: 6783,
-      hasTCUnderlay: true, copiesDSCP: dscp, workerCount: 1)
+      hasKernelUnderlay: true, copiesDSCP: dscp, workerCount: 1)
     let link = MeshForwardingState.Neighbour.Link(
       remote: remote, localPort: 6783, isWorking: true, frameLengthMax: 1400,
       datagramLengthMax: 1472, mayFragment: false,
@@ -50,7 +50,7 @@ import Wire
     let route = SocketRoute(interface: "eth0", sourceAddress: .any, mtu: 1500)
     var builder = NeighbourPathBuilder(
       underlayPaths: [remote.address: .kernel(route, because: "")], keySlots: [:], sleevePort: 6783,
-      hasTCUnderlay: true, copiesDSCP: false, workerCount: 1)
+      hasKernelUnderlay: true, copiesDSCP: false, workerCount: 1)
     let link = MeshForwardingState.Neighbour.Link(
       remote: remote, localPort: 6783, isWorking: true, frameLengthMax: 1400,
       datagramLengthMax: 1472, mayFragment: false)

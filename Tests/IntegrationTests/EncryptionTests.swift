@@ -55,6 +55,16 @@ extension RealHosts {
       }
     }
 
+    @Test(.timeLimit(.minutes(5))) func anAFXDPUnderlayThatCopiesPrefersSleeve() throws {
+      try MeshBed.run(datapath: "af_xdp") { bed in
+        let (left, right) = try Self.start(bed, overlay: "sleeve")
+        let capture = try bed.captureOnWire()
+        try left.ping(right, count: 20)
+        #expect(try capture.frames("udp.port == 6783").count >= 40)
+        #expect(try bed.hosts[0].connections().first?.security?.packets == "sleeve")
+      }
+    }
+
     @Test(.timeLimit(.minutes(15)), arguments: [(1, "automatic"), (2, "automatic"), (2, "engine")])
     func nothingIsLostWhileKeysAreRenewedEverySecond(workers: Int, datapath: String) throws {
       let isSoak = ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1"

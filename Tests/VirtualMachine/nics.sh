@@ -371,8 +371,8 @@ try_pair() {
   is_wanted || return 0
   begun=$(now)
   [ -z "${WEFT_SOAK-}" ] || length=4096
-  # The wire drops ESP of that network.
-  [ "$overlay" != sleeve ] || network=198.51.100
+  # The wire drops ESP of that network. Hosts that copy prefer sleeve anyway.
+  [ "$overlay" != sleeve ] || [ "$1" = copy ] || network=198.51.100
   make_host a 1 "$1" "$2"
   make_host b 2 "$3" "$4"
   start a b
@@ -444,7 +444,7 @@ try_nics() {
     try_pair vfio e1000 zero-copy virtio2 ESP disturbed
     try_pair zero-copy virtio busy igb ESP
     try_pair zero-copy igb busy virtio2 ESP disturbed
-    try_pair copy virtio-plain copy e1000 ESP
+    try_pair copy virtio-plain copy e1000 sleeve
     set_huge_pages 192
     try_pair vfio virtio zero-copy virtio2 sleeve
     try_pair uio e1000 zero-copy igb ESP disturbed

@@ -101,6 +101,8 @@ package struct UnderlayProperties: Equatable {
   package var networks: [UnderlayPrefix]
   /// The underlay interface's name, or nil if the interface is unconfigured or missing.
   package var interface: String?
+  /// Whether the underlay is an AF_XDP port in copy mode, where every packet passes the kernel.
+  package var isXDPCopying: Bool = false
 
   package init(
     overlayMTU: Int, outerMTU: Int? = nil, onlyFamily: AddressFamily? = nil,

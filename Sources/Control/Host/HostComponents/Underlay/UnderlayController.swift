@@ -291,12 +291,14 @@ package final class UnderlayController: Component {
 
 extension UnderlayController {
   package var facts: UnderlayProperties {
-    UnderlayProperties(
+    var facts = UnderlayProperties(
       overlayMTU: interface.overlayMTU, outerMTU: interface.outerMTU,
       onlyFamily: interface.onlyFamily,
       addresses: settings.listenAddress.isAny
         ? interface.addresses.advertised : [settings.listenAddress],
       networks: interface.addresses.prefixes, interface: interface.link?.name)
+    facts.isXDPCopying = interface.isXDPCopying
+    return facts
   }
 
   /// The MTU for newly attached containers.

@@ -24,6 +24,8 @@ struct UnderlayInterface {
   private var wasUsable: Bool = false
   /// Whether the open port uses the tc programs, which do not depend on the number of queues.
   private var usesFastPath: Bool = false
+  /// Whether the port that was opened last uses AF_XDP without zero-copy.
+  private(set) var isXDPCopying: Bool = false
   private var refusal = UnderlayOpenFailure()
   /// The change in progress, during which the port counts as closed.
   private(set) var change: PortChange?
@@ -252,6 +254,7 @@ struct UnderlayInterface {
     outbox.emit(.portOpened(.underlay, receivesFloods: false))
     let status = dependencies.engine.status(of: .underlay)
     usesFastPath = status?.mode == .segments
+    isXDPCopying = (status?.mode == .native || status?.mode == .generic) && status?.zeroCopy != true
     dependencies.logger.info(
       "underlay",
       metadata: [

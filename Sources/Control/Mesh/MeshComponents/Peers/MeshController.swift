@@ -367,7 +367,9 @@ package final class MeshController: Component {
     if (facts.addresses, facts.networks) != (before.addresses, before.networks) {
       take(.addresses(facts.addresses, networks: facts.networks), at: now, &outbox)
     }
-    if facts.interface != before.interface { emitMeshState(&outbox) }
+    if (facts.interface, facts.isXDPCopying) != (before.interface, before.isXDPCopying) {
+      emitMeshState(&outbox)
+    }
     if facts.overlayMTU != before.overlayMTU {
       take(.overlayMTU(facts.overlayMTU), at: now, &outbox)
     }

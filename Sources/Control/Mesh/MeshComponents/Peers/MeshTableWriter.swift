@@ -114,7 +114,8 @@ struct MeshTableWriter {
   var paths: NeighbourPathBuilder {
     NeighbourPathBuilder(
       underlayPaths: routes.underlayPaths, keySlots: keys.numbers, sleevePort: options.port,
-      hasTCUnderlay: dependencies.engine.kernelTable?.hasTCUnderlay == true, copiesDSCP: copiesDSCP,
+      hasKernelUnderlay: facts.isXDPCopying
+        || dependencies.engine.kernelTable?.hasTCUnderlay == true, copiesDSCP: copiesDSCP,
       workerCount: dependencies.engine.scalingStatus.isElastic
         ? 1 : dependencies.engine.workerCount, underlayInterface: facts.interface,
       listenAddress: options.bindAddress, findings: findings, ecnFindings: ecnFindings)

@@ -16,7 +16,8 @@ struct NeighbourPathBuilder {
   /// The data plane slot of each key.
   let keySlots: [FrameKey: UInt16]
   let sleevePort: UInt16
-  let hasTCUnderlay: Bool
+  /// Whether the kernel handles each packet of the underlay, by tc or by AF_XDP in copy mode.
+  let hasKernelUnderlay: Bool
   /// Whether the inner DSCP is copied to the outer header.
   let copiesDSCP: Bool
   let workerCount: Int
@@ -127,11 +128,12 @@ struct NeighbourPathBuilder {
     return .sleeve
   }
 
-  /// Whether sleeve uses AES-GCM like ESP, and so wins through UDP GSO, or through lanes that
-  /// keep flows apart in queues or reach several of the neighbour's workers.
+  /// Whether sleeve uses AES-GCM like ESP, and so wins through fewer packets in the kernel (UDP
+  /// GSO, and small frames in one datagram), or through lanes that keep flows apart in queues or
+  /// reach several of the neighbour's workers.
   func isFasterBySleeve(_ neighbour: MeshForwardingState.Neighbour) -> Bool {
     guard let sleeve = neighbour.sleeve else { return false }
-    guard hasTCUnderlay || sleeve.lanes?.remoteWorkerCount ?? 1 > 1 else { return false }
+    guard hasKernelUnderlay || sleeve.lanes?.remoteWorkerCount ?? 1 > 1 else { return false }
     // Sleeve's frame limit is lower until its MTU discovery completes.
     return sleeve.security?.sealing?.suite == .aes256gcm
       && sleeve.frameLengthMax >= neighbour.fastdp?.frameLengthMax ?? 0
