@@ -141,7 +141,7 @@ extension LiveScenarioTests {
   }
 
   @Test(
-    .enabled(if: (try? VPPHost.prefix()) != nil, "NOT RUN: WEFT_VPP does not name a VPP"),
+    .enabled(if: (try? VPPProcess.prefix()) != nil, "NOT RUN: WEFT_VPP does not name a VPP"),
     arguments: [TrafficDirection.encap, .decap], ["", "--encrypted"])
   func vppCarriesEveryFrame(way: TrafficDirection, line: String) throws {
     let run = ScenarioRun()
@@ -151,6 +151,23 @@ extension LiveScenarioTests {
     plan.sharedMemory?.pages = .small
     let result = try way.measures(plan, in: run)[0]
     #expect(result.theirs ?? 0 > 0 && result.lost == 0 && result.theirVersion != nil)
+  }
+
+  @Test(.enabled(if: (try? VPPProcess.prefix()) != nil, "NOT RUN: WEFT_VPP does not name a VPP"))
+  func vppOnAFXDPSendsPacketsThatWeftsKeyOpens() throws {
+    let (run, cores) = (ScenarioRun(), try BenchmarkCores.available())
+    defer { run.cleanUps.run() }
+    let bench = try ForwardingTestbed(
+      "vpp", flows: TrafficProfile(size: 64, way: .encap), generatorCore: cores.generator)
+    let vpp = try VPPXDPSwitch(bench: bench, cores: cores, pages: .small, in: run)
+    defer { vpp.close() }
+    let sample = try vpp.awake {
+      try vpp.prove()
+      var load = OfferedLoad(seconds: 0.05)
+      load.isFlood = true
+      return try vpp.sample(load)
+    }
+    #expect(sample.frames > 0 && sample.lost == 0)
   }
 
   @Test func pacedFramesAreCountedAndTimedFromWhenTheyWereDue() throws {

@@ -86,11 +86,11 @@ extension LiveScenarioTests {
     let requested = ScenarioRequest(sizes: [60, 1500], isEncrypted: true)
     var plan = try EncapScenario.description.plan(for: requested)
     #expect(plan.against == ["vxlan", "kernel-vxlan", "kernel-vxlan-rps"])
-    plan.against = ["vxlan", "kernel-vxlan", "spin"]
+    plan.against = ["vxlan", "kernel-vxlan", "spin", "esp"]
     (plan.pairs, plan.pairsMax) = (1, nil)
     plan.seconds = 0.05
     let measures = try measured(EncapScenario.self, plan)
-    #expect(measures.map(\.size) == [60, 60, 60, 1500, 1500, 1500])
+    #expect(measures.map(\.size) == [60, 60, 60, 60, 1500, 1500, 1500, 1500])
     for measure in measures {
       #expect(measure.name == "encap.encrypted" && measure.lost == 0)
       #expect(measure.ours > 0 && (measure.theirs ?? 0) > 0)

@@ -39,6 +39,11 @@ int64_t claboratory_send_paced(int descriptor, uint64_t count, uint64_t interval
 /// are `interval` nanoseconds apart. Returns 0 or a negated errno.
 int claboratory_send_datagrams(uint32_t address, uint32_t count, uint64_t interval);
 
+/// Sends UDP frames as fast as possible, in runs of 32 that have the headers of one of `frames`.
+/// That has `count` frames of `length` bytes. Returns the number sent, or a negated errno.
+int64_t claboratory_flood(int interface, const uint8_t* frames, uint32_t length, uint32_t count,
+                          uint64_t nanoseconds);
+
 /// Returns a socket at UDP port 5004 that has joined an IPv4 group, or a negated errno.
 int claboratory_join(uint32_t group);
 

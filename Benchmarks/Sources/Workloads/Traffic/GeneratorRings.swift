@@ -11,6 +11,8 @@ package struct OfferedLoad: Equatable, Sendable {
   package var seconds: Double
   /// Frames per second, or nil for no limit.
   package var pace: Double?
+  /// Whether the frames are cut from UDP GSO packets, to overload a switch on AF_XDP.
+  package var isFlood: Bool = false
 
   package init(seconds: Double, pace: Double? = nil) {
     self.seconds = seconds

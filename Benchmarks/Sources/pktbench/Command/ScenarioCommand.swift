@@ -308,7 +308,7 @@ extension ScenarioDescription {
         "  --datapath automatic, engine or xdp-underlay; default: automatic",
       ]
     } else if competitorsOfEncrypted != nil {
-      lines.append("  --encrypted  Weft uses VXLAN in ESP; default: plain VXLAN")
+      lines.append("  --encrypted  Weft encrypts with AES-256-GCM; default: plain VXLAN")
     }
     let usual = defaultCompetitors.isEmpty ? "none" : defaultCompetitors.joined(separator: " ")
     if !competitors.isEmpty {

@@ -51,6 +51,8 @@ struct ScenarioDescription: Sendable {
   var wireMTU: NumericOptionSpec?
   /// Additional competitors for `--encrypted`, or nil if encryption is unsupported.
   var competitorsOfEncrypted: [String]?
+  /// Further competitors for `--encrypted`, which run only if they are named.
+  var optionalCompetitorsOfEncrypted: [String] = []
   /// Whether the scenario accepts `StreamOptions`.
   var hasStreams = false
   /// Whether the scenario accepts `SharedMemoryOptions`.

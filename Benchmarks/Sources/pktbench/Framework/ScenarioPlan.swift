@@ -116,7 +116,8 @@ extension ScenarioDescription {
     if isEncrypted, competitorsOfEncrypted == nil {
       add("encrypted", "\(name) has no such option")
     }
-    add("against", requested.against.flatMap { problem($0, among: competitors + others) })
+    let known: [String] = competitors + others + (isEncrypted ? optionalCompetitorsOfEncrypted : [])
+    add("against", requested.against.flatMap { problem($0, among: known) })
     let pairs = requested.pairs ?? self.pairs
     add("pairs", Self.pairsRange.contains(pairs) ? nil : "\(pairs) is out of range")
     if let limit = requested.pairsMax {
@@ -196,7 +197,8 @@ extension ScenarioDescription {
         ? "none, as \(name) has no competitor"
         : listed(competitors + ["none"], "or")
           + (competitorsOfEncrypted.map {
-            $0.isEmpty ? "" : "; with --encrypted \(listed($0, "or"))"
+            $0.isEmpty
+              ? "" : "; with --encrypted \(listed($0 + optionalCompetitorsOfEncrypted, "or"))"
           } ?? "")
     case "pairs-max": "a whole number from the number of pairs to \(Self.pairsRange.upperBound)"
     case "pairs":

@@ -60,7 +60,7 @@ struct StandardSuite {
       title: "AF_XDP into VXLAN", scenario: EncapScenario.self,
       requested: .init(sizes: [64], against: ["kernel-vxlan-rps"]), samples: 3),
     Step(
-      title: "AF_XDP into VXLAN, encrypted", scenario: EncapScenario.self,
+      title: "AF_XDP, encrypted", scenario: EncapScenario.self,
       requested: .init(
         sizes: [64, 1400], isEncrypted: true, against: ["kernel-vxlan-rps", "vxlan"]),
       samples: 12),
@@ -89,8 +89,8 @@ struct StandardSuite {
     Step(
       title: "memif, encrypted", scenario: EncapScenario.self,
       requested: .init(
-        isEncrypted: true, against: ["vpp", "plain"], sharedMemory: .init(ports: .memif)),
-      samples: 12),
+        isEncrypted: true, against: ["vpp", "plain"],
+        sharedMemory: .init(ports: .memif, client: .own)), samples: 12),
     Step(
       title: "memif, decrypted", scenario: DecapScenario.self,
       requested: .init(isEncrypted: true, against: ["vpp"], sharedMemory: .init(ports: .memif)),
@@ -99,7 +99,8 @@ struct StandardSuite {
       title: "memif, under a policy", scenario: EncapScenario.self,
       requested: .init(
         sizes: [64], against: ["plain"],
-        sharedMemory: .init(ports: .memif, flows: [10_000], hasPolicy: true)), samples: 3),
+        sharedMemory: .init(ports: .memif, flows: [10_000], hasPolicy: true, client: .own)),
+      samples: 3),
     Step(
       title: "vhost-user into VXLAN", scenario: EncapScenario.self,
       requested: .init(against: ["ovs-dpdk"], sharedMemory: .init(ports: .dpdk)), samples: 10,
@@ -107,6 +108,10 @@ struct StandardSuite {
     Step(
       title: "AF_XDP, beside others", scenario: EncapScenario.self,
       requested: .init(sizes: [64], against: ["kernel-vxlan", "testpmd"]), samples: 6),
+    Step(
+      title: "AF_XDP, encrypted, beside VPP", scenario: EncapScenario.self,
+      requested: .init(sizes: [64, 1400], isEncrypted: true, against: ["vpp", "esp"]), samples: 12,
+      tools: ["vpp"]),
     Step(
       title: "VXLAN into AF_XDP", scenario: DecapScenario.self,
       requested: .init(sizes: [64], against: ["kernel-vxlan-rps"]), samples: 3),
@@ -171,7 +176,7 @@ struct StandardSuite {
         _ = try OpenVSwitch.root()
         _ = try LoadGeneratorExecutable.compilerFlags()
       },
-      "vpp": { _ = try VPPHost.prefix() },
+      "vpp": { _ = try VPPProcess.prefix() },
       "testpmd": { try TestpmdSwitch.check() }, "wireguard-go": { _ = try WireGuardGo.find() },
       "nebula": { try RoutedTunnelHost.check("nebula") },
       "kernel-wireguard": { try RoutedTunnelHost.check(RoutedTunnelHost.kernelWireGuard) },

@@ -70,18 +70,28 @@ final class ForwardingTestbed: Sendable {
   /// Sends the load and returns the measurement.
   ///
   /// Frames still in flight when the generator stops count for loss accounting but not for the
-  /// rate. `dropped` returns the switch's total drops, excluding its two ports. `atEnd` is called
-  /// when the generator stops.
+  /// rate. `dropped` returns the switch's total drops, excluding its two ports. `merged` returns
+  /// the frames that it has appended to another frame's packet. `atEnd` is called when the
+  /// generator stops.
   func run(
-    _ load: OfferedLoad, dropped: () throws -> UInt64, atEnd: () throws -> Void = {}
+    _ load: OfferedLoad, dropped: () throws -> UInt64, merged: () throws -> UInt64 = { 0 },
+    atEnd: () throws -> Void = {}
   ) throws -> Sample {
-    let before = try counts(dropped)
+    var before = try counts(dropped)
+    let mergedBefore: UInt64 = try merged()
+    before.arrived += mergedBefore
     let processor = ProcessorTimes.now()
     let sent = try generator.run(load)
-    let arrived = Int(try sink.count() - before.arrived)
+    let arrived = Int(try sink.count() + merged() - before.arrived)
     let used = processor.flatMap { ProcessorTimes.now()?.since($0).busySeconds }
     try atEnd()
-    let after = try settled(dropped)
+    var after = try settled(dropped)
+    let mergedAfter: UInt64 = try merged()
+    after.arrived += mergedAfter
+    guard mergedAfter == mergedBefore || after.atLastPort == before.atLastPort else {
+      throw ScenarioError(
+        .failed, "\(name): the wire has dropped packets with an unknown number of frames")
+    }
     let known = Int(after.arrived - before.arrived) + Int(after.dropped - before.dropped)
     var sample = Sample(
       frames: arrived, seconds: sent.seconds, cpuSeconds: used, lost: sent.frames - known)
@@ -92,7 +102,7 @@ final class ForwardingTestbed: Sendable {
   }
 
   /// Sends one frame per flow and throws unless all arrive intact. `reader` decrypts them if given.
-  func prove(reading reader: ESPPacketVerifier? = nil) throws {
+  func prove(reading reader: EncryptedPacketVerifier? = nil) throws {
     let (netns, interface) = flows.way == .decap ? (near, "near0") : (far, "far0")
     let receiver = try netns.visit { try FrameSampler(interface: interface) }
     defer { receiver.close() }
@@ -101,20 +111,25 @@ final class ForwardingTestbed: Sendable {
     try sink.redirect(to: nil)
   }
 
-  private func expectEveryFlow(at receiver: FrameSampler, _ reader: ESPPacketVerifier?) throws {
+  private func expectEveryFlow(at receiver: FrameSampler, _ reader: EncryptedPacketVerifier?) throws
+  {
     try warmUp(receiver)
     var seen: Set<Int> = []
-    for burst in 0..<(TrafficProfile.count / 64) {
+    var count: Int = 0
+    for end in stride(from: 64, through: TrafficProfile.count, by: 64) {
       _ = try generator.run(OfferedLoad(seconds: 5), limit: 64)
-      for number in 0..<64 {
+      while count < end {
         guard let bytes = receiver.next(seconds: 5) else {
-          throw ScenarioError(.unavailable, "\(name): frame \(burst * 64 + number) did not arrive")
+          throw ScenarioError(.unavailable, "\(name): frame \(count) did not arrive")
         }
-        let frame = reader.map { $0.frame(in: bytes) ?? [] }
-        guard let flow = frame.map(flows.flow(ofInner:)) ?? flows.flow(of: bytes) else {
+        let found: [Int?] =
+          reader.map { $0.frames(in: bytes)?.map(flows.flow(ofInner:)) ?? [nil] }
+          ?? [flows.flow(of: bytes)]
+        guard !found.contains(nil) else {
           throw ScenarioError(.failed, "\(name): received data differs from sent data: \(bytes)")
         }
-        seen.insert(flow)
+        seen.formUnion(found.compactMap(\.self))
+        count += found.count
       }
     }
     guard seen.count == TrafficProfile.count else {

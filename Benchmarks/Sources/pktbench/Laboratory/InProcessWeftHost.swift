@@ -272,6 +272,7 @@ extension InProcessWeftHost {
     path.sleeve = TunnelEndpointPath.Sleeve(
       sourcePort: WeftTransport.sleevePort, datagramLengthMax: tunnel.wireMTU - 28,
       fragmentPort: InProcessWeftHost.socketPort, mayFragment: false)
+    path.sleeve?.lanes = options.transport.lanes
     return path
   }
 

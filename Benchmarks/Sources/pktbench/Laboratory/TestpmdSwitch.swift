@@ -64,7 +64,7 @@ struct TestpmdSwitch: SwitchUnderTest {
   func sample(_ load: OfferedLoad) throws -> Sample {
     let before = try statistics()
     var after = before
-    var sample = try bench.run(load, dropped: dropped) { after = try statistics() }
+    var sample = try bench.run(load, dropped: dropped, atEnd: { after = try statistics() })
     sample.busySeconds = after.busySeconds - before.busySeconds
     return sample
   }

@@ -4,6 +4,7 @@ import CLinux
 import CXDP
 import Dataplane
 import Glibc
+import HostNetwork
 import Synchronization
 import Tables
 import Workloads
@@ -18,6 +19,7 @@ final class TrafficGenerator: Sendable {
   private let isStopping = Atomic<Bool>(false)
   private let socket: XDPSocket
   private let rings: Mutex<GeneratorRings>
+  private let flood: GSOFlood
   private let netns: LabNamespace
   private let core: Int
 
@@ -25,6 +27,10 @@ final class TrafficGenerator: Sendable {
   init(netns: LabNamespace, interface: String, flows: TrafficProfile, core: Int) throws {
     self.netns = netns
     self.core = core
+    let index = try netns.configure { (netlink) throws(HostNetworkError) in
+      try netlink.index(of: interface)
+    }
+    flood = GSOFlood(from: index, flows: flows)
     let memory = try MappedMemory(
       length: TrafficProfile.count * UMEM.chunkLength, name: "pktbench-frames")
     var frames = FrameMemory(memory: memory)
@@ -47,6 +53,7 @@ final class TrafficGenerator: Sendable {
     let core = UInt32(self.core)
     return try netns.visit {
       _ = clinux_pin_thread(core)
+      if load.isFlood { return try self.flood.run(seconds: load.seconds) }
       return self.rings.withLock { $0.run(load, limit: limit) }
     }
   }

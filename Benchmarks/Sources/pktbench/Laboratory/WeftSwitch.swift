@@ -10,16 +10,21 @@ struct WeftSwitch: SwitchUnderTest {
   let host: InProcessWeftHost
   /// Whether the worker busy-polls, and so must run only while measured.
   private let isSpinning: Bool
+  private let isPacking: Bool
   /// Decrypts packets for verification. Nil without encryption.
-  private let reader: ESPPacketVerifier?
+  private let reader: EncryptedPacketVerifier?
 
-  /// Starts the worker, unless it spins, in which case `wake` does. `isEncrypted` selects ESP.
+  /// Starts the worker, unless it spins, in which case `wake` does. `encryption` is
+  /// the overlay of an encrypted peer, or nil for unencrypted VXLAN.
   init(
-    bench: ForwardingTestbed, core: Int, idle: IdleMode = .adaptive, isEncrypted: Bool = false
+    bench: ForwardingTestbed, core: Int, idle: IdleMode = .adaptive, encryption: Overlay? = nil
   ) throws {
     self.bench = bench
-    reader = isEncrypted ? try ESPPacketVerifier(.ofBench) : nil
-    isSpinning = idle == .spin
+    reader = try encryption.map { try EncryptedPacketVerifier(.ofBench, by: $0) }
+    var transport: WeftTransport =
+      try encryption.map { try .encrypted(by: $0, isFirst: true) } ?? WeftTransport()
+    transport.lanes = LanePlan(workerCount: 1, remoteWorkerCount: 1, arePortsOpen: false)
+    (isSpinning, isPacking) = (idle == .spin, encryption == .sleeve)
     let (near, far) =
       bench.flows.way == .decap
       ? (TrafficProfile.destinations, [TrafficProfile.source])
@@ -28,8 +33,7 @@ struct WeftSwitch: SwitchUnderTest {
       InProcessWeftHost.Options(
         netns: bench.host, near: bench.nearPort, far: bench.farPort,
         tunnel: bench.flows.way == .bridge ? nil : .ofBench, nearStations: near,
-        farStations: far, core: core, idle: idle,
-        transport: isEncrypted ? .esp(isFirst: true) : WeftTransport()))
+        farStations: far, core: core, idle: idle, transport: transport))
     if !isSpinning { try host.start() }
   }
 
@@ -52,9 +56,15 @@ struct WeftSwitch: SwitchUnderTest {
     let losses = try FrameLosses(of: host)
     let before = try host.work()
     var after = before
-    var sample = try bench.run(load, dropped: dropped) { after = try host.work() }
+    var sample = try bench.run(
+      load, dropped: dropped, merged: { try FrameAccounting(values: host.counters()).merged },
+      atEnd: { after = try host.work() })
     sample.idleShare = after.idleShare(since: before)
     sample.busySeconds = after.busySeconds(since: before)
+    // The frames that were merged into a dropped datagram would count as delivered.
+    if isPacking, try FrameLosses(of: host).byWorkers > losses.byWorkers {
+      throw ScenarioError(.failed, "\(bench.name): the worker has dropped sleeve datagrams")
+    }
     sample.drops = sample.drops.map { drops in
       ((try? FrameLosses(of: host))?.since(losses)).map { "\(drops) (\($0.text))" } ?? drops
     }

@@ -25,6 +25,7 @@ struct WeftTransport: Sendable {
   var link: PeerLink?
   /// Whether outer packets use UDP sockets with GSO and GRO instead of AF_XDP.
   var usesSockets = false
+  var lanes: LanePlan = .single
 
   /// The UDP port that outer packets go to.
   var udpPort: UInt16 {
@@ -35,6 +36,12 @@ struct WeftTransport: Sendable {
   static let sleevePort: UInt16 = 6783
   /// The UDP port for VXLAN between mesh peers.
   static let meshPort: UInt16 = 6784
+
+  /// The first host's outbound key of `esp(isFirst:)` in hexadecimal, for a switch that cannot
+  /// derive it.
+  static let firstESPKey: (spi: UInt32, secret: String, salt: String) = (
+    0x1001, "4d0395cde1c06d89462a100df59a26b958db3d8101c0f0e554a5bb08431f5bc1", "d2d8dc58"
+  )
 
   private static let names = [
     PeerName(bits: 0x02_00_00_00_00_01), PeerName(bits: 0x02_00_00_00_00_02),
@@ -48,6 +55,11 @@ struct WeftTransport: Sendable {
   /// Returns a VXLAN-in-ESP transport for the first or second host.
   static func esp(isFirst: Bool) throws -> WeftTransport {
     try peers(by: .vxlan, isFirst: isFirst, keys: keys(.aes256gcm, .esp, isFirst))
+  }
+
+  /// Returns the transport with AES-256-GCM for an overlay.
+  static func encrypted(by overlay: Overlay, isFirst: Bool) throws -> WeftTransport {
+    try overlay == .sleeve ? sleeve(.aes256gcm, isFirst: isFirst) : esp(isFirst: isFirst)
   }
 
   private static func peers(

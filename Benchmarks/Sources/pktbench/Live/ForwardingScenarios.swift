@@ -11,13 +11,19 @@ enum EncapScenario: Scenario {
         A container sends to MAC addresses behind one VXLAN endpoint. The competitor is a bridge \
         with a VXLAN device.
 
-        With --encrypted, Weft sends VXLAN in ESP with AES-256-GCM, as it does to a peer with a \
-        password, and the measurement is named "encap.encrypted". "vxlan" is then Weft without \
-        encryption; the kernel does not encrypt either. The receiver decrypts a packet of each \
-        flow to verify it.
+        With --encrypted, Weft sends sleeve with AES-256-GCM, as it does to an encrypted peer, and \
+        the measurement is named "encap.encrypted". Small frames then share a datagram; the rate \
+        counts frames. The receiver decrypts a frame of each flow to verify it. "esp" is Weft with \
+        VXLAN in ESP, and "vxlan" is Weft without encryption; the kernel does not encrypt either.
+
+        "vpp" is a VPP bridge domain with one polling worker on its af_xdp plugin, which sends the \
+        same packets as "esp"; set \(VPPProcess.variable) to its installation prefix. Against \
+        these two, the usual generator would be the limit, so a packet socket sends each flow in \
+        turn as a UDP GSO packet of 32 frames (Linux 6.2).
         """,
       competitor: "kernel-vxlan")
     description.competitorsOfEncrypted = ["vxlan"]
+    description.optionalCompetitorsOfEncrypted = ["esp", "vpp"]
     return description
   }()
 

@@ -30,14 +30,21 @@ struct LiveComparison {
     self.pairing = pairing
     cores = try BenchmarkCores.available()
     if plan.against.contains("testpmd") { try TestpmdSwitch.check() }
+    if plan.against.contains("vpp") {
+      _ = try VPPProcess.prefix()
+      try DPDK.allowHugePages(in: run)
+    }
   }
+
+  /// A daemon whose AF_XDP underlay copies chooses sleeve for an encrypted peer.
+  private var encryption: Overlay? { plan.isEncrypted ? .sleeve : nil }
 
   /// Measures every frame size against every competitor, or alone.
   func measures() throws -> [BenchmarkResult] {
     var measures: [BenchmarkResult] = []
     for size in plan.sizes {
       let flows = TrafficProfile(size: size, way: way)
-      let ours = try weft("weft", flows, .adaptive, isEncrypted: plan.isEncrypted)
+      let ours = try weft("weft", flows, .adaptive, encryption: encryption)
       defer { ours.close() }
       try ours.prove()
       for competitor in plan.against {
@@ -63,8 +70,12 @@ struct LiveComparison {
     _ ours: WeftSwitch, _ theirs: (any SwitchUnderTest)?, _ pairs: PairedBenchmark
   ) throws -> [BenchmarkResult] {
     guard let pairing else {
-      let other: (() throws -> Sample)? = theirs.map { theirs in { try sample(theirs) } }
-      return [try pairs.measure(in: run, ours: { try sample(ours) }, theirs: other)]
+      let isFlood: Bool = pairs.subject.against == "vpp" || pairs.subject.against == "esp"
+      let own: () throws -> Sample = { try sample(ours, isFlood: isFlood) }
+      let other: (() throws -> Sample)? = theirs.map { theirs in
+        { try sample(theirs, isFlood: isFlood) }
+      }
+      return [try pairs.measure(in: run, ours: own, theirs: other)]
     }
     return try ours.awake {
       guard let theirs else { return try pairing([ours], pairs.subject) }
@@ -73,19 +84,25 @@ struct LiveComparison {
   }
 
   /// Wakes a switch and takes one full-speed sample.
-  func sample(_ forwarder: any SwitchUnderTest) throws -> Sample {
-    try forwarder.awake { try forwarder.sample(OfferedLoad(seconds: plan.seconds)) }
+  func sample(_ forwarder: any SwitchUnderTest, isFlood: Bool = false) throws -> Sample {
+    var load = OfferedLoad(seconds: plan.seconds)
+    load.isFlood = isFlood
+    return try forwarder.awake { try forwarder.sample(load) }
   }
 
   /// Creates the named competitor on its own testbed.
   private func forwarder(_ name: String, _ flows: TrafficProfile) throws -> any SwitchUnderTest {
     switch name {
-    case "spin": return try weft(name, flows, .spin, isEncrypted: plan.isEncrypted)
-    case "vxlan": return try weft(name, flows, .adaptive, isEncrypted: false)
+    case "spin": return try weft(name, flows, .spin, encryption: encryption)
+    case "vxlan": return try weft(name, flows, .adaptive, encryption: nil)
+    case "esp": return try weft(name, flows, .adaptive, encryption: .vxlan)
     case "testpmd":
       // testpmd does not encapsulate, so expect unchanged frames.
       let bench = try bench(name, TrafficProfile(size: flows.size, way: .bridge))
       return try closing(bench) { try TestpmdSwitch(bench: bench, cores: cores, in: run) }
+    case "vpp":
+      let bench = try bench(name, flows)
+      return try closing(bench) { try VPPXDPSwitch(bench: bench, cores: cores, in: run) }
     default:
       let bench = try bench(name, flows)
       return try closing(bench) {
@@ -95,11 +112,11 @@ struct LiveComparison {
   }
 
   private func weft(
-    _ name: String, _ flows: TrafficProfile, _ idle: IdleMode, isEncrypted: Bool
+    _ name: String, _ flows: TrafficProfile, _ idle: IdleMode, encryption: Overlay?
   ) throws -> WeftSwitch {
     let bench = try bench(name, flows)
     return try closing(bench) {
-      try WeftSwitch(bench: bench, core: cores.worker, idle: idle, isEncrypted: isEncrypted)
+      try WeftSwitch(bench: bench, core: cores.worker, idle: idle, encryption: encryption)
     }
   }
 

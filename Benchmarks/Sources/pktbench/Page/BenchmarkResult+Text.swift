@@ -25,7 +25,7 @@ extension BenchmarkResult {
     "encap.memif.encrypted": "memif into VXLAN, encrypted",
     "decap.memif.encrypted": "VXLAN into memif, encrypted",
     "encap.memif.policy": "memif into VXLAN, under a policy", "decap.dpdk": "VXLAN into vhost-user",
-    "encap.encrypted": "AF_XDP into VXLAN, encrypted",
+    "encap.encrypted": "AF_XDP into sleeve, encrypted",
     "decap": "VXLAN into AF_XDP", "bridge": "AF_XDP to AF_XDP",
     "loss": "AF_XDP into VXLAN, 0.5 % lost", "loss.none": "AF_XDP into VXLAN, none lost",
     "loss.path": "The path, 0.5 % lost", "loss.path.none": "The path, none lost",
@@ -47,12 +47,13 @@ extension BenchmarkResult {
     "plain": "Weft without", "few": "Weft with 1,000", "sqlite": "a bare durable write",
     "iptables": "DNAT on Weft", "c-probe": "plain C", "nebula": "Nebula",
     "kernel-wireguard": "kernel WireGuard, on all cores", "vxlan": "Weft's VXLAN, in clear",
+    "esp": "Weft's ESP",
   ]
 
   /// Whether the competitor is an alternative to Weft rather than a synthetic baseline.
   var hasRealCompetitor: Bool {
     let yardsticks: Set<String> = [
-      "plain", "few", "sqlite", "c-probe", "one-worker", "alone", "libsodium", "vxlan",
+      "plain", "few", "sqlite", "c-probe", "one-worker", "alone", "libsodium", "vxlan", "esp",
     ]
     return against.map { !yardsticks.contains($0) } ?? false && !name.hasPrefix("publish")
   }

@@ -31,7 +31,7 @@ struct SharedMemoryComparison {
       throw ScenarioError(.unavailable, "--weftd: \(program) is not executable; accepted: a weftd")
     }
     if competitors.contains(.openVSwitch) { _ = try OpenVSwitch.root() }
-    if competitors.contains(.vpp) { _ = try VPPHost.prefix() }
+    if competitors.contains(.vpp) { _ = try VPPProcess.prefix() }
     if competitors.contains(.testpmd) { try TestpmdSwitch.check() }
     if competitors.contains(.otherBuild) { _ = try DaemonStreamBenchmark.otherProgram() }
     let hasVhostUser: Bool = setting.ports.hasDPDK || competitors.contains(.openVSwitch)

@@ -113,6 +113,7 @@ extension ScenarioDescription {
       unit: "bytes")
     description.competitors = SharedMemoryCompetitor.allCases.map { $0.rawValue }
     description.defaultCompetitors = usual.map { $0.rawValue }
+    description.optionalCompetitorsOfEncrypted = []
     description.competitorsOfEncrypted =
       name == TrafficDirection.decap.rawValue ? [] : competitorsOfEncrypted.map { _ in [] }
     return description
@@ -209,12 +210,15 @@ extension ScenarioDescription {
     after a comparison; during it, every length and one frame per 64 bursts. A lost or corrupted \
     frame fails the run.
 
+    DPDK's drivers cost the generator about as much for a small frame as Weft needs to forward it. \
+    --client own selects a lighter memif client, which is not the limit.
+
     With --ports dpdk, the ports and the underlay use DPDK's vhost-user in place of a NIC, with \
     the same client as Open vSwitch; libweft-dpdk.so must be next to weftd. --underlay selects a \
     different type for the underlay. A busy-polling switch is paused while another is measured.
 
     "vpp" is a VPP bridge domain doing the same work on memif, with one worker; set \
-    \(VPPHost.variable) to its installation prefix. With --encrypted, VPP uses ESP in transport \
+    \(VPPProcess.variable) to its installation prefix. With --encrypted, VPP uses ESP in transport \
     mode with the fastest of its crypto engines. For decap --encrypted, a peer encrypts 8,192 \
     frames at a time, and only their playback to the switch is timed.
 
