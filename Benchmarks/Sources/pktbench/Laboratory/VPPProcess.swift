@@ -37,8 +37,8 @@ struct VPPProcess {
       throw ScenarioError(
         .unavailable,
         "vpp: \(variable) does not name a directory with bin/vpp and bin/vppctl; set it to the "
-          + "prefix of a VPP with the memif and vxlan plugins, such as /usr, or leave vpp out of "
-          + "--against")
+          + "prefix of a VPP with the memif, af_xdp and vxlan plugins, such as /usr, or leave vpp "
+          + "out of --against")
     }
     return URL(filePath: prefix).path
   }

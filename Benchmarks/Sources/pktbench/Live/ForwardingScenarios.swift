@@ -18,8 +18,8 @@ enum EncapScenario: Scenario {
 
         "vpp" is a VPP bridge domain with one polling worker on its af_xdp plugin, which sends the \
         same packets as "esp"; set \(VPPProcess.variable) to its installation prefix. Against \
-        these two, the usual generator would be the limit, so a packet socket sends each flow in \
-        turn as a UDP GSO packet of 32 frames (Linux 6.2).
+        these two, a faster generator sends each flow in turn as a UDP GSO packet of 32 frames \
+        (Linux 6.2). Where that is still the limit, FORWARDER NS shows the worker's own cost.
         """,
       competitor: "kernel-vxlan")
     description.competitorsOfEncrypted = ["vxlan"]

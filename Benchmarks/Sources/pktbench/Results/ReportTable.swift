@@ -49,6 +49,13 @@ extension BenchmarkReport {
       notes.append(
         "Where IDLE is above 5 % the generator was the limit: the ratio is a lower bound.")
     }
+    if measures.contains(where: {
+      $0.name == "encap.encrypted" && ($0.against == "vpp" || $0.against == "esp")
+    }) {
+      notes.append(
+        "On AF_XDP, Weft sends sleeve, in which small frames share a datagram. vpp sends ESP, and "
+          + "esp is Weft with ESP.")
+    }
     let waiting: [Double] = measures.compactMap { $0.generatorWaiting }
       .map { min($0.ours, $0.theirs ?? 1) }
     if waiting.contains(where: { $0 <= BenchmarkResult.generatorWaitingMin }) {
