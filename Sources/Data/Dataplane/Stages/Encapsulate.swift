@@ -14,9 +14,12 @@ public enum EncapsulateStage {
   public static func process(
     _ batch: inout Batch, memory: inout FrameMemory, snapshot: ForwardingSnapshot
   ) {
-    let first: Int =
-      batch.isOneConversation ? processRun(&batch, memory: &memory, snapshot: snapshot) : 0
-    for index in first..<batch.rows.upperBound where batch.verdicts[index].isForEndpoint {
+    if batch.isOneConversation, batch.verdicts[0].isForEndpoint,
+      processRun(&batch, memory: &memory, snapshot: snapshot) == batch.count
+    {
+      return
+    }
+    for index in batch.rows where batch.verdicts[index].isForEndpoint {
       let endpoint = Location(bits: batch.verdicts[index].bits).endpoint
       batch.verdicts[index] = encapsulate(
         &batch.frames[index], for: endpoint, memory: &memory, snapshot: snapshot)
@@ -24,16 +27,16 @@ public enum EncapsulateStage {
   }
 
   /// Handles the leading frames that go to one endpoint and need nothing special, with one record
-  /// lookup. Returns their count.
+  /// lookup. Returns their count. The first frame's verdict must be an endpoint.
   @inline(never)
   private static func processRun(
     _ batch: inout Batch, memory: inout FrameMemory, snapshot: ForwardingSnapshot
   ) -> Int {
     let (verdict, end): (Verdict, Int) = (batch.verdicts[0], batch.rows.upperBound)
     let receiver = Location(bits: verdict.bits)
-    guard verdict.isForEndpoint, let record: EndpointRecord = snapshot.record(of: receiver),
-      record.isResolved
-    else { return 0 }
+    guard let record: EndpointRecord = snapshot.record(of: receiver), record.isResolved else {
+      return 0
+    }
     var row: Int = 0
     guard record.sealing == EndpointRecord.noKey else {
       while row < end, batch.verdicts[row] == verdict, case let frame = batch.frames[row],
