@@ -76,7 +76,9 @@ final class HostTap {
     let link = state.neighbours.first { $0.name == neighbour }?.sleeve
     let text: [UInt8] = open(packet.dropFirst(42), with: link?.security?.openings) ?? packet
     received.append(text)
-    for record in splitRecords(text) ?? [] where record.frame.starts(with: Self.envelopeStart) {
+    // The two bytes after the address are the label, which differs by lane and traffic class.
+    let address: ArraySlice<UInt8> = Self.envelopeStart.prefix(6)
+    for record in splitRecords(text) ?? [] where record.frame.starts(with: address) {
       received.append(open(record.frame[8...], with: state.endToEnd[record.source]?.openings) ?? [])
     }
   }
