@@ -20,6 +20,7 @@ import Testing
   private static let ownMAC = MACAddress(bits: 0x0A_1234_000001)
 
   private let bench: SecureBench
+  private var envelopeKey: UInt16 = 0
   private var bridge: MemorySwitch { bench.bridge }
 
   init() throws {
@@ -39,6 +40,7 @@ import Testing
           .chacha20poly1305, layout: .sleeve, isEncrypting: $0, identifier: 1, from: base,
           nonce: [1], info: []))
     }
+    envelopeKey = keys[0]
     let states: [EndToEndState] = [
       EndToEndState(rules: .verifies),
       EndToEndState(rules: [.verifies, .isOutsideTrees, .isLimited]),
@@ -243,6 +245,16 @@ import Testing
     let envelope: [UInt8] = try #require(sent(flood, to: 3).first)
     #expect(!envelope.contains(flood[14...]))
     #expect(try ports(envelope, from: 3).starts(with: [0, 1, 2]))
+  }
+
+  @Test func anAnnouncementInAnEnvelopeCountsAsAFlood() throws {
+    func floodCount() -> UInt64 { bridge.keys.counts(of: envelopeKey).flooded }
+    var ends = FrameBuilder(
+      sourceMAC: stationMAC(1), destinationMAC: .broadcast, source: read(Self.web),
+      destination: read(Self.other))
+    #expect(try sent(ends.arpRequest(), to: 3).count == 1 && floodCount() == 0)
+    ends.destination = read("224.0.0.251")
+    #expect(try sent(ends.echoRequest(), to: 3).count == 1 && floodCount() == 1)
   }
 
   @Test func joinedSegmentsAreConfinedToo() throws {

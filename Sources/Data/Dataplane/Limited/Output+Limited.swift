@@ -46,6 +46,8 @@ extension OutputStage {
       }
       guard let copy: Frame = countedCopy(of: frame, &io) else { continue }
       let peer = Location(peer: EndpointIndex(UInt16(truncatingIfNeeded: index)))
+      let key: UInt16 = record.endToEnd.contains(.encrypts) ? record.endToEndKey : record.sealing
+      countFlood(copy, for: key, io.memory, snapshot)
       sendUnicast(copy, to: peer, ingress, isFlood: true, &io, snapshot: snapshot)
     }
   }

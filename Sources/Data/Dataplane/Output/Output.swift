@@ -330,9 +330,7 @@ struct OutputStage: ~Copyable {
       io.drop(frame, reason)
     } else if let endpoint = verdict.packEndpoint {
       let key: UInt16 = snapshot.endpoints[Int(endpoint.number)].sealing
-      if !FloodKind(io.memory.bytes(of: frame), snapshot).seeksHost {
-        encrypt.keys.countFlood(for: key)
-      }
+      countFlood(frame, for: key, io.memory, snapshot)
       let source = ingress.entry(snapshot)
       pack(frame, for: endpoint, from: source, &io, snapshot: snapshot)
     } else {
@@ -341,5 +339,14 @@ struct OutputStage: ~Copyable {
         frame, ingress, isFlood: true, to: receiver, limit: Int(record.frameLengthMax), &io,
         snapshot: snapshot)
     }
+  }
+
+  /// Counts a broadcast or multicast frame, except address resolution, for the key that seals it.
+  /// The control plane subtracts this count, so that such frames do not make an idle peer busy.
+  @inline(__always)
+  func countFlood(
+    _ frame: Frame, for key: UInt16, _ memory: borrowing FrameMemory, _ snapshot: ForwardingSnapshot
+  ) {
+    if !FloodKind(memory.bytes(of: frame), snapshot).seeksHost { encrypt.keys.countFlood(for: key) }
   }
 }
