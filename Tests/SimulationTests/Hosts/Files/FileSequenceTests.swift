@@ -10,9 +10,11 @@ import Testing
 
 /// Drawn sequences of edits, reloads, kills and reboots.
 @Suite struct FileSequenceTests {
+  /// Seed 22: a host is killed after it has gossiped a release of a network, before it stores that.
   /// Seed 69: an import changes its kind as its host is killed.
+  /// Seed 104: a host is killed between giving up an exposed address and its name.
   /// Seed 176: a network loses its `subnet` while hosts have different ones.
-  @Test(arguments: HostWorldRun.seeds(usually: 2, inSoak: 200, known: [69, 176]))
+  @Test(arguments: HostWorldRun.seeds(usually: 2, inSoak: 200, known: [22, 69, 104, 176]))
   func eachHostEndsAsOneThatStartedFromTheLastFiles(run: HostWorldRun) throws {
     var story = try FileStory(seed: run.seed)
     for _ in 0..<60 where story.cluster.world.problem == nil { try story.step() }

@@ -196,9 +196,11 @@ extension Pass {
     }
   }
 
+  /// Removes the DNS names at once, before the caller releases the address. A daemon that restarts
+  /// finds the names by that address, so a crash in the other order would leave them for ever.
   private func endNames(of entry: AppliedDeclaration, at prefix: IPv4Prefix, except kept: [String])
   {
     guard case .expose(let exposed) = entry.content else { return }
-    endedNames += exposed.names.filter { !kept.contains($0) }.map { .ofHost($0, at: [prefix]) }
+    set(exposed.names.filter { !kept.contains($0) }.map { .ofHost($0, at: [prefix]) }, exist: false)
   }
 }

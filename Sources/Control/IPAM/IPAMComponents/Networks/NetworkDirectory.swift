@@ -32,6 +32,7 @@ final class NetworkDirectory {
   private(set) var table = NetworkTable()
   /// The last announced version of `own` during a batch; nil outside of one.
   private var batchVersion: Int?
+  private var hasPublished: Bool = false
   /// The subnets that the last host has released since `takeReleased`.
   private(set) var released: Set<IPv4Prefix> = []
   /// As last announced to other components; nil before the first time.
@@ -264,8 +265,21 @@ final class NetworkDirectory {
 
   func publish(_ claims: [NetworkClaim], _ outbox: inout EventOutbox) {
     own.claims = claims
-    own.version = min(max(own.version + 1, wallClock() * 1000), HostNetworkClaims.versionMax)
+    var version: Int = max(own.version + 1, wallClock() * 1000)
+    if !hasPublished { version += Self.firstVersionGap(for: claims) }
+    (own.version, hasPublished) = (min(version, HostNetworkClaims.versionMax), true)
     if batchVersion == nil { announce(&outbox) }
+  }
+
+  /// Skips the versions that a killed daemon may have gossiped without storing them. Digests cover
+  /// only versions, so peers would never notice that one version has two contents. The gap depends
+  /// on the claims, because that daemon may have skipped versions too.
+  private static func firstVersionGap(for claims: [NetworkClaim]) -> Int {
+    var hash = GossipHash()
+    for claim in claims {
+      hash.add(bytes: "\(claim.name) \(claim.subnet) \(claim.created ?? 0)".utf8)
+    }
+    return 1000 + Int(hash.value % 1000)
   }
 
   /// Until `endBatch`, claims within the allocation range are neither stored nor broadcast, since
