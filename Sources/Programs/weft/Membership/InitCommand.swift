@@ -16,7 +16,8 @@ struct InitCommand: CommandWithShortHelp {
       The default subnet is the lower half of the range, which leaves room for named networks. \
       --ipv6 chooses a random prefix (RFC 4193).
 
-      On a host that is already launched, the settings stay and a migration to keys begins. \
+      A configuration file that you have written is kept, and gets only the settings that you \
+      give. On a host that is already launched, the settings stay and a migration to keys begins. \
       'weft status' shows the next step.
 
       EXAMPLES
@@ -91,6 +92,15 @@ struct InitCommand: CommandWithShortHelp {
       throw error
     }
     try host.finish(startsAtBoot: !noRestart)
+    if host.file?.isEdited == true, host.status == nil, !force,
+      file.texts(of: "ipam.default_subnet").isEmpty
+    {
+      print(
+        "Warning: \(GeneratedConfigFile.path) is kept, and has no ipam.default_subnet. The default "
+          + "subnet is then the whole range, and is not separate from named networks. If the "
+          + "cluster has no containers and no other hosts yet, set that key to a part of the range "
+          + "and run 'weft reload'.")
+    }
     print(
       """
 
