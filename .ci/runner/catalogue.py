@@ -13,7 +13,8 @@ LIST = Path("Tests/list")
 GATE: tuple[str, ...] = ("test", "ci")
 # Steps of .ci/run that a test can need, in the order in which they run.
 STEPS: tuple[str, ...] = (
-    "tools", "dockers", "build", "compile", "release", "asan", "tsan", "fuzzer", "arm64"
+    "tools", "dockers", "build", "compile", "release", "asan", "tsan", "fuzzer", "arm64",
+    "release:443500ab", "release:c5c16a0e",
 )
 LINE = re.compile(r" *(~?\d+) +(any|busy|calm|alone) +(\S+) +(\S.*)")
 RUN = re.compile(r"^run +([a-z0-9-]+) +(\S.*)$", re.MULTILINE)

@@ -23,6 +23,8 @@ PROVIDED: dict[str, dict[str, str]] = {
         "WEFT_EARLIER_WEFTD": ".build-released/last/weftd",
         "WEFT_RELEASED": ".build-released/last/weft.deb",
     },
+    "release:443500ab": {"WEFT_OLDEST_KEYS": ".build-released/443500ab/bin"},
+    "release:c5c16a0e": {"WEFT_OLDEST_MESH": ".build-released/c5c16a0e/bin"},
 }
 
 

@@ -31,16 +31,14 @@ import Testing
     #expect(results == [true, false, false])
   }
 
-  @Test func theSelfTestOfShortPayloadsFindsAFaultAtOneLength() throws {
-    try #require(cciphers_portable_has_aes() && cciphers_has_aes())
+  @Test(.enabled(if: cciphers_has_aes() && cciphers_seals_short(), "needs VAES with AVX-512"))
+  func theSelfTestOfShortPayloadsFindsAFaultAtOneLength() {
     let wrongSeal: cciphers_seal_short = { key, salt, spi, payloads, count in
       unsafe cciphers_aes256gcm_seal_short(key, salt, spi, payloads, count)
       if let last = unsafe payloads?[count - 1], unsafe last.length == 65 {
         unsafe last.text[64] ^= 1
       }
     }
-    // Other CPUs never call that function.
-    guard cciphers_seals_short() else { return }
     let results = unsafe [
       cciphers_short_matches_libsodium(cciphers_aes256gcm_expand, cciphers_aes256gcm_seal_short),
       cciphers_short_matches_libsodium(cciphers_aes256gcm_expand, wrongSeal),
