@@ -213,9 +213,14 @@ import Testing
       sender.send(frame(from: 10, to: 11))
       try #require(bench.eventually { bench.account.received == count })
     }
-    let drops = try #require(bench.status(1)?.transmitDrops)
-    #expect(drops[.ringFull] > 0 && drops[.ringFull] == bench.dropped(.transmitRingFull))
-    #expect(bench.status(0)?.transmitDrops == TransmitDrops() && bench.account.isBalanced)
+    // The other worker, which sends to that port, may not have run yet.
+    #expect(
+      bench.eventually {
+        let count = bench.dropped(.transmitRingFull)
+        return count > 0 && bench.status(1)?.transmitDrops[.ringFull] == UInt64(count)
+      })
+    #expect(bench.status(0)?.transmitDrops == TransmitDrops())
+    #expect(bench.eventually { bench.account.isBalanced })
     let request = try #require(bench.engine.device(of: port(1))).port.request
     withExtendedLifetime(stalled) { #expect(bench.engine.closePort(port(1)).isEmpty) }
     try bench.engine.openPort(request)

@@ -77,8 +77,9 @@ def check_flows(judge: Judge) -> Counter[str]:
             "weft", "flows", "--all-hosts", "--json", "--port", "80", "--count", "2000")
         for flow in map(json.loads, output.splitlines()):
             for server in filter(None, (flow.get("server"), flow.get("service"))):
-                verdicts.setdefault((flow["client_port"], server["address"]), set()).add(
-                    flow["verdict"])
+                # The summary of a secondary interface's connections has no client port.
+                key = (flow.get("client_port"), server["address"])
+                verdicts.setdefault(key, set()).add(flow["verdict"])
         wrong: dict[Question, str] = {}
         for question in questions:
             answer = judge.answers[question]
