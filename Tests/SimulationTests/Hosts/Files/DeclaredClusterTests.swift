@@ -129,6 +129,24 @@ import Testing
     #expect(try cluster.host(0).outline.count { $0.hasSuffix(#"ok ["host0", "host1"]"#) } == 21)
   }
 
+  @Test func anAddressEndsWithTheFailedDeclarationThatInheritedIt() throws {
+    let cluster = try FileCluster(seed: testSeed(), folders: [["a.toml": "[[expose]]"]])
+    let machine = cluster.world.machines[0]
+    // Without DNS, a declaration with a name fails.
+    cluster.world.kill(machine, isDark: false)
+    machine.options.names = nil
+    cluster.world.start(machine)
+    cluster.settle()
+    let host = try cluster.host(0)
+    let address = try #require(host.hostAddresses.addresses.first)
+    let named = "[[expose]]\naddress = '\(address)'\nname = 'gate'"
+    try cluster.deliver(["a.toml": named], to: machine)
+    cluster.reload(machine)
+    #expect(host.hostAddresses.addresses == [address] && host.declarations.obstacles.count == 1)
+    try cluster.change(0, to: [:])
+    #expect(host.hostAddresses.addresses.isEmpty)
+  }
+
   @Test func namesExportsAndImportsAreAppliedTogether() throws {
     let rounds: [Int] = try [20, 200].map { count in
       let cluster = try FileCluster(seed: testSeed(), folders: [["a.toml": "[[expose]]"]])

@@ -180,7 +180,10 @@ extension Pass {
       else { continue }
       heir.isConfirmed = false
       let held: IPv4Prefix? = ledger.applied[one.subject].flatMap(ledger.heldAddress)
-      if held ?? prefix == prefix { isInherited = true }
+      guard held ?? prefix == prefix else { continue }
+      isInherited = true
+      // Without this record, nothing would release the address if that declaration never applies.
+      if held == nil { record(heir, at: .address(prefix)) }
     }
     guard !isInherited else { return }
     setRouting(of: [prefix], isGateway: false, masquerades: true)

@@ -17,7 +17,7 @@ internal import Store
 ///
 /// A pass never waits. A step that lacks something throws, and is tried again in a later pass. So
 /// the result depends neither on the order of the files nor on where an earlier daemon was stopped.
-/// The changes are collected and made together, since each costs in proportion to all that exists.
+/// Most changes are collected and made together, since each costs in proportion to all that exists.
 final class Pass {
   let ledger: IntentLedger
   let host: Dispatcher
