@@ -3,6 +3,7 @@
 import APICore
 import Config
 import DNSAPI
+import HostComponents
 import Inet
 import ServiceAPI
 import TestSupport
