@@ -2,8 +2,8 @@
 
 import Testing
 
-/// Checks that optimised code reachable from the worker loop has no reference counting, allocation
-/// or indirect calls.
+/// Checks that optimised code reachable from the worker loop has no reference counting, allocation,
+/// indirect calls or copies of large values.
 struct MachineCodeTests {
   /// Symbol prefixes of the functions to traverse: the worker's modules and the C shims.
   private static let ours = [
@@ -39,7 +39,36 @@ struct MachineCodeTests {
     #expect(graph.reached.contains { $0.contains("forwardObserved") }, "walked \(graph.reached)")
   }
 
-  /// Positive control for the check above.
+  /// The compiler can copy a whole stage or batch in order to pass it to a function that only reads
+  /// it. A `mutating` method or an `inout` parameter avoids the copy.
+  @Test func workerLoopCopiesNoStageOrBatch() throws {
+    let binary = try ReleaseBinary()
+    let graph = try CallGraph(
+      from: try binary.function(containing: "9Dataplane6WorkerV3run2by"),
+      isOurs: MachineCodeTests.isOurs, allowed: MachineCodeTests.allowed,
+      disassembly: binary.disassembly(of:))
+    for function in graph.reached {
+      let lengths = MachineCodeTests.copiedLengths(in: try binary.disassembly(of: function))
+      #expect(lengths.allSatisfy { $0 <= 4096 }, "\(function) copies \(lengths) bytes")
+    }
+  }
+
+  @Test func onlyConstantLengthsOfCopiesAreFound() {
+    let listing = """
+      1000:\tmov    $0x6608,%edx
+      1005:\tmov    %r13,%rdi
+      1008:\tcall   5000 <memcpy@plt>
+      100d:\tcall   5000 <memcpy@plt>
+      1012:\tmov    $0x2000,%edx
+      1017:\tcmovb  %rax,%rdx
+      101b:\tcall   5000 <memcpy@plt>
+      1020:\tmov    $0x3000,%edx
+      1025:\tcall   6000 <memset@plt>
+      """
+    #expect(MachineCodeTests.copiedLengths(in: listing) == [0x6608])
+  }
+
+  /// Positive control for the check of allocations.
   @Test func walkerFindsTheAllocationOfAFunctionThatMakesAnArray() throws {
     let binary = try ReleaseBinary()
     let values = try binary.function(containing: "9Telemetry12CounterBlockV6values8attempts")
@@ -82,6 +111,23 @@ struct MachineCodeTests {
         == ["swift_retain", "call   *0x20(%rax)", "malloc", "swift_release"].map {
           "$s4Wire1cF calls \($0)"
         })
+  }
+
+  /// The constants that `memcpy` and `memmove` get as their third argument on x86-64.
+  private static func copiedLengths(in listing: String) -> [Int] {
+    var lengths: [Int] = []
+    var length: Int?
+    for line in listing.split(separator: "\n") {
+      if line.hasSuffix(",%edx") || line.hasSuffix(",%rdx") {
+        length = line.firstMatch(of: /\tmov +\$0x(\w+),/).flatMap { Int($0.1, radix: 16) }
+      } else if line.contains("\tcall") {
+        if let length, line.contains("<memcpy@") || line.contains("<memmove@") {
+          lengths.append(length)
+        }
+        length = nil
+      }
+    }
+    return lengths
   }
 
   private static func isOurs(_ name: String) -> Bool { ours.contains { name.hasPrefix($0) } }

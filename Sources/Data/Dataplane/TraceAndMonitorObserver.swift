@@ -46,7 +46,8 @@ enum NoOpObserver: PipelineObserver {
 /// Passes batches to the worker's `Tracer` and `TrafficMonitor`, if enabled.
 ///
 /// Valid sleeve datagrams and control frames are not recorded. The frames inside a datagram are
-/// observed after unpacking.
+/// observed after unpacking. The observers do not change a batch, but take it `inout` because the
+/// compiler would copy a borrowed one.
 enum TraceAndMonitorObserver: PipelineObserver {
   @inline(__always)
   static func observe(
@@ -70,16 +71,16 @@ extension Worker {
     switch point {
     case .received(let slot):
       tracer.begin(
-        batch, port: io.ports.port(of: slot), isUnderlay: io.ports.isUnderlay(slot),
+        &batch, port: io.ports.port(of: slot), isUnderlay: io.ports.isUnderlay(slot),
         memory: io.memory)
-    case .decapsulated: tracer.recordOpen(batch, memory: io.memory)
-    case .parsed: tracer.recordDrops(batch, in: .parse)
-    case .learned: tracer.recordDrops(batch, in: .learn)
-    case .filtered: tracer.recordReplicas(batch, memory: io.memory)
-    case .admitted: tracer.recordStations(batch, snapshot: snapshot)
-    case .lookedUp: tracer.recordLookUp(batch)
-    case .switchedOnVLAN: tracer.recordVLAN(batch)
-    case .encapsulated: tracer.recordEncapsulate(batch, snapshot: snapshot)
+    case .decapsulated: tracer.recordOpen(&batch, memory: io.memory)
+    case .parsed: tracer.recordDrops(&batch, in: .parse)
+    case .learned: tracer.recordDrops(&batch, in: .learn)
+    case .filtered: tracer.recordReplicas(&batch, memory: io.memory)
+    case .admitted: tracer.recordStations(&batch, snapshot: snapshot)
+    case .lookedUp: tracer.recordLookUp(&batch)
+    case .switchedOnVLAN: tracer.recordVLAN(&batch)
+    case .encapsulated: tracer.recordEncapsulate(&batch, snapshot: snapshot)
     }
   }
 
@@ -90,12 +91,12 @@ extension Worker {
       if io.watcher.isCapturing, let offload = batch.offload {
         _ = io.memory.fetchData(of: batch.frames[0], offload)
       }
-      io.watcher.begin(batch, at: io.ports.port(of: slot), segments: batch.offload?.segments)
-    case .decapsulated: io.watcher.recordOpen(batch, memory: io.memory)
-    case .filtered: io.watcher.recordTranslations(batch, memory: io.memory)
+      io.watcher.begin(&batch, at: io.ports.port(of: slot), segments: batch.offload?.segments)
+    case .decapsulated: io.watcher.recordOpen(&batch, memory: io.memory)
+    case .filtered: io.watcher.recordTranslations(&batch, memory: io.memory)
     case .lookedUp, .switchedOnVLAN:
-      io.watcher.recordReceivers(batch, memory: io.memory, snapshot: snapshot)
-    case .encapsulated: io.watcher.recordVerdicts(batch)
+      io.watcher.recordReceivers(&batch, memory: io.memory, snapshot: snapshot)
+    case .encapsulated: io.watcher.recordVerdicts(&batch)
     case .parsed, .learned, .admitted: break
     }
   }

@@ -9,8 +9,10 @@ internal import Telemetry
 extension OutputStage {
   /// Whether this host has already relayed a peer's flood. A host that relays none of that peer's
   /// floods is in no loop.
+  ///
+  /// Mutating, so that the compiler does not copy the stage.
   @inline(never)
-  func isLooping(
+  mutating func isLooping(
     _ row: Int, of batch: inout Batch, _ memory: borrowing FrameMemory,
     _ snapshot: ForwardingSnapshot
   ) -> Bool {

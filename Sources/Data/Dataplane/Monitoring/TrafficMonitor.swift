@@ -49,8 +49,7 @@ struct TrafficMonitor: ~Copyable {
   // MARK: One batch
 
   /// Starts observing a newly received batch.
-  mutating func begin(_ batch: borrowing Batch, at port: PortIndex, segments: TransmitCounts? = nil)
-  {
+  mutating func begin(_ batch: inout Batch, at port: PortIndex, segments: TransmitCounts? = nil) {
     (self.port, self.segments) = (port, segments)
     (openRows, flowRows, capturedRows) = (0, 0, 0)
     guard isCapturing else { return }
@@ -61,7 +60,7 @@ struct TrafficMonitor: ~Copyable {
   }
 
   /// Parses flows and captures ingress frames after decapsulation.
-  mutating func recordOpen(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
+  mutating func recordOpen(_ batch: inout Batch, memory: borrowing FrameMemory) {
     let hasFlows: Bool = handles.hasFlows
     for row in batch.rows where batch.verdicts[row].isFrame {
       let (frame, verdict): (Frame, Verdict) = (batch.frames[row], batch.verdicts[row])
@@ -86,7 +85,7 @@ struct TrafficMonitor: ~Copyable {
   }
 
   /// Updates the flows after service translation.
-  mutating func recordTranslations(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
+  mutating func recordTranslations(_ batch: inout Batch, memory: borrowing FrameMemory) {
     for row in batch.rows where flowRows & (1 << UInt64(row)) != 0 {
       let asked: UInt64 = sightings[row].destination
       sightings[row].service_prefix = sightings[row].destination_prefix
@@ -97,7 +96,7 @@ struct TrafficMonitor: ~Copyable {
 
   /// Records destinations and captures egress frames after the lookup.
   mutating func recordReceivers(
-    _ batch: borrowing Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
+    _ batch: inout Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
   ) {
     for row in batch.rows where openRows & (1 << UInt64(row)) != 0 {
       let (frame, verdict): (Frame, Verdict) = (batch.frames[row], batch.verdicts[row])
@@ -127,7 +126,7 @@ struct TrafficMonitor: ~Copyable {
   }
 
   /// Records the final verdicts in flows and captures.
-  mutating func recordVerdicts(_ batch: borrowing Batch) {
+  mutating func recordVerdicts(_ batch: inout Batch) {
     for row in batch.rows where (flowRows | capturedRows) & (1 << UInt64(row)) != 0 {
       let drop: DropCause? = batch.verdicts[row].reasonAndRule
       if let drop { record(drop, of: row) }
@@ -160,8 +159,10 @@ struct TrafficMonitor: ~Copyable {
   // MARK: Copies
 
   /// Captures a frame outside the batch, such as a flood copy or a generated reply.
+  ///
+  /// Mutating, so that the compiler does not copy the monitor.
   @inline(never)
-  func recordDeparture(
+  mutating func recordDeparture(
     of frame: Frame, to receiver: Location, drop: DropCause? = nil, memory: borrowing FrameMemory
   ) {
     let record: PendingCaptureRecord = capture(frame, at: receiver, isLeaving: true, memory)
@@ -170,7 +171,7 @@ struct TrafficMonitor: ~Copyable {
 
   /// Captures a flooded frame at each destination. With a filter, `filterFlooded` captures at local
   /// ports instead.
-  private func captureFlood(
+  private mutating func captureFlood(
     _ frame: Frame, _ verdict: Verdict, from origin: Location, _ memory: borrowing FrameMemory,
     _ snapshot: ForwardingSnapshot
   ) {

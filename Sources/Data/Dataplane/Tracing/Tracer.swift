@@ -53,7 +53,7 @@ struct Tracer: ~Copyable {
 
   /// Starts a record for each frame received at `port`.
   mutating func begin(
-    _ batch: borrowing Batch, port: PortIndex, isUnderlay: Bool, memory: borrowing FrameMemory
+    _ batch: inout Batch, port: PortIndex, isUnderlay: Bool, memory: borrowing FrameMemory
   ) {
     rows = 0
     guard filter.port == nil || filter.port == port else { return }
@@ -79,7 +79,7 @@ struct Tracer: ~Copyable {
   }
 
   /// Applies the trace filter after decapsulation and records the inner frames.
-  mutating func recordOpen(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
+  mutating func recordOpen(_ batch: inout Batch, memory: borrowing FrameMemory) {
     var left = wanted
     for row in 0..<batch.count where isRecording(row) {
       let frame = batch.frames[row]
@@ -97,11 +97,13 @@ struct Tracer: ~Copyable {
       records[row].innerLength = frame.length
       records[row].origin = Location(bits: batch.origins[row])
     }
-    recordDrops(batch, in: .open)
+    recordDrops(&batch, in: .open)
   }
 
   /// Applies the MAC filter. Packets that were not decapsulated match only if there is none.
-  private func isAskedFor(_ bytes: Span<UInt8>, _ verdict: Verdict) -> Bool {
+  ///
+  /// Mutating, so that the compiler does not copy the tracer.
+  private mutating func isAskedFor(_ bytes: Span<UInt8>, _ verdict: Verdict) -> Bool {
     guard let mac = filter.mac else { return true }
     guard verdict.isAlive, verdict.isFrame, let header = EthernetHeader(bytes) else {
       return false
@@ -110,7 +112,7 @@ struct Tracer: ~Copyable {
   }
 
   /// Attributes new drops to `stage`.
-  mutating func recordDrops(_ batch: borrowing Batch, in stage: TraceStage) {
+  mutating func recordDrops(_ batch: inout Batch, in stage: TraceStage) {
     for row in 0..<batch.count where isRecording(row) && records[row].drop == nil {
       guard let reason = batch.verdicts[row].dropReason else { continue }
       records[row].drop = reason
@@ -120,7 +122,7 @@ struct Tracer: ~Copyable {
   }
 
   /// Records IPv4 destinations rewritten by service translation.
-  mutating func recordReplicas(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
+  mutating func recordReplicas(_ batch: inout Batch, memory: borrowing FrameMemory) {
     for row in 0..<batch.count where isRecording(row) && batch.verdicts[row].isAlive {
       let bytes = memory.bytes(of: batch.frames[row])
       guard bytes.count >= 34, bytes.loadUInt16(at: 12) == 0x0800 else { continue }
@@ -131,7 +133,7 @@ struct Tracer: ~Copyable {
   }
 
   /// Records the MAC table entries of each frame's source and destination.
-  mutating func recordStations(_ batch: borrowing Batch, snapshot: ForwardingSnapshot) {
+  mutating func recordStations(_ batch: inout Batch, snapshot: ForwardingSnapshot) {
     let stations = snapshot.stations
     for row in 0..<batch.count where isRecording(row) && batch.verdicts[row].isByAddress {
       let sender = stations.value(for: batch.sourceKeys[row])
@@ -157,8 +159,8 @@ struct Tracer: ~Copyable {
   }
 
   /// Records the verdicts of the VLAN stage.
-  mutating func recordVLAN(_ batch: borrowing Batch) {
-    recordDrops(batch, in: .lookUp)
+  mutating func recordVLAN(_ batch: inout Batch) {
+    recordDrops(&batch, in: .lookUp)
     for row in 0..<batch.count where isRecording(row) && batch.verdicts[row].isAlive {
       records[row].finding = .group
       guard let location = batch.verdicts[row].location else { continue }
@@ -169,8 +171,8 @@ struct Tracer: ~Copyable {
   }
 
   /// Records the lookup results before encapsulation.
-  mutating func recordLookUp(_ batch: borrowing Batch) {
-    recordDrops(batch, in: .lookUp)
+  mutating func recordLookUp(_ batch: inout Batch) {
+    recordDrops(&batch, in: .lookUp)
     for row in 0..<batch.count where isRecording(row) {
       if let peer = batch.verdicts[row].relayed {
         records[row].finding = .relay
@@ -186,8 +188,8 @@ struct Tracer: ~Copyable {
   ///
   /// Sleeve and ESP frames have no outer headers yet, so their length is that of a single-frame
   /// packet.
-  mutating func recordEncapsulate(_ batch: borrowing Batch, snapshot: ForwardingSnapshot) {
-    recordDrops(batch, in: .encapsulate)
+  mutating func recordEncapsulate(_ batch: inout Batch, snapshot: ForwardingSnapshot) {
+    recordDrops(&batch, in: .encapsulate)
     for row in 0..<batch.count where isRecording(row) {
       records[row].sentLength = batch.frames[row].length
       if let location = batch.verdicts[row].location {
