@@ -539,8 +539,8 @@ let upperLayers: [Target] = [
   program(
     "weft-kube",
     [
-      "APIClient", "APICore", "CCurl", "HostAPI", "IPAMAPI", "Inet", "KubernetesAPI", "MeshAPI",
-      "Policy", "Posix", "ServiceAPI", "StatusAPI",
+      "APIClient", "APICore", "CCurl", "CLinux", "HostAPI", "IPAMAPI", "Inet", "KubernetesAPI",
+      "MeshAPI", "Policy", "Posix", "ServiceAPI", "StatusAPI",
     ]),
   program(
     "pktbench",

@@ -3,7 +3,6 @@
 #include "CCurl.h"
 
 #include <curl/curl.h>
-#include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/select.h>
@@ -129,5 +128,3 @@ void ccurl_close(ccurl_transfer* transfer) {
   free(transfer->bytes);
   free(transfer);
 }
-
-void ccurl_trim_memory(void) { malloc_trim(0); }

@@ -4,6 +4,7 @@
 #include "CLinux.h"
 
 #include <errno.h>
+#include <malloc.h>
 #include <pthread.h>
 #include <sched.h>
 #include <signal.h>
@@ -24,6 +25,13 @@ static int result_or_error(int result) { return result < 0 ? -errno : result; }
 
 int clinux_memory_file(const char* name) {
   return result_or_error(memfd_create(name, MFD_CLOEXEC));
+}
+
+void clinux_trim_memory(void) {
+  // malloc_trim skips the top of each thread's arena, which only free() releases, above this
+  // threshold. Unless the threshold is set, glibc raises it to twice the largest block freed.
+  mallopt(M_TRIM_THRESHOLD, 128 * 1024);
+  malloc_trim(0);
 }
 
 int clinux_set_memory_length(int descriptor, size_t length) {

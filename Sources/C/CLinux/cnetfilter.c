@@ -2,7 +2,6 @@
 
 #include "cnetfilter.h"
 
-#include <malloc.h>
 #include <net/if.h>
 #include <netinet/in.h>
 #include <stdlib.h>
@@ -11,13 +10,6 @@
 #include <unistd.h>
 
 #include <linux/netfilter_ipv4/ip_tables.h>
-
-void cnetfilter_trim_memory(void) {
-  // malloc_trim skips the top of each thread's arena, which only free() releases, above this
-  // threshold. Unless the threshold is set, glibc raises it to twice the largest block freed.
-  mallopt(M_TRIM_THRESHOLD, 128 * 1024);
-  malloc_trim(0);
-}
 
 void* cnetfilter_legacy_table(const char* name, uint32_t* length, int32_t* starts) {
   int descriptor = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);

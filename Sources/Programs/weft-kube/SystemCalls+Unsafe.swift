@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
-import CCurl
+import CLinux
 import FoundationEssentials
 import Glibc
 import Inet
@@ -129,7 +129,7 @@ enum SystemCalls {
   static func unlock(_ file: Int32) { flock(file, LOCK_UN) }
 
   /// Returns free heap memory to the kernel.
-  static func trimMemory() { ccurl_trim_memory() }
+  static func trimMemory() { clinux_trim_memory() }
 
   /// Recursively removes a file or directory if it exists.
   static func remove(_ path: String) throws(KubeError) {

@@ -41,7 +41,4 @@ void ccurl_wait(ccurl_transfer* const* transfers, size_t count, int milliseconds
 
 void ccurl_close(ccurl_transfer* transfer);
 
-/// Returns free heap memory to the kernel. Swift cannot call `malloc_trim` directly.
-void ccurl_trim_memory(void);
-
 #endif

@@ -8,6 +8,9 @@
 /// Creates a close-on-exec memfd. Returns its descriptor or -errno.
 int clinux_memory_file(const char* name);
 
+/// Returns freed heap memory to the kernel; Swift does not import `malloc_trim`.
+void clinux_trim_memory(void);
+
 /// Resizes a memfd. Returns 0 or -errno. Exceeding RLIMIT_FSIZE gives -EFBIG instead of SIGXFSZ.
 int clinux_set_memory_length(int descriptor, size_t length);
 

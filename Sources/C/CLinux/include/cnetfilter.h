@@ -6,9 +6,6 @@
 
 #include <stdint.h>
 
-/// Returns freed heap memory to the kernel; Swift does not import `malloc_trim`.
-void cnetfilter_trim_memory(void);
-
 /// Returns the raw entries of a legacy iptables table, which the caller must free, or NULL.
 ///
 /// Sets `length` in bytes, and `starts` to the chain offset (or -1) of each of the five hooks. The

@@ -98,7 +98,7 @@ package struct SystemInfo: Sendable {
   }
 
   /// Returns free heap memory to the kernel. Each thread's arena otherwise keeps its peak size.
-  package static func trimMemory() { cnetfilter_trim_memory() }
+  package static func trimMemory() { clinux_trim_memory() }
 
   /// Raises the open file limit to the hard limit and returns it. Each port needs four or more
   /// descriptors.

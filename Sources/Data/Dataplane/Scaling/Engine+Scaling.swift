@@ -118,7 +118,7 @@ extension Engine {
       common.handOver?.releasePaths(of: host.index)
       return true
     }
-    if hasStopped == true { cnetfilter_trim_memory() }
+    if hasStopped == true { clinux_trim_memory() }
     return hasStopped == true
   }
 
