@@ -29,10 +29,7 @@ struct MachineCodeTests {
 
   @Test func breathNeitherCountsReferencesNorAllocates() throws {
     let binary = try ReleaseBinary()
-    let graph = try CallGraph(
-      from: try binary.function(containing: "9Dataplane6WorkerV3run2by"),
-      isOurs: MachineCodeTests.isOurs, allowed: MachineCodeTests.allowed,
-      disassembly: binary.disassembly(of:))
+    let graph = try MachineCodeTests.workerLoop(in: binary)
     #expect(graph.reached.count > 3, "walked \(graph.reached)")
     #expect(graph.findings.isEmpty)
     // The monitoring path must be covered too, and must not be inlined into the normal path.
@@ -43,14 +40,16 @@ struct MachineCodeTests {
   /// it. A `mutating` method or an `inout` parameter avoids the copy.
   @Test func workerLoopCopiesNoStageOrBatch() throws {
     let binary = try ReleaseBinary()
-    let graph = try CallGraph(
-      from: try binary.function(containing: "9Dataplane6WorkerV3run2by"),
-      isOurs: MachineCodeTests.isOurs, allowed: MachineCodeTests.allowed,
-      disassembly: binary.disassembly(of:))
+    let graph = try MachineCodeTests.workerLoop(in: binary)
+    var count = 0
     for function in graph.reached {
       let lengths = MachineCodeTests.copiedLengths(in: try binary.disassembly(of: function))
       #expect(lengths.allSatisfy { $0 <= 4096 }, "\(function) copies \(lengths) bytes")
+      count += lengths.count
     }
+    #if arch(x86_64)
+    #expect(count > 0, "no copy of a constant length was found, so the parser may be outdated")
+    #endif
   }
 
   @Test func onlyConstantLengthsOfCopiesAreFound() {
@@ -64,8 +63,10 @@ struct MachineCodeTests {
       101b:\tcall   5000 <memcpy@plt>
       1020:\tmov    $0x3000,%edx
       1025:\tcall   6000 <memset@plt>
+      102a:\tmov    $0x4000,%edx
+      102f:\tjmp    7000 <memmove@plt>
       """
-    #expect(MachineCodeTests.copiedLengths(in: listing) == [0x6608])
+    #expect(MachineCodeTests.copiedLengths(in: listing) == [0x6608, 0x4000])
   }
 
   /// Positive control for the check of allocations.
@@ -113,6 +114,12 @@ struct MachineCodeTests {
         })
   }
 
+  private static func workerLoop(in binary: ReleaseBinary) throws -> CallGraph {
+    try CallGraph(
+      from: try binary.function(containing: "9Dataplane6WorkerV3run2by"), isOurs: isOurs,
+      allowed: allowed, disassembly: binary.disassembly(of:))
+  }
+
   /// The constants that `memcpy` and `memmove` get as their third argument on x86-64.
   private static func copiedLengths(in listing: String) -> [Int] {
     var lengths: [Int] = []
@@ -120,7 +127,7 @@ struct MachineCodeTests {
     for line in listing.split(separator: "\n") {
       if line.hasSuffix(",%edx") || line.hasSuffix(",%rdx") {
         length = line.firstMatch(of: /\tmov +\$0x(\w+),/).flatMap { Int($0.1, radix: 16) }
-      } else if line.contains("\tcall") {
+      } else if line.contains("\tcall") || line.hasSuffix("@plt>") {
         if let length, line.contains("<memcpy@") || line.contains("<memmove@") {
           lengths.append(length)
         }

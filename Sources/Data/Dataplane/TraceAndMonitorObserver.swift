@@ -149,7 +149,7 @@ extension Worker {
     if slot < PortTable.capacity { io.ports.markPending(slot) }
   }
 
-  /// Mutating, so that the compiler does not copy the worker.
+  /// Mutating, because the compiler copies the whole worker for a method that only reads.
   private mutating func tally() -> TraceCounters {
     TraceCounters(io.counters, heldCount: output.heldCount)
   }

@@ -67,7 +67,7 @@ struct HeavyFlows: ~Copyable {
   /// Further signals would take a single stream far below its share, for many seconds. A sender
   /// with three quarters of the traffic is in no such danger.
   ///
-  /// Mutating, so that the compiler does not copy the tables.
+  /// Mutating, because the compiler copies all tables for a method that only reads.
   mutating func awaitsResponse(to packet: QueuedPacket, in queue: Int) -> Bool {
     let sender: Int = Self.indices(of: packet, in: queue).sender
     return time < pauseEnds[sender] && allFlows[sender] < totals[queue] &- totals[queue] / 4

@@ -10,7 +10,7 @@ extension OutputStage {
   /// Whether this host has already relayed a peer's flood. A host that relays none of that peer's
   /// floods is in no loop.
   ///
-  /// Mutating, so that the compiler does not copy the stage.
+  /// Mutating, because the compiler copies the whole stage for a method that only reads.
   @inline(never)
   mutating func isLooping(
     _ row: Int, of batch: inout Batch, _ memory: borrowing FrameMemory,

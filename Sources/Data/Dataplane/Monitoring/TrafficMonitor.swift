@@ -160,7 +160,7 @@ struct TrafficMonitor: ~Copyable {
 
   /// Captures a frame outside the batch, such as a flood copy or a generated reply.
   ///
-  /// Mutating, so that the compiler does not copy the monitor.
+  /// Mutating, because the compiler copies the whole monitor for a method that only reads.
   @inline(never)
   mutating func recordDeparture(
     of frame: Frame, to receiver: Location, drop: DropCause? = nil, memory: borrowing FrameMemory

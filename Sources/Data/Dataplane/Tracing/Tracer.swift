@@ -102,7 +102,7 @@ struct Tracer: ~Copyable {
 
   /// Applies the MAC filter. Packets that were not decapsulated match only if there is none.
   ///
-  /// Mutating, so that the compiler does not copy the tracer.
+  /// Mutating, because the compiler copies the whole tracer for a method that only reads.
   private mutating func isAskedFor(_ bytes: Span<UInt8>, _ verdict: Verdict) -> Bool {
     guard let mac = filter.mac else { return true }
     guard verdict.isAlive, verdict.isFrame, let header = EthernetHeader(bytes) else {
