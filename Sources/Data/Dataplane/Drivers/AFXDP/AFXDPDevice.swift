@@ -13,6 +13,8 @@ final class AFXDPDevice: PortDevice {
   let program: PortProgram
   private let queues: QueueCounts
   private let zeroCopy: Mutex<ZeroCopy> = Mutex(ZeroCopy())
+  /// What a new interface had sent before the port was open, such as the kernel's MLD reports.
+  private let missedBeforeOpening = Atomic<UInt64>(0)
 
   /// The outcome of requesting zero-copy mode, which may differ between the underlay's queues.
   private struct ZeroCopy {
@@ -27,7 +29,8 @@ final class AFXDPDevice: PortDevice {
   init(_ port: OpenPort, engine: Engine) throws(EngineFailure) {
     var request = port.request
     try engine.requireChunks(for: request)
-    let settled = try engine.selectXDPMode(of: request, port.takeModeSource())
+    let source: XDPModeSelection = port.takeModeSource()
+    let settled = try engine.selectXDPMode(of: request, source)
     let loaded: XDPProgram
     do { loaded = try Self.loadProgram(for: request, engine) } catch { throw .program(error) }
     let program = try PortProgram(loaded, for: request, settled)
@@ -43,6 +46,7 @@ final class AFXDPDevice: PortDevice {
         try port.add(openQueue(queue, of: request, on: host, engine), firstWorker: first)
       }
       try port.connectWorkers()
+      if case .tested = source { missedBeforeOpening.store(missedCount, ordering: .relaxed) }
     } catch {
       _ = close(keepsProgram: true)
       throw error
@@ -64,6 +68,9 @@ final class AFXDPDevice: PortDevice {
     return program
   }
 
+  /// The frames that the XDP program has dropped for lack of a socket.
+  private var missedCount: UInt64 { (try? program.program.missedCount()) ?? 0 }
+
   var status: PortStatus {
     let found: ZeroCopy = zeroCopy.withLock { $0 }
     let reasons: [String?] = [found.refusal?.description, found.interface?.remark, program.reason]
@@ -73,7 +80,8 @@ final class AFXDPDevice: PortDevice {
       programIdentifier: program.identifier, zeroCopy: false, queueCount: 0)
     status.transmitQueueCount = queues.transmit
     if port.request.kind == .station {
-      status.kernelDrops.missed = (try? program.program.missedCount()) ?? 0
+      let before: UInt64 = missedBeforeOpening.load(ordering: .relaxed)
+      status.kernelDrops.missed = max(missedCount, before) - before
     } else if let interface = found.interface {
       status.kernelDrops.missed = interface.missedCount
     }
