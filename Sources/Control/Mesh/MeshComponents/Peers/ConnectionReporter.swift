@@ -65,12 +65,7 @@ struct ConnectionReporter {
     let carrier = paths.carrier(of: neighbour)
     if let carrier, carrier != neighbour.chosen {
       connection.overlay = carrier.rawValue
-      connection.overlayReason =
-        if paths.avoidsVXLAN(to: neighbour) {
-          ConnectionReport.avoidedPortsReason
-        } else if paths.isFasterBySleeve(neighbour) {
-          "faster than fastdp when encrypted"
-        } else { "fastdp is unavailable: ESP cannot use UDP sockets" }
+      connection.overlayReason = paths.reasonForSleeve(to: neighbour)
     }
     switch carrier.flatMap({ neighbour.link(by: $0) })?.remote.flatMap({ underlayPaths[$0.address] }
     ) {

@@ -30,6 +30,8 @@ struct MeshTableWriter {
   var hasUnpublishedKeys: Bool = false
   /// The values last sent, used to suppress duplicates.
   private var lastEmitted = Emitted()
+  /// The connections that `logUseOfSleeve` has named.
+  private var connectionsBySleeve: Set<UInt64> = []
 
   private struct Emitted {
     /// The underlay addresses of neighbours, for which routes are resolved.
@@ -109,6 +111,22 @@ struct MeshTableWriter {
     meshState.confine(
       machine.forwarding.limitedHosts, outsideTrees: machine.forwarding.peersOutsideTrees)
     outbox.send(.tables(.meshState(meshState)))
+    logUseOfSleeve(among: forwarding.neighbours)
+  }
+
+  /// The mesh logs its own choice, fastdp. This corrects that line, once for each connection.
+  private mutating func logUseOfSleeve(among neighbours: [MeshForwardingState.Neighbour]) {
+    let paths: NeighbourPathBuilder = paths
+    for one in neighbours
+    where one.isEncrypted && one.chosen == .fastdp
+      && !connectionsBySleeve.contains(one.connectionUID) && paths.carrier(of: one) == .sleeve
+    {
+      connectionsBySleeve.formIntersection(neighbours.map(\.connectionUID))
+      connectionsBySleeve.insert(one.connectionUID)
+      dependencies.logger.info(
+        "frames use sleeve",
+        metadata: ["peer": "\(one.name)", "reason": "\(paths.reasonForSleeve(to: one))"])
+    }
   }
 
   var paths: NeighbourPathBuilder {

@@ -5,6 +5,7 @@ internal import Forwarding
 internal import HostNetwork
 internal import Inet
 internal import Mesh
+internal import MeshAPI
 internal import Routing
 internal import Sealing
 internal import Wire
@@ -126,6 +127,13 @@ struct NeighbourPathBuilder {
       neighbour.sleeve?.isWorking == true, path(to: neighbour, by: .sleeve) != nil
     else { return chosen }
     return .sleeve
+  }
+
+  /// Why `carrier` is sleeve although the mesh has chosen fastdp.
+  func reasonForSleeve(to neighbour: MeshForwardingState.Neighbour) -> String {
+    if avoidsVXLAN(to: neighbour) { return ConnectionReport.avoidedPortsReason }
+    return isFasterBySleeve(neighbour)
+      ? "faster than fastdp when encrypted" : "fastdp is unavailable: ESP cannot use UDP sockets"
   }
 
   /// Whether sleeve uses AES-GCM like ESP, and so wins through fewer packets in the kernel (UDP
