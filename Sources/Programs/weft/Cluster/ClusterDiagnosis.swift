@@ -54,12 +54,18 @@ struct ClusterDiagnosis {
         hosts.append(owner.name)
       }
     }
+    var silent: [PeerName: String] = [:]
     for host in hosts {
       let answers: ClusterAnswer<ConnectivityDiagnosis> = try daemon.ask(
         API.diagnose, wording { $0.host == host }, hosts: ["\(host)"])
       for answer in answers.hosts {
         guard let remote: ConnectivityDiagnosis = answer.response else {
-          diagnosis.add(.note, "host", "no diagnosis from \(answer.failureText ?? "")")
+          let sentence: String = "no diagnosis from \(answer.failureText ?? "")"
+          if isDown(answer) {
+            silent[host] = sentence
+          } else {
+            diagnosis.add(.note, "host", sentence)
+          }
           if let owner: PeerReference = hostAtDestination, owner.name == host {
             diagnosis.add(.note, "host", advice(toAsk: owner))
           }
@@ -72,7 +78,27 @@ struct ClusterDiagnosis {
         diagnosis.merge(remote, from: answer.title, onlyTopic: knowsClient ? nil : "port")
       }
     }
+    record(silent, in: &diagnosis)
     return diagnosis
+  }
+
+  /// The kernel of a host whose daemon is restarting still forwards.
+  private func isDown(_ answer: HostAnswer<ConnectivityDiagnosis>) -> Bool {
+    guard answer.failure?.reason == .disconnected else { return answer.failure?.reason == .timeout }
+    let connections: [ConnectionReport] = (try? daemon.call(API.listConnections)) ?? []
+    return !connections.contains { $0.peer?.name == answer.name && $0.state == .restarting }
+  }
+
+  /// Adds the sentence of each silent host. That is a problem if an end has no other host.
+  private func record(_ silent: [PeerName: String], in diagnosis: inout ConnectivityDiagnosis) {
+    let ends: [Set<PeerName>] = [
+      Set(clients.map(\.host)), Set(servers.map(\.host)),
+      Set([hostAtDestination?.name].compactMap(\.self)),
+    ]
+    let lost: [Set<PeerName>] = ends.filter { $0.isSubset(of: silent.keys) }
+    for (host, sentence) in silent.sorted(by: { $0.key < $1.key }) {
+      diagnosis.add(lost.contains { $0.contains(host) } ? .problem : .note, "host", sentence)
+    }
   }
 
   /// Returns the policy verdicts, including those behind a port that another host forwards.
