@@ -19,6 +19,7 @@ internal import Inet
 package import Logging
 internal import Mesh
 internal import Observing
+internal import Posix
 internal import Routing
 internal import Sealing
 internal import Store
@@ -415,9 +416,10 @@ package struct Daemon: Sendable {
       model.tracker.backing =
         engine.kernelTable?.connectionPlace ?? .file(configuration.api.socket + ".connections-1")
       var options = controlOptions(configuration)
+      let hadStore: Bool = Files.exists(configuration.storePath)
       let kept = openStore(for: &options, &found)
       var random = SystemRandomNumberGenerator()
-      try options.enrol(random: &random)
+      try options.enrol(hadStore: hadStore, random: &random)
       started = try ControlPlane(
         options: options, host: try KernelHost(ipv6: options.ipv6Prefix), engine: engine,
         model: model,

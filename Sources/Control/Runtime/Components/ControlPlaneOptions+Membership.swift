@@ -20,8 +20,11 @@ extension Enrolment {
 
 extension ControlPlaneOptions {
   /// Loads the host's keys, or creates them from its token. Does nothing without keys.
-  package mutating func enrol(random: inout some RandomNumberGenerator) throws(MembershipError) {
+  package mutating func enrol(
+    hadStore: Bool = true, random: inout some RandomNumberGenerator
+  ) throws(MembershipError) {
     guard let directory = KeyDirectory(mesh), let name = config.mesh.name else { return }
+    hasKeysWithoutStore = !hadStore && directory.hasJoined
     adopt(try directory.open(name: name, nickname: config.mesh.nickname, random: &random))
   }
 

@@ -18,6 +18,8 @@ package struct ControlPlaneOptions: Sendable {
   package var hasFirewall: Bool = false
   /// The host's keys and cluster membership at start-up; nil if it uses no keys.
   package var enrolment: Enrolment?
+  /// Whether the keys existed before this start although the store did not, as after a restore.
+  package var hasKeysWithoutStore: Bool = false
 
   package static let defaultLeaseSeconds: Int = Configuration().attachments.leaseSeconds
 

@@ -66,6 +66,9 @@ package struct KeyDirectory: Sendable {
     }
   }
 
+  /// Whether the files show that this host has created or joined a cluster.
+  var hasJoined: Bool { (try? storedEnrolment())?.hasJoined == true }
+
   /// Loads the enrolment, or creates keys and a certificate from the token.
   func open(
     name: PeerName, nickname: String, random: inout some RandomNumberGenerator

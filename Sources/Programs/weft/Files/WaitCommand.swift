@@ -14,7 +14,8 @@ struct WaitCommand: ParsableCommand {
       Waits until weftd answers, the underlay is up, the cluster has admitted this host, and an \
       address could be allocated; /readyz tests the same. What the files declare then has up to \
       \(declarationSeconds) s to take effect, and is otherwise named in a warning. So are a \
-      token that the host does not follow, and a start with the last valid files.
+      token that the host does not follow, a start with the last valid files, and a restored host \
+      that knows no other member.
 
       EXAMPLES
         weft wait && docker compose up -d
@@ -40,7 +41,7 @@ struct WaitCommand: ParsableCommand {
     poller.deadline = min(poller.deadline, .now + .seconds(Self.declarationSeconds))
     let progress: ReloadProgress? = try? poller.poll(API.reloadProgress) { $0.pending.isEmpty }
     let ignored: [Problem] = (status.problemDetails ?? []).filter {
-      [.tokenMismatch, .configurationFallback].contains($0.code)
+      [.tokenMismatch, .configurationFallback, .restoredAlone].contains($0.code)
     }
     for line in (progress?.pending ?? []) + ignored.map(\.message) {
       StandardError.write(TerminalSanitiser.line("weft: warning: \(line)"))

@@ -7,6 +7,7 @@ import HostAPI
 import IPAMAPI
 import Inet
 import MeshAPI
+import Queries
 import StatusAPI
 
 struct JoinCommand: CommandWithShortHelp {
@@ -31,7 +32,7 @@ struct JoinCommand: CommandWithShortHelp {
 
       EXIT CODES
         0     success, or this host is already a member
-        1     the token is invalid or was refused
+        1     the token is invalid or was refused, or the members use another range
         64    usage error
         69    weftd did not start, or no member answered yet (weftd keeps trying)
         77    permission denied: run as root
@@ -119,6 +120,7 @@ struct JoinCommand: CommandWithShortHelp {
           + (Self.hasExpired(token) ? "; by this host's clock, the token has expired" : ""),
         code: .unavailable)
     }
+    try checkRangeOfMembers(host.service.client)
     let isOrdinary: Bool = token.isLimited != true && token.isEphemeral != true
     print("Joined cluster \(token.cluster)\(isOrdinary ? "" : " as \(token.role)").")
     guard host.status?.mesh?.membership?.state == .removed,
@@ -228,6 +230,24 @@ struct JoinCommand: CommandWithShortHelp {
     throw LaunchFailure(
       "the cluster's address range is \(wanted), but this host has \(own): omit --ipalloc-range, "
         + "or run 'weft reset' and 'weft stop' first")
+  }
+
+  /// Throws if the cluster has changed its range since the token was made. Members that do not
+  /// answer are ignored, as is every member on a limited host, which may not ask.
+  private func checkRangeOfMembers(_ daemon: APIClient) throws {
+    let connections: [ConnectionReport] = (try? daemon.call(API.listConnections)) ?? []
+    let peers: [String] = connections.filter { [.established, .pending].contains($0.state) }
+      .compactMap(\.peer).prefix(3).map { "\($0.name)" }
+    guard !peers.isEmpty, let own: AllocationReport = try? daemon.call(API.allocation),
+      let answers = try? daemon.ask(API.allocation, (), hosts: peers).hosts,
+      !answers.contains(where: { $0.response?.range == own.range }),
+      let member = answers.first(where: { $0.response != nil }), let theirs = member.response
+    else { return }
+    throw LaunchFailure(
+      "this host has joined, but gets no addresses: it has the range \(own.range), and "
+        + "\(member.title) has \(theirs.range). Set ipam.range = \"\(theirs.range)\" and "
+        + "ipam.default_subnet = \"\(theirs.defaultSubnet)\" in \(GeneratedConfigFile.path), and "
+        + "run 'weft stop' and 'weft start'")
   }
 
   /// Returns false on timeout, and throws if the cluster refuses the token.

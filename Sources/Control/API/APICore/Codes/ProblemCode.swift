@@ -68,6 +68,7 @@ package enum ProblemCode: String, CaseIterable, Codable, Sendable {
   case hostNotAdmitted = "host_not_admitted"
   case tokenMismatch = "token_mismatch"
   case keysNotStored = "keys_not_stored"
+  case restoredAlone = "restored_alone"
   case memberAbsent = "member_absent"
   case memberOutdated = "member_outdated"
   case hostRetired = "host_retired"

@@ -51,6 +51,7 @@ package final class MembershipController: Component {
     self.random = random
     self.awaitsRing = awaitsRing
     enrolment = options.enrolment
+    standing.hasKeysWithoutStore = options.hasKeysWithoutStore
     gossip = enrolment.map(RosterGossip.init)
     inquiry = ReturnInquiry(enrolment)
     lateArrivals = LateArrivals(enrolment)
@@ -638,6 +639,7 @@ package final class MembershipController: Component {
       .keysNotStored: store.problem, .tokenMismatch: store.token.problem ?? credentialProblem,
       .memberAbsent: standing.refusal == nil ? absence : nil,
       .memberOutdated: enrolment.flatMap { standing.outdatedProblem($0.roster, directory) },
+      .restoredAlone: enrolment.flatMap(standing.restoreProblem),
       .hostRetired: standing.departureNotice, .memberReturned: lateArrivals.problem,
     ])
     return own + (enrolment?.problems(refusal: standing.refusal ?? ownExpiry) ?? [])
