@@ -25,7 +25,7 @@ package struct HostFailure: Error, Codable, Equatable, Sendable {
   /// Also the answer of an earlier version to a request that it does not know.
   package static let notServed = HostFailure(
     .refused, "does not serve this request through the mesh; send it to that host's own socket")
-  static let timeout = HostFailure(.timeout, "did not answer; check that weftd runs there")
+  package static let timeout = HostFailure(.timeout, "did not answer; check that weftd runs there")
   static let tooSlow = HostFailure(
     .timeout, "did not finish its answer in 25 s; add a filter, or ask fewer hosts")
   package static let tooOld = HostFailure(.tooOld, "too old to answer; upgrade Weft on that host")

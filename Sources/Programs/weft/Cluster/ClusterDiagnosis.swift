@@ -84,7 +84,7 @@ struct ClusterDiagnosis {
 
   /// The kernel of a host whose daemon is restarting still forwards.
   private func isDown(_ answer: HostAnswer<ConnectivityDiagnosis>) -> Bool {
-    guard answer.failure?.reason == .disconnected else { return answer.failure?.reason == .timeout }
+    guard answer.failure?.reason == .disconnected else { return answer.failure == .timeout }
     let connections: [ConnectionReport] = (try? daemon.call(API.listConnections)) ?? []
     return !connections.contains { $0.peer?.name == answer.name && $0.state == .restarting }
   }
