@@ -7,6 +7,7 @@ import HostAPI
 import IPAMAPI
 import Inet
 import MeshAPI
+import Posix
 import Queries
 import StatusAPI
 
@@ -228,7 +229,8 @@ struct JoinCommand: CommandWithShortHelp {
       token.settings["ipam.range"]?.filter { !"\"'".contains($0) } ?? "10.32.0.0/12"
     guard let own, !own.isEmpty, own != wanted else { return }
     throw LaunchFailure(
-      "the cluster's address range is \(wanted), but this host has \(own): omit --ipalloc-range, "
+      "the token's address range is \(wanted), but this host has \(own): if the cluster has "
+        + "changed its range, get a new token with 'weft invite'; otherwise omit --ipalloc-range, "
         + "or run 'weft reset' and 'weft stop' first")
   }
 
@@ -239,15 +241,20 @@ struct JoinCommand: CommandWithShortHelp {
     let peers: [String] = connections.filter { [.established, .pending].contains($0.state) }
       .compactMap(\.peer).prefix(3).map { "\($0.name)" }
     guard !peers.isEmpty, let own: AllocationReport = try? daemon.call(API.allocation),
-      let answers = try? daemon.ask(API.allocation, (), hosts: peers).hosts,
-      !answers.contains(where: { $0.response?.range == own.range }),
-      let member = answers.first(where: { $0.response != nil }), let theirs = member.response
+      let answers = try? daemon.ask(API.allocation, (), hosts: peers).hosts
     else { return }
+    // A member without a ring may have joined with an old token too.
+    let ready: [HostAnswer<AllocationReport>] = answers.filter { $0.response?.phase == .ready }
+    guard let member = ready.first, let theirs: AllocationReport = member.response,
+      !ready.contains(where: { $0.response?.range == own.range })
+    else { return }
+    let additions: String = GeneratedConfigFile.additionsPath
+    let path: String = Files.exists(additions) ? additions : GeneratedConfigFile.path
     throw LaunchFailure(
       "this host has joined, but gets no addresses: it has the range \(own.range), and "
-        + "\(member.title) has \(theirs.range). Set ipam.range = \"\(theirs.range)\" and "
-        + "ipam.default_subnet = \"\(theirs.defaultSubnet)\" in \(GeneratedConfigFile.path), and "
-        + "run 'weft stop' and 'weft start'")
+        + "\(member.title) has \(theirs.range). In \(path), set ipam.range = "
+        + "\"\(theirs.range)\" and ipam.default_subnet = \"\(theirs.defaultSubnet)\" in place "
+        + "of the old values, and then run 'weft stop' and 'weft start'")
   }
 
   /// Returns false on timeout, and throws if the cluster refuses the token.

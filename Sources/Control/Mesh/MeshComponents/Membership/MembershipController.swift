@@ -51,7 +51,7 @@ package final class MembershipController: Component {
     self.random = random
     self.awaitsRing = awaitsRing
     enrolment = options.enrolment
-    standing.hasKeysWithoutStore = options.hasKeysWithoutStore
+    standing.isRestoredAlone = options.hasKeysWithoutStore && enrolment?.roster.hosts.count == 1
     gossip = enrolment.map(RosterGossip.init)
     inquiry = ReturnInquiry(enrolment)
     lateArrivals = LateArrivals(enrolment)
@@ -209,6 +209,7 @@ package final class MembershipController: Component {
     guard let judge else { return }
     standing.record(outcome, judge, in: presence)
     guard case .accepted(let peer) = outcome else { return }
+    standing.isRestoredAlone = false
     dialer.needsAddresses = true
     let named: [HostIdentity] = judge.enrolment.roster.members(named: peer.name)
     for host in named { retirements.setFarewell(of: host, at: nil) }
@@ -639,7 +640,7 @@ package final class MembershipController: Component {
       .keysNotStored: store.problem, .tokenMismatch: store.token.problem ?? credentialProblem,
       .memberAbsent: standing.refusal == nil ? absence : nil,
       .memberOutdated: enrolment.flatMap { standing.outdatedProblem($0.roster, directory) },
-      .restoredAlone: enrolment.flatMap(standing.restoreProblem),
+      .restoredAlone: standing.restoreProblem,
       .hostRetired: standing.departureNotice, .memberReturned: lateArrivals.problem,
     ])
     return own + (enrolment?.problems(refusal: standing.refusal ?? ownExpiry) ?? [])

@@ -13,8 +13,9 @@ struct OwnStanding {
   var refusal: PeerRefusal?
   /// Whether this ephemeral host has announced its end.
   var hasDeparted: Bool = false
-  /// See `ControlPlaneOptions.hasKeysWithoutStore`.
-  var hasKeysWithoutStore: Bool = false
+  /// Whether this host has started without a store, and has met no other host since. Keys from
+  /// before the first join list no other member, so their host divides the range alone.
+  var isRestoredAlone: Bool = false
   /// The members that could not read this ephemeral host's certificate.
   private var outdated: Set<PeerName> = []
 
@@ -61,11 +62,8 @@ struct OwnStanding {
     return "this host has left its cluster by 'weft retire': restart weftd to join again"
   }
 
-  /// Keys from before the first join list no other member, so their host divides the range alone.
-  func restoreProblem(_ enrolment: Enrolment) -> String? {
-    guard hasKeysWithoutStore, enrolment.isMember, enrolment.roster.hosts.count == 1 else {
-      return nil
-    }
+  var restoreProblem: String? {
+    guard isRestoredAlone else { return nil }
     return "this host has started with its keys but without a store, and knows no other member: if "
       + "the cluster has other hosts, run 'weft connect ADDRESS' with one of them before you start "
       + "containers, whose addresses could otherwise be in use; if not, restart weftd"
