@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
+import Foundation
 import Inet
 import Testing
 
@@ -164,7 +165,8 @@ extension KernelTests {
         }
         try bed.publish([PortBinding(hostPort: 8080, port: 80)])
         // The client's socket outlives this script in a child, which reports how the wait ends.
-        let report = "/tmp/weft-reset-\(bed.client.path.split(separator: "/").last ?? "")"
+        let report =
+          NSTemporaryDirectory() + "weft-reset-\(bed.client.path.split(separator: "/").last ?? "")"
         defer { _ = try? shell("rm -f \(report)") }
         let opened = try bed.python(
           """
