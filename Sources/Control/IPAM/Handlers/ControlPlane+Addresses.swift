@@ -89,9 +89,9 @@ extension ControlPlane {
     }
     guard !released.isEmpty else { return [] }
     let failureCount: Int = storeState.failedCheckCount
-    try await wait(for: "the store", timeout: nil) { _ in
-      receipt.result != nil || self.storeState.failedCheckCount != failureCount
-    }
+    // Swift 6.2, which builds for arm64, rejects a closure that captures `self` and `receipt`.
+    let hasFailed: () -> Bool = { self.storeState.failedCheckCount != failureCount }
+    try await wait(for: "the store", timeout: nil) { _ in receipt.result != nil || hasFailed() }
     guard receipt.result != nil else {
       throw .notSaved(storeState.failure?.description ?? "a write has failed")
     }
