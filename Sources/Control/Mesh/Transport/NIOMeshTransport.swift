@@ -58,7 +58,7 @@ package final class NIOMeshTransport: MeshTransport {
   }
 
   package func dialFrameStream(_ session: SessionIdentifier, _ remote: Inet.UnderlaySocketAddress) {
-    perform { $0.dial(session, remote, mss: nil) }
+    perform { $0.dial(session, remote, mss: MeshTCPSocketOptions.frameStreamMSS) }
   }
 
   /// Queues bytes, or drops them if the session is closed.

@@ -57,8 +57,7 @@ final class SessionTable {
     return handler
   }
 
-  /// Without `mss`, the kernel derives the segment size from the route.
-  func dial(_ session: SessionIdentifier, _ remote: Inet.UnderlaySocketAddress, mss: Int?) {
+  func dial(_ session: SessionIdentifier, _ remote: Inet.UnderlaySocketAddress, mss: Int) {
     guard sessions[session] == nil else { return }
     guard dialedCount < options.dialedSessionsMax else {
       counter.count { $0.dialsFailed += 1 }
@@ -77,13 +76,14 @@ final class SessionTable {
   }
 
   private func connect(
-    _ handler: SessionHandler, to remote: Inet.UnderlaySocketAddress, mss: Int?
+    _ handler: SessionHandler, to remote: Inet.UnderlaySocketAddress, mss: Int
   ) throws -> EventLoopFuture<any Channel> {
     let bound = NIOLoopBound(handler, eventLoop: loop)
     var bootstrap = ClientBootstrap(group: loop)
       .connectTimeout(.nanoseconds(options.dialTimeout.nanoseconds))
       .channelOption(.autoRead, value: false)
       .channelOption(.maxMessagesPerRead, value: 1)
+      .channelOption(.tcpOption(.init(rawValue: TCP_MAXSEG)), value: mss)
       .channelOption(
         .recvAllocator,
         value: FixedSizeRecvByteBufferAllocator(capacity: MeshTCPSocketOptions.readLength)
@@ -93,9 +93,6 @@ final class SessionTable {
           try channel.pipeline.syncOperations.addHandler(bound.value)
         }
       }
-    if let mss {
-      bootstrap = bootstrap.channelOption(.tcpOption(.init(rawValue: TCP_MAXSEG)), value: mss)
-    }
     if remote.address.isIPv6 {
       // IPV6_ADDR_PREFERENCES, IPV6_PREFER_SRC_PUBLIC: a temporary address would expire under the
       // session, and peers' firewalls do not know it.
