@@ -61,6 +61,19 @@ import Testing
     #expect(world.run(seconds: 4) { packetLength(back, in: $0) == 1400 } != nil)
   }
 
+  @Test func framesLostInABlackHoleAreNotTakenForAPolicer() {
+    var world = PathWorld(publicCount: 3)
+    world.flows = [.init(from: 1, to: 2, framesPerSecond: 500)]
+    world.run(seconds: 15)
+    (world.network.lines[1, 2].mtu, world.network.lines[1, 2].lostFramePercent) = (1400, 50)
+    world.run(seconds: 3)
+    world.network.lines[1, 2].lostFramePercent = 0
+    world.run(seconds: 30)
+    #expect(world.changeCount == 0 && packetLength(world.flows[0], in: world) == 1400)
+    world.network.lines[1, 2].lostFramePercent = 10
+    #expect(world.run(seconds: 15) { $0.way(from: 1, to: 2)?.usesTCP == true } != nil)
+  }
+
   @Test func aPathThatIsTooNarrowIsNamedAndTakenAgainOnceItHasWidened() {
     var world = PathWorld(publicCount: 1, nats: [.masquerade, .masquerade])
     (world.flows, world.network.lines[2, 3].mtu) = ([.init(from: 2, to: 3)], 1300)

@@ -61,6 +61,7 @@ public struct OverlaySelector: Sendable {
   public var isEstablished: Bool { chosen != nil }
   /// The active overlay, or the preferred one until one works.
   public var best: OverlayKind { chosen ?? (fastdpLink == nil ? .sleeve : .fastdp) }
+  var isRecoveringFromBlackHole: Bool { sleeve?.isRecoveringFromBlackHole == true }
   /// The VXLAN link; nil if not negotiated or disabled.
   public var fastdpLink: MeshForwardingState.Neighbour.Link? { fastdp?.link }
   public var sleeveLink: MeshForwardingState.Neighbour.Link? {

@@ -89,6 +89,7 @@ struct SleeveLink: Sendable {
   var mtu: Int { search.mtu }
   /// The largest outer IP packet that reaches the peer.
   var pathMTU: Int { search.mtu + search.overhead }
+  var isRecoveringFromBlackHole: Bool { search.isRecovering }
 
   /// The link state for the data plane.
   var link: MeshForwardingState.Neighbour.Link {

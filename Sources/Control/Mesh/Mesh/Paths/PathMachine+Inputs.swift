@@ -119,6 +119,7 @@ extension PathMachine {
       }
       if second.hasFrames || second.hasFailed { deadlines[name] = mesh.now }
       guard second.level > .idle else { continue }
+      if hasBlackHole(to: name, mesh) { tables.update(name) { $0.recordBlackHole(now: mesh.now) } }
       reportLongFrames(to: name)
       reportLoad(to: name, mesh)
     }
@@ -127,6 +128,11 @@ extension PathMachine {
       outputs.append(.busy(hasSteadyTraffic))
     }
     if areAddressesStale { announceAddresses(mesh) }
+  }
+
+  private func hasBlackHole(to name: PeerName, _ mesh: MeshView) -> Bool {
+    if let path: UDPPath = tables[name]?.directPath { return path.search.isRecovering }
+    return mesh.peering(with: name)?.overlay.isRecoveringFromBlackHole == true
   }
 
   private mutating func reportLongFrames(to name: PeerName) {

@@ -37,6 +37,8 @@ struct PathTable: Sendable {
   var failureEnd: MeshInstant?
   /// Until when the peer's last report of lost frames applies, and to which route.
   private var lostFrames: (route: PathRoute, until: MeshInstant)?
+  /// The last second in which the path in use was recovering from an MTU black hole.
+  private var blackHoleSeenAt: MeshInstant?
   /// A direct link that a session has replaced, on which the peer may still send.
   var formerLink: (link: MeshForwardingState.DirectLink, until: MeshInstant)?
 
@@ -85,10 +87,13 @@ struct PathTable: Sendable {
       level: activity.level)
   }
 
-  /// Ignores a report that may still be about the former path.
+  mutating func recordBlackHole(now: MeshInstant) { (blackHoleSeenAt, lostFrames) = (now, nil) }
+
+  /// Ignores a report that may still be about the former path, or about frames that were too long.
   mutating func recordLostFrames(now: MeshInstant) {
+    let start: MeshInstant = max(choiceChangedAt, blackHoleSeenAt ?? choiceChangedAt)
     guard activity.level == .steady,
-      choiceChangedAt.duration(to: now) > .seconds(FrameLossDetector.windowSeconds)
+      start.duration(to: now) > .seconds(FrameLossDetector.windowSeconds)
     else { return }
     lostFrames = choice.route.map { ($0, now.advanced(by: .milliseconds(2500))) }
   }
