@@ -355,6 +355,24 @@ import Testing
     #expect(PathOffer(offer.bytes) == nil)
   }
 
+  /// Only host 2 has a limit, so host 3 has to be told that the path is gone.
+  @Test func aSessionAtTheLimitDisplacesAPathUntilThereIsRoom() {
+    var network = join(options: {
+      if $0.name == MachineNetwork.name(2) { $0.connectionCountMax = 2 }
+    })
+    #expect(isDirect(network))
+    network.add(4, password: "old")
+    network.connect(2, to: 4)
+    #expect(network.run(atMost: .seconds(5)) { $0.established(2).count == 2 })
+    network.run(for: .milliseconds(300))
+    #expect(network.hosts[2]?.machine.paths.direct.peers.isEmpty == true)
+    #expect(hops(network).allSatisfy { $0 == 1 || $0 == 4 }, "\(hops(network))")
+    network.give(.traffic([MachineNetwork.name(2): .init(sent: 1 << 40, received: 0)]), to: 3)
+    #expect(!network.run(atMost: .seconds(5)) { $0.hosts[3]?.machine.paths.silentPeers != [] })
+    network.stop(4)
+    #expect(network.run(atMost: .seconds(180)) { isDirect($0) })
+  }
+
   @Test func mappingsAreRecognised() {
     let network = join([.masquerade, .addressRestricted, .random])
     let found = (1...4).map { network.hosts[$0]?.machine.nat?.mapping }

@@ -13,7 +13,7 @@ import Testing
   private mutating func settle(known: [UInt8]) {
     let view = context.view(known: known)
     machine.invalidate()
-    for name in machine.reconcile(view) { machine.advancePaths(to: name, view, &context) }
+    for name in machine.reconcile(view, &context) { machine.advancePaths(to: name, view, &context) }
   }
 
   @Test mutating func aPeerWithoutASessionIsOfferedKeysAndForgottenWithItsRoute() throws {

@@ -26,7 +26,7 @@ extension PathMachine {
 
   // MARK: The set of peers
 
-  mutating func reconcileDirectPeers(_ mesh: MeshView) {
+  mutating func reconcileDirectPeers(_ mesh: MeshView, _ context: inout MeshContext) {
     for (name, peer) in direct.peers.sorted(by: { $0.key < $1.key }) {
       let known: PeerDescription? = mesh.topology.peers[name]
       let hasRestarted: Bool = known.map { $0.uid != 0 && $0.uid != peer.uid } ?? false
@@ -41,10 +41,43 @@ extension PathMachine {
         restartFinder(of: name, mesh)
       }
     }
+    removeExcessDirectPeers(mesh, &context)
+    var room: Int = self.room(mesh)
     for route in mesh.forwarding.peers where mesh.routes.all.unicast[route.name] != nil {
-      addDirectPeer(route.name, mesh)
+      // A neighbour counts already.
+      let cost: Int = mesh.sessionOfPeer[route.name] == nil ? 1 : 0
+      if room >= cost, addDirectPeer(route.name, mesh) { room -= cost }
     }
     if !direct.peers.isEmpty { renewCandidates(mesh) }
+  }
+
+  /// The number of peers that the connection limit still allows; negative if it is exceeded.
+  private func room(_ mesh: MeshView) -> Int {
+    let countMax: Int = mesh.options.connectionCountMax > 0 ? mesh.options.connectionCountMax : 1024
+    let pathCount: Int = direct.peers.keys.count { mesh.sessionOfPeer[$0] == nil }
+    return countMax - mesh.sessionOfPeer.count - pathCount
+  }
+
+  /// Sessions take precedence at the limit, because gossip needs them.
+  ///
+  /// Peers without a usable path go first, then the least busy. A peer that no relay reaches goes
+  /// last.
+  private mutating func removeExcessDirectPeers(_ mesh: MeshView, _ context: inout MeshContext) {
+    let excess: Int = -room(mesh)
+    guard excess > 0 else { return }
+    let names: [PeerName] = direct.peers.keys.filter { mesh.sessionOfPeer[$0] == nil }
+    let ranked: [(Int, PathActivity.Level, PeerName)] = names.map { name in
+      guard let table: PathTable = tables[name], table.prober.path?.canCarry == true else {
+        return (0, .idle, name)
+      }
+      return (direct.peers[name]?.hasGossip == true ? 1 : 2, table.activity.level, name)
+    }
+    for (_, _, name) in ranked.sorted(by: <).prefix(excess) {
+      // Without the empty note, the peer would lose frames and take this host for silent.
+      let message: RelayedMessage? = direct.peers[name]?.sessions.note([])
+      context.send([message?.payload].compactMap(\.self), on: .paths, to: name)
+      removeDirectPeer(name, mesh)
+    }
   }
 
   /// A router may forward only TCP, so a session replaces a path only once its own UDP passes.
@@ -67,17 +100,17 @@ extension PathMachine {
     return isEnabled && canAuthenticate && needsDirectPath(name, mesh) && !mesh.isRemoved(name)
   }
 
-  private mutating func addDirectPeer(_ name: PeerName, _ mesh: MeshView) {
-    let countMax: Int = mesh.options.connectionCountMax > 0 ? mesh.options.connectionCountMax : 1024
+  /// Returns whether the peer was added.
+  private mutating func addDirectPeer(_ name: PeerName, _ mesh: MeshView) -> Bool {
     guard direct.peers[name] == nil, name != mesh.options.name, mayHaveDirectPath(name, mesh),
-      direct.peers.count + mesh.sessionOfPeer.count < countMax,
       let known: PeerDescription = mesh.topology.peers[name], known.uid != 0
-    else { return }
+    else { return false }
     var peer = DirectPeer(
       uid: known.uid, nickname: known.nickname,
       finder: PathFinder(own: mesh.options.name, peer: name))
     peer.sessions.scheduleHandshake(at: mesh.now.advanced(by: directDelay(mesh)))
     (direct.peers[name], deadlines[name]) = (peer, mesh.now)
+    return true
   }
 
   private mutating func removeDirectPeer(_ name: PeerName, _ mesh: MeshView) {
@@ -221,7 +254,9 @@ extension PathMachine {
       let hadSession: Bool = peer.sessions.current != nil
       handshake(with: name, mesh, &context).receive(message, from: &peer.sessions, &context)
       if !hadSession, peer.sessions.current != nil { peer.finder.restart(now: mesh.now) }
-    } else if var offer: PathOffer = peer.sessions.openNote(message).flatMap({ PathOffer($0) }) {
+    } else if let note: [UInt8] = peer.sessions.openNote(message) {
+      if note.isEmpty { return peer.sessions.discardSessions(now: mesh.now) }
+      guard var offer = PathOffer(note) else { return }
       if mesh.topology.limited.contains(name) {
         offer.candidates = offer.candidates.withoutPrivateAddresses
       }

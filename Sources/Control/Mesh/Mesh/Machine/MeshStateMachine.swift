@@ -136,7 +136,7 @@ public struct MeshStateMachine: Sendable {
   }
 
   private mutating func settlePaths() {
-    let due: [PeerName] = paths.reconcile(view)
+    let due: [PeerName] = paths.reconcile(view, &context)
     for name in due {
       paths.advancePaths(to: name, view, &context)
       dispatch()

@@ -57,13 +57,13 @@ struct PathMachine: Sendable {
   mutating func invalidate() { direct.isStale = true }
 
   /// Brings the set of tables up to date, and returns the peers that need `advancePaths`.
-  mutating func reconcile(_ mesh: MeshView) -> [PeerName] {
+  mutating func reconcile(_ mesh: MeshView, _ context: inout MeshContext) -> [PeerName] {
     let wasStale: Bool = direct.isStale
     direct.isStale = false
     guard mesh.options.traversalPorts != nil else { return [] }
     if wasStale {
       areAddressesStale = true
-      reconcileDirectPeers(mesh)
+      reconcileDirectPeers(mesh, &context)
       reconcileTables(mesh)
     }
     return deadlines.due(at: mesh.now)
