@@ -82,7 +82,8 @@ struct ClusterDiagnosis {
     return diagnosis
   }
 
-  /// The kernel of a host whose daemon is restarting still forwards.
+  /// Whether the host has timed out or is disconnected. A host whose daemon is restarting does not
+  /// count, because its kernel still forwards.
   private func isDown(_ answer: HostAnswer<ConnectivityDiagnosis>) -> Bool {
     guard answer.failure?.reason == .disconnected else { return answer.failure == .timeout }
     let connections: [ConnectionReport] = (try? daemon.call(API.listConnections)) ?? []

@@ -30,7 +30,7 @@ struct MeshTableWriter {
   var hasUnpublishedKeys: Bool = false
   /// The values last sent, used to suppress duplicates.
   private var lastEmitted = Emitted()
-  /// The connections that `logUseOfSleeve` has named.
+  /// The UIDs of the connections whose use of sleeve has been logged.
   private var connectionsBySleeve: Set<UInt64> = []
 
   private struct Emitted {
