@@ -44,24 +44,25 @@ extension PathMachine {
     removeExcessDirectPeers(mesh, &context)
     var room: Int = self.room(mesh)
     for route in mesh.forwarding.peers where mesh.routes.all.unicast[route.name] != nil {
-      // A neighbour counts already.
+      // A peer with a session is already counted towards the limit.
       let cost: Int = mesh.sessionOfPeer[route.name] == nil ? 1 : 0
       if room >= cost, addDirectPeer(route.name, mesh) { room -= cost }
     }
     if !direct.peers.isEmpty { renewCandidates(mesh) }
   }
 
-  /// The number of peers that the connection limit still allows; negative if it is exceeded.
+  /// How many more sessions or direct peers `mesh.connection_limit` allows; negative above it.
   private func room(_ mesh: MeshView) -> Int {
     let countMax: Int = mesh.options.connectionCountMax > 0 ? mesh.options.connectionCountMax : 1024
     let pathCount: Int = direct.peers.keys.count { mesh.sessionOfPeer[$0] == nil }
     return countMax - mesh.sessionOfPeer.count - pathCount
   }
 
-  /// Sessions take precedence at the limit, because gossip needs them.
+  /// Removes direct peers until the connection limit holds. TCP sessions are kept, because they
+  /// carry the gossip.
   ///
-  /// Peers without a usable path go first, then the least busy. A peer that no relay reaches goes
-  /// last.
+  /// Peers without a working UDP path are removed first, then peers with the least traffic. Peers
+  /// that cannot be reached through a relay are removed last.
   private mutating func removeExcessDirectPeers(_ mesh: MeshView, _ context: inout MeshContext) {
     let excess: Int = -room(mesh)
     guard excess > 0 else { return }

@@ -89,7 +89,8 @@ struct PathTable: Sendable {
 
   mutating func recordBlackHole(now: MeshInstant) { (blackHoleSeenAt, lostFrames) = (now, nil) }
 
-  /// Ignores a report that may still be about the former path, or about frames that were too long.
+  /// Records the peer's report of lost frames. The report covers the last 10 s, so it is ignored
+  /// for that long after a change of path or an MTU black hole.
   mutating func recordLostFrames(now: MeshInstant) {
     let start: MeshInstant = max(choiceChangedAt, blackHoleSeenAt ?? choiceChangedAt)
     guard activity.level == .steady,

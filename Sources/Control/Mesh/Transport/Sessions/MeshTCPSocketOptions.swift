@@ -17,8 +17,8 @@ enum MeshTCPSocketOptions {
   /// lower the MSS of a connected socket. The value in the SYN limits both directions.
   static let sessionMSS: Int = 536
 
-  /// The MSS of a frame stream, which an MTU black hole would stall too. The packets fit the
-  /// minimum MTU of IPv6; shorter ones would cost throughput.
+  /// The MSS of a TCP connection that carries frames: the minimum MTU of IPv6, less 60 bytes of
+  /// headers. Longer segments would stall on a path that drops them without an ICMP error.
   static let frameStreamMSS: Int = 1220
 
   static func sockets(_ options: TransportOptions) -> [(ChannelOptions.Types.SocketOption, Int)] {
