@@ -6,6 +6,20 @@ import Testing
 
 @testable import Mesh
 
+private struct LateTimers {
+  private var detector = OverloadDetector()
+  private var now = MeshInstant(nanoseconds: 1)
+
+  var backoff: Duration { detector.backoff }
+
+  mutating func fire(_ count: Int, late: Duration) {
+    for _ in 0..<count {
+      now = now.advanced(by: late)
+      detector.record(lateness: late, now: now)
+    }
+  }
+}
+
 @Suite struct OverloadTests {
   private let numbers = Array(UInt8(1)...18)
   private let start = MeshInstant(nanoseconds: 1)
@@ -36,21 +50,30 @@ import Testing
   }
 
   @Test func backoffIsBoundedAndEnds() {
-    var detector = OverloadDetector()
-    detector.record(lateness: .seconds(60))
-    #expect(detector.backoff == .zero)
-    for _ in 0..<100 { detector.record(lateness: .seconds(60)) }
-    #expect(detector.backoff == OverloadDetector.backoffMax)
-    for _ in 0..<40 { detector.record(lateness: .milliseconds(1)) }
-    #expect(detector.backoff == .zero)
+    var timers = LateTimers()
+    timers.fire(1, late: .seconds(60))
+    #expect(timers.backoff == .zero)
+    timers.fire(100, late: .seconds(60))
+    #expect(timers.backoff == OverloadDetector.backoffMax)
+    timers.fire(40, late: .milliseconds(1))
+    #expect(timers.backoff == .zero)
+  }
+
+  @Test func aShortBurstCausesOnlyAShortBackoffAlsoAfterAnEarlierOverload() {
+    var timers = LateTimers()
+    timers.fire(100, late: .seconds(1))
+    timers.fire(100, late: .zero)
+    timers.fire(14, late: .milliseconds(100))
+    #expect(timers.backoff > .zero && timers.backoff <= .milliseconds(350))
   }
 
   @Test func stallsThatAreFarApartCauseNoBackoff() {
-    var detector = OverloadDetector()
-    detector.record(lateness: .seconds(1))
-    for _ in 0..<170 { detector.record(lateness: .zero) }
-    detector.record(lateness: .seconds(1))
-    #expect(detector.backoff == .zero)
+    var timers = LateTimers()
+    timers.fire(1, late: .seconds(1))
+    timers.fire(170, late: .zero)
+    timers.fire(1, late: .seconds(1))
+    timers.fire(1, late: .zero)
+    #expect(timers.backoff == .zero)
   }
 
   @Test func pendingDialsHoldBackDiscoveredAddressesButNotConfiguredOnes() {

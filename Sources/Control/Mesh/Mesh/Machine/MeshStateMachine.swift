@@ -101,7 +101,7 @@ public struct MeshStateMachine: Sendable {
   /// Runs all expired timers.
   mutating func advance() {
     if let due = earliestDeadline, due <= context.now {
-      context.overload.record(lateness: due.duration(to: context.now))
+      context.overload.record(lateness: due.duration(to: context.now), now: context.now)
     }
     gossip.setBackoff(context.overloadBackoff)
     resolveNameConflicts()

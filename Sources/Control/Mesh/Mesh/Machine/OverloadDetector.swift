@@ -12,20 +12,26 @@ struct OverloadDetector: Sendable {
   /// Bounds the time until the backoff ends.
   private static let sampleMax: Duration = .milliseconds(400)
   private static let backoffFactor: Int = 32
+  /// The backoff is at most the overload's age divided by this. The burst of work that a new host
+  /// causes would otherwise delay the routes to that host for longer than the burst lasts.
+  private static let ageParts: Int = 4
 
   /// How late timers fire, as an exponentially weighted moving average.
   private var lateness: Duration = .zero
+  /// When `lateness` rose above the tolerance; nil while the host is not overloaded.
+  private var overloadedAt: MeshInstant?
+  /// The minimum interval of deferrable work; zero unless the host is overloaded.
+  private(set) var backoff: Duration = .zero
 
-  mutating func record(lateness sample: Duration) {
+  mutating func record(lateness sample: Duration, now: MeshInstant) {
     // A single stall, such as a slow system call, causes hardly any backoff.
     let credible: Duration = max(lateness, Self.tolerance) * 8
     lateness += (min(sample, credible, Self.sampleMax) - lateness) / 8
-  }
-
-  /// The minimum interval of deferrable work; zero unless the host is overloaded.
-  var backoff: Duration {
     let excess: Duration = lateness - Self.tolerance
+    overloadedAt = excess > .zero ? overloadedAt ?? now : nil
+    let age: Duration = overloadedAt?.duration(to: now) ?? .zero
+    let wanted: Duration = min(excess * Self.backoffFactor, age / Self.ageParts, Self.backoffMax)
     // Less than the clock's resolution would yield deadlines that are already due.
-    return excess < .nanoseconds(1) ? .zero : min(excess * Self.backoffFactor, Self.backoffMax)
+    backoff = wanted < .nanoseconds(1) ? .zero : wanted
   }
 }
