@@ -211,6 +211,7 @@ package final class ListenerController: Component {
   private func publish(_ outbox: inout EventOutbox) {
     var rules = FloodRules()
     rules.filtersIPv6 = filtersIPv6
+    rules.ports.reserveCapacity(ports.count)
     for (index, port) in ports {
       var entry = FloodRules.Port()
       entry.identity = port.takesAllFloods ? nil : isolation.ports[index]

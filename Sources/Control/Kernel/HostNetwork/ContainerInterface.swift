@@ -213,11 +213,9 @@ package struct ContainerInterface: Hashable, Sendable {
       try netlink.number(of: namespace) == presence.hostEnd.peerNamespace
     {
       inode = namespace.identity.inode
-      let settings = PreparedInterface.settings(of: name, on: record.vlan)
+      let vlan: VLAN? = record.vlan
       try? namespace.run { () throws(HostNetworkError) in
-        for (setting, value) in settings {
-          try Sysctl(setting).set(value)
-        }
+        try PreparedInterface.applySysctls(to: name, on: vlan)
       }
       // Docker assigns only the first address.
       let missing: [IPv4Prefix] = record.addresses.dropFirst().filter { !addresses.contains($0) }

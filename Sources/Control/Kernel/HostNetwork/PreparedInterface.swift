@@ -137,9 +137,7 @@ package struct PreparedInterface: ~Copyable {
     let name = record.containerInterface
     var netlink = try NetlinkSocket()
     let link = try netlink.existingLink(named: name)
-    for (setting, value) in settings(of: name, on: record.vlan) {
-      try Sysctl(setting).set(value)
-    }
+    try applySysctls(to: name, on: record.vlan)
     for prefix in record.addresses {
       try netlink.addAddress(prefix, to: link.index)
     }
@@ -167,20 +165,19 @@ package struct PreparedInterface: ~Copyable {
     }
   }
 
-  /// The sysctls for the container end. Neighbour entries expire within seconds because addresses
-  /// move between hosts, router advertisements are ignored on the overlay, and removing a primary
-  /// address keeps the secondary ones.
-  static func settings(of name: String, on vlan: VLAN?) -> [(String, String)] {
-    [
-      ("net/ipv6/conf/\(name)/accept_ra", vlan == nil ? "0" : "1"),
-      ("net/ipv4/conf/\(name)/promote_secondaries", "1"),
-      ("net/ipv4/neigh/\(name)/base_reachable_time_ms", "5000"),
-      ("net/ipv4/neigh/\(name)/delay_first_probe_time", "2"),
-      ("net/ipv4/neigh/\(name)/ucast_solicit", "1"),
+  /// Sets the sysctls of the container end. Neighbour entries expire within seconds because
+  /// addresses move between hosts, router advertisements are ignored on the overlay, and removing a
+  /// primary address keeps the secondary ones.
+  static func applySysctls(to name: String, on vlan: VLAN?) throws(HostNetworkError) {
+    try Sysctl("net/ipv6/conf/\(name)/accept_ra").set(vlan == nil ? "0" : "1")
+    try Sysctl("net/ipv4/conf/\(name)/promote_secondaries").set("1")
+    let neighbours: KeyValuePairs<String, String> = [
+      "base_reachable_time_ms": "5000", "delay_first_probe_time": "2", "ucast_solicit": "1",
       // Traffic continues during these probes, and after a weftd crash the fast path answers the
       // last.
-      ("net/ipv4/neigh/\(name)/mcast_resolicit", "2"),
+      "mcast_resolicit": "2",
     ]
+    try Sysctl.set(neighbours, in: "net/ipv4/neigh/\(name)")
   }
 }
 
