@@ -45,8 +45,8 @@ extension FastPath: FastPathTable {
       ipv6_prefixes: cprograms_patterns(
         rules.ipv6Prefixes.map { .init(value: $0.bits, mask: $0.mask) }),
       gateway: rules.gateway.map { UInt64($0.number) + 1 } ?? 0, prefix: .init(rules.prefix))
-    for port in Set(rules.ports.keys).union(before.ports.keys)
-    where rules.ports[port] != before.ports[port] {
+    let removed: [PortIndex] = before.ports.keys.filter { rules.ports.index(forKey: $0) == nil }
+    for port in removed + rules.ports.compactMap({ before.ports[$0] == $1 ? nil : $0 }) {
       let identity = rules.ports[port]
       programs.guards[UInt32(port.number)] = cprograms_guard(
         station: identity?.mac.bits ?? 0, addresses: patterns(identity?.addresses ?? []))

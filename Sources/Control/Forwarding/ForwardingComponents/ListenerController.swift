@@ -196,8 +196,12 @@ package final class ListenerController: Component {
 
   /// Says why a port gets all groups and the reports of others; nil if it does not.
   private func exemption(of index: PortIndex, _ port: Port) -> UnfilteredReason? {
+    exemption(of: index, port, isIsolated: isolation.ports[index] != nil)
+  }
+
+  private func exemption(of index: PortIndex, _ port: Port, isIsolated: Bool) -> UnfilteredReason? {
     if !isSelective { return .configured }
-    if index != .host, isolation.ports[index] == nil { return .notIsolated }
+    if index != .host, !isIsolated { return .notIsolated }
     if port.takesAllFloods { return .promiscuous }
     // Whether such a client is promiscuous, or sends reports at all, cannot be known.
     if port.container?.canMigrate == true { return .client }
@@ -213,9 +217,10 @@ package final class ListenerController: Component {
     rules.filtersIPv6 = filtersIPv6
     rules.ports.reserveCapacity(ports.count)
     for (index, port) in ports {
+      let identity: IsolationRules.PermittedSourceAddresses? = isolation.ports[index]
       var entry = FloodRules.Port()
-      entry.identity = port.takesAllFloods ? nil : isolation.ports[index]
-      if isSnooped(index, port) {
+      entry.identity = port.takesAllFloods ? nil : identity
+      if exemption(of: index, port, isIsolated: identity != nil) == nil {
         (entry.hearsReports, entry.isQueried) = (false, index != .host)
         entry.groups = port.groups.isComplete ? port.groups.joined : nil
       }
@@ -228,7 +233,8 @@ package final class ListenerController: Component {
   }
 
   private func interest(under rules: FloodRules) -> FloodInterest {
-    let prefixes: [IPv4Prefix] = hostAddresses + isolation.ports.values.flatMap(\.addresses)
+    var prefixes: [IPv4Prefix] = hostAddresses
+    for identity in isolation.ports.values { prefixes += identity.addresses }
     let used = Set(prefixes.map { IPv4Address(bits: FloodTable.block(of: $0.address.bits)) })
     let addresses = FloodInterest.Addresses(
       blocks: blocks.members(with: used, countMax: FloodInterest.addressCountMax).sorted(),

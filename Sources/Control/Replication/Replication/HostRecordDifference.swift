@@ -99,17 +99,13 @@ extension HostRecordDifference {
   /// Returns the lengths in bytes of the common prefix and suffix, each cut after a comma. The two
   /// do not overlap. Skipping them saves hashing every container of a large host for one change.
   private static func commonEnds(of old: [UInt8], and new: [UInt8]) -> (head: Int, tail: Int) {
+    let comma = UInt8(ascii: ",")
     let limit: Int = min(old.count, new.count)
     var (head, tail): (Int, Int) = (0, 0)
-    for index in 0..<limit {
-      guard old[index] == new[index] else { break }
-      if old[index] == UInt8(ascii: ",") { head = index + 1 }
-    }
-    for length in 0..<limit - head {
-      let byte: UInt8 = old[old.count - 1 - length]
-      guard byte == new[new.count - 1 - length] else { break }
-      if byte == UInt8(ascii: ",") { tail = length }
-    }
+    while head < limit, old[head] == new[head] { head += 1 }
+    head = old[..<head].lastIndex(of: comma).map { $0 + 1 } ?? 0
+    while head + tail < limit, old[old.count - 1 - tail] == new[new.count - 1 - tail] { tail += 1 }
+    tail = old.suffix(tail).firstIndex(of: comma).map { old.count - 1 - $0 } ?? 0
     return (head, tail)
   }
 

@@ -78,9 +78,8 @@ struct LocalContainers {
     var known = names[entry.address] ?? []
     if entry.isLive { known.insert(name) } else { known.remove(name) }
     names[entry.address] = known.isEmpty ? nil : known
-    for port in members.filter({ $1.addresses.contains(entry.address) }).keys {
-      updateMember(at: port)
-    }
+    let ports: [PortIndex] = members.compactMap { $1.addresses.contains(entry.address) ? $0 : nil }
+    for port in ports { updateMember(at: port) }
   }
 
   /// Sets the labels and pod name, and keeps the declaration. Returns false if nothing changed.
@@ -164,8 +163,12 @@ struct LocalContainers {
     guard old != new else { return }
     members[port] = new
     labelledMembers[port] = new?.declaration?.hasLabels == true ? new : nil
-    if let old, let index = identifiedMembers.firstIndex(where: { $0 === old }) {
-      identifiedMembers.remove(at: index)
+    if let old {
+      let start: Int = identifiedMembers.partitionPoint { $0.mac.bits < old.mac.bits }
+      let candidates = identifiedMembers[start...].prefix { $0.mac == old.mac }
+      if let index = candidates.firstIndex(where: { $0 === old }) {
+        identifiedMembers.remove(at: index)
+      }
     }
     guard let new, new.labels != nil || new.declaration != nil else { return }
     let index: Int = identifiedMembers.partitionPoint { $0.mac.bits < new.mac.bits }
