@@ -68,10 +68,11 @@ extension PathMachine {
     guard excess > 0 else { return }
     let names: [PeerName] = direct.peers.keys.filter { mesh.sessionOfPeer[$0] == nil }
     let ranked: [(Int, PathActivity.Level, PeerName)] = names.map { name in
-      guard let table: PathTable = tables[name], table.prober.path?.canCarry == true else {
+      guard let table: PathTable = tables[name], let path = table.prober.path else {
         return (0, .idle, name)
       }
-      return (direct.peers[name]?.hasGossip == true ? 1 : 2, table.activity.level, name)
+      guard direct.peers[name]?.hasGossip == true else { return (2, table.activity.level, name) }
+      return path.canCarry ? (1, table.activity.level, name) : (0, .idle, name)
     }
     for (_, _, name) in ranked.sorted(by: <).prefix(excess) {
       // Without the empty note, the peer would lose frames and take this host for silent.
