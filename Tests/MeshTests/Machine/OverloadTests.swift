@@ -14,7 +14,7 @@ private struct LateTimers {
 
   mutating func fire(_ count: Int, late: Duration) {
     for _ in 0..<count {
-      now = now.advanced(by: late)
+      now = now.advanced(by: late + .milliseconds(10))
       detector.record(lateness: late, now: now)
     }
   }
@@ -52,6 +52,7 @@ private struct LateTimers {
   @Test func backoffIsBoundedAndEnds() {
     var timers = LateTimers()
     timers.fire(1, late: .seconds(60))
+    timers.fire(1, late: .milliseconds(5))
     #expect(timers.backoff == .zero)
     timers.fire(100, late: .seconds(60))
     #expect(timers.backoff == OverloadDetector.backoffMax)
@@ -63,7 +64,7 @@ private struct LateTimers {
     var timers = LateTimers()
     timers.fire(100, late: .seconds(1))
     timers.fire(100, late: .zero)
-    timers.fire(14, late: .milliseconds(100))
+    timers.fire(13, late: .milliseconds(100))
     #expect(timers.backoff > .zero && timers.backoff <= .milliseconds(350))
   }
 
@@ -72,7 +73,7 @@ private struct LateTimers {
     timers.fire(1, late: .seconds(1))
     timers.fire(170, late: .zero)
     timers.fire(1, late: .seconds(1))
-    timers.fire(1, late: .zero)
+    timers.fire(1, late: .milliseconds(5))
     #expect(timers.backoff == .zero)
   }
 

@@ -3,6 +3,7 @@
 internal import Glibc
 internal import Posix
 
+// Sound: `openat` reads the name only during the call, and its directory stays open meanwhile.
 extension Sysctl {
   /// Writes the settings of one directory below `/proc/sys`, and skips those that the kernel lacks.
   ///
@@ -11,8 +12,8 @@ extension Sysctl {
   static func set(
     _ values: KeyValuePairs<String, String>, in directory: String
   ) throws(HostNetworkError) {
-    let path: String = "/proc/sys/\(directory)"
     let parent: FileDescriptor
+    let path: String = "/proc/sys/\(directory)"
     do { parent = try FileDescriptor.opening(path, O_RDONLY | O_DIRECTORY) } catch {
       guard error.code == ENOENT else { throw .system("open", error, subject: path) }
       return

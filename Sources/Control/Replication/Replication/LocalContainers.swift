@@ -163,16 +163,16 @@ struct LocalContainers {
     guard old != new else { return }
     members[port] = new
     labelledMembers[port] = new?.declaration?.hasLabels == true ? new : nil
-    if let old {
-      let start: Int = identifiedMembers.partitionPoint { $0.mac.bits < old.mac.bits }
-      let candidates = identifiedMembers[start...].prefix { $0.mac == old.mac }
-      if let index = candidates.firstIndex(where: { $0 === old }) {
-        identifiedMembers.remove(at: index)
-      }
-    }
+    if let old, let index: Int = position(of: old) { identifiedMembers.remove(at: index) }
     guard let new, new.labels != nil || new.declaration != nil else { return }
     let index: Int = identifiedMembers.partitionPoint { $0.mac.bits < new.mac.bits }
     identifiedMembers.insert(new, at: index)
+  }
+
+  /// Returns the index in `identifiedMembers`, where several containers may share a MAC address.
+  private func position(of member: ContainerRecord) -> Int? {
+    let start: Int = identifiedMembers.partitionPoint { $0.mac.bits < member.mac.bits }
+    return identifiedMembers[start...].prefix { $0.mac == member.mac }.firstIndex { $0 === member }
   }
 
   /// Returns the value of `ContainerRecord.names` for a container with these addresses.
