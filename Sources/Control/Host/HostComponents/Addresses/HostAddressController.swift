@@ -231,7 +231,8 @@ package final class HostAddressController: Component {
   package func remove(
     _ prefixes: [IPv4Prefix], _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> [IPv4Prefix] {
-    let removed: [IPv4Prefix] = (exposed + withdrawn).filter { one in
+    let current: [IPv4Prefix] = exposed + withdrawn
+    let removed: [IPv4Prefix] = (current + stored.filter { !current.contains($0) }).filter { one in
       prefixes.isEmpty || prefixes.contains { $0.address == one.address }
     }
     guard !removed.isEmpty || prefixes.isEmpty else {
