@@ -139,6 +139,13 @@ struct DaemonLauncher {
       // A command starts the files that the user sees, or nothing.
       let problems: [Problem] = (try? client.call(API.status))?.problemDetails ?? []
       if !problems.contains(where: { $0.code == .configurationFallback }) { return }
+      // The log of a daemon that has started is too long to show the error.
+      if let invalid: Problem = problems.first(where: { $0.code == .configurationInvalid }) {
+        try? order("stop")
+        throw LaunchFailure(
+          "\(Self.unit) did not start with these files; fix the error and launch again:",
+          code: .unavailable, quoting: invalid.message)
+      }
     }
     // Otherwise systemd would keep restarting the unit after we report failure.
     try? order("stop")
