@@ -44,25 +44,27 @@ extension MeshStateMachine {
     staleLinks = []
     let usable = Set(neighbours.filter(\.isEstablished).map(\.name))
     let relays: [PeerName: PeerName] = paths.chosenRelays(view)
+    let unannounced: Set<PeerName> = usable.filter { isAwaitingAnnouncement($0) }
     var peers: [MeshForwardingState.Peer] = []
     for (name, peer) in gossip.topology.peers.sorted(by: { $0.key < $1.key })
     where name != context.options.name {
       guard !isRemoved(name) else { continue }
-      let hop: PeerName? = gossip.routes.established.unicast[name].flatMap {
+      let routed: PeerName? = gossip.routes.established.unicast[name].flatMap {
         usable.contains($0) ? relays[name] ?? $0 : nil
       }
+      let hop: PeerName? = unannounced.contains(name) ? name : routed
       let shortID = peer.shortID.flatMap { gossip.topology.owner(of: $0) == name ? $0 : nil }
       // An unreachable peer sends no floods to relay.
       let broadcast =
-        hop != nil
+        routed != nil
         ? gossip.routes.established.broadcast(from: name).filter { usable.contains($0) } : []
       peers.append(
         MeshForwardingState.Peer(
           name: name, shortID: shortID, nextHop: hop, broadcast: broadcast, uid: peer.uid))
     }
-    let own = gossip.routes.established.broadcast(from: context.options.name).filter {
-      usable.contains($0)
-    }
+    let own: [PeerName] = usable.intersection(
+      gossip.routes.established.broadcast(from: context.options.name)
+    ).union(unannounced).sorted()
     let shortID = gossip.topology.own.shortID.flatMap {
       gossip.topology.owner(of: $0) == context.options.name ? $0 : nil
     }
@@ -80,6 +82,15 @@ extension MeshStateMachine {
     guard renewed != forwarding else { return }
     forwarding = renewed
     context.effects.append(.forwardingChanged)
+  }
+
+  /// Whether an established neighbour is a router of Weave Net that no route reaches yet.
+  ///
+  /// Such a router announces a link up to a second late. Frames that go straight to their
+  /// destination cannot loop, and so need not wait.
+  private func isAwaitingAnnouncement(_ name: PeerName) -> Bool {
+    gossip.routes.established.unicast[name] == nil && !isRemoved(name)
+      && sessions.connection(with: name)?.peering?.features.extensions.isEmpty == true
   }
 
   /// Returns all neighbours sorted by name, rebuilding only those in `staleLinks`.
