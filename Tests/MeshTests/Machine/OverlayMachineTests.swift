@@ -115,7 +115,7 @@ import Testing
   }
 
   @Test(arguments: [true, false])
-  func onlyAWeaveRouterGetsFramesBeforeItAnnouncesTheLink(isWeave: Bool) throws {
+  func onlyAWeaveRouterGetsUnicastBeforeItAnnouncesTheLink(isWeave: Bool) throws {
     var bench = MachineBench()
     let link = bench.join(3) {
       $0.overlays = ["fastdp", "sleeve"]
@@ -128,7 +128,7 @@ import Testing
     let forwarding = bench.machine.forwarding
     #expect(forwarding.neighbours.map(\.isEstablished) == [true])
     #expect(forwarding.peers.map(\.nextHop) == [isWeave ? MachineNetwork.name(3) : nil])
-    #expect(forwarding.broadcast == (isWeave ? [MachineNetwork.name(3)] : []))
+    #expect(forwarding.broadcast.isEmpty)
   }
 
   @Test func peerThatFlapsWritesFewLines() throws {

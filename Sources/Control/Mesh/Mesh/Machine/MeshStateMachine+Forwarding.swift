@@ -44,7 +44,6 @@ extension MeshStateMachine {
     staleLinks = []
     let usable = Set(neighbours.filter(\.isEstablished).map(\.name))
     let relays: [PeerName: PeerName] = paths.chosenRelays(view)
-    let unannounced: Set<PeerName> = usable.filter { isAwaitingAnnouncement($0) }
     var peers: [MeshForwardingState.Peer] = []
     for (name, peer) in gossip.topology.peers.sorted(by: { $0.key < $1.key })
     where name != context.options.name {
@@ -52,7 +51,7 @@ extension MeshStateMachine {
       let routed: PeerName? = gossip.routes.established.unicast[name].flatMap {
         usable.contains($0) ? relays[name] ?? $0 : nil
       }
-      let hop: PeerName? = unannounced.contains(name) ? name : routed
+      let hop: PeerName? = usable.contains(name) && isAwaitingAnnouncement(name) ? name : routed
       let shortID = peer.shortID.flatMap { gossip.topology.owner(of: $0) == name ? $0 : nil }
       // An unreachable peer sends no floods to relay.
       let broadcast =
@@ -62,9 +61,9 @@ extension MeshStateMachine {
         MeshForwardingState.Peer(
           name: name, shortID: shortID, nextHop: hop, broadcast: broadcast, uid: peer.uid))
     }
-    let own: [PeerName] = usable.intersection(
-      gossip.routes.established.broadcast(from: context.options.name)
-    ).union(unannounced).sorted()
+    let own = gossip.routes.established.broadcast(from: context.options.name).filter {
+      usable.contains($0)
+    }
     let shortID = gossip.topology.own.shortID.flatMap {
       gossip.topology.owner(of: $0) == context.options.name ? $0 : nil
     }
@@ -86,8 +85,8 @@ extension MeshStateMachine {
 
   /// Whether an established neighbour is a router of Weave Net that no route reaches yet.
   ///
-  /// Such a router announces a link up to a second late. Frames that go straight to their
-  /// destination cannot loop, and so need not wait.
+  /// Such a router announces a link up to a second late. Unicast frames for the router need not
+  /// wait. Floods must, because routers that lack each other's links would relay them in a loop.
   private func isAwaitingAnnouncement(_ name: PeerName) -> Bool {
     gossip.routes.established.unicast[name] == nil && !isRemoved(name)
       && sessions.connection(with: name)?.peering?.features.extensions.isEmpty == true
