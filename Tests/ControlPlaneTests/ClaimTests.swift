@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Config
-import ControlPlaneTestSupport
 import Forwarding
 import HostComponents
 import HostNetwork
@@ -228,17 +227,6 @@ private struct Owner {
     }
     #expect(!admits(PortBinding(hostAddress: IPv4Address("192.0.2.1"), hostPort: 80, port: 80)))
     #expect(admits(PortBinding(hostIPv6: .unspecified, hostPort: 80, port: 80)))
-  }
-
-  @Test func addressesOfThePreviousRunCanBeRemovedBeforeTheFirstTick() throws {
-    struct Engine: IdleEngine {}
-    struct Kernel: IdleHost {}
-    let controller = HostAddressController(
-      stored: [own], leases: HostAddressLeases(),
-      Dependencies(engine: Engine(), host: Kernel(), clock: FakeClock()))
-    var outbox = EventOutbox()
-    #expect(try controller.remove([], &outbox) == [own])
-    #expect(try controller.remove([], &outbox).isEmpty)
   }
 
   @Test func hidingKeepsAnAddressUntilItsExportEnds() throws {

@@ -23,6 +23,7 @@ extension ControlPlane {
   /// Removes the given overlay addresses from the host, or if empty all that nothing depends on.
   /// Returns those removed. The addresses that then remain no longer route for other machines.
   package func hide(_ given: [IPv4Prefix]) async throws(ControlPlaneError) -> [IPv4Prefix] {
+    try await waitForHostAddresses()
     try dispatcher.declarations.checkUndeclared(hiding: given)
     let hidden: [IPv4Prefix] = try change { dispatcher, outbox throws(ControlPlaneError) in
       guard given.isEmpty else { return try dispatcher.hostAddresses.remove(given, &outbox) }
@@ -33,6 +34,13 @@ extension ControlPlane {
     }
     try await waitForFirewall(isUrgent: given.isEmpty)
     return hidden
+  }
+
+  /// Waits up to a second after a start. An earlier removal would miss the stored addresses.
+  func waitForHostAddresses() async throws(ControlPlaneError) {
+    try await wait(for: "the addresses of this host", timeout: .seconds(10)) {
+      $0.hostAddresses.isRestored
+    }
   }
 
   func prepareForDowngrade() {

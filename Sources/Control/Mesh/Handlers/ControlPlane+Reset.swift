@@ -18,6 +18,7 @@ extension ControlPlane {
   /// The components still hold the cluster's state, so the mesh stays closed until weftd restarts.
   /// A record in the store has that store set aside before it is used again.
   package func reset(isForced: Bool) async throws(ControlPlaneError) -> PeerReference? {
+    try await waitForHostAddresses()
     var heir: PeerReference?
     if dispatcher.addresses == nil, isForced {
       try change { dispatcher, _ throws(ControlPlaneError) in

@@ -63,6 +63,9 @@ package final class HostAddressController: Component {
   /// The addresses that Weft has assigned to weft0.
   package var addresses: [IPv4Prefix] { exposed }
 
+  /// False while `addresses` may still lack some of the previous run.
+  package var isRestored: Bool { stored.isEmpty }
+
   /// Whether a service, export or import may depend on an address.
   package var hasClaims: Bool { !claims.isEmpty }
 
@@ -231,8 +234,7 @@ package final class HostAddressController: Component {
   package func remove(
     _ prefixes: [IPv4Prefix], _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> [IPv4Prefix] {
-    let current: [IPv4Prefix] = exposed + withdrawn
-    let removed: [IPv4Prefix] = (current + stored.filter { !current.contains($0) }).filter { one in
+    let removed: [IPv4Prefix] = (exposed + withdrawn).filter { one in
       prefixes.isEmpty || prefixes.contains { $0.address == one.address }
     }
     guard !removed.isEmpty || prefixes.isEmpty else {
