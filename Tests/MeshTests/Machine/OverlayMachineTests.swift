@@ -114,23 +114,6 @@ import Testing
     #expect(bench.machine.forwarding.neighbours.first?.fastdp?.frameLengthMax == 1390)
   }
 
-  @Test(arguments: [true, false])
-  func onlyAWeaveRouterGetsUnicastBeforeItAnnouncesTheLink(isWeave: Bool) throws {
-    var bench = MachineBench()
-    let link = bench.join(3) {
-      $0.overlays = ["fastdp", "sleeve"]
-      $0.extensions = isWeave ? [] : ["lively"]
-    }
-    #expect(bench.machine.forwarding.peers.map(\.nextHop) == [nil])
-    for overlay in OverlayKind.allCases { bench.beat(overlay, on: link) }
-    try bench.say(.overlayControl, [1, 1], on: link)
-    bench.wait(.milliseconds(200))
-    let forwarding = bench.machine.forwarding
-    #expect(forwarding.neighbours.map(\.isEstablished) == [true])
-    #expect(forwarding.peers.map(\.nextHop) == [isWeave ? MachineNetwork.name(3) : nil])
-    #expect(forwarding.broadcast.isEmpty)
-  }
-
   @Test func peerThatFlapsWritesFewLines() throws {
     var bench = MachineBench()
     let link = bench.join(3) {

@@ -5,9 +5,8 @@ public import Sealing
 
 /// The mesh's links and routes, as needed by the data plane.
 ///
-/// Routes use only connections that both ends report as established, except that a Weave Net
-/// neighbour without a route is reached directly. Every next hop is an established element of
-/// `neighbours`.
+/// Routes use only connections that both ends report as established. Every next hop is an
+/// established element of `neighbours`.
 public struct MeshForwardingState: Sendable, Equatable {
   /// A directly connected peer, listed as soon as the handshake completes.
   public struct Neighbour: Sendable, Equatable {

@@ -48,14 +48,13 @@ extension MeshStateMachine {
     for (name, peer) in gossip.topology.peers.sorted(by: { $0.key < $1.key })
     where name != context.options.name {
       guard !isRemoved(name) else { continue }
-      let routed: PeerName? = gossip.routes.established.unicast[name].flatMap {
+      let hop: PeerName? = gossip.routes.established.unicast[name].flatMap {
         usable.contains($0) ? relays[name] ?? $0 : nil
       }
-      let hop: PeerName? = usable.contains(name) && isAwaitingAnnouncement(name) ? name : routed
       let shortID = peer.shortID.flatMap { gossip.topology.owner(of: $0) == name ? $0 : nil }
       // An unreachable peer sends no floods to relay.
       let broadcast =
-        routed != nil
+        hop != nil
         ? gossip.routes.established.broadcast(from: name).filter { usable.contains($0) } : []
       peers.append(
         MeshForwardingState.Peer(
@@ -81,15 +80,6 @@ extension MeshStateMachine {
     guard renewed != forwarding else { return }
     forwarding = renewed
     context.effects.append(.forwardingChanged)
-  }
-
-  /// Whether an established neighbour is a router of Weave Net that no route reaches yet.
-  ///
-  /// Such a router announces a link up to a second late. Unicast frames for the router need not
-  /// wait. Floods must, because routers that lack each other's links would relay them in a loop.
-  private func isAwaitingAnnouncement(_ name: PeerName) -> Bool {
-    gossip.routes.established.unicast[name] == nil && !isRemoved(name)
-      && sessions.connection(with: name)?.peering?.features.extensions.isEmpty == true
   }
 
   /// Returns all neighbours sorted by name, rebuilding only those in `staleLinks`.
