@@ -16,7 +16,7 @@ extension StatusReport {
       paths[index].path.advice =
         isDown
         ? "this host's \(underlay.interface ?? "interface") is \(underlay.state.rawValue)"
-        : paths[index].path.advice.map { "\($0); no host answers, so this one may be offline" }
+        : paths[index].path.advice.map { "\($0); no peer answers, so this host may be offline" }
     }
     var report: StatusReport = self
     report.mesh?.paths = paths

@@ -68,7 +68,7 @@ struct DaemonLauncher {
     kill(id, SIGKILL)
     throw LaunchFailure(
       "weftd \(isOver ? "did not start" : "did not answer at \(client.socketPath)"); fix the error "
-        + "in \(Self.logPath) and launch again:",
+        + "that \(Self.logPath) shows, and launch again:",
       code: .unavailable, quoting: FileIO.text(Self.logPath))
   }
 
@@ -153,8 +153,8 @@ struct DaemonLauncher {
     _ = try? journal?.run(["--sync"])
     let log = (try? journal?.run(["-qu", Self.unit, "-ocat", "--since=@\(since)"]))?.output ?? ""
     throw LaunchFailure(
-      "\(Self.unit) did not start; fix the error in its log and launch again:", code: .unavailable,
-      quoting: log.isEmpty ? outcome.output : log)
+      "\(Self.unit) did not start; fix the error that its log shows, and launch again:",
+      code: .unavailable, quoting: log.isEmpty ? outcome.output : log)
   }
 
   private func order(_ verb: String) throws {
