@@ -70,7 +70,10 @@ package final class ListenerController: Component {
       _ = takeGroupEvents(&outbox)
       ports[port] = nil
     case .attachedContainer(let port, let container?):
+      let before: AttachedContainer? = ports[port]?.container
       ports[port, default: Port(needsSurvey: !isConfigured)].container = container
+      // A change of its addresses arrives as `isolation`.
+      guard before?.canMigrate != container.canMigrate else { return }
     case .portOpened(let port, true):
       if ports[port]?.needsSurvey == true { survey(port, &outbox) }
       ports[port]?.needsSurvey = true
@@ -115,7 +118,7 @@ package final class ListenerController: Component {
   }
 
   private func invalidate(_ outbox: inout EventOutbox) {
-    if !isDue { outbox.send(.listeners(.rulesDue)) }
+    if !isDue { outbox.sendLast(.listeners(.rulesDue)) }
     isDue = true
   }
 
