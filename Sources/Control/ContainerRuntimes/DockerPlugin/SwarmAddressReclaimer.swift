@@ -2,7 +2,6 @@
 
 import ControlPlane
 import DockerClient
-import IPAMAPI
 import Inet
 
 /// Garbage-collects the addresses allocated for a Swarm manager once their network is gone.
@@ -19,7 +18,7 @@ struct SwarmAddressReclaimer {
   /// Releases the addresses of removed networks.
   mutating func reconcile(_ control: ControlPlane, _ engine: DockerClient) async throws {
     var held: [IPv4Prefix: [Owner]] = [:]
-    for owner in await control.holderReports().map(\.owner) {
+    for owner in await control.addressOwners() {
       if case .swarm(let subnet, _) = owner { held[subnet, default: []].append(owner) }
     }
     // Docker refuses unless this host is a manager of a healthy swarm, and only that one can know.

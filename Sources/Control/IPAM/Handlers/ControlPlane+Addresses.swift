@@ -156,6 +156,8 @@ extension ControlPlane {
     dispatcher.addresses?.addresses(of: holder) ?? []
   }
 
+  package func addressOwners() -> Set<Owner> { dispatcher.addresses?.owners ?? [] }
+
   package func holderReports() -> [AddressOwnerReport] { dispatcher.addresses?.holders ?? [] }
 }
 
