@@ -5,10 +5,11 @@ internal import Posix
 
 // Sound: `openat` reads the name only during the call, and its directory stays open meanwhile.
 extension Sysctl {
-  /// Writes the settings of one directory below `/proc/sys`, and skips those that the kernel lacks.
+  /// Writes settings by their paths in a directory of `/proc/sys`, and skips those that the kernel
+  /// lacks.
   ///
-  /// The directory is looked up only once, because the kernel compares each lookup below
-  /// `/proc/sys/net` with the cached entries of all network namespaces.
+  /// The directory is opened only once, because a lookup of `/proc/sys/net` takes longer with each
+  /// network namespace of the machine.
   static func set(
     _ values: KeyValuePairs<String, String>, in directory: String
   ) throws(HostNetworkError) {
