@@ -169,17 +169,17 @@ package struct PreparedInterface: ~Copyable {
   /// addresses move between hosts, router advertisements are ignored on the overlay, and removing a
   /// primary address keeps the secondary ones.
   static func applySysctls(to name: String, on vlan: VLAN?) throws(HostNetworkError) {
+    try Sysctl("net/ipv6/conf/\(name)/accept_ra").set(vlan == nil ? "0" : "1")
     let values: KeyValuePairs<String, String> = [
-      "ipv6/conf/\(name)/accept_ra": vlan == nil ? "0" : "1",
-      "ipv4/conf/\(name)/promote_secondaries": "1",
-      "ipv4/neigh/\(name)/base_reachable_time_ms": "5000",
-      "ipv4/neigh/\(name)/delay_first_probe_time": "2",
-      "ipv4/neigh/\(name)/ucast_solicit": "1",
+      "conf/\(name)/promote_secondaries": "1",
+      "neigh/\(name)/base_reachable_time_ms": "5000",
+      "neigh/\(name)/delay_first_probe_time": "2",
+      "neigh/\(name)/ucast_solicit": "1",
       // Traffic continues during these probes, and after a weftd crash the fast path answers the
       // last.
-      "ipv4/neigh/\(name)/mcast_resolicit": "2",
+      "neigh/\(name)/mcast_resolicit": "2",
     ]
-    try Sysctl.set(values, in: "net")
+    try Sysctl.set(values, in: "net/ipv4")
   }
 }
 

@@ -5,11 +5,10 @@ internal import Posix
 
 // Sound: `openat` reads the name only during the call, and its directory stays open meanwhile.
 extension Sysctl {
-  /// Writes settings by their paths in a directory of `/proc/sys`, and skips those that the kernel
-  /// lacks.
+  /// Writes settings by their paths in a directory of `/proc/sys`, and skips any that are missing.
   ///
-  /// The directory is opened only once, because a lookup of `/proc/sys/net` takes longer with each
-  /// network namespace of the machine.
+  /// The directory is looked up only once, because the kernel compares each lookup below
+  /// `/proc/sys/net` with the cached entries of all network namespaces.
   static func set(
     _ values: KeyValuePairs<String, String>, in directory: String
   ) throws(HostNetworkError) {
