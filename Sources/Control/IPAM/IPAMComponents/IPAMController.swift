@@ -362,9 +362,9 @@ package final class IPAMController: Component {
 
   package func addresses(of holder: Owner) -> [IPv4Prefix] { book.allocator.addresses(of: holder) }
 
-  /// The local allocations, grouped and sorted by owner.
   package var owners: Set<Owner> { Set(book.allocator.held.lazy.map(\.holder)) }
 
+  /// The local allocations, grouped and sorted by owner.
   package var holders: [AddressOwnerReport] {
     Dictionary(grouping: book.allocator.held, by: \.holder).map {
       AddressOwnerReport(holder: "\($0.key)", addresses: $0.value.map(\.prefix))
