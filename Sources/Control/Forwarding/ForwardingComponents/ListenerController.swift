@@ -75,8 +75,10 @@ package final class ListenerController: Component {
       // A change of its addresses arrives as `isolation`.
       guard before?.canMigrate != container.canMigrate else { return }
     case .portOpened(let port, true):
-      if ports[port]?.needsSurvey == true { survey(port, &outbox) }
+      let needsSurvey: Bool = ports[port]?.needsSurvey == true
       ports[port]?.needsSurvey = true
+      guard needsSurvey else { return }
+      survey(port, &outbox)
     case .isolation(let rules): isolation = rules
     case .overlayAddresses(let prefixes): hostAddresses = prefixes
     case .hostMAC(let mac): return hostMAC = mac

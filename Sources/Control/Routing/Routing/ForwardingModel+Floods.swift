@@ -97,8 +97,14 @@ private struct FloodTableBuilder {
 extension ForwardingModel {
   /// With nil, every flood goes to everybody.
   public mutating func setFloodRules(_ rules: FloodRules?) {
-    guard rules != floods.rules else { return }
-    (floods.rules, floods.isPending) = (rules, true)
+    let old: FloodRules? = floods.rules
+    floods.rules = rules
+    // A port's rules arrive before the port, and the table is written when the port is added.
+    if rules?.filtersIPv6 != old?.filtersIPv6
+      || ports.contains(where: { $1 && rules?.ports[$0] != old?.ports[$0] })
+    {
+      floods.isPending = true
+    }
   }
 
   /// With nil, the peer gets all floods.

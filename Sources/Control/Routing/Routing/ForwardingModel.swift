@@ -62,7 +62,7 @@ public struct ForwardingModel: ~Copyable {
   var isChanged = false
 
   /// All ports, and whether each receives floods.
-  private var ports: [PortIndex: Bool] = [:]
+  private(set) var ports: [PortIndex: Bool] = [:]
   /// Indexed by `EndpointIndex`, including removed endpoints.
   var endpoints: [TunnelEndpointEntry] = []
   /// The snapshot pages needed to add to the table that maps tunnel senders to endpoints.
