@@ -35,12 +35,13 @@ struct HostRecordAnnouncer {
     _ own: HostRecord?, in exchange: inout RecordExchange, _ outbox: inout EventOutbox
   ) {
     let previous: ReplicatedRecord? = exchange.documents.record(of: name)
+    let base: UInt64? = exchange.documents.hashOfRecord(of: name)
     let body: String = own.map { encoder.body(of: $0) } ?? ""
     guard let record = try? exchange.write(.host, ["\(name)": body], as: own, &outbox).first else {
       return exchange.recordOverflow()
     }
     if let previous, !isWholeRecordWanted, allReadDifferences(exchange.documents),
-      let payload = HostRecordDifference(from: previous, to: record)?.payload,
+      let payload = HostRecordDifference(from: previous, base: base, to: record)?.payload,
       payload.count < record.size
     {
       differenceSecondsLeft = 10

@@ -66,14 +66,13 @@ extension HostRecordDifference {
   /// once in the changed part of the previous body, such as a MAC address, and continues while the
   /// bodies agree.
   ///
-  /// Returns nil if the edits would copy more than a receiver accepts.
-  init?(from previous: ReplicatedRecord, to record: ReplicatedRecord) {
+  /// `base` is the hash of `previous`, if the caller has it. Returns nil if the edits would copy
+  /// more than a receiver accepts.
+  init?(from previous: ReplicatedRecord, base: UInt64? = nil, to record: ReplicatedRecord) {
     let (old, new): ([UInt8], [UInt8]) = (Array(previous.body.utf8), Array(record.body.utf8))
     let (head, tail): (Int, Int) = Self.commonEnds(of: old, and: new)
-    var starts: [ArraySlice<UInt8>: Int?] = [:]
-    for piece in Self.pieces(of: old[head..<old.count - tail]) {
-      starts.updateValue(starts[piece] == nil ? piece.startIndex : nil, forKey: piece)
-    }
+    let changed: [ArraySlice<UInt8>] = Self.pieces(of: old[head..<old.count - tail])
+    let starts = [ArraySlice<UInt8>: Int?](changed.map { ($0, $0.startIndex) }) { _, _ in nil }
     var (edits, last): ([Edit], Edit) = ([], Edit(count: head))
     for piece in Self.pieces(of: new[head..<new.count - tail]) {
       if last.count > 0, old[(last.start + last.count)...].starts(with: piece) {
@@ -93,7 +92,8 @@ extension HostRecordDifference {
     edits.append(last)
     if tail > 0 { edits.append(Edit(start: old.count - tail, count: tail)) }
     guard edits.reduce(0, { $0 + $1.count }) <= Self.copiesMax * old.count else { return nil }
-    self.init(writer: record.writer, version: record.version, base: previous.hash, edits: edits)
+    self.init(
+      writer: record.writer, version: record.version, base: base ?? previous.hash, edits: edits)
   }
 
   /// Returns the lengths in bytes of the common prefix and suffix, each cut after a comma. The two

@@ -266,6 +266,9 @@ struct ReplicatedRecords {
   /// Returns a host's record, which may be a tombstone.
   func record(of host: PeerName) -> ReplicatedRecord? { all[Self.key(of: host)] }
 
+  /// Returns the hash of `record(of:)` without reading the body.
+  func hashOfRecord(of host: PeerName) -> UInt64? { hostRecordHashes[host]?.hash }
+
   private static func key(of host: PeerName) -> String {
     "\(ReplicatedRecord.Kind.host.rawValue) \(host)"
   }
