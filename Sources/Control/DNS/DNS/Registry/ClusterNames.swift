@@ -32,17 +32,21 @@ extension NameRegistry {
     // A name with a pin or a link is Weft's, even while the name has no address.
     let aliases: [DomainName] = client.pins.keys + client.searchOrder.flatMap(\.links.keys)
     var names: [String] = Array(relative(aliases.map { "\($0)".lowerCasedName }))
+    let ending: String = ".\(table.zone.domain)"
+    let networks: [(subnet: IPv4Prefix, ending: String)] = client.searchOrder.compactMap {
+      network in
+      network.name.map { (network.subnet, ".\($0)") }
+    }
     for name in relative(knownHostnames) {
-      guard let full = DomainName("\(name).\(table.zone.domain)"),
+      guard let full = DomainName(name + ending),
         let record: PackedRecord = table.find(PackedDomainName(full))
       else { continue }
-      let form: ClientVisibleAddresses.QueryNameForm = name.contains(".") ? .bare : .short
+      let form: ClientVisibleAddresses.QueryNameForm =
+        name.utf8.contains(UInt8(ascii: ".")) ? .bare : .short
       if ClientVisibleAddresses(of: record, askedAs: form, by: client) != nil { names.append(name) }
-      for network in client.searchOrder {
-        guard let suffix: DomainName = network.name,
-          ClientVisibleAddresses(of: record, in: network.subnet, for: client) != nil
-        else { continue }
-        names.append("\(name).\(suffix)")
+      for network in networks
+      where ClientVisibleAddresses(of: record, in: network.subnet, for: client) != nil {
+        names.append(name + network.ending)
       }
     }
     if table.hasAnsweredMembers { names += names.map { MemberNames.listPrefix + $0 } }
