@@ -61,7 +61,7 @@ struct ResetCommand: ParsableCommand {
     restorer.restore(after: attached)
     guard status.mesh?.membership != nil else { return }
     StandardError.write(
-      "weft: this host has given up its key. If other members remain, run 'weft remove' for this "
+      "This host has given up its key. If other members remain, run 'weft remove' for this "
         + "host on one of them. To return afterwards, run 'weft join' here with a new token.")
   }
 }
