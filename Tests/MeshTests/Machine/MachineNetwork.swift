@@ -12,7 +12,10 @@ import Testing
 /// order, in chunks of random size. Datagrams arrive unless the path is cut.
 struct MachineNetwork {
   /// A state machine with its simulated sessions and data plane.
-  struct Host {
+  ///
+  /// A class, because unoptimised code would copy the state machine at each lookup. Copies of a
+  /// network therefore share their hosts.
+  final class Host {
     var options: MeshStateMachine.Options
     var machine: MeshStateMachine
     /// The other end of each open session.
@@ -28,6 +31,11 @@ struct MachineNetwork {
     /// Incremented at each stop, to discard events for an earlier process.
     var incarnation = 0
     var isUp = true
+
+    init(options: MeshStateMachine.Options, machine: MeshStateMachine) {
+      self.options = options
+      self.machine = machine
+    }
   }
 
   private enum Event {
@@ -39,7 +47,9 @@ struct MachineNetwork {
   static let timeout = Duration.seconds(5)
 
   private(set) var now = MeshInstant(nanoseconds: 1_000_000_000)
-  var hosts: [UInt8: Host] = [:]
+  private(set) var hosts: [UInt8: Host] = [:]
+  /// The keys of `hosts`, in ascending order.
+  private var numbers: [UInt8] = []
   private var events: [(at: MeshInstant, event: Event)] = []
   private var random: SeededGenerator
   private var cuts: Set<[UInt8]> = []
@@ -100,6 +110,7 @@ struct MachineNetwork {
     options.canUseESP = true
     configure(&options)
     hosts[number] = Host(options: options, machine: machine(options))
+    numbers = hosts.keys.sorted()
   }
 
   /// Restarts a host with a new UID. With `isSilent`, peers do not see its sessions close.
@@ -108,13 +119,12 @@ struct MachineNetwork {
     _ configure: (inout MeshStateMachine.Options) -> Void = { _ in }
   ) {
     stop(number, isSilent: isSilent)
-    guard var host = hosts[number] else { return }
+    guard let host = hosts[number] else { return }
     host.options.uid = random.next() | 1
     configure(&host.options)
     host.machine = machine(host.options)
     host.readings = []
     host.isUp = true
-    hosts[number] = host
   }
 
   mutating func stop(_ number: UInt8, isSilent: Bool = false) {
@@ -202,9 +212,11 @@ struct MachineNetwork {
   }
 
   private var nextMoment: MeshInstant? {
-    let deadlines = hosts.values.filter(\.isUp).compactMap(\.machine.nextDeadline)
-      .map { $0.advanced(by: timerDelay) }
-    return ([events.first?.at].compactMap(\.self) + deadlines).min()
+    var deadline: MeshInstant?
+    for host in hosts.values where host.isUp {
+      deadline = deadline.earlier(host.machine.nextDeadline)
+    }
+    return (events.first?.at).earlier(deadline?.advanced(by: timerDelay))
   }
 
   private mutating func step() {
@@ -212,11 +224,12 @@ struct MachineNetwork {
       events.removeFirst()
       return happen(first.event)
     }
-    for (number, host) in hosts.sorted(by: { $0.key < $1.key }) where host.isUp {
-      guard let deadline = host.machine.nextDeadline, deadline.advanced(by: timerDelay) <= now
+    for number in numbers {
+      guard let host = hosts[number], host.isUp, let deadline = host.machine.nextDeadline,
+        deadline.advanced(by: timerDelay) <= now
       else { continue }
       give(.deadline, to: number)
-      if let next = hosts[number]?.machine.nextDeadline {
+      if let next = host.machine.nextDeadline {
         #expect(next > now, "host \(number) would spin, \(random)")
       }
     }
@@ -252,12 +265,12 @@ struct MachineNetwork {
 
   /// Feeds an input to a host's state machine and executes its effects.
   mutating func give(_ input: MeshInput, to number: UInt8) {
-    guard let before = hosts[number]?.machine.forwarding,
-      let effects = hosts[number]?.machine.handle(input, now: now),
-      let after = hosts[number]?.machine.forwarding
-    else { return }
-    #expect(effects.contains(.forwardingChanged) == (before != after), "\(random)")
-    checkForwarding(after)
+    guard let host = hosts[number] else { return }
+    let before = host.machine.forwarding
+    let effects = host.machine.handle(input, now: now)
+    let hasChanged = host.machine.forwarding != before
+    #expect(effects.contains(.forwardingChanged) == hasChanged, "\(random)")
+    if hasChanged { checkForwarding(host.machine.forwarding) }
     for effect in effects { execute(effect, of: number) }
   }
 
