@@ -27,9 +27,32 @@ struct MachineCodeTests {
     "cdpdk_holds_frames", "cdpdk_leave",
   ]
 
+  /// What the tests need of weftd.
+  private struct Disassembly {
+    let workerLoop: CallGraph
+    /// The instructions of each function in `workerLoop`.
+    let listings: [String]
+    /// The graph of a function that makes an array.
+    let allocating: CallGraph
+
+    init() throws {
+      let binary = try ReleaseBinary()
+      func graph(from part: String) throws -> CallGraph {
+        try CallGraph(
+          from: try binary.function(containing: part), isOurs: isOurs, allowed: allowed,
+          disassembly: binary.disassembly(of:))
+      }
+      workerLoop = try graph(from: "9Dataplane6WorkerV3run2by")
+      listings = try workerLoop.reached.map(binary.disassembly(of:))
+      allocating = try graph(from: "9Telemetry12CounterBlockV6values8attempts")
+    }
+  }
+
+  /// Shared, because reading the program takes many seconds.
+  private static let disassembly = Result { try Disassembly() }
+
   @Test func breathNeitherCountsReferencesNorAllocates() throws {
-    let binary = try ReleaseBinary()
-    let graph = try MachineCodeTests.workerLoop(in: binary)
+    let graph = try Self.disassembly.get().workerLoop
     #expect(graph.reached.count > 3, "walked \(graph.reached)")
     #expect(graph.findings.isEmpty)
     // The monitoring path must be covered too, and must not be inlined into the normal path.
@@ -39,11 +62,10 @@ struct MachineCodeTests {
   /// The compiler can copy a whole stage or batch in order to pass it to a function that only reads
   /// it. A `mutating` method or an `inout` parameter avoids the copy.
   @Test func workerLoopCopiesNoStageOrBatch() throws {
-    let binary = try ReleaseBinary()
-    let graph = try MachineCodeTests.workerLoop(in: binary)
+    let disassembly = try Self.disassembly.get()
     var count = 0
-    for function in graph.reached {
-      let lengths = MachineCodeTests.copiedLengths(in: try binary.disassembly(of: function))
+    for (function, listing) in zip(disassembly.workerLoop.reached, disassembly.listings) {
+      let lengths = MachineCodeTests.copiedLengths(in: listing)
       #expect(lengths.allSatisfy { $0 <= 4096 }, "\(function) copies \(lengths) bytes")
       count += lengths.count
     }
@@ -71,11 +93,7 @@ struct MachineCodeTests {
 
   /// Positive control for the check of allocations.
   @Test func walkerFindsTheAllocationOfAFunctionThatMakesAnArray() throws {
-    let binary = try ReleaseBinary()
-    let values = try binary.function(containing: "9Telemetry12CounterBlockV6values8attempts")
-    let graph = try CallGraph(
-      from: values, isOurs: MachineCodeTests.isOurs, allowed: MachineCodeTests.allowed,
-      disassembly: binary.disassembly(of:))
+    let graph = try Self.disassembly.get().allocating
     #expect(!graph.findings.isEmpty)
   }
 
@@ -112,12 +130,6 @@ struct MachineCodeTests {
         == ["swift_retain", "call   *0x20(%rax)", "malloc", "swift_release"].map {
           "$s4Wire1cF calls \($0)"
         })
-  }
-
-  private static func workerLoop(in binary: ReleaseBinary) throws -> CallGraph {
-    try CallGraph(
-      from: try binary.function(containing: "9Dataplane6WorkerV3run2by"), isOurs: isOurs,
-      allowed: allowed, disassembly: binary.disassembly(of:))
   }
 
   /// The constants that `memcpy` and `memmove` get as their third argument on x86-64.
