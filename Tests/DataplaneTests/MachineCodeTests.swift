@@ -27,7 +27,7 @@ struct MachineCodeTests {
     "cdpdk_holds_frames", "cdpdk_leave",
   ]
 
-  /// What the tests need of weftd.
+  /// The call graphs and listings of weftd that the tests inspect.
   private struct Disassembly {
     let workerLoop: CallGraph
     /// The instructions of each function in `workerLoop`.

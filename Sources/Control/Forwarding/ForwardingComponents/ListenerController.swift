@@ -75,6 +75,7 @@ package final class ListenerController: Component {
       // A change of its addresses arrives as `isolation`.
       guard before?.canMigrate != container.canMigrate else { return }
     case .portOpened(let port, true):
+      // A new container's port has missed no reports when it first opens, so its rules stay.
       let needsSurvey: Bool = ports[port]?.needsSurvey == true
       ports[port]?.needsSurvey = true
       guard needsSurvey else { return }

@@ -99,7 +99,7 @@ extension ForwardingModel {
   public mutating func setFloodRules(_ rules: FloodRules?) {
     let old: FloodRules? = floods.rules
     floods.rules = rules
-    // A port's rules arrive before the port, and the table is written when the port is added.
+    // The table lists only the ports that receive floods. `addPort` causes a rewrite for a new one.
     if rules?.filtersIPv6 != old?.filtersIPv6
       || ports.contains(where: { $1 && rules?.ports[$0] != old?.ports[$0] })
     {
