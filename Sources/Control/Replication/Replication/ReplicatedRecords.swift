@@ -266,7 +266,7 @@ struct ReplicatedRecords {
   /// Returns a host's record, which may be a tombstone.
   func record(of host: PeerName) -> ReplicatedRecord? { all[Self.key(of: host)] }
 
-  /// Returns the hash of `record(of:)` without reading the body.
+  /// Returns the cached gossip hash of a host's record. Hashing a large record again is slow.
   func hashOfRecord(of host: PeerName) -> UInt64? { hostRecordHashes[host]?.hash }
 
   private static func key(of host: PeerName) -> String {
