@@ -36,6 +36,22 @@ import Testing
     #expect(host.hostAddresses.addresses.isEmpty && host.addresses?.holders == [])
   }
 
+  @Test func aNetworkThatEndsRightAfterARestartLeavesNoAddress() throws {
+    let cluster = try FileCluster(seed: testSeed(), folders: [[:]])
+    let wanted = ["net:10.33.0.0/24", "net:10.34.0.0/24"].compactMap { AddressArgument($0) }
+    let held = try cluster.command(.hostAddresses(ExposeHostRequest(addresses: wanted)), on: 0)
+    cluster.settle()
+    let machine = cluster.world.machines[0]
+    cluster.world.kill(machine, isDark: true)
+    cluster.world.start(machine)
+    let host = try cluster.host(0)
+    try #require(!host.hostAddresses.isRestored && held.count == 2)
+    cluster.world.send(.hostAddresses(.networksEnded([held[0].subnet])), to: machine)
+    cluster.settle()
+    #expect(host.hostAddresses.addresses == [held[1]])
+    #expect(host.addresses?.addresses(of: .host) == [held[1]])
+  }
+
   @Test func ofTwoCommandsThatWaitWithOnePortTheSecondIsRefused() throws {
     let cluster = try FileCluster(seed: testSeed(), folders: [[:]])
     let host: Dispatcher = try cluster.host(0)

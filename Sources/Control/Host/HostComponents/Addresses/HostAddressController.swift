@@ -112,6 +112,9 @@ package final class HostAddressController: Component {
       claims = all
       takeMissing(&outbox)
     case .networksEnded(let subnets):
+      // The end is announced only once, and can precede the first tick.
+      let unrestored: [IPv4Prefix] = stored.filter { subnets.contains($0.subnet) }
+      if !unrestored.isEmpty { restore(unrestored, &outbox) }
       giveBack(exposed.filter { subnets.contains($0.subnet) }, &outbox)
     }
   }
