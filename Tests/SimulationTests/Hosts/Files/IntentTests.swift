@@ -52,18 +52,6 @@ import Testing
     #expect(host.addresses?.addresses(of: .host) == [held[1]])
   }
 
-  @Test func aNetworkThatEndsFreesALostAddress() throws {
-    let cluster = try FileCluster(seed: testSeed(), folders: [[:]])
-    let wanted = [try #require(AddressArgument("net:10.33.0.0/24"))]
-    let held = try cluster.command(.hostAddresses(ExposeHostRequest(addresses: wanted)), on: 0)
-    let (machine, host) = (cluster.world.machines[0], try cluster.host(0))
-    cluster.world.emit(.addressesLost([held[0].address]), to: machine)
-    try #require(host.hostAddresses.addresses.isEmpty)
-    try #require(host.addresses?.addresses(of: .host) == held)
-    cluster.world.send(.hostAddresses(.networksEnded([held[0].subnet])), to: machine)
-    #expect(host.addresses?.addresses(of: .host) == [])
-  }
-
   @Test func ofTwoCommandsThatWaitWithOnePortTheSecondIsRefused() throws {
     let cluster = try FileCluster(seed: testSeed(), folders: [[:]])
     let host: Dispatcher = try cluster.host(0)

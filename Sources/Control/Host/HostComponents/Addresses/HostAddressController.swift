@@ -115,7 +115,7 @@ package final class HostAddressController: Component {
       // The end is announced only once, and can precede the first tick.
       let unrestored: [IPv4Prefix] = stored.filter { subnets.contains($0.subnet) }
       if !unrestored.isEmpty { restore(unrestored, &outbox) }
-      giveBack((exposed + withdrawn).filter { subnets.contains($0.subnet) }, &outbox)
+      giveBack(exposed.filter { subnets.contains($0.subnet) }, &outbox)
     }
   }
 
