@@ -58,8 +58,10 @@ package enum ConfigurationReference {
     let title = table.name.isEmpty ? "The top of the file" : "`\(table.header)`"
     let rows = table.keys.map { key in
       let fallback = key.fallback.map { key.hasDescriptiveDefault ? $0 : "`\($0)`" }
+      // Restarting one host with another range only cuts that host off.
+      let change: String = key.dottedName == "ipam.range" ? "all hosts" : key.takesEffect.rawValue
       return "| `\(key.name)` | \(key.type) | \(fallback ?? "required") | \(key.accepted) "
-        + "| \(key.takesEffect.rawValue) | \(key.meaning) |\n"
+        + "| \(change) | \(key.meaning) |\n"
     }
     return """
       ## \(title)
