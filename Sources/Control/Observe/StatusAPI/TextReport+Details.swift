@@ -181,7 +181,8 @@ extension TextReport {
 
   private static func waits(_ workers: [WorkerReport]) -> TextTable {
     let titles: [String: String] = [
-      "sparse": "CALLS WAIT", "bulk": "STREAMS WAIT", "transmit": "WAIT FOR THE CARD",
+      "sparse": "DELAY OF LIGHT FLOWS", "bulk": "DELAY OF HEAVY FLOWS",
+      "transmit": "DELAY AT THE CARD",
     ]
     return queues(workers) { titles[$0] }
   }
