@@ -28,8 +28,9 @@ package struct ReplicatedRecord: Codable, Equatable {
   static let versionMax: Int = 1 << 52
   /// A pseudo-record whose version field holds the age of the tombstones that follow it.
   private static let ageKind: String = "age"
-  /// The last three digits of the version of a service's tombstone if nobody has deleted the
-  /// service. A tombstone has no body, and older hosts relay no further field.
+  /// A service's tombstone has a version that ends in these digits if the service has expired
+  /// instead of being deleted. The mark is in the version because a tombstone has no body, and
+  /// older hosts would not relay an additional field.
   private static let expiryDigits: Int = 999
 
   let kind: Kind
