@@ -28,9 +28,9 @@ package struct ReplicatedRecord: Codable, Equatable {
   static let versionMax: Int = 1 << 52
   /// A pseudo-record whose version field holds the age of the tombstones that follow it.
   private static let ageKind: String = "age"
-  /// A service's tombstone has a version that ends in these digits if the service has expired
-  /// instead of being deleted. The mark is in the version because a tombstone has no body, and
-  /// older hosts would not relay an additional field.
+  /// A removed service leaves a record without a body, its tombstone. The tombstone's version ends
+  /// in 999 if the service has expired, and in other digits if a user has deleted it. The version
+  /// carries this mark because older hosts would not relay an additional field.
   private static let expiryDigits: Int = 999
 
   let kind: Kind
