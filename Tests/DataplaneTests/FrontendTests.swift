@@ -46,6 +46,20 @@ struct FrontendTests {
     #expect(try bed.send(Bed.frame((1, 5), front, flags)).isEmpty)
   }
 
+  /// After a move from Weave Net, the client of a download sends nothing until data arrives.
+  @Test func aConnectionThatKubeProxyTranslatedContinuesWithAReply() throws {
+    let key = ConnectionKey(local: Bed.socket(client), remote: Bed.socket(front), transport: 6)
+    var existing = ExistingConnection(key, isOpenedHere: true)
+    existing.replica = Bed.socket(replica)
+    let tracker = bed.bridge.model.tracker
+    tracker.setContainer(Bed.identity(1), of: port(1))
+    tracker.adopt([existing], at: port(1))
+    bed.filter(1, ingress: [Bed.rest])
+    let answer = Bed.frame(front, client, 0x10, via: 2)
+    #expect(try bed.send(Bed.frame(replica, client, 0x10)) == [1: answer])
+    #expect(try bed.send(Bed.frame(client, front, 0x10)) == [2: Bed.frame(client, replica, 0x10)])
+  }
+
   @Test func onePortOfAClientReachesOneReplicaInThreeWays() throws {
     let targets = [front, (Bed.service + 1, 80), replica]
     let arrived = try targets.map { try #require(bed.send(Bed.frame(client, $0, 2))[2]) }
