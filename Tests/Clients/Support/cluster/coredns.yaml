@@ -23,10 +23,12 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {name: coredns, namespace: kube-system}
 data:
+  # kube-proxy leaves UDP flows with a terminating pod until three readiness probes have failed,
+  # which takes up to 6 s. CoreDNS has to answer for longer.
   Corefile: |
     .:53 {
       health {
-        lameduck 5s
+        lameduck 10s
       }
       ready
       kubernetes cluster.local
