@@ -117,6 +117,8 @@ struct WeaveHostMigration {
       namespacePath: pair.netns, isIsolated: pair.pod == nil ? nil : true
     ).encoded()
     try netlink.change(link.index, changes)
+    // Earlier releases left the markers of a move that was rolled back.
+    try removePolicyMarkers(of: link, &netlink)
     try netlink.silence(link)
     try netlink.setBridge(nil, of: link)
   }
@@ -170,6 +172,7 @@ struct WeaveHostMigration {
     if container.hasHairpin { try netlink.allowHairpin(of: link) }
     try netlink.removeProgram(of: link)
     FastPath.removeFilter(from: link.name)
+    try removePolicyMarkers(of: link, &netlink)
     var changes = LinkChanges()
     (changes.alias, changes.isARPOn) = ("", true)
     try netlink.change(link.index, changes)
@@ -198,6 +201,16 @@ struct WeaveHostMigration {
     of container: WeaveMigrationState.Container, _ netlink: inout NetlinkSocket
   ) throws -> HostNetwork.Link? {
     try netlink.link(named: container.pair.hostInterface).flatMap { $0.kind == "veth" ? $0 : nil }
+  }
+
+  /// Removes the altnames of `PolicyAltNameMarkers`. A weftd with a new store would conclude from
+  /// them that it has lost the container's rules, and block the container.
+  private func removePolicyMarkers(
+    of link: HostNetwork.Link, _ netlink: inout NetlinkSocket
+  ) throws {
+    for name in link.otherNames where name.hasPrefix("weft-") {
+      try netlink.setAltName(name, isGiven: false, of: link.index)
+    }
   }
 
   private func setMTU(
