@@ -117,7 +117,7 @@ struct WeaveHostMigration {
       namespacePath: pair.netns, isIsolated: pair.pod == nil ? nil : true
     ).encoded()
     try netlink.change(link.index, changes)
-    // Earlier releases left the markers of a move that was rolled back.
+    // A rollback by an earlier release may have left markers on the interface.
     try removePolicyMarkers(of: link, &netlink)
     try netlink.silence(link)
     try netlink.setBridge(nil, of: link)
@@ -203,8 +203,11 @@ struct WeaveHostMigration {
     try netlink.link(named: container.pair.hostInterface).flatMap { $0.kind == "veth" ? $0 : nil }
   }
 
-  /// Removes the altnames of `PolicyAltNameMarkers`. A weftd with a new store would conclude from
-  /// them that it has lost the container's rules, and block the container.
+  /// Removes the alternative interface names, such as `weft-restricted-egress-17`, in which weftd
+  /// records a container's policy state (`PolicyAltNameMarkers`).
+  ///
+  /// A migration starts with a new store. If weftd finds a marker for which the store has no
+  /// record, it assumes that the container's rules were lost, and blocks the container.
   private func removePolicyMarkers(
     of link: HostNetwork.Link, _ netlink: inout NetlinkSocket
   ) throws {
